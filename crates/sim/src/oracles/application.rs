@@ -63,24 +63,21 @@ impl Oracle {
             let Some(log) = self.change_logs.get_mut(key) else {
                 continue;
             };
+
             log.note_expired(state);
             let history = log.history(&self.data_types.settings, state, undone);
-            self.findings.count(
-                Promise::Merged,
-                history.writes().iter().filter(|write| write.is_certain).count(),
-            );
+            let certain = history.writes().iter().filter(|write| write.is_certain);
+            self.findings.count(Promise::Merged, certain.count());
             self.data_types.recounted.extend(log.recounted(&history));
+
             for problem in log.check(key, &history, state) {
                 // Only a counter without a bucket type can lose its siblings through a change of bucket
                 // properties.
                 if key.bucket_type() == Key::DEFAULT_TYPE && self.findings.one_value.contains(key) {
                     self.findings.exempt(Exemption::OneValueBucket);
                 } else {
-                    self.findings.add(
-                        Promise::Merged,
-                        Violation::of(ViolationKind::Other).key(key),
-                        || problem,
-                    );
+                    let facts = Violation::of(ViolationKind::Other).key(key);
+                    self.findings.add(Promise::Merged, facts, || problem);
                 }
             }
         }

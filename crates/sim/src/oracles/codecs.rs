@@ -25,10 +25,13 @@ const SAMPLE_INTERVAL: u32 = 64;
 /// How many characters a violation shows around the first difference.
 const EXCERPT_CHARS: usize = 60;
 
+/// An upper bound on the numbers that [`classify`] gives to the kinds of messages.
+const MESSAGE_KINDS_MAX: usize = 128;
+
 #[derive(Debug)]
 pub struct CodecOracle {
     /// The number of messages of each kind.
-    messages: [u32; 128],
+    messages: [u32; MESSAGE_KINDS_MAX],
     records: u32,
     clusters: u32,
     contexts: u32,
@@ -44,7 +47,7 @@ pub struct Origin {
 impl Default for CodecOracle {
     fn default() -> Self {
         Self {
-            messages: [0; 128],
+            messages: [0; MESSAGE_KINDS_MAX],
             records: 0,
             clusters: 0,
             contexts: 0,
@@ -54,17 +57,14 @@ impl Default for CodecOracle {
 
 impl CodecOracle {
     pub fn on_message(&mut self, origin: Origin, message: &Message, findings: &mut Findings) {
-        if is_sample(&mut self.messages[usize::from(classify(message).0)]) {
+        let (kind, ..) = classify(message);
+        if is_sample(&mut self.messages[usize::from(kind)]) {
             let mut bytes = BytesMut::new();
             let end = wire::put_message_head(&mut bytes, message);
             bytes.extend_from_slice(&end);
-            check(
-                origin,
-                "a message",
-                message,
-                wire::decode_message(bytes.freeze()),
-                findings,
-            );
+
+            let decoded = wire::decode_message(bytes.freeze());
+            check(origin, "a message", message, decoded, findings);
         }
     }
 
@@ -79,13 +79,8 @@ impl CodecOracle {
             && let Some(record) = record()
             && let Ok(bytes) = wire::encode_record(record)
         {
-            check(
-                origin,
-                "a record",
-                record,
-                wire::decode_record(bytes.into()),
-                findings,
-            );
+            let decoded = wire::decode_record(bytes.into());
+            check(origin, "a record", record, decoded, findings);
         }
     }
 
@@ -104,18 +99,14 @@ impl CodecOracle {
                 wire::encode_context(context),
                 wire::encode_packed_context(context),
             ] {
-                check(
-                    origin,
-                    "a context",
-                    context,
-                    wire::decode_context(&bytes),
-                    findings,
-                );
+                let decoded = wire::decode_context(&bytes);
+                check(origin, "a context", context, decoded, findings);
             }
         }
     }
 }
 
+/// Counts an item, and returns whether to check it.
 fn is_sample(count: &mut u32) -> bool {
     let is_sample = count.is_multiple_of(SAMPLE_INTERVAL);
     *count = count.wrapping_add(1);
@@ -134,12 +125,8 @@ pub fn check<T: Debug + PartialEq>(
     match decoded {
         Ok(decoded) if decoded == *original => return Some(decoded),
         Ok(decoded) => {
-            report(
-                origin,
-                what,
-                &describe_difference(&readable(original), &readable(&decoded)),
-                findings,
-            );
+            let difference = describe_difference(&readable(original), &readable(&decoded));
+            report(origin, what, &difference, findings);
         }
         Err(error) => on_undecodable(origin, what, &error, findings),
     }
@@ -171,11 +158,9 @@ fn describe_difference(original: &str, decoded: &str) -> String {
             .take(EXCERPT_CHARS)
             .collect()
     };
-    format!(
-        "has `{}` before encoding, and `{}` afterwards",
-        excerpt(original),
-        excerpt(decoded)
-    )
+
+    let [before, after] = [original, decoded].map(excerpt);
+    format!("has `{before}` before encoding, and `{after}` afterwards")
 }
 
 #[cfg(test)]

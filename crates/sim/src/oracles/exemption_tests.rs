@@ -2,10 +2,14 @@
 
 use std::sync::Arc;
 
-use cartwheel_check::Exemption;
+use cartwheel_check::{Exemption, WriteId};
+use cartwheel_core::Answer;
+use cartwheel_core::id::RequestId;
 use cartwheel_core::internal::Update;
+use cartwheel_core::message::ReplicaMessage;
 use cartwheel_core::replica::Write;
 use cartwheel_core::ring::Ring;
+use cartwheel_core::storage::Ticket;
 use cartwheel_core::time::WallTime;
 use cartwheel_core::version::{Context, Expiry, Policy, Value, Version};
 
@@ -105,7 +109,7 @@ impl Fixture {
             oracle.overlap.on_put(now, homes[0], RequestId(1));
             oracle
                 .overlap
-                .on_put_acknowledged(now, (homes[0], RequestId(1)), &key(), write, &homes);
+                .on_put_acknowledged(now, homes[0], RequestId(1), &key(), write, &homes);
         });
         events(&mut self);
         let answer = Answer {
@@ -159,7 +163,7 @@ fn a_refused_hint_needs_a_full_disk_during_the_put() {
         let fallback = fixture.nodes[3];
         (0..hints).for_each(|_| fixture.store(3, Some(home)));
         fixture.at(second, |oracle, now| {
-            oracle.on_hint_refused(now, fallback, home, &key())
+            oracle.on_hint_refused(now, fallback, home, &key());
         });
         fixture.excuse_of_missing_hint()
     };
@@ -270,7 +274,7 @@ fn a_write_without_a_ttl_may_expire_only_as_an_attempt_of_a_retried_request() {
         let ended = siblings(&[ended]);
         let node = fixture.nodes[0];
         fixture.at(20, |oracle, now| {
-            expiry.on_update(now, node, &key(), (&siblings(&[]), &ended), &mut oracle.findings);
+            expiry.on_update(now, node, &key(), &siblings(&[]), &ended, &mut oracle.findings);
         });
         fixture.oracle.findings.violations(Promise::Expires).count
     };
@@ -286,7 +290,7 @@ fn a_restored_disk_with_the_latest_ring_is_no_rival() {
             fixture.at(20, |oracle, now| {
                 oracle
                     .overlap
-                    .on_ring_changed(now, NodeId(1), &mut oracle.findings)
+                    .on_ring_changed(now, NodeId(1), &mut oracle.findings);
             });
             fixture.oracle.overlap.on_disk_restored(saved(&fixture.ring));
         })
@@ -312,7 +316,7 @@ fn a_bucket_with_one_value_may_not_drop_a_write_without_a_rival() {
     let mut violations_after = |write, time| {
         findings
             .one_value
-            .on_version(&key(), (Some(WriteId(write)), dot(1, write)), WallTime(time));
+            .on_version(&key(), Some(WriteId(write)), dot(1, write), WallTime(time));
         findings.add_missing(
             Promise::Regular,
             &key(),

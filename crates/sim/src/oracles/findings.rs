@@ -17,6 +17,7 @@ pub fn found(kind: ViolationKind, node: NodeId, at_ns: u64) -> Violation {
     Violation::of(kind).node(number(node)).at_ns(at_ns)
 }
 
+/// Returns the number by which a violation refers to `node`.
 pub fn number(node: NodeId) -> u32 {
     NodeIndex::from_id(node).number()
 }
@@ -46,6 +47,7 @@ impl Findings {
         self.cases[promise as usize] += cases as u64;
     }
 
+    /// Counts a violation. Only the first few of each promise are kept, and described by calling `what`.
     pub fn add(&mut self, promise: Promise, facts: Violation, what: impl FnOnce() -> String) {
         let broken = self.violations.entry(promise).or_default();
         broken.count += 1;
@@ -71,18 +73,12 @@ impl Findings {
         }
     }
 
-    /// Counts a case as skipped if `reason` applies. Returns `applies`.
-    pub fn skip_if(&mut self, applies: bool, reason: Skip) -> bool {
-        if applies {
-            self.skip(reason);
-        }
-        applies
-    }
-
+    /// Counts a case that did not meet the premise of its check.
     pub fn skip(&mut self, reason: Skip) {
         *self.skipped.entry(reason).or_default() += 1;
     }
 
+    /// Counts a case that would be a violation without `exemption`.
     pub fn exempt(&mut self, exemption: Exemption) {
         *self.exemptions.entry(exemption).or_default() += 1;
     }

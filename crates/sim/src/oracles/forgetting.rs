@@ -18,31 +18,32 @@ impl Oracle {
         is_old: impl Fn(RequestId) -> bool,
     ) {
         self.fences.forget();
+
         for (key, floor) in obsolete.floors.iter().map(|(key, floor)| (&keys[*key], *floor)) {
             self.regular_reads.forget_before(key, floor);
             self.overlap.forget_before(key, floor);
             self.handoff.forget_before(key, floor);
-            self.known
-                .losses
-                .spent
-                .get_mut(key)
-                .into_iter()
-                .for_each(|spent| spent.forget_before(floor));
+            if let Some(spent) = self.known.losses.spent.get_mut(key) {
+                spent.forget_before(floor);
+            }
             self.contexts.forget_before(key, floor);
             self.known.reaped_tombstones.forget_before(key, floor);
         }
+
         let is_remembered = |write: &_| !truth.is_forgotten(*write);
-        self.requests.retain(|write, _| is_remembered(write));
+        self.applied.retain(is_remembered);
         self.destroyed.retain(is_remembered);
         self.expiry.retain(is_remembered);
         self.siblings.retain(is_remembered);
         self.version_drops.retain(is_remembered);
         self.hints_suffice.retain(is_remembered);
+
         self.dots.forget(&is_old);
         self.quorums.forget(&is_old);
         self.overlap.forget(&is_old);
         self.once_per_request
             .forget(&is_old, |request| truth.of_request(request).is_some());
+
         self.data_types.forget(&obsolete.changes);
         self.findings.count(Promise::Merged, obsolete.changes.len());
     }

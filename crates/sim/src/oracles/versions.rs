@@ -1,5 +1,6 @@
 //! Oracles for the versions of a key: dots, siblings, contexts, deletes, expiry and data types.
 
+pub(crate) mod applied_writes;
 pub(crate) mod change_log;
 mod client_view;
 pub(crate) mod contexts;
@@ -12,3 +13,17 @@ pub(crate) mod no_undo;
 pub(crate) mod once_per_request;
 pub(crate) mod reaped_tombstones;
 pub(crate) mod siblings;
+
+use cartwheel_core::version::{Dot, Policy, Siblings, Version};
+
+/// Returns the sibling in `state` that has `dot`.
+pub(super) fn version_with(state: &Siblings, dot: Dot) -> Option<&Version> {
+    state.versions().iter().find(|version| version.dot == dot)
+}
+
+/// Merges `states`, keeping all siblings.
+fn merged<'a>(states: impl Iterator<Item = &'a Siblings>) -> Siblings {
+    states.fold(Siblings::default(), |all, state| {
+        all.merge(state, Policy::KeepSiblings)
+    })
+}

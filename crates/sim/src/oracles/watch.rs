@@ -3,57 +3,59 @@
 
 use std::time::Duration;
 
-use cartwheel_core::ClientOp;
 use cartwheel_core::id::NodeId;
 use cartwheel_core::internal::{Event, Input, LinkMessage, Message, Output, StorageOp, Update};
 use cartwheel_core::membership::MemberStatus;
 use cartwheel_core::message::{ForwardMessage, MembershipMessage, ReapMessage, ReplicaMessage};
+use cartwheel_core::{ClientOp, ClientRequest};
 
 use super::Oracle;
 use super::codecs::Origin;
+use super::requests::durable;
 use crate::world::cluster_snapshot::ClusterSnapshot;
 
 impl Oracle {
     pub(super) fn watch_input(&mut self, snapshot: &ClusterSnapshot<'_>, node: NodeId, input: &Input) {
         self.fences.on_input();
         match input {
-            Input::Client(request) => {
-                let context = match &request.op {
-                    ClientOp::Put { context, .. } => Some(context),
-                    ClientOp::Update { context, .. } => context.as_ref(),
-                    ClientOp::Get(_) | ClientOp::Merge { .. } => return,
-                };
-                if let Some(context) = context {
-                    self.codecs.on_context(
-                        Origin {
-                            node,
-                            at_ns: snapshot.at_ns,
-                        },
-                        context,
-                        &mut self.findings,
-                    );
-                }
-                let timeout = request
-                    .timeout
-                    .unwrap_or(snapshot.processes[0].config.request_timeout);
-                self.deadlines
-                    .on_request(snapshot, node, request.request, timeout);
-                if request.timeout.is_none() {
-                    self.deadlines
-                        .allow_extension(snapshot.at_ns, node, request.request);
-                }
-            }
-            Input::Peer { from, message } => self.watch_message(snapshot, *from, node, message),
+            Input::Client(request) => self.watch_request(snapshot, node, request),
+            Input::Peer { from, message } => self.watch_received(snapshot, *from, node, message),
             _ => {}
         }
     }
 
-    fn watch_message(&mut self, snapshot: &ClusterSnapshot<'_>, from: NodeId, to: NodeId, message: &Message) {
-        let is_heard = || {
-            snapshot
-                .status(to)
-                .is_some_and(|status| !status.cluster().is_gone(from))
+    fn watch_request(&mut self, snapshot: &ClusterSnapshot<'_>, node: NodeId, request: &ClientRequest) {
+        let context = match &request.op {
+            ClientOp::Put { context, .. } => Some(context),
+            ClientOp::Update { context, .. } => context.as_ref(),
+            ClientOp::Get(_) | ClientOp::Merge { .. } => return,
         };
+        if let Some(context) = context {
+            let origin = Origin {
+                node,
+                at_ns: snapshot.at_ns,
+            };
+            self.codecs.on_context(origin, context, &mut self.findings);
+        }
+
+        let timeout = request
+            .timeout
+            .unwrap_or(snapshot.processes[0].config.request_timeout);
+        self.deadlines
+            .on_request(snapshot, node, request.request, timeout);
+        if request.timeout.is_none() {
+            self.deadlines
+                .allow_extension(snapshot.at_ns, node, request.request);
+        }
+    }
+
+    fn watch_received(
+        &mut self,
+        snapshot: &ClusterSnapshot<'_>,
+        from: NodeId,
+        to: NodeId,
+        message: &Message,
+    ) {
         match *message {
             Message::Forward(
                 ForwardMessage::Offer {
@@ -73,7 +75,11 @@ impl Oracle {
             }
             Message::Link(LinkMessage::InTransit { .. }) => self.deadlines.on_in_transit(snapshot.at_ns, to),
             Message::Reap(ReapMessage::Ask { op, fence, .. }) => self.fences.on_question(to, from, op, fence),
-            Message::Membership(MembershipMessage::Greeting { mine, yours, .. }) if is_heard() => {
+            Message::Membership(MembershipMessage::Greeting { mine, yours, .. })
+                if snapshot
+                    .status(to)
+                    .is_some_and(|status| !status.cluster().is_gone(from)) =>
+            {
                 self.old_copies
                     .on_greeting_received(snapshot.at_ns, from, to, mine, yours);
             }
@@ -87,30 +93,11 @@ impl Oracle {
             at_ns: snapshot.at_ns,
         };
         let findings = &mut self.findings;
+
         match output {
             Output::Send { to, message } => {
                 self.codecs.on_message(origin, message, findings);
-                match message {
-                    Message::Forward(ForwardMessage::Offer {
-                        request,
-                        key,
-                        time_left,
-                        ..
-                    }) if !time_left.is_zero() => {
-                        self.deadlines
-                            .on_begun(snapshot, node, *request, key, *time_left, findings);
-                    }
-                    Message::Replica(ReplicaMessage::Held { mark, .. }) => {
-                        super::requests::durable::check_mark(snapshot, node, mark.commits, findings);
-                    }
-                    Message::Reap(ReapMessage::Agree { op, keys, .. }) => {
-                        self.fences.on_agreement(node, *to, *op, keys);
-                    }
-                    Message::Membership(MembershipMessage::Greeting { yours, .. }) => {
-                        self.old_copies.on_greeting_sent(node, *to, *yours);
-                    }
-                    _ => {}
-                }
+                self.watch_sent(snapshot, node, *to, message);
             }
             Output::Storage(request) => match &request.op {
                 StorageOp::Apply { key, update } if let Some(write) = update.write() => {
@@ -122,7 +109,7 @@ impl Oracle {
                     update: Update::Merge { .. },
                 } => {
                     let may_have_forgotten =
-                        || self.known.losses.has_lost(node) || self.in_doubt.contains(&node);
+                        || self.known.losses.has_lost(node) || self.in_doubt.contains(node);
                     self.fences
                         .on_merge(snapshot.at_ns, node, key, may_have_forgotten, findings);
                 }
@@ -146,6 +133,31 @@ impl Oracle {
             }
             Output::Event(Event::OldCopy { .. } | Event::PartitionRecovered { .. }) => {
                 self.old_copies.on_noticed(node);
+            }
+            _ => {}
+        }
+    }
+
+    fn watch_sent(&mut self, snapshot: &ClusterSnapshot<'_>, from: NodeId, to: NodeId, message: &Message) {
+        let findings = &mut self.findings;
+        match message {
+            Message::Forward(ForwardMessage::Offer {
+                request,
+                key,
+                time_left,
+                ..
+            }) if !time_left.is_zero() => {
+                self.deadlines
+                    .on_begun(snapshot, from, *request, key, *time_left, findings);
+            }
+            Message::Replica(ReplicaMessage::Held { mark, .. }) => {
+                durable::check_mark(snapshot, from, mark.commits, findings);
+            }
+            Message::Reap(ReapMessage::Agree { op, keys, .. }) => {
+                self.fences.on_agreement(from, to, *op, keys);
+            }
+            Message::Membership(MembershipMessage::Greeting { yours, .. }) => {
+                self.old_copies.on_greeting_sent(from, to, *yours);
             }
             _ => {}
         }

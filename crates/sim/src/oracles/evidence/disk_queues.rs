@@ -14,6 +14,9 @@ use cartwheel_core::storage::Ticket;
 use crate::scenario::file::Scenario;
 use crate::util::node_index::NodeIndex;
 
+/// Each access has a weight of one in this many in the moving average of their durations.
+const AVERAGE_WINDOW: u64 = 32;
+
 #[derive(Clone, Copy, Debug)]
 pub enum Access {
     Read,
@@ -36,24 +39,42 @@ pub struct DiskQueues {
 
 #[derive(Clone, Debug, Default)]
 struct Queue {
+    /// The operations in flight, in the order of their tickets, with the time of their submission.
     waiting: VecDeque<(Ticket, u64)>,
+    /// The periods in which the real queue was long.
     long: Vec<RangeInclusive<u64>>,
+    /// When the ideal queue will be empty.
     ideal_empty_ns: u64,
     is_strained: bool,
+}
+
+impl Queue {
+    /// Removes an operation, and returns when it was submitted.
+    fn remove(&mut self, ticket: Ticket) -> Option<u64> {
+        if let Some((_, since_ns)) = self.waiting.pop_front_if(|(first, _)| *first == ticket) {
+            return Some(since_ns);
+        }
+
+        let index = self
+            .waiting
+            .binary_search_by_key(&ticket, |(ticket, _)| *ticket)
+            .ok()?;
+        self.waiting.remove(index).map(|(_, since_ns)| since_ns)
+    }
 }
 
 impl DiskQueues {
     pub fn new(scenario: &Scenario) -> Self {
         let cluster = &scenario.cluster;
         let timeout_ns = scenario.cluster.request_timeout.ns();
-        let wait_max = scenario
-            .further
-            .cluster
-            .storage_wait_max
-            .filter(|wait| !wait.is_zero());
+        let wait_max_ns = match scenario.further.cluster.storage_wait_max {
+            Some(wait) if !wait.is_zero() => wait.ns().min(timeout_ns),
+            _ => timeout_ns / 5,
+        };
+
         Self {
             timeout_ns,
-            long_ns: wait_max.map_or(timeout_ns / 5, |wait| wait.ns().min(timeout_ns)) / 8,
+            long_ns: wait_max_ns / 8,
             is_one_device: scenario.disk.device.is_some(),
             disks: vec![Queue::default(); (cluster.nodes + cluster.spares) as usize],
             ..Self::default()
@@ -67,18 +88,10 @@ impl DiskQueues {
     pub fn on_completed(&mut self, now_ns: u64, node: NodeIndex, ticket: Ticket) {
         let long_ns = self.long_ns;
         let queue = &mut self.disks[node.position()];
-        let completed = queue
-            .waiting
-            .pop_front_if(|(first, _)| *first == ticket)
-            .or_else(|| {
-                queue.waiting.remove(
-                    queue
-                        .waiting
-                        .binary_search_by_key(&ticket, |(ticket, _)| *ticket)
-                        .ok()?,
-                )
-            });
-        let Some((_, since_ns)) = completed else { return };
+        let Some(since_ns) = queue.remove(ticket) else {
+            return;
+        };
+
         self.times.note(since_ns, long_ns.min(now_ns - since_ns));
         if now_ns - since_ns >= long_ns {
             // Peers remember a rejection for a short while.
@@ -95,13 +108,16 @@ impl DiskQueues {
     /// Records a disk operation. `access` is `None` for a sync.
     pub fn on_work(&mut self, now_ns: u64, node: NodeIndex, access: Option<Access>, takes_ns: u64) {
         self.times.note(now_ns, takes_ns);
-        if let Some(cost_ns) = access.map(|access| &mut self.costs_ns[access as usize]) {
+
+        if let Some(access) = access {
+            let cost_ns = &mut self.costs_ns[access as usize];
             *cost_ns = if *cost_ns == 0 {
                 takes_ns
             } else {
-                (*cost_ns * 31 + takes_ns) / 32
+                (*cost_ns * (AVERAGE_WINDOW - 1) + takes_ns) / AVERAGE_WINDOW
             };
         }
+
         if takes_ns >= self.long_ns && (access.is_some() || self.is_one_device) {
             self.occupy(now_ns, node, now_ns + 2 * takes_ns);
         }
@@ -122,12 +138,13 @@ impl DiskQueues {
         }
     }
 
+    /// Keeps the ideal disk of `node` busy until at least `until_ns`.
     fn occupy(&mut self, now_ns: u64, node: NodeIndex, until_ns: u64) {
-        let long_ns = self.long_ns;
         let queue = &mut self.disks[node.position()];
-        queue.is_strained =
-            (queue.is_strained && queue.ideal_empty_ns >= now_ns) || until_ns >= now_ns + long_ns;
+        let is_still_strained = queue.is_strained && queue.ideal_empty_ns >= now_ns;
+        queue.is_strained = is_still_strained || until_ns >= now_ns + self.long_ns;
         queue.ideal_empty_ns = queue.ideal_empty_ns.max(until_ns);
+
         if queue.is_strained {
             add_period(&mut self.strains, now_ns, queue.ideal_empty_ns);
         }
@@ -140,7 +157,7 @@ impl DiskQueues {
 
     pub fn add_to(&self, now_ns: u64, internals: &mut Internals) {
         for (node, queue) in NodeIndex::all(self.disks.len()).zip(&self.disks) {
-            let lasting = queue
+            let ongoing = queue
                 .waiting
                 .front()
                 .filter(|(_, since_ns)| now_ns - since_ns >= self.long_ns);
@@ -148,7 +165,8 @@ impl DiskQueues {
                 .long
                 .iter()
                 .cloned()
-                .chain(lasting.map(|(_, since_ns)| *since_ns..=now_ns));
+                .chain(ongoing.map(|(_, since_ns)| *since_ns..=now_ns));
+
             let part = Part::Node(node.number());
             internals.long_queues.extend(periods.map(|period| Outage {
                 part,
@@ -156,23 +174,21 @@ impl DiskQueues {
                 is_total: false,
             }));
         }
+
         internals.strains = self.strains.clone();
         internals.disk_times = self.times.clone();
     }
 
     pub fn forget_before(&mut self, at_ns: u64) {
-        for periods in self
-            .disks
-            .iter_mut()
-            .map(|queue| &mut queue.long)
-            .chain([&mut self.strains])
-        {
-            periods.retain(|period| *period.end() >= at_ns);
+        for queue in &mut self.disks {
+            queue.long.retain(|period| *period.end() >= at_ns);
         }
+        self.strains.retain(|period| *period.end() >= at_ns);
         self.times.forget_before(at_ns);
     }
 }
 
+/// Appends a period, or merges it into the last one if they overlap.
 fn add_period(periods: &mut Vec<RangeInclusive<u64>>, from_ns: u64, until_ns: u64) {
     match periods.last_mut() {
         Some(last) if *last.end() >= from_ns => {

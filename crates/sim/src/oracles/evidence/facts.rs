@@ -76,6 +76,7 @@ impl Facts {
             peers: vec![PeerFacts::default(); nodes],
             ..NodeFacts::default()
         };
+
         Self {
             queues: DiskQueues::new(scenario),
             hang_ns: cluster.request_timeout.ns() / 6,
@@ -108,10 +109,10 @@ impl Facts {
     /// Returns the start of a stall whose backlog the disk may still be processing, or `now_ns` if there is
     /// none.
     pub fn stall_began_ns(&self, now_ns: u64, node: NodeIndex) -> u64 {
-        let stall = self.nodes[node.position()].stall.as_ref();
-        stall
-            .filter(|stall| stall.end.saturating_add(self.hang_ns) >= now_ns)
-            .map_or(now_ns, |stall| stall.start)
+        match &self.nodes[node.position()].stall {
+            Some(stall) if stall.end.saturating_add(self.hang_ns) >= now_ns => stall.start,
+            _ => now_ns,
+        }
     }
 
     pub fn was_recovering(&self, since_ns: u64, node: NodeIndex) -> bool {
@@ -126,6 +127,7 @@ impl Facts {
     pub fn on_fault(&mut self, now_ns: u64, fault: &Fault, end_ns: u64) {
         let lasts_ns = fault.lasts_ns().unwrap_or(0);
         let until_ns = now_ns.saturating_add(lasts_ns).min(end_ns).max(now_ns);
+
         match *fault {
             Fault::DiskStall { node, .. } => self.on_stall(NodeIndex::from_number(node), now_ns, until_ns),
             Fault::DiskFull { node, .. } => {
@@ -145,6 +147,7 @@ impl Facts {
             // Scans are the cluster's own choice, so they excuse nothing.
             Some(_) => return,
         };
+
         if takes_ns > self.hang_ns {
             self.on_stall(node, now_ns, now_ns + takes_ns);
         } else {
@@ -155,12 +158,11 @@ impl Facts {
     fn on_stall(&mut self, node: NodeIndex, now_ns: u64, until_ns: u64) {
         let began_ns = self.stall_began_ns(now_ns, node);
         let stall = &mut self.nodes[node.position()].stall;
-        *stall = Some(
-            began_ns
-                ..stall
-                    .as_ref()
-                    .map_or(until_ns, |previous| previous.end.max(until_ns)),
-        );
+        let ends_ns = stall
+            .as_ref()
+            .map_or(until_ns, |previous| previous.end.max(until_ns));
+        *stall = Some(began_ns..ends_ns);
+
         self.on_disk_fault(node, now_ns, until_ns);
     }
 
@@ -190,6 +192,7 @@ impl Facts {
         if is_disturbed && self.service.has_had_fault() {
             self.on_disturbance(now_ns, now_ns);
         }
+
         self.hint_room.inspect(snapshot);
     }
 
@@ -202,20 +205,25 @@ impl Facts {
     }
 
     pub fn on_input(&mut self, snapshot: &ClusterSnapshot<'_>, node: NodeIndex, input: &Input) {
-        let (now_ns, Some(status)) = (snapshot.at_ns, snapshot.status(node.id())) else {
+        let now_ns = snapshot.at_ns;
+        let Some(status) = snapshot.status(node.id()) else {
             return;
         };
         if status.recovering() > 0 {
             self.nodes[node.position()].recovering_ns = Some(now_ns);
         }
+
         let Input::Peer { from, message } = input else {
             return;
         };
         let from = NodeIndex::from_id(*from);
+
         // Link events come from the node's own link layer, although they carry the peer's ID.
         if !matches!(message, Message::Link(_)) {
             self.end_suspicion(now_ns, node, from);
         }
+
+        // After a restart, a peer's reply cannot count until the node has compared their cluster states.
         if let Message::Replica(ReplicaMessage::ReadReply { .. } | ReplicaMessage::DigestReply { .. }) =
             message
             && snapshot.processes[node.position()].starts > 1
@@ -223,6 +231,7 @@ impl Facts {
         {
             self.peer(from, node).withheld_ns = Some(now_ns);
         }
+
         let Message::Membership(message) = message else {
             return;
         };
@@ -237,25 +246,9 @@ impl Facts {
 
     pub fn on_output(&mut self, snapshot: &ClusterSnapshot<'_>, node: NodeIndex, output: &Output) {
         let now_ns = snapshot.at_ns;
-        let process = &snapshot.processes[node.position()];
         match output {
             Output::Storage(request) => self.queues.on_submitted(now_ns, node, request.ticket),
-            Output::Send {
-                to,
-                message:
-                    Message::Forward(ForwardMessage::Proceed { key, .. } | ForwardMessage::Request { key, .. }),
-            } => {
-                self.note(now_ns, key, KeyFact::PassedOn(node, NodeIndex::from_id(*to)));
-            }
-            Output::Send {
-                to,
-                message: Message::Replica(ReplicaMessage::ReadReply { result: Err(_), .. }),
-            } => {
-                let peer = self.peer(node, NodeIndex::from_id(*to));
-                if (process.starts > 1 && !peer.is_compared) || !process.takes_part(now_ns) {
-                    peer.withheld_ns = Some(now_ns);
-                }
-            }
+            Output::Send { to, message } => self.on_sent(snapshot, node, NodeIndex::from_id(*to), message),
             Output::Event(Event::Suspected { node: peer }) => {
                 self.peer(node, NodeIndex::from_id(*peer))
                     .suspected_since_ns
@@ -266,10 +259,26 @@ impl Facts {
             }
             // The node starts over, as after a restart.
             Output::Event(Event::OldDataKept | Event::OldCopy { .. }) => {
-                self.nodes[node.position()]
-                    .peers
-                    .iter_mut()
-                    .for_each(|peer| peer.is_compared = false);
+                for peer in &mut self.nodes[node.position()].peers {
+                    peer.is_compared = false;
+                }
+            }
+            _ => {}
+        }
+    }
+
+    fn on_sent(&mut self, snapshot: &ClusterSnapshot<'_>, node: NodeIndex, to: NodeIndex, message: &Message) {
+        let now_ns = snapshot.at_ns;
+        match message {
+            Message::Forward(ForwardMessage::Proceed { key, .. } | ForwardMessage::Request { key, .. }) => {
+                self.note(now_ns, key, KeyFact::PassedOn(node, to));
+            }
+            Message::Replica(ReplicaMessage::ReadReply { result: Err(_), .. }) => {
+                let process = &snapshot.processes[node.position()];
+                let peer = self.peer(node, to);
+                if (process.starts > 1 && !peer.is_compared) || !process.takes_part(now_ns) {
+                    peer.withheld_ns = Some(now_ns);
+                }
             }
             _ => {}
         }
@@ -285,19 +294,20 @@ impl Facts {
         }
     }
 
+    /// Returns the facts that the checkers need, treating ongoing periods as ending at `now_ns`.
     pub fn internals(&self, now_ns: u64) -> Internals {
         let mut internals = Internals::default();
         internals.disk_faults = self.disk_faults.clone();
         internals.suspicions = self.suspicions.clone();
-        let all = || NodeIndex::all(self.nodes.len());
-        for (node, facts) in all().zip(&self.nodes) {
-            let lasting = |(peer, peer_facts): (_, &PeerFacts)| {
-                Some(suspicion(node, peer, peer_facts.suspected_since_ns?, now_ns))
-            };
-            internals
-                .suspicions
-                .extend(all().zip(&facts.peers).filter_map(lasting));
+
+        for (node, facts) in NodeIndex::all(self.nodes.len()).zip(&self.nodes) {
+            for (peer, peer_facts) in NodeIndex::all(self.nodes.len()).zip(&facts.peers) {
+                if let Some(since_ns) = peer_facts.suspected_since_ns {
+                    internals.suspicions.push(suspicion(node, peer, since_ns, now_ns));
+                }
+            }
         }
+
         self.queues.add_to(now_ns, &mut internals);
         internals
     }

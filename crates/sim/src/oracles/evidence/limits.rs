@@ -25,6 +25,7 @@ pub fn is_too_large(cluster: &ClusterSpec, disk: &Disk, key: &Key, update: &Upda
     let Ok((_, Change { siblings: after, .. })) = trial else {
         return false;
     };
+
     if matches!(write.value, WriteContent::Changed(_)) {
         let exceeds = |value: &DataType| {
             value.deferred().len() > deferred_max
@@ -37,19 +38,24 @@ pub fn is_too_large(cluster: &ClusterSpec, disk: &Disk, key: &Key, update: &Upda
             .iter()
             .any(|version| matches!(&version.value, Value::DataType(value) if exceeds(value)));
     }
+
+    // A record that already exceeds a limit may stay as large as it is.
     let before = disk.read(key);
-    let count = |state: &Siblings| {
-        state
-            .versions()
-            .iter()
-            .filter(|version| version.value != Value::Tombstone)
-            .count()
-    };
+    let values_max = SIBLINGS_MAX.max(count_values(before));
     let bytes_max = cluster
         .siblings_bytes_max
         .unwrap_or(u64::MAX)
         .max(before.value_bytes());
-    count(&after) > SIBLINGS_MAX.max(count(before)) || (count(&after) > 1 && after.value_bytes() > bytes_max)
+    let values = count_values(&after);
+    values > values_max || (values > 1 && after.value_bytes() > bytes_max)
+}
+
+fn count_values(state: &Siblings) -> usize {
+    state
+        .versions()
+        .iter()
+        .filter(|version| version.value != Value::Tombstone)
+        .count()
 }
 
 fn without_size_limit(update: &Update) -> Update {
@@ -69,12 +75,10 @@ pub struct HintRoom(BTreeMap<(NodeIndex, NodeId), u64>);
 
 impl HintRoom {
     pub fn on_start(&mut self, node: NodeIndex, disk: &Disk) {
-        self.0.retain(|(of, _), _| *of != node);
-        self.0.extend(
-            disk.hint_totals()
-                .into_iter()
-                .map(|(home, total)| ((node, home), total.bytes.max(total.keys))),
-        );
+        self.0.retain(|(holder, _), _| *holder != node);
+        for (home, total) in disk.hint_totals() {
+            self.0.insert((node, home), total.bytes.max(total.keys));
+        }
     }
 
     pub fn on_update(&mut self, node: NodeIndex, change: &Change) {
@@ -86,20 +90,25 @@ impl HintRoom {
     /// Resets the total for each home whose hints are gone. The node itself notices that only during hint
     /// delivery.
     pub fn inspect(&mut self, snapshot: &ClusterSnapshot<'_>) {
-        self.0.retain(|(node, home), _| {
-            snapshot
-                .disk(node.id())
-                .hint_index
-                .get(home)
-                .is_some_and(|keys| !keys.is_empty())
-                || snapshot.status(node.id()).is_some_and(|status| {
-                    !status.hints_idle() && status.hints().iter().any(|(of, _)| of == home)
-                })
-        });
+        self.0
+            .retain(|(node, home), _| may_count_hints(snapshot, node.id(), *home));
     }
 
     pub fn is_full(&self, config: &Config, home: NodeId) -> bool {
         let bytes = self.0.get(&(NodeIndex::from_id(config.node), home));
         !config.healing.hints || bytes.is_some_and(|bytes| *bytes >= config.hint_bytes_max)
     }
+}
+
+/// Returns whether `node` has hints for `home` on its disk, or is delivering hints and believes that it has.
+fn may_count_hints(snapshot: &ClusterSnapshot<'_>, node: NodeId, home: NodeId) -> bool {
+    let on_disk = snapshot.disk(node).hint_index.get(&home);
+    if on_disk.is_some_and(|keys| !keys.is_empty()) {
+        return true;
+    }
+
+    let Some(status) = snapshot.status(node) else {
+        return false;
+    };
+    !status.hints_idle() && status.hints().iter().any(|(other, _)| *other == home)
 }

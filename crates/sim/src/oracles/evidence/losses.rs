@@ -75,6 +75,7 @@ impl Losses {
         let Some(spent) = self.spent.get(key) else {
             return state.clone();
         };
+
         let is_needed = |version: &&Version| {
             truth
                 .of_version(version)

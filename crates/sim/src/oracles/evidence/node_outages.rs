@@ -27,6 +27,13 @@ struct NodeState {
     starting_since_ns: Option<u64>,
 }
 
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+enum Cause {
+    Down,
+    Paused,
+    Starting,
+}
+
 impl NodeOutages {
     pub fn new(scenario: &Scenario) -> Self {
         let nodes = scenario.cluster.nodes + scenario.cluster.spares;
@@ -34,6 +41,7 @@ impl NodeOutages {
             || scenario
                 .all_faults()
                 .any(|fault| matches!(fault, Fault::CopyBeside { .. }));
+
         let down = NodeState {
             down_since_ns: Some(0),
             ..NodeState::default()
@@ -45,34 +53,35 @@ impl NodeOutages {
         }
     }
 
-    fn add(&mut self, node: NodeIndex, from_ns: Option<u64>, until_ns: u64, is_total: bool) {
-        self.ended.extend(from_ns.map(|ns| Outage {
+    fn add(&mut self, node: NodeIndex, from_ns: u64, until_ns: u64, cause: Cause) {
+        self.ended.push(Outage {
             part: Part::Node(node.number()),
-            period: ns..=until_ns,
-            is_total,
-        }));
+            period: from_ns..=until_ns,
+            is_total: cause != Cause::Starting,
+        });
     }
 
     /// Ends all of `node`'s outages, and gives it a new state.
     fn replace(&mut self, at_ns: u64, node: NodeIndex, state: NodeState) {
         let before = std::mem::replace(&mut self.nodes[node.position()], state);
-        self.add(node, before.down_since_ns, at_ns, true);
-        self.add(node, before.starting_since_ns, at_ns, false);
+        if let Some(since_ns) = before.down_since_ns {
+            self.add(node, since_ns, at_ns, Cause::Down);
+        }
+        if let Some(since_ns) = before.starting_since_ns {
+            self.add(node, since_ns, at_ns, Cause::Starting);
+        }
     }
 
     pub fn on_stop(&mut self, at_ns: u64, node: NodeIndex) {
-        self.replace(
-            at_ns,
-            node,
-            NodeState {
-                down_since_ns: Some(at_ns),
-                ..NodeState::default()
-            },
-        );
+        let down = NodeState {
+            down_since_ns: Some(at_ns),
+            ..NodeState::default()
+        };
+        self.replace(at_ns, node, down);
     }
 
     pub fn on_pause(&mut self, at_ns: u64, node: NodeIndex, until_ns: u64) {
-        self.add(node, Some(at_ns), until_ns, true);
+        self.add(node, at_ns, until_ns, Cause::Paused);
     }
 
     /// Called when the node detects that its disk is stale, and starts over as after a restart.
@@ -88,21 +97,16 @@ impl NodeOutages {
     pub fn on_input(&mut self, snapshot: &ClusterSnapshot<'_>, node: NodeIndex) {
         let at_ns = snapshot.at_ns;
         let state = &self.nodes[node.position()];
-        let serves = || {
-            snapshot.processes[node.position()]
-                .status()
-                .is_some_and(|status| status.serves())
-        };
+        let process = &snapshot.processes[node.position()];
+
         if state.down_since_ns.is_some() {
-            self.replace(
-                at_ns,
-                node,
-                NodeState {
-                    starting_since_ns: Some(at_ns),
-                    ..NodeState::default()
-                },
-            );
-        } else if state.starting_since_ns.is_some() && serves() {
+            let starting = NodeState {
+                starting_since_ns: Some(at_ns),
+                ..NodeState::default()
+            };
+            self.replace(at_ns, node, starting);
+        } else if state.starting_since_ns.is_some() && process.status().is_some_and(|status| status.serves())
+        {
             self.replace(at_ns, node, NodeState::default());
         }
     }
@@ -114,36 +118,33 @@ impl NodeOutages {
         let Some((status, up_ns)) = process.status().zip(process.up_since(snapshot.at_ns)) else {
             return;
         };
+
         // A first start waits for other nodes, however long they take.
         let is_new = process.starts == 1 && self.is_starting(node);
         if status.serves() || is_new || self.has_clones {
             return;
         }
+
         let waited = snapshot
             .monotonic_time(node.id())
             .since(process.clock.read(up_ns).monotonic);
-        if waited > process.config.start_wait + process.config.gossip_interval
-            && status
-                .cluster()
-                .members
-                .get(&node.id())
-                .is_some_and(|own| own.status == MemberStatus::Member)
-        {
-            findings.add(
-                Promise::RingConverge,
-                found(ViolationKind::Other, node.id(), snapshot.at_ns),
-                || {
-                    let [at, up] = [snapshot.at_ns, up_ns].map(seconds);
-                    format!("{node} does not serve at {at}, although it has run on an intact disk since {up}")
-                },
-            );
+        let own = status.cluster().members.get(&node.id());
+        let is_member = own.is_some_and(|own| own.status == MemberStatus::Member);
+        if is_member && waited > process.config.start_wait + process.config.gossip_interval {
+            let facts = found(ViolationKind::Other, node.id(), snapshot.at_ns);
+            findings.add(Promise::RingConverge, facts, || {
+                let [at, up] = [snapshot.at_ns, up_ns].map(seconds);
+                format!("{node} does not serve at {at}, although it has run on an intact disk since {up}")
+            });
         }
     }
 
     /// Returns all outages, treating ongoing ones as ending at `at_ns`.
     pub fn until(&self, at_ns: u64) -> Vec<Outage> {
         let mut all = self.clone();
-        NodeIndex::all(self.nodes.len()).for_each(|node| all.replace(at_ns, node, NodeState::default()));
+        for node in NodeIndex::all(self.nodes.len()) {
+            all.replace(at_ns, node, NodeState::default());
+        }
         all.ended
     }
 

@@ -16,20 +16,24 @@ use cartwheel_core::{AdminOp, Key, Status};
 use crate::util::lookup::Lookup;
 use crate::world::cluster_snapshot::ClusterSnapshot;
 
+/// The end of a period that is not over yet.
+const OPEN_END: u64 = u64::MAX;
+
 #[derive(Clone, Debug, Default)]
 pub struct OneValueBuckets {
+    /// Whether the cluster's default policy makes all buckets single-valued.
     is_default: bool,
-    /// When each bucket was single-valued. A period ends at `u64::MAX` until all nodes keep siblings again.
+    /// When each bucket was single-valued. A period has an [`OPEN_END`] until all nodes keep siblings again.
     periods: BTreeMap<Vec<u8>, RangeInclusive<u64>>,
     /// Since when a bucket type, or any of its buckets, may be single-valued. Only applications use typed
     /// buckets this way.
     types: BTreeMap<Vec<u8>, u64>,
-    keys: Lookup<Key, Rivalry>,
+    keys: Lookup<Key, SafeVersions>,
 }
 
 /// The versions of a key that no other version can have displaced.
 #[derive(Clone, Debug, Default)]
-struct Rivalry {
+struct SafeVersions {
     latest: Option<WallTime>,
     last_write: Option<WriteId>,
     /// The last version if it also has the latest timestamp, and all versions written after the bucket's
@@ -62,18 +66,14 @@ impl OneValueBuckets {
     }
 
     pub fn on_request(&mut self, at_ns: u64, op: &AdminOp) {
-        let keeps_one = |props: &Props| {
-            props.last_write_wins == Some(true)
-                || props.allow_mult == Some(false)
-                || props.write_once == Some(true)
-        };
-        self.keys.change_each(|rivalry| rivalry.safe.clear());
+        self.keys.change_each(|versions| versions.safe.clear());
+
         match op {
             AdminOp::SetProps { bucket, props }
-                if keeps_one(props) && bucket.bucket_type == Key::DEFAULT_TYPE =>
+                if asks_for_one_value(props) && bucket.bucket_type == Key::DEFAULT_TYPE =>
             {
                 let period = self.periods.entry(bucket.name.clone()).or_insert(at_ns..=at_ns);
-                *period = *period.start()..=u64::MAX;
+                *period = *period.start()..=OPEN_END;
             }
             AdminOp::SetProps {
                 bucket: Bucket {
@@ -83,7 +83,7 @@ impl OneValueBuckets {
             }
             | AdminOp::CreateType { name, props }
             | AdminOp::SetTypeProps { name, props }
-                if keeps_one(props) =>
+                if asks_for_one_value(props) =>
             {
                 self.types.entry(name.clone()).or_insert(at_ns);
             }
@@ -96,18 +96,17 @@ impl OneValueBuckets {
     pub fn inspect(&mut self, snapshot: &ClusterSnapshot<'_>) {
         for (bucket, period) in &mut self.periods {
             let key = Key::new(bucket, b"any");
-            let mut statuses = snapshot.remaining().map(|process| process.status());
-            let is_open = *period.end() == u64::MAX;
-            let keeps_one = statuses.any(|status| {
-                status.map_or(is_open, |status| {
-                    status.effective_props_of_key(&key).policy != Policy::KeepSiblings
-                })
+            let is_open = *period.end() == OPEN_END;
+            let keeps_one = snapshot.remaining().any(|process| match process.status() {
+                Some(status) => keeps_one_value(&status, &key),
+                None => is_open,
             });
+
             if keeps_one && !is_open {
-                self.keys.change_each(|rivalry| rivalry.safe.clear());
+                self.keys.change_each(|versions| versions.safe.clear());
             }
             let end_ns = if keeps_one {
-                u64::MAX
+                OPEN_END
             } else {
                 snapshot.at_ns.min(*period.end())
             };
@@ -116,59 +115,75 @@ impl OneValueBuckets {
     }
 
     /// Called when a coordinator creates a version of `key`.
-    pub fn on_version(&mut self, key: &Key, (write, dot): (Option<WriteId>, Dot), written_at: WallTime) {
+    pub fn on_version(&mut self, key: &Key, write: Option<WriteId>, dot: Dot, written_at: WallTime) {
         let is_over = self.is_over(key);
-        let rivalry = self.keys.get_or_default(key.clone());
+        let versions = self.keys.get_or_default(key.clone());
+
+        // While the bucket is single-valued, the new version may displace all earlier ones.
         let kept = if is_over { SAFE_VERSIONS_MAX } else { 0 };
-        rivalry.safe.drain(..rivalry.safe.len().saturating_sub(kept));
+        versions.safe.drain(..versions.safe.len().saturating_sub(kept));
+
         // An earlier attempt of a retried write may have been displaced.
-        if write > rivalry.last_write && (is_over || Some(written_at) > rivalry.latest) {
-            rivalry.safe.push_back((write, dot));
+        if write > versions.last_write && (is_over || Some(written_at) > versions.latest) {
+            versions.safe.push_back((write, dot));
         }
-        rivalry.latest = rivalry.latest.max(Some(written_at));
-        rivalry.last_write = rivalry.last_write.max(write);
+
+        versions.latest = versions.latest.max(Some(written_at));
+        versions.last_write = versions.last_write.max(write);
     }
 
     /// Called when `node` uses `key`. A late message or a stale disk can briefly bring the setting back
     /// between two inspections.
     pub fn on_use(&mut self, snapshot: &ClusterSnapshot<'_>, node: NodeId, key: &Key) {
-        let keeps_one =
-            |status: Status<'_>| status.effective_props_of_key(key).policy != Policy::KeepSiblings;
-        if self.is_over(key) && snapshot.status(node).is_some_and(keeps_one) {
+        if self.is_over(key)
+            && let Some(status) = snapshot.status(node)
+            && keeps_one_value(&status, key)
+        {
             self.inspect(snapshot);
         }
     }
 
     fn is_over(&self, key: &Key) -> bool {
-        self.period(key).is_some_and(|period| *period.end() < u64::MAX)
+        self.period(key).is_some_and(|period| *period.end() != OPEN_END)
     }
 
     /// Returns whether the bucket may have dropped what is `missing` in favour of a concurrent version.
     pub fn may_have_dropped(&self, key: &Key, missing: Missing<'_>) -> bool {
-        let safe = || self.keys.get(key).into_iter().flat_map(|rivalry| &rivalry.safe);
+        if !self.contains(key) {
+            return false;
+        }
+
+        let safe = || self.keys.get(key).into_iter().flat_map(|versions| &versions.safe);
         let is_safe = |dot| safe().any(|(_, safe)| *safe == dot);
-        self.contains(key)
-            && !match missing {
-                Missing::Write(write) => safe().any(|(safe, _)| *safe == Some(write)),
-                Missing::State(state) => state.versions().iter().all(|version| is_safe(version.dot)),
-                Missing::Dot(dot) => is_safe(dot),
-            }
+        match missing {
+            Missing::Write(write) => safe().all(|(safe, _)| *safe != Some(write)),
+            Missing::State(state) => state.versions().iter().any(|version| !is_safe(version.dot)),
+            Missing::Dot(dot) => !is_safe(dot),
+        }
     }
 
     /// Returns when `key`'s bucket was single-valued, or `None` if it has always kept siblings.
     pub fn period(&self, key: &Key) -> Option<RangeInclusive<u64>> {
-        let of_type = if self.is_default {
-            Some(0)
+        if self.is_default {
+            Some(0..=OPEN_END)
+        } else if let Some(since_ns) = self.types.get(key.bucket_type()) {
+            Some(*since_ns..=OPEN_END)
         } else {
-            self.types.get(key.bucket_type()).copied()
-        };
-        of_type
-            .map(|since_ns| since_ns..=u64::MAX)
-            .or_else(|| self.periods.get(key.bucket()).cloned())
+            self.periods.get(key.bucket()).cloned()
+        }
     }
 
     /// Returns whether the bucket of `key` may have kept a single value at any time.
     pub fn contains(&self, key: &Key) -> bool {
         self.period(key).is_some()
     }
+}
+
+fn asks_for_one_value(props: &Props) -> bool {
+    props.last_write_wins == Some(true) || props.allow_mult == Some(false) || props.write_once == Some(true)
+}
+
+/// Returns whether the node with `status` currently keeps a single value of `key`.
+fn keeps_one_value(status: &Status<'_>, key: &Key) -> bool {
+    status.effective_props_of_key(key).policy != Policy::KeepSiblings
 }

@@ -17,6 +17,7 @@ pub struct ReplicaRequests(Vec<NodeRequests>);
 /// start.
 #[derive(Debug, Default)]
 struct NodeRequests {
+    /// The operation number of the first entry in `requests`.
     first: u64,
     requests: VecDeque<Option<ReplicaRequest>>,
 }
@@ -45,6 +46,7 @@ impl ReplicaRequests {
             | ReplicaMessage::WriteReply { .. }
             | ReplicaMessage::Held { .. } => return,
         };
+
         if let Some(entry @ None) = self.node_requests(from).entry(op.0) {
             let key = key.clone();
             let state = state.cloned();
@@ -59,10 +61,8 @@ impl ReplicaRequests {
 
     pub fn get(&self, by: NodeId, op: OpId) -> Option<&ReplicaRequest> {
         let node_requests = self.0.get(by.0 as usize)?;
-        node_requests
-            .requests
-            .get(usize::try_from(op.0.checked_sub(node_requests.first)?).ok()?)?
-            .as_ref()
+        let index = usize::try_from(op.0.checked_sub(node_requests.first)?).ok()?;
+        node_requests.requests.get(index)?.as_ref()
     }
 
     pub fn on_acknowledgement(&mut self, node: NodeId, op: OpId, from: NodeId) {
@@ -72,6 +72,7 @@ impl ReplicaRequests {
         let Some(index) = op.0.checked_sub(node_requests.first) else {
             return;
         };
+
         if let Some(Some(request)) = node_requests.requests.get_mut(index as usize)
             && !request.acknowledged_by.contains(&from)
         {
@@ -86,21 +87,12 @@ impl ReplicaRequests {
         node: NodeId,
         from: NodeId,
         key: &Key,
-        (state, policy): (&Siblings, Policy),
+        state: &Siblings,
+        policy: Policy,
     ) -> bool {
-        let requests = self
-            .0
-            .get(node.0 as usize)
-            .into_iter()
-            .flat_map(|node| node.requests.iter().rev());
-        requests.flatten().any(|request| {
-            request.acknowledged_by.contains(&from)
-                && request.key == *key
-                && request
-                    .state
-                    .as_ref()
-                    .is_some_and(|sent| is_shown_as(&sent.visible(policy), state))
-        })
+        self.acknowledged(node, from, key)
+            .filter_map(|request| request.state.as_ref())
+            .any(|sent| is_shown_as(&sent.visible(policy), state))
     }
 
     /// Returns when `node` sent the last request for `state` of `key` that `from` acknowledged.
@@ -111,12 +103,18 @@ impl ReplicaRequests {
         key: &Key,
         state: &Siblings,
     ) -> Option<u64> {
-        let mut requests = self.0.get(node.0 as usize)?.requests.iter().rev().flatten();
-        let last = requests.find(|request| request.acknowledged_by.contains(&from) && request.key == *key)?;
-        last.state
-            .as_ref()
-            .is_none_or(|sent| sent.is_same_set(state))
-            .then_some(last.at_ns)
+        let last = self.acknowledged(node, from, key).next()?;
+        let is_for_state = last.state.as_ref().is_none_or(|sent| sent.is_same_set(state));
+        is_for_state.then_some(last.at_ns)
+    }
+
+    /// Returns `node`'s requests for `key` that `from` has acknowledged, newest first.
+    fn acknowledged(&self, node: NodeId, from: NodeId, key: &Key) -> impl Iterator<Item = &ReplicaRequest> {
+        let of_node = self.0.get(node.0 as usize).into_iter();
+        of_node
+            .flat_map(|node| node.requests.iter().rev())
+            .flatten()
+            .filter(move |request| request.acknowledged_by.contains(&from) && request.key == *key)
     }
 
     /// Forgets `node`'s requests, because it uses different operation numbers after a restart.
@@ -143,15 +141,21 @@ impl NodeRequests {
             self.requests.clear();
             self.first = op;
         }
+
         let missing = usize::try_from(self.first.saturating_sub(op))
             .ok()
             .filter(|missing| *missing <= OPERATIONS_MAX)?;
-        (0..missing).for_each(|_| self.requests.push_front(None));
+        for _ in 0..missing {
+            self.requests.push_front(None);
+        }
         self.first -= missing as u64;
+
         let index = usize::try_from(op - self.first).ok()?;
         if self.requests.len() <= index {
             self.requests.resize_with(index + 1, || None);
         }
+
+        // The entry of `op` must stay, even if that exceeds the limit.
         let excess = self.requests.len().saturating_sub(OPERATIONS_MAX).min(index);
         self.requests.drain(..excess);
         self.first += excess as u64;
@@ -161,18 +165,25 @@ impl NodeRequests {
 
 /// Returns whether `shown` equals `sent`, apart from values that expired in between.
 fn is_shown_as(sent: &Siblings, shown: &Siblings) -> bool {
-    let is_same = |(sent, shown): (&Version, &Version)| {
-        sent == shown
-            || (shown.has_expired()
-                && *shown
-                    == Version {
-                        value: Value::Tombstone,
-                        ..sent.clone()
-                    })
+    if sent == shown {
+        return true;
+    }
+
+    let mut pairs = sent.versions().iter().zip(shown.versions());
+    sent.versions().len() == shown.versions().len()
+        && pairs.all(|(sent, shown)| sent == shown || is_expired_form(sent, shown))
+}
+
+/// Returns whether `shown` is the tombstone that `sent` leaves when it expires.
+fn is_expired_form(sent: &Version, shown: &Version) -> bool {
+    if !shown.has_expired() {
+        return false;
+    }
+    let tombstone = Version {
+        value: Value::Tombstone,
+        ..sent.clone()
     };
-    sent == shown
-        || (sent.versions().len() == shown.versions().len()
-            && sent.versions().iter().zip(shown.versions()).all(is_same))
+    *shown == tombstone
 }
 
 #[cfg(test)]
@@ -198,10 +209,10 @@ mod tests {
         let mut requests = ReplicaRequests::default();
         requests.on_message(5, node, &write(100, &state));
         requests.on_message(6, node, &write(102, &state));
-        assert!(!requests.has_acknowledged(node, peer, &key(), (&state, Policy::KeepSiblings)));
+        assert!(!requests.has_acknowledged(node, peer, &key(), &state, Policy::KeepSiblings));
         requests.on_acknowledgement(node, OpId(100), peer);
-        assert!(requests.has_acknowledged(node, peer, &key(), (&state, Policy::KeepSiblings)));
-        assert!(!requests.has_acknowledged(node, peer, &key(), (&Siblings::default(), Policy::KeepSiblings)));
+        assert!(requests.has_acknowledged(node, peer, &key(), &state, Policy::KeepSiblings));
+        assert!(!requests.has_acknowledged(node, peer, &key(), &Siblings::default(), Policy::KeepSiblings));
         assert!(requests.get(node, OpId(101)).is_none() && requests.get(node, OpId(99)).is_none());
     }
 

@@ -14,9 +14,25 @@ use crate::workload::{Clients, FinishedRequest};
 #[derive(Debug, Default)]
 pub(crate) struct RequestSamples {
     first_stale_read: Option<Violation>,
-    /// For each reason, the number of failures and samples of the 1st, 2nd, 4th, 8th and so on.
-    failures: BTreeMap<&'static str, (u64, Vec<Violation>)>,
+    /// The failed requests, by their reason.
+    failures: BTreeMap<&'static str, Failures>,
+    /// The slowest request, with its duration.
     slowest: Option<(u64, Violation)>,
+}
+
+#[derive(Debug, Default)]
+struct Failures {
+    count: u64,
+    /// The 1st, 2nd, 4th, 8th failure and so on.
+    samples: Vec<Violation>,
+}
+
+impl Failures {
+    /// Returns the last sample within the first two thirds of the failures.
+    fn middle(&self) -> Violation {
+        let index = (self.count * 2 / 3).max(1).ilog2();
+        self.samples[index as usize].clone()
+    }
 }
 
 impl RequestSamples {
@@ -28,53 +44,49 @@ impl RequestSamples {
         (now_ns, request): (u64, &FinishedRequest),
         missed: Option<WriteId>,
     ) {
-        let FinishedRequest {
-            client,
-            node,
-            key,
-            kind,
-            outcome,
-            ..
-        } = *request;
-        let sample = |of, check, what: String| {
+        let sample = |violation_kind, check, what: String| {
+            let kind = request.kind;
             let name = request_name(request.request);
-            let key = clients.key_name(key);
-            let facts = Violation::of(of)
+            let key = clients.key_name(request.key);
+            let at = seconds(now_ns);
+            Violation::of(violation_kind)
                 .key(key)
                 .request(request.request.0)
-                .at_ns(now_ns);
-            let facts = facts.client(client as u32 + 1).node(node as u32 + 1);
-            facts.found_by(
-                check,
-                format!("the {kind} {name} of {key} {what} at {}", seconds(now_ns)),
-            )
+                .at_ns(now_ns)
+                .client(request.client as u32 + 1)
+                .node(request.node as u32 + 1)
+                .found_by(check, format!("the {kind} {name} of {key} {what} at {at}"))
         };
-        if let (Some(write), Some(_), None) = (missed, expect.stale_reads_max, &self.first_stale_read) {
+
+        if let Some(write) = missed
+            && expect.stale_reads_max.is_some()
+            && self.first_stale_read.is_none()
+        {
             let what = format!("was answered without {write}");
             self.first_stale_read = Some(sample(ViolationKind::StaleRead, STALE_READS, what).write(write));
         }
+
         if expect.availability_min.value() == 0.0 {
             return;
         }
         let failure = |what| sample(ViolationKind::FailedRequest, AVAILABILITY, what);
         if request.answer.is_none() {
-            let (count, samples) = self.failures.entry(outcome).or_default();
-            *count += 1;
-            samples.extend(count.is_power_of_two().then(|| failure("failed".into())));
+            let failures = self.failures.entry(request.outcome).or_default();
+            failures.count += 1;
+            if failures.count.is_power_of_two() {
+                failures.samples.push(failure("failed".into()));
+            }
         }
+
         let took_ns = now_ns - request.sent_ns;
         if self
             .slowest
             .as_ref()
             .is_none_or(|(longest_ns, _)| took_ns > *longest_ns)
         {
-            self.slowest = Some((
-                took_ns,
-                failure(format!(
-                    "kept its client busy for {}, longer than any other, and ended",
-                    seconds(took_ns)
-                )),
-            ));
+            let took = seconds(took_ns);
+            let what = format!("kept its client busy for {took}, longer than any other, and ended");
+            self.slowest = Some((took_ns, failure(what)));
         }
     }
 
@@ -83,20 +95,15 @@ impl RequestSamples {
     /// busy.
     pub fn violations(&self, clients: &Clients) -> impl Iterator<Item = Violation> {
         let missed = clients.counts().get(&Counter::MissedVisits).copied().unwrap_or(0);
-        let frequent = self.failures.iter().max_by_key(|(_, (count, _))| *count);
-        let typical =
-            frequent
-                .filter(|(_, (count, _))| *count >= missed)
-                .map(|(outcome, (count, samples))| {
-                    let middle = (count * 2 / 3).max(1).ilog2();
-                    samples[middle as usize]
-                        .clone()
-                        .detail(format!("{count} with `{outcome}`"))
-                });
-        let slowest = || self.slowest.clone().map(|(_, request)| request);
-        self.first_stale_read
-            .clone()
-            .into_iter()
-            .chain(typical.or_else(slowest))
+        let most_frequent = self.failures.iter().max_by_key(|(_, failures)| failures.count);
+        let typical = match most_frequent {
+            Some((outcome, failures)) if failures.count >= missed => {
+                let detail = format!("{} with `{outcome}`", failures.count);
+                Some(failures.middle().detail(detail))
+            }
+            _ => self.slowest.clone().map(|(_, request)| request),
+        };
+
+        self.first_stale_read.clone().into_iter().chain(typical)
     }
 }

@@ -24,6 +24,7 @@ impl ServiceRecord {
         let mut load = Load::default();
         load.until_ns = scenario.duration.ns();
         log.loads = Some([load; 2]);
+
         Self {
             log,
             timeout_ns: scenario.cluster.request_timeout.ns(),
@@ -36,27 +37,39 @@ impl ServiceRecord {
         self.has_had_fault
     }
 
+    /// Gives up comparing the loads, because the cluster or its settings may change between them.
+    pub fn on_admin_request(&mut self) {
+        self.log.loads = None;
+    }
+
+    /// Ends the measurement before the faults, and restarts the one after them.
     pub fn on_fault(&mut self, now_ns: u64, until_ns: u64) {
         self.has_had_fault = true;
         let Some([before, after]) = &mut self.log.loads else {
             return;
         };
+
         before.until_ns = before.until_ns.min(now_ns);
         // Over a shorter period, queues can hide an unsustainable load.
         if before.until_ns < self.timeout_ns {
             before.attempts = 0;
         }
+
         after.from_ns = after.from_ns.max(until_ns + RECOVERY_TIMEOUTS * self.timeout_ns);
         after.attempts = 0;
         after.failed = 0;
     }
 
+    /// Counts an attempt towards the load of the period in which it began.
     pub fn count(&mut self, began_ns: u64, result: Result<(), ()>) {
         if let Some((from_ns, until_ns)) = self.spike.take_if(|(from_ns, _)| *from_ns <= began_ns) {
             self.on_fault(from_ns, until_ns);
         }
-        let Some(loads) = &mut self.log.loads else { return };
-        let load = &mut loads[usize::from(self.has_had_fault)];
+
+        let Some([before, after]) = &mut self.log.loads else {
+            return;
+        };
+        let load = if self.has_had_fault { after } else { before };
         if (load.from_ns..load.until_ns).contains(&began_ns) {
             load.attempts += 1;
             load.failed += u64::from(result.is_err());
@@ -81,8 +94,10 @@ fn spike(scenario: &Scenario) -> Option<(u64, u64)> {
     let ArrivalSpec::Open { rate } = scenario.workload.arrivals else {
         return None;
     };
+
     let changes = scenario.further.workload.rate_changes.as_deref()?;
     let first = changes.iter().find(|change| change.rate > rate)?;
-    let back = changes.get(changes.iter().rposition(|change| change.rate > rate)? + 1)?;
+    let last = changes.iter().rposition(|change| change.rate > rate)?;
+    let back = changes.get(last + 1)?;
     Some((first.at.ns(), back.at.ns() + back.over.ns()))
 }

@@ -43,7 +43,8 @@ impl VersionDrops {
     pub fn record(
         &mut self,
         truth: &Truth,
-        (at_ns, node): (u64, NodeIndex),
+        at_ns: u64,
+        node: NodeIndex,
         before: &Siblings,
         incoming: &[Version],
         after: &Siblings,
@@ -56,6 +57,7 @@ impl VersionDrops {
             if after.versions().iter().any(|kept| kept.dot == version.dot) {
                 continue;
             }
+
             let causal = after
                 .versions()
                 .iter()
@@ -69,6 +71,7 @@ impl VersionDrops {
             let Some(replacement) = truth.of_version(kept) else {
                 continue;
             };
+
             if replacement == id || truth.has_seen(replacement, id) {
                 self.justified.get_or_insert_with(id, || replacement);
             } else {
@@ -94,8 +97,12 @@ impl VersionDrops {
     /// explains it.
     pub fn explain(&self, lost: WriteId) -> Option<String> {
         let (current, unjustified) = self.find_unjustified(lost)?;
-        let prefix = (current != lost).then(|| format!("lived on in {current}, which "));
-        Some(prefix.unwrap_or_default() + &unjustified.describe(current))
+        let cause = unjustified.describe(current);
+        if current == lost {
+            Some(cause)
+        } else {
+            Some(format!("lived on in {current}, which {cause}"))
+        }
     }
 
     /// Returns the write that replaced `lost` in its first unjustified drop, and the time of the drop.
@@ -130,10 +137,11 @@ impl VersionDrop {
         let written_at = since_epoch(self.written_at);
         let replacement_written_at = since_epoch(self.replacement_written_at);
         let at = seconds(self.at_ns);
+
         if self.is_causal {
             format!(
                 "was dropped at {node} at {at}, as if {replacement} had replaced it: its dot {dot} \
-                     is in the causal history of {replacement}, whose writer had never seen it"
+                 is in the causal history of {replacement}, whose writer had never seen it"
             )
         } else {
             let clocks = if self.written_at == self.replacement_written_at {

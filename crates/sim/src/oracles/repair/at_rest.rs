@@ -19,6 +19,7 @@ pub struct RestOracle {
     /// The time of the last work, or of convergence if there was none.
     pub last_work_ns: u64,
     count: u64,
+    /// A description of the last work.
     last: String,
 }
 
@@ -38,6 +39,7 @@ impl RestOracle {
         }
     }
 
+    /// Reports that the nodes are still working at the time limit.
     pub fn on_timeout(&self, at_ns: u64, findings: &mut Findings) {
         let converged_ns = self.converged_ns.unwrap_or(at_ns);
         let facts = Violation::of(ViolationKind::Other).at_ns(at_ns);

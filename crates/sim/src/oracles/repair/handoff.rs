@@ -20,6 +20,7 @@ use cartwheel_core::Key;
 use cartwheel_core::id::NodeId;
 use cartwheel_core::version::Siblings;
 
+use super::hints::HintId;
 use crate::oracles::Findings;
 use crate::oracles::evidence::losses::Losses;
 use crate::oracles::evidence::one_value::Missing;
@@ -36,14 +37,22 @@ const ACKNOWLEDGED_WITHIN_NS: u64 = 5_000_000_000;
 
 #[derive(Debug, Default)]
 pub struct HandoffOracle {
-    /// The acknowledged writes of each key, with one write ID for looking up the others in the ground truth.
-    acked: BTreeMap<Key, (WriteId, WriteSet)>,
+    acked: BTreeMap<Key, AckedWrites>,
     /// The homes by ring version when a node last asked its store to drop a key, unless it was one of them.
     receivers: Lookup<(NodeId, Key), Vec<Vec<NodeId>>>,
-    /// The state for which the first node last stored a hint for the second.
-    pub hinted: Lookup<(NodeId, NodeId, Key), Siblings>,
+    /// The state for which each hint was last stored.
+    hinted: Lookup<HintId, Siblings>,
 }
 
+/// The acknowledged writes of a key.
+#[derive(Debug)]
+pub struct AckedWrites {
+    /// The latest of the writes, for looking up the others in the ground truth.
+    pub latest: WriteId,
+    pub writes: WriteSet,
+}
+
+/// A record or a hint that leaves a disk.
 #[derive(Clone, Copy, Debug)]
 pub struct Removal<'a> {
     pub node: NodeId,
@@ -58,26 +67,38 @@ pub struct Removal<'a> {
 impl HandoffOracle {
     pub fn on_write_acknowledged(&mut self, snapshot: &ClusterSnapshot<'_>, key: &Key, write: WriteId) {
         if let Some(place) = snapshot.truth.place(write) {
-            let (latest, writes) = self
-                .acked
-                .entry(key.clone())
-                .or_insert_with(|| (write, WriteSet::default()));
-            *latest = write.max(*latest);
-            writes.insert(place);
+            let acked = self.acked.entry(key.clone()).or_insert_with(|| AckedWrites {
+                latest: write,
+                writes: WriteSet::default(),
+            });
+            acked.latest = acked.latest.max(write);
+            acked.writes.insert(place);
         }
     }
 
     pub fn forget_before(&mut self, key: &Key, floor: usize) {
-        self.acked
-            .get_mut(key)
-            .into_iter()
-            .for_each(|(_, writes)| writes.forget_before(floor));
+        if let Some(acked) = self.acked.get_mut(key) {
+            acked.writes.forget_before(floor);
+        }
     }
 
-    pub fn acked(&self) -> impl Iterator<Item = (&Key, WriteId, &WriteSet)> {
-        self.acked
-            .iter()
-            .map(|(key, (example, writes))| (key, *example, writes))
+    pub fn acked(&self) -> impl Iterator<Item = (&Key, &AckedWrites)> {
+        self.acked.iter()
+    }
+
+    pub fn on_hint_stored(&mut self, holder: NodeId, home: NodeId, key: &Key, state: &Siblings) {
+        let key = key.clone();
+        self.hinted.insert(HintId { holder, home, key }, state.clone());
+    }
+
+    /// Forgets a hint, and returns the state for which it was stored.
+    pub fn take_hint(&mut self, holder: NodeId, home: NodeId, key: &Key) -> Option<Siblings> {
+        let key = key.clone();
+        self.hinted.remove(&HintId { holder, home, key })
+    }
+
+    pub fn on_crash(&mut self, node: NodeId) {
+        self.hinted.retain(|hint, _| hint.holder != node);
     }
 
     /// Called when `node` decides to drop `key`. The ring can change before a slow disk does so.
@@ -109,12 +130,8 @@ impl HandoffOracle {
         findings.count(Promise::HandoffSafe, 1);
         let holds = |home| home != removal.node && holds_record(snapshot, losses, removal, home);
         if let Some(home) = find_missing_home(receivers, holds) {
-            removal.report(
-                snapshot,
-                Missing::State(removal.state),
-                &format!("the home {home} does not hold it durably"),
-                findings,
-            );
+            let problem = format!("the home {home} does not hold it durably");
+            removal.report(snapshot, Missing::State(removal.state), &problem, findings);
         }
     }
 
@@ -132,36 +149,35 @@ impl HandoffOracle {
         }
     }
 
-    /// Checks that a home may drop a tombstone. A stale disk counts only once its node is serving as a member
-    /// and has the home's fence, because until then the node can still detect that the disk is stale.
+    /// Checks that a home may drop a tombstone.
     pub fn on_reaped(
         snapshot: &ClusterSnapshot<'_>,
         removal: Removal<'_>,
         may_return: impl Fn(WriteId) -> bool,
-        outdated_disks: &BTreeSet<NodeId>,
+        stale_disks: &BTreeSet<NodeId>,
         findings: &mut Findings,
     ) {
         findings.count(Promise::HandoffSafe, 1);
         let superseded = snapshot.superseded_by(removal.state);
-        let has_left = |holder| {
-            snapshot
-                .status(removal.node)
-                .is_some_and(|status| status.cluster().is_gone(holder))
-        };
-        let fence = |holder| snapshot.status(holder).map(|status| status.cluster().fence);
-        let serves = |holder| {
-            snapshot.status(holder).is_some_and(|status| status.serves())
-                && !has_left(holder)
-                && fence(holder) >= fence(removal.node)
-        };
-        let counts =
-            |holder: NodeId| holder != removal.node && (!outdated_disks.contains(&holder) || serves(holder));
-        for (holder, held) in snapshot.copies(removal.key).filter(|(holder, _)| counts(*holder)) {
-            let is_older = |write: &WriteId| {
-                snapshot.truth.is_among(*write, &superseded)
-                    && !findings.skip_if(may_return(*write), Skip::MayReturn)
-            };
-            if let Some(older) = snapshot.truth.of_siblings(held).find(is_older) {
+
+        for (holder, held) in snapshot.copies(removal.key) {
+            if holder == removal.node {
+                continue;
+            }
+            // Until it has rejoined, a node can still detect that its disk is stale.
+            if stale_disks.contains(&holder) && !has_rejoined(snapshot, holder, removal.node) {
+                continue;
+            }
+
+            for older in snapshot.truth.of_siblings(held) {
+                if !snapshot.truth.is_among(older, &superseded) {
+                    continue;
+                }
+                if may_return(older) {
+                    findings.skip(Skip::MayReturn);
+                    continue;
+                }
+
                 let problem = format!("{holder} still holds {older}, which it superseded");
                 let facts = removal.facts(snapshot, &problem).write(older);
                 findings.add(Promise::HandoffSafe, facts, || {
@@ -179,9 +195,10 @@ impl HandoffOracle {
         removal: Removal<'_>,
         findings: &mut Findings,
     ) {
-        let Some((_, acked)) = self.acked.get(removal.key) else {
+        let Some(acked) = self.acked.get(removal.key) else {
             return;
         };
+
         let mut kept = WriteSet::default();
         for process in snapshot.processes.iter().filter(|process| process.exists) {
             // A dropped record stays durable until the drop is synced, so only disks that still return the
@@ -190,20 +207,24 @@ impl HandoffOracle {
                 kept.join(&snapshot.truth.known_in(process.disk.durable(removal.key)));
             }
         }
-        losses
-            .spent
-            .get(removal.key)
-            .into_iter()
-            .for_each(|spent| kept.join(spent));
-        if let Some(write) = find_last_copy(snapshot.truth, removal.state, acked, &kept) {
-            removal.report(
-                snapshot,
-                Missing::Write(write),
-                &format!("it was the last durable copy of {write}"),
-                findings,
-            );
+        if let Some(spent) = losses.spent.get(removal.key) {
+            kept.join(spent);
+        }
+
+        if let Some(write) = find_last_copy(snapshot.truth, removal.state, &acked.writes, &kept) {
+            let problem = format!("it was the last durable copy of {write}");
+            removal.report(snapshot, Missing::Write(write), &problem, findings);
         }
     }
+}
+
+/// Returns whether `node` is serving, has not left in the view of `home`, and has the fence of `home`.
+fn has_rejoined(snapshot: &ClusterSnapshot<'_>, node: NodeId, home: NodeId) -> bool {
+    let Some(status) = snapshot.status(node) else {
+        return false;
+    };
+    let view = snapshot.status(home).map(|status| status.cluster());
+    status.serves() && view.is_none_or(|view| !view.is_gone(node) && status.cluster().fence >= view.fence)
 }
 
 /// Returns a home that is missing the record, unless all homes of some ring version hold it. `homes` is
@@ -228,20 +249,13 @@ fn find_last_copy(truth: &Truth, state: &Siblings, acked: &WriteSet, kept: &Writ
 }
 
 fn holds_record(snapshot: &ClusterSnapshot<'_>, losses: &Losses, removal: Removal<'_>, home: NodeId) -> bool {
-    let Removal {
-        key,
-        state,
-        requested_ns,
-        ..
-    } = removal;
-    let since_ns = requested_ns.saturating_sub(ACKNOWLEDGED_WITHIN_NS);
-    Claim {
+    let claim = Claim {
         node: home,
-        key,
-        state,
-        since_ns,
-    }
-    .holds(snapshot, losses)
+        key: removal.key,
+        state: removal.state,
+        since_ns: removal.requested_ns.saturating_sub(ACKNOWLEDGED_WITHIN_NS),
+    };
+    claim.holds(snapshot, losses)
 }
 
 impl Removal<'_> {

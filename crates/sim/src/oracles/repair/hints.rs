@@ -22,6 +22,7 @@ use crate::world::cluster_snapshot::ClusterSnapshot;
 /// The number of hints delivered to one home at a time (`hint_batch_max`, which no scenario sets).
 const PAGE_KEYS_MAX: u64 = 64;
 
+/// How long a deliverable hint may wait.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Default)]
 pub struct DeliveryLimit {
     attempt_ns: u64,
@@ -54,6 +55,7 @@ impl DeliveryLimit {
         let pause = cluster.hint_interval.ns();
         let wait = cluster.request_timeout.ns();
         let drifted = |ns: u64| ns + ns / 1_000_000 * u64::from(scenario.clock.drift_max_ppm) * 3 / 2;
+
         let attempts = if scenario.network.loss.value() == 0.0 {
             4
         } else {
@@ -65,6 +67,7 @@ impl DeliveryLimit {
         } else {
             0
         };
+
         let attempt_ns = drifted(wait + 3 * pause);
         Self {
             attempt_ns,
@@ -86,7 +89,15 @@ impl DeliveryLimit {
 #[derive(Debug, Default)]
 pub struct HintOracle {
     limit: DeliveryLimit,
-    pending: BTreeMap<(NodeId, NodeId, Key), PendingHint>,
+    pending: BTreeMap<HintId, PendingHint>,
+}
+
+/// A hint that `holder` stores for `home`.
+#[derive(Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
+pub(super) struct HintId {
+    pub holder: NodeId,
+    pub home: NodeId,
+    pub key: Key,
 }
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -123,98 +134,91 @@ impl HintOracle {
             for (&home, keys) in &process.disk.hint_index {
                 let deliverable_since = deliverable_since(snapshot, holder, NodeIndex::from_id(home));
                 let limit_ns = self.limit.ns(keys.len(), process.disk.hints());
-                let holder = holder.id();
-                found.extend(keys.iter().map(|key| {
-                    let state = process.disk.read(key).digest();
-                    FoundHint {
-                        holder,
+                for key in keys {
+                    found.push(FoundHint {
+                        holder: holder.id(),
                         home,
                         key: key.clone(),
-                        state,
+                        state: process.disk.read(key).digest(),
                         deliverable_since,
                         limit_ns,
-                    }
-                }));
+                    });
+                }
             }
         }
+
         self.check(snapshot.at_ns, found, findings);
     }
 
     fn check(&mut self, now_ns: u64, hints: Vec<FoundHint>, findings: &mut Findings) {
-        findings.count(
-            Promise::HintLive,
-            hints
-                .iter()
-                .filter(|hint| hint.deliverable_since.is_some())
-                .count(),
-        );
         let before = std::mem::take(&mut self.pending);
-        for FoundHint {
-            holder,
-            home,
-            key,
-            state,
-            deliverable_since,
-            limit_ns,
-        } in hints
-        {
-            let name = (holder, home, key);
-            let unchanged = before
-                .get(&name)
-                .filter(|pending| pending.state == state)
-                .copied();
-            let mut pending = unchanged.unwrap_or(PendingHint {
-                state,
-                since_ns: now_ns,
-                limit_ns,
-                is_reported: false,
-            });
-            if findings.skip_if(deliverable_since.is_none(), Skip::Unreachable) {
+        for hint in hints {
+            let id = HintId {
+                holder: hint.holder,
+                home: hint.home,
+                key: hint.key,
+            };
+            let mut pending = match before.get(&id) {
+                Some(pending) if pending.state == hint.state => *pending,
+                _ => PendingHint {
+                    state: hint.state,
+                    since_ns: now_ns,
+                    limit_ns: hint.limit_ns,
+                    is_reported: false,
+                },
+            };
+            pending.limit_ns = pending.limit_ns.max(hint.limit_ns);
+
+            if let Some(deliverable_ns) = hint.deliverable_since {
+                pending.check(&id, deliverable_ns, now_ns, findings);
+            } else {
+                findings.skip(Skip::Unreachable);
                 pending.since_ns = now_ns;
             }
-            pending.limit_ns = pending.limit_ns.max(limit_ns);
-            let limit_ns = pending.limit_ns;
-            let deliverable = deliverable_since.map(|clear| clear.max(pending.since_ns));
-            if let Some(since) = deliverable.filter(|since| !pending.is_reported && now_ns > since + limit_ns)
-            {
-                pending.is_reported = true;
-                let facts = found(ViolationKind::HintLeft, holder, now_ns)
-                    .peer(number(home))
-                    .key(&name.2);
-                findings.add(Promise::HintLive, facts, || {
-                    let now = seconds(now_ns);
-                    let since = seconds(since);
-                    let limit = seconds(limit_ns);
-                    format!(
-                        "{holder} still has a hint with {} for {home} at {now}, and could have delivered \
-                         it since {since}: longer than {limit}",
-                        name.2
-                    )
-                });
-            }
-            self.pending.insert(name, pending);
+            self.pending.insert(id, pending);
         }
+    }
+}
+
+impl PendingHint {
+    /// Reports the hint, once, if it is overdue. Nothing has prevented its delivery since `deliverable_ns`.
+    fn check(&mut self, id: &HintId, deliverable_ns: u64, now_ns: u64, findings: &mut Findings) {
+        findings.count(Promise::HintLive, 1);
+        let since_ns = deliverable_ns.max(self.since_ns);
+        if self.is_reported || now_ns <= since_ns + self.limit_ns {
+            return;
+        }
+
+        self.is_reported = true;
+        let HintId { holder, home, key } = id;
+        let facts = found(ViolationKind::HintLeft, *holder, now_ns)
+            .peer(number(*home))
+            .key(key);
+        findings.add(Promise::HintLive, facts, || {
+            let [now, since, limit] = [now_ns, since_ns, self.limit_ns].map(seconds);
+            format!(
+                "{holder} still has a hint with {key} for {home} at {now}, and could have delivered \
+                 it since {since}: longer than {limit}"
+            )
+        });
     }
 }
 
 /// Returns since when `holder` has been able to deliver hints to `home`: both nodes are serving, their disks
 /// work, and both links are fault-free. Returns `None` if it cannot deliver them now.
 fn deliverable_since(snapshot: &ClusterSnapshot<'_>, holder: NodeIndex, home: NodeIndex) -> Option<u64> {
-    let member = |node: NodeIndex| {
-        snapshot
-            .processes
-            .get(node.position())
-            .filter(|process| process.takes_part(snapshot.at_ns))
-    };
-    let well_since = |node: NodeIndex| member(node)?.well_since(snapshot.at_ns);
-    let link = |from: NodeIndex, to: NodeIndex| snapshot.network.clear_since(from, to);
-    let since = [
-        well_since(holder)?,
-        well_since(home)?,
-        link(holder, home)?,
-        link(home, holder)?,
-    ];
-    since.into_iter().max()
+    let mut since_ns = 0;
+    for node in [holder, home] {
+        let process = snapshot.processes.get(node.position())?;
+        if !process.takes_part(snapshot.at_ns) {
+            return None;
+        }
+        since_ns = since_ns.max(process.well_since(snapshot.at_ns)?);
+    }
+
+    let outbound_ns = snapshot.network.clear_since(holder, home)?;
+    let inbound_ns = snapshot.network.clear_since(home, holder)?;
+    Some(since_ns.max(outbound_ns).max(inbound_ns))
 }
 
 #[cfg(test)]

@@ -17,9 +17,9 @@ use cartwheel_core::id::NodeId;
 use cartwheel_core::ring::Ring;
 
 use crate::oracles::Findings;
+use crate::oracles::evidence::NodeKnowledge;
 use crate::oracles::evidence::one_value::Missing;
 use crate::oracles::findings::found;
-use crate::oracles::requests::quorum::NodeKnowledge;
 use crate::scenario::file::Scenario;
 use crate::scenario::promise::Promise;
 use crate::util::words::seconds;
@@ -32,8 +32,7 @@ pub struct HintsSufficeOracle {
     put_duration_max_ns: Option<u64>,
     /// The acknowledged puts that may still be running, oldest first.
     running: VecDeque<AckedPut>,
-    /// The finished puts, each with whether its coordinator stayed healthy throughout.
-    finished: Vec<(AckedPut, bool)>,
+    finished: Vec<FinishedPut>,
     /// For each key and home, when there was last no room for a hint.
     refused_hints: BTreeMap<Key, BTreeMap<NodeId, u64>>,
     /// For each key, when each node last stored it or was a home for a put to it.
@@ -47,6 +46,13 @@ struct AckedPut {
     coordinator: NodeId,
     key: Key,
     write: WriteId,
+}
+
+#[derive(Debug)]
+struct FinishedPut {
+    put: AckedPut,
+    /// Whether the coordinator stayed healthy throughout.
+    was_healthy: bool,
     /// The homes for which there was no room for a hint before the put finished.
     unhinted: Vec<NodeId>,
 }
@@ -57,6 +63,7 @@ impl HintsSufficeOracle {
         // In the worst case, all homes and fallbacks time out in turn before the coordinator stores the hint.
         let nodes = u64::from(cluster.nodes + cluster.spares);
         let put_duration_max_ns = 3_000_000_000 + 2 * (nodes + 1) * cluster.replica_timeout.ns();
+
         let applies = cluster.hints && !cluster.anti_entropy;
         Self {
             put_duration_max_ns: applies.then_some(put_duration_max_ns),
@@ -73,27 +80,27 @@ impl HintsSufficeOracle {
         key: &Key,
         write: WriteId,
     ) {
-        if self.put_duration_max_ns.is_some() {
-            snapshot
-                .homes(key)
-                .iter()
-                .for_each(|home| self.on_stored(snapshot.at_ns, *home, key));
-            self.running.push_back(AckedPut {
-                received_ns,
-                acknowledged_ns: snapshot.at_ns,
-                coordinator,
-                key: key.clone(),
-                write,
-                unhinted: Vec::new(),
-            });
+        if self.put_duration_max_ns.is_none() {
+            return;
         }
+
+        for home in snapshot.homes(key) {
+            self.on_stored(snapshot.at_ns, *home, key);
+        }
+        self.running.push_back(AckedPut {
+            received_ns,
+            acknowledged_ns: snapshot.at_ns,
+            coordinator,
+            key: key.clone(),
+            write,
+        });
     }
 
     /// Drops the puts of forgotten writes. No disk holds those, so a home that missed one is also missing the
     /// later write that replaced it.
     pub fn retain(&mut self, keep: impl Fn(&WriteId) -> bool) {
         self.running.retain(|put| keep(&put.write));
-        self.finished.retain(|(put, _)| keep(&put.write));
+        self.finished.retain(|finished| keep(&finished.put.write));
     }
 
     pub fn on_hint_refused(&mut self, at_ns: u64, home: NodeId, key: &Key) {
@@ -118,13 +125,13 @@ impl HintsSufficeOracle {
     /// Finishes the puts acknowledged before `until_ns`. Homes must hold a write if its coordinator stayed
     /// healthy throughout.
     fn finish_puts(&mut self, snapshot: &ClusterSnapshot<'_>, until_ns: u64) {
-        while let Some(mut put) = self.running.pop_front_if(|put| put.acknowledged_ns < until_ns) {
-            let coordinator = snapshot.process(put.coordinator);
-            let has_worked = coordinator
-                .well_since(snapshot.at_ns)
-                .is_some_and(|since| since <= put.received_ns);
-            put.unhinted = nodes_since(self.refused_hints.get(&put.key), put.received_ns).collect();
-            self.finished.push((put, has_worked));
+        while let Some(put) = self.running.pop_front_if(|put| put.acknowledged_ns < until_ns) {
+            let healthy_since = snapshot.process(put.coordinator).well_since(snapshot.at_ns);
+            self.finished.push(FinishedPut {
+                was_healthy: healthy_since.is_some_and(|since_ns| since_ns <= put.received_ns),
+                unhinted: nodes_since(self.refused_hints.get(&put.key), put.received_ns).collect(),
+                put,
+            });
         }
     }
 
@@ -133,40 +140,42 @@ impl HintsSufficeOracle {
         &mut self,
         snapshot: &ClusterSnapshot<'_>,
         ring: &Ring,
-        NodeKnowledge {
-            reaped_tombstones,
-            losses,
-            ..
-        }: &NodeKnowledge,
+        known: &NodeKnowledge,
         findings: &mut Findings,
     ) {
         self.finish_puts(snapshot, u64::MAX);
         findings.count(Promise::HintsSuffice, self.finished.len());
-        for (
-            AckedPut {
+
+        for FinishedPut {
+            put,
+            was_healthy,
+            unhinted,
+        } in &self.finished
+        {
+            let AckedPut {
                 received_ns,
                 acknowledged_ns,
                 coordinator,
                 key,
                 write,
-                unhinted,
-            },
-            has_worked,
-        ) in &self.finished
-        {
+            } = put;
+
+            // Of the homes that lack the write, one without an excuse comes first.
             let list = ring.preference_list(key.token(), snapshot.replicas(*coordinator, key));
             let lacks = |home: &&NodeId| {
-                let shown = reaped_tombstones.shown_by(snapshot.truth, key, snapshot.disk(**home).read(key));
+                let held = snapshot.disk(**home).read(key);
+                let shown = known.reaped_tombstones.shown_by(snapshot.truth, key, held);
                 !snapshot.truth.is_among(*write, &shown)
             };
             let was_refused = |home: &&NodeId| unhinted.contains(home);
             let Some(home) = list.homes().iter().filter(lacks).min_by_key(was_refused) else {
                 continue;
             };
+
             let mut holders = nodes_since(self.holders.get(key), *received_ns);
             if was_refused(&home) {
                 findings.exempt(Exemption::HintRefused);
-            } else if !has_worked || holders.any(|node| losses.is_hit_since(*received_ns, node, key)) {
+            } else if !was_healthy || holders.any(|node| known.losses.is_hit_since(*received_ns, node, key)) {
                 findings.exempt(Exemption::CopyLost);
             } else {
                 let facts = found(ViolationKind::Diverged, *home, snapshot.at_ns).write(*write);
@@ -175,7 +184,7 @@ impl HintsSufficeOracle {
                     let since = seconds(*acknowledged_ns);
                     format!(
                         "at {at} no hint is left, and {home} lacks {write} of {key}, which \
-                        {coordinator} had acknowledged at {since}, and anything that has seen it"
+                         {coordinator} had acknowledged at {since}, and anything that has seen it"
                     )
                 });
             }

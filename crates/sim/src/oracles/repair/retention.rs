@@ -40,6 +40,7 @@ impl RetentionOracle {
         if self.retention_ns == 0 || state.is_empty() || state.is_found() {
             return;
         }
+
         let states = self.stored.entry(key.clone()).or_default();
         let digest = state.digest();
         if states.iter().all(|(known, _)| *known != digest) {
@@ -58,12 +59,14 @@ impl RetentionOracle {
         let Some((_, stored_ns)) = states.iter().find(|(known, _)| *known == digest) else {
             return;
         };
+
         let errors = snapshot
             .processes
             .iter()
             .map(|process| process.clock.error_max_ns(snapshot.at_ns));
+        let skew_max_ns = 2 * errors.max().unwrap_or(0);
         let age_ns = snapshot.at_ns - stored_ns;
-        if age_ns + 2 * errors.max().unwrap_or(0) < self.retention_ns {
+        if age_ns + skew_max_ns < self.retention_ns {
             let age = seconds(age_ns);
             let retention = seconds(self.retention_ns);
             let problem = format!("the tombstone was {age} old, and its retention is {retention}");

@@ -13,17 +13,12 @@ use crate::world::disk::Disk;
 pub fn check(at_ns: u64, node: NodeIndex, what: &str, disk: &Disk, findings: &mut Findings) {
     findings.count(Promise::TreeTruth, 1);
     for partition in disk.wrong_trees() {
-        findings.add(
-            Promise::TreeTruth,
-            found(ViolationKind::Other, node.id(), at_ns),
-            || {
-                let at = seconds(at_ns);
-                let partition = partition.0;
-                format!(
-                    "the tree of partition {partition} at {node} differs from its records at {at}, {what}"
-                )
-            },
-        );
+        let facts = found(ViolationKind::Other, node.id(), at_ns);
+        findings.add(Promise::TreeTruth, facts, || {
+            let at = seconds(at_ns);
+            let partition = partition.0;
+            format!("the tree of partition {partition} at {node} differs from its records at {at}, {what}")
+        });
     }
 }
 

@@ -27,12 +27,15 @@ pub struct DeadlineOracle {
     in_transit_ns: Lookup<NodeId, u64>,
     /// The latest deadline of any attempt that has reached the node.
     deadlines: Lookup<(NodeId, RequestId), Deadline>,
+    /// When old deadlines were last removed.
     forgotten_ns: u64,
 }
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 struct Deadline {
+    /// The deadline on the node's monotonic clock.
     on_node: Instant,
+    /// The deadline in true time, which only decides when it is forgotten.
     true_ns: u64,
     /// When the node first got the request from a client that set no timeout.
     extensible_since_ns: Option<u64>,
@@ -56,8 +59,9 @@ impl DeadlineOracle {
             on_node: snapshot.monotonic_time(node) + time_left,
             true_ns: snapshot.at_ns.saturating_add(time_left.as_nanos() as u64),
         };
-        let latest = self.deadlines.get_or_insert_with((node, request), || deadline);
+
         // An earlier attempt may have been extended beyond this one.
+        let latest = self.deadlines.get_or_insert_with((node, request), || deadline);
         *latest = Deadline {
             extensible_since_ns: latest.extensible_since_ns,
             ..deadline.max(*latest)
@@ -85,24 +89,28 @@ impl DeadlineOracle {
             return;
         };
         findings.count(Promise::Deadline, 1);
+
         let late = (snapshot.monotonic_time(node) + time_given).since(deadline.on_node);
-        let is_extended = || {
-            deadline
-                .extensible_since_ns
-                .is_some_and(|since| self.in_transit_ns.get(&node) >= Some(&since))
-        };
-        if !late.is_zero() && !findings.skip_if(is_extended(), Skip::SlowTransfer) {
-            let facts = found(ViolationKind::Other, node, snapshot.at_ns).key(key);
-            findings.add(Promise::Deadline, facts, || {
-                let at = seconds(snapshot.at_ns);
-                let late = seconds(late.as_nanos() as u64);
-                if time_given.is_zero() {
-                    format!("{node} began a write of {key} at {at}, {late} after its deadline")
-                } else {
-                    format!("{node} offered a write of {key} at {at}, with {late} more time than was left")
-                }
-            });
+        if late.is_zero() {
+            return;
         }
+        if let Some(since_ns) = deadline.extensible_since_ns
+            && self.in_transit_ns.get(&node) >= Some(&since_ns)
+        {
+            findings.skip(Skip::SlowTransfer);
+            return;
+        }
+
+        let facts = found(ViolationKind::Other, node, snapshot.at_ns).key(key);
+        findings.add(Promise::Deadline, facts, || {
+            let at = seconds(snapshot.at_ns);
+            let late = seconds(late.as_nanos() as u64);
+            if time_given.is_zero() {
+                format!("{node} began a write of {key} at {at}, {late} after its deadline")
+            } else {
+                format!("{node} offered a write of {key} at {at}, with {late} more time than was left")
+            }
+        });
     }
 
     pub fn forget_old(&mut self, now_ns: u64) {

@@ -9,6 +9,7 @@ use cartwheel_core::id::NodeId;
 use cartwheel_core::version::Siblings;
 
 use crate::oracles::Findings;
+use crate::oracles::evidence::NodeKnowledge;
 use crate::oracles::evidence::losses::Losses;
 use crate::oracles::evidence::one_value::Missing;
 use crate::oracles::findings::found;
@@ -21,7 +22,6 @@ use crate::world::cluster_snapshot::ClusterSnapshot;
 /// Returns whether `held` contains or supersedes every version of `state`. A version supersedes those in its
 /// causal history and in its data type's clock. Causal histories are pruned, so the ground truth counts too.
 pub fn covers(truth: &Truth, held: &Siblings, state: &Siblings) -> bool {
-    let has = |dot| has_seen(held, dot);
     let knows = |version| {
         truth
             .of_version(version)
@@ -31,7 +31,7 @@ pub fn covers(truth: &Truth, held: &Siblings, state: &Siblings) -> bool {
         || state
             .versions()
             .iter()
-            .all(|version| has(version.dot) || knows(version))
+            .all(|version| has_seen(held, version.dot) || knows(version))
 }
 
 /// A claim that a node durably holds a state.
@@ -55,16 +55,27 @@ impl Claim<'_> {
             state,
             since_ns,
         } = *self;
+
         let state = &losses.without_spent(snapshot.truth, key, state);
         let is_held_by = |node| covers(snapshot.truth, snapshot.disk(node).durable(key), state);
         if is_held_by(node) {
             return true;
         }
-        let is_lost = losses.is_lost_since(since_ns, node, key);
-        losses.excused.update(|count| count + u64::from(is_lost));
-        is_lost
-            || (losses.is_dropped_since(since_ns, node, key)
-                && snapshot.homes(key).iter().any(|home| is_held_by(*home)))
+
+        if losses.is_lost_since(since_ns, node, key) {
+            losses.excused.update(|count| count + 1);
+            return true;
+        }
+        losses.is_dropped_since(since_ns, node, key)
+            && snapshot.homes(key).iter().any(|home| is_held_by(*home))
+    }
+
+    /// Returns whether the node has dropped its copy, and reaped tombstones account for all of the state.
+    pub fn is_reaped(&self, snapshot: &ClusterSnapshot<'_>, known: &NodeKnowledge) -> bool {
+        known.losses.is_dropped_since(self.since_ns, self.node, self.key)
+            && known
+                .reaped_tombstones
+                .are_optional(snapshot.truth, self.key, self.state)
     }
 }
 
@@ -72,45 +83,37 @@ impl Claim<'_> {
 pub fn check_mark(snapshot: &ClusterSnapshot<'_>, node: NodeId, commits: u64, findings: &mut Findings) {
     let synced = snapshot.disk(node).log.known_synced();
     if commits < synced {
-        findings.add(
-            Promise::DurableAck,
-            found(ViolationKind::Other, node, snapshot.at_ns),
-            || {
-                format!(
-                    "{node} reported {commits} of its {synced} commits at {}",
-                    seconds(snapshot.at_ns)
-                )
-            },
-        );
+        let facts = found(ViolationKind::Other, node, snapshot.at_ns);
+        findings.add(Promise::DurableAck, facts, || {
+            let at = seconds(snapshot.at_ns);
+            format!("{node} reported {commits} of its {synced} commits at {at}")
+        });
     }
 }
 
+/// Counts an acknowledgement, and reports it unless its `claim` holds.
 pub fn check_acknowledgement(at_ns: u64, to: NodeId, claim: Claim<'_>, holds: bool, findings: &mut Findings) {
     findings.count(Promise::DurableAck, 1);
-    if !holds {
-        let facts = found(ViolationKind::Other, claim.node, at_ns);
-        findings.add_missing(
-            Promise::DurableAck,
-            claim.key,
-            Missing::State(claim.state),
-            facts,
-            || {
-                let Claim {
-                    node,
-                    key,
-                    state,
-                    since_ns,
-                } = claim;
-                let dots = join(state.versions().iter().map(|version| version.dot), " ");
-                let at = seconds(at_ns);
-                let sent = seconds(since_ns);
-                format!(
-                    "{node} acknowledged [{dots}] of {key} to {to} at {at} (sent at {sent}), but did not \
-                 hold it durably"
-                )
-            },
-        );
+    if holds {
+        return;
     }
+
+    let Claim {
+        node,
+        key,
+        state,
+        since_ns,
+    } = claim;
+    let facts = found(ViolationKind::Other, node, at_ns);
+    findings.add_missing(Promise::DurableAck, key, Missing::State(state), facts, || {
+        let dots = join(state.versions().iter().map(|version| version.dot), " ");
+        let at = seconds(at_ns);
+        let sent = seconds(since_ns);
+        format!(
+            "{node} acknowledged [{dots}] of {key} to {to} at {at} (sent at {sent}), but did not \
+             hold it durably"
+        )
+    });
 }
 
 #[cfg(test)]

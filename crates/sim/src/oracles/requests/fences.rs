@@ -20,8 +20,15 @@ pub struct FenceOracle {
     questions: Lookup<(NodeId, NodeId), (OpId, u64)>,
     /// The highest fence under which a node has agreed to reap a key.
     agreed: Lookup<Key, Vec<(NodeId, u64)>>,
-    /// The write's fence and the agreed one, if the current input is a write whose fence is too low.
-    barred_write: Option<(u64, u64)>,
+    /// The current input, if it is a write whose fence is too low.
+    barred_write: Option<BarredWrite>,
+}
+
+#[derive(Clone, Copy, Debug)]
+struct BarredWrite {
+    fence: u64,
+    /// The higher fence under which the node has agreed to reap the key.
+    agreed: u64,
 }
 
 impl FenceOracle {
@@ -38,6 +45,7 @@ impl FenceOracle {
         let Some(&(_, fence)) = self.questions.get(&(node, to)).filter(|(asked, _)| *asked == op) else {
             return;
         };
+
         for key in keys {
             let agreed = self.agreed.get_or_default(key.clone());
             agreed.retain(|(other, earlier)| *other != node || *earlier > fence);
@@ -48,7 +56,7 @@ impl FenceOracle {
     pub fn on_write(&mut self, node: NodeId, key: &Key, fence: u64) {
         let mut agreed = self.agreed.get(key).into_iter().flatten();
         let higher = agreed.find(|(other, agreed)| *other == node && fence < *agreed);
-        self.barred_write = higher.map(|(_, agreed)| (fence, *agreed));
+        self.barred_write = higher.map(|&(_, agreed)| BarredWrite { fence, agreed });
     }
 
     /// Called when `node` merges a state into its record of `key`. A node `may_have_forgotten` if it lost its
@@ -61,21 +69,22 @@ impl FenceOracle {
         may_have_forgotten: impl FnOnce() -> bool,
         findings: &mut Findings,
     ) {
-        if let Some((fence, agreed)) = self.barred_write
-            && !findings.skip_if(may_have_forgotten(), Skip::DataLost)
-        {
-            findings.add(
-                Promise::DurableAck,
-                found(ViolationKind::Other, node, at_ns).key(key),
-                || {
-                    let at = seconds(at_ns);
-                    format!(
-                        "{node} stored a write of {key} with fence {fence} at {at}, after it had agreed to \
-                     reap that key under fence {agreed}"
-                    )
-                },
-            );
+        let Some(BarredWrite { fence, agreed }) = self.barred_write else {
+            return;
+        };
+        if may_have_forgotten() {
+            findings.skip(Skip::DataLost);
+            return;
         }
+
+        let facts = found(ViolationKind::Other, node, at_ns).key(key);
+        findings.add(Promise::DurableAck, facts, || {
+            let at = seconds(at_ns);
+            format!(
+                "{node} stored a write of {key} with fence {fence} at {at}, after it had agreed to \
+                 reap that key under fence {agreed}"
+            )
+        });
     }
 
     /// Forgets all agreements, to bound memory in long runs.

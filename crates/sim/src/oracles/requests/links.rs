@@ -48,6 +48,7 @@ impl LinkOracle {
 
     /// Returns the turn of `message` if it is small.
     pub fn on_queued(&mut self, now_ns: u64, message: &Message, priority: Priority) -> Option<Turn> {
+        // The reply to a background read is background traffic too.
         if let Message::Replica(ReplicaMessage::ReadReply { op, .. }) = message
             && let Some(index) = self.background_reads.iter().position(|read| read == op)
         {
@@ -57,6 +58,7 @@ impl LinkOracle {
         if self.bandwidth_kib == 0 || priority == Priority::Background {
             return None;
         }
+
         // A delta of a large set may or may not count as small.
         let is_delta = DeltaWriter::may_use_delta(message);
         let bytes = if is_delta {
@@ -67,9 +69,11 @@ impl LinkOracle {
         if bytes > self.limits.small_bytes_max {
             return None;
         }
+
         let due_ns = self.free_ns.max(now_ns);
         self.free_ns = due_ns + self.time_ns(bytes + OVERHEAD_BYTES);
         self.on_latency(self.free_ns - now_ns);
+
         // The link uses the size that counts towards a data type's limits, which can exceed its encoded size.
         let value_bytes = DeltaWriter::state_of(message).map_or(0, Siblings::value_bytes);
         let is_small = !is_delta && value_bytes <= self.limits.small_bytes_max;
@@ -93,11 +97,14 @@ impl LinkOracle {
 
     /// Called when the write containing the message starts crossing the network at `leaves_ns`.
     pub fn on_written(&mut self, turn: Turn, leaves_ns: u64, findings: &mut Findings) {
-        if findings.skip_if(turn.queued_ns <= self.blocked_until_ns, Skip::Unreachable) {
+        if turn.queued_ns <= self.blocked_until_ns {
+            findings.skip(Skip::Unreachable);
             // Later messages wait behind those that were held back.
             self.free_ns = self.free_ns.max(leaves_ns);
-            return self.on_latency(leaves_ns - turn.queued_ns);
+            self.on_latency(leaves_ns - turn.queued_ns);
+            return;
         }
+
         findings.count(Promise::LinksFlow, 1);
         let allowed_ns =
             OVERSHOOT * (2 * self.longest_delay_ns + DELAY_NS + self.time_ns(self.limits.small_bytes_max));
@@ -122,6 +129,7 @@ impl LinkOracle {
         findings: &mut Findings,
     ) {
         findings.count(Promise::LinksFlow, 1);
+
         let mut values = QueuedValues::by_memory();
         let mut largest = 0;
         for message in queued {
@@ -132,24 +140,23 @@ impl LinkOracle {
             };
             largest = largest.max(values.bytes().saturating_sub(before));
         }
-        let bytes = values.bytes() - largest.min(values.bytes());
+
+        let bytes = values.bytes().saturating_sub(largest);
         let limit = self.limits.bytes_max;
         if 2 * bytes < limit {
             let (from, to) = self.ends;
-            findings.add(
-                Promise::LinksFlow,
-                found(ViolationKind::Other, from.id(), now_ns).peer(to.number()),
-                || {
-                    let now = seconds(now_ns);
-                    format!(
-                        "{from} dropped a message for {to} at {now}, although its queue held {bytes} of \
+            let facts = found(ViolationKind::Other, from.id(), now_ns).peer(to.number());
+            findings.add(Promise::LinksFlow, facts, || {
+                let now = seconds(now_ns);
+                format!(
+                    "{from} dropped a message for {to} at {now}, although its queue held {bytes} of \
                      {limit} bytes, excluding the largest value"
-                    )
-                },
-            );
+                )
+            });
         }
     }
 
+    /// Returns how long the link takes to send `bytes`.
     fn time_ns(&self, bytes: u64) -> u64 {
         bytes * 1_000_000_000 / (self.bandwidth_kib * 1_024)
     }

@@ -5,9 +5,9 @@
 //! A listing asks one home of each key, so it may miss a key that only some homes held. There is one
 //! exception: after a bucket gains homes, its old keys may exist only on their first homes, and the listing
 //! must contain them if it could ask those homes.
-//! If a fault silently removed keys from a disk, the oracle
-//! stops requiring them. A home that is recovering a lost disk counts as holding what the other homes held at
-//! the time of the loss.
+//!
+//! If a fault silently removed keys from a disk, the oracle stops requiring them. A home that is recovering a
+//! lost disk counts as holding what the other homes held at the time of the loss.
 //!
 //! A key need not be listed if it has expired by any clock, and must not be if it had expired by all clocks
 //! when the listing started.
@@ -21,7 +21,7 @@ use cartwheel_check::{Skip, ViolationKind};
 use cartwheel_core::Key;
 use cartwheel_core::id::{CallId, NodeId};
 use cartwheel_core::listing::{
-    Entry, Indexer, ListingOp, ListingReply, ListingRequest, Part, Query, index_entries,
+    Entry, Indexer, Listing, ListingOp, ListingReply, ListingRequest, Part, Query, index_entries,
 };
 use cartwheel_core::version::{Policy, Siblings};
 
@@ -45,8 +45,8 @@ pub struct ListingOracle {
     /// Only an application queries indexes.
     indexer: Option<Indexer>,
     faults_end_ns: u64,
-    /// The number of listings started during the faults, and after them.
-    begun: [u64; 2],
+    begun_during_faults: u64,
+    begun_after_faults: u64,
     running: BTreeMap<(NodeId, CallId), ActiveListing>,
     /// The minimum time a listing's coordinator waits for a node before asking another one.
     patience_ns: u64,
@@ -85,6 +85,26 @@ struct Terms {
     of_any_state: BTreeSet<Bytes>,
 }
 
+/// The keys that have a value on each disk, in order. Either the current or the synced state may contain a
+/// delete that the other does not, so both must have the value.
+struct DurableKeys<'a>(Vec<Vec<&'a Key>>);
+
+impl<'a> DurableKeys<'a> {
+    fn of(snapshot: &ClusterSnapshot<'a>) -> Self {
+        let by_node = snapshot.processes.iter().map(|process| {
+            let durable = process.disk.found_keys().filter(|(_, is_durable)| *is_durable);
+            durable.map(|(key, _)| key).collect()
+        });
+        Self(by_node.collect())
+    }
+
+    fn contains(&self, node: NodeId, key: &Key) -> bool {
+        self.0[NodeIndex::from_id(node).position()]
+            .binary_search(&key)
+            .is_ok()
+    }
+}
+
 impl ListingOracle {
     pub fn new(scenario: &Scenario) -> Self {
         // The coordinator waits for five timeouts, but on its own clock, which may be fast.
@@ -103,10 +123,15 @@ impl ListingOracle {
         self.has_expiry = true;
     }
 
-    fn skips_next(&mut self, at_ns: u64) -> bool {
-        let begun = &mut self.begun[usize::from(at_ns >= self.faults_end_ns)];
+    /// Counts a new listing, and returns whether to check it.
+    fn sample(&mut self, at_ns: u64) -> bool {
+        let begun = if at_ns < self.faults_end_ns {
+            &mut self.begun_during_faults
+        } else {
+            &mut self.begun_after_faults
+        };
         *begun += 1;
-        self.indexer.is_some() && *begun > FIRST_LISTINGS && !begun.is_multiple_of(SAMPLE_EVERY)
+        self.indexer.is_none() || *begun <= FIRST_LISTINGS || begun.is_multiple_of(SAMPLE_EVERY)
     }
 
     pub fn on_request(
@@ -118,53 +143,61 @@ impl ListingOracle {
         findings: &mut Findings,
     ) {
         match op {
-            ListingOp::Begin(_) if self.skips_next(snapshot.at_ns) => findings.skip(Skip::Sampled),
             ListingOp::Begin(listing) => {
-                let query = listing.query.clone();
-                let permitted = found_keys(snapshot, &query);
-                // Either the current or the synced state may contain a delete that the other does not.
-                let held: Vec<Vec<&Key>> = (snapshot.processes.iter())
-                    .map(|process| process.disk.found_keys().filter(|(_, is_durable)| *is_durable))
-                    .map(|keys| keys.map(|(key, _)| key).collect())
-                    .collect();
-                let holds = |home: &NodeId, key: &Key| {
-                    held[NodeIndex::from_id(*home).position()]
-                        .binary_search(&key)
-                        .is_ok()
-                };
-                let recovers = |home: &NodeId, key: &Key| {
-                    self.to_recover
-                        .as_ref()
-                        .and_then(|all| all.get(home))
-                        .is_some_and(|keys| keys.contains(key))
-                        && recovery.lacks(snapshot, *home, key)
-                };
-                let is_required = |key: &&Key| {
-                    snapshot
-                        .homes(key)
-                        .iter()
-                        .all(|home| holds(home, key) || recovers(home, key))
-                };
-                let required = permitted.iter().filter(is_required).cloned().collect();
-                let is_ever_hidden = |key: &&Key| snapshot.copies(key).any(|(_, held)| is_hidden(held));
-                let running = ActiveListing {
-                    states: self.has_expiry.then(|| states_of(snapshot, &permitted)),
-                    hidden: permitted.iter().filter(is_ever_hidden).cloned().collect(),
-                    query,
-                    after: listing.after.clone(),
-                    limit: listing.limit,
-                    began_ns: snapshot.at_ns,
-                    required,
-                    required_of_first_homes: keys_of_first_homes(snapshot, node, &permitted, holds, findings),
-                    permitted,
-                    is_replanned: false,
-                    returned: Vec::new(),
-                };
-                self.running.insert((node, *call), running);
+                if self.sample(snapshot.at_ns) {
+                    let running = self.begin(snapshot, node, listing, recovery, findings);
+                    self.running.insert((node, *call), running);
+                } else {
+                    findings.skip(Skip::Sampled);
+                }
             }
-            ListingOp::Cancel => _ = self.running.remove(&(node, *call)),
+            ListingOp::Cancel => {
+                self.running.remove(&(node, *call));
+            }
             ListingOp::Next => {}
         }
+    }
+
+    /// Determines from the disks what a new listing must contain, and what it may.
+    fn begin(
+        &self,
+        snapshot: &ClusterSnapshot<'_>,
+        node: NodeId,
+        listing: &Listing,
+        recovery: &RecoveryOracle,
+        findings: &mut Findings,
+    ) -> ActiveListing {
+        let permitted = found_keys(snapshot, &listing.query);
+        let durable = DurableKeys::of(snapshot);
+        let required = permitted.iter().filter(|key| {
+            snapshot.homes(key).iter().all(|&home| {
+                durable.contains(home, key)
+                    || (self.can_recover(home, key) && recovery.lacks(snapshot, home, key))
+            })
+        });
+        let hidden = permitted
+            .iter()
+            .filter(|key| snapshot.copies(key).any(|(_, held)| is_hidden(held)));
+
+        ActiveListing {
+            query: listing.query.clone(),
+            after: listing.after.clone(),
+            limit: listing.limit,
+            began_ns: snapshot.at_ns,
+            required: required.cloned().collect(),
+            required_of_first_homes: keys_of_first_homes(snapshot, node, &permitted, &durable, findings),
+            hidden: hidden.cloned().collect(),
+            states: self.has_expiry.then(|| states_of(snapshot, &permitted)),
+            permitted,
+            is_replanned: false,
+            returned: Vec::new(),
+        }
+    }
+
+    /// Returns whether `home` has lost its disk, and all other homes have held `key` since.
+    fn can_recover(&self, home: NodeId, key: &Key) -> bool {
+        let keys = self.to_recover.as_ref().and_then(|by_node| by_node.get(&home));
+        keys.is_some_and(|keys| keys.contains(key))
     }
 
     pub fn on_reply(
@@ -182,76 +215,58 @@ impl ListingOracle {
             self.running.remove(&(node, reply.call));
             return;
         };
-        findings.count(Promise::ListingTruth, usize::from(*is_last));
+
         let is_in_order = running
             .returned
             .last()
             .into_iter()
             .chain(entries)
             .is_sorted_by(|a, b| a < b);
-        running.returned.extend(entries.iter().cloned());
-        for key in running
-            .hidden
-            .iter()
-            .filter(|key| findings.one_value.contains(key))
-        {
-            running.required.remove(key);
-            running.required_of_first_homes.remove(key);
-        }
-        let terms = is_last.then(|| {
-            running.allow_for_expiry(expiry, findings);
-            running.terms(self.indexer, expiry, findings)
-        });
-        let mut broken = |key: Option<&Key>, what: &str| {
-            let mut facts = found(ViolationKind::WrongListing, node, snapshot.at_ns).detail(what);
-            facts.key = key.map(Key::to_string);
-            findings.add(Promise::ListingTruth, facts, || {
-                let from = seconds(running.began_ns);
-                let to = seconds(snapshot.at_ns);
-                format!(
-                    "{node} ran a listing from {from} to {to} ({}), and the result {what}",
-                    readable(&running.query)
-                )
-            });
-        };
         if !is_in_order {
-            broken(None, "is not in order");
+            running.report(snapshot.at_ns, node, None, "is not in order", findings);
         }
-        if let Some(terms) = terms {
-            let asks_others = running.is_replanned || snapshot.at_ns - running.began_ns >= self.patience_ns;
-            running.check(&terms, !asks_others, broken);
-            findings.skip_if(
-                asks_others && !running.required_of_first_homes.is_empty(),
-                Skip::Unreachable,
-            );
-            self.running.remove(&(node, reply.call));
+        running.returned.extend(entries.iter().cloned());
+        running.allow_for_hidden(findings);
+        if !is_last {
+            return;
         }
+
+        let may_ask_others = running.is_replanned || snapshot.at_ns - running.began_ns >= self.patience_ns;
+        running.allow_for_expiry(expiry, findings);
+        if may_ask_others && !running.required_of_first_homes.is_empty() {
+            findings.skip(Skip::Unreachable);
+            running.required_of_first_homes.clear();
+        }
+
+        findings.count(Promise::ListingTruth, 1);
+        let terms = running.terms(self.indexer, expiry, findings);
+        running.check(&terms, |key, problem| {
+            running.report(snapshot.at_ns, node, key, problem, findings);
+        });
+        self.running.remove(&(node, reply.call));
     }
 
     /// `state` returns the versions of the updated record.
     pub fn on_key_changed<'a>(&mut self, key: &Key, state: impl Fn() -> &'a Siblings) {
-        for keys in self
-            .to_recover
-            .iter_mut()
-            .flat_map(BTreeMap::values_mut)
-            .filter(|_| !state().is_found())
-        {
-            keys.remove(key);
+        for keys in self.to_recover.iter_mut().flat_map(BTreeMap::values_mut) {
+            if !state().is_found() {
+                keys.remove(key);
+            }
         }
-        for running in self
-            .running
-            .values_mut()
-            .filter(|running| matches_query(&running.query, key))
-        {
+
+        for running in self.running.values_mut() {
+            if !matches_query(&running.query, key) {
+                continue;
+            }
+
             if is_hidden(state()) {
                 running.hidden.insert(key.clone());
             }
             if state().is_found() {
                 running.permitted.insert(key.clone());
-                running
-                    .states
-                    .iter_mut()
-                    .for_each(|states| states.push((key.clone(), state().clone())));
+                if let Some(states) = &mut running.states {
+                    states.push((key.clone(), state().clone()));
+                }
             } else {
                 running.required.remove(key);
                 running.required_of_first_homes.remove(key);
@@ -263,6 +278,7 @@ impl ListingOracle {
         let Some(to_recover) = &mut self.to_recover else {
             return;
         };
+
         let is_on_others = |key: &&Key| {
             let homes = snapshot.homes(key);
             homes.len() > 1
@@ -274,6 +290,7 @@ impl ListingOracle {
         to_recover.insert(node, keys.filter(is_on_others).cloned().collect());
     }
 
+    /// Called when a crash or a fault has changed `node`'s disk.
     pub fn on_disk_changed(&mut self, snapshot: &ClusterSnapshot<'_>, node: NodeId) {
         let disk = snapshot.disk(node);
         for running in self.running.values_mut() {
@@ -283,24 +300,22 @@ impl ListingOracle {
             running
                 .required_of_first_homes
                 .retain(|key| !snapshot.first_homes(key, 1).contains(&node) || disk.read(key).is_found());
-            let there = disk
+
+            let stored = disk
                 .keys()
                 .filter(|key| matches_query(&running.query, key) && disk.read(key).is_found());
-            running.permitted.extend(there.cloned());
-            running
-                .states
-                .iter_mut()
-                .for_each(|states| states.extend(states_of(snapshot, &running.permitted)));
+            running.permitted.extend(stored.cloned());
+            if let Some(states) = &mut running.states {
+                states.extend(states_of(snapshot, &running.permitted));
+            }
         }
     }
 
     /// Called when a node refuses to send a listing page to `coordinator`, which then asks another home.
     pub fn on_refusal(&mut self, coordinator: NodeId) {
-        let of_coordinator = self
-            .running
-            .iter_mut()
-            .filter(|((other, _), _)| *other == coordinator);
-        of_coordinator.for_each(|(_, running)| running.is_replanned = true);
+        for running in self.running_at(coordinator) {
+            running.is_replanned = true;
+        }
     }
 
     /// Called when `node` starts to suspect `peer`. A listing that still waits for reports will avoid it.
@@ -311,16 +326,19 @@ impl ListingOracle {
         peer: NodeId,
         findings: &mut Findings,
     ) {
-        for (_, running) in self
-            .running
-            .iter_mut()
-            .filter(|((coordinator, _), _)| *coordinator == node)
-        {
-            let is_avoided = |key: &Key| snapshot.first_homes(key, 1).contains(&peer);
-            running
-                .required_of_first_homes
-                .retain(|key| !findings.skip_if(is_avoided(key), Skip::Unreachable));
+        let is_avoided = |key: &Key| snapshot.first_homes(key, 1).contains(&peer);
+        for running in self.running_at(node) {
+            for _ in running.required_of_first_homes.extract_if(.., is_avoided) {
+                findings.skip(Skip::Unreachable);
+            }
         }
+    }
+
+    fn running_at(&mut self, coordinator: NodeId) -> impl Iterator<Item = &mut ActiveListing> {
+        self.running
+            .iter_mut()
+            .filter(move |((node, _), _)| *node == coordinator)
+            .map(|(_, running)| running)
     }
 
     pub fn on_crash(&mut self, node: NodeId) {
@@ -329,13 +347,24 @@ impl ListingOracle {
 }
 
 impl ActiveListing {
+    /// Stops requiring the keys that a tombstone may hide in a single-value bucket.
+    fn allow_for_hidden(&mut self, findings: &Findings) {
+        for key in self.hidden.iter().filter(|key| findings.one_value.contains(key)) {
+            self.required.remove(key);
+            self.required_of_first_homes.remove(key);
+        }
+    }
+
+    /// Stops permitting the keys that had certainly expired, and requiring those that may have.
     fn allow_for_expiry(&mut self, expiry: &ExpiryOracle, findings: &Findings) {
         let Some(states) = &self.states else { return };
+
         let earliest = expiry.earliest_wall(self.began_ns);
-        let lasting = states
+        let unexpired = states
             .iter()
             .filter(|(_, state)| state.expired(earliest).is_found());
-        self.permitted = lasting.map(|(key, _)| key.clone()).collect();
+        self.permitted = unexpired.map(|(key, _)| key.clone()).collect();
+
         for (key, state) in states {
             let state = state.expired(expiry.latest_wall);
             if !state.is_found() || (is_hidden(&state) && findings.one_value.contains(key)) {
@@ -357,6 +386,7 @@ impl ActiveListing {
             return all;
         };
         let Some(indexer) = indexer else { return all };
+
         let terms_of = |state: &Siblings| -> BTreeSet<Bytes> {
             let entries = index_entries(state, indexer).into_iter();
             entries
@@ -364,12 +394,15 @@ impl ActiveListing {
                 .map(|(_, term)| term)
                 .collect()
         };
+
         for (key, state) in self.states.iter().flatten() {
-            let policy = findings
-                .one_value
-                .period(key)
-                .map_or(Policy::KeepSiblings, |_| Policy::OneValue);
+            let policy = if findings.one_value.contains(key) {
+                Policy::OneValue
+            } else {
+                Policy::KeepSiblings
+            };
             let certain = terms_of(&state.expired(expiry.latest_wall).visible(policy));
+
             let terms = all.entry(key.clone()).or_insert_with(|| Terms {
                 of_all_states: certain.clone(),
                 of_any_state: BTreeSet::new(),
@@ -397,6 +430,7 @@ impl ActiveListing {
                 .map(|term| entry(term.clone(), key.key()))
                 .collect(),
         };
+
         let last = self
             .limit
             .and_then(|limit| self.returned.get((limit as usize).saturating_sub(1)));
@@ -404,40 +438,32 @@ impl ActiveListing {
         entries
     }
 
-    /// Checks the finished listing. `asks_first_homes` is set if no first home can have timed out.
-    fn check(
-        &self,
-        terms: &BTreeMap<Key, Terms>,
-        asks_first_homes: bool,
-        mut broken: impl FnMut(Option<&Key>, &str),
-    ) {
+    /// Checks the finished listing, and calls `report` with each problem.
+    fn check(&self, terms: &BTreeMap<Key, Terms>, mut report: impl FnMut(Option<&Key>, &str)) {
         let returned: BTreeSet<&Entry> = self.returned.iter().collect();
-        if returned
+        let starts_early = returned
             .first()
-            .is_some_and(|first| Some(*first) <= self.after.as_ref())
-            || self.limit.is_some_and(|limit| returned.len() > limit as usize)
-        {
-            return broken(None, "has entries outside the requested page");
+            .is_some_and(|first| Some(*first) <= self.after.as_ref());
+        let is_too_long = self.limit.is_some_and(|limit| returned.len() > limit as usize);
+        if starts_early || is_too_long {
+            report(None, "has entries outside the requested page");
+            return;
         }
+
         let lacks = |key: &&Key| {
             self.entries(key, terms.get(*key).map(|key_terms| &key_terms.of_all_states))
                 .iter()
                 .any(|entry| !returned.contains(entry))
         };
         if let Some(missing) = self.required.iter().find(lacks) {
-            broken(
-                Some(missing),
-                &format!("lacks {missing}, which all its homes held throughout"),
-            );
+            let why = "which all its homes held throughout";
+            report(Some(missing), &format!("lacks {missing}, {why}"));
         }
-        if let Some(missing) = self
-            .required_of_first_homes
-            .iter()
-            .find(|key| asks_first_homes && lacks(key))
-        {
-            let what = "which its first home held throughout, and its bucket may have gained homes";
-            broken(Some(missing), &format!("lacks {missing}, {what}"));
+        if let Some(missing) = self.required_of_first_homes.iter().find(lacks) {
+            let why = "which its first home held throughout, and its bucket may have gained homes";
+            report(Some(missing), &format!("lacks {missing}, {why}"));
         }
+
         let entries = |key| self.entries(key, terms.get(key).map(|key_terms| &key_terms.of_any_state));
         let permitted: BTreeSet<Entry> = self.permitted.iter().flat_map(entries).collect();
         if let Some(unexpected) = returned.iter().find(|returned| !permitted.contains(**returned)) {
@@ -447,19 +473,22 @@ impl ActiveListing {
                 }
                 Query::Buckets { .. } => None,
             };
-            broken(
-                key.as_ref(),
-                &format!(
-                    "has {}, which no disk held{}",
-                    unexpected.key.escape_ascii(),
-                    if self.states.is_some() {
-                        ", or which had expired"
-                    } else {
-                        ""
-                    }
-                ),
-            );
+            let mut problem = format!("has {}, which no disk held", unexpected.key.escape_ascii());
+            if self.states.is_some() {
+                problem += ", or which had expired";
+            }
+            report(key.as_ref(), &problem);
         }
+    }
+
+    fn report(&self, at_ns: u64, node: NodeId, key: Option<&Key>, problem: &str, findings: &mut Findings) {
+        let mut facts = found(ViolationKind::WrongListing, node, at_ns).detail(problem);
+        facts.key = key.map(Key::to_string);
+        findings.add(Promise::ListingTruth, facts, || {
+            let [from, to] = [self.began_ns, at_ns].map(seconds);
+            let query = readable(&self.query);
+            format!("{node} ran a listing from {from} to {to} ({query}), and the result {problem}")
+        });
     }
 }
 
@@ -486,6 +515,7 @@ fn found_keys(snapshot: &ClusterSnapshot<'_>, query: &Query) -> BTreeSet<Key> {
             .iter()
             .any(|process| process.disk.record(key).is_some())
     };
+
     let mut keys: Vec<&Key> = Vec::new();
     for disk in snapshot.disks() {
         keys.extend(disk.found_keys().map(|(key, _)| key));
@@ -494,6 +524,7 @@ fn found_keys(snapshot: &ClusterSnapshot<'_>, query: &Query) -> BTreeSet<Key> {
                 .filter(|key| disk.durable(key).is_found() && is_stored(key)),
         );
     }
+
     keys.retain(|key| matches_query(query, key));
     keys.sort_unstable();
     keys.dedup();
@@ -506,7 +537,7 @@ fn keys_of_first_homes(
     snapshot: &ClusterSnapshot<'_>,
     node: NodeId,
     keys: &BTreeSet<Key>,
-    holds: impl Fn(&NodeId, &Key) -> bool,
+    durable: &DurableKeys<'_>,
     findings: &mut Findings,
 ) -> BTreeSet<Key> {
     let Some(status) = snapshot.status(node) else {
@@ -514,26 +545,34 @@ fn keys_of_first_homes(
     };
     let cluster = status.cluster();
     let suspected = status.suspected();
-    let has_changed = |key: &Key| {
-        cluster
-            .props
-            .iter()
-            .any(|(bucket, register)| register.count > 1 && bucket.contains(key))
-    };
     let is_avoided = |home: &NodeId| {
         suspected.contains(home) || cluster.is_gone(*home) || (*home == node && status.recovering() > 0)
     };
-    let mut is_held = |key: &Key| {
+
+    let mut required = BTreeSet::new();
+    for key in keys {
+        let may_have_gained_homes = cluster
+            .props
+            .iter()
+            .any(|(bucket, register)| register.count > 1 && bucket.contains(key));
+        if !may_have_gained_homes {
+            continue;
+        }
         let homes = snapshot.first_homes(key, 1);
-        homes.iter().all(|home| holds(home, key))
-            && !findings.skip_if(homes.iter().any(is_avoided), Skip::Unreachable)
-    };
-    keys.iter()
-        .filter(|key| has_changed(key) && is_held(key))
-        .cloned()
-        .collect()
+        if !homes.iter().all(|home| durable.contains(*home, key)) {
+            continue;
+        }
+
+        if homes.iter().any(is_avoided) {
+            findings.skip(Skip::Unreachable);
+        } else {
+            required.insert(key.clone());
+        }
+    }
+    required
 }
 
+/// Returns whether `state` has siblings, of which a single-value bucket would show a tombstone.
 fn is_hidden(state: &Siblings) -> bool {
     state.versions().len() > 1 && !state.visible(Policy::OneValue).is_found()
 }

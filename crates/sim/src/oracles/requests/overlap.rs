@@ -39,11 +39,13 @@ use crate::world::nodes::process::Process;
 #[derive(Debug, Default)]
 pub struct OverlapOracle {
     rings: BTreeMap<RingVersion, Ring>,
+    /// The pairs of a reader's and a writer's ring that were already checked.
     compared: BTreeSet<(RingVersion, RingVersion)>,
     /// Whether two commits collided or an old ring version reappeared, and the nodes have not yet settled on
     /// one ring.
     is_contested: bool,
     acked: Lookup<Key, Arc<AckedWrites>>,
+    /// The ring under which each node first received each put.
     puts: Lookup<(NodeId, RequestId), Ring>,
     gets: Lookup<(NodeId, CallId), PendingGet>,
 }
@@ -86,7 +88,8 @@ impl OverlapOracle {
     pub fn on_put_acknowledged(
         &mut self,
         snapshot: &ClusterSnapshot<'_>,
-        (node, request): (NodeId, RequestId),
+        node: NodeId,
+        request: RequestId,
         key: &Key,
         write: WriteId,
         by: &[NodeId],
@@ -98,6 +101,7 @@ impl OverlapOracle {
         let Some(place) = snapshot.truth.place(write) else {
             return;
         };
+
         // A key with the full N keeps its writes here while N is raised. A home that is not in the smaller
         // set cannot miss them.
         let n = snapshot.replicas(node, key);
@@ -105,6 +109,7 @@ impl OverlapOracle {
             .status(node)
             .is_some_and(|status| status.cluster().homes_per_key() == n);
         let n = if has_all { snapshot.n } else { n };
+
         let sets = [then, now].into_iter().flat_map(|ring| {
             ring.write_home_sets(ring.partition(key.token()), n)
                 .zip(ring.n_of_sets())
@@ -117,6 +122,7 @@ impl OverlapOracle {
             })
             .min()
             .unwrap_or(0);
+
         // Copy on write: a pending get keeps the writes that were acknowledged when it started.
         let acked = Arc::make_mut(self.acked.get_or_default(key.clone()));
         if acked.n != n {
@@ -135,6 +141,7 @@ impl OverlapOracle {
         self.end_exemptions(snapshot, key);
         let Some(ring) = snapshot.ring(node) else { return };
         let Some(acked) = self.acked.get(key) else { return };
+
         let get = PendingGet {
             at_ns: snapshot.at_ns,
             key: key.clone(),
@@ -161,6 +168,7 @@ impl OverlapOracle {
         let Some(now) = snapshot.ring(node) else {
             return;
         };
+
         let partition = now.partition(get.key.token());
         let count = |ring: &Ring| count_homes(ring.read_homes(partition, get.acked.n), &answer.by);
         let homes = count(&get.ring).min(count(now));
@@ -169,27 +177,31 @@ impl OverlapOracle {
         let Some(mut write) = get.acked.find_missing(snapshot.truth, &shown, homes) else {
             return;
         };
+
         if self.is_contested {
-            return findings.exempt(Exemption::RivalRings);
+            findings.exempt(Exemption::RivalRings);
+            return;
         }
         for (exemption, writes) in self.acked.get(&get.key).iter().flat_map(|acked| &acked.exempt) {
             shown.join(writes);
             let Some(other) = get.acked.find_missing(snapshot.truth, &shown, homes) else {
-                return findings.exempt(*exemption);
+                findings.exempt(*exemption);
+                return;
             };
             write = other;
         }
+
         let facts = found(ViolationKind::StaleRead, node, snapshot.at_ns).write(write);
         findings.add_missing(Promise::Overlap, &get.key, Missing::Write(write), facts, || {
             let began = seconds(get.at_ns);
             let at = seconds(snapshot.at_ns);
             let by = join(&answer.by, "+");
+            let key = &get.key;
+            let ring = now.version();
             format!(
-                "a read of {} that began at {began} was answered by {node} at {at} on behalf of {by}, a \
-                 quorum of the homes of {}, without {write}, which a quorum of all homes had \
-                 acknowledged before, or anything that had seen it",
-                get.key,
-                now.version()
+                "a read of {key} that began at {began} was answered by {node} at {at} on behalf of {by}, a \
+                 quorum of the homes of {ring}, without {write}, which a quorum of all homes had \
+                 acknowledged before, or anything that had seen it"
             )
         });
     }
@@ -211,10 +223,11 @@ impl OverlapOracle {
     /// Called when a disk with the ring `saved` is restored. That is harmless only if it is the latest ring,
     /// with no change in progress.
     pub fn on_disk_restored(&mut self, saved: Option<&Ring>) {
-        let is_latest = |latest: &RingVersion| {
-            saved.is_some_and(|ring| ring.version() == *latest && ring.phase().is_none())
+        let Some(latest) = self.rings.keys().next_back() else {
+            return;
         };
-        self.is_contested |= !self.rings.keys().next_back().is_none_or(is_latest);
+        let is_harmless = saved.is_some_and(|ring| ring.version() == *latest && ring.phase().is_none());
+        self.is_contested |= !is_harmless;
     }
 
     /// Ends the exemptions for the writes to `key` that all its homes hold again, unless an in-flight get may
@@ -223,34 +236,28 @@ impl OverlapOracle {
         let Some(acked) = self.acked.get_mut(key).filter(|acked| !acked.exempt.is_empty()) else {
             return;
         };
-        let holds = |home: &NodeId, writes: &WriteSet| {
-            snapshot
-                .status(*home)
-                .is_some_and(|status| status.serves() && status.membership_idle())
-                && writes.is_within(&snapshot.truth.known_in(snapshot.disk(*home).durable(key)))
-        };
-        if !self.gets.any(|get| get.key == *key) {
-            let acked = Arc::make_mut(acked);
-            acked
-                .exempt
-                .retain(|_, writes| !snapshot.homes(key).iter().all(|home| holds(home, writes)));
-            if !acked.exempt.contains_key(&Exemption::CopyLost) {
-                acked.losses.clear();
-                acked.before_loss.clear();
-            }
+        if self.gets.any(|get| get.key == *key) {
+            return;
+        }
+
+        let acked = Arc::make_mut(acked);
+        acked
+            .exempt
+            .retain(|_, writes| !all_homes_hold(snapshot, key, writes));
+        if !acked.exempt.contains_key(&Exemption::CopyLost) {
+            acked.losses.clear();
+            acked.before_loss.clear();
         }
     }
 
     /// Clears `is_contested` once all nodes have settled on the same ring.
     pub fn inspect(&mut self, snapshot: &ClusterSnapshot<'_>) {
-        let resting_ring = |process: &Process| {
-            let status = process
-                .status()
-                .filter(|status| status.serves() && status.membership_idle())?;
-            (status.handoff_open() + status.fetches() == 0).then(|| status.oldest_ring())
-        };
-        let rings = snapshot.remaining().map(resting_ring);
-        if self.is_contested && matches!(Vec::from_iter(BTreeSet::from_iter(rings))[..], [Some(_)]) {
+        if !self.is_contested {
+            return;
+        }
+
+        let rings: Option<BTreeSet<_>> = snapshot.remaining().map(settled_ring).collect();
+        if rings.is_some_and(|rings| rings.len() == 1) {
             self.is_contested = false;
             self.acked
                 .change_each(|acked| Arc::make_mut(acked).exempt_all(Exemption::RivalRings));
@@ -259,10 +266,9 @@ impl OverlapOracle {
 
     pub fn forget_before(&mut self, key: &Key, floor: usize) {
         if let Some(AckedWrites { by_homes, exempt, .. }) = self.acked.get_mut(key).map(Arc::make_mut) {
-            by_homes
-                .iter_mut()
-                .chain(exempt.values_mut())
-                .for_each(|writes| writes.forget_before(floor));
+            for writes in by_homes.iter_mut().chain(exempt.values_mut()) {
+                writes.forget_before(floor);
+            }
         }
     }
 
@@ -279,6 +285,7 @@ impl OverlapOracle {
     pub fn on_ring_changed(&mut self, snapshot: &ClusterSnapshot<'_>, node: NodeId, findings: &mut Findings) {
         let Some(ring) = snapshot.ring(node) else { return };
         self.add_ring(ring);
+
         let (readers, writers) = rings_in_use(snapshot);
         for reader in &readers {
             for writer in writers.iter().filter(|writer| *writer != reader) {
@@ -314,21 +321,24 @@ impl OverlapOracle {
         let Some(written) = self.rings.get(&writer) else {
             return;
         };
-        // A bucket may have fewer than N homes, and each count gives different sets, so check all of them.
         findings.count(Promise::Overlap, 1);
+
+        // A bucket may have fewer than N homes, and each count gives different sets, so check all of them.
         let Some(partition) = (1..=snapshot.n).find_map(|n| find_gap(read, written, n)) else {
             return;
         };
+
         if self.is_contested {
-            return findings.exempt(Exemption::RivalRings);
+            findings.exempt(Exemption::RivalRings);
+            return;
         }
         let facts = Violation::of(ViolationKind::Other).at_ns(snapshot.at_ns);
         findings.add(Promise::Overlap, facts, || {
+            let at = seconds(snapshot.at_ns);
+            let partition = partition.0;
             format!(
-                "at {} gets still use {reader} and puts {writer}, whose quorums for partition {} need \
-                 not overlap",
-                seconds(snapshot.at_ns),
-                partition.0
+                "at {at} gets still use {reader} and puts {writer}, whose quorums for partition {partition} \
+                 need not overlap"
             )
         });
     }
@@ -337,20 +347,39 @@ impl OverlapOracle {
 impl AckedWrites {
     fn exempt_all(&mut self, exemption: Exemption) {
         let exempt = self.exempt.entry(exemption).or_default();
-        self.by_homes.iter().for_each(|writes| exempt.join(writes));
+        for writes in &self.by_homes {
+            exempt.join(writes);
+        }
     }
 
+    /// Finds a write that is not `shown`, although its quorum must overlap that of a get from `homes` homes.
     fn find_missing(&self, truth: &Truth, shown: &WriteSet, homes: usize) -> Option<WriteId> {
-        let met = self
+        let mut overlapping = self
             .by_homes
             .iter()
             .enumerate()
             .filter(|(acked, _)| acked + homes > usize::from(self.n));
-        let place = met
-            .into_iter()
-            .find_map(|(_, writes)| writes.without(shown).next())?;
+        let place = overlapping.find_map(|(_, writes)| writes.without(shown).next())?;
         truth.write_at(self.example?, place)
     }
+}
+
+/// Returns whether all homes of `key` are serving, have no membership work left, and hold `writes` durably.
+fn all_homes_hold(snapshot: &ClusterSnapshot<'_>, key: &Key, writes: &WriteSet) -> bool {
+    snapshot.homes(key).iter().all(|&home| {
+        let is_ready = snapshot
+            .status(home)
+            .is_some_and(|status| status.serves() && status.membership_idle());
+        is_ready && writes.is_within(&snapshot.truth.known_in(snapshot.disk(home).durable(key)))
+    })
+}
+
+/// Returns the oldest ring that `process` uses, if it is serving and has finished moving data.
+fn settled_ring(process: &Process) -> Option<RingVersion> {
+    let status = process.status()?;
+    let is_settled =
+        status.serves() && status.membership_idle() && status.handoff_open() + status.fetches() == 0;
+    is_settled.then(|| status.oldest_ring())
 }
 
 /// Returns the ring versions that serving nodes use for new gets, and those they use for puts, including
@@ -361,15 +390,20 @@ fn rings_in_use(snapshot: &ClusterSnapshot<'_>) -> (BTreeSet<RingVersion>, BTree
         .iter()
         .map(|status| status.cluster())
         .max_by_key(|cluster| cluster.ring.version());
-    let gone = |node| {
+    let is_gone = |node| {
         newest
             .and_then(|newest| newest.status(node))
             .is_some_and(|status| status.is_gone())
     };
-    let there = all.iter().filter(|status| !gone(status.node()));
-    let pairs = there.map(|status| (status.cluster().ring.version(), status.oldest_ring()));
-    let (readers, oldest): (BTreeSet<_>, BTreeSet<_>) = pairs.unzip();
-    (readers.clone(), &readers | &oldest)
+
+    let mut readers = BTreeSet::new();
+    let mut writers = BTreeSet::new();
+    for status in all.iter().filter(|status| !is_gone(status.node())) {
+        let current = status.cluster().ring.version();
+        readers.insert(current);
+        writers.extend([current, status.oldest_ring()]);
+    }
+    (readers, writers)
 }
 
 fn count_homes(homes: &[NodeId], by: &[NodeId]) -> usize {

@@ -24,34 +24,25 @@ impl RecoveryOracle {
     /// an earlier one.
     pub fn on_disk_lost(&mut self, snapshot: &ClusterSnapshot<'_>, node: NodeId) {
         self.0.remove(&node);
+
         let others: Vec<_> = snapshot
             .statuses()
             .filter(|status| status.node() != node)
             .collect();
-        let is_known = others.iter().all(|status| {
-            status
-                .cluster()
-                .members
-                .get(&node)
-                .is_some_and(|member| !member.boots.is_empty())
-        });
-        let Some(ring) = others
-            .first()
-            .map(|status| &status.cluster().ring)
-            .filter(|_| is_known)
-        else {
+        let Some(first) = others.first() else { return };
+        if !others.iter().all(|status| knows_a_boot(status.cluster(), node)) {
             return;
-        };
+        }
+        let ring = &first.cluster().ring;
+
         // Nodes do not read from a home that has yet to receive the partition.
         let is_home = |partition: &Partition| {
             ring.partition_preference_list(*partition, snapshot.n)
                 .homes()
                 .contains(&node)
         };
-        self.0.insert(
-            node,
-            (0..ring.partitions()).map(Partition).filter(is_home).collect(),
-        );
+        let lost = (0..ring.partitions()).map(Partition).filter(is_home);
+        self.0.insert(node, lost.collect());
     }
 
     /// Marks the partitions in the store's gaps as lost, in addition to those that `node` had not fetched
@@ -64,24 +55,20 @@ impl RecoveryOracle {
         }
     }
 
-    /// Treats a start as the node's first if the cluster is still being founded, and all peers have crashed before
-    /// they saved that it had a disk.
+    /// Treats a start as the node's first if the cluster is still being founded, and all peers have crashed
+    /// before they saved that it had a disk.
     pub fn on_start(&mut self, snapshot: &ClusterSnapshot<'_>, node: NodeId, findings: &mut Findings) {
+        if !self.0.contains_key(&node) {
+            return;
+        }
+
         let mut saved = snapshot
             .processes
             .iter()
             .filter_map(|process| process.disk.cluster.as_deref());
-        let is_unaware = |cluster: &Cluster| {
-            cluster.id().is_none()
-                && cluster
-                    .members
-                    .get(&node)
-                    .is_none_or(|member| member.boots.is_empty())
-        };
-        let is_forgotten = self.0.contains_key(&node)
-            && saved.all(is_unaware)
-            && snapshot.statuses().all(|status| is_unaware(status.cluster()));
-        if findings.skip_if(is_forgotten, Skip::DataLost) {
+        let is_unaware = |cluster: &Cluster| cluster.id().is_none() && !knows_a_boot(cluster, node);
+        if saved.all(is_unaware) && snapshot.statuses().all(|status| is_unaware(status.cluster())) {
+            findings.skip(Skip::DataLost);
             self.0.remove(&node);
         }
     }
@@ -104,6 +91,7 @@ impl RecoveryOracle {
         }
     }
 
+    /// Returns whether `node` has lost the partition of `key`, and not fetched it yet.
     pub fn lacks(&self, snapshot: &ClusterSnapshot<'_>, node: NodeId, key: &Key) -> bool {
         self.0
             .get(&node)
@@ -113,20 +101,19 @@ impl RecoveryOracle {
 
     /// Checks that `ok-to-stop` did not approve while another member was down or still missing lost data.
     pub fn on_stop_allowed(&self, snapshot: &ClusterSnapshot<'_>, node: NodeId, findings: &mut Findings) {
-        let mut members = snapshot
-            .status(node)
-            .into_iter()
-            .flat_map(|status| status.cluster().active());
+        let Some(status) = snapshot.status(node) else {
+            return;
+        };
+        let mut members = status.cluster().active();
         let is_missing = |other| {
             snapshot.status(other).is_none() || self.0.get(&other).is_some_and(|lost| !lost.is_empty())
         };
+
         if let Some(other) = members.find(|other| *other != node && is_missing(*other)) {
             let facts = found(ViolationKind::Other, node, snapshot.at_ns);
             findings.add(Promise::QuorumTruth, facts, || {
-                format!(
-                    "{node} was allowed to stop at {}, although {other} was down or lacked data",
-                    seconds(snapshot.at_ns)
-                )
+                let at = seconds(snapshot.at_ns);
+                format!("{node} was allowed to stop at {at}, although {other} was down or lacked data")
             });
         }
     }
@@ -147,9 +134,17 @@ impl RecoveryOracle {
                 let at = seconds(snapshot.at_ns);
                 format!(
                     "{node} told {to} at {at} that {key} does not exist, but its disk was lost and \
-                    it has not fetched that partition again"
+                     it has not fetched that partition again"
                 )
             });
         }
     }
+}
+
+/// Returns whether `cluster` records that `node` has started before.
+fn knows_a_boot(cluster: &Cluster, node: NodeId) -> bool {
+    cluster
+        .members
+        .get(&node)
+        .is_some_and(|member| !member.boots.is_empty())
 }

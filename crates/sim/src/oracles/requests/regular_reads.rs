@@ -59,15 +59,18 @@ impl RegularOracle {
         let Some(place) = snapshot.truth.place(write) else {
             return;
         };
+
         let homes = snapshot.homes(key);
         let of_key = self.acked.get_or_default(key.clone());
         for home in by.iter().filter(|node| homes.contains(node)) {
-            let index = of_key
-                .binary_search_by_key(home, |(home, _)| *home)
-                .unwrap_or_else(|index| {
+            let index = match of_key.binary_search_by_key(home, |(home, _)| *home) {
+                Ok(index) => index,
+                Err(index) => {
                     of_key.insert(index, (*home, Arc::default()));
                     index
-                });
+                }
+            };
+
             // Copy on write: a pending get keeps the writes that were acknowledged when it started.
             let acked = Arc::make_mut(&mut of_key[index].1);
             acked.example = acked.example.max(Some(write));
@@ -77,14 +80,8 @@ impl RegularOracle {
 
     pub fn on_get(&mut self, at_ns: u64, node: NodeId, call: CallId, key: &Key) {
         let acked = self.acked.get(key).cloned().unwrap_or_default();
-        self.gets.insert(
-            (node, call),
-            PendingGet {
-                at_ns,
-                key: key.clone(),
-                acked,
-            },
-        );
+        let key = key.clone();
+        self.gets.insert((node, call), PendingGet { at_ns, key, acked });
     }
 
     pub fn on_get_response(
@@ -100,13 +97,15 @@ impl RegularOracle {
         };
         let Some(answer) = answer else { return };
         let shown = reaped_tombstones.shown_by(snapshot.truth, &get.key, &answer.siblings);
+
         // A node that is no longer a home answers like a fallback.
         let asked = snapshot.read_homes(node, &get.key);
         let has_answered = |home: &NodeId| answer.by.contains(home) && asked.contains(home);
-        findings.count(
-            Promise::Regular,
-            get.acked.iter().any(|(home, _)| has_answered(home)).into(),
-        );
+        if !get.acked.iter().any(|(home, _)| has_answered(home)) {
+            return;
+        }
+
+        findings.count(Promise::Regular, 1);
         let missing = get
             .acked
             .iter()
@@ -116,6 +115,7 @@ impl RegularOracle {
                 Some((snapshot.truth.write_at(acked.example?, place)?, home))
             });
         let Some((write, home)) = missing else { return };
+
         let facts = found(ViolationKind::StaleRead, node, snapshot.at_ns).write(write);
         findings.add_missing(Promise::Regular, &get.key, Missing::Write(write), facts, || {
             let began = seconds(get.at_ns);
@@ -123,7 +123,7 @@ impl RegularOracle {
             let by = join(&answer.by, "+");
             format!(
                 "a read of {} that began at {began} was answered by {node} at {at} on behalf of {by} \
-                     without {write}, which {home} had acknowledged before, or anything that had seen it",
+                 without {write}, which {home} had acknowledged before, or anything that had seen it",
                 get.key
             )
         });
@@ -134,9 +134,14 @@ impl RegularOracle {
     pub fn on_copy_lost(&mut self, node: NodeId, key: Option<&Key>) {
         let forget = |acked: &mut Vec<(NodeId, _)>| acked.retain(|(home, _)| *home != node);
         match key {
-            Some(key) => self.acked.get_mut(key).into_iter().for_each(forget),
+            Some(key) => {
+                if let Some(acked) = self.acked.get_mut(key) {
+                    forget(acked);
+                }
+            }
             None => self.acked.change_each(forget),
         }
+
         self.gets.change_each(|get| {
             if key.is_none_or(|key| *key == get.key) {
                 forget(&mut get.acked);

@@ -38,6 +38,7 @@ impl SavedStateOracle {
         let Output::Send { to, message } = output else {
             return;
         };
+
         let saved = || snapshot.disk(node).cluster.as_deref();
         let claim = match message {
             Message::Reap(ReapMessage::Ask { op, fence, .. }) => {
@@ -61,6 +62,7 @@ impl SavedStateOracle {
                 if seen <= *reported {
                     return;
                 }
+
                 *reported = seen;
                 if saved().is_some_and(|cluster| cluster.ring.version() >= seen) {
                     return;
@@ -69,6 +71,7 @@ impl SavedStateOracle {
             }
             _ => return,
         };
+
         let facts = found(ViolationKind::Other, node, snapshot.at_ns);
         findings.add(Promise::DurableAck, facts, || {
             let at = seconds(snapshot.at_ns);

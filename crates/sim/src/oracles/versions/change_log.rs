@@ -48,8 +48,11 @@ impl ChangeLog {
             WriteContent::Value(_) => None,
         };
         let may_be_void = mutation.is_none() && version.expiry != Expiry::NEVER;
-        let namesakes = self.by_request.entry(version.request).or_default();
-        namesakes.extend(mutation.is_some().then_some(index));
+
+        let same_id = self.by_request.entry(version.request).or_default();
+        if mutation.is_some() {
+            same_id.push(index);
+        }
         self.writes.push(LoggedWrite {
             at_ns,
             execution,
@@ -57,14 +60,13 @@ impl ChangeLog {
             is_acked: false,
             may_be_void,
         });
+
         // Nodes may or may not take different updates with one ID for retries of each other.
-        if namesakes
-            .iter()
-            .any(|other| self.writes[*other].op() != self.writes[index].op())
-        {
-            namesakes
-                .iter()
-                .for_each(|other| self.writes[*other].execution.may_count_again = true);
+        let op = self.writes[index].op();
+        if same_id.iter().any(|other| self.writes[*other].op() != op) {
+            for other in same_id {
+                self.writes[*other].execution.may_count_again = true;
+            }
         }
     }
 
@@ -75,9 +77,9 @@ impl ChangeLog {
     }
 
     pub fn on_copies_lost(&mut self, is_held: impl Fn(Dot) -> bool) {
-        self.writes
-            .iter_mut()
-            .for_each(|write| write.may_be_void |= !is_held(write.execution.dot));
+        for write in &mut self.writes {
+            write.may_be_void |= !is_held(write.execution.dot);
+        }
     }
 
     /// Notes whether `state` has expired versions. The `Expires` oracle checks whether they were due.
@@ -102,13 +104,14 @@ impl ChangeLog {
     pub fn history(&self, settings: &History, state: &Siblings, undone: &[RangeInclusive<u64>]) -> History {
         let known = state.context().0;
         let mut builder = HistoryBuilder::new(settings);
-        for write @ LoggedWrite {
-            execution, mutation, ..
-        } in &self.writes
-        {
+        for write in &self.writes {
+            let LoggedWrite {
+                execution, mutation, ..
+            } = write;
             let took_effect = write.is_acked || known.contains(execution.dot);
             let may_be_reaped = mutation.is_none() || execution.expiry != Expiry::NEVER;
             let may_be_void = write.may_be_void || undone.iter().any(|period| period.contains(&write.at_ns));
+
             if took_effect || may_be_reaped {
                 let update = mutation
                     .as_ref()
@@ -135,15 +138,20 @@ impl ChangeLog {
     pub fn check(&self, key: &Key, history: &History, state: &Siblings) -> Vec<String> {
         let now = 0..=end_time(state);
         let value = MergedValue::of_any(state);
+
+        // A HyperLogLog does not show its elements, so its registers are compared instead.
         if let Some(State::Hll(shown)) = value.as_deref().map(DataType::state) {
             let fates = history.fates_of_elements(&now);
             let [least, most] = [Fate::Live, Fate::Either].map(|min| self.registers(shown, &fates, min));
             let fits = |(index, register)| (least[index]..=most[index]).contains(register);
-            let is_wrong = !shown.registers().iter().enumerate().all(fits);
-            return Vec::from_iter(
-                is_wrong.then(|| format!("at the end {key} does not count the elements that it must")),
-            );
+            if shown.registers().iter().enumerate().all(fits) {
+                return Vec::new();
+            }
+            return vec![format!(
+                "at the end {key} does not count the elements that it must"
+            )];
         }
+
         let mismatches = history.check(&paths::reading(value.as_deref()), &now);
         mismatches
             .iter()
@@ -168,6 +176,7 @@ impl ChangeLog {
             },
             context: None,
         };
+
         let mut value = DataType::new(Kind::Hll);
         value
             .apply(&mutation, self.writes[0].execution.dot, RequestId(0))

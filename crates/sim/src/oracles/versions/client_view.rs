@@ -19,7 +19,9 @@ pub fn check(at_ns: u64, node: NodeId, key: &Key, answer: &Answer, findings: &mu
     if answer.siblings.versions().len() < 2 {
         return;
     }
-    if let Some(problem) = find_problem(answer, &answer.clone().shown_to_client(RequestId(0))) {
+
+    let shown = answer.clone().shown_to_client(RequestId(0));
+    if let Some(problem) = find_problem(answer, &shown) {
         let promise = if data_type_of(answer).is_some() {
             Promise::Merged
         } else {
@@ -27,10 +29,8 @@ pub fn check(at_ns: u64, node: NodeId, key: &Key, answer: &Answer, findings: &mu
         };
         let facts = found(ViolationKind::Other, node, at_ns).key(key);
         findings.add(promise, facts, || {
-            format!(
-                "{node} answered a request for {key} at {}, and {problem}",
-                seconds(at_ns)
-            )
+            let at = seconds(at_ns);
+            format!("{node} answered a request for {key} at {at}, and {problem}")
         });
     }
 }
@@ -53,6 +53,7 @@ fn find_problem(answer: &Answer, shown: &Answer) -> Option<String> {
     if !merges_commute(answer) {
         return Some("the merged value of its versions depends on their order".into());
     }
+
     let kind = data_type_of(answer);
     let shown = shown.siblings.versions();
     let merged = kind
@@ -61,29 +62,26 @@ fn find_problem(answer: &Answer, shown: &Answer) -> Option<String> {
     if merged.is_some_and(|merged| shown.iter().all(|version| version.value != merged)) {
         return Some("the client did not get the merged value of the versions".into());
     }
-    let is_needed = |version: &&Version| match version.value {
-        Value::Data(_) => true,
-        Value::Tombstone => kind.is_none() && !version.has_expired(),
-        Value::DataType(_) => false,
-    };
-    let is_hidden = |version: &&Version| {
-        !shown
-            .iter()
-            .any(|other| other.request == version.request && other.value == version.value)
-    };
-    let hidden = answer
-        .siblings
-        .versions()
-        .iter()
-        .filter(is_needed)
-        .find(is_hidden)?;
-    Some(format!(
-        "the client did not get the sibling {}, which its context covers",
-        hidden.dot
-    ))
+
+    for version in answer.siblings.versions() {
+        let is_needed = match version.value {
+            Value::Data(_) => true,
+            Value::Tombstone => kind.is_none() && !version.has_expired(),
+            Value::DataType(_) => false,
+        };
+        let is_same = |other: &Version| other.request == version.request && other.value == version.value;
+        if is_needed && !shown.iter().any(is_same) {
+            let dot = version.dot;
+            return Some(format!(
+                "the client did not get the sibling {dot}, which its context covers"
+            ));
+        }
+    }
+    None
 }
 
-/// Also compares what no client can see yet, such as deferred removes.
+/// Returns whether adjacent data type siblings merge to the same value in either order. That includes what no
+/// client can see yet, such as deferred removes.
 fn merges_commute(answer: &Answer) -> bool {
     answer
         .siblings

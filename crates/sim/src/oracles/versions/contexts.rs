@@ -24,13 +24,20 @@ use crate::util::words::seconds;
 use crate::workload::{Truth, WriteSet};
 use crate::world::cluster_snapshot::ClusterSnapshot;
 
-/// A write's dot counter, ID and [position](Truth::place).
-type IssuedWrite = (u64, WriteId, usize);
+/// A write to which an actor has given a dot.
+#[derive(Debug)]
+struct IssuedWrite {
+    counter: u64,
+    id: WriteId,
+    /// The write's [position](Truth::place) among those of its key.
+    place: usize,
+}
 
 #[derive(Debug, Default)]
 pub struct ContextOracle {
     writes: Lookup<Key, BTreeMap<Actor, Vec<IssuedWrite>>>,
     calls: Lookup<(NodeId, CallId), Key>,
+    /// The tombstones with a retention timestamp, and everything they superseded.
     stamped: Lookup<Key, WriteSet>,
     /// The spent tombstones that writes have replaced, and everything they superseded.
     spent: Lookup<Key, WriteSet>,
@@ -40,10 +47,11 @@ impl ContextOracle {
     pub fn on_dot_issued(&mut self, truth: &Truth, key: &Key, dot: Dot, write: WriteId) {
         let Some(place) = truth.place(write) else { return };
         let of_key = self.writes.get_or_default(key.clone());
-        of_key
-            .entry(dot.actor)
-            .or_default()
-            .push((dot.counter, write, place));
+        of_key.entry(dot.actor).or_default().push(IssuedWrite {
+            counter: dot.counter,
+            id: write,
+            place,
+        });
     }
 
     pub fn on_stamped(&mut self, truth: &Truth, key: &Key, tombstones: &Siblings) {
@@ -66,6 +74,7 @@ impl ContextOracle {
                 .get(key)
                 .is_some_and(|all| truth.is_among(write, all))
         };
+
         let gone = before
             .versions()
             .iter()
@@ -79,6 +88,7 @@ impl ContextOracle {
             .filter(|write| !truth.is_among(*write, &truth.known_in(after)))
             .peekable();
         unread.peek()?;
+
         let spent = truth.known_to(unread);
         self.spent.get_or_default(key.clone()).join(&spent);
         Some(spent)
@@ -92,10 +102,11 @@ impl ContextOracle {
             .and_then(|writes| writes.get(&last.actor))
             .into_iter()
             .flatten();
-        let later = of_actor.rev().take_while(move |(counter, ..)| *counter > after);
-        later
-            .filter(move |(counter, ..)| *counter <= last.counter)
-            .map(|(_, write, _)| *write)
+        of_actor
+            .rev()
+            .take_while(move |write| write.counter > after)
+            .filter(move |write| write.counter <= last.counter)
+            .map(|write| write.id)
     }
 
     pub fn on_request(&mut self, node: NodeId, call: CallId, key: &Key) {
@@ -103,14 +114,16 @@ impl ContextOracle {
     }
 
     pub fn forget_before(&mut self, key: &Key, floor: usize) {
-        [self.stamped.get_mut(key), self.spent.get_mut(key)]
-            .into_iter()
-            .flatten()
-            .for_each(|writes| writes.forget_before(floor));
+        for by_key in [&mut self.stamped, &mut self.spent] {
+            if let Some(writes) = by_key.get_mut(key) {
+                writes.forget_before(floor);
+            }
+        }
+
         if let Some(of_key) = self.writes.get_mut(key) {
-            of_key
-                .values_mut()
-                .for_each(|writes| writes.retain(|(.., place)| *place >= floor));
+            for writes in of_key.values_mut() {
+                writes.retain(|write| write.place >= floor);
+            }
             of_key.retain(|_, writes| !writes.is_empty());
         }
     }
@@ -122,32 +135,35 @@ impl ContextOracle {
     pub fn on_response(
         &mut self,
         snapshot: &ClusterSnapshot<'_>,
-        call: (NodeId, CallId),
+        (node, call): (NodeId, CallId),
         answer: Option<&Answer>,
         findings: &mut Findings,
     ) {
-        let Some(key) = self.calls.remove(&call) else {
+        let Some(key) = self.calls.remove(&(node, call)) else {
             return;
         };
         let Some(answer) = answer else { return };
-        client_view::check(snapshot.at_ns, call.0, &key, answer, findings);
-        // The context of a single-value bucket is meant to cover the versions it hides.
-        if self.writes.get(&key).is_none()
-            || findings.skip_if(findings.one_value.contains(&key), Skip::OneValue)
-        {
+        client_view::check(snapshot.at_ns, node, &key, answer, findings);
+        if self.writes.get(&key).is_none() {
             return;
         }
+
+        // The context of a single-value bucket is meant to cover the versions it hides.
+        if findings.one_value.contains(&key) {
+            findings.skip(Skip::OneValue);
+            return;
+        }
+
         findings.count(Promise::ContextTruth, 1);
         if let Some((dot, write)) = self.find_unknown_write(snapshot.truth, &key, answer) {
-            let facts = found(ViolationKind::Other, call.0, snapshot.at_ns)
+            let facts = found(ViolationKind::Other, node, snapshot.at_ns)
                 .key(&key)
                 .write(write);
             findings.add(Promise::ContextTruth, facts, || {
                 let at = seconds(snapshot.at_ns);
                 format!(
-                    "{} answered a request for {key} at {at} with a context that covers {write} \
-                    ({dot}), which the answer neither shows nor replaces",
-                    call.0
+                    "{node} answered a request for {key} at {at} with a context that covers {write} \
+                     ({dot}), which the answer neither shows nor replaces"
                 )
             });
         }
@@ -158,22 +174,21 @@ impl ContextOracle {
     fn find_unknown_write(&self, truth: &Truth, key: &Key, answer: &Answer) -> Option<(Dot, WriteId)> {
         let writes = self.writes.get(key)?;
         let mut known = truth.known_in(&answer.siblings);
-        self.spent
-            .get(key)
-            .into_iter()
-            .for_each(|spent| known.join(spent));
-        answer.context().0.entries().iter().find_map(|covered| {
-            let of_actor = writes.get(&covered.actor)?.iter();
-            let mut within = of_actor.filter(|(counter, ..)| *counter <= covered.counter);
-            let (counter, write, _) = within.find(|(.., place)| !known.contains(*place))?;
-            Some((
-                Dot {
-                    counter: *counter,
-                    ..*covered
-                },
-                *write,
-            ))
-        })
+        if let Some(spent) = self.spent.get(key) {
+            known.join(spent);
+        }
+
+        for covered in answer.context().0.entries() {
+            let Some(of_actor) = writes.get(&covered.actor) else {
+                continue;
+            };
+            for &IssuedWrite { counter, id, place } in of_actor {
+                if counter <= covered.counter && !known.contains(place) {
+                    return Some((Dot { counter, ..*covered }, id));
+                }
+            }
+        }
+        None
     }
 }
 

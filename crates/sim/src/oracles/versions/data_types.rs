@@ -18,11 +18,12 @@ use cartwheel_core::id::RequestId;
 use cartwheel_core::internal::RETRIES_MIN;
 use cartwheel_core::replica::Write;
 use cartwheel_core::ring::Ring;
-use cartwheel_core::version::{Dot, Policy, Siblings, Version};
+use cartwheel_core::version::{Dot, Siblings, Version, VersionVector};
 use cartwheel_spec::{History, Wrong};
 
 use self::history::{Execution, HistoryBuilder};
 use self::lineage::Lineage;
+use super::merged;
 use crate::oracles::Findings;
 use crate::scenario::file::Scenario;
 use crate::scenario::promise::Promise;
@@ -33,6 +34,7 @@ use crate::world::cluster_snapshot::ClusterSnapshot;
 #[derive(Debug, Default)]
 pub struct DataTypeOracle {
     executions: BTreeMap<RequestId, Vec<Execution>>,
+    /// The number of executions so far.
     executed: usize,
     /// An empty history with the scenario's limits.
     pub settings: History,
@@ -58,6 +60,7 @@ impl DataTypeOracle {
         let mut settings = History::default();
         settings.names_remembered = limits.names_max;
         settings.retries_remembered = limits.retries_max.min(RETRIES_MIN);
+
         Self {
             converges: scenario.cluster.converges(),
             lineage,
@@ -75,16 +78,15 @@ impl DataTypeOracle {
 
     /// Called when a fault destroys copies of the keys that satisfy `is_hit`.
     pub fn on_copies_lost(&mut self, snapshot: &ClusterSnapshot<'_>, is_hit: impl Fn(&Key) -> bool) {
-        for (change, key) in snapshot
-            .truth
-            .changes()
-            .iter()
-            .filter(|(change, key)| change.is_acked && is_hit(key))
-        {
-            if !self
+        for (change, key) in snapshot.truth.changes() {
+            if !change.is_acked || !is_hit(key) {
+                continue;
+            }
+
+            let is_held = self
                 .dots(change)
-                .any(|dot| snapshot.readable_copies(key).any(|held| has_seen(held, dot)))
-            {
+                .any(|dot| snapshot.readable_copies(key).any(|held| has_seen(held, dot)));
+            if !is_held {
                 self.destroyed.insert(change.request);
             }
         }
@@ -96,25 +98,29 @@ impl DataTypeOracle {
         changes: &[(Change, Key)],
     ) {
         let Some(lineage) = &self.lineage else { return };
-        let [mortal, living] = lineage.mortal_and_living(final_states);
+        let expiring = lineage.expiring();
+        let surviving = lineage.surviving(final_states);
+
         let has_any = |executions: &[Execution], dots: &BTreeSet<Dot>| {
             executions.iter().any(|execution| dots.contains(&execution.dot))
         };
         let expired = self
             .executions
             .iter()
-            .filter(|(_, all)| has_any(all, &mortal) && !has_any(all, &living));
+            .filter(|(_, all)| has_any(all, &expiring) && !has_any(all, &surviving));
         self.expired = expired.map(|(request, _)| *request).collect();
+
         // A client that reads an add as expired has still seen it, and removes it along with its field.
         for (remove, _) in changes {
             let Some(Effect::Remove(field, None)) = effect(&remove.op) else {
                 continue;
             };
             for (add, _) in changes.iter().filter(|(add, _)| add.key == remove.key) {
-                if matches!(effect(&add.op), Some(Effect::Add(path, _)) if path == field)
+                let is_in_field = matches!(effect(&add.op), Some(Effect::Add(path, _)) if path == field);
+                if is_in_field
                     && self
                         .dots(add)
-                        .any(|dot| mortal.contains(&dot) && had_read(remove, dot))
+                        .any(|dot| expiring.contains(&dot) && had_read(remove, dot))
                 {
                     self.expired.insert(add.request);
                 }
@@ -128,30 +134,27 @@ impl DataTypeOracle {
         } else {
             snapshot.truth.changes()
         };
-        let keys: BTreeMap<usize, &Key> = changes.iter().map(|change| (change.0.key, &change.1)).collect();
+        let keys: BTreeMap<usize, &Key> = changes.iter().map(|(change, key)| (change.key, key)).collect();
         findings.count(Promise::Merged, changes.len());
-        let held_by_homes = |key: &Key| -> Vec<&Siblings> {
-            let homes = ring.preference_list(key.token(), snapshot.n);
-            homes
-                .homes()
-                .iter()
-                .map(|home| snapshot.disk(*home).read(key))
-                .collect()
-        };
-        let merge = |all: Siblings, one: &Siblings| all.merge(one, Policy::KeepSiblings);
+
         let states: Vec<Siblings> = keys
             .values()
-            .map(|key| held_by_homes(key).into_iter().fold(Siblings::default(), merge))
+            .map(|key| merged(held_by_homes(snapshot, ring, key).into_iter()))
             .collect();
         self.find_expired(states.iter(), changes);
+
         for ((key_index, key), state) in keys.into_iter().zip(states) {
-            let values: Vec<_> = held_by_homes(key).into_iter().map(MergedValue::of_any).collect();
+            let values: Vec<_> = held_by_homes(snapshot, ring, key)
+                .into_iter()
+                .map(MergedValue::of_any)
+                .collect();
             if self.converges && values.windows(2).any(|pair| pair[0] != pair[1]) {
                 let facts = Violation::of(ViolationKind::Diverged).key(key);
                 findings.add(Promise::Merged, facts, || {
                     format!("at the end the homes of {key} hold different values")
                 });
             }
+
             let of_key = changes
                 .iter()
                 .map(|(change, _)| change)
@@ -160,6 +163,7 @@ impl DataTypeOracle {
         }
     }
 
+    /// Checks the final `state` of `key` against the specification.
     fn check_key<'a>(
         &mut self,
         key: &Key,
@@ -167,15 +171,11 @@ impl DataTypeOracle {
         changes: impl Iterator<Item = &'a Change>,
         findings: &mut Findings,
     ) {
-        // An attempt that reached no home had no effect, unless the key has since expired and been reaped.
         let changes: Vec<&Change> = changes.collect();
         let known = state.context().0;
-        let mut effective = known.clone();
-        for change in &changes {
-            let all = self.executions.get(&change.request).into_iter().flatten();
-            all.filter(|execution| execution.may_be_reaped(&known))
-                .for_each(|execution| execution.add_to(&mut effective));
-        }
+        let effective = self.effective_dots(&changes, &known);
+
+        // An acknowledged update without any effective attempt stays in the history, to be reported as lost.
         let counts = |change: &Change, execution: &Execution| {
             let is_lost = || change.is_acked && !self.dots(change).any(|dot| effective.contains(dot));
             effective.contains(execution.dot) || is_lost()
@@ -184,6 +184,7 @@ impl DataTypeOracle {
         let is_certain =
             |change: &Change, execution: &Execution| change.is_acked || known.contains(execution.dot);
         let (history, executions) = self.history(changes.into_iter(), counts, is_certain);
+
         let reading = paths::reading(MergedValue::of_any(state).as_deref());
         for mismatch in history.check(&reading, &(0..=history::end_time(state))) {
             let suspects = mismatch.writes.iter().map(|&id| executions[id].0);
@@ -196,11 +197,24 @@ impl DataTypeOracle {
                 paths::describe(key, &mismatch)
             });
         }
+
         let recounted = self
             .recounts(&history, &executions)
             .map(|id| executions[id].0.request)
             .collect::<Vec<_>>();
         self.recounted.extend(recounted);
+    }
+
+    /// Returns the dots of the attempts that may have taken effect. One that is not `known` to the homes had
+    /// no effect, unless the key has since expired and been reaped.
+    fn effective_dots(&self, changes: &[&Change], known: &VersionVector) -> VersionVector {
+        let mut effective = known.clone();
+        for execution in changes.iter().flat_map(|change| self.executions_of(change)) {
+            if execution.may_be_reaped(known) {
+                execution.add_to(&mut effective);
+            }
+        }
+        effective
     }
 
     /// Returns the history of the executions of `changes` that satisfy `counts`, and those executions in the
@@ -213,20 +227,18 @@ impl DataTypeOracle {
     ) -> (History, Vec<(&'a Change, &'a Execution)>) {
         let mut executions = Vec::new();
         for change in changes {
-            let all = self.executions.get(&change.request).into_iter().flatten();
-            executions.extend(
-                all.filter(|execution| counts(change, execution))
-                    .map(|execution| (change, execution)),
-            );
+            for execution in self.executions_of(change) {
+                if counts(change, execution) {
+                    executions.push((change, execution));
+                }
+            }
         }
         executions.sort_by_key(|(_, execution)| execution.number);
+
         let mut builder = HistoryBuilder::new(&self.settings);
         for (change, execution) in &executions {
-            builder.add(
-                execution,
-                Some((&change.op, change.context.as_ref())),
-                is_certain(change, execution),
-            );
+            let update = (&change.op, change.context.as_ref());
+            builder.add(execution, Some(update), is_certain(change, execution));
         }
         (builder.history, executions)
     }
@@ -257,27 +269,33 @@ impl DataTypeOracle {
         let Some(change) = suspects.find(is_lost) else {
             return Violation::default();
         };
+
         let exemption = self
             .destroyed
             .contains(&change.request)
             .then_some(Exemption::LastCopyDestroyed);
-        let facts = Violation::of(ViolationKind::Lost)
+        let detail = effect(&change.op).map(|effect| describe(&effect));
+        Violation::of(ViolationKind::Lost)
             .request(change.request.0)
-            .exemption(exemption);
-        facts.detail(
-            effect(&change.op)
-                .map(|effect| describe(&effect))
-                .unwrap_or_default(),
-        )
+            .exemption(exemption)
+            .detail(detail.unwrap_or_default())
+    }
+
+    fn executions_of(&self, change: &Change) -> &[Execution] {
+        self.executions.get(&change.request).map_or(&[], Vec::as_slice)
     }
 
     fn dots(&self, change: &Change) -> impl Iterator<Item = Dot> {
-        self.executions
-            .get(&change.request)
-            .into_iter()
-            .flatten()
-            .map(|execution| execution.dot)
+        self.executions_of(change).iter().map(|execution| execution.dot)
     }
+}
+
+fn held_by_homes<'a>(snapshot: &ClusterSnapshot<'a>, ring: &Ring, key: &Key) -> Vec<&'a Siblings> {
+    let list = ring.preference_list(key.token(), snapshot.n);
+    list.homes()
+        .iter()
+        .map(|home| snapshot.disk(*home).read(key))
+        .collect()
 }
 
 /// Returns a clause such as `adds 5 to the counter`.
@@ -291,6 +309,7 @@ fn describe(effect: &Effect) -> String {
     }
 }
 
+/// Returns whether `remove` covers `dot`. One without a context is taken to cover all dots.
 fn had_read(remove: &Change, dot: Dot) -> bool {
     remove
         .context

@@ -9,12 +9,14 @@ use std::collections::BTreeMap;
 
 use cartwheel_check::ViolationKind;
 use cartwheel_core::Key;
+use cartwheel_core::flaw::Flaw;
 use cartwheel_core::id::{RequestId, StoreId};
 use cartwheel_core::internal::first_lane;
 use cartwheel_core::version::{Actor, Dot};
 
 use crate::oracles::Findings;
 use crate::oracles::findings::found;
+use crate::scenario::file::Scenario;
 use crate::scenario::promise::Promise;
 use crate::util::lookup::Lookup;
 use crate::util::node_index::NodeIndex;
@@ -37,10 +39,26 @@ pub struct NodeStart {
     pub continuous_since: u64,
 }
 
+impl NodeStart {
+    /// Returns whether `actor` belongs to this store, and to a boot since its last unclean shutdown.
+    fn owns(&self, actor: Actor) -> bool {
+        actor.store == self.store && (self.continuous_since..=self.boot).contains(&actor.boot)
+    }
+
+    fn describe(&self) -> String {
+        format!(
+            ": its store is {:x}, its boots since the last unclean stop are {} to {}",
+            self.store.0, self.continuous_since, self.boot
+        )
+    }
+}
+
 #[derive(Debug, Default)]
 pub struct DotOracle {
     starts: BTreeMap<NodeIndex, NodeStart>,
+    /// The request that first got each dot, and when.
     issued: Lookup<(Key, Dot), (RequestId, u64)>,
+    /// The last counter of each actor, in any of its lanes.
     last: Lookup<(Key, Actor), u64>,
     /// Whether to skip checking that an actor belongs to its node. Some planted bugs break that rule, and
     /// other checks must detect them.
@@ -48,9 +66,12 @@ pub struct DotOracle {
 }
 
 impl DotOracle {
-    pub fn new(ignores_owners: bool) -> Self {
+    pub fn new(scenario: &Scenario) -> Self {
         Self {
-            ignores_owners,
+            ignores_owners: matches!(
+                scenario.flaw,
+                Some(Flaw::AmnesiaReusesActor | Flaw::ActorFromClock)
+            ),
             ..Self::default()
         }
     }
@@ -75,6 +96,7 @@ impl DotOracle {
             dot,
             request,
         } = issued;
+
         let (first, first_ns) = *self
             .issued
             .get_or_insert_with((key.clone(), dot), || (request, at_ns));
@@ -89,9 +111,11 @@ impl DotOracle {
                 )
             });
         }
+
         let last = self.last.get_or_default((key.clone(), first_lane(dot.actor)));
         let before = std::mem::replace(last, dot.counter);
-        if dot.counter != before + 1 && !(may_skip && dot.counter > before) {
+        let is_next = dot.counter == before + 1 || (may_skip && dot.counter > before);
+        if !is_next {
             let facts = found(ViolationKind::Miscounted, node.id(), at_ns)
                 .key(key)
                 .detail(format!("that actor's counter was at {before}"));
@@ -100,35 +124,15 @@ impl DotOracle {
                 format!("{node} issued {dot} for {key} at {at}, but that actor's counter was at {before}")
             });
         }
-        let Actor {
-            node: owner,
-            store,
-            boot,
-            ..
-        } = dot.actor;
-        let is_own = self.starts.get(&node).is_some_and(|start| {
-            owner == node.id()
-                && store == start.store
-                && (start.continuous_since..=start.boot).contains(&boot)
-        });
+
+        let start = self.starts.get(&node);
+        let is_own = dot.actor.node == node.id() && start.is_some_and(|start| start.owns(dot.actor));
         if !is_own && !self.ignores_owners {
             let facts = found(ViolationKind::Other, node.id(), at_ns).key(key);
             findings.add(Promise::ClockMonotone, facts, || {
                 let at = seconds(at_ns);
-                let start = self.starts.get(&node);
-                let may = start.map_or_else(String::new, |start| {
-                    let NodeStart {
-                        store,
-                        boot,
-                        continuous_since,
-                    } = start;
-                    format!(
-                        ": its store is {:x}, its boots since the last unclean stop are \
-                         {continuous_since} to {boot}",
-                        store.0
-                    )
-                });
-                format!("{node} issued {dot:?} for {key} at {at}, but may not use that actor{may}")
+                let why = start.map(NodeStart::describe).unwrap_or_default();
+                format!("{node} issued {dot:?} for {key} at {at}, but may not use that actor{why}")
             });
         }
     }

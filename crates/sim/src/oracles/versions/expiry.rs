@@ -4,6 +4,9 @@
 //! One node sets the expiry time, and another may decide that it has passed. Each may be as wrong as the
 //! majority of the clocks it could read. A minority of wrong clocks excuses nothing while a node can read the
 //! others. A node that has not read a majority has no excuse for creating a tombstone.
+//!
+//! For example, a put arrives at second 10 with 5 seconds to live. If the time that some node derives from
+//! its readings may be a second ahead of the coordinator's, the value may expire from second 14 on.
 
 mod clock_errors;
 mod requested_ttls;
@@ -47,7 +50,7 @@ pub struct ExpiryOracle {
     of_responses: Option<Leads>,
     /// The latest time that any node had reason to assume.
     pub latest_wall: WallTime,
-    lives: Lookup<Mortal, Life>,
+    lifetimes: Lookup<TrackedWrite, Lifetime>,
     /// For each data type update, a time that its coordinator knew had passed when it started.
     changes: Lookup<(NodeId, RequestId), WallTime>,
     /// Until when each node has a put whose timeout is too short to wait for all clock readings.
@@ -57,14 +60,15 @@ pub struct ExpiryOracle {
     pub expired_count: u64,
 }
 
+/// A write that may have a time to live.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
-enum Mortal {
+enum TrackedWrite {
     Put(WriteId),
     /// Tracked only for an application's data types.
     Change(RequestId),
 }
 
-impl Mortal {
+impl TrackedWrite {
     fn put(self) -> Option<WriteId> {
         if let Self::Put(write) = self {
             Some(write)
@@ -74,7 +78,7 @@ impl Mortal {
     }
 }
 
-impl fmt::Display for Mortal {
+impl fmt::Display for TrackedWrite {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self {
             Self::Put(write) => write.fmt(f),
@@ -83,12 +87,15 @@ impl fmt::Display for Mortal {
     }
 }
 
+/// What is known about when a write may expire, and when it must.
 #[derive(Debug, Default)]
-struct Life {
+struct Lifetime {
     /// The write's time to live lies between this and `longest_ttl_ns`. Both are 0 if it must never expire.
     ttl_ns: u64,
     longest_ttl_ns: u64,
+    /// Whether the request set no time to live, so that its bucket's applies.
     follows_bucket: bool,
+    /// Whether a data type update was already counted as expired.
     has_ended: bool,
     /// When the write first reached a node.
     began_ns: u64,
@@ -98,15 +105,14 @@ struct Life {
     must_expire: bool,
 }
 
-impl Life {
+impl Lifetime {
+    /// Adds `ttl` to the times to live that the write may have been given. Zero means no expiry.
     fn allow(&mut self, ttl: u32) {
         let ns = u64::from(ttl) * SECOND_NS;
         self.must_expire &= ns > 0;
-        self.ttl_ns = [self.ttl_ns, ns]
-            .into_iter()
-            .filter(|ns| *ns > 0)
-            .min()
-            .unwrap_or(0);
+        if ns > 0 && (self.ttl_ns == 0 || ns < self.ttl_ns) {
+            self.ttl_ns = ns;
+        }
         self.longest_ttl_ns = self.longest_ttl_ns.max(ns);
     }
 
@@ -131,14 +137,43 @@ fn revived_change(before: &Siblings, version: &Version, passed: WallTime) -> Opt
     let Value::DataType(value) = &version.value else {
         return None;
     };
+
     let held = || {
         let with_value = before.versions().iter().filter(|held| !held.has_expired());
         with_value.filter(|held| matches!(held.value, Value::DataType(_)))
     };
-    let has_expired = held().all(|held| held.expiry.is_due(passed));
+    if !held().all(|held| held.expiry.is_due(passed)) {
+        return None;
+    }
     held()
         .map(|held| held.dot)
-        .find(|dot| has_expired && value.clock().contains(*dot))
+        .find(|dot| value.clock().contains(*dot))
+}
+
+/// Returns whether `version` is a data type with a sibling that expires later. Such versions expire together,
+/// with the last one.
+fn is_extended_by_sibling(version: &Version, state: &Siblings) -> bool {
+    let is_data_type = |version: &Version| matches!(version.value, Value::DataType(_));
+    is_data_type(version)
+        && state
+            .versions()
+            .iter()
+            .any(|other| is_data_type(other) && other.expiry > version.expiry)
+}
+
+fn is_gossip(output: &Output) -> bool {
+    matches!(
+        output,
+        Output::Send {
+            message: Message::Swim(_) | Message::Membership(_),
+            ..
+        }
+    )
+}
+
+/// Returns the time on a clock that is `lead_us` ahead of the true time `at_ns`.
+fn wall_time(at_ns: u64, lead_us: i64) -> WallTime {
+    WallTime((at_ns / 1_000).saturating_add_signed(lead_us))
 }
 
 impl ExpiryOracle {
@@ -157,28 +192,26 @@ impl ExpiryOracle {
     }
 
     pub fn on_admin_request(&mut self, op: &AdminOp) {
-        if self.requested_ttls.as_mut().and_then(|ttls| ttls.add(op)) > Some(0) {
+        let Some(requested) = &mut self.requested_ttls else {
+            return;
+        };
+        let ttl = requested.add(op);
+        if ttl > Some(0) {
             self.bucket_ttl = Some(0);
         }
     }
 
-    fn mortal(&self, write: Option<WriteId>, request: RequestId) -> Option<Mortal> {
-        write
-            .map(Mortal::Put)
-            .or(self.requested_ttls.as_ref().map(|_| Mortal::Change(request)))
+    fn tracked_write(&self, write: Option<WriteId>, request: RequestId) -> Option<TrackedWrite> {
+        match write {
+            Some(write) => Some(TrackedWrite::Put(write)),
+            None if self.requested_ttls.is_some() => Some(TrackedWrite::Change(request)),
+            None => None,
+        }
     }
 
-    /// Called after `node` has handled an input, before its outputs are executed.
+    /// Widens the bounds on the clock errors by those of `node`. Called after it has handled an input, before
+    /// its outputs are executed.
     pub fn on_step(&mut self, snapshot: &ClusterSnapshot<'_>, node: NodeIndex, outputs: &[Output]) {
-        let is_gossip = |output: &Output| {
-            matches!(
-                output,
-                Output::Send {
-                    message: Message::Swim(_) | Message::Membership(_),
-                    ..
-                }
-            )
-        };
         if self.bucket_ttl.is_none() || outputs.iter().all(is_gossip) {
             return;
         }
@@ -190,26 +223,32 @@ impl ExpiryOracle {
         let Some(errors) = ClockErrors::of(process, at_ns) else {
             return;
         };
-        let now = process.clock.read(at_ns);
+
         // After starting, a node must give its peers time to answer.
-        let has_waited = now.monotonic
-            >= process.clock.read(process.started_ns).monotonic + process.config.replica_timeout;
+        let now = process.clock.read(at_ns);
+        let started = process.clock.read(process.started_ns);
+        let has_waited = now.monotonic >= started.monotonic + process.config.replica_timeout;
         self.of_responses = (errors.has_majority || has_waited).then_some(errors.of_reads);
         if errors.has_majority {
             errors.of_reads.add_to(&mut self.of_tombstones);
             self.note_time(at_ns, errors.of_reads);
         }
-        let passed = (at_ns / 1_000).saturating_add_signed(errors.of_reads.least);
-        let is_sure = errors.has_majority && !status.awaits_clocks(now);
-        self.note_changes(status.node(), outputs, WallTime(if is_sure { passed } else { 0 }));
+
+        let passed = if errors.has_majority && !status.awaits_clocks(now) {
+            wall_time(at_ns, errors.of_reads.least)
+        } else {
+            WallTime(0)
+        };
+        self.note_changes(status.node(), outputs, passed);
+
         // A node that reports it is not starting requests needs no allowance for any.
-        let takes_part = status.serves() || process.takes_part(at_ns);
+        let is_serving = status.serves() || process.takes_part(at_ns);
         let is_hurried = self
             .hurried_until_ns
             .get(&status.node())
             .is_some_and(|&until| at_ns <= until);
-        let may_begin = !status.awaits_clocks(now) || is_hurried && errors.has_majority;
-        if self.of_responses.is_some() && takes_part && may_begin {
+        let may_begin = !status.awaits_clocks(now) || (is_hurried && errors.has_majority);
+        if self.of_responses.is_some() && is_serving && may_begin {
             errors.of_reads.add_to(&mut self.of_listings);
             errors.of_writes.add_to(&mut self.of_writes);
             self.note_time(at_ns, errors.of_writes);
@@ -255,25 +294,23 @@ impl ExpiryOracle {
     }
 
     fn note_time(&mut self, at_ns: u64, leads: Leads) {
-        self.latest_wall = self
-            .latest_wall
-            .max(WallTime((at_ns / 1_000).saturating_add_signed(leads.most)));
+        self.latest_wall = self.latest_wall.max(wall_time(at_ns, leads.most));
     }
 
     /// Returns the earliest time that a listing may have used since `since_ns`.
     pub fn earliest_wall(&self, since_ns: u64) -> WallTime {
-        WallTime((since_ns / 1_000).saturating_add_signed(self.of_listings.map_or(0, |leads| leads.least)))
+        wall_time(since_ns, self.of_listings.map_or(0, |leads| leads.least))
     }
 
     pub fn on_request(&mut self, snapshot: &ClusterSnapshot<'_>, node: NodeId, request: &ClientRequest) {
-        let (ClientOp::Put {
-            value: Value::Data(_),
-            options,
-            ..
-        }
-        | ClientOp::Update { options, .. }) = &request.op
-        else {
-            return;
+        let options = match &request.op {
+            ClientOp::Put {
+                value: Value::Data(_),
+                options,
+                ..
+            }
+            | ClientOp::Update { options, .. } => options,
+            _ => return,
         };
         let ttl = match (&self.requested_ttls, self.bucket_ttl) {
             (Some(_), _) => options.ttl,
@@ -283,34 +320,38 @@ impl ExpiryOracle {
         if ttl > Some(0) {
             self.bucket_ttl.get_or_insert(0);
         }
-        let Some(write) = self.mortal(snapshot.truth.of_request(request.request), request.request) else {
+
+        let Some(write) = self.tracked_write(snapshot.truth.of_request(request.request), request.request)
+        else {
             return;
         };
         let began_ns = snapshot.at_ns;
         let process = snapshot.process(node);
         let timeout = request.timeout.unwrap_or(process.config.request_timeout);
+
         // Waiting for the node to start counts against the same timeout.
         if timeout / 4 < process.config.replica_timeout || !process.takes_part(began_ns) {
             let until_ns = self.hurried_until_ns.entry(node).or_default();
             *until_ns = (began_ns + timeout.as_nanos() as u64).max(*until_ns);
         }
+
         // A request that has to wait uses the bucket properties of a later moment.
         let now = process.clock.read(began_ns);
         let status = snapshot
             .status(node)
             .filter(|status| status.serves() && !status.awaits_clocks(now));
         let knows_bucket = status.is_some_and(|status| status.effective_props_of_key(&request.key).ttl > 0);
-        let life = || Life {
+
+        let lifetime = self.lifetimes.get_or_insert_with(write, || Lifetime {
             began_ns,
             stored_ns: began_ns,
             must_expire: true,
-            ..Life::default()
-        };
-        let life = self.lives.get_or_insert_with(write, life);
-        life.must_expire &= options.ttl.is_some() || knows_bucket;
+            ..Lifetime::default()
+        });
+        lifetime.must_expire &= options.ttl.is_some() || knows_bucket;
         match ttl {
-            Some(ttl) => life.allow(ttl),
-            None => life.follows_bucket = true,
+            Some(ttl) => lifetime.allow(ttl),
+            None => lifetime.follows_bucket = true,
         }
     }
 
@@ -327,25 +368,29 @@ impl ExpiryOracle {
 
     pub fn on_dot_issued(
         &mut self,
-        (at_ns, key): (u64, &Key),
+        at_ns: u64,
+        key: &Key,
         id: Option<WriteId>,
         write: &Write,
         findings: &mut Findings,
     ) {
-        let Some(id) = self.mortal(id, write.request) else {
+        let Some(id) = self.tracked_write(id, write.request) else {
             return;
         };
-        let Some(life) = self.lives.get_mut(&id) else {
+        let Some(lifetime) = self.lifetimes.get_mut(&id) else {
             return;
         };
-        life.stored_ns = at_ns;
-        if life.follows_bucket {
-            self.requested_ttls
-                .iter()
-                .flat_map(|ttls| ttls.of(key))
-                .for_each(|ttl| life.allow(ttl));
+        lifetime.stored_ns = at_ns;
+
+        if lifetime.follows_bucket
+            && let Some(requested) = &self.requested_ttls
+        {
+            for ttl in requested.of(key) {
+                lifetime.allow(ttl);
+            }
         }
-        if life.must_expire && write.expiry == Expiry::NEVER {
+
+        if lifetime.must_expire && write.expiry == Expiry::NEVER {
             let facts = Violation::of(ViolationKind::Other).key(key).at_ns(at_ns);
             findings.add(Promise::Expires, facts, || {
                 format!("{id} was stored at {} without its expiry", seconds(at_ns))
@@ -358,7 +403,8 @@ impl ExpiryOracle {
         snapshot: &ClusterSnapshot<'_>,
         node: NodeId,
         key: &Key,
-        (before, after): (&Siblings, &Siblings),
+        before: &Siblings,
+        after: &Siblings,
         findings: &mut Findings,
     ) {
         if self.bucket_ttl.is_none() {
@@ -370,15 +416,11 @@ impl ExpiryOracle {
                 .iter()
                 .any(|old| old.dot == version.dot && old.has_expired())
         };
+
         for version in after.versions() {
             if version.has_expired() {
-                self.check_expired(
-                    snapshot,
-                    node,
-                    version,
-                    gap_ns(self.of_writes, self.of_tombstones),
-                    findings,
-                );
+                let early_ns = gap_ns(self.of_writes, self.of_tombstones);
+                self.check_expired(snapshot, node, version, early_ns, findings);
             } else if had_expired(version) {
                 let facts = found(ViolationKind::Other, node, snapshot.at_ns).key(key);
                 findings.add(Promise::Expires, facts, || {
@@ -397,48 +439,48 @@ impl ExpiryOracle {
         state: &Siblings,
         findings: &mut Findings,
     ) {
-        for version in state
-            .versions()
-            .iter()
-            .filter(|_| self.bucket_ttl.is_some())
-            .collect::<Vec<_>>()
-        {
+        if self.bucket_ttl.is_none() {
+            return;
+        }
+
+        for version in state.versions() {
             if version.has_expired() {
                 let early_ns =
                     gap_ns(self.of_writes, self.of_tombstones).max(gap_ns(self.of_writes, self.of_responses));
                 self.check_expired(snapshot, node, version, early_ns, findings);
-                continue;
-            }
-            // The versions of a data type expire together, with the last one.
-            let is_data_type = |other: &Version| matches!(other.value, Value::DataType(_));
-            if is_data_type(version)
-                && state
-                    .versions()
-                    .iter()
-                    .any(|other| is_data_type(other) && other.expiry > version.expiry)
-            {
-                continue;
-            }
-            let Some(write) = self.mortal(snapshot.truth.of_version(version), version.request) else {
-                continue;
-            };
-            let Some(life) = self.lives.get(&write).filter(|_| version.expiry != Expiry::NEVER) else {
-                continue;
-            };
-            let late_ns = gap_ns(self.of_responses, self.of_writes);
-            if snapshot.at_ns > life.stored_ns + life.longest_ttl_ns + late_ns {
-                let facts = found(ViolationKind::WrongExpiry, node, snapshot.at_ns).write(write.put());
-                findings.add(Promise::Expires, facts, || {
-                    format!(
-                        "{node} still returns {write} at {}: {}",
-                        seconds(snapshot.at_ns),
-                        life.describe(late_ns)
-                    )
-                });
+            } else if version.expiry != Expiry::NEVER && !is_extended_by_sibling(version, state) {
+                self.check_unexpired(snapshot, node, version, findings);
             }
         }
     }
 
+    /// Checks that `node` may still return the value of `version`.
+    fn check_unexpired(
+        &self,
+        snapshot: &ClusterSnapshot<'_>,
+        node: NodeId,
+        version: &Version,
+        findings: &mut Findings,
+    ) {
+        let Some(write) = self.tracked_write(snapshot.truth.of_version(version), version.request) else {
+            return;
+        };
+        let Some(lifetime) = self.lifetimes.get(&write) else {
+            return;
+        };
+
+        let late_ns = gap_ns(self.of_responses, self.of_writes);
+        if snapshot.at_ns > lifetime.stored_ns + lifetime.longest_ttl_ns + late_ns {
+            let facts = found(ViolationKind::WrongExpiry, node, snapshot.at_ns).write(write.put());
+            findings.add(Promise::Expires, facts, || {
+                let at = seconds(snapshot.at_ns);
+                let why = lifetime.describe(late_ns);
+                format!("{node} still returns {write} at {at}: {why}")
+            });
+        }
+    }
+
+    /// Checks that `version` has expired at most `early_ns` before its time.
     fn check_expired(
         &mut self,
         snapshot: &ClusterSnapshot<'_>,
@@ -452,34 +494,34 @@ impl ExpiryOracle {
         if version.written_at == WallTime(0) && snapshot.truth.is_repeated(request) {
             return;
         }
-        let Some(write) = self.mortal(snapshot.truth.of_version(version), version.request) else {
+        let Some(write) = self.tracked_write(snapshot.truth.of_version(version), version.request) else {
             return;
         };
+
         let is_new = match write {
-            Mortal::Put(write) => self.expired.insert(write),
-            Mortal::Change(_) => self
-                .lives
-                .get_mut(&write)
-                .is_some_and(|life| !std::mem::replace(&mut life.has_ended, true)),
+            TrackedWrite::Put(write) => self.expired.insert(write),
+            TrackedWrite::Change(_) => match self.lifetimes.get_mut(&write) {
+                Some(lifetime) => !std::mem::replace(&mut lifetime.has_ended, true),
+                None => false,
+            },
         };
         if is_new {
             self.expired_count += 1;
             findings.count(Promise::Expires, 1);
         }
+
         let at = seconds(snapshot.at_ns);
-        match self.lives.get(&write).filter(|life| life.ttl_ns > 0) {
+        match self.lifetimes.get(&write).filter(|lifetime| lifetime.ttl_ns > 0) {
             None => findings.add(
                 Promise::Expires,
                 found(ViolationKind::Other, node, snapshot.at_ns).write(write.put()),
                 || format!("{write} expired on {node} at {at}, but had no time to live"),
             ),
-            Some(life) if snapshot.at_ns + early_ns < life.began_ns + life.ttl_ns => {
+            Some(lifetime) if snapshot.at_ns + early_ns < lifetime.began_ns + lifetime.ttl_ns => {
                 let facts = found(ViolationKind::WrongExpiry, node, snapshot.at_ns).write(write.put());
                 findings.add(Promise::Expires, facts, || {
-                    format!(
-                        "{write} expired early on {node} at {at}: {}",
-                        life.describe(early_ns)
-                    )
+                    let why = lifetime.describe(early_ns);
+                    format!("{write} expired early on {node} at {at}: {why}")
                 });
             }
             Some(_) => {}
@@ -487,8 +529,8 @@ impl ExpiryOracle {
     }
 
     pub fn retain(&mut self, keep: impl Fn(&WriteId) -> bool) {
-        self.lives
-            .retain(|write, _| !matches!(write, Mortal::Put(write) if !keep(write)));
+        self.lifetimes
+            .retain(|write, _| !matches!(write, TrackedWrite::Put(write) if !keep(write)));
         self.expired.retain(keep);
         self.changes.clear();
     }

@@ -11,6 +11,7 @@ use cartwheel_core::Key;
 use cartwheel_core::internal::{Change, RETRIES_MIN, Update, first_lane};
 use cartwheel_core::version::{Actor, Policy, Siblings};
 
+use super::version_with;
 use crate::oracles::Findings;
 use crate::oracles::findings::found;
 use crate::scenario::file::Scenario;
@@ -63,10 +64,12 @@ impl GrowthOracle {
         if before.is_empty() || matches!(update, Update::Salvage { .. }) {
             self.on_record_lost(node, key);
         }
-        let is_new = |dot: &_| update.write().is_some() && !before.context().0.contains(*dot);
-        let Some(dot) = change.dot.filter(is_new) else {
+
+        let Some(dot) = change.dot else { return };
+        if update.write().is_none() || before.context().0.contains(dot) {
             return;
-        };
+        }
+
         findings.count(Promise::Bounded, 1);
         let mut report = |what: String| {
             let facts = found(ViolationKind::Other, node.id(), at_ns).key(key);
@@ -77,41 +80,36 @@ impl GrowthOracle {
 
         let actor = first_lane(dot.actor);
         let last = self.actors.get_or_default((node, key.clone())).replace(actor);
-        if let Some(last) =
-            last.filter(|last| *last != actor && (last.store, last.boot) == (actor.store, actor.boot))
+        if let Some(last) = last
+            && last != actor
+            && (last.store, last.boot) == (actor.store, actor.boot)
         {
             report(format!(
                 "as the new actor {actor}, although it has kept {last} and the record since it started"
             ));
         }
 
-        let version = change
-            .siblings
-            .versions()
-            .iter()
-            .find(|version| version.dot == dot);
-        let retries = version.map_or(0, |version| version.past.attempt_entries().len());
         // If there is a hidden version, a write inherits the causal histories of those it replaces, and only
         // the next write prunes them.
-        let has_hidden = matches!(
-            update,
-            Update::Coordinate {
-                policy: Policy::OneValue,
-                ..
-            }
-        ) && change.siblings.versions().len() > 1;
-        let inherited = if has_hidden {
-            inherited_retries(before, &change.siblings)
-        } else {
-            0
-        };
-        let retries_max = self.retries_max + inherited;
+        let mut retries_max = self.retries_max;
+        if hides_a_version(update, &change.siblings) {
+            retries_max += inherited_retries(before, &change.siblings);
+        }
+
+        let version = version_with(&change.siblings, dot);
+        let retries = version.map_or(0, |version| version.past.attempt_entries().len());
         if retries > retries_max {
             report(format!(
                 "with {retries} retries in its causal history, the limit is {retries_max}"
             ));
         }
     }
+}
+
+/// Returns whether `update` is a write that leaves siblings in a bucket that shows only one of them.
+fn hides_a_version(update: &Update, after: &Siblings) -> bool {
+    matches!(update, Update::Coordinate { policy, .. } if *policy == Policy::OneValue)
+        && after.versions().len() > 1
 }
 
 /// Returns the number of retries in the short causal histories of the versions that a write has replaced.

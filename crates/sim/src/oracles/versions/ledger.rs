@@ -3,6 +3,11 @@
 //!
 //! Reads can be stale, and failed writes can take effect late, so the oracle inspects the disks to tell
 //! whether two writes are concurrent.
+//!
+//! Each key has *claims*: bit sets of the entries that must be present at the end, and of those that must be
+//! absent. A write withdraws claims when it is sent, and adds its own only once it is acknowledged. For
+//! example, once a remove of entry 3 is sent, that entry need not be present. Once it is acknowledged, the
+//! entry must be absent, provided that the client had read all versions of the key.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -15,6 +20,7 @@ use cartwheel_core::replica::WriteContent;
 use cartwheel_core::version::{Expiry, Policy, Siblings, Value, Version, VersionVector};
 use cartwheel_core::{Answer, ClientOp, Key};
 
+use super::merged;
 use crate::oracles::Findings;
 use crate::scenario::file::Scenario;
 use crate::scenario::promise::Promise;
@@ -22,6 +28,7 @@ use crate::workload::entries::{self, DOUBLED, Entries};
 use crate::world::cluster_snapshot::ClusterSnapshot;
 use crate::world::disk::Disk;
 
+/// What the owner of a key means to do with a write.
 #[derive(Clone, Copy, Debug)]
 pub enum Intent {
     Write(Entries),
@@ -37,6 +44,7 @@ pub enum Intent {
 #[derive(Debug, Default)]
 pub struct LedgerOracle(BTreeMap<Key, Account>);
 
+/// What the oracle knows about one key.
 #[derive(Debug, Default)]
 struct Account {
     is_data_type: bool,
@@ -65,7 +73,7 @@ struct Account {
     /// The entries on the stale disks that were kept after the key had been reaped.
     revived: Entries,
     /// The nodes whose disks a fault has replaced with older ones.
-    outdated_disks: BTreeSet<NodeId>,
+    stale_disks: BTreeSet<NodeId>,
     /// The context of the last write.
     seen: VersionVector,
     /// The nodes that started a get since the in-flight write, or one of unknown outcome, was sent.
@@ -82,25 +90,22 @@ struct Claims {
 
 impl LedgerOracle {
     pub fn new(scenario: &Scenario) -> Self {
-        let own = entries::keys(scenario).into_iter().map(|(key, kind)| {
-            (
-                key,
-                Account {
-                    is_data_type: kind.is_some(),
-                    ..Account::default()
-                },
-            )
-        });
-        let shared = entries::shared_keys(scenario).into_iter().map(|(key, _)| {
-            (
-                key,
-                Account {
-                    is_shared: true,
-                    ..Account::default()
-                },
-            )
-        });
-        Self(own.chain(shared).collect())
+        let mut accounts = BTreeMap::new();
+        for (key, kind) in entries::keys(scenario) {
+            let account = Account {
+                is_data_type: kind.is_some(),
+                ..Account::default()
+            };
+            accounts.insert(key, account);
+        }
+        for (key, _) in entries::shared_keys(scenario) {
+            let account = Account {
+                is_shared: true,
+                ..Account::default()
+            };
+            accounts.insert(key, account);
+        }
+        Self(accounts)
     }
 
     pub fn is_shared(&self, key: &Key) -> bool {
@@ -121,6 +126,7 @@ impl LedgerOracle {
         self.0.contains_key(key)
     }
 
+    /// Called when the owner of `key` sends `op`, which is based on `read`.
     pub fn on_write(
         &mut self,
         snapshot: &ClusterSnapshot<'_>,
@@ -132,31 +138,25 @@ impl LedgerOracle {
         let Some(account) = self.0.get_mut(key) else {
             return;
         };
+        account.begin_write(intent);
+
         let seen = read.context().0;
-        let shown = entries::of(&read.siblings);
         let mut stored = snapshot.all_copies(key).flat_map(Siblings::versions);
-        let has_hidden_delete = account.has_hidden_delete(snapshot, key, read);
         let is_current = !account.is_in_doubt && stored.all(|version| seen.contains(version.dot));
+        let has_hidden_delete = account.has_hidden_delete(snapshot, key, read);
+
         let claims = &mut account.claims;
         let mut pending = Claims::default();
         if let ClientOp::Put { .. } = op {
+            let shown = entries::of(&read.siblings);
+            claims.present &= !shown;
             // A stale context can cover an imported entry that its read does not return.
-            claims.present &= !(shown | if seen.is_empty() { 0 } else { account.imported });
+            if !seen.is_empty() {
+                claims.present &= !account.imported;
+            }
             pending.absent = if is_current { shown } else { 0 };
         }
-        if !account.is_in_doubt {
-            account.readers.clear();
-        }
-        let expires = match op {
-            ClientOp::Put { options, .. } | ClientOp::Update { options, .. } => options.ttl > Some(0),
-            ClientOp::Merge { siblings, .. } => siblings.next_expiry() != Expiry::NEVER,
-            ClientOp::Get(_) => false,
-        };
-        account.written = if let Intent::Write(entry) = intent {
-            entry
-        } else {
-            0
-        };
+
         match intent {
             Intent::Write(entry) => pending.present = entry,
             Intent::Remove(entry) => {
@@ -183,16 +183,16 @@ impl LedgerOracle {
             }
             Intent::Import(..) | Intent::Delete => {}
         }
-        if let Intent::Import(exported, Outcome::Undeleted)
-        | Intent::DoubtfulImport(exported, Outcome::Undeleted) = intent
-        {
-            account.undeleted |= exported;
-        }
-        if expires {
+
+        if has_ttl(op) {
             account.expiring |= account.written;
             pending.present = 0;
-            claims.present *= u64::from(!account.is_data_type);
+            // A data type expires as a whole.
+            if account.is_data_type {
+                claims.present = 0;
+            }
         }
+
         let is_latest =
             is_current && pending.present.is_power_of_two() && !matches!(intent, Intent::ForeignImport(_));
         claims.latest = 0;
@@ -202,16 +202,16 @@ impl LedgerOracle {
     }
 
     pub fn on_read(&mut self, node: NodeId, key: &Key) {
-        self.0
-            .get_mut(key)
-            .into_iter()
-            .for_each(|account| _ = account.readers.insert(node));
+        if let Some(account) = self.0.get_mut(key) {
+            account.readers.insert(node);
+        }
     }
 
     /// Called when `node` has applied `update`.
     pub fn on_update(
         &mut self,
-        (snapshot, node): (&ClusterSnapshot<'_>, NodeId),
+        snapshot: &ClusterSnapshot<'_>,
+        node: NodeId,
         key: &Key,
         update: &Update,
         (before, after): (&Siblings, &Siblings),
@@ -223,15 +223,18 @@ impl LedgerOracle {
         if let Update::Merge { siblings, .. } = update {
             account.on_merge(siblings);
         }
+
         let Some(write) = update.write() else { return };
         let added = entries::of(after) & !entries::of(before);
         account.applied_apart |= account.applied & added;
         account.applied |= added;
+
         let applied_again = account.claims.absent & account.repeated & added;
         if applied_again != 0 {
             findings.exempt(Exemption::RepeatedByClient);
             account.claims.absent &= !applied_again;
         }
+
         let WriteContent::Changed(mutation) = &write.value else {
             return;
         };
@@ -239,7 +242,7 @@ impl LedgerOracle {
             account.on_expiring_update(entries::of(after));
         }
         if matches!(mutation.op, Op::Counter(_) | Op::GSet(_) | Op::Hll { .. }) {
-            account.on_grow_only_update((snapshot, node), key, entries::of(before), findings);
+            account.on_grow_only_update(snapshot, node, key, entries::of(before), findings);
         }
     }
 
@@ -279,34 +282,25 @@ impl LedgerOracle {
     pub fn on_copies_lost(
         &mut self,
         snapshot: &ClusterSnapshot<'_>,
-        outdated_disks: &BTreeSet<NodeId>,
+        stale_disks: &BTreeSet<NodeId>,
         is_hit: impl Fn(&Key) -> bool,
         findings: &mut Findings,
     ) {
-        for (
-            key,
-            Account {
-                claims,
-                pending,
-                imported,
-                outdated_disks: outdated,
-                ..
-            },
-        ) in self.0.iter_mut().filter(|(key, _)| is_hit(key))
-        {
-            outdated.clone_from(outdated_disks);
+        for (key, account) in self.0.iter_mut().filter(|(key, _)| is_hit(key)) {
+            account.stale_disks.clone_from(stale_disks);
+
             let stored = merged(snapshot.readable_copies(key));
-            let left = entries_that_may_remain(&stored, snapshot.copies_in_flight(key));
-            let copied = entries_that_must_remain(&snapshot.usable_copies(key, outdated_disks), *imported);
-            if claims.present & !copied != 0 && findings.one_value.period(key).is_none() {
+            let may_remain = entries_that_may_remain(&stored, snapshot.copies_in_flight(key));
+            let must_remain =
+                entries_that_must_remain(&snapshot.usable_copies(key, stale_disks), account.imported);
+            if account.claims.present & !must_remain != 0 && !findings.one_value.contains(key) {
                 findings.exempt(Exemption::LastCopyDestroyed);
             }
-            *claims = Claims {
-                present: claims.present & copied,
-                latest: 0,
-                absent: claims.absent & !left,
-            };
-            *pending = Claims::default();
+
+            account.claims.present &= must_remain;
+            account.claims.latest = 0;
+            account.claims.absent &= !may_remain;
+            account.pending = Claims::default();
         }
     }
 
@@ -318,93 +312,109 @@ impl LedgerOracle {
         node: NodeId,
         findings: &mut Findings,
     ) {
-        for (
-            key,
-            Account {
-                claims,
-                was_reaped,
-                revived,
-                ..
-            },
-        ) in &mut self.0
-        {
+        for (key, account) in &mut self.0 {
             let kept = entries::of(snapshot.disk(node).read(key));
-            if *was_reaped {
-                *revived |= kept;
+            if account.was_reaped {
+                account.revived |= kept;
             }
-            let returning = claims.absent & kept & entries::of(&merged(snapshot.readable_copies(key)));
+
+            let returning =
+                account.claims.absent & kept & entries::of(&merged(snapshot.readable_copies(key)));
             if returning != 0 {
                 findings.exempt(Exemption::OldDataKept);
-                claims.absent &= !returning;
+                account.claims.absent &= !returning;
             }
         }
     }
 
     /// Checks the final state, given that counters remember `names_max` request IDs.
     pub fn finish(&self, snapshot: &ClusterSnapshot<'_>, names_max: usize, findings: &mut Findings) {
-        for (
-            key,
-            account @ Account {
-                claims, is_pruned, ..
-            },
-        ) in self.0.iter().filter(|(_, account)| !account.is_shared)
-        {
+        for (key, account) in self.0.iter().filter(|(_, account)| !account.is_shared) {
             let held = entries::of(&held_by_members(snapshot, key));
-            let present = if findings.one_value.contains(key) {
-                claims.latest
-            } else {
-                claims.present
-            };
-            let absent = if findings.skip_if(*is_pruned, Skip::MayReturn) {
-                0
-            } else {
-                claims.absent
-            };
-            let mut doubled = held & DOUBLED;
-            for (excused, exemption) in [
-                (account.revived_beside_undelete(), Exemption::OldDataKept),
-                (account.forgotten_retries(names_max), Exemption::RepeatedByClient),
-            ] {
-                if doubled & excused != 0 {
-                    findings.exempt(exemption);
-                    doubled &= !excused;
-                }
-            }
-            for (promise, cases, wrong, what) in [
-                (
-                    Promise::DurableAck,
-                    present,
-                    present & !(held | held >> 1),
-                    "is gone, although it was written or imported",
-                ),
-                (
-                    Promise::NoResurrect,
-                    absent,
-                    absent & held,
-                    "is back, although it was deleted or replaced",
-                ),
-                (Promise::OncePerRequest, 0, doubled, "is counted twice"),
-            ] {
-                findings.count(promise, cases.count_ones() as usize);
-                if wrong != 0 {
-                    let entry = (wrong.trailing_zeros() / 2) as u8;
-                    let kind = match promise {
-                        Promise::DurableAck => ViolationKind::Lost,
-                        Promise::NoResurrect => ViolationKind::Returned,
-                        _ => ViolationKind::DoneTwice,
-                    };
-                    findings.add(
-                        promise,
-                        Violation::of(kind).key(key).entry(entry).detail(what),
-                        || format!("at the end, entry {entry} of {key} {what}"),
-                    );
-                }
-            }
+            account.check_present(key, held, findings);
+            account.check_absent(key, held, findings);
+            account.check_counted_once(key, held, names_max, findings);
         }
     }
 }
 
 impl Account {
+    fn begin_write(&mut self, intent: Intent) {
+        if !self.is_in_doubt {
+            self.readers.clear();
+        }
+
+        self.written = 0;
+        match intent {
+            Intent::Write(entry) => self.written = entry,
+            Intent::Import(exported, Outcome::Undeleted)
+            | Intent::DoubtfulImport(exported, Outcome::Undeleted) => self.undeleted |= exported,
+            _ => {}
+        }
+    }
+
+    fn check_present(&self, key: &Key, held: Entries, findings: &mut Findings) {
+        let present = if findings.one_value.contains(key) {
+            self.claims.latest
+        } else {
+            self.claims.present
+        };
+        findings.count(Promise::DurableAck, present.count_ones() as usize);
+
+        // An entry that was counted twice has its higher bit set instead.
+        let lost = present & !(held | held >> 1);
+        let what = "is gone, although it was written or imported";
+        report_first(
+            key,
+            lost,
+            Promise::DurableAck,
+            ViolationKind::Lost,
+            what,
+            findings,
+        );
+    }
+
+    fn check_absent(&self, key: &Key, held: Entries, findings: &mut Findings) {
+        if self.is_pruned {
+            findings.skip(Skip::MayReturn);
+            return;
+        }
+        findings.count(Promise::NoResurrect, self.claims.absent.count_ones() as usize);
+
+        let returned = self.claims.absent & held;
+        let what = "is back, although it was deleted or replaced";
+        report_first(
+            key,
+            returned,
+            Promise::NoResurrect,
+            ViolationKind::Returned,
+            what,
+            findings,
+        );
+    }
+
+    fn check_counted_once(&self, key: &Key, held: Entries, names_max: usize, findings: &mut Findings) {
+        let mut doubled = held & DOUBLED;
+        for (excused, exemption) in [
+            (self.revived_beside_undelete(), Exemption::OldDataKept),
+            (self.forgotten_retries(names_max), Exemption::RepeatedByClient),
+        ] {
+            if doubled & excused != 0 {
+                findings.exempt(exemption);
+                doubled &= !excused;
+            }
+        }
+
+        report_first(
+            key,
+            doubled,
+            Promise::OncePerRequest,
+            ViolationKind::DoneTwice,
+            "is counted twice",
+            findings,
+        );
+    }
+
     /// Returns the bits of [`DOUBLED`] for the deleted entries that both an undelete and a stale disk have
     /// brought back.
     fn revived_beside_undelete(&self) -> Entries {
@@ -422,9 +432,9 @@ impl Account {
         (displaced & self.repeated & self.applied_apart) << 1
     }
 
-    /// Returns whether a tombstone exists that `read` could not find, because only outdated disks have replied.
+    /// Returns whether a tombstone exists that `read` could not find, because only stale disks have replied.
     fn has_hidden_delete(&self, snapshot: &ClusterSnapshot<'_>, key: &Key, read: &Answer) -> bool {
-        read.by.iter().all(|node| self.outdated_disks.contains(node))
+        read.by.iter().all(|node| self.stale_disks.contains(node))
             && snapshot.all_copies(key).any(|copy| !copy.is_empty())
     }
 
@@ -433,7 +443,8 @@ impl Account {
     /// the key first, unless its stale disk says that there is no other member to ask.
     fn on_grow_only_update(
         &mut self,
-        (snapshot, node): (&ClusterSnapshot<'_>, NodeId),
+        snapshot: &ClusterSnapshot<'_>,
+        node: NodeId,
         key: &Key,
         held: Entries,
         findings: &mut Findings,
@@ -444,20 +455,22 @@ impl Account {
                 .processes
                 .iter()
                 .any(|process| process.exists && has_hint(&process.disk));
+
         if must_read && !self.readers.contains(&node) && self.claims.absent & held != 0 {
-            if snapshot
+            let is_alone = snapshot
                 .status(node)
-                .is_none_or(|status| status.cluster().ring.members() != [node])
-            {
+                .is_some_and(|status| status.cluster().ring.members() == [node]);
+            if !is_alone {
                 return;
             }
             findings.exempt(Exemption::OldDataKept);
         }
+
         self.claims.absent &= !held;
     }
 
-    /// A data type expires as a whole by the TTL of its last update. If that update had an unknown outcome, it
-    /// can be applied after later ones without a TTL, and then their entries expire with it.
+    /// A data type expires as a whole by the TTL of its last update. If that update had an unknown outcome,
+    /// it can be applied after later ones without a TTL, and then their entries expire with it.
     fn on_expiring_update(&mut self, covered: Entries) {
         if self.expiring & self.repeated != 0 {
             self.claims.present &= !covered;
@@ -478,6 +491,32 @@ impl Account {
     }
 }
 
+/// Reports the first of the `wrong` entries, if there are any.
+fn report_first(
+    key: &Key,
+    wrong: Entries,
+    promise: Promise,
+    kind: ViolationKind,
+    what: &str,
+    findings: &mut Findings,
+) {
+    if wrong != 0 {
+        let entry = (wrong.trailing_zeros() / 2) as u8;
+        let facts = Violation::of(kind).key(key).entry(entry).detail(what);
+        findings.add(promise, facts, || {
+            format!("at the end, entry {entry} of {key} {what}")
+        });
+    }
+}
+
+fn has_ttl(op: &ClientOp) -> bool {
+    match op {
+        ClientOp::Put { options, .. } | ClientOp::Update { options, .. } => options.ttl > Some(0),
+        ClientOp::Merge { siblings, .. } => siblings.next_expiry() != Expiry::NEVER,
+        ClientOp::Get(_) => false,
+    }
+}
+
 /// Returns the entries that the key can end up with, given that each copy `in_flight` may be lost.
 fn entries_that_may_remain<'a>(stored: &Siblings, in_flight: impl Iterator<Item = &'a Siblings>) -> Entries {
     let with_copy = in_flight.map(|copy| entries::of(&stored.merge(copy, Policy::KeepSiblings)));
@@ -486,8 +525,8 @@ fn entries_that_may_remain<'a>(stored: &Siblings, in_flight: impl Iterator<Item 
 
 /// Returns the entries whose loss cannot be blamed on a fault that has left `copies`.
 ///
-/// That includes an entry that a merge removes, unless it was `imported`. Its copy may then predate the delete
-/// that the import has undone.
+/// That includes an entry that a merge removes, unless it was `imported`. Its copy may then predate the
+/// delete that the import has undone.
 fn entries_that_must_remain(copies: &[&Siblings], imported: Entries) -> Entries {
     let in_any_copy = copies.iter().fold(0, |all, held| all | entries::of(held));
     entries::of(&merged(copies.iter().copied())) | (in_any_copy & !imported)
@@ -496,12 +535,6 @@ fn entries_that_must_remain(copies: &[&Siblings], imported: Entries) -> Entries 
 fn held_by_members(snapshot: &ClusterSnapshot<'_>, key: &Key) -> Siblings {
     let members = snapshot.remaining();
     merged(members.map(|process| process.disk.read(key)))
-}
-
-fn merged<'a>(states: impl Iterator<Item = &'a Siblings>) -> Siblings {
-    states.fold(Siblings::default(), |all, state| {
-        all.merge(state, Policy::KeepSiblings)
-    })
 }
 
 #[cfg(test)]
@@ -556,9 +589,9 @@ mod tests {
                 flaw: None,
             };
             let history = TestHistory::new(3);
-            let place = (&history.snapshot(0), NodeId(1));
             oracle.on_update(
-                place,
+                &history.snapshot(0),
+                NodeId(1),
                 &key(),
                 &update,
                 (&siblings(&[]), &after),
@@ -640,7 +673,7 @@ mod tests {
                 ..Account::default()
             };
             simulator.inform(|_, snapshot| {
-                account.on_grow_only_update((snapshot, NodeId(1)), &key(), 1, &mut Findings::default());
+                account.on_grow_only_update(snapshot, NodeId(1), &key(), 1, &mut Findings::default());
             });
             account.claims.absent == 1
         };
@@ -726,7 +759,7 @@ mod tests {
                 .next()
                 .expect("a key was written");
             let account = Account {
-                outdated_disks: [NodeId(1)].into(),
+                stale_disks: [NodeId(1)].into(),
                 ..Account::default()
             };
             let read = |by: &[NodeId]| Answer {

@@ -38,7 +38,8 @@ impl UndoOracle {
     /// Checks an update to `node`'s disk, which held or received `writes` of `key`, and now holds `after`.
     pub fn on_update(
         &self,
-        (snapshot, node): (&ClusterSnapshot<'_>, NodeIndex),
+        snapshot: &ClusterSnapshot<'_>,
+        node: NodeIndex,
         key: &Key,
         writes: impl Iterator<Item = WriteId>,
         after: &Siblings,
@@ -52,9 +53,11 @@ impl UndoOracle {
         let Some(winner) = truth.of_version(shown) else {
             return;
         };
-        if findings.skip_if(truth.is_write_repeated(winner), Skip::Retried) {
+        if truth.is_write_repeated(winner) {
+            findings.skip(Skip::Retried);
             return;
         }
+
         findings.count(Promise::NoUndo, 1);
         for write in writes {
             let knew = if truth.has_seen(write, winner) {
@@ -64,6 +67,7 @@ impl UndoOracle {
             } else {
                 continue;
             };
+
             let facts = found(ViolationKind::Returned, node.id(), snapshot.at_ns)
                 .key(key)
                 .write(winner)
@@ -109,7 +113,8 @@ mod tests {
         let snapshot = history.snapshot(7_000_000);
         let writes = [first, second].into_iter();
         UndoOracle { has_exact_clocks }.on_update(
-            (&snapshot, NodeIndex::from_number(2)),
+            &snapshot,
+            NodeIndex::from_number(2),
             &key(),
             writes,
             &after,

@@ -43,6 +43,7 @@ pub struct OncePerRequestOracle {
     applied_twice_earlier: u64,
     /// The dot and attempt number of each numbered retry that got a dot.
     numbered: Lookup<RequestId, Vec<(Dot, u64)>>,
+    /// The nodes that got each request directly from its client.
     by_clients: Lookup<(RequestId, NodeId), ()>,
     /// The nodes that may coordinate each request, with how often clients or other nodes asked them to.
     times_asked: Lookup<(RequestId, NodeId), u64>,
@@ -52,9 +53,55 @@ pub struct OncePerRequestOracle {
 struct DotRecord {
     at_ns: u64,
     node: NodeIndex,
+    /// How often the node had started.
     start: u64,
-    count: u64,
+    /// The number of puts that the node had applied since then.
+    puts: u64,
     dot: Dot,
+}
+
+/// The reason why a node should not have issued a dot.
+enum Problem {
+    /// It must remember having issued this one for the same request.
+    IssuedBefore(DotRecord),
+    /// Its record had this version of the same request.
+    Held(Dot),
+    /// Nobody had asked it to coordinate the request.
+    UnknownRequest,
+    /// The request already had this dot, and nobody with the right to do so had asked the node.
+    NotAsked(DotRecord),
+    /// The request already had this dot, and its client sent it only once.
+    NotRetried(DotRecord),
+}
+
+impl Problem {
+    fn kind(&self) -> ViolationKind {
+        match self {
+            Self::UnknownRequest => ViolationKind::UnknownRequest,
+            _ => ViolationKind::DoneTwice,
+        }
+    }
+
+    /// Returns the end of a sentence about the new dot.
+    fn describe(&self) -> String {
+        match self {
+            Self::IssuedBefore(DotRecord { at_ns, dot, .. }) => {
+                let at = seconds(*at_ns);
+                format!("although it had issued {dot} for the same request at {at}")
+            }
+            Self::Held(dot) => format!("although it held {dot} of the same request"),
+            Self::UnknownRequest => {
+                "although no client had sent a request with this id to it, or to a node that forwarded it"
+                    .into()
+            }
+            Self::NotAsked(DotRecord { node, dot, .. }) => {
+                format!("although {node} had issued {dot} for the same request itself")
+            }
+            Self::NotRetried(DotRecord { node, dot, .. }) => {
+                format!("and {node} issued {dot}, although the client had sent the request once")
+            }
+        }
+    }
 }
 
 /// Returns whether a record with the version of attempt number `held` needs another for `attempt`. Only that
@@ -92,9 +139,12 @@ impl OncePerRequestOracle {
     /// Called when `node` asks `to` to coordinate the request. If `node` received it several times, it may
     /// also coordinate one attempt itself.
     pub fn on_forward(&mut self, node: NodeId, to: NodeId, request: RequestId) {
-        let has_coordinated = |made: &Vec<DotRecord>| made.iter().any(|made| made.node.id() == node);
+        let has_coordinated = self
+            .dots_of(request)
+            .iter()
+            .any(|record| record.node.id() == node);
         let asked = self.times_asked.get(&(request, node)).copied().unwrap_or(0);
-        let may_ask = asked > 1 || !self.dots.get(&request).is_some_and(has_coordinated);
+        let may_ask = asked > 1 || !has_coordinated;
         if may_ask && self.by_clients.get(&(request, node)).is_some() {
             *self.times_asked.get_or_default((request, to)) += 1;
         }
@@ -105,7 +155,8 @@ impl OncePerRequestOracle {
     pub fn on_dot_issued(
         &mut self,
         issued: IssuedDot<'_>,
-        (held, is_repeated): (Option<Dot>, bool),
+        held: Option<Dot>,
+        is_retried: bool,
         is_forgotten: impl Fn(u64) -> bool,
         findings: &mut Findings,
     ) {
@@ -116,93 +167,79 @@ impl OncePerRequestOracle {
             dot,
             request,
         } = issued;
-        findings.count(Promise::OncePerRequest, 1);
-        let start = self.starts.get(&node).copied().unwrap_or(0);
-        let count = self.puts.get(&node.id()).copied().unwrap_or(0);
-        // Puts that started earlier, or were restarted, also use up slots. That matters when the limit is
-        // small.
-        let is_remembered = |made: &DotRecord| match self.puts_max {
-            Some(max) => 2 * count <= max.into(),
-            None => count - made.count <= PUTS_MIN as u64,
-        };
-        let now = DotRecord {
+        let record = DotRecord {
             at_ns,
             node,
-            start,
-            count,
+            start: self.starts.get(&node).copied().unwrap_or(0),
+            puts: self.puts.get(&node.id()).copied().unwrap_or(0),
             dot,
         };
-        let made = self.dots.get_or_insert_with(request, || Vec::with_capacity(1));
-        let earlier = made.iter().find(|made| {
-            (made.node, made.start) == (now.node, now.start)
-                && !findings.skip_if(!is_remembered(made) || is_forgotten(made.at_ns), Skip::Retried)
-        });
-        let facts = |kind| found(kind, node.id(), at_ns).key(key);
-        if let Some(&DotRecord {
-            at_ns: before,
-            dot: first,
-            ..
-        }) = earlier
-        {
-            findings.add(Promise::OncePerRequest, facts(ViolationKind::DoneTwice), || {
-                let at = seconds(at_ns);
-                let before = seconds(before);
-                format!(
-                    "{node} issued {dot} for {key} at {at}, although it had issued {first} for the \
-                    same request at {before}"
-                )
-            });
+
+        findings.count(Promise::OncePerRequest, 1);
+        let remembered = self.find_remembered(request, &record, is_forgotten, findings);
+        let was_asked = self.times_asked.get(&(request, node.id())).is_some();
+        let problem = if let Some(earlier) = remembered {
+            Some(Problem::IssuedBefore(earlier))
         } else if let Some(held) = held {
-            findings.add(Promise::OncePerRequest, facts(ViolationKind::DoneTwice), || {
+            Some(Problem::Held(held))
+        } else {
+            match self.dots_of(request).first() {
+                None if !was_asked => Some(Problem::UnknownRequest),
+                Some(first) if !was_asked => Some(Problem::NotAsked(*first)),
+                Some(first) if !is_retried => Some(Problem::NotRetried(*first)),
+                _ => None,
+            }
+        };
+
+        if let Some(problem) = problem {
+            let facts = found(problem.kind(), node.id(), at_ns).key(key);
+            findings.add(Promise::OncePerRequest, facts, || {
                 let at = seconds(at_ns);
-                format!("{node} issued {dot} for {key} at {at}, although it held {held} of the same request")
-            });
-        } else if self.times_asked.get(&(request, node.id())).is_none() {
-            let kind = if made.is_empty() {
-                ViolationKind::UnknownRequest
-            } else {
-                ViolationKind::DoneTwice
-            };
-            findings.add(Promise::OncePerRequest, facts(kind), || {
-                let who = made.first().map_or_else(
-                    || {
-                        "no client had sent a request with this id to it, or to a node that forwarded it"
-                            .to_string()
-                    },
-                    |made| {
-                        format!(
-                            "{} had issued {} for the same request itself",
-                            made.node, made.dot
-                        )
-                    },
-                );
-                format!(
-                    "{node} issued {dot} for {key} at {}, although {who}",
-                    seconds(at_ns)
-                )
-            });
-        } else if let Some(DotRecord {
-            node: other,
-            dot: first,
-            ..
-        }) = made.first().filter(|_| !is_repeated)
-        {
-            findings.add(Promise::OncePerRequest, facts(ViolationKind::DoneTwice), || {
-                let at = seconds(at_ns);
-                format!(
-                    "{node} issued {dot} for {key} at {at}, and {other} issued {first}, although the \
-                     client had sent the request once"
-                )
+                format!("{node} issued {dot} for {key} at {at}, {}", problem.describe())
             });
         }
-        if !made.is_empty() {
-            self.applied_twice.insert(request, is_repeated);
+
+        let dots = self.dots.get_or_insert_with(request, || Vec::with_capacity(1));
+        if !dots.is_empty() {
+            self.applied_twice.insert(request, is_retried);
         }
-        made.push(now);
+        dots.push(record);
     }
 
-    /// Records that `node` gives a dot to `attempt`, and returns whether another attempt lies between this and its
-    /// last one. If the last was still queued for the store, the node could not know that it would be replaced.
+    fn dots_of(&self, request: RequestId) -> &[DotRecord] {
+        self.dots.get(&request).map_or(&[], Vec::as_slice)
+    }
+
+    /// Finds an earlier dot of `request` that its node must still remember when it issues `new`.
+    fn find_remembered(
+        &self,
+        request: RequestId,
+        new: &DotRecord,
+        is_forgotten: impl Fn(u64) -> bool,
+        findings: &mut Findings,
+    ) -> Option<DotRecord> {
+        for earlier in self.dots_of(request) {
+            if (earlier.node, earlier.start) != (new.node, new.start) {
+                continue;
+            }
+
+            // Puts that started earlier, or were restarted, also use up slots. That matters when the limit is
+            // small.
+            let is_in_memory = match self.puts_max {
+                Some(max) => 2 * new.puts <= max.into(),
+                None => new.puts - earlier.puts <= PUTS_MIN as u64,
+            };
+            if is_in_memory && !is_forgotten(earlier.at_ns) {
+                return Some(*earlier);
+            }
+            findings.skip(Skip::Retried);
+        }
+        None
+    }
+
+    /// Records that `node` gives a dot to `attempt`, and returns whether another attempt lies between this
+    /// and its last one. If the last was still queued for the store, the node could not know that it would be
+    /// replaced.
     pub fn skips_an_attempt(&mut self, node: NodeId, request: RequestId, attempt: u64) -> bool {
         let last = self.last_attempts.get_or_insert_with((request, node), || attempt);
         is_renewal(std::mem::replace(last, attempt), attempt)
@@ -212,39 +249,47 @@ impl OncePerRequestOracle {
         self.numbered.get_or_default(request).push((dot, number));
     }
 
-    /// Returns a version in `state`, and a later attempt of the same request that `state` has seen. A causal
-    /// history with many attempt entries may have forgotten the attempt.
+    /// Returns a version in `state`, and a later attempt of the same request that `state` has seen.
     pub fn find_earlier_attempt(&self, state: &Siblings) -> Option<(Dot, Dot)> {
+        if state.versions().len() < 2 {
+            return None;
+        }
+
+        for version in state.versions().iter().filter(|version| !version.has_expired()) {
+            let Some(attempts) = self.numbered.get(&version.request) else {
+                continue;
+            };
+            let own = attempts
+                .iter()
+                .find(|(dot, _)| *dot == version.dot)
+                .map_or(0, |(_, number)| *number);
+
+            for &(dot, number) in attempts {
+                if number > own && self.remembers_attempt(state, version.request, dot, number) {
+                    return Some((version.dot, dot));
+                }
+            }
+        }
+        None
+    }
+
+    /// Returns whether `state` has seen `dot`, and must still know that it was attempt `number` of `request`.
+    fn remembers_attempt(&self, state: &Siblings, request: RequestId, dot: Dot, number: u64) -> bool {
+        // Any full causal history may have forgotten the attempt. Another can then cover it through a later
+        // dot of its actor, without being full itself.
         let capacity = self.retries_max.map_or(RETRIES_MIN, |max| max as usize);
-        // A history can cover a forgotten attempt through a later dot of its actor, without being full itself.
         let may_forget = || {
             state
                 .versions()
                 .iter()
                 .any(|version| version.past.attempt_entries().len() >= capacity)
         };
-        let remembers = |request: RequestId, &(dot, number): &(Dot, u64)| {
-            state.versions().iter().any(|version| {
-                version.dot == dot
-                    || (version.past.contains(dot)
-                        && (version.past.attempt_of(request) >= number || !may_forget()))
-            })
-        };
-        state
-            .versions()
-            .iter()
-            .filter(|version| state.versions().len() > 1 && !version.has_expired())
-            .find_map(|version| {
-                let attempts = self.numbered.get(&version.request)?;
-                let own = attempts
-                    .iter()
-                    .find(|(dot, _)| *dot == version.dot)
-                    .map_or(0, |(_, number)| *number);
-                let (later, _) = attempts
-                    .iter()
-                    .find(|attempt| attempt.1 > own && remembers(version.request, attempt))?;
-                Some((version.dot, *later))
-            })
+
+        state.versions().iter().any(|version| {
+            let past = &version.past;
+            version.dot == dot
+                || (past.contains(dot) && (past.attempt_of(request) >= number || !may_forget()))
+        })
     }
 
     /// Returns whether `request` was applied twice because its client retried it.
@@ -264,6 +309,7 @@ impl OncePerRequestOracle {
         self.last_attempts.retain(|(request, _), _| !is_old(*request));
         self.by_clients.retain(|(request, _), ()| !is_old(*request));
         self.times_asked.retain(|(request, _), _| !is_old(*request));
+
         let forgotten = self
             .applied_twice
             .extract_if(.., |request, _| is_old(*request) && !may_be_held(*request));
@@ -295,7 +341,7 @@ mod tests {
             request: RequestId(9),
         };
         oracle.on_client_request(node.id(), issued.request);
-        oracle.on_dot_issued(issued, (held, true), |_| false, findings);
+        oracle.on_dot_issued(issued, held, true, |_| false, findings);
     }
 
     #[test]
@@ -316,7 +362,8 @@ mod tests {
                     dot,
                     request,
                 },
-                (None, true),
+                None,
+                true,
                 |_| false,
                 findings,
             );

@@ -66,7 +66,8 @@ impl ReapedTombstones {
     /// Called when all nodes are restored from snapshots, which may predate the deletes.
     pub fn on_rollback(&mut self) {
         for known in self.keys.values_mut() {
-            (known.partly_reaped, known.superseded) = Default::default();
+            known.partly_reaped.clear();
+            known.superseded = WriteSet::default();
         }
     }
 
@@ -116,23 +117,28 @@ impl ReapedTombstones {
             let disks: Vec<Siblings> = snapshot.copies(key).map(|(_, held)| held.clone()).collect();
             known.update_reaped(snapshot, &disks);
         }
+
         let truth = snapshot.truth;
-        let mut writes = truth.of_siblings(incoming).chain(truth.of_siblings(after));
-        let returned = writes.find(|write| {
-            truth.is_among(*write, &known.superseded)
-                && !findings.skip_if(may_return(*write), Skip::MayReturn)
-        });
-        if let Some(write) = returned {
+        for write in truth.of_siblings(incoming).chain(truth.of_siblings(after)) {
+            if !truth.is_among(write, &known.superseded) {
+                continue;
+            }
+            if may_return(write) {
+                findings.skip(Skip::MayReturn);
+                continue;
+            }
+
             let facts = found(ViolationKind::Returned, node, snapshot.at_ns)
                 .key(key)
                 .write(write);
             findings.add(Promise::NoResurrect, facts, || {
+                let at = seconds(snapshot.at_ns);
                 format!(
-                    "{write} of {key} reached {node} at {}: it had been deleted, and all nodes had \
-                     reaped the tombstone",
-                    seconds(snapshot.at_ns)
+                    "{write} of {key} reached {node} at {at}: it had been deleted, and all nodes had \
+                     reaped the tombstone"
                 )
             });
+            return;
         }
     }
 }

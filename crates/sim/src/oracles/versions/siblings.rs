@@ -11,6 +11,7 @@ use cartwheel_core::internal::{Change, first_lane};
 use cartwheel_core::version::{Actor, Dot, Siblings, Version, VersionVector};
 
 use super::contexts::ContextOracle;
+use super::version_with;
 use crate::oracles::Findings;
 use crate::oracles::findings::found;
 use crate::scenario::promise::Promise;
@@ -30,36 +31,19 @@ pub struct SiblingOracle {
 }
 
 /// Returns the dots that a coordinator legitimately pruned from the causal history of a write with `context`.
-///
-/// It must not prune a store's newest actor, an actor with a version in the record, or any actor while it
-/// keeps an older one that has no version in the record.
 pub fn pruned_dots(
     context: &VersionVector,
     entries_max: usize,
     before: &Siblings,
     change: &Change,
 ) -> Vec<Dot> {
-    let version = change
-        .siblings
-        .versions()
-        .iter()
-        .find(|version| Some(version.dot) == change.dot);
-    let Some(past) = version
-        .map(|version| &version.past)
-        .filter(|past| past.entries().len() - past.attempt_entries().len() >= entries_max)
-    else {
+    let Some(Version { past, .. }) = change.dot.and_then(|dot| version_with(&change.siblings, dot)) else {
         return Vec::new();
     };
-    let is_parent = |actor| before.versions().iter().any(|version| version.dot.actor == actor);
-    let keeps_older = |pruned: Actor| {
-        let of_store = past
-            .entries()
-            .iter()
-            .filter(|kept| kept.actor.store == pruned.store);
-        of_store
-            .map(|kept| kept.actor)
-            .any(|kept| first_lane(kept) < first_lane(pruned) && !is_parent(kept))
-    };
+    if past.entries().len() - past.attempt_entries().len() < entries_max {
+        return Vec::new();
+    }
+
     // In a single-value bucket, a write also replaces versions that are not in its context.
     let replaced = before
         .versions()
@@ -69,15 +53,29 @@ pub fn pruned_dots(
         .entries()
         .iter()
         .chain(replaced.flat_map(|version| version.past.entries()));
-    let keeps_newer = |pruned: Actor| {
-        past.entries()
-            .iter()
-            .any(|kept| kept.actor.store == pruned.store && first_lane(kept.actor) > first_lane(pruned))
-    };
-    let is_pruned = |dot: &&Dot| {
-        !past.contains(**dot) && !is_parent(dot.actor) && keeps_newer(dot.actor) && !keeps_older(dot.actor)
-    };
-    known.filter(is_pruned).copied().collect()
+    known
+        .filter(|dot| !past.contains(**dot) && may_prune(dot.actor, past, before))
+        .copied()
+        .collect()
+}
+
+/// Returns whether a coordinator that holds `record` may prune `actor` from a causal history, leaving `kept`.
+///
+/// It must not prune a store's newest actor, an actor with a version in the record, or any actor while it
+/// keeps an older one that has no version in the record.
+fn may_prune(actor: Actor, kept: &VersionVector, record: &Siblings) -> bool {
+    let has_version = |actor| record.versions().iter().any(|version| version.dot.actor == actor);
+    let mut of_store = kept
+        .entries()
+        .iter()
+        .map(|dot| dot.actor)
+        .filter(|other| other.store == actor.store);
+
+    let keeps_newer = of_store
+        .clone()
+        .any(|other| first_lane(other) > first_lane(actor));
+    let keeps_older = of_store.any(|other| first_lane(other) < first_lane(actor) && !has_version(other));
+    keeps_newer && !keeps_older && !has_version(actor)
 }
 
 impl SiblingOracle {
@@ -115,7 +113,8 @@ impl SiblingOracle {
 
     pub fn on_update(
         &self,
-        (snapshot, node): (&ClusterSnapshot<'_>, NodeIndex),
+        snapshot: &ClusterSnapshot<'_>,
+        node: NodeIndex,
         key: &Key,
         (before, after): (&Siblings, &Siblings),
         is_applied_twice: impl Fn(&Version) -> bool,
@@ -124,6 +123,7 @@ impl SiblingOracle {
         if after.versions().len() < 2 {
             return;
         }
+
         let is_new = |version: &&Version| !before.versions().iter().any(|held| held.dot == version.dot);
         for new in after.versions().iter().filter(is_new) {
             for other in after.versions().iter().filter(|other| other.dot != new.dot) {
@@ -131,9 +131,11 @@ impl SiblingOracle {
                     let Some((old_id, newer_id)) = Self::find_false_pair(snapshot.truth, old, newer) else {
                         continue;
                     };
-                    if findings.skip_if(is_applied_twice(old) || self.may_return(old_id), Skip::MayReturn) {
+                    if is_applied_twice(old) || self.may_return(old_id) {
+                        findings.skip(Skip::MayReturn);
                         continue;
                     }
+
                     let facts = found(ViolationKind::KeptBeside, node.id(), snapshot.at_ns)
                         .key(key)
                         .write(old_id)
@@ -144,7 +146,7 @@ impl SiblingOracle {
                         let newer = newer.dot;
                         format!(
                             "{node} holds {old_id} ({old}) of {key} beside {newer_id} ({newer}) \
-                            since {at}, although the client that wrote {newer_id} had read {old_id}"
+                             since {at}, although the client that wrote {newer_id} had read {old_id}"
                         )
                     });
                 }
@@ -152,9 +154,11 @@ impl SiblingOracle {
         }
     }
 
+    /// Returns the writes of `old` and `newer`, if the client that wrote `newer` had seen `old`.
     fn find_false_pair(truth: &Truth, old: &Version, newer: &Version) -> Option<(WriteId, WriteId)> {
-        let pair = (truth.of_version(old)?, truth.of_version(newer)?);
-        truth.has_seen(pair.1, pair.0).then_some(pair)
+        let old = truth.of_version(old)?;
+        let newer = truth.of_version(newer)?;
+        truth.has_seen(newer, old).then_some((old, newer))
     }
 }
 
@@ -178,7 +182,8 @@ mod tests {
         let mut findings = Findings::new(Policy::KeepSiblings);
         let snapshot = history.snapshot(7_000_000);
         oracle.on_update(
-            (&snapshot, NodeIndex::from_number(2)),
+            &snapshot,
+            NodeIndex::from_number(2),
             &key(),
             (&before, &after),
             |_| twice,

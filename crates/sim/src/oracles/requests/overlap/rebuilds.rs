@@ -1,7 +1,7 @@
 //! Ends the `copy_lost` exemption. A home that rebuilt a record or recovered a partition has asked all other
 //! homes, so it must hold every earlier write that more homes acknowledged than have lost their copy.
 
-use std::sync::Arc;
+use std::sync::{Arc, LazyLock};
 
 use cartwheel_check::{Exemption, Skip, ViolationKind};
 use cartwheel_core::Key;
@@ -15,6 +15,7 @@ use crate::oracles::evidence::one_value::Missing;
 use crate::oracles::findings::found;
 use crate::scenario::promise::Promise;
 use crate::util::words::seconds;
+use crate::workload::WriteSet;
 use crate::world::cluster_snapshot::ClusterSnapshot;
 
 impl Oracle {
@@ -31,6 +32,7 @@ impl Oracle {
                 && !process.disk.is_damaged(key)
                 && !self.known.losses.is_lost_since(process.started_ns + 1, node, key)
         };
+
         let keys: Vec<Key> = self
             .handoff
             .acked()
@@ -61,21 +63,25 @@ impl Oracle {
         }
     }
 
+    /// Checks the `state` that `node` has fetched after losing its copy. Once all such homes have fetched
+    /// theirs, the writes that survived are no longer exempt.
     fn check_fetched(&mut self, snapshot: &ClusterSnapshot<'_>, node: NodeId, key: &Key, state: &Siblings) {
         let Some(ring) = snapshot.ring(node) else { return };
         let Some(acked) = self.overlap.acked.get_mut(key) else {
             return;
         };
         let homes = ring.read_homes(ring.partition(key.token()), acked.n);
-        let has_rival_rings = self.overlap.is_contested || acked.exempt.contains_key(&Exemption::RivalRings);
-        if !homes.contains(&node)
-            || acked.losses.get(&node).is_none_or(|count| *count == 0)
-            || self
-                .findings
-                .skip_if(has_rival_rings || ring.phase().is_some(), Skip::ClusterChanged)
-        {
+        let has_open_loss = acked.losses.get(&node).is_some_and(|count| *count > 0);
+        if !homes.contains(&node) || !has_open_loss {
             return;
         }
+
+        let has_rival_rings = self.overlap.is_contested || acked.exempt.contains_key(&Exemption::RivalRings);
+        if has_rival_rings || ring.phase().is_some() {
+            self.findings.skip(Skip::ClusterChanged);
+            return;
+        }
+
         let mut at_homes = snapshot.truth.known_in(state);
         for home in homes {
             at_homes.join(&snapshot.truth.known_in(snapshot.disk(*home).durable(key)));
@@ -84,6 +90,7 @@ impl Oracle {
             .surviving()
             .filter(|place| at_homes.contains(*place))
             .collect();
+
         let shown = self.known.reaped_tombstones.shown_by(snapshot.truth, key, state);
         let missing = surviving
             .iter()
@@ -96,10 +103,11 @@ impl Oracle {
                     let at = seconds(snapshot.at_ns);
                     format!(
                         "{node} had fetched its lost copy of {key} at {at}, but lacks {write}, which \
-                     another home has"
+                         another home has"
                     )
                 });
         }
+
         // An in-flight get may already have asked the node.
         let has_running_get = self.overlap.gets.any(|get| get.key == *key);
         let acked = Arc::make_mut(acked);
@@ -108,7 +116,9 @@ impl Oracle {
             && acked.losses.values().all(|count| *count == 0)
             && let Some(exempt) = acked.exempt.get_mut(&Exemption::CopyLost)
         {
-            surviving.into_iter().for_each(|place| exempt.remove(place));
+            for place in surviving {
+                exempt.remove(place);
+            }
         }
     }
 }
@@ -130,8 +140,8 @@ impl AckedWrites {
     /// Returns the writes that are exempt because of lost copies, although a home that lost nothing
     /// acknowledged them.
     fn surviving(&self) -> impl Iterator<Item = usize> {
-        static NONE: std::sync::LazyLock<crate::workload::WriteSet> =
-            std::sync::LazyLock::new(Default::default);
+        static NONE: LazyLock<WriteSet> = LazyLock::new(WriteSet::default);
+
         let exempt = self.exempt.get(&Exemption::CopyLost).unwrap_or(&NONE);
         let acknowledged = self.by_homes.iter().skip(self.losses.len() + 1);
         acknowledged

@@ -17,37 +17,37 @@ impl DataTypeOracle {
     /// Returns the acknowledged updates that all `states` of their key contain, except assignments that one
     /// of them still holds.
     pub fn settled(&self, truth: &Truth, states: &BTreeMap<&Key, Vec<&Siblings>>) -> BTreeSet<RequestId> {
-        let mut values: BTreeMap<&Key, Vec<_>> = BTreeMap::new();
-        let mut is_settled = |change: &Change, key| {
-            let Some((key, states)) = states.get_key_value(key) else {
-                return false;
-            };
-            let mut is_held = |path: &Path, assigned: &Bytes| {
-                let merged = || {
+        // An update that may still expire cannot stand in for others.
+        let mut settled = BTreeSet::new();
+        if self.lineage.is_some() {
+            return settled;
+        }
+
+        let mut merged_values: BTreeMap<&Key, Vec<_>> = BTreeMap::new();
+        for (change, key) in truth.changes().iter().filter(|(change, _)| change.is_acked) {
+            let Some(states) = states.get(key) else { continue };
+            let is_everywhere = self
+                .dots(change)
+                .all(|dot| states.iter().all(|state| has_seen(state, dot)));
+            if !is_everywhere {
+                continue;
+            }
+
+            if let Some(Effect::Assign(path, assigned)) = effect(&change.op) {
+                let values = merged_values.entry(key).or_insert_with(|| {
                     states
                         .iter()
                         .filter_map(|state| MergedValue::of_any(state))
                         .collect()
-                };
-                let values = values.entry(key).or_insert_with(merged);
-                values
-                    .iter()
-                    .any(|value| register_values(value, path).any(|held| held == assigned))
-            };
-            // An update that may still expire cannot stand in for others.
-            change.is_acked
-                && self.lineage.is_none()
-                && self
-                    .dots(change)
-                    .all(|dot| states.iter().all(|state| has_seen(state, dot)))
-                && !matches!(effect(&change.op), Some(Effect::Assign(path, assigned)) if is_held(&path, &assigned))
-        };
-        truth
-            .changes()
-            .iter()
-            .filter(|(change, key)| is_settled(change, key))
-            .map(|(change, _)| change.request)
-            .collect()
+                });
+                let mut held = values.iter().flat_map(|value| register_values(value, &path));
+                if held.any(|held| *held == assigned) {
+                    continue;
+                }
+            }
+            settled.insert(change.request);
+        }
+        settled
     }
 
     /// Returns the updates to forget. One increment of each counter absorbs the sum of the others. Each
@@ -58,16 +58,21 @@ impl DataTypeOracle {
         let mut sums: BTreeMap<(usize, Path), (RequestId, i64)> = BTreeMap::new();
         let mut adds: BTreeMap<(usize, Path), BTreeMap<Bytes, Vec<&Change>>> = BTreeMap::new();
         let mut removes: BTreeMap<(usize, Path), Vec<_>> = BTreeMap::new();
+
         for (change, _) in truth.changes() {
             let is_settled = change.is_acked
                 && settled.contains(&change.request)
                 && !self.destroyed.contains(&change.request)
                 && !self.is_repeated_increment(change);
-            obsolete.changes.extend(is_settled.then_some(change.request));
+            if is_settled {
+                obsolete.changes.insert(change.request);
+            }
+
             match effect(&change.op) {
                 Some(Effect::Count(path, amount)) if is_settled => {
-                    let sum = sums.entry((change.key, path)).or_insert((change.request, 0));
-                    *sum = (change.request, sum.1 + amount);
+                    let (last, sum) = sums.entry((change.key, path)).or_insert((change.request, 0));
+                    *last = change.request;
+                    *sum += amount;
                 }
                 Some(Effect::Add(path, element)) => {
                     adds.entry((change.key, path))
@@ -85,19 +90,20 @@ impl DataTypeOracle {
                 _ => {}
             }
         }
+
         obsolete.sums = sums.into_values().collect();
         obsolete
             .changes
             .retain(|request| !obsolete.sums.contains_key(request));
+
         for (set, elements) in &adds {
             for (element, adds) in elements {
-                let removes = removes.get(set).into_iter().flatten();
-                let removes = removes.filter(|(what, _)| what.as_ref().is_none_or(|what| what == element));
-                self.keep_element(
-                    adds,
-                    &removes.map(|(_, remove)| *remove).collect::<Vec<_>>(),
-                    &mut obsolete.changes,
-                );
+                let of_set = removes.get(set).into_iter().flatten();
+                let of_element: Vec<_> = of_set
+                    .filter(|(removed, _)| removed.as_ref().is_none_or(|removed| removed == element))
+                    .map(|(_, remove)| *remove)
+                    .collect();
+                self.keep_element(adds, &of_element, &mut obsolete.changes);
             }
         }
         obsolete
@@ -111,11 +117,10 @@ impl DataTypeOracle {
             .filter(|add| obsolete.contains(&add.request))
             .collect();
         let unseen = old.iter().rfind(|add| !self.is_removed(add, removes));
-        old.iter()
-            .rev()
-            .take(2)
-            .chain(unseen)
-            .for_each(|add| _ = obsolete.remove(&add.request));
+        for add in old.iter().rev().take(2).chain(unseen) {
+            obsolete.remove(&add.request);
+        }
+
         let kept: Vec<&Change> = adds
             .iter()
             .copied()
@@ -125,9 +130,9 @@ impl DataTypeOracle {
             let first = removes
                 .iter()
                 .find(|remove| remove.is_acked && had_read(remove, dot));
-            first
-                .iter()
-                .for_each(|remove| _ = obsolete.remove(&remove.request));
+            if let Some(remove) = first {
+                obsolete.remove(&remove.request);
+            }
         }
     }
 
@@ -146,19 +151,20 @@ impl DataTypeOracle {
             .filter(|change| self.is_repeated_increment(change))
             .map(|change| change.key)
             .collect();
+
         for key in keys {
-            let (history, executions) = self.history(
-                changes().filter(|change| change.key == key),
-                |_, _| true,
-                |_, _| true,
-            );
-            let recounts = self
+            let of_key = changes().filter(|change| change.key == key);
+            let (history, executions) = self.history(of_key, |_, _| true, |_, _| true);
+            let recounts: Vec<_> = self
                 .recounts(&history, &executions)
-                .map(|id| (executions[id].0.request, executions[id].1.dot));
-            for (request, dot) in recounts.collect::<Vec<_>>() {
-                let all = self.executions.get_mut(&request).into_iter().flatten();
-                all.filter(|execution| execution.dot == dot)
-                    .for_each(|execution| execution.may_count_again = true);
+                .map(|id| executions[id])
+                .map(|(change, execution)| (change.request, execution.dot))
+                .collect();
+
+            for (request, dot) in recounts {
+                for execution in self.executions.get_mut(&request).into_iter().flatten() {
+                    execution.may_count_again |= execution.dot == dot;
+                }
             }
         }
     }

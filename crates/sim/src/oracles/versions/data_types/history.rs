@@ -33,13 +33,13 @@ impl Execution {
     /// Describes the execution in which a coordinator holding `before` created `version` for `write`.
     pub fn new(number: usize, write: &Write, before: &Siblings, version: &Version) -> Self {
         // If clocks are compared, an update's context carries its coordinator's time.
-        let times = [
-            write.written_at.0,
-            context_time(&write.context).unwrap_or(write.written_at).0,
-        ];
+        let written_at = write.written_at.0;
+        let applied_at = context_time(&write.context).map_or(written_at, |time| time.0);
+
         // An assignment is ordered after its coordinator's earlier ones, and another node's clock may have
         // expired a value.
-        let known_times = [version.dot.counter, latest_expiry(before)];
+        let latest_known = version.dot.counter.max(latest_expiry(before));
+
         Self {
             number,
             dot: version.dot,
@@ -50,8 +50,8 @@ impl Execution {
             } else {
                 version.past.clone()
             },
-            earliest: times.into_iter().min().unwrap_or(0),
-            latest: times.into_iter().chain(known_times).max().unwrap_or(0),
+            earliest: written_at.min(applied_at),
+            latest: written_at.max(applied_at).max(latest_known),
             expiry: version.expiry,
             may_count_again: false,
         }
@@ -119,16 +119,20 @@ impl HistoryBuilder {
             Some((_, Some(context))) => self.seen_in(&context.0),
             _ => write.base.clone(),
         };
+
+        // Under a unique name, the specification does not take the write for a retry.
         if execution.may_count_again {
             write.name = u128::MAX - id as u128;
             write.is_certain = false;
         }
+
         self.history.push(write);
         let (writes, by_counter) = self.by_actor.entry(execution.dot.actor).or_default();
         writes.grow_and_insert(id);
         by_counter.insert(execution.dot.counter, id);
     }
 
+    /// Returns the writes so far that `vector` covers.
     fn seen_in(&self, vector: &VersionVector) -> Seen {
         let mut seen = Seen::with_capacity(self.history.writes().len());
         for dot in vector.entries() {

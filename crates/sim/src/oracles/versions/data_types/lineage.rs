@@ -11,7 +11,7 @@ pub struct Lineage {
     /// For each version, the versions whose content it inherited.
     parents: BTreeMap<Dot, Vec<Dot>>,
     /// The versions that have a time to live.
-    mortal: Vec<Dot>,
+    with_ttl: Vec<Dot>,
 }
 
 fn data_types(state: &Siblings) -> impl Iterator<Item = &Version> {
@@ -28,14 +28,20 @@ impl Lineage {
             self.parents
                 .insert(version.dot, data_types(before).map(|held| held.dot).collect());
         }
-        self.mortal
-            .extend((version.expiry != Expiry::NEVER).then_some(version.dot));
+        if version.expiry != Expiry::NEVER {
+            self.with_ttl.push(version.dot);
+        }
     }
 
-    /// Returns the dots that were given a time to live, and those whose content `states` must still contain.
-    pub fn mortal_and_living<'a>(&self, states: impl Iterator<Item = &'a Siblings>) -> [BTreeSet<Dot>; 2] {
-        let held = states.flat_map(data_types).map(|version| version.dot).collect();
-        [self.mortal.clone(), held].map(|dots| self.with_ancestors(dots))
+    /// Returns the dots whose content was given a time to live.
+    pub fn expiring(&self) -> BTreeSet<Dot> {
+        self.with_ancestors(self.with_ttl.clone())
+    }
+
+    /// Returns the dots whose content `states` must still contain.
+    pub fn surviving<'a>(&self, states: impl Iterator<Item = &'a Siblings>) -> BTreeSet<Dot> {
+        let held = states.flat_map(data_types).map(|version| version.dot);
+        self.with_ancestors(held.collect())
     }
 
     fn with_ancestors(&self, mut pending: Vec<Dot>) -> BTreeSet<Dot> {

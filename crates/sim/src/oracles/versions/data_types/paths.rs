@@ -12,8 +12,8 @@ use cartwheel_spec::{Action, Change, Mismatch, Path, Reading, Wrong};
 
 use crate::workload::log::text;
 
-/// The name and only element of an imaginary set inside each value and field. Every update adds to it, because
-/// a value exists even if it is empty. The name sorts after those of fields.
+/// The name and only element of an imaginary set inside each value and field. Every update adds to it,
+/// because a value exists even if it is empty. The name sorts after those of fields.
 const PRESENCE: &str = "~";
 
 /// The only element of a flag.
@@ -24,21 +24,21 @@ fn child(path: &[String], name: String) -> Path {
 }
 
 fn field(path: &[String], kind: FieldKind, name: &Bytes) -> Path {
-    child(path, format!("{kind:?} `").to_lowercase() + &text(name) + "`")
+    let kind = format!("{kind:?}").to_lowercase();
+    child(path, format!("{kind} `{}`", text(name)))
 }
 
 /// Describes a mismatch in the final value of `key`.
-pub fn describe(
-    key: &Key,
-    Mismatch {
+pub fn describe(key: &Key, mismatch: &Mismatch) -> String {
+    let Mismatch {
         path, wrong, text, ..
-    }: &Mismatch,
-) -> String {
+    } = mismatch;
     let (fields, problem) = match (path.strip_suffix(&[PRESENCE.to_owned()]), wrong) {
         (Some(fields), Wrong::Lost) => (fields, "is missing"),
         (Some(fields), _) => (fields, "exists, although it must be gone"),
         (None, _) => (&path[..], &text[..]),
     };
+
     let place = fields
         .iter()
         .fold(key.to_string(), |outer, field| format!("the {field} in {outer}"));
@@ -52,6 +52,7 @@ pub fn action(op: &Op, context: Option<&Context>) -> Action {
         sees_itself: context.is_none(),
     };
     update.touch(&[]);
+
     match op {
         Op::Counter(amount) => update.at(&[]).push(Change::Count(*amount)),
         Op::Set(op) => update.change_set(&[], op),
@@ -60,6 +61,7 @@ pub fn action(op: &Op, context: Option<&Context>) -> Action {
             update.at(&[]).extend(adds.iter().map(text).map(Change::Grow));
         }
     }
+
     let with_path = |(path, all): (Path, Vec<Change>)| all.into_iter().map(move |one| (path.clone(), one));
     Action::Changes(update.changes.into_iter().flat_map(with_path).collect())
 }
@@ -75,6 +77,7 @@ impl Update {
         self.changes.entry(path.to_vec()).or_default()
     }
 
+    /// Records that the value at `path` exists.
     fn touch(&mut self, path: &[String]) {
         self.changes
             .insert(child(path, PRESENCE.into()), vec![Change::Add(PRESENCE.into())]);
@@ -90,9 +93,9 @@ impl Update {
 
     fn change_set(&mut self, path: &[String], op: &SetOp) {
         self.at(path).extend(op.adds.iter().map(text).map(Change::Add));
-        op.removes
-            .iter()
-            .for_each(|element| self.remove(path, text(element)));
+        for element in &op.removes {
+            self.remove(path, text(element));
+        }
     }
 
     fn change_map(&mut self, outer: &[String], op: &MapOp) {
@@ -103,6 +106,7 @@ impl Update {
             }
             self.at(&path).push(Change::RemoveField);
         }
+
         for (name, op) in &op.updates {
             let path = field(outer, op.kind(), name);
             match op {
@@ -126,6 +130,7 @@ impl Update {
 pub fn reading(value: Option<&DataType>) -> Reading {
     let mut reading = Reading::default();
     let Some(value) = value else { return reading };
+
     let whole = reading.parts.entry(Path::new()).or_default();
     match value.state() {
         State::Counter(counter) => whole.sum = counter.value(),
@@ -159,7 +164,11 @@ fn add_fields(reading: &mut Reading, outer: &[String], map: &Map) {
             }
             FieldValue::Set(set) => content.elements.extend(set.elements().map(text)),
             FieldValue::Map(inner) => add_fields(reading, &path, inner),
-            FieldValue::Flag(flag) => content.elements.extend(flag.is_on().then(|| ENABLED.into())),
+            FieldValue::Flag(flag) => {
+                if flag.is_on() {
+                    content.elements.insert(ENABLED.into());
+                }
+            }
         }
         add_presence(reading, &path);
     }

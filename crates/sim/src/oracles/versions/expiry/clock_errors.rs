@@ -12,6 +12,7 @@ pub struct Leads {
 }
 
 impl Leads {
+    /// Widens `all` to include these bounds.
     pub fn add_to(self, all: &mut Option<Self>) {
         let other = all.unwrap_or(self);
         *all = Some(Self {
@@ -21,15 +22,22 @@ impl Leads {
     }
 
     /// Returns the bounds on the lead at index `rank` in ascending order.
-    fn ranked<T>(all: &mut [T], rank: usize, of: impl Fn(&T) -> Self) -> Self {
-        let least = of(all.select_nth_unstable_by_key(rank, |item| of(item).least).1).least;
-        Self {
-            least,
-            most: of(all.select_nth_unstable_by_key(rank, |item| of(item).most).1).most,
-        }
+    fn ranked<T>(all: &mut [T], rank: usize, leads: impl Fn(&T) -> Self) -> Self {
+        let (_, item, _) = all.select_nth_unstable_by_key(rank, |item| leads(item).least);
+        let least = leads(item).least;
+        let (_, item, _) = all.select_nth_unstable_by_key(rank, |item| leads(item).most);
+        let most = leads(item).most;
+        Self { least, most }
     }
 }
 
+/// The leads that a node may assume for one clock.
+struct ClockLeads {
+    of_reads: Leads,
+    of_writes: Leads,
+}
+
+/// The leads of the times that a node derives from all the clocks it has read.
 #[derive(Clone, Copy, Debug)]
 pub struct ClockErrors {
     pub of_reads: Leads,
@@ -42,25 +50,34 @@ impl ClockErrors {
     /// Returns `None` while the node is down.
     pub fn of(process: &Process, now_ns: u64) -> Option<Self> {
         let status = process.status()?;
+        let own_us = process.clock.lead_us(now_ns);
+        let own = Leads {
+            least: own_us,
+            most: own_us,
+        };
+
         let mut members = 1;
         let mut all = Vec::with_capacity(process.peer_clocks.last.len() + 1);
-        let own_us = process.clock.lead_us(now_ns);
-        all.push(
-            [Leads {
-                least: own_us,
-                most: own_us,
-            }; 2],
-        );
+        all.push(ClockLeads {
+            of_reads: own,
+            of_writes: own,
+        });
         for peer in status.cluster().active().filter(|peer| *peer != status.node()) {
             members += 1;
-            let measured = process.peer_clocks.last.get(&NodeIndex::from_id(peer));
-            all.extend(measured.map(|measurement| leads_of(measurement, &process.clock, own_us, now_ns)));
+            if let Some(measurement) = process.peer_clocks.last.get(&NodeIndex::from_id(peer)) {
+                all.push(leads_of(measurement, &process.clock, own_us, now_ns));
+            }
         }
+
         let known = all.len();
         let has_majority = 2 * known > members;
-        let needed = 1 + if has_majority { members } else { known } / 2;
-        let of_reads = Leads::ranked(&mut all, known - needed, |[of_reads, _]| *of_reads);
-        let of_writes = Leads::ranked(&mut all, needed - 1, |[_, of_writes]| *of_writes);
+        let voters = if has_majority { members } else { known };
+        let needed = voters / 2 + 1;
+
+        // Reads use the latest time that a majority has reached, and writes the earliest that a majority has
+        // not passed. If the two differ, values live longer.
+        let of_reads = Leads::ranked(&mut all, known - needed, |clock| clock.of_reads);
+        let of_writes = Leads::ranked(&mut all, needed - 1, |clock| clock.of_writes);
         Some(Self {
             of_reads,
             of_writes,
@@ -71,7 +88,7 @@ impl ClockErrors {
 
 /// Returns the leads that a node may assume for its peer, for reads and for writes, given its clock `own` and
 /// its own lead `own_us`.
-fn leads_of(measurement: &Measurement, own: &Clock, own_us: i64, now_ns: u64) -> [Leads; 2] {
+fn leads_of(measurement: &Measurement, own: &Clock, own_us: i64, now_ns: u64) -> ClockLeads {
     let Measurement {
         asked_ns,
         arrived_ns,
@@ -79,24 +96,30 @@ fn leads_of(measurement: &Measurement, own: &Clock, own_us: i64, now_ns: u64) ->
         peer_lead_us,
         peer_drift_ppb,
     } = *measurement;
-    let micros = |ns: u64| (ns / 1_000) as i64;
-    let drift =
-        (micros(now_ns - asked_ns) / 1_000 + 1) * (own.drift_ppb.abs() + peer_drift_ppb.abs()) / 1_000_000;
-    let blur = drift + 2 * own.tick_us + 4;
-    let round_trip = micros(arrived_ns - asked_ns);
+
+    let age_ms = micros(now_ns - asked_ns) / 1_000 + 1;
+    let drift_us = age_ms * (own.drift_ppb.abs() + peer_drift_ppb.abs()) / 1_000_000;
+    let margin_us = drift_us + 2 * own.tick_us + 4;
+
     // The round trip can only mask an error in the node's own clock.
+    let round_trip = micros(arrived_ns - asked_ns);
     let around = |lead: i64| {
         let hidden = own_us.clamp(lead - round_trip, lead + round_trip);
         Leads {
-            least: lead.min(hidden) - blur,
-            most: lead.max(hidden) + blur,
+            least: lead.min(hidden) - margin_us,
+            most: lead.max(hidden) + margin_us,
         }
     };
+
     // A node cannot distinguish a forward jump from a suspend.
     let slept = micros(own.suspended_ns - own_before.suspended_ns);
     let jumped = own.offset_us - own_before.offset_us;
-    [
-        around(peer_lead_us - slept),
-        around(peer_lead_us + jumped.max(-slept)),
-    ]
+    ClockLeads {
+        of_reads: around(peer_lead_us - slept),
+        of_writes: around(peer_lead_us + jumped.max(-slept)),
+    }
+}
+
+fn micros(ns: u64) -> i64 {
+    (ns / 1_000) as i64
 }

@@ -4,9 +4,16 @@ use std::collections::BTreeSet;
 
 use cartwheel_core::{AdminOp, Key};
 
-/// Entries are `(bucket type, bucket, seconds)`. The bucket is `None` for the whole type.
 #[derive(Debug, Default)]
-pub struct RequestedTtls(BTreeSet<(Vec<u8>, Option<Vec<u8>>, u32)>);
+pub struct RequestedTtls(BTreeSet<RequestedTtl>);
+
+#[derive(Debug, PartialEq, Eq, PartialOrd, Ord)]
+struct RequestedTtl {
+    bucket_type: Vec<u8>,
+    /// `None` for the whole type.
+    bucket: Option<Vec<u8>>,
+    seconds: u32,
+}
 
 impl RequestedTtls {
     /// Records and returns the `ttl` that `op` sets.
@@ -19,17 +26,21 @@ impl RequestedTtls {
             }
             _ => return None,
         };
-        self.0.insert((bucket_type.clone(), bucket.cloned(), ttl));
+
+        self.0.insert(RequestedTtl {
+            bucket_type: bucket_type.clone(),
+            bucket: bucket.cloned(),
+            seconds: ttl,
+        });
         Some(ttl)
     }
 
+    /// Returns each `ttl` that may apply to `key`.
     pub fn of(&self, key: &Key) -> impl Iterator<Item = u32> {
-        let of_type = self
-            .0
+        self.0
             .iter()
-            .filter(|(bucket_type, ..)| bucket_type == key.bucket_type());
-        of_type
-            .filter(|(_, bucket, _)| bucket.as_ref().is_none_or(|name| name == key.bucket()))
-            .map(|(.., ttl)| *ttl)
+            .filter(|ttl| ttl.bucket_type == key.bucket_type())
+            .filter(|ttl| ttl.bucket.as_ref().is_none_or(|name| name == key.bucket()))
+            .map(|ttl| ttl.seconds)
     }
 }

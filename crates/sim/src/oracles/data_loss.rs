@@ -1,0 +1,204 @@
+//! Decides what a fault that destroyed data excuses: writes that are gone, and deleted ones that are back.
+//!
+//! For example, n1 is restored from a snapshot with a value that was later deleted, and whose tombstone was
+//! reaped. Normally n1 must not bring the value back. But if n2 has lost its disk too, the snapshot may have
+//! the last copy of other writes. Then n1 may keep its data, and the value is excused.
+
+use std::collections::BTreeSet;
+
+use cartwheel_check::WriteId;
+use cartwheel_core::Key;
+use cartwheel_core::bucket::Bucket;
+use cartwheel_core::id::NodeId;
+use cartwheel_core::version::Actor;
+
+use super::Oracle;
+use super::evidence::destroyed_writes::HitKeys;
+use super::evidence::stale_disks::DiskState;
+use crate::util::node_index::NodeIndex;
+use crate::workload::changes::has_seen;
+use crate::workload::{Clients, WriteSet};
+use crate::world::cluster_snapshot::ClusterSnapshot;
+
+impl Oracle {
+    /// Records the acknowledged writes of which the latest faults left no readable copy.
+    pub(super) fn assess_losses(&mut self, snapshot: &ClusterSnapshot<'_>, hit: &HitKeys) {
+        self.note_destroyed_nodes(snapshot);
+        if self.is_rolled_back(snapshot) {
+            self.known.reaped_tombstones.on_rollback();
+            self.stale_disks.on_rollback();
+        }
+
+        let is_hit = |key: &Key| hit.contains(key);
+        self.data_types.on_copies_lost(snapshot, is_hit);
+        for (key, log) in self.change_logs.iter_mut().filter(|(key, _)| is_hit(key)) {
+            let copies = Vec::from_iter(snapshot.readable_copies(key));
+            log.on_copies_lost(|dot| copies.iter().any(|held| has_seen(held, dot)));
+        }
+        self.ledger
+            .on_copies_lost(snapshot, self.stale_disks.nodes(), is_hit, &mut self.findings);
+        self.note_destroyed_writes(snapshot, hit);
+    }
+
+    fn note_destroyed_nodes(&mut self, snapshot: &ClusterSnapshot<'_>) {
+        for (node, process) in NodeIndex::all(snapshot.processes.len()).zip(snapshot.processes) {
+            if process.exists || process.starts == 0 {
+                continue;
+            }
+
+            let is_new = self.known.losses.on_node_destroyed(snapshot.at_ns, node.id());
+            if is_new {
+                self.overlap
+                    .on_data_lost(node.id(), |key| snapshot.homes(key).contains(&node.id()));
+            }
+        }
+    }
+
+    /// Returns whether all nodes are down, and got stale or empty disks at the same moment.
+    fn is_rolled_back(&self, snapshot: &ClusterSnapshot<'_>) -> bool {
+        let mut moments = BTreeSet::new();
+        for (node, process) in NodeIndex::all(snapshot.processes.len()).zip(snapshot.processes) {
+            if !process.exists {
+                continue;
+            }
+            match self.known.losses.disk_lost_ns(node.id()) {
+                Some(lost_ns) if process.node.is_none() => moments.insert(lost_ns),
+                _ => return false,
+            };
+        }
+        moments.len() == 1
+    }
+
+    fn note_destroyed_writes(&mut self, snapshot: &ClusterSnapshot<'_>, hit: &HitKeys) {
+        let truth = snapshot.truth;
+        for (key, acked) in self.handoff.acked().filter(|(key, _)| hit.contains(key)) {
+            let mut kept = WriteSet::default();
+            for held in snapshot.readable_copies(key) {
+                kept.join(&self.known.reaped_tombstones.shown_by(truth, key, held));
+            }
+
+            let missing = acked
+                .writes
+                .without(&kept)
+                .filter_map(|place| truth.write_at(acked.latest, place));
+            for write in missing {
+                // The fault is not to blame for a write that a node had already dropped, unless it destroyed
+                // the winner in a single-value bucket.
+                let is_destroyed = match self.version_drops.replacement(write) {
+                    Some((winner, _)) => {
+                        self.findings.one_value.contains(key) && !truth.is_among(winner, &kept)
+                    }
+                    None => true,
+                };
+                if is_destroyed {
+                    self.destroyed.insert(write);
+                }
+            }
+        }
+    }
+
+    /// Called when `node` continues with a stale disk. What was reaped in the meantime may reappear from it,
+    /// but nothing else.
+    pub(super) fn on_old_data_kept(&mut self, snapshot: &ClusterSnapshot<'_>, node: NodeId) {
+        if self.stale_disks.contains(node) && self.is_disk_needed(snapshot, node) {
+            self.excuse_whole_disk(snapshot, node);
+        }
+    }
+
+    /// Returns whether `node` has reason to think that it holds the last copy of a write. A member that
+    /// crashed before its first save cannot tell that from a loss, so it counts until it has fetched its
+    /// partitions.
+    pub(super) fn is_disk_needed(&self, snapshot: &ClusterSnapshot<'_>, node: NodeId) -> bool {
+        self.settled_ring.n() == 1
+            || self.known.losses.may_have_last_copy(node)
+            || self.in_doubt.is_other_recovering(snapshot, node)
+    }
+
+    /// Called when all nodes are restored from backups. If `node`'s backup was taken from a stale disk, the
+    /// backups are from different moments, and no node can know what was reaped in between.
+    pub fn on_backup_restored(&mut self, snapshot: &ClusterSnapshot<'_>, node: NodeIndex) {
+        self.in_doubt.insert(node.id());
+        if self.stale_disks.contains(node.id()) {
+            self.excuse_reaped_writes(snapshot, node.id(), |_, _| true);
+        }
+    }
+
+    /// Called when `node` detects that its disk is stale. It still hands on its own writes from the boots
+    /// recorded on the disk, although some may predate the snapshot, and all writes to buckets with one home
+    /// or with imports.
+    pub(super) fn on_old_copy(&mut self, snapshot: &ClusterSnapshot<'_>, node: NodeId) {
+        if !self.stale_disks.contains(node) {
+            return;
+        }
+        self.node_outages
+            .on_old_copy(snapshot.at_ns, NodeIndex::from_id(node));
+        self.excuse_reaped_writes(snapshot, node, |key, _| has_one_home(snapshot, key));
+
+        let saved = snapshot.disk(node).cluster.as_ref();
+        let lone_boots = saved.and_then(|cluster| cluster.metadata.get(&b"cluster-lone-boots"[..]));
+
+        // After a restart, a node knows only the buckets of its imports.
+        let start = snapshot.process(node).starts;
+        let has_imported = |state| self.stale_disks.has_imported_before(node, start, state);
+        if has_imported(DiskState::Stale) || (lone_boots.is_some() && has_imported(DiskState::Current)) {
+            self.excuse_whole_disk(snapshot, node);
+        }
+
+        if let Some(first) = lone_boots {
+            self.excuse_reaped_writes(snapshot, node, |_, actor| {
+                actor.node == node && actor.boot >= first.count
+            });
+        }
+    }
+
+    fn excuse_whole_disk(&mut self, snapshot: &ClusterSnapshot<'_>, node: NodeId) {
+        self.excuse_reaped_writes(snapshot, node, |_, _| true);
+        self.ledger.on_old_data_kept(snapshot, node, &mut self.findings);
+    }
+
+    /// Allows the deleted writes on `node`'s stale disk to reappear, if their tombstones were reaped and they
+    /// satisfy `is_kept`.
+    fn excuse_reaped_writes(
+        &mut self,
+        snapshot: &ClusterSnapshot<'_>,
+        node: NodeId,
+        is_kept: impl Fn(&Key, Actor) -> bool,
+    ) {
+        let disk = snapshot.disk(node);
+        let reaped = &self.known.reaped_tombstones;
+        for key in disk.keys() {
+            let kept = disk
+                .read(key)
+                .versions()
+                .iter()
+                .filter(|version| is_kept(key, version.dot.actor));
+            let writes = kept.filter_map(|version| snapshot.truth.of_version(version));
+
+            // In a single-value bucket, a tombstone also covers writes that its client had not seen.
+            let keeps_one = self.findings.one_value.contains(key);
+            self.siblings.revived.extend(writes.filter(|write| {
+                reaped.is_optional(snapshot.truth, key, *write)
+                    || (keeps_one && reaped.has_reaped_after(key, *write))
+            }));
+        }
+    }
+
+    /// Returns the plain writes and data type updates whose last copy a fault destroyed.
+    pub fn destroyed_writes(&self, clients: &Clients) -> BTreeSet<WriteId> {
+        let changes = self
+            .data_types
+            .destroyed
+            .iter()
+            .filter_map(|request| clients.log.change_of(*request));
+        self.destroyed.writes().iter().copied().chain(changes).collect()
+    }
+}
+
+/// Returns whether an operator has set `n_val = 1` for `key`. The cluster's N does not count, because a stale
+/// node may believe that it is still 1.
+fn has_one_home(snapshot: &ClusterSnapshot<'_>, key: &Key) -> bool {
+    snapshot.statuses().map(|status| status.cluster()).any(|cluster| {
+        let of_bucket = cluster.props_of(&Bucket::of(key)).n_val;
+        of_bucket.or_else(|| cluster.props_of_type(key.bucket_type())?.n_val) == Some(1)
+    })
+}

@@ -1,0 +1,74 @@
+//! Records the plain writes whose last copy a fault destroyed.
+//!
+//! A fault only marks the keys that it hit. `Oracle::assess_losses` then finds out what is left of them.
+
+use std::collections::BTreeSet;
+
+use cartwheel_check::WriteId;
+use cartwheel_core::Key;
+use cartwheel_core::id::NodeId;
+
+#[derive(Debug, Default)]
+pub struct DestroyedWrites {
+    writes: BTreeSet<WriteId>,
+    /// The keys that have lost copies since the last assessment.
+    unassessed: Option<HitKeys>,
+    /// The nodes that are about to quarantine their store. That is their own decision, not a fault.
+    starting_over: BTreeSet<NodeId>,
+}
+
+/// The keys of which faults have destroyed copies.
+#[derive(Debug)]
+pub enum HitKeys {
+    All,
+    Only(BTreeSet<Key>),
+}
+
+impl HitKeys {
+    pub fn contains(&self, key: &Key) -> bool {
+        match self {
+            Self::All => true,
+            Self::Only(keys) => keys.contains(key),
+        }
+    }
+}
+
+impl DestroyedWrites {
+    pub fn on_start_over(&mut self, node: NodeId) {
+        self.starting_over.insert(node);
+    }
+
+    pub fn on_disk_lost(&mut self, node: NodeId) {
+        if !self.starting_over.remove(&node) {
+            self.unassessed = Some(HitKeys::All);
+        }
+    }
+
+    pub fn on_node_destroyed(&mut self) {
+        self.unassessed = Some(HitKeys::All);
+    }
+
+    pub fn on_copy_lost(&mut self, key: &Key) {
+        let hit = self.unassessed.get_or_insert(HitKeys::Only(BTreeSet::new()));
+        if let HitKeys::Only(keys) = hit {
+            keys.insert(key.clone());
+        }
+    }
+
+    /// Returns the keys that have lost copies since the last call, if any.
+    pub fn take_unassessed(&mut self) -> Option<HitKeys> {
+        self.unassessed.take()
+    }
+
+    pub fn insert(&mut self, write: WriteId) {
+        self.writes.insert(write);
+    }
+
+    pub fn writes(&self) -> &BTreeSet<WriteId> {
+        &self.writes
+    }
+
+    pub fn retain(&mut self, keep: impl Fn(&WriteId) -> bool) {
+        self.writes.retain(keep);
+    }
+}

@@ -1,0 +1,112 @@
+//! Dispatches node inputs to the oracles.
+
+use cartwheel_core::id::NodeId;
+use cartwheel_core::internal::{Input, Message, StorageCompletion};
+use cartwheel_core::message::{ForwardMessage, ReplicaMessage};
+use cartwheel_core::{AdminOp, ClientOp, ClientRequest};
+
+use super::Oracle;
+use super::evidence::facts::KeyFact;
+use super::requests::quorum::ReplicaReply;
+use crate::util::node_index::NodeIndex;
+use crate::world::cluster_snapshot::ClusterSnapshot;
+
+impl Oracle {
+    pub fn on_input(&mut self, snapshot: &ClusterSnapshot<'_>, node: NodeIndex, input: &Input) {
+        self.node_outages.on_input(snapshot, node);
+        self.facts.on_input(snapshot, node, input);
+        self.local_reads.on_input(input);
+        self.is_cancelling =
+            matches!(input, Input::Admin(request) if matches!(request.op, AdminOp::Cancel { .. }));
+
+        let node = node.id();
+        self.watch_input(snapshot, node, input);
+        self.stale_disks.on_input(snapshot, node, input);
+
+        match input {
+            Input::GetForWrite(_) | Input::Clock(_) => unreachable!("oracles get the traced form of inputs"),
+            Input::Client(request) if self.ledger.owns(&request.key) => {
+                self.findings.one_value.on_use(snapshot, node, &request.key);
+            }
+            Input::Client(request) => self.on_client_request(snapshot, node, request),
+            Input::Peer { from, message } => match message {
+                Message::Replica(message) => self.on_replica_message(snapshot.at_ns, node, *from, message),
+                Message::Forward(
+                    ForwardMessage::Request { request, value, .. }
+                    | ForwardMessage::Offer { request, value, .. },
+                ) => {
+                    let request = snapshot.truth.own_request_of(*request, value);
+                    self.overlap.on_put(snapshot, node, request);
+                }
+                _ => {}
+            },
+            Input::Storage(StorageCompletion::Read { ticket, result }) => {
+                if let Some(read) = self.local_reads.take(node, *ticket)
+                    && let Ok(held) = result
+                {
+                    let reply = ReplicaReply::State(held);
+                    self.quorums
+                        .on_replica_reply(node, node, read.at_ns, &read.key, reply);
+                }
+            }
+            Input::Storage(StorageCompletion::Found { result: Err(_), .. }) => self.listing.on_refusal(node),
+            Input::Coverage(request) => {
+                self.listing
+                    .on_request(snapshot, node, request, &self.recovery, &mut self.findings);
+            }
+            Input::Admin(request) => {
+                self.operator_acts.on_request(snapshot, node, request);
+                self.facts.service.on_admin_request();
+                self.expiry.on_admin_request(&request.op);
+                self.findings.one_value.on_request(snapshot.at_ns, &request.op);
+            }
+            Input::Storage(_) | Input::Timeout => {}
+        }
+    }
+
+    fn on_client_request(&mut self, snapshot: &ClusterSnapshot<'_>, node: NodeId, request: &ClientRequest) {
+        let ClientRequest { call, key, op, .. } = request;
+        let id = match op {
+            ClientOp::Put { value, .. } => snapshot.truth.own_request(request.request, value),
+            _ => request.request,
+        };
+        self.quorums.on_request(snapshot, node, id, request);
+        self.findings.one_value.on_use(snapshot, node, key);
+        self.expiry.on_request(snapshot, node, request);
+
+        // This check gets slower with each write, and application runs never forget writes.
+        if !self.data_types.is_of_application {
+            self.contexts.on_request(node, *call, key);
+        }
+
+        if let ClientOp::Get(_) = op {
+            self.regular_reads.on_get(snapshot.at_ns, node, *call, key);
+            self.overlap.on_get(snapshot, node, *call, key);
+        } else {
+            self.once_per_request.on_client_request(node, id);
+            self.overlap.on_put(snapshot, node, id);
+        }
+    }
+
+    fn on_replica_message(&mut self, at_ns: u64, node: NodeId, from: NodeId, message: &ReplicaMessage) {
+        if let Some(op) = message.acknowledges() {
+            self.known.replica_requests.on_acknowledgement(node, op, from);
+        }
+
+        let (op, reply) = match message {
+            ReplicaMessage::ReadReply { op, result: Ok(held) } => (op, ReplicaReply::State(held)),
+            ReplicaMessage::DigestReply { op, digest } => (op, ReplicaReply::Digest(*digest)),
+            _ => return,
+        };
+        let Some(read) = self.known.replica_requests.get(node, *op) else {
+            return;
+        };
+
+        if let ReplicaReply::Digest(_) = reply {
+            self.facts
+                .note(at_ns, &read.key, KeyFact::Digest(NodeIndex::from_id(node)));
+        }
+        self.quorums
+            .on_replica_reply(node, from, read.at_ns, &read.key, reply);
+    }
+}

@@ -1,0 +1,265 @@
+//! Dispatches node outputs to the oracles.
+
+use std::borrow::Cow;
+
+use cartwheel_check::ViolationKind;
+use cartwheel_core::id::NodeId;
+use cartwheel_core::internal::{Event, Message, Output, StorageOp};
+use cartwheel_core::listing::ListingMessage;
+use cartwheel_core::message::{ForwardMessage, ReplicaMessage};
+use cartwheel_core::ring::Partition;
+use cartwheel_core::{Answer, ClientError, ClientReply, InvalidRequest, Key};
+
+use super::Oracle;
+use super::evidence::facts::KeyFact;
+use super::findings::found;
+use super::requests::durable::{self, Claim};
+use super::requests::quorum::needs::QuorumNeeds;
+use super::requests::quorum::{self, PendingPut};
+use crate::scenario::promise::Promise;
+use crate::util::node_index::NodeIndex;
+use crate::util::words::seconds;
+use crate::world::cluster_snapshot::ClusterSnapshot;
+
+impl Oracle {
+    pub fn on_output(&mut self, snapshot: &ClusterSnapshot<'_>, node: NodeIndex, output: &Output) {
+        self.facts.on_output(snapshot, node, output);
+        let node = node.id();
+        self.watch_output(snapshot, node, output);
+        self.rest.on_output(snapshot.at_ns, node, output);
+        self.quorums.end_waits(snapshot, node);
+        self.saved_state
+            .on_output(snapshot, node, output, &mut self.findings);
+
+        match output {
+            Output::Reply(reply) => self.on_client_reply(snapshot, node, reply),
+            Output::Send { to, message } => match message {
+                Message::Replica(message) => self.on_replica_message_sent(snapshot, node, *to, message),
+                Message::Forward(message) => self.on_forward_message_sent(snapshot, node, *to, message),
+                Message::Coverage(ListingMessage::Answer { result: Err(_), .. }) => {
+                    self.listing.on_refusal(*to);
+                }
+                _ => {}
+            },
+            Output::Storage(request) => match &request.op {
+                StorageOp::Apply { key, .. } => self.findings.one_value.on_use(snapshot, node, key),
+                StorageOp::Read { key } if !self.local_reads.is_serving_peer() => {
+                    self.ledger.on_read(node, key);
+                    self.local_reads
+                        .on_submitted(snapshot.at_ns, node, request.ticket, key);
+                }
+                _ => {}
+            },
+            Output::Event(Event::OldDataKept) => self.on_old_data_kept(snapshot, node),
+            Output::Event(Event::OldCopy { .. }) => self.on_old_copy(snapshot, node),
+            Output::Event(Event::HintRefused { home, key }) => {
+                self.on_hint_refused(snapshot, node, *home, key);
+            }
+            Output::Event(Event::PartitionRecovered { partition }) => {
+                self.on_partition_recovered(snapshot, node, *partition);
+            }
+            Output::Coverage(reply) => {
+                self.listing
+                    .on_reply(snapshot, node, reply, &self.expiry, &mut self.findings);
+            }
+            Output::StartOver { .. } => {
+                self.destroyed.on_start_over(node);
+                let has_lost = self.known.losses.has_lost(node);
+                self.ring_converge
+                    .on_store_quarantined(snapshot, node, has_lost, &mut self.findings);
+            }
+            Output::AdminReply(reply) => self.operator_acts.on_reply(snapshot, node, reply),
+            Output::Event(_) | Output::Contact { .. } => {}
+        }
+    }
+
+    fn on_partition_recovered(&mut self, snapshot: &ClusterSnapshot<'_>, node: NodeId, partition: Partition) {
+        self.recovery.on_partition_recovered(node, partition);
+        self.check_recovered_partition(snapshot, node, partition);
+
+        let own = snapshot
+            .status(node)
+            .and_then(|status| status.cluster().members.get(&node));
+        if own.is_some_and(|own| own.lost.value) && !self.may_lack_data(node) {
+            let facts = found(ViolationKind::NeedlessRecovery, node, snapshot.at_ns);
+            self.findings.add(Promise::RingConverge, facts, || {
+                let at = seconds(snapshot.at_ns);
+                let number = partition.0;
+                format!(
+                    "{node} had no vote on partition {number} until {at}, although it has never lost data"
+                )
+            });
+        }
+    }
+
+    /// Records a refused hint as an excuse, but only if `node` really had no room for it.
+    pub(super) fn on_hint_refused(
+        &mut self,
+        snapshot: &ClusterSnapshot<'_>,
+        node: NodeId,
+        home: NodeId,
+        key: &Key,
+    ) {
+        if self.facts.hint_room.is_full(&snapshot.process(node).config, home) {
+            let node = NodeIndex::from_id(node);
+            self.facts.note(snapshot.at_ns, key, KeyFact::NoRoom(node));
+            self.hints_suffice.on_hint_refused(snapshot.at_ns, home, key);
+        }
+    }
+
+    fn on_forward_message_sent(
+        &mut self,
+        snapshot: &ClusterSnapshot<'_>,
+        node: NodeId,
+        to: NodeId,
+        message: &ForwardMessage,
+    ) {
+        match message {
+            ForwardMessage::Request {
+                op,
+                request,
+                key,
+                value,
+                needs,
+                ..
+            }
+            | ForwardMessage::Offer {
+                op,
+                request,
+                key,
+                value,
+                needs,
+                ..
+            } if !self.ledger.owns(key) => {
+                let request = snapshot.truth.own_request_of(*request, value);
+                self.once_per_request.on_forward(node, to, request);
+
+                let put = PendingPut {
+                    at_ns: snapshot.at_ns,
+                    request,
+                    key: key.clone(),
+                    needs: QuorumNeeds::of(needs),
+                };
+                self.quorums.on_forward(node, *op, put);
+            }
+            ForwardMessage::Reply {
+                op,
+                result: Ok(answer),
+            } => {
+                if let Some(put) = self.quorums.forwarded_put(to, *op) {
+                    self.on_put_acknowledged(snapshot, node, put, answer);
+                }
+            }
+            _ => {}
+        }
+    }
+
+    fn on_replica_message_sent(
+        &mut self,
+        snapshot: &ClusterSnapshot<'_>,
+        node: NodeId,
+        to: NodeId,
+        message: &ReplicaMessage,
+    ) {
+        self.known
+            .replica_requests
+            .on_message(snapshot.at_ns, node, message);
+
+        if let Some(op) = message.acknowledges()
+            && let Some(request) = self.known.replica_requests.get(to, op)
+            && let Some(state) = &request.state
+            && !self.ledger.owns(&request.key)
+        {
+            let claim = Claim {
+                node,
+                key: &request.key,
+                state,
+                since_ns: request.at_ns,
+            };
+            let holds = claim.holds(snapshot, &self.known.losses) || claim.is_reaped(snapshot, &self.known);
+            durable::check_acknowledgement(snapshot.at_ns, to, claim, holds, &mut self.findings);
+        }
+
+        if let ReplicaMessage::ReadReply { op, result: Ok(held) } = message
+            && held.is_empty()
+            && let Some(request) = self.known.replica_requests.get(to, *op)
+        {
+            self.recovery
+                .on_empty_reply(snapshot, node, to, &request.key, &mut self.findings);
+        }
+    }
+
+    fn on_client_reply(&mut self, snapshot: &ClusterSnapshot<'_>, node: NodeId, reply: &ClientReply) {
+        let call = (node, reply.call);
+        let answer = reply.result.as_ref().ok();
+
+        let put = self
+            .quorums
+            .take_put(snapshot, node, reply.call, &mut self.findings);
+        if let (Some(put), Some(answer)) = (put, answer) {
+            if !self.data_types.is_of_application && answer.by.len() >= put.needs.total {
+                quorum::check_n_in_force(snapshot, node, &put.key, answer, &mut self.findings);
+            }
+            self.log_acknowledgement(&put.key, answer);
+            self.on_put_acknowledged(snapshot, node, put, answer);
+        }
+
+        // Only an application can request a specific number of homes.
+        if let Err(error @ ClientError::Invalid(InvalidRequest::Replicas { .. })) = &reply.result
+            && !self.data_types.is_of_application
+        {
+            let facts = found(ViolationKind::Other, node, snapshot.at_ns);
+            self.findings.add(Promise::QuorumTruth, facts, || {
+                let at = seconds(snapshot.at_ns);
+                format!("{node} refused a valid request at {at}: {error}")
+            });
+        }
+
+        let reaped = &self.known.reaped_tombstones;
+        let findings = &mut self.findings;
+        self.quorums
+            .on_get_response(snapshot, call, answer, &self.known.losses, findings);
+        self.regular_reads
+            .on_get_response(snapshot, call, answer, reaped, findings);
+        self.overlap
+            .on_get_response(snapshot, call, answer, reaped, findings);
+        self.contexts.on_response(snapshot, call, answer, findings);
+        if let Some(answer) = answer {
+            self.expiry
+                .on_response(snapshot, node, &answer.siblings, findings);
+        }
+    }
+
+    fn on_put_acknowledged(
+        &mut self,
+        snapshot: &ClusterSnapshot<'_>,
+        node: NodeId,
+        put: PendingPut,
+        answer: &Answer,
+    ) {
+        let put = self
+            .quorums
+            .check_put(snapshot, &self.known, node, put, answer, &mut self.findings);
+        let Some(put) = put else { return };
+        let Some(write) = snapshot.truth.of_request(put.request) else {
+            return;
+        };
+        let key = &put.key;
+
+        // A copy does not count if a fault destroyed it after its node acknowledged the write.
+        let still_holds = |node: &&NodeId| !self.known.losses.is_lost_since(put.at_ns, **node, key);
+        let by = &answer.by[..];
+        let by: Cow<'_, [NodeId]> = if by.iter().all(|node| still_holds(&node)) {
+            by.into()
+        } else {
+            by.iter().filter(still_holds).copied().collect()
+        };
+
+        self.regular_reads.on_put_acknowledged(snapshot, key, write, &by);
+        self.overlap
+            .on_put_acknowledged(snapshot, node, put.request, key, write, &by);
+        self.hints_suffice
+            .on_put_acknowledged(snapshot, node, put.at_ns, key, write);
+        self.handoff.on_write_acknowledged(snapshot, key, write);
+    }
+}

@@ -1,0 +1,176 @@
+//! Dispatches the updates in which a coordinator applies a client's write, and gives it a dot.
+
+use cartwheel_check::WriteId;
+use cartwheel_core::Key;
+use cartwheel_core::internal::Change;
+use cartwheel_core::replica::{Write, WriteContent};
+use cartwheel_core::version::{Dot, Siblings, Version};
+
+use super::coordinator_time;
+use crate::oracles::Oracle;
+use crate::oracles::versions::dots::IssuedDot;
+use crate::oracles::versions::once_per_request::is_renewal;
+use crate::oracles::versions::version_with;
+use crate::util::node_index::NodeIndex;
+use crate::workload::Truth;
+use crate::world::cluster_snapshot::ClusterSnapshot;
+
+impl Oracle {
+    pub(super) fn on_coordinated(
+        &mut self,
+        snapshot: &ClusterSnapshot<'_>,
+        node: NodeIndex,
+        key: &Key,
+        write: &Write,
+        before: &Siblings,
+        change: &Change,
+    ) {
+        let ClusterSnapshot { at_ns, truth, .. } = *snapshot;
+        let after = &change.siblings;
+
+        if let Some(dot) = change.dot
+            && is_new(dot, before, after)
+        {
+            let request = truth.own_request_of(write.request, &write.value);
+            let id = truth.of_request(request);
+            let issued = IssuedDot {
+                at_ns,
+                node,
+                key,
+                dot,
+                request,
+            };
+            self.check_dot(truth, issued, id, write);
+            self.check_once_per_request(truth, issued, id, write, before);
+            self.note_version(snapshot, issued, id, write, before, after);
+        }
+
+        if let Some(spent) = self.contexts.on_replaced(truth, key, before, after) {
+            self.known.reaped_tombstones.on_replaced_unread(key, &spent);
+            self.known.losses.spent.get_or_default(key.clone()).join(&spent);
+        }
+
+        let entries_max = snapshot.processes[node.position()].config.past_entries_max as usize;
+        self.siblings
+            .on_coordinated(&self.contexts, key, &write.context.0, entries_max, before, change);
+    }
+
+    fn check_dot(&mut self, truth: &Truth, issued: IssuedDot<'_>, id: Option<WriteId>, write: &Write) {
+        let IssuedDot { at_ns, key, dot, .. } = issued;
+
+        // An assignment raises the counter to its timestamp.
+        let may_skip = matches!(write.value, WriteContent::Changed(_)) && dot.counter == write.written_at.0;
+        self.dots.on_dot_issued(issued, may_skip, &mut self.findings);
+
+        if let Some(id) = id {
+            self.contexts.on_dot_issued(truth, key, dot, id);
+        }
+        self.expiry
+            .on_dot_issued(at_ns, key, id, write, &mut self.findings);
+    }
+
+    fn check_once_per_request(
+        &mut self,
+        truth: &Truth,
+        issued: IssuedDot<'_>,
+        id: Option<WriteId>,
+        write: &Write,
+        before: &Siblings,
+    ) {
+        let IssuedDot { key, request, .. } = issued;
+        let node = issued.node.id();
+        let attempt = write.context.0.attempt_of(write.request);
+        if attempt > 0 && matches!(write.value, WriteContent::Value(_)) {
+            self.once_per_request
+                .on_numbered_attempt(request, issued.dot, attempt);
+        }
+
+        // An expired version no longer reveals whether a request with the same ID has the same value.
+        let held = before
+            .versions()
+            .iter()
+            .filter(|held| !held.has_expired() && truth.own_request(held.request, &held.value) == request)
+            .max_by_key(|held| held.past.attempt_of(write.request));
+        let is_renewal = held.is_some_and(|held| is_renewal(held.past.attempt_of(write.request), attempt));
+        let held = if is_renewal {
+            None
+        } else {
+            held.map(|version| version.dot)
+        };
+
+        let has_skipped = self.once_per_request.skips_an_attempt(node, request, attempt);
+        let keeps_one_value = self.findings.one_value.contains(key);
+        let is_forgotten = |since_ns| {
+            self.known.losses.is_lost_since(since_ns, node, key)
+                || self.known.losses.is_dropped_since(since_ns, node, key)
+                || id.is_some_and(|id| self.siblings.may_return(id))
+                || keeps_one_value
+                || is_renewal
+                || has_skipped
+        };
+
+        let is_retried = truth.is_repeated(request);
+        self.once_per_request
+            .on_dot_issued(issued, held, is_retried, is_forgotten, &mut self.findings);
+    }
+
+    /// Records the version that `write` created, and those that it replaced.
+    fn note_version(
+        &mut self,
+        snapshot: &ClusterSnapshot<'_>,
+        issued: IssuedDot<'_>,
+        id: Option<WriteId>,
+        write: &Write,
+        before: &Siblings,
+        after: &Siblings,
+    ) {
+        let IssuedDot {
+            at_ns,
+            node,
+            key,
+            dot,
+            request,
+        } = issued;
+
+        let stored = version_with(after, dot);
+        let created = match (&write.value, stored) {
+            (WriteContent::Value(value), _) => Version {
+                dot,
+                past: write.context.0.clone(),
+                request,
+                written_at: write.written_at,
+                value: value.clone(),
+                expiry: write.expiry,
+            },
+            // A data type update replaces the value that the coordinator holds, even if the client had not
+            // seen it.
+            (WriteContent::Changed(_), Some(version)) => {
+                self.data_types.on_dot_issued(request, write, before, version);
+                self.expiry
+                    .on_changed(snapshot, node.id(), key, before, version, &mut self.findings);
+                if let Some(lineage) = &mut self.data_types.lineage {
+                    lineage.on_version(before, version, coordinator_time(write));
+                }
+                version.clone()
+            }
+            (WriteContent::Changed(_), None) => return,
+        };
+
+        self.log_version(at_ns, key, write, before, &created);
+        let written_at = stored.unwrap_or(&created).written_at;
+        self.findings.one_value.on_version(key, id, dot, written_at);
+        if let Some(id) = id {
+            self.applied.insert(id, request);
+        }
+        self.version_drops
+            .record(snapshot.truth, at_ns, node, before, &[created], after);
+    }
+}
+
+/// Returns whether the update from `before` to `after` issued `dot`, instead of recognizing a retry.
+fn is_new(dot: Dot, before: &Siblings, after: &Siblings) -> bool {
+    // A state has the complete history of each actor: if it has seen a dot, it has seen all the actor's
+    // earlier dots.
+    let was_known = before.counter(dot.actor) >= dot.counter;
+    !was_known || (version_with(after, dot).is_some() && version_with(before, dot).is_none())
+}
