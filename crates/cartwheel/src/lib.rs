@@ -76,28 +76,41 @@ enum Command {
 }
 
 const AUDIENCES: [manual::Audience; 3] = [
-    ("Simulate", simulate::Command::has_subcommand),
-    ("Run a cluster", operate::Command::has_subcommand),
-    ("Work with data", data::Command::has_subcommand),
+    manual::Audience {
+        title: "Simulate",
+        has_command: simulate::Command::has_subcommand,
+    },
+    manual::Audience {
+        title: "Run a cluster",
+        has_command: operate::Command::has_subcommand,
+    },
+    manual::Audience {
+        title: "Work with data",
+        has_command: data::Command::has_subcommand,
+    },
 ];
 
 /// Parses the process's arguments, runs the command, and returns its exit status.
 pub fn run() -> ExitCode {
     let matches = manual::with_groups(Cli::command(), &AUDIENCES).try_get_matches();
-    let arguments = matches.and_then(|matches| Cli::from_arg_matches(&matches));
-    let result = match arguments
-        .unwrap_or_else(|error| usage::with_tip(error).exit())
-        .command
-    {
+    let cli = match matches.and_then(|matches| Cli::from_arg_matches(&matches)) {
+        Ok(cli) => cli,
+        Err(error) => usage::with_tip(error).exit(),
+    };
+
+    let result = match cli.command {
         Command::Simulate(command) => simulate::run(command),
         Command::Operate(command) => operate::run(command),
         Command::Data(command) => data::run(command),
         Command::Completions { shell } => manual::completions(Cli::command(), shell),
         Command::Man { dir } => manual::man(Cli::command(), dir.as_deref()),
     };
+
     files::report_replaced();
-    let status = result.unwrap_or_else(|why| output::report_bad_input(&why));
-    let status = output::unwritten_result().map_or(status, |why| output::report_bad_input(&why));
+    let mut status = result.unwrap_or_else(|why| output::report_bad_input(&why));
+    if let Some(why) = output::unwritten_result() {
+        status = output::report_bad_input(&why);
+    }
     simulate::watch::exit_by_signal();
     status
 }

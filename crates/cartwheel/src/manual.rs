@@ -14,25 +14,31 @@ const FIRST_STEPS: &str = "\
   cartwheel put carts alice milk              write to them, from another terminal
   cartwheel help COMMAND                      show the options of a command";
 
-/// A heading, and a predicate that selects its commands by name.
-pub type Audience = (&'static str, fn(&str) -> bool);
+/// A group of commands in the help.
+pub struct Audience {
+    pub title: &'static str,
+    pub has_command: fn(&str) -> bool,
+}
 
 /// Groups the commands in the help by audience. This needs a custom template, because clap supports only one
 /// subcommand heading.
 pub fn with_groups(root: Command, audiences: &[Audience]) -> Command {
     let heading = *root.get_styles().get_header();
     let literal = *root.get_styles().get_literal();
+
+    // The last group has the commands that belong to no audience.
     let mut groups = vec![String::new(); audiences.len() + 1];
     for command in root.get_subcommands().filter(|command| !command.is_hide_set()) {
         let name = command.get_name();
         let about = command.get_about().cloned().unwrap_or_default();
         let group = audiences
             .iter()
-            .position(|(_, has)| has(name))
+            .position(|audience| (audience.has_command)(name))
             .unwrap_or(audiences.len());
         groups[group] += &format!("  {literal}{name:11}{literal:#}  {about}\n");
     }
-    let titles = audiences.iter().map(|(title, _)| *title).chain(["Install"]);
+
+    let titles = audiences.iter().map(|audience| audience.title).chain(["Install"]);
     let groups: String = titles
         .zip(groups)
         .map(|(title, lines)| format!("{heading}{title}:{heading:#}\n{lines}\n"))
@@ -55,6 +61,7 @@ pub fn man(root: Command, dir: Option<&Path>) -> CommandResult {
             .map_err(|error| anyhow!("{}: cannot write the pages: {error}", dir.display()))?;
         return Ok(ExitCode::SUCCESS);
     }
+
     let mut page = Vec::new();
     clap_mangen::Man::new(root).render(&mut page)?;
     print_success(&String::from_utf8_lossy(&page).trim_end())

@@ -18,6 +18,7 @@ pub fn with_tip(mut error: Error) -> Error {
         }
         None => tip(&error).map(str::to_owned),
     };
+
     if let Some(tip) = tip {
         error.insert(
             ContextKind::Suggested,
@@ -29,11 +30,13 @@ pub fn with_tip(mut error: Error) -> Error {
 
 /// Guesses what was meant by an unknown subcommand.
 fn intended_command(error: &Error) -> Option<String> {
-    let (ErrorKind::InvalidSubcommand, ContextValue::String(word)) =
-        (error.kind(), error.get(ContextKind::InvalidSubcommand)?)
-    else {
+    if error.kind() != ErrorKind::InvalidSubcommand {
+        return None;
+    }
+    let ContextValue::String(word) = error.get(ContextKind::InvalidSubcommand)? else {
         return None;
     };
+
     let parent = std::env::args_os().nth(1)?;
     let is_file = word.contains(['.', '/']);
     let is_argument = is_file || word.contains('-') || error.get(ContextKind::SuggestedSubcommand).is_none();
@@ -49,19 +52,22 @@ fn intended_command(error: &Error) -> Option<String> {
         "set" => Some("put BUCKET KEY VALUE".to_owned()),
         "start" => Some("dev".to_owned()),
         first if first == word => {
-            let root = crate::Cli::command();
-            let has_it = |group: &&str| {
-                root.find_subcommand(group)
-                    .and_then(|group| group.find_subcommand(word))
-                    .is_some()
-            };
-            let group = ["sim", "cluster", "config", "admin", "backup"]
-                .into_iter()
-                .find(has_it)?;
+            let group = group_with_subcommand(word)?;
             Some(format!("{group} {word}"))
         }
         _ => None,
     }
+}
+
+/// Returns the first command that has the subcommand `name`.
+fn group_with_subcommand(name: &str) -> Option<&'static str> {
+    let root = crate::Cli::command();
+    ["sim", "cluster", "config", "admin", "backup"]
+        .into_iter()
+        .find(|group| {
+            root.find_subcommand(group)
+                .is_some_and(|group| group.find_subcommand(name).is_some())
+        })
 }
 
 fn tip(error: &Error) -> Option<&'static str> {

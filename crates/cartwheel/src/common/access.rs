@@ -3,7 +3,7 @@
 
 use std::path::PathBuf;
 
-use anyhow::{Result, anyhow, bail};
+use anyhow::{Result, bail};
 use base64::Engine;
 use base64::engine::general_purpose::STANDARD;
 use cartwheel_node::CallerTls;
@@ -63,10 +63,12 @@ impl Args {
         let Some(user) = &self.user else {
             return self.client_without_user();
         };
+
         // Without TLS, anybody on the network could read the password.
         if let Some(node) = self.node.iter().find(|node| !node.uses_tls) {
             bail!("{node}: passwords are only sent over https; use the node's https address");
         }
+
         let mut node = self.client_without_user()?;
         let password = std::env::var("CARTWHEEL_PASSWORD").unwrap_or_default();
         node.credentials = Some(format!("Basic {}", STANDARD.encode(format!("{user}:{password}"))));
@@ -84,9 +86,13 @@ impl Args {
         for path in [&self.ca, &self.certificate, &self.key].into_iter().flatten() {
             protect_input(path, "a certificate or key that this command reads");
         }
+
         let identity = self.certificate.as_deref().zip(self.key.as_deref());
-        let tls = self.ca.as_deref().map(|ca| CallerTls::new(ca, identity));
-        let tls = tls.transpose()?;
+        let tls = match &self.ca {
+            Some(ca) => Some(CallerTls::new(ca, identity)?),
+            None => None,
+        };
+
         let mut nodes = self.node.clone();
         for node in &mut nodes {
             node.tls.clone_from(&tls);
@@ -94,6 +100,7 @@ impl Args {
         if let [only] = &nodes[..] {
             return Ok(only.clone().with_given(&nodes));
         }
+
         let runtime = super::client::runtime()?;
         let chosen = runtime.block_on(choose(&nodes)).clone();
         // Do not wait for a DNS lookup that has timed out.
@@ -103,11 +110,10 @@ impl Args {
 
     /// Rejects several addresses, for a command that is about the node that receives it.
     pub fn require_one_node(&self) -> Result<()> {
-        match self.node.len() {
-            1 => Ok(()),
-            count => Err(anyhow!(
-                "this command is about one node, but {count} are given; choose with --node URL"
-            )),
+        let count = self.node.len();
+        if count != 1 {
+            bail!("this command is about one node, but {count} are given; choose with --node URL");
         }
+        Ok(())
     }
 }

@@ -85,15 +85,20 @@ pub fn node_backups(dir: &Path) -> Result<Vec<PathBuf>> {
             .map(|name| member_folder(dir, name))
             .collect());
     }
-    let is_node = |dir: &Path| dir.join("identity").exists() || dir.join("engine").exists();
-    if is_node(dir) {
+
+    if is_node_backup(dir) {
         return Ok(vec![dir.to_owned()]);
     }
+
     let mut folders = subfolders(dir)?;
-    folders.retain(|folder| is_node(folder));
+    folders.retain(|folder| is_node_backup(folder));
     if folders.is_empty() {
         let dir = shell_path(dir);
         bail!("{dir} is not a backup; `cartwheel backup list {dir}` shows the backups in it");
     }
     Ok(folders)
+}
+
+fn is_node_backup(dir: &Path) -> bool {
+    dir.join("identity").exists() || dir.join("engine").exists()
 }

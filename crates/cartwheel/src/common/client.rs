@@ -1,5 +1,6 @@
 //! An HTTP client for one node. Except in downloads, each request uses a new connection.
 
+mod errors;
 mod route;
 
 use std::fmt;
@@ -14,9 +15,7 @@ use anyhow::{Result, anyhow};
 use bytes::Bytes;
 use cartwheel_http::{Connection, Error};
 use cartwheel_node::data::PropsLine;
-use cartwheel_node::data::UserBytes;
 use cartwheel_node::{AdminAnswer, AdminError, CallerTls, ClusterReport, Stream};
-use cartwheel_riak::ErrorCode;
 use http::header::{AUTHORIZATION, CONTENT_TYPE, HOST};
 use http::uri::Authority;
 use http::{Method, Request, Response};
@@ -26,7 +25,8 @@ use tokio::net::TcpStream;
 use tokio::runtime::{Builder, Runtime};
 use tokio::time::timeout;
 
-use self::route::Call;
+pub use self::errors::NoResponse;
+use self::errors::{has_no_store, may_fail_over};
 pub use self::route::{Introduction, Route, Unidentified};
 use super::lookup;
 use super::output::{print_progress, report_failure};
@@ -45,6 +45,7 @@ const RESPONSE_BYTES_MAX: usize = 1 << 30;
 const PAGE_TIMEOUT: Duration = Duration::from_mins(5);
 /// Delays between retries of a page request, in seconds.
 const PAGE_PAUSES: [u64; 3] = [1, 2, 4];
+/// The delay between retries while a node opens its store.
 const OPENING_PAUSE: Duration = Duration::from_millis(200);
 const OPENING_ATTEMPTS_MAX: u32 = 150;
 
@@ -63,29 +64,17 @@ pub struct Client {
     alternates: Vec<Self>,
     /// All addresses that the user gave.
     given: Arc<[Self]>,
-    /// The way to the member that must answer, if not any node at the address will do.
+    /// The route to the member that must answer, or `None` if any node at the address will do.
     route: Option<Arc<Route>>,
 }
 
-/// The error for a request that received no complete response.
-#[derive(Debug)]
-pub struct NoResponse {
-    why: String,
-    advice: &'static str,
-    /// Whether the node may have received the request.
-    pub is_sent: bool,
+/// A request, which may be sent more than once.
+struct Call<'a> {
+    method: Method,
+    path: &'a str,
+    headers: &'a [(&'a str, &'a str)],
+    body: Bytes,
 }
-
-impl fmt::Display for NoResponse {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        if self.advice.is_empty() {
-            return f.write_str(&self.why);
-        }
-        write!(f, "{}; {}", self.why, self.advice)
-    }
-}
-
-impl std::error::Error for NoResponse {}
 
 /// Runs `command` to completion, and prints a one-line reason if it fails.
 pub fn run_command(command: impl Future<Output = Result<ExitCode>>) -> ExitCode {
@@ -125,6 +114,7 @@ pub async fn choose(nodes: &[Client]) -> &Client {
             Err(failure) => failures.push(failure.why),
         }
     }
+
     let chosen = chosen.unwrap_or(nodes.len() - 1);
     for (why, next) in failures[..chosen].iter().zip(&nodes[1..]) {
         print_progress(&format!("cartwheel: {why}; trying {next}"));
@@ -135,12 +125,7 @@ pub async fn choose(nodes: &[Client]) -> &Client {
 impl fmt::Display for Client {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         let node = self.route.as_deref().and_then(Route::current).unwrap_or(self);
-        write!(
-            f,
-            "{}{}",
-            if node.uses_tls { HTTPS } else { HTTP },
-            node.authority
-        )
+        write!(f, "{}{}", node.scheme(), node.authority)
     }
 }
 
@@ -153,16 +138,20 @@ impl FromStr for Client {
         if text.starts_with("pb://") {
             return Err("this command needs the node's HTTP port, not its protocol buffers port".to_owned());
         }
+
         let (uses_tls, rest) = match text.strip_prefix(HTTPS) {
             Some(rest) => (true, rest),
             None => (false, text.strip_prefix(HTTP).unwrap_or(text)),
         };
-        let authority: Option<Authority> = rest.trim_end_matches('/').parse().ok();
-        let authority =
-            authority.filter(|authority| authority.port_u16().is_some() && !authority.host().is_empty());
-        let authority = authority.ok_or_else(|| {
-            format!("{text:?} is not a node's URL; use http://HOST:PORT or https://HOST:PORT")
-        })?;
+        let authority = match rest.trim_end_matches('/').parse::<Authority>() {
+            Ok(authority) if authority.port_u16().is_some() && !authority.host().is_empty() => authority,
+            _ => {
+                return Err(format!(
+                    "{text:?} is not a node's URL; use http://HOST:PORT or https://HOST:PORT"
+                ));
+            }
+        };
+
         Ok(Self {
             authority,
             uses_tls,
@@ -181,9 +170,8 @@ impl FromStr for Client {
 impl Client {
     /// Returns a client for another node of the same cluster, with the same scheme and the same credentials.
     pub fn other_node(&self, address: &str) -> Result<Self> {
-        let other_node: Self = format!("{}{address}", if self.uses_tls { HTTPS } else { HTTP })
-            .parse()
-            .map_err(anyhow::Error::msg)?;
+        let url = format!("{}{address}", self.scheme());
+        let other_node: Self = url.parse().map_err(anyhow::Error::msg)?;
         Ok(Self {
             is_discovered: true,
             ..self.at(&other_node)
@@ -282,12 +270,14 @@ impl Client {
             ..self.clone()
         };
         let body = to_json(body);
+
         let mut response = client.send(Method::POST, path, body.clone()).await?;
         for pause in PAGE_PAUSES {
-            if response.status() == 503 {
-                tokio::time::sleep(Duration::from_secs(pause)).await;
-                response = client.send(Method::POST, path, body.clone()).await?;
+            if response.status() != 503 {
+                break;
             }
+            tokio::time::sleep(Duration::from_secs(pause)).await;
+            response = client.send(Method::POST, path, body.clone()).await?;
         }
         self.decode(&response)
     }
@@ -295,8 +285,11 @@ impl Client {
     /// Sends a request that the node may reject. A rejection is returned as the inner error.
     pub async fn try_post(&self, path: &str, body: &impl Serialize) -> Result<Result<(), String>> {
         let response = self.send(Method::POST, path, to_json(body)).await?;
+        if response.status().is_success() {
+            return Ok(Ok(()));
+        }
+
         match serde_json::from_slice::<AdminError>(response.body()) {
-            _ if response.status().is_success() => Ok(Ok(())),
             Ok(refused) if response.status().is_client_error() => Ok(Err(refused.message)),
             _ => Err(self.failure(&response)),
         }
@@ -313,6 +306,7 @@ impl Client {
         }
     }
 
+    /// Decodes the JSON of a successful response, and turns any other response into an error.
     pub fn decode<T: DeserializeOwned>(&self, response: &Response<Bytes>) -> Result<T> {
         if !response.status().is_success() {
             return Err(self.failure(response));
@@ -321,17 +315,20 @@ impl Client {
         serde_json::from_slice(response.body()).map_err(unexpected)
     }
 
+    /// Sends a JSON request. A [patient](Self::patient) client retries it while the node opens its store.
     pub async fn send(&self, method: Method, path: &str, body: Bytes) -> Result<Response<Bytes>> {
         let headers = [(CONTENT_TYPE.as_str(), "application/json")];
         let send = || self.send_with(method.clone(), path, &headers, body.clone());
+
         let mut result = send().await;
         if self.retries_while_opening && result.as_ref().is_ok_and(has_no_store) {
-            let mut attempts = 0..OPENING_ATTEMPTS_MAX;
-            while !result
-                .as_ref()
-                .is_ok_and(|response| response.status().is_success())
-                && attempts.next().is_some()
-            {
+            for _ in 0..OPENING_ATTEMPTS_MAX {
+                if result
+                    .as_ref()
+                    .is_ok_and(|response| response.status().is_success())
+                {
+                    break;
+                }
                 tokio::time::sleep(OPENING_PAUSE).await;
                 result = send().await;
             }
@@ -339,6 +336,7 @@ impl Client {
         Ok(result?)
     }
 
+    /// Sends a request along the route if there is one, and otherwise to this node or its alternates.
     pub async fn send_with(
         &self,
         method: Method,
@@ -346,43 +344,34 @@ impl Client {
         headers: &[(&str, &str)],
         body: Bytes,
     ) -> Result<Response<Bytes>, NoResponse> {
+        let call = Call {
+            method,
+            path,
+            headers,
+            body,
+        };
         if let Some(route) = &self.route {
-            return route
-                .send(
-                    self,
-                    &mut None,
-                    &Call {
-                        method,
-                        path,
-                        headers,
-                        body,
-                    },
-                )
-                .await;
+            return route.send(self, &mut None, &call).await;
         }
 
-        let send_to = async |node: &Self| {
-            let node = Self {
-                response_timeout: self.response_timeout,
-                ..node.clone()
-            };
-            node.send_on(
-                &mut node.open().await?,
-                method.clone(),
-                path,
-                headers,
-                body.clone(),
-            )
-            .await
-        };
-        let mut result = send_to(self).await;
+        let mut result = self.send_to(self, &call).await;
         for node in &self.alternates {
-            if !may_fail_over(&method, &result) {
+            if !may_fail_over(&call.method, &result) {
                 break;
             }
-            result = send_to(node).await;
+            result = self.send_to(node, &call).await;
         }
         result
+    }
+
+    /// Sends `call` over a new connection to `node`, with the timeout of this client.
+    async fn send_to(&self, node: &Self, call: &Call<'_>) -> Result<Response<Bytes>, NoResponse> {
+        let node = Self {
+            response_timeout: self.response_timeout,
+            ..node.clone()
+        };
+        let mut connection = node.open().await?;
+        node.send_on(&mut connection, call).await
     }
 
     /// Requests a page of a download from a [member](Self::for_member) over a `kept` connection, which is
@@ -414,15 +403,17 @@ impl Client {
 
     async fn open(&self) -> Result<Connection, NoResponse> {
         self.check_not_simulated()?;
+
         // The resolver has its own timeouts, and takes five seconds to pass over a dead name server.
         let addresses = lookup::addresses(self.host(), self.authority.port_u16().unwrap_or(80)).await;
         let addresses = addresses.map_err(|error| self.unsent(&format!("cannot connect: {error}")))?;
-        let stream = timeout(
-            CONNECT_TIMEOUT.min(self.response_timeout),
-            self.connect(&addresses),
-        )
-        .await;
-        let stream = stream.unwrap_or_else(|_| Err(self.unsent("cannot connect: timed out")))?;
+
+        let time_max = CONNECT_TIMEOUT.min(self.response_timeout);
+        let stream = match timeout(time_max, self.connect(&addresses)).await {
+            Ok(connected) => connected?,
+            Err(_) => return Err(self.unsent("cannot connect: timed out")),
+        };
+
         Connection::new(stream)
             .await
             .map_err(|error| self.unsent(&format!("connection lost: {error}")))
@@ -431,79 +422,36 @@ impl Client {
     async fn send_on(
         &self,
         connection: &mut Connection,
-        method: Method,
-        path: &str,
-        headers: &[(&str, &str)],
-        body: Bytes,
+        call: &Call<'_>,
     ) -> Result<Response<Bytes>, NoResponse> {
         let time_max = self.response_timeout;
-        let result = timeout(time_max, self.exchange(connection, method, path, headers, body)).await;
-        let result = result.unwrap_or_else(|_| Err(format!("no response within {} s", time_max.as_secs())));
-        result.map_err(|why| NoResponse {
+        let why = match timeout(time_max, self.exchange(connection, call)).await {
+            Ok(Ok(response)) => return Ok(response),
+            Ok(Err(why)) => why,
+            Err(_) => format!("no response within {} s", time_max.as_secs()),
+        };
+        Err(NoResponse {
             is_sent: true,
             ..self.unsent(&why)
         })
     }
 
-    fn unsent(&self, why: &str) -> NoResponse {
-        let advice = if self.is_discovered {
-            "check that the node is running"
-        } else {
-            "select a running node with --node URL or CARTWHEEL_NODE"
-        };
-        NoResponse {
-            why: format!("{self}: {why}"),
-            advice,
-            is_sent: false,
-        }
-    }
-
-    /// Formats an error response from the Riak API, whose errors are plain text.
-    pub fn failure_of_riak(&self, response: &Response<Bytes>) -> anyhow::Error {
-        let numbers = response
-            .headers()
-            .get("x-cartwheel-error")
-            .map(http::HeaderValue::as_bytes);
-        let text = numbers.unwrap_or(response.body()).trim_ascii();
-        if matches!(response.status().as_u16(), 401 | 403 | 426) || text.is_empty() || text.starts_with(b"<")
-        {
-            return self.failure(response);
-        }
-        anyhow!("{self}: {}", UserBytes::from(&text[..text.len().min(1_000)]))
-    }
-
-    fn failure(&self, response: &Response<Bytes>) -> anyhow::Error {
-        let why = match (
-            serde_json::from_slice::<AdminError>(response.body()),
-            response.status().as_u16(),
-        ) {
-            (Ok(refused), _) => refused.message,
-            (_, 401) if self.credentials.is_some() => {
-                "rejected the user or the password in CARTWHEEL_PASSWORD; see the node's log for details"
-                    .to_owned()
-            }
-            (_, 401) => {
-                "requires authentication; use --user and CARTWHEEL_PASSWORD, or --certificate".to_owned()
-            }
-            (_, 403) => String::from_utf8_lossy(response.body()).into_owned(),
-            (_, 426) => "security is on; use --node with its https address, and --ca".to_owned(),
-            (_, 503) if let Some(why) = one_line(response.body()) => why.to_owned(),
-            _ => format!("responded with {}; is it a Cartwheel node?", response.status()),
-        };
-        anyhow!("{self}: {why}")
-    }
-
+    /// Keeps a simulated application from reaching real nodes, which could be in production.
     fn check_not_simulated(&self) -> Result<(), NoResponse> {
-        // A simulated application must not reach real nodes, which could be in production.
-        if let Some(complaints) = std::env::var_os(SIMULATING).filter(|file| !file.is_empty()) {
-            if let Ok(mut file) = std::fs::File::options().append(true).open(complaints) {
-                _ = writeln!(file, "the command cartwheel");
-            }
-            return Err(self.unsent(&format!(
-                "this command was started by a simulated application; unset {SIMULATING} to reach real nodes"
-            )));
+        let Some(report_path) = std::env::var_os(SIMULATING).filter(|path| !path.is_empty()) else {
+            return Ok(());
+        };
+
+        if let Ok(mut file) = std::fs::File::options().append(true).open(report_path) {
+            _ = writeln!(file, "the command cartwheel");
         }
-        Ok(())
+        Err(self.unsent(&format!(
+            "this command was started by a simulated application; unset {SIMULATING} to reach real nodes"
+        )))
+    }
+
+    fn scheme(&self) -> &'static str {
+        if self.uses_tls { HTTPS } else { HTTP }
     }
 
     fn host(&self) -> &str {
@@ -520,35 +468,37 @@ impl Client {
             }
             failure
         })?;
-        match &self.tls {
-            _ if !self.uses_tls => Ok(Box::new(stream)),
-            None => Err(self.unsent("https requires a trusted certificate authority: pass --ca FILE")),
-            Some(tls) => tls
-                .connect(self.host(), stream)
-                .await
-                .map_err(|error| self.unsent(&format!("TLS: {error}"))),
+
+        if !self.uses_tls {
+            return Ok(Box::new(stream));
         }
+        let Some(tls) = &self.tls else {
+            return Err(self.unsent("https requires a trusted certificate authority: pass --ca FILE"));
+        };
+        tls.connect(self.host(), stream)
+            .await
+            .map_err(|error| self.unsent(&format!("TLS: {error}")))
     }
 
     async fn exchange(
         &self,
         connection: &mut Connection,
-        method: Method,
-        path: &str,
-        headers: &[(&str, &str)],
-        body: Bytes,
+        call: &Call<'_>,
     ) -> Result<Response<Bytes>, String> {
         let mut request = Request::builder()
-            .method(method)
-            .uri(path)
+            .method(&call.method)
+            .uri(call.path)
             .header(HOST, self.authority.as_str());
-        for (name, value) in headers {
+        for (name, value) in call.headers {
             request = request.header(*name, *value);
         }
         if let Some(credentials) = &self.credentials {
             request = request.header(AUTHORIZATION, credentials);
         }
-        let request = request.body(body).map_err(|error| error.to_string())?;
+        let request = request
+            .body(call.body.clone())
+            .map_err(|error| error.to_string())?;
+
         connection
             .send(request, RESPONSE_BYTES_MAX)
             .await
@@ -561,34 +511,6 @@ impl Client {
                 Error::Body(error) => format!("truncated response: {error}"),
             })
     }
-}
-
-/// Returns whether a node was out of service, and another one can safely get the same request.
-fn may_fail_over(method: &Method, result: &Result<Response<Bytes>, NoResponse>) -> bool {
-    match result {
-        Err(failure) => !failure.is_sent || method.is_safe(),
-        Ok(response) if response.status().is_server_error() => match ErrorCode::of_response(response) {
-            ErrorCode::Starting | ErrorCode::NotServing | ErrorCode::StorageFailed => true,
-            ErrorCode::Stopping => method.is_safe(),
-            _ => false,
-        },
-        Ok(_) => false,
-    }
-}
-
-fn has_no_store(response: &Response<Bytes>) -> bool {
-    !response.status().is_success()
-        && matches!(
-            ErrorCode::of_response(response),
-            ErrorCode::Starting | ErrorCode::StorageFailed
-        )
-}
-
-/// Returns the body if it is a single line of text, which is what a node without an open store sends. Other
-/// servers usually send a multi-line page.
-fn one_line(body: &[u8]) -> Option<&str> {
-    let text = std::str::from_utf8(body).ok()?.trim();
-    Some(text).filter(|text| !text.is_empty() && text.lines().count() == 1 && !text.starts_with('<'))
 }
 
 fn to_json(body: &impl Serialize) -> Bytes {

@@ -1,4 +1,4 @@
-//! Atomic file writes, where the file system allows them.
+//! Output files, written atomically where the file system allows it, and never over a protected input.
 
 use std::collections::BTreeMap;
 use std::fs::{self, File, Metadata, Permissions};
@@ -11,11 +11,13 @@ use std::time::SystemTime;
 use anyhow::{Error, Result, anyhow, bail, ensure};
 use tempfile::{NamedTempFile, TempPath};
 
-/// The device and inode of each protected input of this process, with its description.
-static INPUTS: Mutex<BTreeMap<(u64, u64), &str>> = Mutex::new(BTreeMap::new());
+/// The protected inputs of this process, with their descriptions.
+static INPUTS: Mutex<BTreeMap<FileId, &str>> = Mutex::new(BTreeMap::new());
 /// What each output path held before this process first touched it.
 static OUTPUTS: Mutex<BTreeMap<PathBuf, Option<Revision>>> = Mutex::new(BTreeMap::new());
 
+/// A file's device and inode, which all its names share.
+type FileId = (u64, u64);
 /// A file's inode and modification time.
 type Revision = (u64, SystemTime);
 
@@ -39,16 +41,21 @@ pub struct NewFile {
 impl NewFile {
     pub fn create(path: &Path, readers: Readers) -> io::Result<Self> {
         let path = resolve_links(path);
-        match is_replaceable(&path).then(|| temporary_for(&path, readers).map(NamedTempFile::into_parts)) {
-            Some(Ok((file, temporary))) => Ok(Self {
-                out: BufWriter::new(file),
-                temporary: Some(temporary),
-                path,
-                readers,
-            }),
-            Some(Err(error)) if !may_be_writable(&error) => Err(error),
-            _ => Self::in_place(path, readers),
+        if !is_replaceable(&path) {
+            return Self::in_place(path, readers);
         }
+
+        let (file, temporary) = match temporary_for(&path, readers) {
+            Ok(temporary) => temporary.into_parts(),
+            Err(error) if may_be_writable(&error) => return Self::in_place(path, readers),
+            Err(error) => return Err(error),
+        };
+        Ok(Self {
+            out: BufWriter::new(file),
+            temporary: Some(temporary),
+            path,
+            readers,
+        })
     }
 
     pub fn in_place(path: PathBuf, readers: Readers) -> io::Result<Self> {
@@ -60,18 +67,22 @@ impl NewFile {
         })
     }
 
+    /// Flushes the file, and moves it to its path.
     pub fn finish(mut self) -> io::Result<()> {
         self.out.flush()?;
-        match self
-            .temporary
-            .map_or(Ok(()), |temporary| temporary.persist(&self.path))
-        {
-            Err(failed) if may_be_writable(&failed.error) => io::copy(
-                &mut File::open(&failed.path)?,
-                &mut open_in_place(&self.path, self.readers)?,
-            )
-            .map(drop),
-            persisted => Ok(persisted?),
+        let Some(temporary) = self.temporary else {
+            return Ok(());
+        };
+
+        match temporary.persist(&self.path) {
+            Ok(()) => Ok(()),
+            Err(failed) if may_be_writable(&failed.error) => {
+                let mut source = File::open(&failed.path)?;
+                let mut target = open_in_place(&self.path, self.readers)?;
+                io::copy(&mut source, &mut target)?;
+                Ok(())
+            }
+            Err(failed) => Err(failed.into()),
         }
     }
 }
@@ -94,6 +105,7 @@ pub fn open_in_place(path: &Path, readers: Readers) -> io::Result<File> {
         .truncate(false)
         .mode(readers as u32)
         .open(path)?;
+
     if file.metadata()?.is_file() {
         if readers == Readers::Owner {
             file.set_permissions(Permissions::from_mode(readers as u32))?;
@@ -106,13 +118,13 @@ pub fn open_in_place(path: &Path, readers: Readers) -> io::Result<File> {
 /// Creates a temporary file next to `path`, so that [`NamedTempFile::persist`] can move it there.
 pub fn temporary_for(path: &Path, readers: Readers) -> io::Result<NamedTempFile> {
     const NAME_BYTES_MAX: usize = 200;
+
     register_output(path)?;
+
     let name = path.file_name().unwrap_or_default().to_string_lossy();
+    let name = &name[..name.floor_char_boundary(NAME_BYTES_MAX)];
     tempfile::Builder::new()
-        .prefix(&format!(
-            ".{}.",
-            &name[..name.floor_char_boundary(NAME_BYTES_MAX)]
-        ))
+        .prefix(&format!(".{name}."))
         .suffix(".part")
         .permissions(Permissions::from_mode(readers as u32))
         .tempfile_in(directory(path))
@@ -122,15 +134,20 @@ pub fn temporary_for(path: &Path, readers: Readers) -> io::Result<NamedTempFile>
 /// `/dev/stdout`.
 pub fn resolve_links(path: &Path) -> PathBuf {
     const LINKS_MAX: usize = 40;
-    let follow = |link: &PathBuf| {
-        let target = fs::read_link(link).ok()?;
-        let dir = directory(link).canonicalize().ok()?;
-        (!dir.starts_with("/proc") && dir != Path::new("/dev")).then(|| dir.join(target))
-    };
-    std::iter::successors(Some(path.to_owned()), follow)
+
+    std::iter::successors(Some(path.to_owned()), |link| follow_link(link))
         .take(LINKS_MAX)
         .last()
         .unwrap_or_default()
+}
+
+fn follow_link(link: &Path) -> Option<PathBuf> {
+    let target = fs::read_link(link).ok()?;
+    let dir = directory(link).canonicalize().ok()?;
+    if dir.starts_with("/proc") || dir == Path::new("/dev") {
+        return None;
+    }
+    Some(dir.join(target))
 }
 
 /// Restricts every file that this process creates from now on to its owner. This uses the umask because the
@@ -139,6 +156,7 @@ pub fn keep_new_files_private() {
     rustix::process::umask(rustix::fs::Mode::RWXG | rustix::fs::Mode::RWXO);
 }
 
+/// Returns the directory that contains `path`, which is `.` for a bare file name.
 pub fn directory(path: &Path) -> &Path {
     path.parent()
         .filter(|parent| !parent.as_os_str().is_empty())
@@ -148,10 +166,15 @@ pub fn directory(path: &Path) -> &Path {
 /// Checks that the file can be written later, creating its parent directories if necessary. Deletes an
 /// existing file, which could be mistaken for the result if this process is killed.
 pub fn prepare(path: &Path) -> Result<()> {
-    let opened = register_output(path)
-        .and_then(|()| fs::create_dir_all(directory(path)))
-        .and_then(|()| File::options().create(true).append(true).open(path));
-    opened.map_err(|error| cannot_write(path, &error))?;
+    let failed = |error| cannot_write(path, &error);
+    register_output(path).map_err(failed)?;
+    fs::create_dir_all(directory(path)).map_err(failed)?;
+    File::options()
+        .create(true)
+        .append(true)
+        .open(path)
+        .map_err(failed)?;
+
     if is_replaceable(path) {
         // A file that cannot be deleted can still be written.
         _ = fs::remove_file(path);
@@ -165,14 +188,16 @@ pub fn write(path: &Path, text: &str) -> Result<()> {
     fill(path, Readers::Anyone, |out| out.write_all(text.as_bytes()))
 }
 
+/// Creates a [`NewFile`] with the contents that `write` produces.
 pub fn fill(
     path: &Path,
     readers: Readers,
     write: impl FnOnce(&mut dyn Write) -> io::Result<()>,
 ) -> Result<()> {
-    let written =
-        NewFile::create(path, readers).and_then(|mut file| write(&mut file.out).and_then(|()| file.finish()));
-    written.map_err(|error| cannot_write(path, &error))
+    let failed = |error| cannot_write(path, &error);
+    let mut file = NewFile::create(path, readers).map_err(failed)?;
+    write(&mut file.out).map_err(failed)?;
+    file.finish().map_err(failed)
 }
 
 /// Rejects any output that is the same file as the scenario, even under another name.
@@ -180,13 +205,16 @@ pub fn protect_scenario<'a>(scenario: &Path, outputs: impl IntoIterator<Item = &
     let Some(input) = identity(scenario) else {
         return Ok(());
     };
-    match outputs.into_iter().find(|path| identity(path) == Some(input)) {
-        Some(path) => Err(anyhow!(
-            "{} is the scenario and would be overwritten; choose another file",
-            path.display()
-        )),
-        None => Ok(()),
+
+    for path in outputs {
+        if identity(path) == Some(input) {
+            bail!(
+                "{} is the scenario and would be overwritten; choose another file",
+                path.display()
+            );
+        }
     }
+    Ok(())
 }
 
 /// Prevents all functions in this module from overwriting the request file, under any name. Its path comes
@@ -197,10 +225,10 @@ pub fn protect_requests(path: &Path) {
 
 /// Prevents all functions in this module from overwriting `path`, under any name.
 pub fn protect_input(path: &Path, description: &'static str) {
-    INPUTS
-        .lock()
-        .unwrap_or_else(PoisonError::into_inner)
-        .extend(identity(path).zip(Some(description)));
+    let mut inputs = INPUTS.lock().unwrap_or_else(PoisonError::into_inner);
+    if let Some(input) = identity(path) {
+        inputs.insert(input, description);
+    }
 }
 
 pub fn check_is_not_input(output: &Path) -> io::Result<()> {
@@ -214,6 +242,7 @@ pub fn check_is_not_input(output: &Path) -> io::Result<()> {
     }
 }
 
+/// Remembers what `path` holds, for [`report_replaced`]. Fails if it is a protected input.
 fn register_output(path: &Path) -> io::Result<()> {
     check_is_not_input(path)?;
     let mut outputs = OUTPUTS.lock().unwrap_or_else(PoisonError::into_inner);
@@ -248,6 +277,7 @@ pub fn report_replaced() {
 pub fn check_format(path: &Path, extension: &str) -> Result<()> {
     const FORMATS: &str = "7z br bz2 gz lz4 tar tgz xz zip zst csv jsonl parquet sql tsv xlsx \
                            bmp eps gif jpeg jpg pdf png svg svgz tiff webp";
+
     let found = path
         .extension()
         .unwrap_or_default()
@@ -262,7 +292,7 @@ pub fn check_format(path: &Path, extension: &str) -> Result<()> {
     Ok(())
 }
 
-fn identity(path: &Path) -> Option<(u64, u64)> {
+fn identity(path: &Path) -> Option<FileId> {
     fs::metadata(path)
         .ok()
         .filter(Metadata::is_file)
@@ -282,6 +312,7 @@ pub fn check_output(option: &str, path: &Path, extension: &str) -> Result<()> {
         "{option} {}: unknown file extension; expected .{extension}",
         path.display()
     );
+
     let created = fs::create_dir_all(directory(path)).and_then(|()| temporary_for(path, Readers::Anyone));
     let writable = if path.is_dir() {
         Err(ErrorKind::IsADirectory.into())
@@ -311,6 +342,7 @@ pub fn cannot_write(path: &Path, error: &io::Error) -> Error {
 /// that other operating systems do not allow, are replaced or removed.
 pub fn name_of_run(scenario: &str, seed: u64) -> String {
     const BYTES_MAX: usize = 200;
+
     let is_special = |letter: char| letter.is_control() || "/\\:*?\"<>|".contains(letter);
     let name = scenario.replace(is_special, "-");
     let name = name.trim_start_matches(['.', '-']);

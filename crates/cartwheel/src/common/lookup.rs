@@ -11,24 +11,30 @@ use tokio::sync::Mutex;
 /// enough to follow a node that moves.
 const REUSE_FACTOR: u32 = 10;
 
-/// The addresses, and when they expire.
-type Answer = (Vec<SocketAddr>, Instant);
+struct Answer {
+    addresses: Vec<SocketAddr>,
+    expires: Instant,
+}
 
 static ANSWERS: Mutex<BTreeMap<(String, u16), Answer>> = Mutex::const_new(BTreeMap::new());
 
+/// Resolves `host`, or returns a recent answer.
 pub async fn addresses(host: &str, port: u16) -> io::Result<Vec<SocketAddr>> {
     let key = (host.to_owned(), port);
     let began = Instant::now();
-    if let Some((addresses, expires)) = ANSWERS.lock().await.get(&key)
-        && began < *expires
+    if let Some(answer) = ANSWERS.lock().await.get(&key)
+        && began < answer.expires
     {
-        return Ok(addresses.clone());
+        return Ok(answer.addresses.clone());
     }
+
     let addresses: Vec<_> = tokio::net::lookup_host((host, port)).await?.collect();
-    ANSWERS.lock().await.insert(
-        key,
-        (addresses.clone(), Instant::now() + began.elapsed() * REUSE_FACTOR),
-    );
+    let mut answers = ANSWERS.lock().await;
+    let answer = Answer {
+        addresses: addresses.clone(),
+        expires: Instant::now() + began.elapsed() * REUSE_FACTOR,
+    };
+    answers.insert(key, answer);
     Ok(addresses)
 }
 

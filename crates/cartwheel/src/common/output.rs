@@ -27,10 +27,11 @@ static WRITE_ERROR: OnceLock<io::Error> = OnceLock::new();
 
 /// Prints a result. If that fails, [`unwritten_result`] returns the error at the end of the command.
 pub fn print_line(message: &impl Display) {
-    match writeln!(io::stdout().lock(), "{}", as_text(message)) {
-        Err(error) if error.kind() != ErrorKind::BrokenPipe => _ = WRITE_ERROR.set(error),
-        // The reader may have closed the pipe (`| head`).
-        _ => {}
+    // A broken pipe only means that the reader has seen enough (`| head`).
+    if let Err(error) = writeln!(io::stdout().lock(), "{}", as_text(message))
+        && error.kind() != ErrorKind::BrokenPipe
+    {
+        _ = WRITE_ERROR.set(error);
     }
 }
 
@@ -62,14 +63,20 @@ pub fn print_success(result: &impl Display) -> Result<ExitCode> {
 
 pub fn print_report(report: &(impl Display + Serialize), json: bool) {
     if json {
-        print_line(&to_json(report))
+        print_line(&to_json(report));
     } else {
-        print_line(report)
+        print_line(report);
     }
 }
 
-pub fn print_result<T: Serialize>(json: bool, what: &T, show: impl FnOnce(&T) -> String) -> Result<ExitCode> {
-    print_success(&if json { to_json(what) } else { show(what) })
+/// Prints `result` as JSON, or as the text that `show` returns.
+pub fn print_result<T: Serialize>(
+    json: bool,
+    result: &T,
+    show: impl FnOnce(&T) -> String,
+) -> Result<ExitCode> {
+    let text = if json { to_json(result) } else { show(result) };
+    print_success(&text)
 }
 
 pub fn to_json(report: &impl Serialize) -> String {
@@ -84,6 +91,7 @@ pub fn success_if(has_succeeded: bool) -> ExitCode {
     }
 }
 
+/// Prints an error, and returns the exit status [`BAD_INPUT`].
 pub fn report_bad_input(message: &impl Display) -> ExitCode {
     print_progress(&format_args!("cartwheel: {message}"));
     ExitCode::from(BAD_INPUT)
@@ -95,6 +103,7 @@ pub fn print_refusal(why: &str) -> Result<ExitCode> {
     Ok(ExitCode::FAILURE)
 }
 
+/// Prints an error, and returns the exit status 1.
 pub fn report_failure(message: &impl Display) -> ExitCode {
     report_bad_input(message);
     ExitCode::FAILURE
@@ -110,6 +119,7 @@ pub fn shell_path(path: &Path) -> String {
     if path.to_str().is_some_and(|text| !text.contains(char::is_control)) {
         return quoted(path);
     }
+
     // Terminals and comments cannot hold these bytes, and not every shell has `$'...'`.
     let mut escaped = String::new();
     for &byte in bytes {
@@ -131,6 +141,7 @@ pub fn quoted(word: impl AsRef<OsStr>) -> String {
         .into_owned()
 }
 
+/// Prints a line to standard error.
 pub fn print_progress(message: &impl Display) {
     let _ignored = writeln!(io::stderr().lock(), "{}", as_text(message));
 }

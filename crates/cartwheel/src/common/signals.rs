@@ -26,6 +26,7 @@ pub fn terminal_closed() -> io::Result<impl Future<Output = ()>> {
     } else {
         Some(signal(SignalKind::hangup())?)
     };
+
     Ok(async move {
         match &mut hangup {
             Some(hangup) => drop(hangup.recv().await),
@@ -37,6 +38,7 @@ pub fn terminal_closed() -> io::Result<impl Future<Output = ()>> {
 /// Returns whether this process was started with SIGHUP ignored. Always `false` on systems other than Linux.
 fn is_hangup_ignored() -> bool {
     const HANGUP: u64 = 1;
+
     let status = std::fs::read_to_string("/proc/self/status").unwrap_or_default();
     let ignored = status.lines().find_map(|line| line.strip_prefix("SigIgn:"));
     ignored
@@ -59,6 +61,7 @@ pub fn ignore_hangups() -> io::Result<()> {
 /// an error, like a write to a full disk. Must be called within the Tokio runtime.
 pub fn survive_file_size_limit() -> io::Result<()> {
     const FILE_SIZE_EXCEEDED: i32 = 25;
+
     // The signal handler remains installed after the listener is dropped.
     signal(SignalKind::from_raw(FILE_SIZE_EXCEEDED)).map(drop)
 }

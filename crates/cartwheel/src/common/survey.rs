@@ -24,6 +24,12 @@ pub struct Survey {
     pub unidentified: usize,
 }
 
+impl Survey {
+    pub fn member(&self, name: &str) -> Option<&MemberReport> {
+        self.cluster.members.iter().find(|member| member.name == name)
+    }
+}
+
 #[derive(Serialize)]
 pub struct NodeSurvey {
     pub name: String,
@@ -46,6 +52,7 @@ impl NodeSurvey {
     }
 }
 
+/// Asks every node that has not left or been removed for its status, concurrently.
 pub async fn survey(client: &Client) -> Result<Survey> {
     let cluster = client.cluster().await?;
     let mut client = client.clone();
@@ -198,6 +205,7 @@ pub async fn members(client: &Client) -> Result<Vec<NodeSurvey>> {
     let Survey {
         cluster, mut nodes, ..
     } = survey(&client).await?;
+
     nodes.retain(|node| {
         cluster
             .members

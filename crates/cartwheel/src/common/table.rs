@@ -1,9 +1,13 @@
+//! Tables for the terminal.
+
 use std::fmt;
+use std::ops::Range;
 
 use super::output::as_text;
 
 /// A plain-text table. Numeric columns are right-aligned.
 pub struct Table {
+    /// The header, followed by the other rows.
     rows: Vec<Vec<String>>,
 }
 
@@ -14,12 +18,12 @@ impl Table {
         }
     }
 
-    /// The row must have as many cells as the header.
+    /// Appends a row, which must have as many cells as the header.
     pub fn push(&mut self, mut cells: Vec<String>) {
         assert_eq!(cells.len(), self.rows[0].len());
-        cells
-            .iter_mut()
-            .for_each(|cell| *cell = as_text(cell).replace('\n', "\\n"));
+        for cell in &mut cells {
+            *cell = as_text(cell).replace('\n', "\\n");
+        }
         self.rows.push(cells);
     }
 
@@ -27,35 +31,50 @@ impl Table {
         self.push(cells.iter().map(ToString::to_string).collect());
     }
 
-    /// Formats the table. One that is wider than the terminal becomes several, which repeat the first `keys` columns.
+    /// Formats the table. One that is wider than the terminal becomes several, which repeat the first `keys`
+    /// columns.
     pub fn fitted(&self, keys: usize) -> String {
         let size = console::Term::stdout().size_checked();
         self.split(keys, size.map_or(usize::MAX, |(_, columns)| columns.into()))
     }
 
     fn split(&self, keys: usize, width: usize) -> String {
-        let part = |from: usize, to: usize| {
-            Self {
-                rows: self
-                    .rows
-                    .iter()
-                    .map(|row| [&row[..keys], &row[from..to]].concat())
-                    .collect(),
-            }
-            .to_string()
-        };
+        let columns = self.rows[0].len();
         let mut parts = Vec::new();
         let mut from = keys;
-        while from < self.rows[0].len() {
-            let fits = |to: &usize| part(from, *to).lines().all(|line| line.chars().count() <= width);
-            let to = (from + 2..=self.rows[0].len())
+        while from < columns {
+            // A part takes as many columns as fit, but at least one.
+            let to = (from + 2..=columns)
                 .rev()
-                .find(fits)
+                .find(|&to| self.part(keys, from..to).fits(width))
                 .unwrap_or(from + 1);
-            parts.push(part(from, to));
+            parts.push(self.part(keys, from..to).to_string());
             from = to;
         }
         parts.join("\n\n")
+    }
+
+    /// Returns a table of the first `keys` columns and the given other `columns`.
+    fn part(&self, keys: usize, columns: Range<usize>) -> Self {
+        let rows = self
+            .rows
+            .iter()
+            .map(|row| [&row[..keys], &row[columns.clone()]].concat());
+        Self { rows: rows.collect() }
+    }
+
+    fn fits(&self, width: usize) -> bool {
+        self.to_string().lines().all(|line| line.chars().count() <= width)
+    }
+
+    fn layout(&self, column: usize) -> Layout {
+        let widths = self.rows.iter().map(|row| row[column].chars().count());
+        let mut initials = self.rows[1..].iter().filter_map(|row| row[column].chars().next());
+        Layout {
+            width: widths.max().unwrap_or(0),
+            is_numeric: !self.is_empty()
+                && initials.all(|first| first.is_ascii_digit() || "+-±".contains(first)),
+        }
     }
 
     pub fn is_empty(&self) -> bool {
@@ -63,35 +82,32 @@ impl Table {
     }
 }
 
+/// The width and alignment of a column.
+#[derive(Clone, Copy)]
+struct Layout {
+    width: usize,
+    is_numeric: bool,
+}
+
+impl Layout {
+    fn pad(self, cell: &str) -> String {
+        let width = self.width;
+        if self.is_numeric {
+            format!("{cell:>width$}")
+        } else {
+            format!("{cell:<width$}")
+        }
+    }
+}
+
 impl fmt::Display for Table {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        let width = |column: usize| {
-            self.rows
-                .iter()
-                .map(|row| row[column].chars().count())
-                .max()
-                .unwrap_or(0)
-        };
-        let is_number = |column: usize| {
-            let mut cells = self.rows[1..].iter().map(|row| row[column].chars().next());
-            !self.is_empty()
-                && cells
-                    .all(|first| first.is_none_or(|first| first.is_ascii_digit() || "+-±".contains(first)))
-        };
-        let columns_format: Vec<(usize, bool)> = (0..self.rows[0].len())
-            .map(|column| (width(column), is_number(column)))
+        let layouts: Vec<Layout> = (0..self.rows[0].len())
+            .map(|column| self.layout(column))
             .collect();
+
         for (index, row) in self.rows.iter().enumerate() {
-            let cells = row
-                .iter()
-                .zip(&columns_format)
-                .map(|(cell, &(width, is_number))| {
-                    if is_number {
-                        format!("{cell:>width$}")
-                    } else {
-                        format!("{cell:<width$}")
-                    }
-                });
+            let cells = row.iter().zip(&layouts).map(|(cell, layout)| layout.pad(cell));
             let line = cells.collect::<Vec<_>>().join("  ");
             let end = if index + 1 == self.rows.len() { "" } else { "\n" };
             write!(f, "{}{end}", line.trim_end())?;

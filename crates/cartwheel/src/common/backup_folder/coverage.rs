@@ -35,15 +35,12 @@ impl Redundancy {
         let n = home_sets.map(<[NodeId]>::len).min().unwrap_or(1);
         let majority = n / 2 + 1;
 
-        let defaults = Config::new(NodeId(0), ring.clone()).effective_props();
-        let mut low_quorums = write_quorums(
-            cluster,
-            &EffectiveProps {
-                n: cluster.n,
-                w,
-                ..defaults
-            },
-        );
+        let defaults = EffectiveProps {
+            n: cluster.n,
+            w,
+            ..Config::new(NodeId(0), ring.clone()).effective_props()
+        };
+        let mut low_quorums = write_quorums(cluster, &defaults);
         low_quorums.retain(|_, w| *w < majority);
 
         let dead_homes = ring

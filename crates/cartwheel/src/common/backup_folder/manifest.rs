@@ -21,7 +21,7 @@ pub const FORMAT: u32 = 1;
 
 /// How long after its beginning an attempt can be resumed. A night's retries fall within it, and the next
 /// night does not.
-const OCCASION: Duration = Duration::from_hours(12);
+const RESUME_WINDOW: Duration = Duration::from_hours(12);
 
 #[derive(Clone, Serialize, Deserialize)]
 pub struct Manifest {
@@ -77,11 +77,11 @@ pub enum State {
     Usable,
 }
 
-/// Returns whether an attempt that began at `began_ms` belongs to the present occasion.
+/// Returns whether an attempt that began at `began_ms` is recent enough to be resumed.
 pub fn is_recent(began_ms: u64) -> bool {
     now_ms()
         .checked_sub(began_ms)
-        .is_some_and(|age| Duration::from_millis(age) < OCCASION)
+        .is_some_and(|age| Duration::from_millis(age) < RESUME_WINDOW)
 }
 
 impl Manifest {
@@ -139,9 +139,19 @@ impl Manifest {
 
     /// Returns whether the backup is usable if `absent` members are missing or late.
     pub fn tolerates(&self, absent: usize) -> bool {
-        self.redundancy
-            .as_ref()
-            .map_or(absent == 0, |redundancy| redundancy.tolerates(absent))
+        match &self.redundancy {
+            Some(redundancy) => redundancy.tolerates(absent),
+            None => absent == 0,
+        }
+    }
+
+    /// Returns the word for a usable backup in messages, which depends on whether it has all members.
+    pub fn complete_or_usable(&self) -> &'static str {
+        if self.missing().is_empty() {
+            "complete"
+        } else {
+            "usable"
+        }
     }
 
     /// Returns the members whose backups can be read.
@@ -167,11 +177,10 @@ impl Manifest {
     pub fn caveat(&self) -> Option<String> {
         let mut caveats = Vec::from_iter(self.caveat_about_members());
         if self.lost_partitions > 0 {
-            caveats.push(format!(
-                "was made after {} had lost data",
-                counted(self.lost_partitions, "partition")
-            ));
+            let partitions = counted(self.lost_partitions, "partition");
+            caveats.push(format!("was made after {partitions} had lost data"));
         }
+
         if caveats.is_empty() {
             None
         } else {
@@ -221,10 +230,8 @@ impl Manifest {
             State::Unfinished => format!("the copying that {} has not finished", self.period()),
             State::Insufficient => format!("it lacks {missing}, so acknowledged writes may be missing"),
             State::Damaged => {
-                format!(
-                    "files of {} have been lost",
-                    self.names(|member| member.is_damaged).join(", ")
-                )
+                let damaged = self.names(|member| member.is_damaged).join(", ");
+                format!("files of {damaged} have been lost")
             }
         };
 

@@ -14,7 +14,7 @@ use cartwheel_node::ClusterReport;
 use http::header::CONNECTION;
 use http::{Method, Response, StatusCode};
 
-use super::{Client, NoResponse, RESPONSE_TIMEOUT};
+use super::{Call, Client, NoResponse, RESPONSE_TIMEOUT};
 
 const NODE_HEADER: &str = "x-cartwheel-node";
 const ADD_ADDRESS: &str = "if it is running, add its address to --node or CARTWHEEL_NODE";
@@ -44,14 +44,6 @@ pub struct Route {
     id: OnceLock<String>,
 }
 
-/// A request, which may be sent more than once.
-pub(super) struct Call<'a> {
-    pub method: Method,
-    pub path: &'a str,
-    pub headers: &'a [(&'a str, &'a str)],
-    pub body: Bytes,
-}
-
 impl Client {
     /// Opens a connection, and asks which node it leads to.
     pub async fn identify(&self) -> Result<(Connection, Introduction), Unidentified> {
@@ -59,18 +51,19 @@ impl Client {
             response_timeout: self.response_timeout.min(RESPONSE_TIMEOUT),
             ..self.clone()
         };
+        let call = Call {
+            method: Method::GET,
+            path: "/cartwheel/cluster",
+            headers: &[(NODE_HEADER, "*")],
+            body: Bytes::new(),
+        };
+
         let mut connection = node
             .open()
             .await
             .map_err(|failure| Unidentified::Silent(failure.why))?;
         let response = node
-            .send_on(
-                &mut connection,
-                Method::GET,
-                "/cartwheel/cluster",
-                &[(NODE_HEADER, "*")],
-                Bytes::new(),
-            )
+            .send_on(&mut connection, &call)
             .await
             .map_err(|failure| Unidentified::Silent(failure.why))?;
 
@@ -83,14 +76,12 @@ impl Client {
             .headers()
             .get(CONNECTION)
             .is_some_and(|value| value == "close");
-        Ok((
-            connection,
-            Introduction {
-                cluster,
-                id,
-                closes_connection,
-            },
-        ))
+        let introduction = Introduction {
+            cluster,
+            id,
+            closes_connection,
+        };
+        Ok((connection, introduction))
     }
 }
 
@@ -135,6 +126,7 @@ impl Route {
                     *kept = Some(connection);
                     return Ok(response);
                 }
+                // A retry could apply a write twice.
                 Err(failure) if failure.is_sent && !call.method.is_safe() => return Err(failure),
                 Err(failure) => failures.push(failure),
             }
@@ -204,16 +196,18 @@ impl Route {
     ) -> Result<Response<Bytes>, NoResponse> {
         let id = self.id.get().map(String::as_str);
         let mut headers = call.headers.to_vec();
-        headers.extend(id.map(|id| (NODE_HEADER, id)));
+        if let Some(id) = id {
+            headers.push((NODE_HEADER, id));
+        }
+        let addressed = Call {
+            method: call.method.clone(),
+            path: call.path,
+            headers: &headers,
+            body: call.body.clone(),
+        };
 
         let response = node
-            .send_on(
-                connection,
-                call.method.clone(),
-                call.path,
-                &headers,
-                call.body.clone(),
-            )
+            .send_on(connection, &addressed)
             .await
             .map_err(|failure| NoResponse {
                 advice: "check that the node is running",

@@ -1,0 +1,119 @@
+//! Failed requests: their messages, and whether they can be retried.
+
+use std::fmt;
+
+use anyhow::anyhow;
+use bytes::Bytes;
+use cartwheel_node::AdminError;
+use cartwheel_node::data::UserBytes;
+use cartwheel_riak::ErrorCode;
+use http::{Method, Response};
+
+use super::Client;
+
+/// How much of an error response is quoted.
+const QUOTED_BYTES_MAX: usize = 1_000;
+
+/// The error for a request that received no complete response.
+#[derive(Debug)]
+pub struct NoResponse {
+    pub(super) why: String,
+    pub(super) advice: &'static str,
+    /// Whether the node may have received the request.
+    pub is_sent: bool,
+}
+
+impl fmt::Display for NoResponse {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        if self.advice.is_empty() {
+            return f.write_str(&self.why);
+        }
+        write!(f, "{}; {}", self.why, self.advice)
+    }
+}
+
+impl std::error::Error for NoResponse {}
+
+impl Client {
+    /// Returns the error for a request that has not reached the node.
+    pub(super) fn unsent(&self, why: &str) -> NoResponse {
+        let advice = if self.is_discovered {
+            "check that the node is running"
+        } else {
+            "select a running node with --node URL or CARTWHEEL_NODE"
+        };
+        NoResponse {
+            why: format!("{self}: {why}"),
+            advice,
+            is_sent: false,
+        }
+    }
+
+    /// Formats an error response from the Riak API, whose errors are plain text.
+    pub fn failure_of_riak(&self, response: &Response<Bytes>) -> anyhow::Error {
+        let details = response
+            .headers()
+            .get("x-cartwheel-error")
+            .map(http::HeaderValue::as_bytes);
+        let text = details.unwrap_or(response.body()).trim_ascii();
+
+        let is_access_error = matches!(response.status().as_u16(), 401 | 403 | 426);
+        let is_html = text.starts_with(b"<");
+        if is_access_error || is_html || text.is_empty() {
+            return self.failure(response);
+        }
+
+        let quoted = UserBytes::from(&text[..text.len().min(QUOTED_BYTES_MAX)]);
+        anyhow!("{self}: {quoted}")
+    }
+
+    /// Formats an error response from the admin API.
+    pub(super) fn failure(&self, response: &Response<Bytes>) -> anyhow::Error {
+        if let Ok(refused) = serde_json::from_slice::<AdminError>(response.body()) {
+            return anyhow!("{self}: {}", refused.message);
+        }
+
+        let why = match response.status().as_u16() {
+            401 if self.credentials.is_some() => {
+                "rejected the user or the password in CARTWHEEL_PASSWORD; see the node's log for details"
+                    .to_owned()
+            }
+            401 => "requires authentication; use --user and CARTWHEEL_PASSWORD, or --certificate".to_owned(),
+            403 => String::from_utf8_lossy(response.body()).into_owned(),
+            426 => "security is on; use --node with its https address, and --ca".to_owned(),
+            503 if let Some(why) = one_line(response.body()) => why.to_owned(),
+            _ => format!("responded with {}; is it a Cartwheel node?", response.status()),
+        };
+        anyhow!("{self}: {why}")
+    }
+}
+
+/// Returns whether a node was out of service, and another one can safely get the same request.
+pub(super) fn may_fail_over(method: &Method, result: &Result<Response<Bytes>, NoResponse>) -> bool {
+    match result {
+        Err(failure) => !failure.is_sent || method.is_safe(),
+        Ok(response) if response.status().is_server_error() => match ErrorCode::of_response(response) {
+            ErrorCode::Starting | ErrorCode::NotServing | ErrorCode::StorageFailed => true,
+            ErrorCode::Stopping => method.is_safe(),
+            _ => false,
+        },
+        Ok(_) => false,
+    }
+}
+
+/// Returns whether the node has refused a request because its store is not open.
+pub(super) fn has_no_store(response: &Response<Bytes>) -> bool {
+    !response.status().is_success()
+        && matches!(
+            ErrorCode::of_response(response),
+            ErrorCode::Starting | ErrorCode::StorageFailed
+        )
+}
+
+/// Returns the body if it is a single line of text, which is what a node without an open store sends. Other
+/// servers usually send a multi-line page.
+fn one_line(body: &[u8]) -> Option<&str> {
+    let text = std::str::from_utf8(body).ok()?.trim();
+    let is_one_line = !text.is_empty() && text.lines().count() == 1 && !text.starts_with('<');
+    is_one_line.then_some(text)
+}
