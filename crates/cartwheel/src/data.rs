@@ -66,12 +66,10 @@ pub fn run(command: Command) -> CommandResult {
         Command::Get(Connected { own, json, access }) => {
             run_command(get::run(&access.client_with_failover()?, &own, json))
         }
-        Command::Put(Connected { own, json, access }) => run_command(write::put(
-            &access.client_with_failover()?,
-            &own,
-            own.value()?,
-            json,
-        )),
+        Command::Put(Connected { own, json, access }) => {
+            let client = access.client_with_failover()?;
+            run_command(write::put(&client, &own, own.value()?, json))
+        }
         Command::Delete(Connected { own, json, access }) => {
             run_command(write::delete(&access.client_with_failover()?, &own, json))
         }
@@ -85,22 +83,22 @@ pub fn run(command: Command) -> CommandResult {
         }
         Command::Object(args) => replicas::run(&args)?,
         Command::Export(Connected { own, json, access }) => {
-            let client = own
-                .from_backup
-                .is_empty()
-                .then(|| access.client_with_failover())
-                .transpose()?;
-            own.from_backup
-                .iter()
-                .try_for_each(|dir| from_backup::check_paths(dir, &own.file))?;
+            let client = if own.from_backup.is_empty() {
+                Some(access.client_with_failover()?)
+            } else {
+                None
+            };
+            for dir in &own.from_backup {
+                from_backup::check_paths(dir, &own.file)?;
+            }
+
             let file = export_file::Writer::create(&own.file, own.format)?;
             run_command(export::run(client.as_ref(), file, &own, json))
         }
-        Command::Import(Connected { own, json, access }) => run_command(import::run(
-            &access.client_with_failover()?,
-            &own,
-            input::Input::open(&own.file)?,
-            json,
-        )),
+        Command::Import(Connected { own, json, access }) => {
+            let client = access.client_with_failover()?;
+            let input = input::Input::open(&own.file)?;
+            run_command(import::run(&client, &own, input, json))
+        }
     })
 }

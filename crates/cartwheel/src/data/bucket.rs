@@ -7,16 +7,14 @@ use anyhow::{Result, anyhow, bail};
 use cartwheel_node::data::{BucketSize, PageRequest, UserBytes};
 use http::Method;
 use indicatif::{HumanBytes, ProgressBar};
-use serde_json::json;
+use serde_json::{Value, json};
 
 use super::doubts;
 use super::names::{Bucket, NameArgs, Presence, find, listed, name};
 use super::object::bucket_path;
 use super::pages::Pages;
 use crate::common::client::Client;
-use crate::common::output::{
-    counted, print_progress, print_success, report_bad_input, spinner, to_json, warn,
-};
+use crate::common::output::{counted, print_progress, print_result, report_bad_input, spinner, warn};
 
 #[derive(clap::Args)]
 #[group(skip)]
@@ -85,16 +83,15 @@ impl BucketArgs {
 }
 
 impl Args {
+    /// Fails if a deletion needs confirmation, but there is no terminal to ask on.
     pub fn check_can_confirm(&self) -> Result<()> {
-        match &self.command {
-            Command::Delete { target, yes: false } if !io::stdin().is_terminal() => {
-                let name = target.names.literal(&target.bucket);
-                Err(anyhow!(
-                    "this permanently deletes all keys in {name}; add --yes to confirm"
-                ))
-            }
-            _ => Ok(()),
+        if let Command::Delete { target, yes: false } = &self.command
+            && !io::stdin().is_terminal()
+        {
+            let name = target.names.literal(&target.bucket);
+            bail!("this permanently deletes all keys in {name}; add --yes to confirm");
         }
+        Ok(())
     }
 }
 
@@ -103,6 +100,7 @@ fn is_confirmed(client: &Client, bucket: &Bucket) -> bool {
     print_progress(&format!(
         "This permanently deletes all keys in {words} at {client}. To continue, type {bucket}"
     ));
+
     let mut answer = String::new();
     io::stdin().read_line(&mut answer).is_ok() && answer.trim_end_matches(['\r', '\n']) == bucket.to_string()
 }
@@ -113,6 +111,7 @@ pub async fn keys(client: &Client, args: KeysArgs, json: bool) -> Result<ExitCod
         (_, true) => ListForm::Null,
         _ => ListForm::Lines,
     };
+
     let bucket = args.target.find(client).await?;
     let mut request = bucket.request();
     if let Some(prefix) = &args.prefix {
@@ -126,82 +125,92 @@ pub async fn keys(client: &Client, args: KeysArgs, json: bool) -> Result<ExitCod
         })
         .await;
     }
-    if list(Pages::new(client, "keys", request), form).await? == 0
-        && (args.prefix.is_none()
-            || matches!(
-                listed(client, "keys", &bucket.request()).await,
-                Ok(Presence::Absent)
-            ))
-    {
+
+    let count = list(Pages::new(client, "keys", request), form).await?;
+    if count == 0 && (args.prefix.is_none() || is_known_empty(client, &bucket).await) {
         warn(&bucket.no_keys());
     }
     Ok(ExitCode::SUCCESS)
 }
 
+async fn is_known_empty(client: &Client, bucket: &Bucket) -> bool {
+    let presence = listed(client, "keys", &bucket.request()).await;
+    matches!(presence, Ok(Presence::Absent))
+}
+
 pub async fn run(client: &Client, Args { command }: Args, json: bool) -> Result<ExitCode> {
-    let (target, size, warnings, text) = match command {
-        Command::List(names) => {
-            let bucket_type = names
-                .find_type(client)
-                .await
-                .unwrap_or_else(UserBytes::default_type);
-            let pages = Pages::new(client, "buckets", PageRequest::first(bucket_type, None));
-            list(pages, if json { ListForm::Json } else { ListForm::Lines }).await?;
-            if names.bucket_type.is_none() {
-                mention_other_types(client).await;
-            }
-            return Ok(ExitCode::SUCCESS);
-        }
-        Command::Size(target) => {
-            let target = target.find(client).await?;
-            let mut size = BucketSize::default();
-            add_pages(Pages::new(client, "size", target.request()), "counted", &mut size).await?;
-            let BucketSize {
-                keys,
-                keys_with_siblings,
-                bytes,
-            } = size;
-            let name = target.to_string();
-            let keys = counted(keys as usize, "key");
-            let text = format!(
-                "{name} has {keys}, {keys_with_siblings} with siblings; the values total {}",
-                HumanBytes(bytes)
-            );
-            (target, size, None, text)
-        }
-        Command::Delete { target: args, yes } => {
-            let target = args.find(client).await?;
+    match command {
+        Command::List(names) => run_list(client, &names, json).await,
+        Command::Size(target) => run_size(client, &target, json).await,
+        Command::Delete { target, yes } => {
+            let bucket = target.find(client).await?;
+
             // A deleted bucket leaves no trace, so running the command twice could resolve the name to a
             // second bucket and delete that too.
-            if yes && args.names.reading.is_none() && target != args.names.literal(&args.bucket) {
-                let words = target.in_words();
+            if yes && target.names.reading.is_none() && bucket != target.names.literal(&target.bucket) {
+                let words = bucket.in_words();
                 bail!("nothing was deleted; if you mean {words}, add --names printed");
             }
-            if !yes && !is_confirmed(client, &target) {
+            if !yes && !is_confirmed(client, &bucket) {
                 return Ok(report_bad_input(&"the name does not match; nothing was deleted"));
             }
-            let warnings = doubts::doubts_about_listings(client).await;
-            let size = delete(client, &target).await?;
-            let name = target.to_string();
-            let keys = counted(size.keys as usize, "key");
-            let text = format!(
-                "deleted {keys} ({}) from {name} and reset its properties",
-                HumanBytes(size.bytes)
-            );
-            (target, size, Some(warnings), text)
+            run_delete(client, &bucket, json).await
         }
-    };
+    }
+}
+
+async fn run_list(client: &Client, names: &NameArgs, json: bool) -> Result<ExitCode> {
+    let bucket_type = names
+        .find_type(client)
+        .await
+        .unwrap_or_else(UserBytes::default_type);
+    let pages = Pages::new(client, "buckets", PageRequest::first(bucket_type, None));
+    list(pages, if json { ListForm::Json } else { ListForm::Lines }).await?;
+
+    if names.bucket_type.is_none() {
+        mention_other_types(client).await;
+    }
+    Ok(ExitCode::SUCCESS)
+}
+
+async fn run_size(client: &Client, target: &BucketArgs, json: bool) -> Result<ExitCode> {
+    let bucket = target.find(client).await?;
+    let mut size = BucketSize::default();
+    add_pages(Pages::new(client, "size", bucket.request()), "counted", &mut size).await?;
     if size.keys == 0 {
-        warn(&target.no_keys());
+        warn(&bucket.no_keys());
     }
+
+    print_result(json, &size_report(&bucket, &size), |_| {
+        let keys = counted(size.keys as usize, "key");
+        let with_siblings = size.keys_with_siblings;
+        let bytes = HumanBytes(size.bytes);
+        format!("{bucket} has {keys}, {with_siblings} with siblings; the values total {bytes}")
+    })
+}
+
+async fn run_delete(client: &Client, bucket: &Bucket, json: bool) -> Result<ExitCode> {
+    let warnings = doubts::doubts_about_listings(client).await;
+    let size = delete(client, bucket).await?;
+    if size.keys == 0 {
+        warn(&bucket.no_keys());
+    }
+    doubts::warn_of_missed_keys(&warnings);
+
+    let mut report = size_report(bucket, &size);
+    report["warnings"] = json!(warnings);
+    print_result(json, &report, |_| {
+        let keys = counted(size.keys as usize, "key");
+        let bytes = HumanBytes(size.bytes);
+        format!("deleted {keys} ({bytes}) from {bucket} and reset its properties")
+    })
+}
+
+fn size_report(bucket: &Bucket, size: &BucketSize) -> Value {
     let mut report = json!(size);
-    report["type"] = json!(target.bucket_type);
-    report["bucket"] = json!(target.name);
-    if let Some(warnings) = warnings {
-        doubts::warn_of_missed_keys(&warnings);
-        report["warnings"] = json!(warnings);
-    }
-    print_success(&if json { to_json(&report) } else { text })
+    report["type"] = json!(bucket.bucket_type);
+    report["bucket"] = json!(bucket.name);
+    report
 }
 
 async fn mention_other_types(client: &Client) {
@@ -221,17 +230,14 @@ async fn mention_other_types(client: &Client) {
 /// stored.
 async fn delete(client: &Client, target: &Bucket) -> Result<BucketSize> {
     let mut size = BucketSize::default();
-    let deleted = add_pages(
-        Pages::new(client, "delete", target.request()),
-        "deleted",
-        &mut size,
-    )
-    .await;
+    let pages = Pages::new(client, "delete", target.request());
+    let deleted = add_pages(pages, "deleted", &mut size).await;
     let keys = counted(size.keys as usize, "key");
     deleted.map_err(|why| match size.keys {
         0 => why,
         _ => anyhow!("{why}; at least {keys} were deleted, run the command again to delete the rest"),
     })?;
+
     let path = bucket_path(&target.bucket_type, &target.name) + "/props";
     let why = match client.send_empty(Method::DELETE, &path).await {
         Ok(response) if response.status().is_success() => return Ok(size),
@@ -260,6 +266,7 @@ async fn list(mut pages: Pages<'_>, form: ListForm) -> Result<u64> {
     } else {
         spinner("{human_pos} names listed")
     };
+
     let mut count = 0;
     loop {
         let page: Option<Vec<UserBytes>> = pages.next().await?;
@@ -280,12 +287,17 @@ fn write_names(names: Option<&[UserBytes]>, form: ListForm, count: &mut u64) -> 
         match form {
             ListForm::Lines => writeln!(out, "{name}")?,
             ListForm::Null => out.write_all(&[&name.0[..], b"\0"].concat())?,
-            ListForm::Json => write!(out, "{}\n  {}", if *count == 0 { "[" } else { "," }, json!(name))?,
+            ListForm::Json => {
+                let separator = if *count == 0 { "[" } else { "," };
+                write!(out, "{separator}\n  {}", json!(name))?;
+            }
         }
         *count += 1;
     }
+
     if names.is_none() && form == ListForm::Json {
-        writeln!(out, "{}", if *count == 0 { "[]" } else { "\n]" })?;
+        let end = if *count == 0 { "[]" } else { "\n]" };
+        writeln!(out, "{end}")?;
     }
     out.flush()
 }

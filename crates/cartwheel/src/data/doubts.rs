@@ -8,6 +8,7 @@ use crate::common::survey::{NodeSurvey, members};
 
 /// How long a listing waits for hints to be delivered to running members.
 const HINT_WAIT_MAX: Duration = Duration::from_secs(20);
+const POLL_INTERVAL: Duration = Duration::from_millis(250);
 
 /// Returns the reasons why a listing could currently miss acknowledged keys. A listing queries only one
 /// replica of each key, which may be behind.
@@ -19,31 +20,33 @@ pub async fn doubts_about_listings(client: &Client) -> Vec<String> {
             Ok(nodes) => nodes,
             Err(why) => return vec![format!("cannot query the members for hints ({why})")],
         };
-        let mut doubts = Vec::new();
-        for NodeSurvey { name, report, .. } in &nodes {
-            // A listing does not query a replica that is down.
-            let hints = report.iter().flat_map(|report| {
-                report
-                    .hints
-                    .iter()
-                    .filter(|hint| !report.down.contains(&hint.home))
-            });
-            doubts.extend(hints.filter(|hint| hint.keys > 0).map(|hint| {
-                format!(
-                    "{name} has {} for {}",
-                    counted(hint.keys as usize, "hint"),
-                    hint.home
-                )
-            }));
-        }
+
+        let mut doubts = pending_hints(&nodes);
         if doubts.is_empty() || began.elapsed() > HINT_WAIT_MAX {
             let silent = nodes.iter().filter(|node| node.report.is_none());
             doubts.extend(silent.map(|node| format!("{} did not report whether it has hints", node.name)));
             return doubts;
         }
+
         bar.tick();
-        tokio::time::sleep(Duration::from_millis(250)).await;
+        tokio::time::sleep(POLL_INTERVAL).await;
     }
+}
+
+/// Describes the hints that have yet to reach a running replica.
+fn pending_hints(nodes: &[NodeSurvey]) -> Vec<String> {
+    let mut pending = Vec::new();
+    for NodeSurvey { name, report, .. } in nodes {
+        let Some(report) = report else { continue };
+        for hint in &report.hints {
+            // A listing does not query a replica that is down.
+            if hint.keys > 0 && !report.down.contains(&hint.home) {
+                let hints = counted(hint.keys as usize, "hint");
+                pending.push(format!("{name} has {hints} for {}", hint.home));
+            }
+        }
+    }
+    pending
 }
 
 pub fn warn_of_missed_keys(doubts: &[String]) {

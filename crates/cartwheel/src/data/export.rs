@@ -61,7 +61,23 @@ struct Exported {
     backup: Option<CopyTimes>,
 }
 
-/// `client` is `None` if the keys come from a backup.
+impl Exported {
+    fn text(&self) -> String {
+        let keys = counted(self.keys as usize, "key");
+        let buckets = counted(self.buckets, "bucket");
+        let types = counted(self.types, "bucket type");
+        let bytes = HumanBytes(self.bytes);
+        let mut text = format!("exported {keys} from {buckets}, and {types}: {bytes}");
+
+        if let Some(CopyTimes { began_ms, ended_ms }) = self.backup {
+            let ended = ended_ms.map_or_else(|| "an unrecorded time".to_owned(), date);
+            text += &format!("\nthe backup was copied from {} to {ended}", date(began_ms));
+        }
+        text
+    }
+}
+
+/// Writes the export, and prints a summary. `client` is `None` if the keys come from a backup.
 pub async fn run(client: Option<&Client>, file: Writer, args: &Args, json: bool) -> Result<ExitCode> {
     let exported = if file.is_temporary() {
         // Without a handler, a signal would leave behind a hidden temporary file that contains user data.
@@ -75,26 +91,8 @@ pub async fn run(client: Option<&Client>, file: Writer, args: &Args, json: bool)
         export(client, args, file).await?
     };
     doubts::warn_of_missed_keys(&exported.warnings);
-    let Exported {
-        keys,
-        buckets,
-        types,
-        bytes,
-        ..
-    } = exported;
-    let keys = counted(keys as usize, "key");
-    let buckets = counted(buckets, "bucket");
-    let mut text = format!(
-        "exported {keys} from {buckets}, and {}: {}",
-        counted(types, "bucket type"),
-        HumanBytes(bytes)
-    );
-    if let Some(CopyTimes { began_ms, ended_ms }) = exported.backup {
-        let ended = ended_ms.map_or_else(|| "an unrecorded time".to_owned(), date);
-        text += &format!("\nthe backup was copied from {} to {ended}", date(began_ms));
-    }
 
-    let text = if json { to_json(&exported) } else { text };
+    let text = if json { to_json(&exported) } else { exported.text() };
     let is_output_taken = is_standard_stream(&args.file) || args.file.as_os_str() == "/dev/stdout";
     if is_output_taken {
         print_progress(&text);
@@ -117,29 +115,29 @@ async fn export(client: Option<&Client>, args: &Args, file: Writer) -> Result<Ex
         bucket_type: args.bucket_type.clone(),
         reading: args.names,
     };
+
     let (scope, warnings) = match client {
         Some(client) => export.read_cluster(client, &names, args.bucket.as_ref()).await?,
         None => {
-            export
-                .read_backup(
-                    MergedBackup::open(&args.from_backup)?,
-                    &names,
-                    args.bucket.as_ref(),
-                )
-                .await?
+            let backup = MergedBackup::open(&args.from_backup)?;
+            export.read_backup(backup, &names, args.bucket.as_ref()).await?
         }
     };
+
     let keys = export.bar.position();
     let types = export.props.iter().filter(|line| line.bucket.is_none()).count();
+    let has_bucket_props = export.props.len() > types;
     if let Some(bucket) = scope.only_bucket()
         && keys == 0
-        && export.props.len() == types
+        && !has_bucket_props
     {
         if client.is_some() {
             bail!(bucket.no_keys());
         }
         bail!("the backup has no keys in {}", bucket.in_words());
     }
+
+    // Plain files have no lines for bucket types.
     let types = if export.file.format == Format::Export {
         types
     } else {
@@ -160,6 +158,7 @@ struct Export {
     file: Writer,
     /// Also counts the keys.
     bar: ProgressBar,
+    /// The type and name of each bucket that has had a key.
     buckets: HashSet<[UserBytes; 2]>,
     props: Vec<PropsLine>,
     backup: Option<CopyTimes>,
@@ -167,7 +166,7 @@ struct Export {
 }
 
 impl Export {
-    /// Returns what the arguments select, and the reasons why keys may be missing.
+    /// Exports keys from the cluster. Returns what the arguments select, and why keys may be missing.
     async fn read_cluster(
         &mut self,
         client: &Client,
@@ -181,18 +180,23 @@ impl Export {
                 bucket: None,
             },
         };
+
         let props = client.props().await?;
         let warnings = doubts::doubts_about_listings(client).await;
         self.begin(&client.cluster().await?.cluster, &scope, props)?;
+
         for bucket in pages::buckets(client, &scope).await? {
             let mut pages = Pages::new(client, "export", bucket.request());
             while let Some(lines) = pages.next::<Vec<KeyLine>>().await? {
-                lines.into_iter().try_for_each(|line| self.add(line))?;
+                for line in lines {
+                    self.add(line)?;
+                }
                 let name = bucket_name(&bucket.bucket_type, &bucket.name);
                 self.bar
                     .set_message(format!(", {}, at {name}", HumanBytes(self.file.bytes)));
             }
         }
+
         self.times.copied_until_ms = Some(now_ms());
         Ok((scope, warnings))
     }
@@ -235,10 +239,13 @@ impl Export {
                         self.times.last_deleted_us.max(Some(last_written_us(&state)));
                 }
             }
+
+            // Keys come in token order, so the token measures the progress.
             if key.token().0 / (u64::MAX / 100) > percent {
                 percent += 1;
                 self.bar.set_message(format!(", {percent} % of the backup read"));
             }
+
             // Lets a signal interrupt the export.
             tokio::task::consume_budget().await;
         }

@@ -73,6 +73,7 @@ impl Writer {
         check_format(path, if format == Format::Csv { "csv" } else { "jsonl" }).map_err(|why| {
             anyhow!("{why}; to compress or convert, use a pipe: cartwheel export - | gzip > FILE")
         })?;
+
         let (file, temporary) = Self::open(path).map_err(|error| cannot_write(path, &error))?;
         Ok(Self {
             out: BufWriter::new(file),
@@ -87,10 +88,12 @@ impl Writer {
         if is_standard_stream(path) {
             return Ok((io::stdout().as_fd().try_clone_to_owned()?.into(), None));
         }
+
         let path = resolve_links(path);
         if !is_replaceable(&path) {
             return Ok((open_in_place(&path, Readers::Owner)?, None));
         }
+
         let (file, temporary) = temporary_for(&path, Readers::Owner)?.into_parts();
         Ok((file, Some(temporary)))
     }
@@ -99,6 +102,7 @@ impl Writer {
         self.temporary.is_some()
     }
 
+    /// Writes what precedes the keys.
     pub fn begin(
         &mut self,
         cluster: &str,
@@ -107,10 +111,10 @@ impl Writer {
         props: &[PropsLine],
     ) -> Result<()> {
         if self.format == Format::Csv {
-            return self.write_bytes(&cartwheel_tables::csv_file::line(
-                plain::COLUMNS.map(String::from),
-            ));
+            let header = cartwheel_tables::csv_file::line(plain::COLUMNS.map(String::from));
+            return self.write_bytes(&header);
         }
+
         let began = humantime::format_rfc3339_seconds(std::time::SystemTime::now()).to_string();
         let mut header =
             json!({ "cartwheel_export": FORMAT, "cluster": cluster, "began": began, "scope": scope });
@@ -119,7 +123,10 @@ impl Writer {
         }
 
         self.write(&header)?;
-        props.iter().try_for_each(|line| self.write(line))
+        for line in props {
+            self.write(line)?;
+        }
+        Ok(())
     }
 
     pub fn write_key(&mut self, line: &KeyLine) -> Result<()> {
@@ -149,18 +156,20 @@ impl Writer {
     /// Writes the trailer, makes the file durable, and returns its size.
     pub fn finish(mut self, keys: u64, times: &Times) -> Result<u64> {
         self.write(&json!({ "exported_keys": keys, "times": times }))?;
-        let saved = self.out.flush().and_then(|()| {
-            let Some(temporary) = self.temporary else {
-                return Ok(());
-            };
-            self.out.get_ref().sync_all()?;
-            let path = resolve_links(&self.path);
-            temporary.persist(&path)?;
-            File::open(directory(&path))?.sync_all()
-        });
-        saved
-            .map(|()| self.bytes)
-            .map_err(|error| cannot_write(&self.path, &error))
+        self.persist().map_err(|error| cannot_write(&self.path, &error))?;
+        Ok(self.bytes)
+    }
+
+    fn persist(&mut self) -> io::Result<()> {
+        self.out.flush()?;
+        let Some(temporary) = self.temporary.take() else {
+            return Ok(());
+        };
+
+        self.out.get_ref().sync_all()?;
+        let path = resolve_links(&self.path);
+        temporary.persist(&path)?;
+        File::open(directory(&path))?.sync_all()
     }
 }
 
@@ -200,19 +209,21 @@ impl Reader {
                 return Ok(Some(line));
             }
         }
-        match self.keys {
-            None => Ok(None),
-            Some(_) => Err(self
-                .input
-                .error("the file is truncated: it ends without `exported_keys`")),
+
+        if self.keys.is_some() {
+            let why = "the file is truncated: it ends without `exported_keys`";
+            return Err(self.input.error(why));
         }
+        Ok(None)
     }
 
     /// Parses one line. Returns `None` for the header and the trailer.
     fn parse(&mut self, text: &[u8]) -> Result<Option<Line>> {
         let Some(keys) = self.keys else {
             let header = parse_header(text)?;
-            self.scopes.extend(Scope::deserialize(&header["scope"]).ok());
+            if let Ok(scope) = Scope::deserialize(&header["scope"]) {
+                self.scopes.push(scope);
+            }
             self.began_ms = header["began"]
                 .as_str()
                 .and_then(|text| moment_us(text).ok())
@@ -220,10 +231,14 @@ impl Reader {
             self.keys = Some(0);
             return Ok(None);
         };
+
         let value: Value = serde_json::from_slice(text).map_err(|error| json_error(&error))?;
-        let line = if value.get("cartwheel_export").is_some() {
+        ensure!(value.is_object(), "expected a JSON object");
+        if value.get("cartwheel_export").is_some() {
             bail!("another export starts here, so the previous one is truncated");
-        } else if let Some(exported) = value.get("exported_keys") {
+        }
+
+        if let Some(exported) = value.get("exported_keys") {
             self.keys = None;
             ensure!(
                 *exported == keys,
@@ -231,15 +246,13 @@ impl Reader {
             );
             self.add_times(&value);
             return Ok(None);
-        } else if value.get("props").is_some() {
-            serde_json::from_value(value).map(Line::Props)
-        } else if value.is_object() {
-            self.keys = Some(keys + 1);
-            serde_json::from_value(value).map(Line::Key)
-        } else {
-            bail!("expected a JSON object");
-        };
-        Ok(Some(line?))
+        }
+
+        if value.get("props").is_some() {
+            return Ok(Some(Line::Props(serde_json::from_value(value)?)));
+        }
+        self.keys = Some(keys + 1);
+        Ok(Some(Line::Key(serde_json::from_value(value)?)))
     }
 
     fn add_times(&mut self, trailer: &Value) {

@@ -25,6 +25,7 @@ use crate::common::output::counted;
 /// A disk key, and its record unless that is damaged.
 type Entry = (Bytes, Option<Record>);
 
+/// A cursor over the backup of one member.
 struct Replica {
     path: PathBuf,
     entries: Box<dyn Iterator<Item = Result<Entry, EngineError>>>,
@@ -46,6 +47,7 @@ pub struct MergedBackup {
 }
 
 impl Replica {
+    /// Returns the current entry, and moves to the next one.
     fn advance(&mut self) -> Result<Option<Entry>> {
         let next = self
             .entries
@@ -76,21 +78,22 @@ pub fn check_paths(backup: &Path, output: &Path) -> Result<()> {
 
 impl MergedBackup {
     pub fn open(dirs: &[PathBuf]) -> Result<Self> {
+        let mut paths = Vec::new();
+        for dir in dirs {
+            paths.extend(node_backups(dir)?);
+        }
+
         let mut merged: Option<(String, Cluster)> = None;
         let mut nodes = BTreeSet::new();
         let mut replicas = Vec::new();
         let mut scratch = Vec::new();
-        for path in dirs
-            .iter()
-            .map(|dir| node_backups(dir))
-            .collect::<Result<Vec<_>, _>>()?
-            .concat()
-        {
+        for path in paths {
             let owner = Store::owner(&path).map_err(|error| unreadable(&path, &error))?;
             let cluster = Store::saved_cluster(&path).map_err(|error| unreadable(&path, &error))?;
-            let (owner, cluster) = owner
-                .zip(cluster)
-                .ok_or_else(|| unreadable(&path, &"it has no identity or no cluster state"))?;
+            let (Some(owner), Some(cluster)) = (owner, cluster) else {
+                return Err(unreadable(&path, &"it has no identity or no cluster state"));
+            };
+
             let (name, state) = merged.get_or_insert_with(|| (owner.cluster.clone(), cluster.clone()));
             if *name != owner.cluster || !state.is_same_cluster(&cluster) {
                 bail!(
@@ -106,16 +109,18 @@ impl MergedBackup {
                 );
             }
             state.merge(&cluster);
+
             let new_folder = &mut || Ok(scratch.push_mut(tempfile::tempdir()?).path().join("engine"));
             let entries = Store::read_backup(&path, new_folder).map_err(|error| unreadable(&path, &error))?;
-            replicas
-                .push_mut(Replica {
-                    path,
-                    entries: Box::new(entries),
-                    next: None,
-                })
-                .advance()?;
+            let mut replica = Replica {
+                path,
+                entries: Box::new(entries),
+                next: None,
+            };
+            replica.advance()?;
+            replicas.push(replica);
         }
+
         let (cluster_name, cluster) = merged.context("no backup was given")?;
         let mut defaults = EffectiveProps {
             n: cluster.n,
@@ -125,6 +130,7 @@ impl MergedBackup {
         if manifest.as_ref().is_some_and(|manifest| manifest.riak_defaults) {
             defaults.policy = Policy::OneValue;
         }
+
         let now = WallTime(now_ms() * 1_000);
         Ok(Self {
             cluster_name,
@@ -160,12 +166,11 @@ impl MergedBackup {
         let key = cartwheel_wire::decode_key(&first)
             .map_err(|error| anyhow!("the backup has an invalid key: {error}"))?;
         let policy = self.cluster.effective_props(&key, &self.defaults).policy;
+
         let mut state = Siblings::default();
         for replica in &mut self.replicas {
-            if replica
-                .next
-                .as_ref()
-                .is_some_and(|(disk_key, _)| *disk_key == first)
+            if let Some((disk_key, _)) = &replica.next
+                && *disk_key == first
             {
                 match replica.advance()? {
                     Some((_, Some(record))) => state = state.merge(&record.siblings, policy),
@@ -183,7 +188,9 @@ impl MergedBackup {
 
         let absent = self.cluster.active().filter(is_absent).count();
         if let Some(manifest) = &self.manifest {
-            doubts.extend(manifest.caveat().map(|caveat| format!("the backup {caveat}")));
+            if let Some(caveat) = manifest.caveat() {
+                doubts.push(format!("the backup {caveat}"));
+            }
         } else if absent > 0 {
             let absent = counted(absent, "member");
             doubts.push(format!(
@@ -196,17 +203,13 @@ impl MergedBackup {
         let homes = (0..ring.partitions()).map(|number| ring.read_homes(Partition(number), n));
         let uncovered = homes.filter(|homes| homes.iter().all(is_absent)).count();
         if uncovered > 0 {
-            doubts.push(format!(
-                "it has no replica at all of {}",
-                counted(uncovered, "partition")
-            ));
+            let partitions = counted(uncovered, "partition");
+            doubts.push(format!("it has no replica at all of {partitions}"));
         }
 
         if self.damaged_records > 0 {
-            doubts.push(format!(
-                "the backup has {}",
-                counted(self.damaged_records, "damaged record")
-            ));
+            let damaged = counted(self.damaged_records, "damaged record");
+            doubts.push(format!("the backup has {damaged}"));
         }
         doubts
     }

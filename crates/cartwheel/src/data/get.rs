@@ -6,13 +6,14 @@ use std::process::ExitCode;
 use anyhow::{Result, anyhow};
 use cartwheel_http::Version;
 use cartwheel_node::data::UserBytes;
-use http::Method;
+use http::{HeaderMap, HeaderValue, Method};
 use serde_json::{Map, Value, json};
 
 use super::object::{KeyArgs, NOT_FOUND, Object, Target, header, homes, query, quorum};
 use crate::common::client::Client;
 use crate::common::output::{print_line, print_progress, to_json};
 
+/// The exit status if a key has siblings.
 const HAS_SIBLINGS: u8 = 4;
 
 #[derive(clap::Args)]
@@ -31,29 +32,36 @@ pub struct Args {
 pub async fn run(client: &Client, Args { target, vtag, r }: &Args, json: bool) -> Result<ExitCode> {
     let target = &target.find(client).await;
     let query = query("r", r.as_deref());
-    let read = async || {
-        let mut object = target.read(client, &query).await?;
-        if let Some(vtag) = vtag {
-            object
-                .versions
-                .retain(|version| vtag_of(version) == vtag && !is_deleted(version));
-        }
-        anyhow::Ok(object)
-    };
-    let mut object = read().await?;
-    if let (Some(kind), 1) = (object.datatype(), object.versions.len()) {
+    let vtag = vtag.as_deref();
+
+    let mut object = read(client, target, &query, vtag).await?;
+    if let Some(kind) = object.datatype()
+        && object.versions.len() == 1
+    {
         if let Some((value, homes)) = read_data_type(client, target, &query).await? {
             let all = json!({ "vclock": object.vclock, "datatype": kind, "value": value, "homes": homes });
-            print_line(&if json {
-                to_json(&target.json(all))
-            } else {
-                to_json(&value)
-            });
+            let shown = if json { target.json(all) } else { value };
+            print_line(&to_json(&shown));
             return Ok(ExitCode::SUCCESS);
         }
         // The data type may have been deleted in the meantime.
-        object = read().await?;
+        object = read(client, target, &query, vtag).await?;
     }
+    print_object(target, object, vtag, json)
+}
+
+/// Reads the key, or only its value with the tag `vtag`.
+async fn read(client: &Client, target: &Target, query: &str, vtag: Option<&str>) -> Result<Object> {
+    let mut object = target.read(client, query).await?;
+    if let Some(vtag) = vtag {
+        object
+            .versions
+            .retain(|version| vtag_of(version) == vtag && !is_deleted(version));
+    }
+    Ok(object)
+}
+
+fn print_object(target: &Target, object: Object, vtag: Option<&str>, json: bool) -> Result<ExitCode> {
     let Object {
         vclock,
         versions,
@@ -61,14 +69,13 @@ pub async fn run(client: &Client, Args { target, vtag, r }: &Args, json: bool) -
     } = object;
     if json {
         let values: Vec<Value> = versions.iter().map(version_json).collect();
-        print_line(&to_json(
-            &target.json(json!({ "vclock": vclock, "values": values, "homes": homes })),
-        ));
+        let fields = json!({ "vclock": vclock, "values": values, "homes": homes });
+        print_line(&to_json(&target.json(fields)));
     }
+
     match &versions[..] {
         [] => {
             let sibling = vtag
-                .as_ref()
                 .map(|vtag| format!(" with the tag {vtag:?}"))
                 .unwrap_or_default();
             let doubt = if homes == Some(1) {
@@ -79,10 +86,18 @@ pub async fn run(client: &Client, Args { target, vtag, r }: &Args, json: bool) -
             print_progress(&format!("cartwheel: {target} has no value{sibling}{doubt}"));
             Ok(NOT_FOUND.into())
         }
-        [_] if json => Ok(ExitCode::SUCCESS),
-        [version] => print_value(&version.value).map(|()| ExitCode::SUCCESS),
+        [version] => {
+            if !json {
+                print_value(&version.value)?;
+            }
+            Ok(ExitCode::SUCCESS)
+        }
         siblings => {
-            siblings.iter().filter(|_| !json).for_each(print_sibling);
+            if !json {
+                for sibling in siblings {
+                    print_sibling(sibling);
+                }
+            }
             let count = siblings.len();
             print_progress(&format!(
                 "cartwheel: {target} has {count} siblings; --vtag selects one, and `cartwheel put` \
@@ -93,8 +108,9 @@ pub async fn run(client: &Client, Args { target, vtag, r }: &Args, json: bool) -
     }
 }
 
-/// Reads the key as a data type. Returns `None` if it is not one, which can happen because a plain value may
-/// have a data type's content type.
+/// Reads the key as a data type, and returns its value and the number of primary replicas that responded.
+///
+/// Returns `None` if it is not one: a plain value may have a data type's content type.
 pub async fn read_data_type(
     client: &Client,
     target: &Target,
@@ -102,6 +118,7 @@ pub async fn read_data_type(
 ) -> Result<Option<(Value, Option<u8>)>> {
     let path = target.data_type_path() + query;
     let response = client.send_empty(Method::GET, &path).await?;
+
     match serde_json::from_slice::<Value>(response.body()) {
         Ok(mut read) if response.status() == 200 && target.is_typed() => {
             Ok(Some((read["value"].take(), homes(&response))))
@@ -118,14 +135,12 @@ pub async fn read_data_type(
 fn print_value(value: &[u8]) -> Result<()> {
     let mut out = io::stdout().lock();
     let written = if out.is_terminal() {
-        writeln!(
-            out,
-            "{:#}",
-            UserBytes::from(value.strip_suffix(b"\n").unwrap_or(value))
-        )
+        let text = UserBytes::from(value.strip_suffix(b"\n").unwrap_or(value));
+        writeln!(out, "{text:#}")
     } else {
         out.write_all(value)
     };
+
     match written.and_then(|()| out.flush()) {
         Err(error) if error.kind() != ErrorKind::BrokenPipe => {
             Err(anyhow!("cannot write the value: {error}"))
@@ -138,14 +153,14 @@ fn print_sibling(version: &Version) {
     let text = |name| UserBytes::from(header(&version.headers, name).unwrap_or_default().as_bytes());
     let vtag = vtag_of(version);
     let modified = text("last-modified");
+
     if is_deleted(version) {
-        return print_line(&format!("--- {vtag}  {modified}  deleted"));
+        print_line(&format!("--- {vtag}  {modified}  deleted"));
+    } else {
+        let content_type = text("content-type");
+        let value = UserBytes::from(&version.value[..]);
+        print_line(&format!("--- {vtag}  {modified}  {content_type}\n{value:#}"));
     }
-    let value = UserBytes::from(&version.value[..]);
-    print_line(&format!(
-        "--- {vtag}  {modified}  {}\n{value:#}",
-        text("content-type")
-    ));
 }
 
 fn vtag_of(version: &Version) -> &str {
@@ -160,21 +175,6 @@ fn is_deleted(version: &Version) -> bool {
 
 fn version_json(version: &Version) -> Value {
     let Version { headers, value } = version;
-    let with_prefix = |prefix: &str| -> Map<String, Value> {
-        let names = headers
-            .keys()
-            .filter_map(|name| Some((name.as_str().strip_prefix(prefix)?, name)));
-        let values = |name| {
-            headers
-                .get_all(name)
-                .iter()
-                .map(|value| value.as_bytes())
-                .collect::<Vec<_>>()
-        };
-        names
-            .map(|(short, name)| (short.into(), json!(UserBytes(values(name).join(&b", "[..])))))
-            .collect()
-    };
     json!({
         "value": (!is_deleted(version)).then(|| UserBytes::from(&value[..])),
         "deleted": is_deleted(version),
@@ -183,8 +183,20 @@ fn version_json(version: &Version) -> Value {
         "vtag": vtag_of(version),
         "last_modified": header(headers, "last-modified"),
         "expires": header(headers, "x-cartwheel-expires"),
-        "meta": with_prefix("x-riak-meta-"),
-        "indexes": with_prefix("x-riak-index-"),
+        "meta": headers_with_prefix(headers, "x-riak-meta-"),
+        "indexes": headers_with_prefix(headers, "x-riak-index-"),
         "omitted": header(headers, "x-cartwheel-omitted").and_then(|count| count.parse::<u64>().ok()),
     })
+}
+
+/// Returns the headers that start with `prefix`, by the rest of their names. Repeated headers are joined.
+fn headers_with_prefix(headers: &HeaderMap, prefix: &str) -> Map<String, Value> {
+    let mut fields = Map::new();
+    for name in headers.keys() {
+        if let Some(field) = name.as_str().strip_prefix(prefix) {
+            let values: Vec<_> = headers.get_all(name).iter().map(HeaderValue::as_bytes).collect();
+            fields.insert(field.into(), json!(UserBytes(values.join(&b", "[..]))));
+        }
+    }
+    fields
 }

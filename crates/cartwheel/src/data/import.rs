@@ -30,7 +30,7 @@ use crate::common::client::Client;
 use crate::common::duration::{date, moment_us};
 use crate::common::output::{
     BAD_INPUT, counted, print_line, print_progress, progress_bar, report_bad_input, report_failure, spinner,
-    to_json, warn,
+    success_if, to_json, warn,
 };
 
 /// A batch is sent as soon as it reaches this size.
@@ -83,6 +83,7 @@ impl Args {
     }
 }
 
+/// Why an import has stopped early, which decides its exit status.
 enum Stop {
     BadInput(Error),
     Failed(Error),
@@ -108,12 +109,13 @@ impl File {
         if args.names.bucket_type.is_some() && args.bucket.is_none() {
             return refuse("--type needs --bucket");
         }
+
         let is_plain =
             args.bucket.is_some() || args.columns.key_column.is_some() || args.columns.value_column.is_some();
-        match input
+        let format = input
             .detect_format(args.format, is_plain)
-            .map_err(Stop::BadInput)?
-        {
+            .map_err(Stop::BadInput)?;
+        match format {
             Format::Export if is_plain => refuse(
                 "the file is an export, but --bucket and the columns are for plain data; select with \
                  `export --bucket`",
@@ -169,25 +171,29 @@ struct Import<'a> {
 
 pub async fn run(client: &Client, args: &Args, input: Input, json: bool) -> Result<ExitCode> {
     let mut summary = Summary::default();
-    let (status, error) = match import(client, args, input, json, &mut summary).await {
-        Ok(()) => (
-            u8::from(summary.replacing.as_ref().is_some_and(Replacing::has_failed)),
-            None,
-        ),
-        Err(Stop::BadInput(why)) => (BAD_INPUT, Some(why.to_string())),
-        Err(Stop::Failed(why)) => (1, Some(why.to_string())),
+    let status = match import(client, args, input, json, &mut summary).await {
+        Ok(()) => success_if(!summary.replacing.as_ref().is_some_and(Replacing::has_failed)),
+        Err(Stop::BadInput(why)) => {
+            summary.error = Some(why.to_string());
+            BAD_INPUT.into()
+        }
+        Err(Stop::Failed(why)) => {
+            summary.error = Some(why.to_string());
+            ExitCode::FAILURE
+        }
     };
-    summary.error = error;
-    summary.warnings.iter().for_each(warn);
+
+    for warning in &summary.warnings {
+        warn(warning);
+    }
     if json {
         print_line(&to_json(&summary));
     } else if summary.error.is_none() || summary.keys() + summary.props_set > 0 {
         print_line(&summary.text());
     }
-    if let Some(Replacing {
-        too_recent: Some(why),
-        ..
-    }) = &summary.replacing
+
+    if let Some(replacing) = &summary.replacing
+        && let Some(why) = &replacing.too_recent
     {
         report_failure(why);
     }
@@ -199,7 +205,7 @@ pub async fn run(client: &Client, args: &Args, input: Input, json: bool) -> Resu
         };
         report_bad_input(&format!("{why}{advice}"));
     }
-    Ok(status.into())
+    Ok(status)
 }
 
 async fn import(
@@ -217,13 +223,13 @@ async fn import(
             ..Replacing::default()
         });
     }
-    if let Some((since, until)) = args.since.zip(args.until) {
-        print_progress(&format!(
-            "cartwheel: the window is from {} to {}",
-            date(since / 1_000),
-            date(until / 1_000)
-        ));
+
+    if let Some(window) = args.window() {
+        let since = date(window.since_us / 1_000);
+        let until = date(window.until_us / 1_000);
+        print_progress(&format!("cartwheel: the window is from {since} to {until}"));
     }
+
     let bar = match file.input().size {
         Some(size) => progress_bar(
             Some(size),
@@ -231,6 +237,7 @@ async fn import(
         ),
         None => spinner("{bytes}, {msg}"),
     };
+
     let mut import = Import {
         client,
         args,
@@ -262,6 +269,8 @@ impl Import<'_> {
                 self.add(line).await?;
                 continue;
             }
+
+            // The keys so far are imported even if this line is invalid.
             self.send_batch().await?;
             let Some(Line::Props(line)) = next.map_err(Stop::BadInput)? else {
                 return Ok(());
@@ -316,39 +325,20 @@ impl Import<'_> {
         let Some(&first) = numbers.first() else {
             return Ok(());
         };
-        let Args {
-            undelete, dry_run, ..
-        } = *self.args;
+
         let counted_before = self.summary.keys();
         let accepted = if self.summary.replacing.is_none() {
-            let outcomes: Vec<ImportOutcome> = self
-                .post("import?expired=true", &ImportRequest { lines, undelete }, first)
-                .await?;
-            outcomes
-                .into_iter()
-                .try_for_each(|outcome| self.summary.add_merged(outcome))
+            self.merge_keys(lines, first).await?
         } else {
-            let window = self.args.window();
-            let plain = matches!(self.file, File::Plain(_));
-            let request = ReplaceRequest {
-                lines,
-                plain,
-                window,
-                undelete,
-                dry_run,
-                nonce: self.hasher.hash_one(first),
-            };
-            let outcomes = self.post("replace", &request, first).await?;
-            request
-                .lines
-                .iter()
-                .zip(outcomes)
-                .try_for_each(|(line, outcome)| self.count_replaced(line, outcome))
+            self.replace_keys(lines, first).await?
         };
+
+        // Lines are counted in order, so the first uncounted one is the one that was refused or unanswered.
         if let Some(&number) = numbers.get(self.summary.keys() - counted_before) {
             accepted.map_err(|why| Stop::BadInput(self.file.input().error_at(number, why)))?;
             return Err(anyhow!("{} returned no result for line {number}", self.client).into());
         }
+
         self.batch_bytes = 0;
         if !self.args.rollback {
             self.seen.clear();
@@ -356,6 +346,42 @@ impl Import<'_> {
         self.bar.set_position(self.file.input().bytes_read);
         self.bar.set_message(counted(self.summary.keys(), "key"));
         Ok(())
+    }
+
+    /// Merges `lines` with the cluster's data, and counts the outcomes. A refused line is the inner error.
+    async fn merge_keys(&mut self, lines: Vec<KeyLine>, first_line: u64) -> Result<Result<()>> {
+        let request = ImportRequest {
+            lines,
+            undelete: self.args.undelete,
+        };
+        let outcomes: Vec<ImportOutcome> = self.post("import?expired=true", &request, first_line).await?;
+
+        for outcome in outcomes {
+            if let Err(refusal) = self.summary.add_merged(outcome) {
+                return Ok(Err(refusal));
+            }
+        }
+        Ok(Ok(()))
+    }
+
+    /// Like [`Self::merge_keys`], but replaces the cluster's values.
+    async fn replace_keys(&mut self, lines: Vec<KeyLine>, first_line: u64) -> Result<Result<()>> {
+        let request = ReplaceRequest {
+            lines,
+            plain: matches!(self.file, File::Plain(_)),
+            window: self.args.window(),
+            undelete: self.args.undelete,
+            dry_run: self.args.dry_run,
+            nonce: self.hasher.hash_one(first_line),
+        };
+        let outcomes = self.post("replace", &request, first_line).await?;
+
+        for (line, outcome) in request.lines.iter().zip(outcomes) {
+            if let Err(refusal) = self.count_replaced(line, outcome) {
+                return Ok(Err(refusal));
+            }
+        }
+        Ok(Ok(()))
     }
 
     async fn post<T: DeserializeOwned>(
@@ -378,37 +404,25 @@ impl Import<'_> {
         }
 
         if let Some(name) = self.summary.add_replaced(line, &outcome)? {
-            let reason = if let ReplaceOutcome::Failed(why) = outcome {
-                Some(why)
-            } else {
-                None
-            };
-            self.list(ListedKey {
-                reason,
-                ..ListedKey::new(line, name)
-            });
+            let mut listed = ListedKey::new(line, name);
+            if let ReplaceOutcome::Failed(why) = outcome {
+                listed.reason = Some(why);
+            }
+            self.list(listed);
         }
         Ok(())
     }
 
+    /// Prints a key with its outcome, or saves it for the JSON summary.
     fn list(&mut self, listed: ListedKey) {
         if self.json {
-            return self.summary.replacing.get_or_insert_default().keys.push(listed);
+            self.summary.replacing.get_or_insert_default().keys.push(listed);
+            return;
         }
-        let ListedKey {
-            bucket_type,
-            bucket,
-            key,
-            outcome,
-            reason,
-            ..
-        } = listed;
-        let reason = reason.map(|why| format!(": {why}")).unwrap_or_default();
-        self.bar.suspend(|| {
-            print_line(&format!(
-                "{outcome:<11}  {} {key}{reason}",
-                bucket_name(&bucket_type, &bucket)
-            ));
-        });
+
+        let bucket = bucket_name(&listed.bucket_type, &listed.bucket);
+        let reason = listed.reason.map(|why| format!(": {why}")).unwrap_or_default();
+        let text = format!("{:<11}  {bucket} {}{reason}", listed.outcome, listed.key);
+        self.bar.suspend(|| print_line(&text));
     }
 }

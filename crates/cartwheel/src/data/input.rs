@@ -8,12 +8,22 @@ use std::path::{Path, PathBuf};
 
 use anyhow::{Error, Result, anyhow, bail};
 use cartwheel_node::data::LINE_BYTES_MAX;
+use tempfile::NamedTempFile;
 
 use super::export_file::is_standard_stream;
 use super::plain::Format;
 
 /// How much of a file is examined to detect its format.
 const START_BYTES_MAX: u64 = 64 << 10;
+
+// The first bytes of files that cannot be imported.
+const GZIP: &[u8] = b"\x1f\x8b";
+const ZSTD: &[u8] = b"\x28\xb5\x2f\xfd";
+const XZ: &[u8] = b"\xfd7z";
+const ZIP: &[u8] = b"PK\x03";
+const XLS: &[u8] = b"\xd0\xcf\x11\xe0";
+/// A byte order mark or an opening brace in UTF-16, in either byte order.
+const UTF16_STARTS: [&[u8]; 4] = [b"\xff\xfe", b"\xfe\xff", b"{\0", b"\0{"];
 
 pub struct Input {
     /// The first line, which was read ahead, and the rest.
@@ -33,14 +43,13 @@ impl Input {
             if io::stdin().is_terminal() {
                 bail!("specify a file, or pipe an export into `-`");
             }
-            (
-                io::stdin().as_fd().try_clone_to_owned().map(File::from),
-                "standard input".to_owned(),
-            )
+            let stdin = io::stdin().as_fd().try_clone_to_owned().map(File::from);
+            (stdin, "standard input".to_owned())
         } else {
             (File::open(path), path.display().to_string())
         };
         let file = file.map_err(|error| anyhow!("{name}: cannot read: {error}"))?;
+
         let size = file
             .metadata()
             .ok()
@@ -70,48 +79,13 @@ impl Input {
                 Err(error) => bail!("{}: cannot read: {error}", self.name),
             }
         }
+
         let start = trimmed(ahead);
-        let text = String::from_utf8_lossy(start).replace(['\0', char::REPLACEMENT_CHARACTER], "");
-        let has_field = |name: &str| text.contains(&format!("\"{name}\":"));
-        let extension = self.path.extension().unwrap_or_default().to_ascii_lowercase();
-        let format = stated.unwrap_or(if !text.starts_with(['{', '[']) {
-            let is_csv = is_plain || extension == "csv" || extension == "tsv" || text.starts_with("bucket");
-            if is_csv && extension != "jsonl" && extension != "ndjson" {
-                Format::Csv
-            } else {
-                Format::Export
-            }
-        } else if !text.contains("\"cartwheel_export\"")
-            && (is_plain || has_field("value") || !(has_field("crc32c") || has_field("props")))
-        {
-            Format::Jsonl
-        } else {
-            Format::Export
-        });
-        let problem = match start {
-            [b'P', b'K', 3, ..] | [0xd0, 0xcf, 0x11, 0xe0, ..] if format == Format::Csv => {
-                "the file is a workbook or an archive; save the sheet as \"CSV UTF-8\""
-            }
-            [0x1f, 0x8b, ..]
-            | [0x28, 0xb5, 0x2f, 0xfd, ..]
-            | [0xfd, b'7', b'z', ..]
-            | [b'P', b'K', 3, ..] => {
-                "the file is compressed; decompress it, for example with `zcat FILE | cartwheel import -`"
-            }
-            _ if format == Format::Csv => return Ok(format),
-            [0xff, 0xfe, ..] | [0xfe, 0xff, ..] | [b'{', 0, ..] | [0, b'{', ..] => {
-                "the file is in UTF-16; save it as UTF-8"
-            }
-            b"{" => "each JSON object must be on one line; reformat the file with `jq -c .`",
-            [b'[', ..] => "expected one JSON object on each line; convert an array with `jq -c '.[]'`",
-            [b'{', ..] if start.contains(&b'\r') => "the lines end with a bare CR; expected LF or CRLF",
-            [b'{', ..] => return Ok(format),
-            _ => {
-                "expected an export header, the line that contains `cartwheel_export`, or plain JSON \
-                 Lines; for CSV, give --format csv"
-            }
-        };
-        Err(self.error_at(1, problem))
+        let format = stated.unwrap_or_else(|| guess_format(&self.path, start, is_plain));
+        match problem_with_start(start, format) {
+            Some(problem) => Err(self.error_at(1, problem)),
+            None => Ok(format),
+        }
     }
 
     /// Returns the next line that is not blank.
@@ -126,6 +100,7 @@ impl Input {
             if read.map_err(|error| anyhow!("cannot read: {error}"))? == 0 {
                 return Ok(None);
             }
+
             self.line += 1;
             self.bytes_read += bytes.len() as u64;
             if bytes.len() == LINE_BYTES_MAX {
@@ -142,12 +117,18 @@ impl Input {
         let opened = if self.size.is_some() && !is_standard_stream(&self.path) {
             open(&self.path)
         } else {
-            let copy = tempfile::NamedTempFile::new()
-                .and_then(|mut copy| io::copy(&mut self.bytes, &mut copy).and(Ok(copy)));
-            copy.map_err(|error| anyhow!("cannot make a temporary copy: {error}"))
-                .and_then(|copy| open(copy.path()))
+            match self.temporary_copy() {
+                Ok(copy) => open(copy.path()),
+                Err(error) => Err(anyhow!("cannot make a temporary copy: {error}")),
+            }
         };
         opened.map_err(|why| anyhow!("{}: {why}", self.name))
+    }
+
+    fn temporary_copy(&mut self) -> io::Result<NamedTempFile> {
+        let mut copy = NamedTempFile::new()?;
+        io::copy(&mut self.bytes, &mut copy)?;
+        Ok(copy)
     }
 
     /// Returns a message about the last line that was read.
@@ -160,6 +141,62 @@ impl Input {
     }
 }
 
+/// Guesses the format of a file from its name and its first line.
+fn guess_format(path: &Path, start: &[u8], is_plain: bool) -> Format {
+    // Without these characters, ASCII text is recognizable in UTF-16 too.
+    let text = String::from_utf8_lossy(start).replace(['\0', char::REPLACEMENT_CHARACTER], "");
+
+    if !text.starts_with(['{', '[']) {
+        let extension = path.extension().unwrap_or_default().to_ascii_lowercase();
+        let may_be_csv = is_plain || extension == "csv" || extension == "tsv" || text.starts_with("bucket");
+        let is_named_jsonl = extension == "jsonl" || extension == "ndjson";
+        if may_be_csv && !is_named_jsonl {
+            return Format::Csv;
+        }
+        return Format::Export;
+    }
+
+    let has_field = |name: &str| text.contains(&format!("\"{name}\":"));
+    let is_export_header = text.contains("\"cartwheel_export\"");
+    let is_export_line = !has_field("value") && (has_field("crc32c") || has_field("props"));
+    if is_export_header || (is_export_line && !is_plain) {
+        Format::Export
+    } else {
+        Format::Jsonl
+    }
+}
+
+/// Returns why a file that begins with `start` cannot be read as `format`, and what to do about it.
+fn problem_with_start(start: &[u8], format: Format) -> Option<&'static str> {
+    let starts_with_any = |prefixes: &[&[u8]]| prefixes.iter().any(|prefix| start.starts_with(prefix));
+    if format == Format::Csv && starts_with_any(&[ZIP, XLS]) {
+        return Some("the file is a workbook or an archive; save the sheet as \"CSV UTF-8\"");
+    }
+    if starts_with_any(&[GZIP, ZSTD, XZ, ZIP]) {
+        return Some(
+            "the file is compressed; decompress it, for example with `zcat FILE | cartwheel import -`",
+        );
+    }
+    if format == Format::Csv {
+        return None;
+    }
+
+    if starts_with_any(&UTF16_STARTS) {
+        return Some("the file is in UTF-16; save it as UTF-8");
+    }
+    match start {
+        b"{" => Some("each JSON object must be on one line; reformat the file with `jq -c .`"),
+        [b'[', ..] => Some("expected one JSON object on each line; convert an array with `jq -c '.[]'`"),
+        [b'{', ..] if start.contains(&b'\r') => Some("the lines end with a bare CR; expected LF or CRLF"),
+        [b'{', ..] => None,
+        _ => Some(
+            "expected an export header, the line that contains `cartwheel_export`, or plain JSON Lines; for \
+             CSV, give --format csv",
+        ),
+    }
+}
+
+/// Removes a byte order mark and surrounding whitespace.
 fn trimmed(line: &[u8]) -> &[u8] {
     line.strip_prefix("\u{feff}".as_bytes())
         .unwrap_or(line)

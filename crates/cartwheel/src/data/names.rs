@@ -3,12 +3,15 @@
 //! Commands print names as `TYPE/BUCKET` and with escapes, but a name can itself contain slashes and
 //! backslashes. A name is therefore taken literally, unless the cluster has nothing with that literal name
 //! and does have something that prints that way.
+//!
+//! For example, `sets/carts` is the bucket `carts` of the type `sets` if that exists and no untyped bucket is
+//! named `sets/carts`.
 
 use std::ffi::OsString;
 use std::fmt;
 use std::os::unix::ffi::OsStringExt;
 
-use anyhow::{Error, Result};
+use anyhow::Result;
 use cartwheel_node::data::{Page, PageRequest, PropsLine, UserBytes};
 use clap::builder::{OsStringValueParser, TypedValueParser};
 use http::Method;
@@ -68,7 +71,11 @@ impl NameArgs {
             bucket_type: unescaped(&literal.bucket_type),
             name: unescaped(name),
         };
-        let split = whole.split().filter(|_| self.bucket_type.is_none());
+        let split = if self.bucket_type.is_none() {
+            whole.split()
+        } else {
+            None
+        };
         self.choose([literal, whole].into_iter().chain(split).collect())
     }
 
@@ -84,6 +91,7 @@ impl NameArgs {
         self.choose([prefix.clone()].into_iter().chain(printed).collect())
     }
 
+    /// Narrows `meanings`, which run from the literal one to the printed one, as `--names` asks.
     fn choose<T: PartialEq>(&self, mut meanings: Vec<T>) -> Vec<T> {
         match self.reading {
             None => meanings.dedup(),
@@ -94,7 +102,7 @@ impl NameArgs {
     }
 
     /// Resolves a name without looking for keys. It is split if it starts with one of the types in `props`.
-    pub fn bucket_among_types(&self, name: &UserBytes, props: &[cartwheel_node::data::PropsLine]) -> Bucket {
+    pub fn bucket_among_types(&self, name: &UserBytes, props: &[PropsLine]) -> Bucket {
         let mut meanings = self.buckets(name);
         let has_known_type = |bucket: &Bucket| {
             bucket.is_typed() && props.iter().any(|line| line.bucket_type == bucket.bucket_type)
@@ -107,38 +115,46 @@ impl NameArgs {
     }
 
     pub async fn find_type(&self, client: &Client) -> Option<UserBytes> {
-        let presence = async |name: &UserBytes| {
-            let found = listed(client, "buckets", &PageRequest::first(name.clone(), None)).await?;
-            Ok(if found == Presence::Absent {
-                Presence::Present
-            } else {
-                found
-            })
-        };
-        Some(find(self.meanings(self.bucket_type.as_ref()?), presence).await)
+        let meanings = self.meanings(self.bucket_type.as_ref()?);
+        Some(find(meanings, async |name| presence_of_type(client, name).await).await)
+    }
+}
+
+async fn presence_of_type(client: &Client, name: &UserBytes) -> Result<Presence> {
+    match listed(client, "buckets", &PageRequest::first(name.clone(), None)).await? {
+        // A type exists even if it has no buckets.
+        Presence::Absent => Ok(Presence::Present),
+        other => Ok(other),
     }
 }
 
 /// Chooses among the interpretations of a name. The first is the literal one, which wins in case of doubt.
 pub async fn find<T>(mut meanings: Vec<T>, presence: impl AsyncFn(&T) -> Result<Presence>) -> T {
-    let search = async {
-        // The literal interpretation is checked last, because a query for an unknown type returns without
-        // running a listing.
-        for (index, printed) in meanings.iter().enumerate().skip(1) {
-            if presence(printed).await? == Presence::Present {
-                let is_free = matches!(presence(&meanings[0]).await?, Presence::Absent | Presence::NoType);
-                return Ok(if is_free { index } else { 0 });
-            }
+    let index = match index_of_intended(&meanings, presence).await {
+        Ok(index) => index,
+        Err(why) => {
+            warn(&format!(
+                "taking the name literally because the lookup failed: {why}"
+            ));
+            0
         }
-        Ok(0)
     };
-    let index = search.await.unwrap_or_else(|why: Error| {
-        warn(&format!(
-            "taking the name literally because the lookup failed: {why}"
-        ));
-        0
-    });
     meanings.swap_remove(index)
+}
+
+async fn index_of_intended<T>(
+    meanings: &[T],
+    presence: impl AsyncFn(&T) -> Result<Presence>,
+) -> Result<usize> {
+    // The literal interpretation is checked last, because a query for an unknown type returns without
+    // running a listing.
+    for (index, printed) in meanings.iter().enumerate().skip(1) {
+        if presence(printed).await? == Presence::Present {
+            let is_free = matches!(presence(&meanings[0]).await?, Presence::Absent | Presence::NoType);
+            return Ok(if is_free { index } else { 0 });
+        }
+    }
+    Ok(0)
 }
 
 /// Checks whether a listing is non-empty. `what` is `keys` or `buckets`.
@@ -146,6 +162,7 @@ pub async fn listed(client: &Client, what: &str, request: &PageRequest) -> Resul
     let path = format!("/cartwheel/data/{what}");
     let body = json!(request).to_string();
     let response = client.send(Method::POST, &path, body.into()).await?;
+
     Ok(match response.status().as_u16() {
         403 => Presence::Hidden,
         404 => Presence::NoType,
@@ -174,19 +191,24 @@ impl Bucket {
         PageRequest::first(self.bucket_type.clone(), Some(self.name.clone()))
     }
 
-    /// A bucket exists if it has keys or properties. Only administrators can list the latter.
+    /// Checks whether the bucket has keys or properties. Only administrators can list the latter.
     pub async fn presence(&self, client: &Client) -> Result<Presence> {
         let found = listed(client, "keys", &self.request()).await?;
         if found != Presence::Absent {
             return Ok(found);
         }
+
         let response = client
             .send(Method::GET, "/cartwheel/props", bytes::Bytes::new())
             .await?;
-        let is_own = |line: &PropsLine| {
-            line.bucket_type == self.bucket_type && line.bucket.as_ref() == Some(&self.name)
-        };
-        let has_props = response.status() != 403 && client.decode::<Vec<_>>(&response)?.iter().any(is_own);
+        if response.status() == 403 {
+            return Ok(found);
+        }
+
+        let props: Vec<PropsLine> = client.decode(&response)?;
+        let has_props = props
+            .iter()
+            .any(|line| line.bucket_type == self.bucket_type && line.bucket.as_ref() == Some(&self.name));
         Ok(if has_props { Presence::Present } else { found })
     }
 
@@ -196,6 +218,7 @@ impl Bucket {
         format!("bucket {} of type {}", self.name, self.bucket_type)
     }
 
+    /// Returns the message that the bucket has no keys.
     pub fn no_keys(&self) -> String {
         format!(
             "there is no bucket {self} with keys; `{}` lists the buckets of a --type",
@@ -213,51 +236,62 @@ impl fmt::Display for Bucket {
 /// Reverses the escaping in a printed name. A name that no command could have printed with escapes is
 /// returned unchanged.
 fn unescaped(name: &UserBytes) -> UserBytes {
-    let is_printed_so = |raw: &UserBytes| {
-        [
-            raw.to_string(),
-            raw.0.escape_ascii().to_string(),
-            as_text(&String::from_utf8_lossy(&raw.0)),
-        ]
-        .iter()
-        .any(|text| text.as_bytes() == name.0)
-    };
-    let has_odd_byte = |raw: &UserBytes| raw.0.iter().any(|byte| !matches!(byte, b' '..=b'~'));
-    let bytes = str::from_utf8(&name.0).ok().and_then(unescape).map(UserBytes);
-    bytes
-        .filter(|raw| has_odd_byte(raw) && is_printed_so(raw))
-        .unwrap_or_else(|| name.clone())
+    match str::from_utf8(&name.0).ok().and_then(unescape).map(UserBytes) {
+        Some(raw) if is_escaped_as(&raw, name) => raw,
+        _ => name.clone(),
+    }
 }
 
+/// Returns whether `raw` is more than printable ASCII, and some command prints it as `printed`.
+fn is_escaped_as(raw: &UserBytes, printed: &UserBytes) -> bool {
+    if raw.0.iter().all(|byte| matches!(byte, b' '..=b'~')) {
+        return false;
+    }
+
+    let forms = [
+        raw.to_string(),
+        raw.0.escape_ascii().to_string(),
+        as_text(&String::from_utf8_lossy(&raw.0)),
+    ];
+    forms.iter().any(|form| form.as_bytes() == printed.0)
+}
+
+/// Replaces backslash escapes by their bytes. Returns `None` if an escape is invalid.
 fn unescape(mut text: &str) -> Option<Vec<u8>> {
-    let hex = |digits: &str| {
-        u32::from_str_radix(digits, 16)
-            .ok()
-            .filter(|_| !digits.starts_with('+'))
-    };
     let mut bytes = Vec::new();
     while let Some((plain, escape)) = text.split_once('\\') {
         bytes.extend(plain.bytes());
-        let (kind, digits);
-        (kind, text) = escape.split_at_checked(1)?;
+        let (kind, rest) = escape.split_at_checked(1)?;
+        text = rest;
+
         match kind {
             "\\" | "'" | "\"" => bytes.extend(kind.bytes()),
             "t" => bytes.push(b'\t'),
             "n" => bytes.push(b'\n'),
             "r" => bytes.push(b'\r'),
-            "x" => {
-                (digits, text) = text.split_at_checked(2)?;
-                bytes.push(hex(digits)? as u8);
-            }
+            "x" => bytes.push(take_hex(&mut text, 2)? as u8),
             "u" => {
-                (digits, text) = text.split_at_checked(4)?;
-                bytes.extend(char::from_u32(hex(digits)?)?.to_string().bytes());
+                let letter = char::from_u32(take_hex(&mut text, 4)?)?;
+                bytes.extend(letter.to_string().bytes());
             }
             _ => return None,
         }
     }
+
     bytes.extend(text.bytes());
     Some(bytes)
+}
+
+/// Removes `count` hexadecimal digits from the start of `text`, and returns their value.
+fn take_hex(text: &mut &str, count: usize) -> Option<u32> {
+    let (digits, rest) = text.split_at_checked(count)?;
+    *text = rest;
+
+    // `from_str_radix` would accept a sign.
+    if digits.starts_with('+') {
+        return None;
+    }
+    u32::from_str_radix(digits, 16).ok()
 }
 
 /// Returns a parser for bucket and key names, which can be arbitrary bytes.

@@ -28,12 +28,14 @@ pub struct KeyArgs {
     pub names: NameArgs,
 }
 
+/// A key whose names have been resolved.
 #[derive(Clone, PartialEq, Eq)]
 pub struct Target {
     bucket: Bucket,
     name: UserBytes,
 }
 
+/// The result of reading a key.
 pub struct Object {
     /// A deleted key can have one too.
     pub vclock: Option<String>,
@@ -47,10 +49,8 @@ pub fn bucket_path(bucket_type: &UserBytes, bucket: &UserBytes) -> String {
     if *bucket_type == UserBytes::default_type() {
         return bucket;
     }
-    format!(
-        "/types/{}{bucket}",
-        percent_encode(&bucket_type.0, NON_ALPHANUMERIC)
-    )
+    let bucket_type = percent_encode(&bucket_type.0, NON_ALPHANUMERIC);
+    format!("/types/{bucket_type}{bucket}")
 }
 
 pub fn header<'a>(headers: &'a HeaderMap, name: &str) -> Option<&'a str> {
@@ -59,13 +59,14 @@ pub fn header<'a>(headers: &'a HeaderMap, name: &str) -> Option<&'a str> {
 
 /// Validates a quorum. Valid quorums need no escaping in a URL.
 pub fn quorum(text: &str) -> Result<String, &'static str> {
-    let is_valid = text.parse::<u8>().is_ok_and(|count| count > 0) && !text.starts_with('+');
-    let is_valid = is_valid || ["one", "quorum", "all"].contains(&text);
-    is_valid
-        .then(|| text.to_owned())
-        .ok_or("expected a number of nodes, one, quorum or all")
+    let is_count = text.parse::<u8>().is_ok_and(|count| count > 0) && !text.starts_with('+');
+    if !is_count && !["one", "quorum", "all"].contains(&text) {
+        return Err("expected a number of nodes, one, quorum or all");
+    }
+    Ok(text.to_owned())
 }
 
+/// Returns the query string that sets the quorum `name`, if one is given.
 pub fn query(name: &str, quorum: Option<&str>) -> String {
     quorum
         .map(|quorum| format!("?{name}={quorum}"))
@@ -80,6 +81,7 @@ impl KeyArgs {
         }
     }
 
+    /// Resolves the names of the bucket and the key.
     pub async fn find(&self, client: &Client) -> Target {
         let bucket = self.names.find_bucket(client, &self.bucket).await;
         let found = self.find_in(client, &bucket).await;
@@ -87,7 +89,8 @@ impl KeyArgs {
         if self.names.reading.is_some() || bucket == literal {
             return found;
         }
-        // A listing shows no tombstones, and can miss a new key.
+
+        // The literal bucket may still have the key: a listing shows no tombstones, and can miss a new key.
         let presence = async |key: &Target| {
             if key.bucket == bucket {
                 Ok(Presence::Present)
@@ -122,14 +125,18 @@ impl KeyArgs {
     /// Warns before creating a bucket whose name starts with a type. That is rarely intended, and it shadows
     /// the typed bucket from then on.
     pub async fn warn_of_new_lookalike(&self, client: &Client, Target { bucket, .. }: &Target) {
-        if let Some(typed) = self.names.buckets(&self.bucket).pop()
-            && typed.bucket_type != bucket.bucket_type
-            && matches!(
-                typed.presence(client).await,
-                Ok(Presence::Absent | Presence::Present)
-            )
-            && matches!(bucket.presence(client).await, Ok(Presence::Absent))
-        {
+        let Some(typed) = self.names.buckets(&self.bucket).pop() else {
+            return;
+        };
+        if typed.bucket_type == bucket.bucket_type {
+            return;
+        }
+
+        let type_exists = matches!(
+            typed.presence(client).await,
+            Ok(Presence::Absent | Presence::Present)
+        );
+        if type_exists && matches!(bucket.presence(client).await, Ok(Presence::Absent)) {
             warn(&format!(
                 "this creates {}; --names printed selects {}",
                 bucket.in_words(),
@@ -156,11 +163,8 @@ impl Target {
 
     /// Returns the key's URL path. `kind` is `keys`, `datatypes` or `counters`.
     pub fn path(&self, kind: &str) -> String {
-        format!(
-            "{}/{kind}/{}",
-            self.bucket_path(),
-            percent_encode(&self.name.0, NON_ALPHANUMERIC)
-        )
+        let key = percent_encode(&self.name.0, NON_ALPHANUMERIC);
+        format!("{}/{kind}/{key}", self.bucket_path())
     }
 
     pub fn data_type_path(&self) -> String {
@@ -187,6 +191,7 @@ impl Target {
         if response.status() == 503 && ErrorCode::of_response(&response) == ErrorCode::QuorumUnmet {
             response = self.send_get(client, "?fill=never&r=1&notfound_ok=false").await?;
         }
+
         match response.status().as_u16() {
             403 | 406 | 500 => Ok(None),
             _ => Object::of(client, &response).map(Some),
@@ -199,16 +204,16 @@ impl Target {
         Ok(match response.status().as_u16() {
             403 => Presence::Hidden,
             404 if !is_not_found(&response) => Presence::NoType,
-            _ => Object::of(client, &response)?
-                .vclock
-                .map_or(Presence::Absent, |_| Presence::Present),
+            _ if Object::of(client, &response)?.vclock.is_some() => Presence::Present,
+            _ => Presence::Absent,
         })
     }
 
     async fn send_get(&self, client: &Client, query: &str) -> Result<Response<Bytes>> {
         let accept = [("accept", "multipart/mixed, */*;q=0.5"), ("accept-encoding", "*")];
+        let path = self.path("keys") + query;
         Ok(client
-            .send_with(Method::GET, &(self.path("keys") + query), &accept, Bytes::new())
+            .send_with(Method::GET, &path, &accept, Bytes::new())
             .await?)
     }
 }
@@ -227,6 +232,7 @@ impl Object {
         if !matches!(response.status().as_u16(), 200 | 300) && !is_not_found(response) {
             return Err(client.failure_of_riak(response));
         }
+
         let vclock = header(response.headers(), "x-riak-vclock").map(str::to_owned);
         let versions = versions(response).map_err(|why| anyhow!("{client}: {why}"))?;
         Ok(Self {
@@ -238,11 +244,10 @@ impl Object {
 
     /// Returns the kind of the data type among the versions, if there is one.
     pub fn datatype(&self) -> Option<&str> {
-        let kinds = self
-            .versions
+        self.versions
             .iter()
-            .filter_map(|version| header(&version.headers, "content-type"));
-        let mut kinds = kinds.filter_map(|content_type| content_type.strip_prefix("application/riak_"));
-        kinds.find(|kind| ["counter", "set", "map", "gset", "hll"].contains(kind))
+            .filter_map(|version| header(&version.headers, "content-type"))
+            .filter_map(|content_type| content_type.strip_prefix("application/riak_"))
+            .find(|kind| ["counter", "set", "map", "gset", "hll"].contains(kind))
     }
 }

@@ -16,7 +16,7 @@ pub struct Pages<'a> {
 }
 
 impl<'a> Pages<'a> {
-    /// `what` is the path after `/cartwheel/data/`.
+    /// Starts paging through `/cartwheel/data/{what}`.
     pub fn new(client: &'a Client, what: &str, request: PageRequest) -> Self {
         Self {
             client,
@@ -29,6 +29,7 @@ impl<'a> Pages<'a> {
         let Some(request) = self.request.take() else {
             return Ok(None);
         };
+
         let Page { found, next } = self.client.post_repeatable(&self.path, &request).await?;
         self.request = next.map(|after| PageRequest {
             after: Some(after),
@@ -63,13 +64,14 @@ impl Scope {
         })
     }
 
+    /// Returns whether the scope covers a bucket, or the bucket type itself if `bucket` is `None`.
     pub fn contains(&self, bucket_type: &[u8], bucket: Option<&[u8]>) -> bool {
-        self.bucket_type.as_ref().is_none_or(|only| only.0 == bucket_type)
-            && self
-                .bucket
-                .as_ref()
-                .zip(bucket)
-                .is_none_or(|(only, bucket)| only.0 == bucket)
+        let has_type = self.bucket_type.as_ref().is_none_or(|only| only.0 == bucket_type);
+        let has_bucket = match (&self.bucket, bucket) {
+            (Some(only), Some(bucket)) => only.0 == bucket,
+            _ => true,
+        };
+        has_type && has_bucket
     }
 }
 
@@ -78,16 +80,16 @@ pub async fn buckets(client: &Client, scope: &Scope) -> Result<Vec<Bucket>> {
     if let Some(bucket) = scope.only_bucket() {
         return Ok(vec![bucket]);
     }
+
     let mut types = vec![scope.bucket_type.clone().unwrap_or_else(UserBytes::default_type)];
     if scope.bucket_type.is_none() {
-        let props = client.props().await?;
-        types.extend(
-            props
-                .into_iter()
-                .filter(|line| line.active == Some(true))
-                .map(|line| line.bucket_type),
-        );
+        for line in client.props().await? {
+            if line.active == Some(true) {
+                types.push(line.bucket_type);
+            }
+        }
     }
+
     let mut buckets = Vec::new();
     for bucket_type in types {
         let mut pages = Pages::new(client, "buckets", PageRequest::first(bucket_type.clone(), None));

@@ -1,6 +1,7 @@
 //! Plain data: CSV and JSON Lines with one value in each row, which other programs can read and write.
 
 mod reader;
+mod record;
 
 use anyhow::{Context, Result, anyhow};
 use base64::prelude::{BASE64_STANDARD, Engine};
@@ -55,21 +56,26 @@ pub fn lines(key: &Key, state: &Siblings, format: Format) -> Result<Vec<u8>> {
     let versions = shown(Answer::new(state, Policy::KeepSiblings, None, Vec::new()));
     let mut lines = Vec::new();
     for version in &versions {
-        let (value, content_type, datatype) = match &version.value {
-            Value::Data(data) => {
-                let content = Content::from_data(data).map_err(|error| anyhow!("{key}: {error}"))?;
-                (content.value.into(), content.content_type.map(Vec::from), None)
-            }
-            Value::DataType(value) => (json::encode_plain(value).into(), None, Some(value.kind())),
-            Value::Tombstone => continue,
-        };
-        let row = Row {
+        let mut row = Row {
             key: key.clone(),
-            value,
-            content_type,
-            datatype,
+            value: Vec::new(),
+            content_type: None,
+            datatype: None,
             siblings: versions.len(),
         };
+        match &version.value {
+            Value::Data(data) => {
+                let content = Content::from_data(data).map_err(|error| anyhow!("{key}: {error}"))?;
+                row.value = content.value.into();
+                row.content_type = content.content_type.map(Vec::from);
+            }
+            Value::DataType(value) => {
+                row.value = json::encode_plain(value).into();
+                row.datatype = Some(value.kind());
+            }
+            Value::Tombstone => continue,
+        }
+
         lines.extend(match format {
             Format::Csv => cartwheel_tables::csv_file::line(row.cells(format)),
             _ => row.json_line().into(),
@@ -89,6 +95,7 @@ impl Row {
             &self.value,
             content_type,
         ];
+
         let mut cells = Vec::new();
         let mut encoded = Vec::new();
         for (bytes, column) in parts.into_iter().zip(COLUMNS) {
@@ -103,6 +110,7 @@ impl Row {
                 }
             }
         }
+
         let siblings = if self.siblings > 1 {
             self.siblings.to_string()
         } else {
@@ -134,13 +142,21 @@ impl Row {
     /// Returns whether the value is embedded as JSON. A string always stands for its own text, and `null` for
     /// a missing value.
     fn has_json_value(&self) -> bool {
+        if self.datatype.is_some() {
+            return true;
+        }
+
         let content_type = self.content_type.as_deref().unwrap_or_default();
         let is_declared = content_type.starts_with(JSON.as_bytes()) || content_type.ends_with(b"+json");
-        let is_valid = |text: &str| {
-            !text.trim_start().starts_with(['"', 'n'])
-                && serde_json::from_str::<serde_json::Value>(text).is_ok()
+        if !is_declared {
+            return false;
+        }
+
+        let Ok(text) = str::from_utf8(&self.value) else {
+            return false;
         };
-        self.datatype.is_some() || (is_declared && str::from_utf8(&self.value).is_ok_and(is_valid))
+        let is_string_or_null = text.trim_start().starts_with(['"', 'n']);
+        !is_string_or_null && serde_json::from_str::<serde_json::Value>(text).is_ok()
     }
 
     /// Wraps the value in a version. Its dot only tells it from its siblings, and is never stored.
@@ -155,6 +171,7 @@ impl Row {
             counter: sibling + 1,
         };
         let request = RequestId(dot.counter.into());
+
         let value = match self.datatype {
             None => Content {
                 value: self.value.into(),
@@ -173,6 +190,7 @@ impl Row {
                 Value::DataType(value.into())
             }
         };
+
         Ok(Version {
             dot,
             past: VersionVector::EMPTY,

@@ -1,7 +1,7 @@
 //! `cartwheel object` shows a key on each of its replicas.
 
 use anyhow::Result;
-use cartwheel_node::{ObjectReport, ReplicaReport, ReplicaState, VersionReport};
+use cartwheel_node::{ObjectReport, ReplicaState, VersionReport};
 use percent_encoding::{NON_ALPHANUMERIC, percent_encode};
 
 use super::object::KeyArgs;
@@ -24,11 +24,12 @@ pub fn run(args: &Args) -> CommandResult {
     let node = args.access.client()?;
     Ok(client::run_command(async {
         let report = find(&node, &args.target).await?;
-        print_line(&if args.json {
+        let shown = if args.json {
             to_json(&report)
         } else {
             text(&report)
-        });
+        };
+        print_line(&shown);
         Ok(success_if(report.homes_agree))
     }))
 }
@@ -41,10 +42,8 @@ async fn find(node: &client::Client, KeyArgs { bucket, name, names }: &KeyArgs) 
         for key in names.meanings(name) {
             let [bucket_type, bucket, key] = [&bucket.bucket_type, &bucket.name, &key]
                 .map(|name| percent_encode(&name.0, NON_ALPHANUMERIC));
-            match node
-                .get::<ObjectReport>(&format!("/replicas?type={bucket_type}&bucket={bucket}&key={key}"))
-                .await
-            {
+            let path = format!("/replicas?type={bucket_type}&bucket={bucket}&key={key}");
+            match node.get::<ObjectReport>(&path).await {
                 Ok(report) if !report.versions.is_empty() => return Ok(report),
                 other => first = first.or(Some(other)),
             }
@@ -54,12 +53,24 @@ async fn find(node: &client::Client, KeyArgs { bucket, name, names }: &KeyArgs) 
 }
 
 fn text(report: &ObjectReport) -> String {
-    let ObjectReport {
-        key,
-        partition,
-        verdict,
-        ..
-    } = report;
+    let replicas = replica_table(report);
+    let mut text = format!("{}, partition {}\n\n{replicas}\n\n", report.key, report.partition);
+
+    let versions = version_table(report);
+    if !versions.is_empty() {
+        text += &format!("{versions}\n\n");
+    }
+
+    text += &report.verdict;
+    for replica in &report.replicas {
+        if let Some(error) = &replica.error {
+            text += &format!("\n  {}: {error}", replica.node);
+        }
+    }
+    text
+}
+
+fn replica_table(report: &ObjectReport) -> Table {
     let mut replicas = Table::new([
         "node",
         "role",
@@ -70,75 +81,52 @@ fn text(report: &ObjectReport) -> String {
         "vector clock",
     ]);
     for replica in &report.replicas {
-        let ReplicaReport {
-            node,
-            versions,
-            lacks,
-            hints,
-            vector_clock,
-            ..
-        } = replica;
         let role = if replica.is_home { "home" } else { "other" };
-        let cells = [
-            labels(report, versions),
-            labels(report, lacks),
-            list(hints),
-            list(vector_clock),
+        let mut row = vec![
+            replica.node.clone(),
+            role.to_owned(),
+            state(replica.state).to_owned(),
         ];
-        let [has, lacks, hints, clock] = cells.map(|cell| {
-            if replica.error.is_some() {
-                "?".to_owned()
-            } else {
-                cell
-            }
-        });
-        replicas.row(&[node, &role, &state(replica.state), &has, &lacks, &hints, &clock]);
+        let mut contents = [
+            labels(report, &replica.versions),
+            labels(report, &replica.lacks),
+            list(&replica.hints),
+            list(&replica.vector_clock),
+        ];
+        if replica.error.is_some() {
+            contents.fill("?".to_owned());
+        }
+        row.extend(contents);
+        replicas.push(row);
     }
+    replicas
+}
+
+fn version_table(report: &ObjectReport) -> Table {
     let mut versions = Table::new(["version", "state", "dot", "has read", "written", "bytes", "value"]);
     for (number, version) in (1..).zip(&report.versions) {
-        let VersionReport {
-            dot,
-            past,
-            written_at,
-            bytes,
-            ..
-        } = version;
         let state = if version.is_current { "current" } else { "replaced" };
         versions.row(&[
             &format!("v{number}"),
             &state,
-            dot,
-            &list(past),
-            written_at,
-            bytes,
+            &version.dot,
+            &list(&version.past),
+            &version.written_at,
+            &version.bytes,
             &value(version),
         ]);
     }
-    let errors = report
-        .replicas
-        .iter()
-        .filter_map(|replica| Some(format!("\n  {}: {}", replica.node, replica.error.as_ref()?)));
-    let versions = if versions.is_empty() {
-        String::new()
-    } else {
-        format!("{versions}\n\n")
-    };
-    format!(
-        "{key}, partition {partition}\n\n{replicas}\n\n{versions}{verdict}{}",
-        errors.collect::<String>()
-    )
+    versions
 }
 
 /// Returns the short names of versions, such as `v1 v3`.
 fn labels(report: &ObjectReport, dots: &[String]) -> String {
-    let versions = (1..)
+    let labels: Vec<_> = (1..)
         .zip(&report.versions)
-        .filter(|(_, version)| dots.contains(&version.dot));
-    list(
-        &versions
-            .map(|(number, _)| format!("v{number}"))
-            .collect::<Vec<_>>(),
-    )
+        .filter(|(_, version)| dots.contains(&version.dot))
+        .map(|(number, _)| format!("v{number}"))
+        .collect();
+    list(&labels)
 }
 
 fn list(items: &[String]) -> String {
@@ -160,8 +148,8 @@ fn state(state: ReplicaState) -> &'static str {
 }
 
 fn value(version: &VersionReport) -> String {
-    version.preview.as_ref().map_or_else(
-        || format!("({})", version.kind),
-        |preview| format!("\"{preview}\""),
-    )
+    match &version.preview {
+        Some(preview) => format!("\"{preview}\""),
+        None => format!("({})", version.kind),
+    }
 }

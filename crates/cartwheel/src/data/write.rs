@@ -102,37 +102,56 @@ fn index_entry(text: &str) -> Result<(String, String), &'static str> {
 }
 
 impl PutArgs {
+    /// Returns the value from the command line, or reads it from its file.
     pub fn value(&self) -> Result<Bytes> {
         let Some(path) = &self.file else {
             return Ok(Bytes::copy_from_slice(
                 self.value.as_deref().unwrap_or_default().as_bytes(),
             ));
         };
+
         let mut value = Vec::new();
         let read = if path.as_os_str() == "-" {
             io::stdin().take(VALUE_BYTES_MAX + 1).read_to_end(&mut value)
         } else {
             File::open(path).and_then(|file| file.take(VALUE_BYTES_MAX + 1).read_to_end(&mut value))
         };
-        match read.map_err(|error| anyhow!("{}: cannot read: {error}", path.display()))? as u64 {
-            ..=VALUE_BYTES_MAX => Ok(value.into()),
-            _ => Err(anyhow!(
+        let bytes = read.map_err(|error| anyhow!("{}: cannot read: {error}", path.display()))?;
+        if bytes as u64 > VALUE_BYTES_MAX {
+            bail!(
                 "{}: value is too large: the limit is {VALUE_BYTES_MAX} bytes",
                 path.display()
-            )),
+            );
         }
+        Ok(value.into())
+    }
+
+    fn content_type(&self) -> &str {
+        match &self.content_type {
+            Some(content_type) => content_type,
+            None if self.file.is_some() => "application/octet-stream",
+            None => "text/plain",
+        }
+    }
+
+    /// Returns the headers for the index entries and the metadata.
+    fn custom_headers(&self) -> Vec<(String, &str)> {
+        let mut headers = Vec::new();
+        for (name, term) in &self.index {
+            headers.push((format!("x-riak-index-{name}"), term.as_str()));
+        }
+        for (name, value) in &self.meta {
+            headers.push((format!("x-riak-meta-{name}"), value.as_str()));
+        }
+        headers
     }
 }
 
 pub async fn put(client: &Client, args: &PutArgs, value: Bytes, json: bool) -> Result<ExitCode> {
-    let PutArgs {
-        target,
-        options: WriteArgs { vclock, w },
-        ..
-    } = args;
-    let target = &target.find_for_write(client).await;
+    let target = &args.target.find_for_write(client).await;
     args.target.warn_of_new_lookalike(client, target).await;
-    let mut vclock = vclock.clone();
+
+    let mut vclock = args.options.vclock.clone();
     let mut replaced = None;
     let mut datatype = datatype_of_bucket(client, target)
         .await
@@ -141,7 +160,10 @@ pub async fn put(client: &Client, args: &PutArgs, value: Bytes, json: bool) -> R
         let found = target.read(client, "?fill=never").await.map_err(|why| {
             anyhow!("{why}; nothing was written. With --blind, put does not read the key first")
         })?;
-        if let (None, Some(kind)) = (&datatype, found.datatype())
+
+        // The content type alone is not enough, because a plain value may have that of a data type.
+        if datatype.is_none()
+            && let Some(kind) = found.datatype()
             && !matches!(read_data_type(client, target, "?fill=never").await, Ok(None))
         {
             datatype = Some(kind.to_owned());
@@ -153,31 +175,42 @@ pub async fn put(client: &Client, args: &PutArgs, value: Bytes, json: bool) -> R
         let path = target.data_type_path();
         bail!("{target} is a {kind} and cannot hold a plain value; POST an update to {client}{path}");
     }
-    let indexes = args
-        .index
-        .iter()
-        .map(|(name, term)| (format!("x-riak-index-{name}"), term));
-    let meta = args
-        .meta
-        .iter()
-        .map(|(name, value)| (format!("x-riak-meta-{name}"), value));
-    let custom: Vec<_> = indexes.chain(meta).collect();
-    let default_type = if args.file.is_some() {
-        "application/octet-stream"
-    } else {
-        "text/plain"
-    };
-    let mut headers = vec![(
-        "content-type",
-        args.content_type.as_deref().unwrap_or(default_type),
-    )];
-    headers.extend(vclock.as_deref().map(|vclock| ("x-riak-vclock", vclock)));
-    headers.extend(custom.iter().map(|(name, value)| (name.as_str(), value.as_str())));
-    let mut path = target.path("keys") + &query("w", w.as_deref());
-    if let Some(ttl) = args.ttl {
-        path += &format!("{}ttl={ttl}", if w.is_some() { '&' } else { '?' });
-    }
+
     let bytes = value.len();
+    send_put(client, target, args, vclock.as_deref(), value).await?;
+
+    if json {
+        let report = target.json(json!({ "bytes": bytes, "replaced": replaced }));
+        return print_success(&to_json(&report));
+    }
+    let mut text = format!("wrote {} to {target}", counted(bytes, "byte"));
+    if let Some(count @ 1..) = replaced {
+        text += &format!(", replacing {}", counted(count, "version"));
+    }
+    print_success(&text)
+}
+
+async fn send_put(
+    client: &Client,
+    target: &Target,
+    args: &PutArgs,
+    vclock: Option<&str>,
+    value: Bytes,
+) -> Result<()> {
+    let custom = args.custom_headers();
+    let mut headers = vec![("content-type", args.content_type())];
+    if let Some(vclock) = vclock {
+        headers.push(("x-riak-vclock", vclock));
+    }
+    headers.extend(custom.iter().map(|(name, value)| (name.as_str(), *value)));
+
+    let w = args.options.w.as_deref();
+    let mut path = target.path("keys") + &query("w", w);
+    if let Some(ttl) = args.ttl {
+        let separator = if w.is_some() { '&' } else { '?' };
+        path += &format!("{separator}ttl={ttl}");
+    }
+
     let response = client
         .send_with(Method::PUT, &path, &headers, value)
         .await
@@ -185,19 +218,7 @@ pub async fn put(client: &Client, args: &PutArgs, value: Bytes, json: bool) -> R
     if !response.status().is_success() {
         return Err(failure(client, &response));
     }
-    if json {
-        return print_success(&to_json(
-            &target.json(json!({ "bytes": bytes, "replaced": replaced })),
-        ));
-    }
-    let replaced = replaced
-        .filter(|count| *count > 0)
-        .map(|count| format!(", replacing {}", counted(count, "version")));
-    print_success(&format!(
-        "wrote {} to {target}{}",
-        counted(bytes, "byte"),
-        replaced.unwrap_or_default()
-    ))
+    Ok(())
 }
 
 /// Returns the bucket's data type, or `None` if it has none or the user may not read its properties.
@@ -205,6 +226,7 @@ async fn datatype_of_bucket(client: &Client, target: &Target) -> Result<Option<S
     if !target.is_typed() {
         return Ok(None);
     }
+
     let response = client
         .send_empty(Method::GET, &(target.bucket_path() + "/props"))
         .await?;
@@ -218,6 +240,7 @@ pub async fn delete(client: &Client, args: &DeleteArgs, json: bool) -> Result<Ex
         options: WriteArgs { vclock, w },
     } = args;
     let target = &target.find_for_write(client).await;
+
     let found = match vclock {
         Some(_) => None,
         None => target
@@ -230,6 +253,7 @@ pub async fn delete(client: &Client, args: &DeleteArgs, json: bool) -> Result<Ex
         Some(found) => send_delete(client, target, w.as_deref(), found.vclock.as_deref()).await?,
         None => send_delete(client, target, w.as_deref(), vclock.as_deref()).await?,
     };
+
     if json {
         print_line(&to_json(&target.json(json!({ "deleted": is_deleted }))));
     } else if is_deleted {
@@ -262,6 +286,7 @@ async fn send_delete(
         .send_with(Method::DELETE, &path, &headers, Bytes::new())
         .await
         .map_err(unanswered)?;
+
     if !response.status().is_success() && !is_not_found(&response) {
         return Err(failure(client, &response));
     }
@@ -269,20 +294,22 @@ async fn send_delete(
 }
 
 fn unanswered(failure: NoResponse) -> Error {
-    with_doubt(failure.is_sent, failure.into())
+    if failure.is_sent {
+        with_unknown_outcome(&failure.into())
+    } else {
+        failure.into()
+    }
 }
 
 fn failure(client: &Client, response: &http::Response<Bytes>) -> Error {
-    with_doubt(
-        ErrorCode::of_response(response).may_be_done(),
-        client.failure_of_riak(response),
-    )
-}
-
-fn with_doubt(may_be_applied: bool, why: Error) -> Error {
-    if may_be_applied {
-        anyhow!("{why}; the write may still take effect")
+    let why = client.failure_of_riak(response);
+    if ErrorCode::of_response(response).may_be_done() {
+        with_unknown_outcome(&why)
     } else {
         why
     }
+}
+
+fn with_unknown_outcome(why: &Error) -> Error {
+    anyhow!("{why}; the write may still take effect")
 }

@@ -2,7 +2,7 @@
 
 use anyhow::Result;
 use cartwheel_node::TypeRequest;
-use cartwheel_node::data::PropsLine;
+use cartwheel_node::data::{PropsLine, UserBytes};
 use http::Method;
 use serde_json::{Map, json};
 
@@ -23,37 +23,39 @@ impl Import<'_> {
             Some(bucket) => format!("bucket {}", bucket_name(&line.bucket_type, bucket)),
             None => format!("bucket type {}", line.bucket_type),
         };
-        let own = known
-            .iter()
-            .rfind(|entry| (&entry.bucket_type, &entry.bucket) == (&line.bucket_type, &line.bucket));
         let refuse = |why: String| Stop::BadInput(self.file.input().error(format!("{owner}: {why}")));
-        let needs_activation = line.active == Some(true) && own.is_none_or(|own| own.active == Some(false));
-        let needs_change = own.is_none() || needs_activation;
-        match own.filter(|own| own.props != line.props) {
-            Some(own) => {
-                let why = format!(
-                    "it has {} here, and {} in the file",
-                    json!(own.props),
-                    json!(line.props)
-                );
-                let has_other_values =
-                    line.bucket.is_none() && own.props.get("datatype") != line.props.get("datatype");
-                if has_other_values || needs_activation {
-                    return Err(refuse(why));
-                }
-                self.summary
-                    .warnings
-                    .push(format!("{owner} keeps its properties: {why}"));
+
+        let existing = known
+            .iter()
+            .rfind(|entry| entry.bucket_type == line.bucket_type && entry.bucket == line.bucket);
+        let needs_activation =
+            line.active == Some(true) && existing.is_none_or(|existing| existing.active == Some(false));
+
+        if let Some(existing) = existing
+            && existing.props != line.props
+        {
+            let here = json!(existing.props);
+            let in_file = json!(line.props);
+            let why = format!("it has {here} here, and {in_file} in the file");
+
+            let has_other_datatype =
+                line.bucket.is_none() && existing.props.get("datatype") != line.props.get("datatype");
+            if has_other_datatype || needs_activation {
+                return Err(refuse(why));
             }
-            None if needs_change => {
+            self.summary
+                .warnings
+                .push(format!("{owner} keeps its properties: {why}"));
+            return Ok(());
+        }
+
+        if existing.is_none() || needs_activation {
+            if let Err(why) = set_props(self.client, &line).await? {
                 let advice = "; change this line, or set other properties here first";
-                set_props(self.client, &line)
-                    .await?
-                    .map_err(|why| refuse(why + advice))?;
-                self.summary.props_set += 1;
-                known.push(line);
+                return Err(refuse(why + advice));
             }
-            None => {}
+            self.summary.props_set += 1;
+            known.push(line);
         }
         Ok(())
     }
@@ -61,38 +63,49 @@ impl Import<'_> {
 
 /// Sets the properties. A rejection by the cluster is returned as the inner error.
 async fn set_props(client: &Client, line: &PropsLine) -> Result<Result<(), String>> {
-    if let Some(bucket) = &line.bucket {
-        let path = bucket_path(&line.bucket_type, bucket) + "/props";
-        let headers = [("content-type", "application/json")];
-        let body = json!({ "props": line.props }).to_string();
-        let response = client
-            .send_with(Method::PUT, &path, &headers, body.into())
-            .await?;
-        return match response.status().as_u16() {
-            200..300 => Ok(Ok(())),
-            400 | 404 => Ok(Err(client.failure_of_riak(&response).to_string())),
-            _ => Err(client.failure_of_riak(&response)),
-        };
+    match &line.bucket {
+        Some(bucket) => set_bucket_props(client, bucket, line).await,
+        None => create_type(client, line).await,
     }
+}
+
+async fn set_bucket_props(
+    client: &Client,
+    bucket: &UserBytes,
+    line: &PropsLine,
+) -> Result<Result<(), String>> {
+    let path = bucket_path(&line.bucket_type, bucket) + "/props";
+    let headers = [("content-type", "application/json")];
+    let body = json!({ "props": line.props }).to_string();
+    let response = client
+        .send_with(Method::PUT, &path, &headers, body.into())
+        .await?;
+
+    match response.status().as_u16() {
+        200..300 => Ok(Ok(())),
+        400 | 404 => Ok(Err(client.failure_of_riak(&response).to_string())),
+        _ => Err(client.failure_of_riak(&response)),
+    }
+}
+
+/// Creates a bucket type, and activates it if it is active in the file.
+async fn create_type(client: &Client, line: &PropsLine) -> Result<Result<(), String>> {
     let Ok(name) = String::from_utf8(line.bucket_type.0.clone()) else {
         return Ok(Err("the name is not UTF-8".to_owned()));
     };
+
     let request = TypeRequest {
         name,
         props: line.props.clone(),
     };
-    match client.try_post("/cartwheel/types/create", &request).await? {
-        Ok(()) if line.active == Some(true) => {
-            client
-                .try_post(
-                    "/cartwheel/types/activate",
-                    &TypeRequest {
-                        props: Map::new(),
-                        ..request
-                    },
-                )
-                .await
-        }
-        created => Ok(created),
+    let created = client.try_post("/cartwheel/types/create", &request).await?;
+    if created.is_err() || line.active != Some(true) {
+        return Ok(created);
     }
+
+    let activation = TypeRequest {
+        props: Map::new(),
+        ..request
+    };
+    client.try_post("/cartwheel/types/activate", &activation).await
 }

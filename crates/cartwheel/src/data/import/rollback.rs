@@ -38,12 +38,10 @@ impl Import<'_> {
             return;
         };
 
-        match why_too_recent(&reader.times, self.bad_values, window) {
-            Some(why) => self.summary.replacing.get_or_insert_default().too_recent = Some(why),
-            None => self
-                .summary
-                .warnings
-                .extend(overlap_warning(&reader.times, window)),
+        if let Some(why) = why_too_recent(&reader.times, self.bad_values, window) {
+            self.summary.replacing.get_or_insert_default().too_recent = Some(why);
+        } else if let Some(warning) = overlap_warning(&reader.times, window) {
+            self.summary.warnings.push(warning);
         }
     }
 

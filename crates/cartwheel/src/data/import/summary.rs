@@ -24,7 +24,7 @@ const ROLLBACK_COUNTS: [&str; 9] = [
     "not_in_file",
 ];
 
-/// Each key of the file is counted once.
+/// The results of an import, in which each key of the file is counted once.
 #[derive(Default, Serialize)]
 pub struct Summary {
     imported: usize,
@@ -104,14 +104,9 @@ impl Replacing {
         columns.retain(|name| self.buckets.values().any(|bucket| bucket.counts[name] > 0));
 
         let mut table = Table::new(["bucket"].iter().chain(&columns).copied());
-        for BucketCounts {
-            bucket_type,
-            bucket,
-            counts,
-        } in self.buckets.values()
-        {
-            let mut row = vec![bucket_name(bucket_type, bucket)];
-            row.extend(columns.iter().map(|name| counts[name].to_string()));
+        for bucket in self.buckets.values() {
+            let mut row = vec![bucket_name(&bucket.bucket_type, &bucket.bucket)];
+            row.extend(columns.iter().map(|name| bucket.counts[name].to_string()));
             table.push(row);
         }
         table
@@ -151,119 +146,135 @@ impl ListedKey {
 }
 
 impl Summary {
-    /// Fails if the line was refused.
+    /// Counts a merged key. Fails if the line was refused.
     pub fn add_merged(&mut self, outcome: ImportOutcome) -> Result<()> {
-        *match outcome {
-            ImportOutcome::Imported => &mut self.imported,
-            ImportOutcome::Unchanged => &mut self.unchanged,
-            ImportOutcome::Outdated => &mut self.outdated,
-            ImportOutcome::Deleted => &mut self.deleted,
-            ImportOutcome::Undeleted => &mut self.undeleted,
-            ImportOutcome::Expired => &mut self.expired,
+        match outcome {
+            ImportOutcome::Imported => self.imported += 1,
+            ImportOutcome::Unchanged => self.unchanged += 1,
+            ImportOutcome::Outdated => self.outdated += 1,
+            ImportOutcome::Deleted => self.deleted += 1,
+            ImportOutcome::Undeleted => self.undeleted += 1,
+            ImportOutcome::Expired => self.expired += 1,
             ImportOutcome::Refused(why) => bail!(why),
-        } += 1;
+        }
         Ok(())
     }
 
-    /// Fails if the line was refused. Returns the name of the count if the key should be listed.
+    /// Counts a key of a rollback or a plain import, and returns the name of the count if the key should be
+    /// listed. Fails if the line was refused.
     pub fn add_replaced(&mut self, line: &KeyLine, outcome: &ReplaceOutcome) -> Result<Option<&'static str>> {
-        let more = self.replacing.get_or_insert_default();
+        let replacing = self.replacing.get_or_insert_default();
         let (count, name, is_listed) = match outcome {
-            ReplaceOutcome::Created if more.rollback => (&mut self.undeleted, "undeleted", more.dry_run),
+            ReplaceOutcome::Created if replacing.rollback => {
+                (&mut self.undeleted, "undeleted", replacing.dry_run)
+            }
             ReplaceOutcome::Created => (&mut self.imported, "imported", false),
-            ReplaceOutcome::Replaced => (&mut more.replaced, "replaced", more.dry_run),
+            ReplaceOutcome::Replaced => (&mut replacing.replaced, "replaced", replacing.dry_run),
             ReplaceOutcome::Unchanged => (&mut self.unchanged, "unchanged", false),
-            ReplaceOutcome::Earlier => (&mut more.earlier, "earlier", false),
-            ReplaceOutcome::Later => (&mut more.later, "later", true),
+            ReplaceOutcome::Earlier => (&mut replacing.earlier, "earlier", false),
+            ReplaceOutcome::Later => (&mut replacing.later, "later", true),
             ReplaceOutcome::Missing => (&mut self.deleted, "deleted", true),
             ReplaceOutcome::Expired => (&mut self.expired, "expired", false),
-            ReplaceOutcome::Failed(_) => (&mut more.failed, "failed", true),
+            ReplaceOutcome::Failed(_) => (&mut replacing.failed, "failed", true),
             ReplaceOutcome::Refused(why) => bail!("{why}"),
         };
 
         *count += 1;
-        if more.rollback {
-            more.count_in_bucket(line, name);
+        if replacing.rollback {
+            replacing.count_in_bucket(line, name);
         }
         Ok(is_listed.then_some(name))
     }
 
     pub fn add_not_in_file(&mut self, line: &KeyLine, written: Option<Period>) {
-        let more = self.replacing.get_or_insert_default();
-        more.not_in_file += 1;
-        more.count_in_bucket(line, "not_in_file");
+        let replacing = self.replacing.get_or_insert_default();
+        replacing.not_in_file += 1;
+        replacing.count_in_bucket(line, "not_in_file");
         if written.is_some_and(Period::touches_window) {
-            more.not_in_file_in_window += 1;
+            replacing.not_in_file_in_window += 1;
         }
     }
 
+    /// Returns the number of the file's keys that have been counted.
     pub fn keys(&self) -> usize {
-        let more = self
-            .replacing
-            .as_ref()
-            .map_or(0, |more| more.replaced + more.earlier + more.later + more.failed);
-        self.imported + self.unchanged + self.outdated + self.deleted + self.undeleted + self.expired + more
+        let replacing = self.replacing.as_ref().map_or(0, |replacing| {
+            replacing.replaced + replacing.earlier + replacing.later + replacing.failed
+        });
+        self.imported
+            + self.unchanged
+            + self.outdated
+            + self.deleted
+            + self.undeleted
+            + self.expired
+            + replacing
     }
 
     pub fn text(&self) -> String {
         let none = Replacing::default();
-        let more = self.replacing.as_ref().unwrap_or(&none);
-        let mut lines = Vec::new();
-        if more.rollback {
-            let verb = if more.dry_run { "would roll" } else { "rolled" };
-            let keys = counted(more.replaced + self.undeleted, "key");
-            lines.push(format!(
-                "{verb} back {keys}: {} overwritten, {} deleted",
-                more.replaced, self.undeleted
-            ));
-        } else {
-            let verb = if more.dry_run { "would import" } else { "imported" };
-            let replaced = if more.replaced > 0 {
-                format!(", of which {} had another value", more.replaced)
-            } else {
-                String::new()
-            };
-            lines.push(format!(
-                "{verb} {}{replaced}",
-                counted(self.imported + more.replaced, "key")
-            ));
-        }
-        let when = if more.rollback {
-            "at an unknown time"
-        } else {
-            "since the export"
-        };
-        let others = [
-            (self.unchanged, "already present"),
-            (self.outdated, "superseded by later writes, which were kept"),
-            (more.earlier, "last written before --since, and kept"),
-            (more.later, "last written after --until, and kept"),
-            (
-                self.deleted,
-                &format!("deleted {when}; use --undelete to restore them"),
-            ),
-            (if more.rollback { 0 } else { self.undeleted }, "undeleted"),
-            (self.expired, "expired since the export"),
-            (
-                more.not_in_file,
-                &format!(
-                    "not in the file, and kept; {} written in the window",
-                    more.not_in_file_in_window
-                ),
-            ),
-            (more.failed, "failed, for the reasons above"),
-        ];
-        let others = others.iter().filter(|(count, _)| *count > 0);
-        lines.extend(others.map(|(count, what)| format!("{} {what}", counted(*count, "key"))));
+        let replacing = self.replacing.as_ref().unwrap_or(&none);
+
+        let mut lines = vec![self.headline(replacing)];
+        lines.extend(self.other_outcomes(replacing));
         if self.props_set > 0 {
             lines.push(format!(
                 "buckets and bucket types whose properties were set: {}",
                 self.props_set
             ));
         }
-        if !more.buckets.is_empty() {
-            lines.push(format!("\n{}", more.bucket_table()));
+        if !replacing.buckets.is_empty() {
+            lines.push(format!("\n{}", replacing.bucket_table()));
         }
         lines.join("\n")
+    }
+
+    fn headline(&self, replacing: &Replacing) -> String {
+        let replaced = replacing.replaced;
+        if replacing.rollback {
+            let verb = if replacing.dry_run { "would roll" } else { "rolled" };
+            let undeleted = self.undeleted;
+            let keys = counted(replaced + undeleted, "key");
+            return format!("{verb} back {keys}: {replaced} overwritten, {undeleted} deleted");
+        }
+
+        let verb = if replacing.dry_run {
+            "would import"
+        } else {
+            "imported"
+        };
+        let keys = counted(self.imported + replaced, "key");
+        if replaced > 0 {
+            format!("{verb} {keys}, of which {replaced} had another value")
+        } else {
+            format!("{verb} {keys}")
+        }
+    }
+
+    /// Returns a line for each outcome that has occurred and is not in the headline.
+    fn other_outcomes(&self, replacing: &Replacing) -> Vec<String> {
+        let when = if replacing.rollback {
+            "at an unknown time"
+        } else {
+            "since the export"
+        };
+        let deleted = format!("deleted {when}; use --undelete to restore them");
+        let in_window = replacing.not_in_file_in_window;
+        let not_in_file = format!("not in the file, and kept; {in_window} written in the window");
+
+        let others = [
+            (self.unchanged, "already present"),
+            (self.outdated, "superseded by later writes, which were kept"),
+            (replacing.earlier, "last written before --since, and kept"),
+            (replacing.later, "last written after --until, and kept"),
+            (self.deleted, &deleted),
+            (if replacing.rollback { 0 } else { self.undeleted }, "undeleted"),
+            (self.expired, "expired since the export"),
+            (replacing.not_in_file, &not_in_file),
+            (replacing.failed, "failed, for the reasons above"),
+        ];
+        others
+            .iter()
+            .filter(|(count, _)| *count > 0)
+            .map(|(count, what)| format!("{} {what}", counted(*count, "key")))
+            .collect()
     }
 }

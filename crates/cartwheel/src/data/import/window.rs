@@ -35,11 +35,8 @@ impl Period {
     }
 
     fn of_times(times_us: &[u64], Window { since_us, until_us }: Window) -> Self {
-        match times_us
-            .iter()
-            .filter(|time| (since_us..=until_us).contains(time))
-            .count()
-        {
+        let window = since_us..=until_us;
+        match times_us.iter().filter(|time| window.contains(time)).count() {
             0 if times_us.iter().any(|time| *time > until_us) => Self::Later,
             0 => Self::Earlier,
             within if within == times_us.len() => Self::InWindow,
@@ -65,18 +62,14 @@ impl Period {
 pub fn why_too_recent(times: &Times, bad_values: usize, window: Window) -> Option<String> {
     let mut reasons = Vec::new();
     if bad_values > 0 {
-        reasons.push(format!(
-            "has {} written in the window",
-            counted(bad_values, "key")
-        ));
+        let keys = counted(bad_values, "key");
+        reasons.push(format!("has {keys} written in the window"));
     }
     if let Some(deleted_us) = times.last_deleted_us
         && deleted_us >= window.since_us
     {
-        reasons.push(format!(
-            "lacks keys that were deleted as late as {}",
-            date(deleted_us / 1_000)
-        ));
+        let deleted_at = date(deleted_us / 1_000);
+        reasons.push(format!("lacks keys that were deleted as late as {deleted_at}"));
     }
     if reasons.is_empty() {
         return None;

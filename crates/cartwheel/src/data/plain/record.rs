@@ -1,0 +1,135 @@
+//! A row of a plain file, whose cells are looked up by column name.
+
+use std::collections::BTreeMap;
+
+use anyhow::{Context, Result, anyhow, bail, ensure};
+use base64::prelude::{BASE64_STANDARD, Engine};
+use serde_json::Value;
+use serde_json::value::RawValue;
+
+use super::COLUMNS;
+use crate::data::input::json_error;
+
+pub struct Cell {
+    pub name: String,
+    pub text: String,
+    /// Whether `text` is JSON other than a string.
+    pub is_json: bool,
+}
+
+/// A row as it appears in the file.
+#[derive(Default)]
+pub struct Record {
+    pub cells: Vec<Cell>,
+    /// The original line, or `None` for CSV.
+    pub json: Option<String>,
+}
+
+impl Cell {
+    fn is_null(&self) -> bool {
+        self.is_json && self.text == "null"
+    }
+}
+
+impl Record {
+    pub fn of_json(line: Vec<u8>) -> Result<Self> {
+        let line = String::from_utf8(line).map_err(|_| anyhow!("the file is not in UTF-8"))?;
+        // Raw values keep the order of their fields, and all digits of their numbers.
+        let fields: BTreeMap<String, &RawValue> =
+            serde_json::from_str(&line).map_err(|error| json_error(&error))?;
+
+        let mut cells = Vec::new();
+        for (name, value) in fields {
+            let is_json = !value.get().starts_with('"');
+            let text = if is_json {
+                Ok(value.get().to_owned())
+            } else {
+                serde_json::from_str(value.get())
+            };
+            cells.push(Cell {
+                text: text.map_err(|_| anyhow!("`{name}` is not valid Unicode"))?,
+                name,
+                is_json,
+            });
+        }
+
+        Ok(Self {
+            cells,
+            json: Some(line),
+        })
+    }
+
+    /// Returns the whole row as a JSON object.
+    pub fn as_cell(&self) -> Cell {
+        let fields = self
+            .cells
+            .iter()
+            .map(|cell| (cell.name.clone(), Value::from(&*cell.text)));
+        let text = self
+            .json
+            .clone()
+            .unwrap_or_else(|| Value::Object(fields.collect()).to_string());
+        Cell {
+            name: String::new(),
+            text,
+            is_json: true,
+        }
+    }
+
+    /// Fails if a column would be dropped, because an export does not have it.
+    pub fn checked(&self) -> Result<&Self> {
+        for Cell { name, .. } in &self.cells {
+            if !COLUMNS.iter().any(|known| name.eq_ignore_ascii_case(known)) {
+                bail!(
+                    "unknown column `{name}`; ignore it with `--value-column value`, or store whole rows \
+                     with `--key-column key`"
+                );
+            }
+        }
+        Ok(self)
+    }
+
+    /// Returns the cell of a column. Case is ignored unless a name matches exactly.
+    pub fn get(&self, name: &str) -> Option<&Cell> {
+        let exact = self.cells.iter().find(|cell| cell.name == name);
+        exact.or_else(|| {
+            self.cells
+                .iter()
+                .find(|cell| cell.name.eq_ignore_ascii_case(name))
+        })
+    }
+
+    /// Like [`Self::get`], but fails if the cell is missing or null.
+    pub fn required(&self, name: &str) -> Result<&Cell> {
+        self.get(name)
+            .filter(|cell| !cell.is_null())
+            .with_context(|| format!("`{name}` is missing or null"))
+    }
+
+    /// Returns the text of a cell, unless it is empty or null.
+    pub fn text(&self, name: &str) -> Option<&str> {
+        self.get(name)
+            .filter(|cell| !cell.text.is_empty() && !cell.is_null())
+            .map(|cell| &*cell.text)
+    }
+
+    pub fn bytes(&self, name: &str) -> Result<Option<Vec<u8>>> {
+        self.text(name).map(|text| self.decode(name, text)).transpose()
+    }
+
+    /// Returns the bytes of `text`, which is in base64 if the row says so for `column`.
+    pub fn decode(&self, column: &str, text: &str) -> Result<Vec<u8>> {
+        let mut encoded = self.text("base64").unwrap_or_default().split_whitespace();
+        ensure!(
+            encoded.clone().all(|name| COLUMNS.contains(&name)),
+            "`base64` must list the columns that are encoded, such as `value`"
+        );
+
+        if !encoded.any(|name| name == column) {
+            return Ok(text.into());
+        }
+        BASE64_STANDARD
+            .decode(text)
+            .map_err(|error| anyhow!("`{column}` is not valid base64: {error}"))
+    }
+}
