@@ -58,8 +58,8 @@ pub enum Command {
 
 pub fn run(command: Command) -> CommandResult {
     match command {
-        Command::Dev(args) => dev::run(args),
-        Command::Serve(args) => serve::run(args),
+        Command::Dev(args) => dev::run(&args),
+        Command::Serve(args) => serve::run(&args),
         Command::Config(command) => config::run(&command),
         Command::Cluster(args) => cluster::run(args),
         Command::Admin(args) => admin::run(args),

@@ -48,6 +48,7 @@ pub fn run(Args { command, access }: Args) -> CommandResult {
     if let Command::Status | Command::Cluster(cluster::Command::Leave { name: None }) = command {
         access.require_one_node()?;
     }
+
     let client = access.client()?;
     Ok(client::run_command(async {
         match command {

@@ -108,7 +108,8 @@ pub fn run(command: &Command) -> CommandResult {
 async fn list(location: Location, json: bool) -> Result<ExitCode> {
     let catalog = location.catalog().await?;
     let status = print_result(json, &catalog.backups, |_| catalog.table());
-    catalog.check_all_responded().and(status)
+    catalog.check_all_responded()?;
+    status
 }
 
 async fn prune(location: Location, args: &PruneArgs, json: bool) -> Result<ExitCode> {
@@ -124,17 +125,14 @@ async fn prune(location: Location, args: &PruneArgs, json: bool) -> Result<ExitC
     }
 
     let kept = catalog.backups.len() - obsolete.len();
-    print_result(
-        json,
-        &json!({ "deleted": obsolete, "kept": kept, "dry_run": args.dry_run }),
-        |_| {
-            let verb = if args.dry_run { "would delete" } else { "deleted" };
-            let mut lines: Vec<_> = obsolete
-                .iter()
-                .map(|backup| format!("{verb} {}", backup.name))
-                .collect();
-            lines.push(format!("keeping {}", counted(kept, "backup")));
-            lines.join("\n")
-        },
-    )
+    let report = json!({ "deleted": obsolete, "kept": kept, "dry_run": args.dry_run });
+    print_result(json, &report, |_| {
+        let verb = if args.dry_run { "would delete" } else { "deleted" };
+        let mut lines: Vec<_> = obsolete
+            .iter()
+            .map(|backup| format!("{verb} {}", backup.name))
+            .collect();
+        lines.push(format!("keeping {}", counted(kept, "backup")));
+        lines.join("\n")
+    })
 }

@@ -1,6 +1,7 @@
 //! `cartwheel bench` benchmarks a cluster, or compares two clusters.
 
 use std::cell::Cell;
+use std::fmt::Display;
 use std::path::{Path, PathBuf};
 use std::process::ExitCode;
 use std::time::Duration;
@@ -10,6 +11,7 @@ use cartwheel_load::{Error, Event, Figure, Loop, Plan, Popularity, Sizes, Target
 use clap::value_parser;
 use humantime::parse_duration;
 use indicatif::ProgressBar;
+use serde::Serialize;
 
 use crate::common::access::{NODE_DEFAULT, NODE_VARIABLE};
 use crate::common::build::warn_if_slow;
@@ -133,16 +135,13 @@ struct Outcome {
 }
 
 pub fn run(args: &Args) -> CommandResult {
-    let Outcome {
-        text,
-        figure,
-        failed_share,
-    } = measure(args)?;
-    print_line(&text);
+    let outcome = measure(args)?;
+    print_line(&outcome.text);
     if let Some(file) = &args.plot {
-        crate::common::files::write(file, &figure.to_string())?;
+        files::write(file, &outcome.figure.to_string())?;
     }
-    let percent = failed_share * 100.0;
+
+    let percent = outcome.failed_share * 100.0;
     let allowed = args.allow_failed;
     if percent > allowed {
         let why = format!("{percent:.3} % of the operations failed, but --allow-failed is {allowed}");
@@ -153,40 +152,42 @@ pub fn run(args: &Args) -> CommandResult {
 
 fn measure(args: &Args) -> Result<Outcome> {
     let plan = plan(args)?;
-    args.plot.as_deref().map_or(Ok(()), check_writable)?;
+    if let Some(file) = &args.plot {
+        check_writable(file)?;
+    }
     warn_if_slow();
+
     let bar = progress_bar(None, "{msg}");
     let last_tenth = Cell::new(0);
     let watch = |event| show_event(&bar, &last_tenth, event);
-    let results = match &args.compare[..] {
-        [a, b] => {
-            cartwheel_load::compare([a, b], &plan, args.rounds, &watch).map(|(comparison, figure)| Outcome {
-                text: if args.json {
-                    to_json(&comparison)
-                } else {
-                    comparison.to_string()
-                },
-                figure,
-                failed_share: comparison.a.failed_share().max(comparison.b.failed_share()),
-            })
-        }
-        _ => cartwheel_load::run(&target(args).map_err(anyhow::Error::msg)?, &plan, &watch).map(
-            |(report, figure)| Outcome {
-                text: if args.json {
-                    to_json(&report)
-                } else {
-                    report.to_string()
-                },
-                figure,
-                failed_share: report.failed_share(),
-            },
-        ),
+    let results = if let [a, b] = &args.compare[..] {
+        cartwheel_load::compare([a, b], &plan, args.rounds, &watch).map(|(comparison, figure)| Outcome {
+            text: render(&comparison, args),
+            figure,
+            failed_share: comparison.a.failed_share().max(comparison.b.failed_share()),
+        })
+    } else {
+        let target = target(args).map_err(anyhow::Error::msg)?;
+        cartwheel_load::run(&target, &plan, &watch).map(|(report, figure)| Outcome {
+            text: render(&report, args),
+            figure,
+            failed_share: report.failed_share(),
+        })
     };
     bar.finish_and_clear();
+
     results.map_err(|error| match error {
         Error::NoNodeAnswers(_) => anyhow!("{error}; `cartwheel dev` starts a local cluster"),
         _ => error.into(),
     })
+}
+
+fn render(report: &(impl Display + Serialize), args: &Args) -> String {
+    if args.json {
+        to_json(report)
+    } else {
+        report.to_string()
+    }
 }
 
 fn target(args: &Args) -> Result<Target, String> {
@@ -206,6 +207,7 @@ fn plan(args: &Args) -> Result<Plan> {
     if pace.duration.is_zero() || pace.timeout.is_zero() {
         bail!("--duration and --timeout must be greater than zero");
     }
+
     Ok(Plan {
         popularity: requests.keys.unwrap_or(requests.workload.popularity),
         workload: requests.workload.clone(),
@@ -259,14 +261,15 @@ fn url_safe_name(text: &str) -> Result<String, String> {
 }
 
 fn rate(text: &str) -> Result<f64, String> {
-    let rate = text.parse().ok().filter(|rate| (1e-3..=1e9).contains(rate));
-    rate.ok_or_else(|| "expected 0.001 to 1000000000 operations per second".to_owned())
+    match text.parse() {
+        Ok(rate @ 1e-3..=1e9) => Ok(rate),
+        _ => Err("expected 0.001 to 1000000000 operations per second".to_owned()),
+    }
 }
 
 fn percent(text: &str) -> Result<f64, String> {
-    let percent = text
-        .parse()
-        .ok()
-        .filter(|percent| (0.0..=100.0).contains(percent));
-    percent.ok_or_else(|| "expected a number from 0 to 100".to_owned())
+    match text.parse() {
+        Ok(percent @ 0.0..=100.0) => Ok(percent),
+        _ => Err("expected a number from 0 to 100".to_owned()),
+    }
 }

@@ -10,7 +10,7 @@ mod verify;
 use std::path::PathBuf;
 use std::process::ExitCode;
 
-use anyhow::anyhow;
+use anyhow::{Result, anyhow};
 
 pub use self::authority::Authority;
 use crate::common::output::{CommandResult, print_line};
@@ -66,15 +66,19 @@ pub struct Files {
 }
 
 pub fn run(command: Command) -> CommandResult {
-    let issue = |name: &str, hosts: Option<&[String]>, Files { ca, days, output }: &Files| {
-        Authority::open(ca)?.issue(name, hosts, *days, output)
-    };
     let written = match command {
         Command::Authority { dir, days } => Authority::make(&dir, days),
         Command::Node { name, hosts, files } => issue(&name, Some(&hosts), &files),
         Command::Client { name, files } => issue(&name, None, &files),
     };
     let written = written.map_err(|why| anyhow!("cert: {why}"))?;
-    written.iter().for_each(|file| print_line(&file.display()));
+
+    for file in written {
+        print_line(&file.display());
+    }
     Ok(ExitCode::SUCCESS)
+}
+
+fn issue(name: &str, hosts: Option<&[String]>, files: &Files) -> Result<Vec<PathBuf>> {
+    Authority::open(&files.ca)?.issue(name, hosts, files.days, &files.output)
 }

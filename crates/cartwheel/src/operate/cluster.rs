@@ -10,22 +10,17 @@ mod upkeep;
 mod warnings;
 
 use std::process::ExitCode;
-use std::time::Duration;
 
 use anyhow::{Context, Result, bail};
 use cartwheel_node::{
-    AcceptedLoss, AdminAnswer, BackupReport, BackupRequest, CancelRequest, ChangeKind, ChangeReport,
-    CommitRequest, RaiseRequest,
+    AcceptedLoss, AdminAnswer, CancelRequest, ChangeKind, ChangeReport, CommitRequest, RaiseRequest,
 };
 
 use crate::common::advice::next_command;
 use crate::common::client::Client;
-use crate::common::output::{CommandResult, counted, print_line, print_progress, print_result};
+use crate::common::output::{CommandResult, counted, print_line, print_result};
 use crate::common::survey::survey;
 use crate::common::{access, client};
-
-/// Generous, because the node reads its whole disk.
-const BACKUP_TIMEOUT: Duration = Duration::from_hours(6);
 
 #[derive(clap::Args)]
 #[command(
@@ -174,124 +169,102 @@ struct Share {
     zone: Option<String>,
 }
 
+impl Share {
+    fn into_change(self, node: String, kind: ChangeKind) -> ChangeReport {
+        ChangeReport {
+            weight: self.weight,
+            zone: self.zone,
+            ..ChangeReport::new(node, kind)
+        }
+    }
+}
+
+impl Command {
+    /// Returns whether the command is about the node that receives it, rather than the cluster.
+    fn is_about_one_node(&self) -> bool {
+        match self {
+            Self::Ready | Self::Scrub | Self::Compact => true,
+            Self::Backup { all, .. } => !all,
+            Self::OkToStop(args) => args.name.is_none(),
+            _ => false,
+        }
+    }
+}
+
 pub fn run(args: Args) -> CommandResult {
-    if let Command::Set {
-        share: Share {
-            weight: None,
-            zone: None,
-        },
-        ..
-    } = args.command
+    if let Command::Set { share, .. } = &args.command
+        && share.weight.is_none()
+        && share.zone.is_none()
     {
         bail!("cluster set: nothing to set; specify --weight, --zone or both");
     }
-    if let Command::Ready
-    | Command::Scrub
-    | Command::Compact
-    | Command::Backup { all: false, .. }
-    | Command::OkToStop(ok_to_stop::Args { name: None, .. }) = args.command
-    {
+    if args.command.is_about_one_node() {
         args.access.require_one_node()?;
     }
+
     let client = match &args.command {
         Command::Ready => args.access.client_without_user()?,
         _ => args.access.client()?,
     };
-    Ok(client::run_command(run_command(args, client)))
+    Ok(client::run_command(run_command(args, &client)))
 }
 
-async fn run_command(Args { command, json, .. }: Args, mut client: Client) -> Result<ExitCode> {
-    let change = ChangeReport::new;
-    let change = match command {
-        Command::Status => return status::run(&client, json).await,
-        Command::Ready => return print_result(json, &client.ready().await?, Clone::clone),
-        Command::OkToStop(args) => return ok_to_stop::run(&client, args, json).await,
-        Command::AcceptLoss => return accept_loss(&client, json).await,
-        Command::Scrub => return upkeep::scrub(&client, json).await,
-        Command::Compact => return upkeep::compact(&client, json).await,
-        Command::Ring => return print_result(json, &client.cluster().await?, show::ring),
-        Command::Backup { name, all } => {
-            client.response_timeout = BACKUP_TIMEOUT;
-            if ["create", "list", "prune", "verify"].contains(&&*name) {
-                print_progress(&format!(
-                    "cartwheel: making a backup named {name}; did you mean `cartwheel backup {name}`?"
-                ));
-            }
-            if all {
-                return backup::back_up(&client, &name, json).await;
-            }
-            let bar = crate::common::output::spinner("copying");
-            let copied: BackupReport = client.post("/cartwheel/backup", &BackupRequest { name }).await?;
-            drop(bar);
-            print_progress(&"cartwheel: this backup has only one node; add --all for every member");
-            return print_result(json, &copied, |BackupReport { path, records, bytes }| {
-                let keys = counted(*records as usize, "key");
-                format!(
-                    "copied {keys}, {bytes} bytes, to {path} on the node's machine; deleted keys count too"
-                )
-            });
+async fn run_command(Args { command, json, .. }: Args, client: &Client) -> Result<ExitCode> {
+    match command {
+        Command::Status => status::run(client, json).await,
+        Command::Ready => print_result(json, &client.ready().await?, Clone::clone),
+        Command::OkToStop(args) => ok_to_stop::run(client, args, json).await,
+        Command::Ring => print_result(json, &client.cluster().await?, show::ring),
+        Command::Hints => print_result(json, &survey(client).await?, show::hints),
+        Command::AntiEntropy => print_result(json, &survey(client).await?, show::anti_entropy),
+        Command::Transfers { watch: false } => transfers::show_once(client, json).await,
+        Command::Transfers { watch: true } => transfers::watch(client, json).await,
+
+        Command::AcceptLoss => accept_loss(client, json).await,
+        Command::Scrub => upkeep::scrub(client, json).await,
+        Command::Compact => upkeep::compact(client, json).await,
+        Command::Backup { name, all: false } => backup::back_up_node(client, name, json).await,
+        Command::Backup { name, all: true } => backup::back_up_all(client, &name, json).await,
+
+        Command::Join { name, share } => {
+            stage(client, json, &share.into_change(name, ChangeKind::Join)).await
         }
-        Command::Hints => return print_result(json, &survey(&client).await?, show::hints),
-        Command::AntiEntropy => return print_result(json, &survey(&client).await?, show::anti_entropy),
-        Command::Transfers { watch } => return transfers::run(&client, watch, json).await,
-        Command::Plan => return print_staged(&client, json, &client.plan().await?).await,
-        Command::Commit { plan, force } => return commit(&client, json, plan, force).await,
+        Command::Set { name, share } => stage(client, json, &share.into_change(name, ChangeKind::Set)).await,
+        Command::Leave { name } => stage(client, json, &ChangeReport::new(name, ChangeKind::Leave)).await,
+        Command::Remove { name } => stage(client, json, &ChangeReport::new(name, ChangeKind::Remove)).await,
+        Command::Replace { name, with, dead } => {
+            let change = ChangeReport {
+                with: Some(with),
+                dead,
+                ..ChangeReport::new(name, ChangeKind::Replace)
+            };
+            stage(client, json, &change).await
+        }
         Command::RaiseN { n } => {
-            return print_staged(
-                &client,
-                json,
-                &client
-                    .post("/cartwheel/cluster/raise-n", &RaiseRequest { n })
-                    .await?,
-            )
-            .await;
+            let request = RaiseRequest { n };
+            let response = client.post("/cartwheel/cluster/raise-n", &request).await?;
+            print_staged(client, json, &response).await
         }
+
+        Command::Plan => print_staged(client, json, &client.plan().await?).await,
+        Command::Commit { plan, force } => commit(client, json, CommitRequest { plan, force }).await,
         Command::Cancel { dead } => {
-            let response: AdminAnswer = client
-                .post("/cartwheel/cluster/cancel", &CancelRequest { dead })
-                .await?;
-            return print_result(json, &response, |_| format!("cancelled; {}", how_to_watch()));
+            let request = CancelRequest { dead };
+            let response: AdminAnswer = client.post("/cartwheel/cluster/cancel", &request).await?;
+            print_result(json, &response, |_| format!("cancelled; {}", how_to_watch()))
         }
         Command::Clear => {
             let response: AdminAnswer = client.post("/cartwheel/cluster/clear", &()).await?;
-            return print_result(json, &response, |_| {
+            print_result(json, &response, |_| {
                 "the staged changes were discarded".to_owned()
-            });
+            })
         }
-        Command::Join {
-            name,
-            share: Share { weight, zone },
-        } => ChangeReport {
-            weight,
-            zone,
-            ..change(name, ChangeKind::Join)
-        },
-        Command::Set {
-            name,
-            share: Share { weight, zone },
-        } => ChangeReport {
-            weight,
-            zone,
-            ..change(name, ChangeKind::Set)
-        },
-        Command::Leave { name } => change(name, ChangeKind::Leave),
-        Command::Remove { name } => change(name, ChangeKind::Remove),
-        Command::Replace { name, with, dead } => ChangeReport {
-            with: Some(with),
-            dead,
-            ..change(name, ChangeKind::Replace)
-        },
-    };
-    stage(&client, json, &change).await
+    }
 }
 
 pub async fn stage(client: &Client, json: bool, change: &ChangeReport) -> Result<ExitCode> {
-    print_staged(
-        client,
-        json,
-        &client.post("/cartwheel/cluster/stage", change).await?,
-    )
-    .await
+    let response = client.post("/cartwheel/cluster/stage", change).await?;
+    print_staged(client, json, &response).await
 }
 
 pub async fn print_staged(client: &Client, json: bool, response: &AdminAnswer) -> Result<ExitCode> {
@@ -301,23 +274,22 @@ pub async fn print_staged(client: &Client, json: bool, response: &AdminAnswer) -
     })
 }
 
-/// Prints the plan and then commits exactly that plan. Fails if it is not the `expected` one.
-async fn commit(client: &Client, json: bool, expected: Option<String>, force: bool) -> Result<ExitCode> {
+/// Prints the plan and then commits exactly that plan. Fails if `request` names another one.
+async fn commit(client: &Client, json: bool, mut request: CommitRequest) -> Result<ExitCode> {
     let plan = client.plan().await?.plan.context("no changes are staged")?;
-    if let Some(expected) = expected.filter(|expected| *expected != plan.plan) {
+    if let Some(expected) = &request.plan
+        && *expected != plan.plan
+    {
         let now = plan.plan;
         bail!("the staged plan is {now}, not {expected}; review it with `plan`");
     }
+
     if !json {
-        print_line(&show::plan(
-            &plan,
-            &warnings::of_changes(client, &plan.changes).await?,
-        ));
+        let warnings = warnings::of_changes(client, &plan.changes).await?;
+        print_line(&show::plan(&plan, &warnings));
     }
-    let request = CommitRequest {
-        plan: Some(plan.plan),
-        force,
-    };
+
+    request.plan = Some(plan.plan);
     let response: AdminAnswer = client.post("/cartwheel/cluster/commit", &request).await?;
     print_result(json, &response, |_| format!("committed; {}", how_to_watch()))
 }
@@ -338,8 +310,6 @@ async fn accept_loss(client: &Client, json: bool) -> Result<ExitCode> {
 }
 
 fn how_to_watch() -> String {
-    format!(
-        "to follow the progress: {}",
-        next_command("cluster transfers --watch")
-    )
+    let command = next_command("cluster transfers --watch");
+    format!("to follow the progress: {command}")
 }

@@ -55,6 +55,7 @@ fn check(path: &Path) -> Result<String> {
     let settings = Settings::load_with(path, environment())?;
     let path = path.display();
     cartwheel_node::check_files(&settings).map_err(|error| anyhow!("{path}: {error}"))?;
+
     let file = settings.file;
     let node = &file.node;
     let cluster = &file.cluster;

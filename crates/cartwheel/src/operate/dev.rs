@@ -66,16 +66,18 @@ const STOP_MAX: Duration = Duration::from_secs(15);
 /// Avoids a busy loop if a node dies immediately after each restart.
 const RESTART_PAUSE: Duration = Duration::from_secs(1);
 
-pub fn run(args: Args) -> CommandResult {
+pub fn run(args: &Args) -> CommandResult {
     if let Some(Command::Add(Data { data })) = &args.command {
         return add(data);
     }
+
     let nodes = layout::prepare(&args.data.data, args.nodes, args.http_port, args.tls)?;
     report_replaced();
     warn_if_slow();
+
     let runtime = tokio::runtime::Builder::new_multi_thread().enable_all().build();
     let runtime = runtime.map_err(|error| anyhow!("cannot start: {error}"))?;
-    runtime.block_on(cluster(args, &nodes))
+    runtime.block_on(run_cluster(args, &nodes))
 }
 
 fn add(data: &Path) -> CommandResult {
@@ -95,16 +97,10 @@ fn add(data: &Path) -> CommandResult {
     Ok(ExitCode::SUCCESS)
 }
 
-async fn cluster(
-    Args {
-        data: Data { data },
-        restart,
-        ..
-    }: Args,
-    nodes: &[Node],
-) -> CommandResult {
+async fn run_cluster(args: &Args, nodes: &[Node]) -> CommandResult {
     let stop = stop().map_err(|error| anyhow!("cannot install the signal handlers: {error}"))?;
     let mut stop = std::pin::pin!(stop);
+
     let mut cluster = Cluster {
         nodes,
         children: BTreeMap::new(),
@@ -114,27 +110,35 @@ async fn cluster(
         started = cluster.start() => started,
         () = stop.as_mut() => Err(anyhow!("stopped before all nodes were ready")),
     };
+
     let status = match started {
         Err(why) => report_bad_input(&why),
         Ok(()) => {
-            for (node, https) in nodes.iter().filter_map(|node| Some((node, node.https?))) {
-                print_line(&format!("{}  https://{https}", node.name));
-            }
-            for node in nodes {
-                print_line(&format!("{}  protocol buffers: {}", node.name, node.pb));
-            }
-            print_line(&format!(
-                "ready; data, logs and configurations are in {}; Ctrl-C stops the nodes",
-                data.display()
-            ));
+            print_ready(nodes, &args.data.data);
             tokio::select! {
-                () = cluster.watch_exits(restart) => ExitCode::FAILURE,
+                () = cluster.watch_exits(args.restart) => ExitCode::FAILURE,
                 () = stop => ExitCode::SUCCESS,
             }
         }
     };
+
     cluster.stop().await;
     Ok(status)
+}
+
+fn print_ready(nodes: &[Node], data: &Path) {
+    for node in nodes {
+        if let Some(https) = node.https {
+            print_line(&format!("{}  https://{https}", node.name));
+        }
+    }
+    for node in nodes {
+        print_line(&format!("{}  protocol buffers: {}", node.name, node.pb));
+    }
+    print_line(&format!(
+        "ready; data, logs and configurations are in {}; Ctrl-C stops the nodes",
+        data.display()
+    ));
 }
 
 fn stop() -> std::io::Result<impl Future<Output = ()>> {
@@ -160,14 +164,18 @@ impl Cluster<'_> {
         for index in 0..self.nodes.len() {
             self.spawn(index)?;
         }
+
         for (index, node) in self.nodes.iter().enumerate() {
             tokio::select! {
-                ready = child::wait_until_ready(node.http, READY_MAX) => ready.map_err(|why| anyhow!("{} {why}", node.name))?,
+                ready = child::wait_until_ready(node.http, READY_MAX) => {
+                    ready.map_err(|why| anyhow!("{} {why}", node.name))?;
+                }
                 Some(exit) = self.next_exit() => {
                     let node = &self.nodes[exit.index];
                     bail!("{} {}: {}", node.name, exit.description, node.last_log_line());
                 }
             }
+
             if index == 0 {
                 print_line(&format!("status page: http://{}/status", node.http));
             }
@@ -196,28 +204,27 @@ impl Cluster<'_> {
 
     /// Reports nodes that die, and restarts them if `restart` is set. Returns when no node is left.
     async fn watch_exits(&mut self, restart: bool) {
-        while let Some(Exit {
-            index,
-            pid,
-            description,
-        }) = self.next_exit().await
-        {
-            let node = &self.nodes[index];
+        while let Some(exit) = self.next_exit().await {
+            let node = &self.nodes[exit.index];
             print_line(&format!(
-                "{} (pid {pid}) {description}; its log is {}",
+                "{} (pid {}) {}; its log is {}",
                 node.name,
+                exit.pid,
+                exit.description,
                 node.log.display()
             ));
             if !restart {
                 print_line(&format!("  start it again with: {}", node.command()));
                 continue;
             }
+
             tokio::time::sleep(RESTART_PAUSE).await;
-            match self.spawn(index) {
+            match self.spawn(exit.index) {
                 Ok(pid) => print_line(&format!("{} restarted, pid {pid}", node.name)),
                 Err(error) => print_line(&format!("{error}; start it with: {}", node.command())),
             }
         }
+
         print_line(
             &"all nodes started by this command have exited; nodes that you started yourself keep running",
         );
@@ -225,15 +232,18 @@ impl Cluster<'_> {
 
     /// Stops all nodes, and kills those that take too long.
     async fn stop(&mut self) {
-        self.children
-            .values()
-            .for_each(|child| child.signal(Signal::TERM));
+        self.signal_all(Signal::TERM);
+
         let all_stopped = async { while self.next_exit().await.is_some() {} };
         if tokio::time::timeout(STOP_MAX, all_stopped).await.is_err() {
             print_line(&"killing the nodes that did not stop in time");
-            self.children
-                .values()
-                .for_each(|child| child.signal(Signal::KILL));
+            self.signal_all(Signal::KILL);
+        }
+    }
+
+    fn signal_all(&self, signal: Signal) {
+        for child in self.children.values() {
+            child.signal(signal);
         }
     }
 }

@@ -6,6 +6,7 @@ use std::path::{Path, PathBuf};
 use anyhow::Result;
 use cartwheel_core::Key;
 use cartwheel_node::{Novelty, Settings};
+use indicatif::ProgressBar;
 
 use super::serve::environment;
 use crate::common::output::{CommandResult, counted, print_line, print_success, progress_bar, spinner, warn};
@@ -26,88 +27,105 @@ pub struct Args {
     dry_run: bool,
 }
 
-pub fn run(
-    Args {
-        old,
-        config,
-        bucket,
-        dry_run,
-    }: &Args,
-) -> CommandResult {
-    let settings = Settings::load_with(config, environment())?;
-    let chosen = choose(bucket, &settings, old)?;
-    let bar = progress_bar(None, "{spinner} {human_pos} records read ({elapsed})");
-    let mut records = 0;
-    let mut new_keys = 0;
-    let mut new_versions = 0;
-    let mut takes = |key: &Key, novelty| {
-        bar.inc(1);
-        records += 1;
-        let is_chosen = bucket.is_empty()
-            || chosen
-                .iter()
-                .any(|wanted| wanted.bucket_type.0 == key.bucket_type() && wanted.name.0 == key.bucket());
-        let (count, what) = match novelty {
-            Novelty::NewKey if is_chosen => (&mut new_keys, "missing"),
-            Novelty::NewVersion if is_chosen => (&mut new_versions, "differs"),
+pub fn run(args: &Args) -> CommandResult {
+    let settings = Settings::load_with(&args.config, environment())?;
+    let mut scan = Scan {
+        args,
+        buckets: choose(&args.bucket, &settings, &args.old)?,
+        bar: progress_bar(None, "{spinner} {human_pos} records read ({elapsed})"),
+        records: 0,
+        new_keys: 0,
+        new_versions: 0,
+    };
+
+    let unreadable = if args.dry_run {
+        cartwheel_node::preview_read_back(&settings, &args.old, |key, novelty| {
+            scan.on_record(key, novelty);
+        })?
+    } else {
+        cartwheel_node::read_back(&settings, &args.old, |key, novelty| scan.on_record(key, novelty))?
+    };
+    scan.bar.finish_and_clear();
+    print_success(&scan.summary(unreadable as usize))
+}
+
+/// A pass over the records of the quarantined directory.
+struct Scan<'a> {
+    args: &'a Args,
+    /// The buckets that `--bucket` matches.
+    buckets: Vec<Bucket>,
+    bar: ProgressBar,
+    records: usize,
+    new_keys: usize,
+    new_versions: usize,
+}
+
+impl Scan<'_> {
+    /// Counts a record, and returns whether to merge it.
+    fn on_record(&mut self, key: &Key, novelty: Novelty) -> bool {
+        self.bar.inc(1);
+        self.records += 1;
+        if !self.is_selected(key) {
+            return false;
+        }
+
+        let (count, label) = match novelty {
+            Novelty::NewKey => (&mut self.new_keys, "missing"),
+            Novelty::NewVersion => (&mut self.new_versions, "differs"),
             _ => return false,
         };
         *count += 1;
-        if *dry_run {
-            bar.suspend(|| print_line(&format!("{what} {key}")));
+        if self.args.dry_run {
+            self.bar.suspend(|| print_line(&format!("{label} {key}")));
         }
         true
-    };
-    let unreadable = if *dry_run {
-        cartwheel_node::preview_read_back(&settings, old, |key, novelty| _ = takes(key, novelty))?
-    } else {
-        cartwheel_node::read_back(&settings, old, takes)?
-    };
-    bar.finish_and_clear();
-    let mut text = format!(
-        "{} has {}. The node {} {}, and versions of {}.",
-        old.display(),
-        counted(records, "readable record"),
-        if *dry_run { "lacks" } else { "received" },
-        counted(new_keys, "key"),
-        counted(new_versions, "other key"),
-    );
-    if unreadable > 0 {
-        text += &format!(" {} could not be read.", counted(unreadable as usize, "region"));
     }
-    text += if *dry_run {
-        " Nothing was merged."
-    } else {
-        " Start the node; anti-entropy will copy them to the other replicas."
-    };
-    print_success(&text)
+
+    fn is_selected(&self, key: &Key) -> bool {
+        if self.args.bucket.is_empty() {
+            return true;
+        }
+        self.buckets
+            .iter()
+            .any(|bucket| bucket.bucket_type.0 == key.bucket_type() && bucket.name.0 == key.bucket())
+    }
+
+    fn summary(&self, unreadable_regions: usize) -> String {
+        let old = self.args.old.display();
+        let records = counted(self.records, "readable record");
+        let verb = if self.args.dry_run { "lacks" } else { "received" };
+        let keys = counted(self.new_keys, "key");
+        let others = counted(self.new_versions, "other key");
+        let mut text = format!("{old} has {records}. The node {verb} {keys}, and versions of {others}.");
+
+        if unreadable_regions > 0 {
+            text += &format!(" {} could not be read.", counted(unreadable_regions, "region"));
+        }
+        text += if self.args.dry_run {
+            " Nothing was merged."
+        } else {
+            " Start the node; anti-entropy will copy them to the other replicas."
+        };
+        text
+    }
 }
 
 /// Returns the buckets in `old` that match `names`. A name without a type matches buckets of all types.
 fn choose(names: &[String], settings: &Settings, old: &Path) -> Result<Vec<Bucket>> {
-    let mut present = BTreeSet::new();
-    let mut chosen = Vec::new();
-    if !names.is_empty() {
-        let _bar = spinner("looking for the buckets");
-        cartwheel_node::preview_read_back(settings, old, |key, _| {
-            present.insert((key.bucket_type().to_vec(), key.bucket().to_vec()));
-        })?;
+    if names.is_empty() {
+        return Ok(Vec::new());
     }
-    let matching = |meant: &Bucket| -> Vec<Bucket> {
-        let all = present.iter().map(|(bucket_type, name)| Bucket {
-            bucket_type: bucket_type[..].into(),
-            name: name[..].into(),
-        });
-        all.filter(|bucket| bucket == meant || (!meant.is_typed() && bucket.name == meant.name))
-            .collect()
+    let present = buckets_in(settings, old)?;
+
+    let resolver = NameArgs {
+        bucket_type: None,
+        reading: None,
     };
+    let mut chosen = Vec::new();
     for name in names {
-        let meanings = NameArgs {
-            bucket_type: None,
-            reading: None,
-        }
-        .buckets(&name.as_bytes().into());
-        match meanings.iter().map(matching).find(|found| !found.is_empty()) {
+        let meanings = resolver.buckets(&name.as_bytes().into());
+        let mut matches = meanings.iter().map(|meant| matching(&present, meant));
+        match matches.find(|found| !found.is_empty()) {
             Some(found) => chosen.extend(found),
             None => warn(&format!(
                 "{} has no bucket {name}; --dry-run lists what it can add",
@@ -116,4 +134,24 @@ fn choose(names: &[String], settings: &Settings, old: &Path) -> Result<Vec<Bucke
         }
     }
     Ok(chosen)
+}
+
+fn buckets_in(settings: &Settings, old: &Path) -> Result<BTreeSet<Bucket>> {
+    let _bar = spinner("looking for the buckets");
+    let mut buckets = BTreeSet::new();
+    cartwheel_node::preview_read_back(settings, old, |key, _| {
+        buckets.insert(Bucket {
+            bucket_type: key.bucket_type().into(),
+            name: key.bucket().into(),
+        });
+    })?;
+    Ok(buckets)
+}
+
+fn matching(present: &BTreeSet<Bucket>, meant: &Bucket) -> Vec<Bucket> {
+    present
+        .iter()
+        .filter(|bucket| *bucket == meant || (!meant.is_typed() && bucket.name == meant.name))
+        .cloned()
+        .collect()
 }

@@ -8,6 +8,7 @@ use cartwheel_node::{RestoreTarget, Settings};
 
 use super::serve::environment;
 use crate::common::backup_folder::{Manifest, member_folder};
+use crate::common::files::keep_new_files_private;
 use crate::common::output::{CommandResult, print_success, spinner, warn};
 
 pub const WHOLE_CLUSTER: &str = "\
@@ -42,20 +43,16 @@ pub struct Args {
     as_another: Option<String>,
 }
 
-pub fn run(
-    Args {
-        backup,
-        config,
-        as_another,
-    }: &Args,
-) -> CommandResult {
-    crate::common::files::keep_new_files_private();
-    let settings = Settings::load_with(config, environment())?;
-    let identity = as_another
-        .as_deref()
-        .map_or(RestoreTarget::Itself, RestoreTarget::Another);
+pub fn run(args: &Args) -> CommandResult {
+    keep_new_files_private();
+    let settings = Settings::load_with(&args.config, environment())?;
+    let identity = match &args.as_another {
+        Some(name) => RestoreTarget::Another(name),
+        None => RestoreTarget::Itself,
+    };
 
-    let mut backup = backup.clone();
+    // Only a folder from `backup create` has a manifest. Any other backup is that of a single node.
+    let mut backup = args.backup.clone();
     if let Some(manifest) = Manifest::read(&backup)? {
         manifest.check_usable(&backup)?;
         let name = member_name(&backup, &manifest, &settings.file.node)?;

@@ -15,6 +15,7 @@ pub fn hash() -> CommandResult {
     std::io::stdin()
         .read_line(&mut line)
         .map_err(|error| anyhow!("security hash: standard input: {error}"))?;
+
     let password = line.trim_end_matches(['\r', '\n']);
     if password.is_empty() {
         bail!("security hash: no password; expected one line on standard input");

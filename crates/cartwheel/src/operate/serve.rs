@@ -7,10 +7,12 @@ use std::process::ExitCode;
 use anyhow::{Result, anyhow};
 use cartwheel_node::degraded::{self, Retries};
 use cartwheel_node::{LOG_FILTER, LogFormat, RunError, Settings, StartError};
-use tokio::runtime::Builder;
+use tokio::runtime::{Builder, Runtime};
 use tracing_appender::non_blocking::{NonBlockingBuilder, WorkerGuard};
 use tracing_subscriber::EnvFilter;
 
+use crate::common::build::slowness;
+use crate::common::files::keep_new_files_private;
 use crate::common::output::{CommandResult, report_bad_input};
 use crate::common::signals::{ignore_hangups, input_closed, stop_signal, survive_file_size_limit};
 
@@ -48,20 +50,22 @@ impl ConfigPath {
     }
 }
 
-pub fn run(
-    Args {
-        config,
-        stop_with_input,
-    }: Args,
-) -> CommandResult {
-    crate::common::files::keep_new_files_private();
-    let mut settings = Settings::load_with(config.path(), environment())?;
+pub fn run(args: &Args) -> CommandResult {
+    keep_new_files_private();
+    let mut settings = Settings::load_with(args.config.path(), environment())?;
     settings.commit = cartwheel_sim::COMMIT;
+
     let _log = start_log(settings.file.log);
-    if let Some(warning) = crate::common::build::slowness() {
+    if let Some(warning) = slowness() {
         tracing::warn!("{warning}");
     }
     raise_file_limit(settings.file.connections_max);
+
+    let runtime = build_runtime().map_err(|error| anyhow!("cannot start: {error}"))?;
+    Ok(runtime.block_on(serve(settings, args.stop_with_input)))
+}
+
+fn build_runtime() -> std::io::Result<Runtime> {
     let mut runtime = Builder::new_multi_thread();
     if std::env::var_os(NETWORK_THREADS).is_none() {
         match network_threads() {
@@ -70,11 +74,7 @@ pub fn run(
             threads => _ = runtime.worker_threads(threads),
         }
     }
-    let runtime = runtime
-        .enable_all()
-        .build()
-        .map_err(|error| anyhow!("cannot start: {error}"))?;
-    Ok(runtime.block_on(serve(settings, stop_with_input)))
+    runtime.enable_all().build()
 }
 
 /// The environment variable that sets the number of threads that serve connections.
@@ -103,65 +103,51 @@ fn raise_file_limit(connections_max: u32) {
     }
 }
 
-async fn serve(settings: Settings, stop_with_input: bool) -> ExitCode {
+/// What to do after the node has stopped, or has failed to start.
+enum Next {
+    Restart,
+    /// Report this error to clients for a while, and then restart.
+    Degrade(String),
+    Exit(ExitCode),
+}
+
+/// Runs the node until it is told to stop, and restarts it after the failures that it can recover from.
+async fn serve(mut settings: Settings, stop_with_input: bool) -> ExitCode {
     // Install the signal handlers first, so that no signal is missed while the store opens.
     let stop = match stop(stop_with_input) {
         Ok(stop) => stop,
         Err(error) => return report_bad_input(&format!("cannot install the signal handlers: {error}")),
     };
     let mut stop = pin!(stop);
+
     let node = settings.file.node.clone();
-    let mut settings = settings;
     let mut retries = Retries::default();
     let mut has_run = false;
     loop {
-        let degraded = match cartwheel_node::start(settings.clone()).await {
+        let next = match cartwheel_node::start(settings.clone()).await {
             Ok(running) => {
                 has_run = true;
                 let https = running.https.map(tracing::field::display);
                 let pb = running.pb.map(tracing::field::display);
                 tracing::info!(node, http = %running.http, https, pb, peer = %running.peer, "started");
+
                 match running.run_until(stop.as_mut()).await {
                     Ok(()) => break,
-                    Err(RunError::Outdated { seen, number }) => {
-                        match quarantine_data(&settings, seen, number) {
-                            Ok(()) => continue,
-                            Err(error) => return stopped_with_error(&node, &error.to_string()),
-                        }
-                    }
-                    Err(RunError::Gone { name, members }) => match cartwheel_node::set_aside(&settings) {
-                        Ok(old) => {
-                            tracing::info!(node, name, old = %old.display(), "this name has left the cluster; requesting to join as a new member");
-                            settings.rejoin_as(&name, members);
-                            continue;
-                        }
-                        Err(error) => {
-                            let error = format!("its old data directory cannot be quarantined: {error}");
-                            return stopped_with_error(&node, &error);
-                        }
-                    },
-                    Err(error @ RunError::StoreFailed) => error.to_string(),
-                    Err(error @ RunError::Displaced { .. }) => {
-                        return stay_degraded(&settings, &error.to_string(), stop).await;
-                    }
-                    Err(error) => return stopped_with_error(&node, &error.to_string()),
+                    Err(error) => on_run_error(error, &node, &mut settings, stop.as_mut()).await,
                 }
             }
-            Err(StartError::Damaged) => match rebuild(&settings).await {
-                Ok(what) => {
-                    tracing::error!(
-                        node,
-                        "its data is damaged: {what}; the node continues and fetches the missing data \
-                         from the other nodes"
-                    );
-                    continue;
-                }
-                Err(error) if has_run || error.is_disk_problem() => error.to_string(),
+            Err(error) => match rebuild_if_damaged(error, &node, &settings).await {
+                Ok(()) => Next::Restart,
+                Err(error) if has_run || error.is_disk_problem() => Next::Degrade(error.to_string()),
                 Err(error) => return report_bad_input(&format!("node {node:?} was not started: {error}")),
             },
-            Err(error) if has_run || error.is_disk_problem() => error.to_string(),
-            Err(error) => return report_bad_input(&format!("node {node:?} was not started: {error}")),
         };
+        let degraded = match next {
+            Next::Restart => continue,
+            Next::Degrade(error) => error,
+            Next::Exit(status) => return status,
+        };
+
         let pause = retries.pause(std::time::Instant::now());
         tracing::error!(
             node,
@@ -174,8 +160,56 @@ async fn serve(settings: Settings, stop_with_input: bool) -> ExitCode {
             () = stop.as_mut() => return stopped_with_error(&node, &degraded),
         }
     }
+
     tracing::info!(node, "stopped");
     ExitCode::SUCCESS
+}
+
+async fn on_run_error(
+    error: RunError,
+    node: &str,
+    settings: &mut Settings,
+    stop: impl Future<Output = ()>,
+) -> Next {
+    match error {
+        RunError::Outdated { seen, number } => match quarantine_data(settings, seen, number) {
+            Ok(()) => Next::Restart,
+            Err(error) => Next::Exit(stopped_with_error(node, &error.to_string())),
+        },
+        RunError::Gone { name, members } => match cartwheel_node::set_aside(settings) {
+            Ok(old) => {
+                tracing::info!(
+                    node,
+                    name,
+                    old = %old.display(),
+                    "this name has left the cluster; requesting to join as a new member"
+                );
+                settings.rejoin_as(&name, members);
+                Next::Restart
+            }
+            Err(error) => {
+                let error = format!("its old data directory cannot be quarantined: {error}");
+                Next::Exit(stopped_with_error(node, &error))
+            }
+        },
+        RunError::StoreFailed => Next::Degrade(error.to_string()),
+        RunError::Displaced { .. } => Next::Exit(stay_degraded(settings, &error.to_string(), stop).await),
+        _ => Next::Exit(stopped_with_error(node, &error.to_string())),
+    }
+}
+
+/// Rebuilds the store if `error` says that it is damaged. Returns any other error unchanged.
+async fn rebuild_if_damaged(error: StartError, node: &str, settings: &Settings) -> Result<(), StartError> {
+    if !matches!(error, StartError::Damaged) {
+        return Err(error);
+    }
+
+    let what = rebuild(settings).await?;
+    tracing::error!(
+        node,
+        "its data is damaged: {what}; the node continues and fetches the missing data from the other nodes"
+    );
+    Ok(())
 }
 
 /// Reports `error` to clients until `stop` completes. If the process exited, a supervisor would restart it.
@@ -219,6 +253,7 @@ fn quarantine_data(settings: &Settings, seen: u64, number: u64) -> Result<()> {
     Ok(())
 }
 
+/// Returns the environment variables that are valid Unicode.
 pub fn environment() -> impl Iterator<Item = (String, String)> {
     std::env::vars_os()
         .filter_map(|(name, value)| Some((name.into_string().ok()?, value.into_string().ok()?)))
@@ -227,10 +262,14 @@ pub fn environment() -> impl Iterator<Item = (String, String)> {
 fn stop(with_input: bool) -> std::io::Result<impl Future<Output = ()>> {
     ignore_hangups()?;
     survive_file_size_limit()?;
+
     let signal = stop_signal()?;
     let input = if with_input { Some(input_closed()?) } else { None };
     Ok(async move {
-        let Some(input) = input else { return signal.await };
+        let Some(input) = input else {
+            signal.await;
+            return;
+        };
         tokio::select! {
             () = signal => {}
             () = input => tracing::info!("the process that started this node has exited"),
@@ -242,12 +281,14 @@ fn stop(with_input: bool) -> std::io::Result<impl Future<Output = ()>> {
 /// lines, so that a stalled reader cannot block the node. Dropping the guard flushes the remaining lines.
 fn start_log(format: LogFormat) -> WorkerGuard {
     const WAITING_LINES_MAX: usize = 10_000;
+
     let filter =
         EnvFilter::try_from_default_env().unwrap_or_else(|_| EnvFilter::new(format!("info,{LOG_FILTER}")));
     let writer = NonBlockingBuilder::default()
         .buffered_lines_limit(WAITING_LINES_MAX)
         .thread_name("log");
     let (writer, guard) = writer.finish(std::io::stderr());
+
     // A line that cannot be written, for example because the disk is full, is dropped. Reporting that error
     // on standard error would panic.
     let log = tracing_subscriber::fmt()

@@ -3,6 +3,7 @@
 use anyhow::{Result, anyhow, bail};
 use cartwheel_node::{Grant, Role, hash_password};
 
+/// Parses a comma-separated list.
 pub fn list(text: &str) -> Vec<String> {
     text.split(',')
         .filter(|name| !name.is_empty())
@@ -13,13 +14,16 @@ pub fn list(text: &str) -> Vec<String> {
 /// Parses a list of users and groups. Strips Riak's `user/` and `group/` prefixes, because users and groups
 /// share one namespace here.
 pub fn roles(text: &str) -> Vec<String> {
-    let without_prefix = |name: &String| {
-        name.strip_prefix("user/")
-            .or(name.strip_prefix("group/"))
-            .unwrap_or(name)
-            .to_owned()
-    };
-    list(text).iter().map(without_prefix).collect()
+    list(text)
+        .iter()
+        .map(|name| without_prefix(name).to_owned())
+        .collect()
+}
+
+fn without_prefix(name: &str) -> &str {
+    name.strip_prefix("user/")
+        .or(name.strip_prefix("group/"))
+        .unwrap_or(name)
 }
 
 /// Parses `PERMISSIONS on any|TYPE [BUCKET] to|from ROLES`. The keywords are not case-sensitive.
@@ -29,12 +33,14 @@ pub fn grant(words: &[String], preposition: &str) -> Result<Grant> {
         let what = format!("{verb} PERMISSION[,PERMISSION] on any|TYPE [BUCKET] {preposition} WHO[,WHO]");
         anyhow!("security {verb}: expected {what}, where WHO is a user, a group, or all")
     };
+
     let [permissions, on, scope @ .., to, who] = words else {
         return Err(wrong());
     };
     if !on.eq_ignore_ascii_case("on") || !to.eq_ignore_ascii_case(preposition) {
         return Err(wrong());
     }
+
     let (bucket_type, bucket) = match scope {
         [any] if any.eq_ignore_ascii_case("any") => (None, None),
         [name] => (Some(name.clone()), None),
@@ -49,6 +55,7 @@ pub fn grant(words: &[String], preposition: &str) -> Result<Grant> {
     })
 }
 
+/// Parses a user or group with its `key=value` options.
 pub fn role(name: &str, options: &[String]) -> Result<Role> {
     let mut role = Role {
         name: roles(name).pop().unwrap_or_default(),

@@ -1,3 +1,5 @@
+//! `cartwheel admin bucket-type` manages bucket types.
+
 use std::process::ExitCode;
 
 use anyhow::Result;
@@ -40,26 +42,53 @@ pub enum Command {
     },
 }
 
+/// The words for a change in Riak's messages.
+struct Action {
+    /// Also the last part of the request's path.
+    verb: &'static str,
+    doing: &'static str,
+    done: &'static str,
+}
+
+const CREATE: Action = Action {
+    verb: "create",
+    doing: "creating",
+    done: "created",
+};
+const ACTIVATE: Action = Action {
+    verb: "activate",
+    doing: "activating",
+    done: "has been activated",
+};
+const UPDATE: Action = Action {
+    verb: "update",
+    doing: "updating",
+    done: "updated",
+};
+
 pub async fn run(command: Command, client: &Client) -> Result<ExitCode> {
-    let ([verb, doing, done], name, props) = match command {
-        Command::List => return list(client).await,
-        Command::Status { name } => return status(&name, client).await,
-        Command::Create { name, props } => (["create", "creating", "created"], name, props),
-        Command::Activate { name } => (["activate", "activating", "has been activated"], name, None),
-        Command::Update { name, props } => (["update", "updating", "updated"], name, Some(props)),
-    };
+    match command {
+        Command::List => list(client).await,
+        Command::Status { name } => status(&name, client).await,
+        Command::Create { name, props } => change(CREATE, name, props, client).await,
+        Command::Activate { name } => change(ACTIVATE, name, None, client).await,
+        Command::Update { name, props } => change(UPDATE, name, Some(props), client).await,
+    }
+}
+
+async fn change(action: Action, name: String, props: Option<String>, client: &Client) -> Result<ExitCode> {
+    let Action { verb, doing, done } = action;
     let props = match parse_props(props.as_deref().unwrap_or(r#"{"props":{}}"#)) {
         Ok(props) => props,
         Err(error) => return print_refusal(&format!("Cannot {verb} bucket type {name}: {error}")),
     };
+
     let request = TypeRequest {
         name: name.clone(),
         props,
     };
-    match client
-        .try_post(&format!("/cartwheel/types/{verb}"), &request)
-        .await?
-    {
+    let path = format!("/cartwheel/types/{verb}");
+    match client.try_post(&path, &request).await? {
         Ok(()) => {
             warn_of_ignored(&request.props);
             print_success(&format!("{name} {done}"))
@@ -70,10 +99,8 @@ pub async fn run(command: Command, client: &Client) -> Result<ExitCode> {
 
 async fn list(client: &Client) -> Result<ExitCode> {
     for TypeReport { name, active, .. } in client.get::<Vec<TypeReport>>("/cartwheel/types").await? {
-        print_line(&format!(
-            "{name} ({})",
-            if active { "active" } else { "not active" }
-        ));
+        let status = if active { "active" } else { "not active" };
+        print_line(&format!("{name} ({status})"));
     }
     Ok(ExitCode::SUCCESS)
 }
@@ -83,6 +110,7 @@ async fn status(name: &str, client: &Client) -> Result<ExitCode> {
     let Some(bucket_type) = types.iter().find(|bucket_type| bucket_type.name == name) else {
         return print_refusal(&format!("{name} is not an existing bucket type"));
     };
+
     let status = if bucket_type.active {
         "is active"
     } else {

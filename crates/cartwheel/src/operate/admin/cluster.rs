@@ -1,3 +1,5 @@
+//! `cartwheel admin cluster` and `status`: Riak's commands for membership and statistics.
+
 use std::process::ExitCode;
 
 use anyhow::{Context, Result};
@@ -53,7 +55,6 @@ pub enum Command {
 }
 
 pub async fn run(command: Command, client: &Client) -> Result<ExitCode> {
-    let change = ChangeReport::new;
     let change = match command {
         Command::Status => return status::run(client, false).await,
         Command::Plan => return print_staged(client, false, &client.plan().await?).await,
@@ -70,18 +71,18 @@ pub async fn run(command: Command, client: &Client) -> Result<ExitCode> {
             let _: AdminAnswer = client.post("/cartwheel/cluster/clear", &()).await?;
             return print_success(&"Cleared staged cluster changes");
         }
-        Command::Join { name } => change(name, ChangeKind::Join),
-        Command::Leave { name: Some(name) } => change(name, ChangeKind::Leave),
-        Command::Leave { name: None } => change(client.cluster().await?.node, ChangeKind::Leave),
-        Command::ForceRemove { name } => change(name, ChangeKind::Remove),
+        Command::Join { name } => ChangeReport::new(name, ChangeKind::Join),
+        Command::Leave { name: Some(name) } => ChangeReport::new(name, ChangeKind::Leave),
+        Command::Leave { name: None } => ChangeReport::new(client.cluster().await?.node, ChangeKind::Leave),
+        Command::ForceRemove { name } => ChangeReport::new(name, ChangeKind::Remove),
         Command::Replace { name, with } => ChangeReport {
             with: Some(with),
-            ..change(name, ChangeKind::Replace)
+            ..ChangeReport::new(name, ChangeKind::Replace)
         },
         Command::ForceReplace { name, with } => ChangeReport {
             with: Some(with),
             dead: true,
-            ..change(name, ChangeKind::Replace)
+            ..ChangeReport::new(name, ChangeKind::Replace)
         },
     };
     stage(client, false, &change).await
@@ -89,8 +90,8 @@ pub async fn run(command: Command, client: &Client) -> Result<ExitCode> {
 
 pub async fn stats(client: &Client) -> Result<ExitCode> {
     let stats: Map<String, Value> = client.get("/stats").await?;
-    stats
-        .iter()
-        .for_each(|(name, value)| print_line(&format!("{name} : {}", term(value))));
+    for (name, value) in &stats {
+        print_line(&format!("{name} : {}", term(value)));
+    }
     Ok(ExitCode::SUCCESS)
 }

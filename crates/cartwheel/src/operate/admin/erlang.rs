@@ -2,22 +2,29 @@
 
 use serde_json::Value;
 
-/// Strings become atoms, and functions become pairs.
+/// Formats `value` as a term. Strings become atoms, and functions become pairs.
 pub fn term(value: &Value) -> String {
     match value {
         Value::String(text) => atom(text),
-        Value::Array(items) => format!("[{}]", items.iter().map(term).collect::<Vec<_>>().join(",")),
+        Value::Array(items) => list(items.iter().map(term)),
         Value::Object(fields) => match (fields.get("mod"), fields.get("fun")) {
             (Some(module), Some(function)) if fields.len() == 2 => {
                 format!("{{{},{}}}", term(module), term(function))
             }
-            _ => {
-                let pair = |(name, value): (&String, &Value)| format!("{{<<{name:?}>>,{}}}", term(value));
-                format!("[{}]", fields.iter().map(pair).collect::<Vec<_>>().join(","))
-            }
+            _ => list(fields.iter().map(|(name, value)| property(name, value))),
         },
         plain => plain.to_string(),
     }
+}
+
+fn list(terms: impl Iterator<Item = String>) -> String {
+    let terms: Vec<_> = terms.collect();
+    format!("[{}]", terms.join(","))
+}
+
+/// Formats an entry of a property list, such as `{<<"open">>,true}`.
+fn property(name: &str, value: &Value) -> String {
+    format!("{{<<{name:?}>>,{}}}", term(value))
 }
 
 fn atom(text: &str) -> String {
@@ -28,7 +35,8 @@ fn atom(text: &str) -> String {
     if is_plain {
         text.to_owned()
     } else {
-        format!("'{}'", text.replace('\\', "\\\\").replace('\'', "\\'"))
+        let escaped = text.replace('\\', "\\\\").replace('\'', "\\'");
+        format!("'{escaped}'")
     }
 }
 

@@ -18,20 +18,20 @@ impl Grid {
         }
     }
 
-    /// Each cell is a list of words, which is wrapped to the width of its column.
+    /// Appends a row. Each cell is a list of words, which is wrapped to the width of its column.
     pub fn row(&mut self, cells: &[Vec<String>]) {
         let cells: Vec<_> = cells
             .iter()
             .zip(&self.header)
             .map(|(words, (_, width))| wrap(words, *width))
             .collect();
-        for index in 0..cells.iter().map(Vec::len).max().unwrap_or(0) {
-            self.lines.push(
-                cells
-                    .iter()
-                    .map(|cell| cell.get(index).cloned().unwrap_or_default())
-                    .collect(),
-            );
+
+        let height = cells.iter().map(Vec::len).max().unwrap_or(0);
+        for index in 0..height {
+            let line = cells
+                .iter()
+                .map(|cell| cell.get(index).cloned().unwrap_or_default());
+            self.lines.push(line.collect());
         }
     }
 
@@ -44,12 +44,15 @@ impl Grid {
 }
 
 fn wrap(words: &[String], width: usize) -> Vec<String> {
+    /// The `, ` before a word, and the comma that may end the line after it.
+    const PUNCTUATION: usize = 3;
+
     let mut lines = vec![String::new()];
     for word in words {
         let line = lines.last_mut().expect("never empty");
         if line.is_empty() {
             line.push_str(word);
-        } else if line.chars().count() + word.chars().count() + 3 <= width {
+        } else if line.chars().count() + word.chars().count() + PUNCTUATION <= width {
             line.push_str(", ");
             line.push_str(word);
         } else {
@@ -68,21 +71,26 @@ impl fmt::Display for Grid {
             .map(|width| "-".repeat(*width))
             .collect::<Vec<_>>()
             .join("+");
-        let line = |cells: Vec<&str>| {
-            let cells = cells
-                .iter()
-                .zip(&widths)
-                .map(|(cell, width)| format!("{cell:^width$}"));
-            format!("|{}|", cells.collect::<Vec<_>>().join("|"))
-        };
+
         writeln!(f, "+{separator}+")?;
-        writeln!(f, "{}", line(self.header.iter().map(|(name, _)| *name).collect()))?;
+        write_line(f, self.header.iter().map(|(name, _)| *name), &widths)?;
         writeln!(f, "+{separator}+")?;
         for cells in &self.lines {
-            writeln!(f, "{}", line(cells.iter().map(String::as_str).collect()))?;
+            write_line(f, cells.iter().map(String::as_str), &widths)?;
         }
         write!(f, "+{separator}+")
     }
+}
+
+fn write_line<'a>(
+    f: &mut fmt::Formatter<'_>,
+    cells: impl Iterator<Item = &'a str>,
+    widths: &[usize],
+) -> fmt::Result {
+    for (cell, width) in cells.zip(widths) {
+        write!(f, "|{cell:^width$}")?;
+    }
+    writeln!(f, "|")
 }
 
 #[cfg(test)]

@@ -4,7 +4,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::process::ExitCode;
 
 use anyhow::Result;
-use cartwheel_node::{GrantReport, RoleReport, SecurityReport, SecurityRequest, SourceReport};
+use cartwheel_node::{RoleReport, SecurityReport, SecurityRequest, SourceReport};
 
 use super::arguments;
 use super::grid::Grid;
@@ -106,6 +106,7 @@ pub async fn run(command: Command, client: &Client) -> Result<ExitCode> {
         Command::Revoke { words } => arguments::grant(&words, "from").map(SecurityRequest::Revoke),
         _ => return show(command, &client.get("/cartwheel/security").await?),
     };
+
     match request {
         Ok(request) => send(&request, client).await,
         Err(why) => Ok(report_bad_input(&why)),
@@ -128,9 +129,12 @@ async fn enable(client: &Client) -> Result<ExitCode> {
         .filter(|member| member.https.is_none())
         .map(|member| member.name.as_str())
         .collect();
+
     let status = send(&SecurityRequest::Enable, client).await?;
     if status == ExitCode::SUCCESS {
-        warnings(&report, &without_https).iter().for_each(print_progress);
+        for warning in warnings(&report, &without_https) {
+            print_progress(&warning);
+        }
     }
     Ok(status)
 }
@@ -141,12 +145,14 @@ fn warnings(report: &SecurityReport, without_https: &[&str]) -> Vec<String> {
               operators; use --node with an https address, and --ca"
             .to_owned(),
     ];
+
     if !without_https.is_empty() {
         let nodes = without_https.join(", ");
         lines.push(format!(
             "these nodes cannot be queried, as they have no https address: {nodes}"
         ));
     }
+
     match report.admins.as_slice() {
         [] => lines.push(
             "NOBODY may administer the cluster over the network now: no user who is able to log in has been \
@@ -158,6 +164,7 @@ fn warnings(report: &SecurityReport, without_https: &[&str]) -> Vec<String> {
             admins.join(", ")
         )),
     }
+
     if report.admins.is_empty() || !without_https.is_empty() {
         lines.push(
             "to regain access, set `enabled = false` in one node's `security` file (restart the \
@@ -172,16 +179,14 @@ fn warnings(report: &SecurityReport, without_https: &[&str]) -> Vec<String> {
 
 fn show(command: Command, report: &SecurityReport) -> Result<ExitCode> {
     let SecurityReport { users, groups, .. } = report;
-    let with_name = |roles: &[RoleReport], name: &str| -> Vec<RoleReport> {
-        roles.iter().filter(|role| role.name == name).cloned().collect()
-    };
     match command {
         Command::Status => {
-            print_line(&if report.enabled_here {
+            let status = if report.enabled_here {
                 "Enabled"
             } else {
                 "Disabled"
-            });
+            };
+            print_line(&status);
             if report.enabled != report.enabled_here {
                 let cluster = if report.enabled { "on" } else { "off" };
                 print_progress(&format!(
@@ -211,6 +216,10 @@ fn show(command: Command, report: &SecurityReport) -> Result<ExitCode> {
         _ => {}
     }
     Ok(ExitCode::SUCCESS)
+}
+
+fn with_name(roles: &[RoleReport], name: &str) -> Vec<RoleReport> {
+    roles.iter().filter(|role| role.name == name).cloned().collect()
 }
 
 fn cell(text: impl Into<String>) -> Vec<String> {
@@ -257,6 +266,7 @@ fn source_table(report: &SecurityReport) -> Grid {
             .or_default()
             .push(user.clone());
     }
+
     let mut grid = Grid::new(&[("users", 20), ("cidr", 18), ("source", 11), ("options", 10)]);
     for ((cidr, method), users) in by_network_and_method {
         grid.row(&[users, cell(cidr), cell(method), cell("[]")]);
@@ -272,7 +282,7 @@ fn grants(report: &SecurityReport, name: &str) -> String {
         "user"
     };
     let inherited = inherited_groups(report, name);
-    let words = |grant: &GrantReport| grant.permissions.iter().cloned().collect::<Vec<_>>();
+
     let mut inherited_table = Grid::new(&[("group", 20), ("type", 10), ("bucket", 10), ("grants", 40)]);
     let mut own_table = Grid::new(&[("type", 10), ("bucket", 10), ("grants", 40)]);
     let mut all: BTreeMap<(&str, &str), BTreeSet<String>> = BTreeMap::new();
@@ -280,13 +290,15 @@ fn grants(report: &SecurityReport, name: &str) -> String {
     for grant in &report.grants {
         let bucket_type = grant.bucket_type.as_deref().unwrap_or("ANY");
         let bucket = grant.bucket.as_deref().unwrap_or("*");
+        let permissions = grant.permissions.iter().cloned().collect();
         if grant.role == name {
-            own_table.row(&[cell(bucket_type), cell(bucket), words(grant)]);
+            own_table.row(&[cell(bucket_type), cell(bucket), permissions]);
         } else if grant.role == "all" || inherited.contains(grant.role.as_str()) {
-            inherited_table.row(&[cell(&grant.role), cell(bucket_type), cell(bucket), words(grant)]);
+            inherited_table.row(&[cell(&grant.role), cell(bucket_type), cell(bucket), permissions]);
         } else {
             continue;
         }
+
         all.entry((bucket_type, bucket))
             .or_default()
             .extend(grant.permissions.iter().cloned());
@@ -294,6 +306,7 @@ fn grants(report: &SecurityReport, name: &str) -> String {
             notes.push_str(&format!("\n\nNote: {mistake}"));
         }
     }
+
     let mut cumulative = Grid::new(&[("type", 10), ("bucket", 10), ("grants", 40)]);
     for ((bucket_type, bucket), permissions) in all {
         cumulative.row(&[cell(bucket_type), cell(bucket), permissions.into_iter().collect()]);
@@ -305,28 +318,30 @@ fn grants(report: &SecurityReport, name: &str) -> String {
     )
 }
 
+/// Returns the groups that the user or group `name` belongs to, directly or through other groups.
 fn inherited_groups<'a>(report: &'a SecurityReport, name: &str) -> BTreeSet<&'a str> {
-    let of = |name: &str| {
-        let role = report
-            .users
-            .iter()
-            .chain(&report.groups)
-            .find(|role| role.name == name);
-        role.into_iter()
-            .flat_map(|role| role.groups.iter().map(String::as_str))
-    };
     let mut groups = BTreeSet::new();
-    let mut unvisited = of(name).collect::<Vec<&str>>();
+    let mut unvisited = direct_groups(report, name);
     while let Some(group) = unvisited.pop() {
         if groups.insert(group) {
-            unvisited.extend(of(group));
+            unvisited.extend(direct_groups(report, group));
         }
     }
     groups
 }
 
+fn direct_groups<'a>(report: &'a SecurityReport, name: &str) -> Vec<&'a str> {
+    let mut roles = report.users.iter().chain(&report.groups);
+    match roles.find(|role| role.name == name) {
+        Some(role) => role.groups.iter().map(String::as_str).collect(),
+        None => Vec::new(),
+    }
+}
+
 #[cfg(test)]
 mod tests {
+    use cartwheel_node::GrantReport;
+
     use super::*;
 
     #[test]

@@ -4,7 +4,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::path::{Path, PathBuf};
 use std::time::Duration;
 
-use anyhow::{Error, Result, anyhow};
+use anyhow::{Error, Result, anyhow, bail};
 use cartwheel_node::backups::{NodeBackup, PruneRequest};
 use cartwheel_store::size_of_tree;
 use indicatif::HumanBytes;
@@ -15,7 +15,7 @@ use crate::common::backup_folder::{self, MANIFEST, Manifest, State};
 use crate::common::client::Client;
 use crate::common::duration::{age, date};
 use crate::common::output::{print_progress, spinner, warn};
-use crate::common::survey::members;
+use crate::common::survey::{NodeSurvey, members};
 use crate::common::table::Table;
 
 /// Generous, because a node first verifies a backup that it keeps.
@@ -146,6 +146,7 @@ impl Catalog {
         } else {
             backup_folder::subfolders(dir)?
         };
+
         let mut backups = Vec::new();
         for path in folders.into_iter().filter(|path| !path.ends_with("lost+found")) {
             match Manifest::read(&path) {
@@ -165,16 +166,11 @@ impl Catalog {
     pub async fn of_nodes(client: &Client) -> Result<Self> {
         let cluster = client.cluster().await?.cluster;
         let members = members(client).await?;
+
         let mut backups = BTreeMap::new();
         let mut nodes = Vec::new();
         for member in &members {
-            let found = async {
-                member
-                    .client(client)?
-                    .get::<Vec<NodeBackup>>("/cartwheel/backups")
-                    .await
-            }
-            .await;
+            let found = backups_on(member, client).await;
             for part in found.iter().flatten() {
                 let backup = backups.entry(part.name.clone()).or_insert_with(|| Backup {
                     missing: members.iter().map(|member| member.name.clone()).collect(),
@@ -190,32 +186,27 @@ impl Catalog {
     }
 
     pub fn check_all_responded(&self) -> Result<()> {
-        self.nodes
-            .iter()
-            .try_for_each(|node| node.clone().map(drop))
-            .map_err(Error::msg)
+        for node in &self.nodes {
+            if let Err(why) = node {
+                bail!("{why}");
+            }
+        }
+        Ok(())
     }
 
     pub fn table(&self) -> String {
         let mut table = Table::new(["backup", "cluster", "began", "age", "size", "state"]);
-        for backup @ Backup {
-            name,
-            cluster,
-            began_ms,
-            bytes,
-            ..
-        } in &self.backups
-        {
-            let state = backup.describe_state();
+        for backup in &self.backups {
             table.row(&[
-                name,
-                cluster,
-                &date(*began_ms),
-                &age(*began_ms),
-                &HumanBytes(*bytes),
-                &state,
+                &backup.name,
+                &backup.cluster,
+                &date(backup.began_ms),
+                &age(backup.began_ms),
+                &HumanBytes(backup.bytes),
+                &backup.describe_state(),
             ]);
         }
+
         if table.is_empty() {
             "there are no backups".into()
         } else {
@@ -270,6 +261,10 @@ impl Catalog {
         }
         Ok(())
     }
+}
+
+async fn backups_on(member: &NodeSurvey, client: &Client) -> Result<Vec<NodeBackup>> {
+    member.client(client)?.get("/cartwheel/backups").await
 }
 
 fn unverified(why: &Error) -> Error {

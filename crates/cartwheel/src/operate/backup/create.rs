@@ -179,11 +179,7 @@ fn print_summary(Attempt { dir, manifest, .. }: &Attempt, sources: &Sources) {
     }
 
     if manifest.state() == State::Usable {
-        let kind = if manifest.missing().is_empty() {
-            "complete"
-        } else {
-            "usable"
-        };
+        let kind = manifest.complete_or_usable();
         print_line(&format!(
             "{} is a {kind} backup of cluster {:?}",
             dir.display(),

@@ -16,10 +16,7 @@ pub fn successors<'a>(backups: &'a [Backup], of: &'a Backup) -> impl Iterator<It
 pub fn obsolete(backups: &[Backup], keep: usize) -> Vec<&Backup> {
     let mut obsolete = Vec::new();
     for backup in backups {
-        if backup.usable
-            && !backup.follows_loss
-            && successors(backups, backup).all(|later| later.follows_loss)
-        {
+        if is_last_without_loss(backups, backup) {
             continue;
         }
 
@@ -50,6 +47,11 @@ pub fn last_before_loss(backups: &[Backup]) -> Option<usize> {
     backups
         .iter()
         .position(|backup| backup.usable && !backup.follows_loss)
+}
+
+/// Returns whether `backup` is its cluster's newest usable one that does not follow a loss of data.
+fn is_last_without_loss(backups: &[Backup], backup: &Backup) -> bool {
+    backup.usable && !backup.follows_loss && successors(backups, backup).all(|later| later.follows_loss)
 }
 
 fn is_unreadable(backup: &Backup) -> bool {

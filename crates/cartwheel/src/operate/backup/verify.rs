@@ -13,6 +13,7 @@ pub fn run(backup: &Path) -> CommandResult {
         let path = backup.display();
         bail!("{path} is not a directory; specify one created by `cartwheel backup create`");
     }
+
     match verify_all(backup) {
         Ok(lines) => print_success(&lines.join("\n")),
         Err(why) => Ok(report_failure(&why)),
@@ -30,14 +31,12 @@ pub fn verify_all(dir: &Path) -> Result<Vec<String>> {
         let verified = Store::verify(&backup, |records| bar.set_position(records)).map_err(|why| {
             anyhow!("{path} cannot be restored: {why}; use another copy of it, or another backup")
         })?;
+
         if let Some(manifest) = &manifest {
-            let copied = manifest
-                .members
-                .get(&verified.owner.node)
-                .and_then(|member| member.copied);
-            if member_folder(dir, &verified.owner.node) != backup
-                || copied.map(|copied| copied.records) != verified.records
-            {
+            let node = &verified.owner.node;
+            let copied = manifest.members.get(node).and_then(|member| member.copied);
+            let expected_records = copied.map(|copied| copied.records);
+            if member_folder(dir, node) != backup || verified.records != expected_records {
                 bail!("{path} does not belong to this backup; use another copy of it, or another backup");
             }
         }
@@ -45,11 +44,7 @@ pub fn verify_all(dir: &Path) -> Result<Vec<String>> {
     }
 
     if let Some(manifest) = manifest {
-        let kind = if manifest.missing().is_empty() {
-            "complete"
-        } else {
-            "usable"
-        };
+        let kind = manifest.complete_or_usable();
         lines.push(format!("{} is {kind}, and {}.", dir.display(), manifest.period()));
         if let Some(caveat) = manifest.caveat() {
             lines.push(format!(
@@ -60,34 +55,24 @@ pub fn verify_all(dir: &Path) -> Result<Vec<String>> {
     Ok(lines)
 }
 
-fn describe(
-    VerifiedBackup {
-        owner,
-        records,
-        damaged_records,
-        has_cluster_state,
-    }: &VerifiedBackup,
-) -> String {
+fn describe(backup: &VerifiedBackup) -> String {
     let mut text = format!(
         "is a backup of node {:?} of cluster {:?}. ",
-        owner.node, owner.cluster
+        backup.owner.node, backup.owner.cluster
     );
-    text += &match records {
+    text += &match backup.records {
         Some(records) => {
-            format!(
-                "Its files are intact and contain {}.",
-                counted(*records as usize, "record")
-            )
+            let records = counted(records as usize, "record");
+            format!("Its files are intact and contain {records}.")
         }
         None => "Its tables are intact. It has format 1, so only `cartwheel restore` checks the rest.".into(),
     };
-    if *damaged_records > 0 {
-        text += &format!(
-            " The node had {} when it made the backup.",
-            counted(*damaged_records as usize, "damaged record")
-        );
+
+    if backup.damaged_records > 0 {
+        let damaged = counted(backup.damaged_records as usize, "damaged record");
+        text += &format!(" The node had {damaged} when it made the backup.");
     }
-    if !has_cluster_state {
+    if !backup.has_cluster_state {
         text += " It has no `cluster` file, and therefore no members, bucket types or users.";
     }
     text

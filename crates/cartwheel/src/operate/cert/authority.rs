@@ -31,6 +31,7 @@ impl Authority {
     /// Creates a certificate authority in `dir` and returns the paths of the new files.
     pub fn make(dir: &Path, days: u32) -> Result<Vec<PathBuf>> {
         let key = KeyPair::generate()?;
+
         // The id distinguishes this authority from others, which could otherwise have the same name.
         let id: String = key
             .public_key_raw()
@@ -42,6 +43,7 @@ impl Authority {
         let mut params = new_params(&format!("Cartwheel authority {id}"), days);
         params.is_ca = IsCa::Ca(BasicConstraints::Constrained(0));
         params.key_usages = vec![KeyUsagePurpose::KeyCertSign, KeyUsagePurpose::CrlSign];
+
         let certificate = params.self_signed(&key)?;
         write_pair(dir, FILE_NAME, &certificate.pem(), &key.serialize_pem())
     }
@@ -50,6 +52,7 @@ impl Authority {
         let [certificate, key] = ["pem", "key"].map(|end| dir.join(format!("{FILE_NAME}.{end}")));
         let pair = KeyPair::from_pem(&read(&key)?)
             .map_err(|error| anyhow!("{}: contains no private key: {error}", key.display()))?;
+
         let unusable = |why: Error| anyhow!("{}: {why}", certificate.display());
         let verifier = Verifier::new(&read(&certificate)?, pair.public_key_raw()).map_err(unusable)?;
         let issuer = Issuer::from_ca_cert_der(&verifier.authority, pair)
@@ -63,28 +66,20 @@ impl Authority {
         if name.is_empty() || name == FILE_NAME || name.contains(['/', '\\', '\0']) {
             bail!("{name:?} cannot be used as a file name next to {FILE_NAME}.pem");
         }
-        let mut params = new_params(name, days);
-        params.extended_key_usages = vec![ExtendedKeyUsagePurpose::ClientAuth];
-        if let Some(hosts) = hosts {
-            params.subject_alt_names = alternatives(name, hosts)?;
-            // A node is both a TLS client and a TLS server to its peers.
-            params
-                .extended_key_usages
-                .insert(0, ExtendedKeyUsagePurpose::ServerAuth);
-        }
-        params.is_ca = IsCa::ExplicitNoCa;
-        params.key_usages = vec![KeyUsagePurpose::DigitalSignature];
-        params.use_authority_key_identifier_extension = true;
+
+        let mut params = leaf_params(name, hosts, days)?;
         let key = KeyPair::generate()?;
         let outlives_authority = params.not_after > self.verifier.expires;
         if outlives_authority {
             params.not_after = self.verifier.expires.into();
         }
+
         let certificate = params.signed_by(&key, &self.issuer)?;
         let verified = self.verifier.verify(certificate.der(), name, hosts);
         verified.map_err(|why| {
             anyhow!("the certificate for {name:?} would not verify, so nothing was written: {why}")
         })?;
+
         let files = write_pair(dir, name, &certificate.pem(), &key.serialize_pem())?;
         if outlives_authority {
             let at = humantime::format_rfc3339_seconds(self.verifier.expires);
@@ -97,28 +92,51 @@ impl Authority {
     }
 }
 
+/// Returns the parameters of a node's certificate, or of a client's if `hosts` is `None`.
+fn leaf_params(name: &str, hosts: Option<&[String]>, days: u32) -> Result<CertificateParams> {
+    let mut params = new_params(name, days);
+    params.is_ca = IsCa::ExplicitNoCa;
+    params.key_usages = vec![KeyUsagePurpose::DigitalSignature];
+    params.use_authority_key_identifier_extension = true;
+
+    if let Some(hosts) = hosts {
+        params.subject_alt_names = subject_alt_names(name, hosts)?;
+        // A node is both a TLS client and a TLS server to its peers.
+        params.extended_key_usages = vec![
+            ExtendedKeyUsagePurpose::ServerAuth,
+            ExtendedKeyUsagePurpose::ClientAuth,
+        ];
+    } else {
+        params.extended_key_usages = vec![ExtendedKeyUsagePurpose::ClientAuth];
+    }
+    Ok(params)
+}
+
 fn new_params(common_name: &str, days: u32) -> CertificateParams {
     let mut params = CertificateParams::default();
     params.distinguished_name = DistinguishedName::new();
     params.distinguished_name.push(DnType::CommonName, common_name);
+
     let now = SystemTime::now();
     params.not_before = (now - CLOCK_SKEW_MAX).into();
     params.not_after = (now + days * DAY).into();
     params
 }
 
-fn alternatives(name: &str, hosts: &[String]) -> Result<Vec<SanType>> {
+fn subject_alt_names(name: &str, hosts: &[String]) -> Result<Vec<SanType>> {
     if !cartwheel_node::is_provable(name) {
         bail!("cannot issue a certificate for the node {name:?}; use only letters, digits, - and .");
     }
-    let alternative = |host: &String| match host.parse::<IpAddr>() {
-        Ok(address) => Ok(SanType::IpAddress(address)),
-        Err(_) if cartwheel_node::is_provable(host) => dns(host),
-        Err(_) => Err(anyhow!("--host {host:?}: not a valid host name or IP address")),
-    };
-    std::iter::once(dns(name))
-        .chain(hosts.iter().filter(|host| *host != name).map(alternative))
-        .collect()
+
+    let mut names = vec![dns(name)?];
+    for host in hosts.iter().filter(|host| *host != name) {
+        match host.parse::<IpAddr>() {
+            Ok(address) => names.push(SanType::IpAddress(address)),
+            Err(_) if cartwheel_node::is_provable(host) => names.push(dns(host)?),
+            Err(_) => bail!("--host {host:?}: not a valid host name or IP address"),
+        }
+    }
+    Ok(names)
 }
 
 fn dns(name: &str) -> Result<SanType> {
@@ -129,6 +147,7 @@ fn dns(name: &str) -> Result<SanType> {
 fn write_pair(dir: &Path, name: &str, certificate: &str, key: &str) -> Result<Vec<PathBuf>> {
     fs::create_dir_all(dir).map_err(|error| anyhow!("{}: {error}", dir.display()))?;
     let [certificate_path, key_path] = ["pem", "key"].map(|end| dir.join(format!("{name}.{end}")));
+
     // Both files are checked before anything is written, because a new key is useless with an old
     // certificate.
     for path in [&certificate_path, &key_path] {
@@ -136,6 +155,7 @@ fn write_pair(dir: &Path, name: &str, certificate: &str, key: &str) -> Result<Ve
             bail!("{}: already exists and will not be overwritten", path.display());
         }
     }
+
     write(&key_path, key, 0o600)?;
     write(&certificate_path, certificate, 0o644)?;
     Ok(vec![certificate_path, key_path])

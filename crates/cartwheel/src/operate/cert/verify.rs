@@ -25,29 +25,25 @@ pub struct Verifier {
 }
 
 impl Verifier {
-    /// `pem` may contain several authorities. The one with `public_key` is the signer.
+    /// Checks the authority that has `public_key`, and those of its issuers that are also in `pem`.
     pub fn new(pem: &str, public_key: &[u8]) -> Result<Self> {
         let encoded: Result<Vec<_>, _> = CertificateDer::pem_slice_iter(pem.as_bytes()).collect();
         let encoded = encoded.map_err(|error| anyhow!("contains no CA certificate: {error}"))?;
         let all = encoded.iter().map(parse).collect::<Result<Vec<_>, _>>()?;
+
         let own = (0..all.len())
             .filter(|index| all[*index].public_key().subject_public_key.data == public_key)
             .max_by_key(|index| rank(&all[*index]))
             .context("contains no certificate for the key in ca.key")?;
-        let chain = std::iter::successors(Some(&all[own]), |below| {
-            let issuers = all
-                .iter()
-                .filter(|issuer| issuer.subject() == below.issuer() && below.subject() != below.issuer());
-            issuers.max_by_key(|issuer| rank(issuer))
-        });
-        let authority = encoded[own].clone();
-        let expires = time(all[own].validity().not_after);
         let mut verifier = Self {
-            authority,
-            expires,
+            authority: encoded[own].clone(),
+            expires: time(all[own].validity().not_after),
             certifies_servers: true,
             certifies_clients: true,
         };
+
+        // The length is limited, because authorities that sign each other form a cycle.
+        let chain = std::iter::successors(Some(&all[own]), |certificate| issuer_of(certificate, &all));
         for certificate in chain.take(all.len()) {
             check_authority(certificate)
                 .map_err(|why| anyhow!("the authority \"{}\" {why}", certificate.subject()))?;
@@ -60,7 +56,7 @@ impl Verifier {
         Ok(verifier)
     }
 
-    /// `hosts` is `None` for a client certificate.
+    /// Verifies a certificate as its TLS peers would. `hosts` is `None` for a client certificate.
     pub fn verify(
         &self,
         certificate: &CertificateDer<'_>,
@@ -74,14 +70,13 @@ impl Verifier {
         if hosts.is_some() && !self.certifies_servers {
             bail!("the authority may not certify TLS servers");
         }
+
         let parsed = parse(certificate)?;
-        if parsed
-            .subject()
-            .to_string()
-            .eq_ignore_ascii_case(&parsed.issuer().to_string())
-        {
+        let subject = parsed.subject().to_string();
+        if subject.eq_ignore_ascii_case(&parsed.issuer().to_string()) {
             bail!("it has the same name as its authority");
         }
+
         let mut roots = RootCertStore::empty();
         roots.add(self.authority.clone())?;
         let roots = Arc::new(roots);
@@ -89,6 +84,7 @@ impl Verifier {
         let now = UnixTime::now();
         let server = WebPkiClientVerifier::builder_with_provider(roots.clone(), provider.clone()).build()?;
         server.verify_client_cert(certificate, &[], now)?;
+
         let Some(hosts) = hosts else { return Ok(()) };
         let client = WebPkiServerVerifier::builder_with_provider(roots, provider).build()?;
         for host in hosts.iter().map(String::as_str).chain([name]) {
@@ -103,12 +99,23 @@ fn parse<'a>(certificate: &'a CertificateDer<'_>) -> Result<X509Certificate<'a>>
     parsed.map_err(|error| anyhow!("contains no readable certificate: {error}"))
 }
 
+/// Returns the issuer of `certificate` among `all`. A root has none.
+fn issuer_of<'a, 'der>(
+    certificate: &X509Certificate<'der>,
+    all: &'a [X509Certificate<'der>],
+) -> Option<&'a X509Certificate<'der>> {
+    if certificate.subject() == certificate.issuer() {
+        return None;
+    }
+    all.iter()
+        .filter(|issuer| issuer.subject() == certificate.issuer())
+        .max_by_key(|issuer| rank(issuer))
+}
+
 /// Ranks the certificates of a renewed authority: valid ones first, then by latest expiry.
 fn rank(certificate: &X509Certificate<'_>) -> (bool, ASN1Time) {
-    (
-        certificate.validity().is_valid(),
-        certificate.validity().not_after,
-    )
+    let validity = certificate.validity();
+    (validity.is_valid(), validity.not_after)
 }
 
 fn time(at: ASN1Time) -> SystemTime {
@@ -116,27 +123,28 @@ fn time(at: ASN1Time) -> SystemTime {
 }
 
 fn check_authority(certificate: &X509Certificate<'_>) -> Result<()> {
-    let validity = certificate.validity();
-    let now = ASN1Time::now();
     let may_sign = certificate
         .key_usage()
         .is_ok_and(|usage| usage.is_none_or(|usage| usage.value.key_cert_sign()));
     // A version 1 certificate has no extensions to mark it as an authority, and OpenSSL accepts it as a root.
     let is_old_root = certificate.version().0 == 0 && certificate.subject() == certificate.issuer();
-    if !(may_sign && (certificate.is_ca() || is_old_root)) {
-        Err(anyhow!("may not sign certificates"))
-    } else if validity.not_after < now {
-        Err(anyhow!(
+    let is_authority = certificate.is_ca() || is_old_root;
+    ensure!(may_sign && is_authority, "may not sign certificates");
+
+    let validity = certificate.validity();
+    let now = ASN1Time::now();
+    if validity.not_after < now {
+        bail!(
             "has expired on {}; create a new one with `cartwheel cert authority NEW_DIR`, and give it to all \
              nodes and clients (docs/operate/security.md)",
             validity.not_after
-        ))
-    } else if validity.not_before > now {
-        Err(anyhow!(
+        );
+    }
+    if validity.not_before > now {
+        bail!(
             "is not valid yet (valid from {}); check the clock",
             validity.not_before
-        ))
-    } else {
-        Ok(())
+        );
     }
+    Ok(())
 }

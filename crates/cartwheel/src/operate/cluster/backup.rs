@@ -1,6 +1,7 @@
-//! `cartwheel cluster backup --all` makes a backup of every member.
+//! `cartwheel cluster backup` makes backups on the nodes' own machines.
 
 use std::process::ExitCode;
+use std::time::Duration;
 
 use anyhow::{Result, bail};
 use cartwheel_node::{BackupReport, BackupRequest};
@@ -8,8 +9,13 @@ use serde::Serialize;
 use tokio::task::JoinSet;
 
 use crate::common::client::Client;
-use crate::common::output::{counted, print_line, report_failure, spinner, to_json, warn};
+use crate::common::output::{
+    counted, print_line, print_progress, print_result, report_failure, spinner, to_json, warn,
+};
 use crate::common::survey::members;
+
+/// Generous, because the node reads its whole disk.
+const BACKUP_TIMEOUT: Duration = Duration::from_hours(6);
 
 #[derive(Serialize)]
 struct NodeBackup {
@@ -20,31 +26,66 @@ struct NodeBackup {
     kept: bool,
 }
 
+impl NodeBackup {
+    /// Asks `node` for a backup. `client` is an error if the node did not respond to the survey.
+    async fn request(node: String, client: Result<Client>, request: BackupRequest) -> Self {
+        let result: Result<Option<BackupReport>> = match client {
+            Ok(client) => client.post("/cartwheel/backup?keep=true", &request).await,
+            Err(why) => Err(why),
+        };
+        Self {
+            node,
+            kept: matches!(result, Ok(None)),
+            error: result.as_ref().err().map(ToString::to_string),
+            backup: result.ok().flatten(),
+        }
+    }
+
+    fn line(&self, name: &str) -> String {
+        let node = &self.node;
+        match &self.backup {
+            Some(BackupReport { path, records, bytes }) => {
+                let keys = counted(*records as usize, "key");
+                format!(
+                    "{node}: copied {keys}, {bytes} bytes, to {path} on its machine; deleted keys count too"
+                )
+            }
+            None if self.kept => format!("{node}: kept its existing backup {name}"),
+            None => format!("{node}: failed: {}", self.error.as_deref().unwrap_or_default()),
+        }
+    }
+}
+
+pub async fn back_up_node(client: &Client, name: String, json: bool) -> Result<ExitCode> {
+    warn_if_subcommand(&name);
+    let client = with_backup_timeout(client);
+
+    let bar = spinner("copying");
+    let copied: BackupReport = client.post("/cartwheel/backup", &BackupRequest { name }).await?;
+    drop(bar);
+
+    print_progress(&"cartwheel: this backup has only one node; add --all for every member");
+    print_result(json, &copied, |BackupReport { path, records, bytes }| {
+        let keys = counted(*records as usize, "key");
+        format!("copied {keys}, {bytes} bytes, to {path} on the node's machine; deleted keys count too")
+    })
+}
+
 /// Starts the backup on all members concurrently, because a key that is deleted between two backups may
 /// reappear after a restore.
-pub async fn back_up(client: &Client, name: &str, json: bool) -> Result<ExitCode> {
+pub async fn back_up_all(client: &Client, name: &str, json: bool) -> Result<ExitCode> {
+    warn_if_subcommand(name);
+    let client = with_backup_timeout(client);
+
     let mut running = JoinSet::new();
-    for member in members(client).await? {
-        let other_node = member.client(client);
-        let node = member.name;
+    for member in members(&client).await? {
+        let node = member.client(&client);
         let request = BackupRequest {
             name: name.to_owned(),
         };
-        running.spawn(async move {
-            let result = async {
-                other_node?
-                    .post::<Option<BackupReport>>("/cartwheel/backup?keep=true", &request)
-                    .await
-            }
-            .await;
-            NodeBackup {
-                node,
-                kept: matches!(result, Ok(None)),
-                error: result.as_ref().err().map(ToString::to_string),
-                backup: result.ok().flatten(),
-            }
-        });
+        running.spawn(NodeBackup::request(member.name, node, request));
     }
+
     let bar = spinner("{pos} of {len} members have finished");
     let mut all = Vec::new();
     bar.set_length(running.len() as u64);
@@ -53,33 +94,28 @@ pub async fn back_up(client: &Client, name: &str, json: bool) -> Result<ExitCode
         bar.inc(1);
     }
     bar.finish_and_clear();
+
     all.sort_by(|a, b| a.node.cmp(&b.node));
-    let line = |NodeBackup {
-                    node,
-                    backup,
-                    error,
-                    kept,
-                }: &NodeBackup| match backup {
-        Some(BackupReport { path, records, bytes }) => {
-            let keys = counted(*records as usize, "key");
-            format!("{node}: copied {keys}, {bytes} bytes, to {path} on its machine; deleted keys count too")
-        }
-        None if *kept => format!("{node}: kept its existing backup {name}"),
-        None => format!("{node}: failed: {}", error.as_deref().unwrap_or_default()),
-    };
-    print_line(&if json {
-        to_json(&all)
+    if json {
+        print_line(&to_json(&all));
     } else {
-        all.iter().map(line).collect::<Vec<_>>().join("\n")
-    });
+        let lines: Vec<_> = all.iter().map(|result| result.line(name)).collect();
+        print_line(&lines.join("\n"));
+    }
+    check_complete(&all, name)
+}
+
+/// Reports members that have made no new backup, and returns the exit status.
+fn check_complete(all: &[NodeBackup], name: &str) -> Result<ExitCode> {
+    if all.iter().all(|result| result.kept) {
+        bail!("the backup {name} already exists; choose another name");
+    }
+
     let failed: Vec<&str> = all
         .iter()
         .filter(|result| result.error.is_some())
         .map(|result| result.node.as_str())
         .collect();
-    if all.iter().all(|result| result.kept) {
-        bail!("the backup {name} already exists; choose another name");
-    }
     if failed.is_empty() {
         if all.iter().any(|result| result.kept) {
             warn(
@@ -88,9 +124,24 @@ pub async fn back_up(client: &Client, name: &str, json: bool) -> Result<ExitCode
         }
         return Ok(ExitCode::SUCCESS);
     }
+
     Ok(report_failure(&format!(
         "the backup is incomplete: missing {}; running the same command again adds their data as of then, \
          which a restore or export prefers to the older values, so use a new name unless you retry now",
         failed.join(", ")
     )))
+}
+
+fn warn_if_subcommand(name: &str) {
+    if ["create", "list", "prune", "verify"].contains(&name) {
+        print_progress(&format!(
+            "cartwheel: making a backup named {name}; did you mean `cartwheel backup {name}`?"
+        ));
+    }
+}
+
+fn with_backup_timeout(client: &Client) -> Client {
+    let mut client = client.clone();
+    client.response_timeout = BACKUP_TIMEOUT;
+    client
 }

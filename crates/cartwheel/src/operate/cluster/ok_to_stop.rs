@@ -6,7 +6,7 @@ use std::time::{Duration, Instant};
 
 use anyhow::{Result, bail, ensure};
 use cartwheel_core::membership::{MemberCondition, StopCheck, member_name};
-use cartwheel_node::HealthReport;
+use cartwheel_node::{HealthReport, MemberReport, Report};
 use http::Method;
 use serde::Serialize;
 
@@ -25,6 +25,17 @@ struct Verdict {
     waits_for: Vec<String>,
 }
 
+impl Verdict {
+    fn text(&self) -> String {
+        let node = &self.node;
+        if self.ok {
+            return format!("{node} can be stopped");
+        }
+        let obstacles = self.waits_for.join("\n  ");
+        format!("do not stop {node} yet (use --wait to wait):\n  {obstacles}")
+    }
+}
+
 #[derive(clap::Args)]
 pub struct Args {
     /// Name of the member to stop. Defaults to the node that receives the command.
@@ -41,81 +52,67 @@ pub struct Args {
     allow_few_homes: bool,
 }
 
-pub async fn run(
-    client: &Client,
-    Args {
-        name,
-        wait,
-        give_up_after,
-        allow_few_homes,
-    }: Args,
-    json: bool,
-) -> Result<ExitCode> {
-    let mut last = Vec::new();
+pub async fn run(client: &Client, args: Args, json: bool) -> Result<ExitCode> {
+    let verdict = wait_for_verdict(client, args).await?;
+    print_result(json, &verdict, Verdict::text)?;
+    Ok(success_if(verdict.ok))
+}
+
+async fn wait_for_verdict(client: &Client, args: Args) -> Result<Verdict> {
+    let mut last_printed = Vec::new();
     let mut first_node = None;
     let mut all_ran_at = Instant::now();
-    let (name, member, check, waits_for) = loop {
+    loop {
         let survey = survey(&client.patient()).await?;
         let first_node = first_node.get_or_insert_with(|| survey.cluster.node.clone());
         ensure!(
-            name.is_some() || *first_node == survey.cluster.node,
+            args.name.is_some() || *first_node == survey.cluster.node,
             "{client} leads to both {first_node} and {}; name the member to stop",
             survey.cluster.node
         );
 
-        let member = stopping_member(&survey, name.as_deref())?;
+        let member = stopping_member(&survey, args.name.as_deref())?;
         let check = stop_check(&survey);
-        let mut now: Vec<String> = check.obstacles(&member).iter().map(ToString::to_string).collect();
-        now.extend(health_obstacles(&survey, &check, &member));
-        let is_other = |node: &&NodeSurvey| node.name != member && check.members.contains_key(&node.name);
-        let gives_up = match give_up_after {
-            Some(seconds)
-                if count_silent(client, survey.nodes.iter().filter(is_other)).await > survey.unidentified =>
-            {
-                all_ran_at.elapsed().as_secs() >= seconds
-            }
-            _ => {
-                all_ran_at = Instant::now();
-                false
-            }
-        };
-        if now.is_empty() || !wait || gives_up {
-            break (name.unwrap_or(survey.cluster.node), member, check, now);
-        }
-        if now != last {
-            print_progress(&format!("waiting: {}", now.join("; ")));
-        }
-        last = now;
-        tokio::time::sleep(POLL_INTERVAL).await;
-    };
-    if waits_for.is_empty() && check.has_too_few_homes(&member) && !allow_few_homes {
-        bail!(
-            "some keys have {} and lose their quorum if any home stops; use --allow-few-homes to accept that",
-            counted(check.homes_min.into(), "home")
-        );
-    }
-    let verdict = Verdict {
-        node: name.clone(),
-        ok: waits_for.is_empty(),
-        waits_for,
-    };
-    print_result(json, &verdict, |verdict| {
-        if verdict.ok {
-            format!("{name} can be stopped")
+        let mut obstacles: Vec<String> = check.obstacles(&member).iter().map(ToString::to_string).collect();
+        obstacles.extend(health_obstacles(&survey, &check, &member));
+
+        let mut gives_up = false;
+        if let Some(seconds) = args.give_up_after
+            && is_another_down(client, &survey, &check, &member).await
+        {
+            gives_up = all_ran_at.elapsed().as_secs() >= seconds;
         } else {
-            format!(
-                "do not stop {name} yet (use --wait to wait):\n  {}",
-                verdict.waits_for.join("\n  ")
-            )
+            all_ran_at = Instant::now();
         }
-    })?;
-    Ok(success_if(verdict.ok))
+
+        if obstacles.is_empty() && check.has_too_few_homes(&member) && !args.allow_few_homes {
+            let homes = counted(check.homes_min.into(), "home");
+            bail!(
+                "some keys have {homes} and lose their quorum if any home stops; use --allow-few-homes to \
+                 accept that"
+            );
+        }
+        if obstacles.is_empty() || !args.wait || gives_up {
+            return Ok(Verdict {
+                node: args.name.unwrap_or(survey.cluster.node),
+                ok: obstacles.is_empty(),
+                waits_for: obstacles,
+            });
+        }
+
+        if obstacles != last_printed {
+            print_progress(&format!("waiting: {}", obstacles.join("; ")));
+            last_printed = obstacles;
+        }
+        tokio::time::sleep(POLL_INTERVAL).await;
+    }
 }
 
 fn stopping_member(Survey { cluster, .. }: &Survey, name: Option<&str>) -> Result<String> {
     let Some(name) = name else {
         return Ok(cluster.node.clone());
     };
+
     let is_known = |name: &str| cluster.members.iter().any(|member| member.name == name);
     ensure!(
         is_known(name),
@@ -129,32 +126,35 @@ fn stop_check(Survey { cluster, nodes, .. }: &Survey) -> StopCheck {
     let mut check = StopCheck::default();
     check.is_ring_changing = cluster.ring.phase != "settled";
     check.homes_min = cluster.ring.lowest_n_val.unwrap_or(u8::MAX).min(cluster.ring.n);
-    for NodeSurvey {
-        name, silent, report, ..
-    } in nodes
-    {
-        let Some(member) = active_members(cluster).find(|member| member.name == *name) else {
+
+    for node in nodes {
+        let Some(member) = active_members(cluster).find(|member| member.name == node.name) else {
             continue;
         };
-        let condition = report.as_ref().map(|report| {
-            let mut condition = MemberCondition::default();
-            let why = report.held_back.as_deref().unwrap_or("it is not a member");
-            condition.held_back = (!report.serves).then(|| why.to_owned());
-            condition.is_fetching = member.recovering || report.recovering + report.fetches > 0;
-            condition.hints = report
-                .hints
-                .iter()
-                .map(|hint| (hint.home.clone(), hint.keys))
-                .collect();
-            condition.has_open_handoff = report.handoff_open > 0;
-            condition
-        });
-        check.members.insert(
-            name.clone(),
-            condition.ok_or_else(|| silent.clone().unwrap_or_default()),
-        );
+        let condition = match &node.report {
+            Some(report) => Ok(condition_of(member, report)),
+            None => Err(node.silent.clone().unwrap_or_default()),
+        };
+        check.members.insert(node.name.clone(), condition);
     }
     check
+}
+
+fn condition_of(member: &MemberReport, report: &Report) -> MemberCondition {
+    let mut condition = MemberCondition::default();
+    if !report.serves {
+        let why = report.held_back.as_deref().unwrap_or("it is not a member");
+        condition.held_back = Some(why.to_owned());
+    }
+
+    condition.is_fetching = member.recovering || report.recovering + report.fetches > 0;
+    condition.hints = report
+        .hints
+        .iter()
+        .map(|hint| (hint.home.clone(), hint.keys))
+        .collect();
+    condition.has_open_handoff = report.handoff_open > 0;
+    condition
 }
 
 /// Returns why the other members could not cover for `stopping`, or why it might not start again.
@@ -163,6 +163,7 @@ fn health_obstacles(survey: &Survey, check: &StopCheck, stopping: &str) -> Vec<S
     if !check.members.contains_key(stopping) {
         return Vec::new();
     }
+
     let remains = |name: &String| name != stopping && check.members.contains_key(name);
     let mut obstacles = Vec::new();
     for NodeSurvey { name, report, .. } in &survey.nodes {
@@ -172,13 +173,10 @@ fn health_obstacles(survey: &Survey, check: &StopCheck, stopping: &str) -> Vec<S
                 obstacles.push(failed.describe(name));
             }
         }
+
         // A running member can owe its quorum to the one that stops.
-        for peer in report
-            .suspected
-            .iter()
-            .filter(|peer| remains(name) && remains(peer))
-        {
-            if check.members[peer].is_ok() {
+        for peer in &report.suspected {
+            if remains(name) && remains(peer) && check.members[peer].is_ok() {
                 obstacles.push(format!("{name} gets no answer from {peer}"));
             }
         }
@@ -186,15 +184,25 @@ fn health_obstacles(survey: &Survey, check: &StopCheck, stopping: &str) -> Vec<S
     obstacles
 }
 
-/// Counts the `nodes` that do not respond at their announced address. A node that is opening its store has no
-/// report either, but it responds and is worth waiting for.
-async fn count_silent(client: &Client, nodes: impl Iterator<Item = &NodeSurvey>) -> usize {
-    let mut count = 0;
-    for node in nodes.filter(|node| node.report.is_none()) {
-        match client.other_node(node.http.as_deref().unwrap_or_default()) {
-            Ok(other) if other.send_empty(Method::GET, "/health").await.is_ok() => {}
-            _ => count += 1,
+/// Returns whether a member other than `stopping` does not respond at all. A node that is opening its store
+/// has no report either, but it responds and is worth waiting for.
+async fn is_another_down(client: &Client, survey: &Survey, check: &StopCheck, stopping: &str) -> bool {
+    let mut silent = 0;
+    for node in &survey.nodes {
+        let is_other_member = node.name != stopping && check.members.contains_key(&node.name);
+        if is_other_member && node.report.is_none() && !responds(client, node).await {
+            silent += 1;
         }
     }
-    count
+
+    // Each unidentified node may be one of these members, at an address that it has not announced.
+    silent > survey.unidentified
+}
+
+/// Returns whether anything responds at the address that `node` has announced.
+async fn responds(client: &Client, node: &NodeSurvey) -> bool {
+    match client.other_node(node.http.as_deref().unwrap_or_default()) {
+        Ok(other) => other.send_empty(Method::GET, "/health").await.is_ok(),
+        Err(_) => false,
+    }
 }

@@ -1,6 +1,7 @@
+//! The text that the `cartwheel cluster` commands print.
+
 use cartwheel_node::{
-    AdminAnswer, ChangeKind, ChangeReport, ClusterReport, MemberReport, PlanReport, Report, RingReport,
-    TransferReport,
+    AdminAnswer, ChangeKind, ChangeReport, ClusterReport, PlanReport, Report, RingReport, TransferReport,
 };
 
 use super::space;
@@ -14,47 +15,10 @@ const OWNERS_PER_LINE: usize = 8;
 
 pub fn status(report: &ClusterStatus) -> String {
     let cluster = &report.cluster;
-    let mut table = Table::new([
-        "node", "status", "seen", "owns", "weight", "zone", "peer", "http", "https", "health",
-    ]);
-    for member in &cluster.members {
-        let MemberReport {
-            name,
-            status,
-            seen,
-            owns,
-            owns_next,
-            weight,
-            zone,
-            peer,
-            http,
-            https,
-            ..
-        } = member;
-        let owns = if owns == owns_next {
-            owns.to_string()
-        } else {
-            format!("{owns} -> {owns_next}")
-        };
-        let peer = peer.as_deref().unwrap_or("-");
-        let [http, https] = [http, https].map(|address| address_cell(member, address.as_deref()));
-        let health = report.health_cell(member);
-        table.row(&[
-            name,
-            status,
-            seen,
-            &owns,
-            weight,
-            &or_dash(zone),
-            &peer,
-            &http,
-            &https,
-            &health,
-        ]);
-    }
-    let mut lines = vec![headline(cluster), table.to_string()];
+    let mut lines = vec![headline(cluster), member_table(report).to_string()];
     lines.extend(report.backup_line());
     lines.extend(report.health_lines());
+
     let with_old_ring: Vec<&str> = active_members(cluster)
         .filter(|member| !member.knows_ring)
         .map(|member| member.name.as_str())
@@ -65,21 +29,47 @@ pub fn status(report: &ClusterStatus) -> String {
             with_old_ring.join(" ")
         ));
     }
-    let joining = cluster.members.iter().filter(|member| member.status == "joining");
-    let waiting = joining.filter(|member| !is_staged(cluster, &member.name));
-    lines.extend(waiting.map(|member| {
+
+    for member in &cluster.members {
         let name = &member.name;
-        let join = next_command(&format!("cluster join {}", quoted(name)));
-        format!("{name} is waiting to join: {join}")
-    }));
+        if member.status == "joining" && !is_staged(cluster, name) {
+            let join = next_command(&format!("cluster join {}", quoted(name)));
+            lines.push(format!("{name} is waiting to join: {join}"));
+        }
+    }
+
     if !cluster.staged.is_empty() {
         lines.push(staged_changes(&cluster.staged));
-        lines.push(format!(
-            "to see what would move: {}",
-            next_command("cluster plan")
-        ));
+        let plan = next_command("cluster plan");
+        lines.push(format!("to see what would move: {plan}"));
     }
     lines.join("\n")
+}
+
+fn member_table(report: &ClusterStatus) -> Table {
+    let mut table = Table::new([
+        "node", "status", "seen", "owns", "weight", "zone", "peer", "http", "https", "health",
+    ]);
+    for member in &report.cluster.members {
+        let owns = if member.owns == member.owns_next {
+            member.owns.to_string()
+        } else {
+            format!("{} -> {}", member.owns, member.owns_next)
+        };
+        table.row(&[
+            &member.name,
+            &member.status,
+            &member.seen,
+            &owns,
+            &member.weight,
+            &or_dash(&member.zone),
+            &member.peer.as_deref().unwrap_or("-"),
+            &address_cell(member, member.http.as_deref()),
+            &address_cell(member, member.https.as_deref()),
+            &report.health_cell(member),
+        ]);
+    }
+    table
 }
 
 fn is_staged(cluster: &ClusterReport, name: &str) -> bool {
@@ -94,41 +84,36 @@ fn or_dash(text: &str) -> &str {
 }
 
 pub fn headline(cluster: &ClusterReport) -> String {
-    let ClusterReport {
-        cluster: name,
-        node,
-        ring,
-        ..
-    } = cluster;
-    let RingReport {
-        epoch,
-        fingerprint,
-        phase,
-        n,
-        next_n,
-        owners,
-        ..
-    } = ring;
-    let short = fingerprint.get(..8).unwrap_or(fingerprint);
-    let TransferReport { all, done } = cluster.transfers;
-    let progress = if all == 0 {
-        String::new()
-    } else {
-        format!(" ({done} of {all} transfers done)")
-    };
-    let raised = next_n.map(|next| format!(" -> {next}")).unwrap_or_default();
-    let shape = format!("{} partitions, n = {n}{raised}", owners.len());
+    let ring = &cluster.ring;
+    let fingerprint = ring.fingerprint.get(..8).unwrap_or(&ring.fingerprint);
+    let state = ring_state(cluster);
+
+    let mut shape = format!("{} partitions, n = {}", ring.owners.len(), ring.n);
+    if let Some(next) = ring.next_n {
+        shape += &format!(" -> {next}");
+    }
+    format!(
+        "cluster {}, as {} sees it: epoch {} ({fingerprint}), {state}; {shape}",
+        cluster.cluster, cluster.node, ring.epoch
+    )
+}
+
+fn ring_state(cluster: &ClusterReport) -> String {
+    let phase = &cluster.ring.phase;
     let recovering: Vec<&str> = cluster
         .members
         .iter()
         .filter(|member| member.recovering)
         .map(|member| member.name.as_str())
         .collect();
-    let state = match phase.as_str() {
-        "settled" if !recovering.is_empty() => format!("recovering the data of {}", recovering.join(" ")),
-        _ => format!("{phase}{progress}"),
-    };
-    format!("cluster {name}, as {node} sees it: epoch {epoch} ({short}), {state}; {shape}")
+    if *phase == "settled" && !recovering.is_empty() {
+        return format!("recovering the data of {}", recovering.join(" "));
+    }
+
+    match cluster.transfers {
+        TransferReport { all: 0, .. } => phase.to_string(),
+        TransferReport { all, done } => format!("{phase} ({done} of {all} transfers done)"),
+    }
 }
 
 fn staged_changes(changes: &[ChangeReport]) -> String {
@@ -145,6 +130,7 @@ fn staged_change(change: &ChangeReport) -> String {
     let zone = zone.map(|zone| format!(", zone {zone}")).unwrap_or_default();
     let weight = change.weight.unwrap_or(1);
     let with = change.with.as_deref().unwrap_or("?");
+
     match change.change {
         ChangeKind::Join => format!("{node} joins, weight {weight}{zone}"),
         ChangeKind::Set => format!("{node} gets weight {weight}{zone}"),
@@ -160,6 +146,7 @@ pub fn plan(plan: &PlanReport, warnings: &[String]) -> String {
     if !plan.changes.is_empty() {
         lines.push(staged_changes(&plan.changes));
     }
+
     let mut balance = Table::new(["node", "owns", "then", "fetches"]);
     for node in &plan.balance {
         balance.row(&[&node.node, &node.before, &node.after, &node.fetches]);
@@ -171,6 +158,7 @@ pub fn plan(plan: &PlanReport, warnings: &[String]) -> String {
         counted(plan.copies, "partition replica")
     ));
     lines.extend(space::of_plan(&plan.space));
+
     if plan.restarts {
         lines.push("the change in progress restarts with these nodes".to_owned());
     }
@@ -181,24 +169,24 @@ pub fn plan(plan: &PlanReport, warnings: &[String]) -> String {
             "warning: every home of {partitions} is declared dead, so data can be lost"
         ));
     }
-    lines.extend(
-        plan.n
-            .map(|n| format!("n is raised to {n}, and cannot be lowered again")),
-    );
+    if let Some(n) = plan.n {
+        lines.push(format!("n is raised to {n}, and cannot be lowered again"));
+    }
+
     lines.push(format!("plan {}", plan.plan));
     lines.join("\n")
 }
 
 pub fn admin_response(response: &AdminAnswer, warnings: &[String]) -> String {
     let mut staged = staged_changes(&response.staged).trim_end().to_owned();
-    staged.extend(response.staged_n.map(|n| format!("\n  n is raised to {n}")));
+    if let Some(n) = response.staged_n {
+        staged += &format!("\n  n is raised to {n}");
+    }
+
     match (&response.plan, &response.problem) {
         (Some(planned), _) => {
-            format!(
-                "{}\ncommit it: {}",
-                plan(planned, warnings),
-                next_command("cluster commit")
-            )
+            let commit = next_command("cluster commit");
+            format!("{}\ncommit it: {commit}", plan(planned, warnings))
         }
         (None, Some(problem)) => format!(
             "{staged}\nthese changes cannot be committed: {}\n\
@@ -214,44 +202,41 @@ pub fn admin_response(response: &AdminAnswer, warnings: &[String]) -> String {
 }
 
 pub fn ring(cluster: &ClusterReport) -> String {
-    let RingReport {
-        owners, next_owners, ..
-    } = &cluster.ring;
-    let cell = |partition: usize| match next_owners.as_ref().map(|next| &next[partition]) {
-        Some(next) if *next != owners[partition] => format!("{}->{next}", owners[partition]),
-        _ => owners[partition].clone(),
-    };
-    let width = (0..owners.len())
-        .map(|partition| cell(partition).chars().count())
-        .max()
-        .unwrap_or(0);
     let mut lines = vec![headline(cluster)];
-    for first in (0..owners.len()).step_by(OWNERS_PER_LINE) {
-        let line = (first..owners.len().min(first + OWNERS_PER_LINE))
-            .map(|partition| format!("{:<width$}", cell(partition)));
-        lines.push(format!(
-            "{first:>5}  {}",
-            line.collect::<Vec<_>>().join("  ").trim_end()
-        ));
+
+    let cells: Vec<String> = (0..cluster.ring.owners.len())
+        .map(|partition| owner_cell(&cluster.ring, partition))
+        .collect();
+    let width = cells.iter().map(|cell| cell.chars().count()).max().unwrap_or(0);
+    for (index, row) in cells.chunks(OWNERS_PER_LINE).enumerate() {
+        let first = index * OWNERS_PER_LINE;
+        let padded: Vec<_> = row.iter().map(|cell| format!("{cell:<width$}")).collect();
+        lines.push(format!("{first:>5}  {}", padded.join("  ").trim_end()));
     }
+
     let mut zones = Table::new(["node", "zone", "weight", "owns", "then"]);
-    for member in cluster
-        .members
-        .iter()
-        .filter(|member| member.owns + member.owns_next > 0)
-    {
-        let MemberReport {
-            name,
-            zone,
-            weight,
-            owns,
-            owns_next,
-            ..
-        } = member;
-        zones.row(&[name, &or_dash(zone), weight, owns, owns_next]);
+    for member in &cluster.members {
+        if member.owns + member.owns_next > 0 {
+            zones.row(&[
+                &member.name,
+                &or_dash(&member.zone),
+                &member.weight,
+                &member.owns,
+                &member.owns_next,
+            ]);
+        }
     }
     lines.push(zones.to_string());
     lines.join("\n")
+}
+
+/// Returns the owner of `partition`, as `n1->n4` if the current change moves it.
+fn owner_cell(ring: &RingReport, partition: usize) -> String {
+    let owner = &ring.owners[partition];
+    match &ring.next_owners {
+        Some(next) if next[partition] != *owner => format!("{owner}->{}", next[partition]),
+        _ => owner.clone(),
+    }
 }
 
 pub fn hints(survey: &Survey) -> String {
@@ -261,6 +246,7 @@ pub fn hints(survey: &Survey) -> String {
             table.row(&[&node.name, &hint.home, &hint.keys, &hint.bytes]);
         }
     }
+
     let found = if table.is_empty() {
         "no node stores any hints".to_owned()
     } else {

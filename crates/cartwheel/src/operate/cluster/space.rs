@@ -12,6 +12,7 @@ pub fn of_plan(reports: &[SpaceReport]) -> Vec<String> {
     if reports.is_empty() {
         return vec!["whether the data fits is unknown: this node runs an earlier release".to_owned()];
     }
+
     let mut table = Table::new(["node", "data", "needs", "then", "capacity", "free"]);
     for SpaceReport {
         node, disk, estimate, ..
@@ -26,11 +27,12 @@ pub fn of_plan(reports: &[SpaceReport]) -> Vec<String> {
             &bytes(disk.map(|disk| disk.free_bytes)),
         ]);
     }
-    let warnings = reports
-        .iter()
-        .filter_map(warning)
-        .map(|warning| format!("warning: {warning}"));
-    [table.to_string()].into_iter().chain(warnings).collect()
+
+    let mut lines = vec![table.to_string()];
+    for warning in reports.iter().filter_map(warning) {
+        lines.push(format!("warning: {warning}"));
+    }
+    lines
 }
 
 /// Returns `None` if the data is known to fit.
@@ -39,6 +41,7 @@ pub fn warning(report: &SpaceReport) -> Option<String> {
     let peak = bytes(report.estimate.map(|estimate| estimate.peak_bytes));
     let capacity = bytes(report.disk.map(|disk| disk.capacity_bytes));
     let sizes = format!("it needs about {peak}, and has space for {capacity}");
+
     match report.fit() {
         Fit::Fits => None,
         Fit::NearlyFull => Some(format!("the disk of {node} will be nearly full: {sizes}")),

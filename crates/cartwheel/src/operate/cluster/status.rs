@@ -37,26 +37,26 @@ pub async fn run(client: &Client, json: bool) -> Result<ExitCode> {
     } else {
         client.decode(&response)?
     };
-    print_result(
-        json,
-        &ClusterStatus {
-            cluster,
-            health,
-            backed_up_at: backups.unwrap_or_default(),
-        },
-        show::status,
-    )
+
+    let status = ClusterStatus {
+        cluster,
+        health,
+        backed_up_at: backups.unwrap_or_default(),
+    };
+    print_result(json, &status, show::status)
 }
 
 impl ClusterStatus {
     /// Returns the age of the oldest of the members' last backups, unless no member has reported one.
     pub fn backup_line(&self) -> Option<String> {
+        // A member without a backup reports 0, which only counts if no member has one.
         let times = self.backed_up_at.values().flatten();
         let oldest = times.clone().filter(|time| **time > 0).min().or(times.min())?;
         let mut line = match oldest {
             0 => "last backup: none (see `cartwheel backup create`)".to_owned(),
             _ => format!("last backup: {}", age(oldest.saturating_mul(1_000))),
         };
+
         for (name, time) in &self.backed_up_at {
             match time {
                 None => line += &format!("; unknown for {name}"),

@@ -7,8 +7,8 @@ use std::process::ExitCode;
 use std::time::{Duration, Instant};
 
 use anyhow::Result;
-use cartwheel_node::MemberReport;
 use cartwheel_node::capacity::{Fit, SpaceReport};
+use cartwheel_node::{MemberReport, Report, RingReport};
 use indicatif::{MultiProgress, ProgressBar};
 use serde::Serialize;
 
@@ -45,6 +45,36 @@ struct NodeTransfers {
     progress: Progress,
 }
 
+impl NodeTransfers {
+    fn new(node: &NodeSurvey, survey: &Survey, space: &[SpaceReport], rates: &Rates) -> Self {
+        let member = survey.member(&node.name);
+        let transfers = member.map(|member| member.transfers).unwrap_or_default();
+        let progress = match space.iter().find(|space| space.node == node.name) {
+            Some(space) => Progress::new(space, rates.bytes_per_second(&node.name)),
+            None => Progress::default(),
+        };
+
+        let report = node.report.as_ref();
+        Self {
+            node: node.name.clone(),
+            status: member.map(|member| member.status.clone()).unwrap_or_default(),
+            fetched: transfers.done,
+            to_fetch: transfers.all,
+            fetches: report.map_or(0, |report| report.fetches),
+            handoff_open: report.map_or(0, |report| report.handoff_open),
+            records_given: report.map_or(0, |report| report.records_given),
+            background_rate: report.and_then(|report| Some(report.background?.rate)),
+            silent: node.silent.clone(),
+            is_idle: report.is_none_or(is_idle),
+            progress,
+        }
+    }
+}
+
+fn is_idle(report: &Report) -> bool {
+    report.fetches == 0 && report.handoff_open == 0 && (report.membership_idle || !report.serves)
+}
+
 #[derive(Clone, Debug, PartialEq, Eq, Serialize)]
 struct Transfers {
     phase: String,
@@ -60,35 +90,17 @@ impl Transfers {
     fn from_survey(survey: &Survey, rates: &Rates) -> Self {
         let cluster = &survey.cluster;
         let space = progress::space(survey);
-        let node_transfers = |node: &NodeSurvey| {
-            let member = cluster.members.iter().find(|member| member.name == node.name);
-            let transfers = member.map(|member| member.transfers).unwrap_or_default();
-            let report = node.report.as_ref();
-            let own_space = space.iter().find(|space| space.node == node.name);
-            let progress = own_space.map(|space| Progress::new(space, rates.bytes_per_second(&node.name)));
-            NodeTransfers {
-                progress: progress.unwrap_or_default(),
-                node: node.name.clone(),
-                status: member.map(|member| member.status.clone()).unwrap_or_default(),
-                fetched: transfers.done,
-                to_fetch: transfers.all,
-                fetches: report.map_or(0, |report| report.fetches),
-                handoff_open: report.map_or(0, |report| report.handoff_open),
-                records_given: report.map_or(0, |report| report.records_given),
-                background_rate: report.and_then(|report| Some(report.background?.rate)),
-                silent: node.silent.clone(),
-                is_idle: report.is_none_or(|report| {
-                    report.fetches == 0
-                        && report.handoff_open == 0
-                        && (report.membership_idle || !report.serves)
-                }),
-            }
-        };
-        let nodes: Vec<_> = survey.nodes.iter().map(node_transfers).collect();
+        let nodes: Vec<_> = survey
+            .nodes
+            .iter()
+            .map(|node| NodeTransfers::new(node, survey, &space, rates))
+            .collect();
+
         let mut waits = waits_for(survey, &nodes);
         if !waits.is_empty() {
             waits.extend(lack_of_space(survey, &space));
         }
+
         Self {
             phase: cluster.ring.phase.clone(),
             epoch: cluster.ring.epoch,
@@ -103,7 +115,8 @@ impl Transfers {
         self.phase == "settled" && self.waits_for.is_empty()
     }
 
-    fn unasked(&self) -> impl Iterator<Item = (&String, &String)> {
+    /// Returns the members that this command could not query, with the reasons.
+    fn silent_members(&self) -> impl Iterator<Item = (&String, &String)> {
         let members = self.nodes.iter().filter(|node| node.status != "joining");
         members.filter_map(|node| Some((&node.node, node.silent.as_ref()?)))
     }
@@ -115,64 +128,77 @@ impl Transfers {
     fn handoff_open(&self) -> usize {
         self.nodes.iter().map(|node| node.handoff_open).sum()
     }
+
+    /// Returns the line that `--watch` prints if there is no terminal for progress bars.
+    fn log_line(&self) -> String {
+        let open = counted(self.handoff_open(), "partition");
+        let mut line = format!(
+            "epoch {}, {}: {}/{} transfers, {open} to scan",
+            self.epoch, self.phase, self.done, self.all
+        );
+        for sentence in self.progress().sentence().iter().chain(&self.waits_for) {
+            line += &format!("; {sentence}");
+        }
+        line
+    }
 }
 
 fn waits_for(survey: &Survey, nodes: &[NodeTransfers]) -> Vec<String> {
-    let ring = &survey.cluster.ring;
-    let wait = |member: &MemberReport| {
-        let name = &member.name;
-        let node = nodes.iter().find(|node| node.node == member.name)?;
-        // A member that this command cannot reach may still be running, in which case the other members see
-        // it as alive.
-        let is_missing = node.silent.is_some() && !["alive", "self"].contains(&member.seen.as_str());
-        let alternative = if ring.phase == "copying" {
-            ", or `cancel` the change"
-        } else {
-            ""
-        };
-        Some(if is_missing {
-            format!(
-                "{name} does not answer: start it{alternative}; if it is dead, `remove` it and `commit`, \
-                 which loses any writes that only it has"
-            )
-        } else if member.seen == "down" {
-            format!(
-                "{name} is running but unreachable from other members: check the network between \
-                 them{alternative}"
-            )
-        } else if !member.knows_ring {
-            format!("{name} has not confirmed epoch {}", ring.epoch)
-        } else if node.fetched < node.to_fetch {
-            format!(
-                "{name} has fetched {} of {} partitions",
-                node.fetched, node.to_fetch
-            )
-        } else if node.handoff_open > 0 {
-            format!("{name} has {} to scan", counted(node.handoff_open, "partition"))
-        } else if member.status == "leaving" {
-            format!("{name} has not left yet")
-        } else if !node.is_idle {
-            format!("{name} is still working")
-        } else {
-            return None;
-        })
+    active_members(&survey.cluster)
+        .filter_map(|member| next_step(member, nodes, &survey.cluster.ring))
+        .collect()
+}
+
+/// Describes the first thing that `member` has yet to do, if any.
+fn next_step(member: &MemberReport, nodes: &[NodeTransfers], ring: &RingReport) -> Option<String> {
+    let name = &member.name;
+    let node = nodes.iter().find(|node| node.node == member.name)?;
+
+    // A member that this command cannot reach may still be running, in which case the other members see it as
+    // alive.
+    let is_missing = node.silent.is_some() && !["alive", "self"].contains(&member.seen.as_str());
+    let alternative = if ring.phase == "copying" {
+        ", or `cancel` the change"
+    } else {
+        ""
     };
-    active_members(&survey.cluster).filter_map(wait).collect()
+
+    let step = if is_missing {
+        format!(
+            "{name} does not answer: start it{alternative}; if it is dead, `remove` it and `commit`, \
+             which loses any writes that only it has"
+        )
+    } else if member.seen == "down" {
+        format!(
+            "{name} is running but unreachable from other members: check the network between \
+             them{alternative}"
+        )
+    } else if !member.knows_ring {
+        format!("{name} has not confirmed epoch {}", ring.epoch)
+    } else if node.fetched < node.to_fetch {
+        format!(
+            "{name} has fetched {} of {} partitions",
+            node.fetched, node.to_fetch
+        )
+    } else if node.handoff_open > 0 {
+        format!("{name} has {} to scan", counted(node.handoff_open, "partition"))
+    } else if member.status == "leaving" {
+        format!("{name} has not left yet")
+    } else if !node.is_idle {
+        format!("{name} is still working")
+    } else {
+        return None;
+    };
+    Some(step)
 }
 
 /// Lists the disks that are or will be full, followed by the remedies.
 fn lack_of_space(survey: &Survey, space: &[SpaceReport]) -> Vec<String> {
-    let lack = |node: &NodeSurvey| {
-        let disk = node.report.as_ref()?.disk?;
-        if disk.free_bytes < disk.needed_bytes {
-            return Some(format!("the disk of {} is full, so it refuses writes", node.name));
-        }
-        space
-            .iter()
-            .find(|space| space.node == node.name && space.fit() == Fit::TooLarge)
-            .and_then(space::warning)
-    };
-    let mut lines: Vec<String> = survey.nodes.iter().filter_map(lack).collect();
+    let mut lines: Vec<String> = survey
+        .nodes
+        .iter()
+        .filter_map(|node| disk_warning(node, space))
+        .collect();
     if !lines.is_empty() && survey.cluster.ring.phase == "copying" {
         lines.push(
             "to get more space: enlarge these disks, `join` another node and `commit`, or `cancel` the change"
@@ -182,39 +208,45 @@ fn lack_of_space(survey: &Survey, space: &[SpaceReport]) -> Vec<String> {
     lines
 }
 
-pub async fn run(client: &Client, watch: bool, json: bool) -> Result<ExitCode> {
-    if watch {
-        let last = wait_until_finished(client).await?;
-        return print_result(json, &last, |_| {
-            let unasked = last.unasked().map(|(name, why)| {
-                format!("\nthe members can reach {name}, but this command could not query it: {why}")
-            });
-            format!(
-                "all transfers have finished; epoch {}{}",
-                last.epoch,
-                String::from_iter(unasked)
-            )
-        });
+fn disk_warning(node: &NodeSurvey, space: &[SpaceReport]) -> Option<String> {
+    let disk = node.report.as_ref()?.disk?;
+    if disk.free_bytes < disk.needed_bytes {
+        return Some(format!("the disk of {} is full, so it refuses writes", node.name));
     }
+
+    let too_large = space
+        .iter()
+        .find(|space| space.node == node.name && space.fit() == Fit::TooLarge)?;
+    space::warning(too_large)
+}
+
+pub async fn watch(client: &Client, json: bool) -> Result<ExitCode> {
+    let last = wait_until_finished(client).await?;
+    print_result(json, &last, |last| {
+        let mut text = format!("all transfers have finished; epoch {}", last.epoch);
+        for (name, why) in last.silent_members() {
+            text += &format!("\nthe members can reach {name}, but this command could not query it: {why}");
+        }
+        text
+    })
+}
+
+pub async fn show_once(client: &Client, json: bool) -> Result<ExitCode> {
     let mut rates = Rates::default();
     let mut survey = sample(client, &mut rates).await?;
-    if survey
-        .nodes
-        .iter()
-        .flat_map(|node| &node.report)
-        .any(|report| report.fetches > 0)
-    {
+
+    // A rate needs two samples.
+    let mut reports = survey.nodes.iter().flat_map(|node| &node.report);
+    if reports.any(|report| report.fetches > 0) {
         tokio::time::sleep(SAMPLE_TIME).await;
         survey = sample(client, &mut rates).await?;
     }
+
     print_result(json, &Transfers::from_survey(&survey, &rates), |transfers| {
         let mut shown = format!("{}\n{}", show::headline(&survey.cluster), table(transfers));
-        shown.extend(
-            transfers
-                .waits_for
-                .iter()
-                .map(|reason| format!("\nwaiting: {reason}")),
-        );
+        for reason in &transfers.waits_for {
+            shown += &format!("\nwaiting: {reason}");
+        }
         show::with_unreachable_nodes(shown, &survey.nodes)
     })
 }
@@ -242,25 +274,18 @@ fn table(transfers: &Transfers) -> Table {
         "rate",
         "time left",
     ]);
+
     for node in transfers.nodes.iter().filter(|node| node.silent.is_none()) {
         let fetched = format!("{}/{}", node.fetched, node.to_fetch);
         let rate = node.background_rate.map_or("-".into(), |rate| rate.to_string());
         let [bytes_fetched, bytes_left, byte_rate, time_left] = node.progress.cells();
-        let NodeTransfers {
-            node,
-            status,
-            fetches,
-            handoff_open,
-            records_given,
-            ..
-        } = node;
         table.row(&[
-            node,
-            status,
+            &node.node,
+            &node.status,
             &fetched,
-            fetches,
-            handoff_open,
-            records_given,
+            &node.fetches,
+            &node.handoff_open,
+            &node.records_given,
             &rate,
             &bytes_fetched,
             &bytes_left,
@@ -269,6 +294,17 @@ fn table(transfers: &Transfers) -> Table {
         ]);
     }
     table
+}
+
+/// The facts whose change justifies a new line of progress. Estimates do not, as they change with every poll.
+#[derive(PartialEq, Eq)]
+struct Milestone {
+    epoch: u64,
+    done: usize,
+    handoff_open: usize,
+    next_steps: Vec<String>,
+    /// Also counts the warnings about space, whose texts contain estimates.
+    waits: usize,
 }
 
 async fn wait_until_finished(client: &Client) -> Result<Transfers> {
@@ -280,37 +316,23 @@ async fn wait_until_finished(client: &Client) -> Result<Transfers> {
         let survey = sample(client, &mut rates).await?;
         let now = Transfers::from_survey(&survey, &rates);
         bars.show(&now);
-        // The estimates change with every poll, so they alone do not justify a new line.
-        let waits = waits_for(&survey, &now.nodes);
-        let state = Some((
-            now.epoch,
-            now.done,
-            now.handoff_open(),
-            waits,
-            now.waits_for.len(),
-        ));
-        if bars.all.is_hidden() && last_printed != state {
-            let Transfers {
-                phase,
-                epoch,
-                all,
-                done,
-                ..
-            } = &now;
-            let open = counted(now.handoff_open(), "partition");
-            let sentences = now
-                .progress()
-                .sentence()
-                .into_iter()
-                .chain(now.waits_for.iter().cloned());
-            let details: String = sentences.map(|sentence| format!("; {sentence}")).collect();
-            print_progress(&format!(
-                "epoch {epoch}, {phase}: {done}/{all} transfers, {open} to scan{details}"
-            ));
-            last_printed = state;
+
+        let milestone = Some(Milestone {
+            epoch: now.epoch,
+            done: now.done,
+            handoff_open: now.handoff_open(),
+            next_steps: waits_for(&survey, &now.nodes),
+            waits: now.waits_for.len(),
+        });
+        if bars.all.is_hidden() && last_printed != milestone {
+            print_progress(&now.log_line());
+            last_printed = milestone;
         }
+
+        // A silent member may have stopped, which the others need some time to detect.
         doubtful_polls = if now.is_finished() { doubtful_polls + 1 } else { 0 };
-        if now.is_finished() && (now.unasked().next().is_none() || doubtful_polls > DOUBTFUL_POLLS_MAX) {
+        let is_certain = now.silent_members().next().is_none() || doubtful_polls > DOUBTFUL_POLLS_MAX;
+        if now.is_finished() && is_certain {
             // Errors are ignored, because the terminal may be gone.
             _ = bars.all.clear();
             return Ok(now);
@@ -348,13 +370,13 @@ impl ProgressBars {
             self.fetches_bar
                 .set_position(self.fetches_bar.length().unwrap_or(0));
         }
-        let left = now
-            .progress()
-            .sentence()
-            .map(|sentence| format!("; {sentence}"))
-            .unwrap_or_default();
-        self.fetches_bar
-            .set_message(format!("epoch {}, {}{left}", now.epoch, now.phase));
+
+        let mut message = format!("epoch {}, {}", now.epoch, now.phase);
+        if let Some(sentence) = now.progress().sentence() {
+            message += &format!("; {sentence}");
+        }
+        self.fetches_bar.set_message(message);
+
         let pending = now.handoff_open() as u64;
         let total = self.handoff_bar.length().unwrap_or(0).max(pending);
         self.handoff_bar.set_message(now.waits_for.join("\n"));

@@ -3,7 +3,7 @@
 use std::process::ExitCode;
 use std::time::{Duration, Instant};
 
-use anyhow::{Context, Result, bail};
+use anyhow::{Result, bail};
 use cartwheel_node::{DiskReport, Report, RoundReport, Rounds};
 use indicatif::{HumanBytes, ProgressBar};
 
@@ -23,17 +23,15 @@ pub async fn scrub(client: &Client, json: bool) -> Result<ExitCode> {
     let Pass {
         node, before, now, ..
     } = run(client, "/cartwheel/scrub", &bar, |disk| disk.scrubs).await?;
+
     let damaged = now.damaged_files.saturating_sub(before.damaged_files) as usize;
+    let checked = HumanBytes(now.scrub_bytes_read);
     print_result(json, &now, |_| match damaged {
-        0 if now.damaged_files > 0 => format!(
-            "{node} checked {} and found no new damage; it repaired {} earlier",
-            HumanBytes(now.scrub_bytes_read),
-            counted(now.damaged_files as usize, "damaged file")
-        ),
-        0 => format!(
-            "{node} checked {} and found no damage",
-            HumanBytes(now.scrub_bytes_read)
-        ),
+        0 if now.damaged_files > 0 => {
+            let repaired = counted(now.damaged_files as usize, "damaged file");
+            format!("{node} checked {checked} and found no new damage; it repaired {repaired} earlier")
+        }
+        0 => format!("{node} checked {checked} and found no damage"),
         _ => format!(
             "{node} found {} and kept what could be read; see its log for details. `{}` waits until it has \
              fetched the rest. If this happens again, replace its disk once `{}` agrees",
@@ -53,6 +51,7 @@ pub async fn compact(client: &Client, json: bool) -> Result<ExitCode> {
         before,
         now,
     } = run(client, "/cartwheel/compact", &bar, |disk| disk.compactions).await?;
+
     let has_failed = match now.last_successful_compaction {
         Some(successful) => successful < number,
         // Earlier releases only show that nothing has changed.
@@ -69,6 +68,7 @@ pub async fn compact(client: &Client, json: bool) -> Result<ExitCode> {
             HumanBytes(now.free_bytes)
         );
     }
+
     // The files also include replaced tables that a reader still holds, and the output of the next merge.
     let [before, after] = [before, now].map(|disk| HumanBytes(disk.data_bytes.unwrap_or(disk.store_bytes)));
     print_result(json, &now, |_| {
@@ -92,27 +92,27 @@ async fn run(
     rounds: fn(&DiskReport) -> Rounds,
 ) -> Result<Pass> {
     let patient = client.patient();
-    let begin = async || patient.post::<RoundReport>(path, &()).await;
-    let status = async |client: &Client| client.get::<Report>("/cartwheel/status").await;
-    let Report { about, disk, .. } = status(&patient).await?;
-    let before = disk.with_context(|| {
-        format!(
-            "{} reports no disk status: its disk is hung or its release is too old",
-            about.node
-        )
-    })?;
-    let node = about.node;
-    let mut opening = (about.store, about.boot);
+    let Report {
+        about: mut known,
+        disk,
+        ..
+    } = status(&patient).await?;
+    let node = known.node.clone();
+    let Some(before) = disk else {
+        bail!("{node} reports no disk status: its disk is hung or its release is too old");
+    };
+
     let mut heard_at = Instant::now();
     let mut is_silence_reported = false;
-    let mut round = begin().await?;
+    let mut round: RoundReport = patient.post(path, &()).await?;
     loop {
         tokio::time::sleep(POLL_INTERVAL).await;
         let (about, disk) = match status(client).await {
             Ok(Report { about, disk, .. }) => (about, disk.unwrap_or_default()),
             Err(error) if heard_at.elapsed() > SILENCE_MAX => return Err(error),
             Err(error) => {
-                if bar.is_hidden() && !std::mem::replace(&mut is_silence_reported, true) {
+                if bar.is_hidden() && !is_silence_reported {
+                    is_silence_reported = true;
                     print_progress(&error);
                     print_progress(&format!(
                         "waiting up to {} minutes for the node, which may be repairing its store",
@@ -134,9 +134,11 @@ async fn run(
         bar.set_message(format!("store size: {}", HumanBytes(disk.store_bytes)));
         bar.set_length(disk.scrub_bytes);
         bar.set_position(disk.scrub_bytes_read);
-        if (&about.store, about.boot) != (&opening.0, opening.1) {
-            round = begin().await?;
-            opening = (about.store, about.boot);
+
+        let is_reopened = about.store != known.store || about.boot != known.boot;
+        if is_reopened {
+            round = patient.post(path, &()).await?;
+            known = about;
         } else if rounds(&disk).ended >= round.number {
             bar.finish_and_clear();
             return Ok(Pass {
@@ -147,4 +149,8 @@ async fn run(
             });
         }
     }
+}
+
+async fn status(client: &Client) -> Result<Report> {
+    client.get("/cartwheel/status").await
 }

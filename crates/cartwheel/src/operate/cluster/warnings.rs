@@ -10,53 +10,56 @@ use crate::common::client::Client;
 pub async fn of_changes(client: &Client, changes: &[ChangeReport]) -> Result<Vec<String>> {
     let members = client.cluster().await?.members;
     let mut warnings = Vec::new();
-    for MemberReport {
-        name, seen, status, ..
-    } in &members
-    {
-        let mut dead = changes
-            .iter()
-            .filter(|change| change.dead || change.change == ChangeKind::Remove);
-        if !dead.any(|change| change.node == *name) {
+    for member in &members {
+        let name = &member.name;
+        if !changes.iter().any(|change| declares_dead(change, name)) {
             continue;
         }
 
-        if ["alive", "self"].contains(&seen.as_str()) {
+        if ["alive", "self"].contains(&member.seen.as_str()) {
             warnings.push(format!(
                 "warning: {name} is alive, and data that only it holds would be lost: `leave`, or `replace` \
                  without `dead`, hands off that data first; `clear` discards the staged changes"
             ));
-        } else if status != "joining" {
+        } else if member.status != "joining" {
             warnings.push(format!(
                 "warning: any writes that only {name} has will be lost; keep its disk if you can"
             ));
         }
     }
+
     warnings.extend(of_emptied_zones(&members, changes));
     Ok(warnings)
+}
+
+fn declares_dead(change: &ChangeReport, member: &str) -> bool {
+    change.node == member && (change.dead || change.change == ChangeKind::Remove)
 }
 
 fn of_emptied_zones(members: &[MemberReport], changes: &[ChangeReport]) -> Vec<String> {
     let members = members.iter().filter(|member| member.status == "member");
     let mut zones: BTreeMap<_, _> = members.map(|member| (&member.name, &member.zone)).collect();
     let before: BTreeSet<_> = zones.values().copied().filter(|zone| !zone.is_empty()).collect();
-    for ChangeReport {
-        node, change, zone, ..
-    } in changes
-    {
-        match change {
-            ChangeKind::Leave | ChangeKind::Remove => _ = zones.remove(node),
-            ChangeKind::Join | ChangeKind::Set => zones.extend(zone.as_ref().map(|zone| (node, zone))),
+
+    for change in changes {
+        match change.change {
+            ChangeKind::Leave | ChangeKind::Remove => {
+                zones.remove(&change.node);
+            }
+            ChangeKind::Join | ChangeKind::Set => {
+                if let Some(zone) = &change.zone {
+                    zones.insert(&change.node, zone);
+                }
+            }
             // The replacement inherits the zone.
             ChangeKind::Replace => {}
         }
     }
+
     let after: BTreeSet<_> = zones.into_values().collect();
-    let describe = |zone| {
-        format!(
-            "warning: zone {zone} will have no members; zones left: {}",
-            after.len()
-        )
-    };
-    before.difference(&after).map(describe).collect()
+    let left = after.len();
+    before
+        .difference(&after)
+        .map(|zone| format!("warning: zone {zone} will have no members; zones left: {left}"))
+        .collect()
 }

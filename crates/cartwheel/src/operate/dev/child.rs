@@ -16,6 +16,7 @@ use tokio::task::JoinSet;
 use super::node::Node;
 
 const RESPONSE_BYTES_MAX: usize = 4096;
+const POLL_INTERVAL: Duration = Duration::from_millis(50);
 
 pub struct Exit {
     pub index: usize,
@@ -48,9 +49,11 @@ impl Child {
             .stdout(log.try_clone()?)
             .stderr(log)
             .spawn()?;
+
         let ended = || io::Error::other("exited immediately");
         let pid = child.id().ok_or_else(ended)?;
         let input = child.stdin.take().ok_or_else(ended)?;
+
         exits.spawn(async move {
             let description = match child.wait().await {
                 Ok(status) => format!("exited with {status}"),
@@ -77,15 +80,15 @@ impl Child {
 pub async fn wait_until_ready(http: SocketAddr, timeout: Duration) -> Result<()> {
     let deadline = Instant::now() + timeout;
     loop {
-        let response = cartwheel_http::get(http, "/ready", RESPONSE_BYTES_MAX).await;
-        if response.is_ok_and(|response| {
-            response.status().is_success() || ErrorCode::of_response(&response) != ErrorCode::Starting
-        }) {
+        if let Ok(response) = cartwheel_http::get(http, "/ready", RESPONSE_BYTES_MAX).await
+            && (response.status().is_success() || ErrorCode::of_response(&response) != ErrorCode::Starting)
+        {
             return Ok(());
         }
+
         if Instant::now() >= deadline {
             bail!("is not responding at http://{http}/ready");
         }
-        tokio::time::sleep(Duration::from_millis(50)).await;
+        tokio::time::sleep(POLL_INTERVAL).await;
     }
 }

@@ -22,16 +22,15 @@ const NODES_MAX: u16 = 64;
 pub fn prepare(dir: &Path, nodes: Option<u16>, http_port: Option<u16>, with_tls: bool) -> Result<Vec<Node>> {
     let existing = count_nodes(dir);
     let with_tls = with_tls || tls::has_tls(dir);
-    if let Some(nodes) = nodes.filter(|nodes| existing != 0 && existing != *nodes) {
+    if let Some(nodes) = nodes
+        && existing != 0
+        && existing != nodes
+    {
         let advice = "omit --nodes, add nodes with `cartwheel dev add`, or use another directory";
-        return Err(refusal(
-            dir,
-            &format!(
-                "holds {}, not {nodes}; {advice}",
-                counted(existing.into(), "node")
-            ),
-        ));
+        let existing = counted(existing.into(), "node");
+        return Err(refusal(dir, &format!("holds {existing}, not {nodes}; {advice}")));
     }
+
     let count = if existing == 0 {
         nodes.unwrap_or(NODES_DEFAULT)
     } else {
@@ -45,33 +44,12 @@ pub fn prepare(dir: &Path, nodes: Option<u16>, http_port: Option<u16>, with_tls:
     let mut nodes = (0..count)
         .map(|index| Node::new(dir, index, http_port))
         .collect::<Result<Vec<_>, _>>()?;
-    // Write nothing while a node is running, because its addresses would no longer match its configuration.
-    if let Some(node) = nodes.iter().find(|node| node.is_running()) {
-        let why = format!(
-            "{} is running; stop the nodes there first, or use another directory",
-            node.name
-        );
-        return Err(refusal(dir, &why));
-    }
-    // The node would refuse by itself, but by then those that await their restore would have started empty.
-    for node in nodes.iter().filter(|node| node.config.exists()) {
-        Store::check_no_unfinished_restore(&load(&node.config)?.data)?;
-    }
-    // Otherwise another cluster's nodes would respond in place of those that cannot start.
-    if let Some(address) = nodes
-        .iter()
-        .flat_map(|node| [node.http, node.pb, node.peer])
-        .find(is_in_use)
-    {
-        bail!(
-            "{address} is in use, perhaps by another `cartwheel dev`; stop that program, or choose \
-             other ports with --http-port"
-        );
-    }
+    check_can_start(dir, &nodes)?;
+
     if with_tls {
-        nodes
-            .iter_mut()
-            .try_for_each(|node| tls::create_certificate(dir, node))?;
+        for node in &mut nodes {
+            tls::create_certificate(dir, node)?;
+        }
     }
     for node in &nodes {
         let config = if node.config.exists() {
@@ -82,6 +60,32 @@ pub fn prepare(dir: &Path, nodes: Option<u16>, http_port: Option<u16>, with_tls:
         node.write_config(config)?;
     }
     Ok(nodes)
+}
+
+fn check_can_start(dir: &Path, nodes: &[Node]) -> Result<()> {
+    // Write nothing while a node is running, because its addresses would no longer match its configuration.
+    if let Some(node) = nodes.iter().find(|node| node.is_running()) {
+        let why = format!(
+            "{} is running; stop the nodes there first, or use another directory",
+            node.name
+        );
+        return Err(refusal(dir, &why));
+    }
+
+    // The node would refuse by itself, but by then those that await their restore would have started empty.
+    for node in nodes.iter().filter(|node| node.config.exists()) {
+        Store::check_no_unfinished_restore(&load(&node.config)?.data)?;
+    }
+
+    // Otherwise another cluster's nodes would respond in place of those that cannot start.
+    let mut addresses = nodes.iter().flat_map(|node| [node.http, node.pb, node.peer]);
+    if let Some(address) = addresses.find(is_in_use) {
+        bail!(
+            "{address} is in use, perhaps by another `cartwheel dev`; stop that program, or choose \
+             other ports with --http-port"
+        );
+    }
+    Ok(())
 }
 
 fn refusal(dir: &Path, why: &str) -> Error {
@@ -116,6 +120,7 @@ pub fn add(dir: &Path) -> Result<(Node, SocketAddr)> {
         );
         return Err(refusal(dir, &why));
     }
+
     let file = load(&first)?;
     let http = file.http;
     let mut node = Node::new(dir, existing, http.port())?;
@@ -127,11 +132,13 @@ pub fn add(dir: &Path) -> Result<(Node, SocketAddr)> {
         peer: node.peer,
         ..file.relative_to(first.parent().unwrap_or(Path::new("")))
     };
+
     if tls::has_tls(dir) {
         tls::create_certificate(dir, &mut node)?;
     }
     let security = added.security.clone();
     node.write_config(added)?;
+
     // The path is relative if the file is in the directory of the first node. The new node then needs a copy.
     if let Some(name) = security.filter(|name| name.is_relative()) {
         let from = first.with_file_name(&name);

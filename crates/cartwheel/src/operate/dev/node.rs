@@ -15,6 +15,24 @@ const PORT_STEP: u16 = 10;
 /// How far a node's protocol buffers port is below its HTTP port. As in Riak, the defaults are 8087 and 8098.
 const PB_OFFSET: u16 = 11;
 
+struct Ports {
+    http: u16,
+    pb: u16,
+    peer: u16,
+}
+
+impl Ports {
+    /// Returns the ports of the node at `index`, or `None` if one would be out of range.
+    fn new(index: u16, first_http: u16) -> Option<Self> {
+        let http = first_http.checked_add(index.checked_mul(PORT_STEP)?)?;
+        Some(Self {
+            http,
+            pb: http.checked_sub(PB_OFFSET)?,
+            peer: http.checked_add(1)?,
+        })
+    }
+}
+
 pub struct Node {
     pub name: String,
     pub http: SocketAddr,
@@ -27,11 +45,7 @@ pub struct Node {
 
 impl Node {
     pub fn new(dir: &Path, index: u16, http_port: u16) -> Result<Self> {
-        let port = index
-            .checked_mul(PORT_STEP)
-            .and_then(|offset| http_port.checked_add(offset));
-        let ports = port.and_then(|http| Some((http.checked_sub(PB_OFFSET)?, http, http.checked_add(1)?)));
-        let (pb, http, peer) = ports.with_context(|| {
+        let Ports { http, pb, peer } = Ports::new(index, http_port).with_context(|| {
             format!(
                 "--http-port {http_port}: the port must be at least {} and leave room for node {} \
                  (steps of {PORT_STEP})",
@@ -39,6 +53,7 @@ impl Node {
                 index + 1
             )
         })?;
+
         let local = |port| SocketAddr::from((Ipv4Addr::LOCALHOST, port));
         let config = config_path(dir, index + 1);
         Ok(Self {
@@ -58,6 +73,7 @@ impl Node {
             .map(|node| Member::new(node.name.clone(), node.peer))
             .collect();
         let n = u8::try_from(members.len()).unwrap_or(u8::MAX).min(3);
+
         let file = ConfigFile::new("dev".to_owned(), self.name.clone(), self.http, self.peer, members);
         ConfigFile {
             n,
@@ -71,12 +87,14 @@ impl Node {
     pub fn updated_config(&self, nodes: &[Self]) -> Result<ConfigFile> {
         // Keep the paths in the file relative.
         let mut config = load(&self.config)?.relative_to(self.dir());
+
         // The list of founding members never changes, so nodes that were added later are not in it.
         for member in &mut config.members {
             if let Some(node) = nodes.iter().find(|node| node.name == member.name) {
                 member.peer = node.peer.into();
             }
         }
+
         Ok(ConfigFile {
             http: self.http,
             pb: Some(self.pb),
@@ -86,14 +104,15 @@ impl Node {
     }
 
     pub fn write_config(&self, config: ConfigFile) -> Result<()> {
-        let io_error = |error: std::io::Error| anyhow!("{}: {error}", self.config.display());
         let config = if self.https.is_some() {
             self.with_tls(config)
         } else {
             config
         };
         let text = toml::to_string(&config)?;
-        create_private_directory(self.dir()).map_err(io_error)?;
+
+        create_private_directory(self.dir())
+            .map_err(|error| anyhow!("{}: {error}", self.config.display()))?;
         match fs::read_to_string(&self.config) {
             Ok(old) if old == text => Ok(()),
             _ => files::fill(&self.config, Readers::Owner, |out| out.write_all(text.as_bytes())),

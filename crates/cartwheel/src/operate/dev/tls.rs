@@ -25,14 +25,15 @@ pub fn create_certificate(dir: &Path, node: &mut Node) -> Result<()> {
     if node.dir().join(format!("{}.pem", node.name)).exists() {
         return Ok(());
     }
+
     // Do this first, because the calls below would create missing directories readable by other users.
     create_private_directory(node.dir()).map_err(|error| anyhow!("{}: {error}", node.dir().display()))?;
     if !has_tls(dir) {
         Authority::make(&dir.join("tls"), AUTHORITY_DAYS)?;
     }
+
     let hosts = ["localhost", "127.0.0.1", "::1"].map(str::to_owned);
     let authority = Authority::open(&dir.join("tls"))?;
-    authority
-        .issue(&node.name, Some(&hosts), CERTIFICATE_DAYS, node.dir())
-        .map(drop)
+    authority.issue(&node.name, Some(&hosts), CERTIFICATE_DAYS, node.dir())?;
+    Ok(())
 }

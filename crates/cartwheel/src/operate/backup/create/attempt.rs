@@ -86,11 +86,10 @@ impl Attempt {
         }
 
         let mut downloads = BTreeMap::new();
-        for (name, member) in manifest
-            .members
-            .iter_mut()
-            .filter(|(_, member)| member.copied.is_none())
-        {
+        for (name, member) in &mut manifest.members {
+            if member.copied.is_some() {
+                continue;
+            }
             match reopen_download(dir, name, sources) {
                 Some(download) => _ = downloads.insert(name.clone(), download),
                 None => member.late = true,
@@ -236,11 +235,10 @@ impl Attempt {
                 name: name.to_owned(),
                 why,
             },
-            error => anyhow!(
-                "cannot write {}: {error}",
-                member_folder(&self.dir, name).display()
-            )
-            .into(),
+            error => {
+                let folder = member_folder(&self.dir, name);
+                Interruption::Local(anyhow!("cannot write {}: {error}", folder.display()))
+            }
         }
     }
 }

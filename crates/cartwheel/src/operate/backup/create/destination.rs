@@ -4,7 +4,7 @@ use std::fs::{self, File};
 use std::num::NonZeroUsize;
 use std::path::{Path, PathBuf};
 
-use anyhow::{Result, anyhow, bail};
+use anyhow::{Result, bail};
 use cartwheel_store::create_private_directory;
 
 use super::attempt::Attempt;
@@ -60,6 +60,7 @@ impl Destination {
                 );
             }
         }
+
         Ok(Self {
             dir: dir.to_owned(),
             keep,
@@ -69,7 +70,7 @@ impl Destination {
         })
     }
 
-    /// Returns the attempt of this occasion if it can be resumed, and otherwise a new one.
+    /// Returns a recent attempt if it can be resumed, and otherwise a new one.
     pub fn open(&mut self, sources: &Sources, meter: &Meter) -> Result<Attempt> {
         if self.lock.is_none() {
             self.lock = Some(create_and_lock(&self.dir)?);
@@ -124,11 +125,7 @@ impl Destination {
             bail!("{dir} is a backup of another cluster; name a new folder");
         }
         if earlier.state() == State::Usable {
-            let kind = if earlier.missing().is_empty() {
-                "complete"
-            } else {
-                "usable"
-            };
+            let kind = earlier.complete_or_usable();
             bail!("{dir} is already a {kind} backup; name a new folder");
         }
         if earlier.state() == State::Damaged {
@@ -157,14 +154,13 @@ impl Destination {
 
     /// Moves an attempt out of the way, because its finished members may have the last copies of old values.
     fn set_aside(&mut self, earlier: &Manifest) -> Result<PathBuf> {
-        let refusal = anyhow!(
-            "{} has an earlier attempt that cannot be moved; name a new folder",
-            self.dir.display()
-        );
         let dir: PathBuf = self.dir.components().collect();
         let aside = dir.with_added_extension(folder_name(earlier.began_ms));
         if dir.file_name().is_none() || dir.is_symlink() || fs::rename(&dir, &aside).is_err() {
-            return Err(refusal);
+            bail!(
+                "{} has an earlier attempt that cannot be moved; name a new folder",
+                self.dir.display()
+            );
         }
 
         self.lock = Some(create_and_lock(&self.dir)?);
@@ -247,10 +243,8 @@ impl Destination {
 fn resume(dir: &Path, earlier: Manifest, sources: &Sources, meter: &Meter) -> Option<Attempt> {
     match Attempt::resume(dir, earlier, sources) {
         Ok(attempt) => {
-            meter.say(&format!(
-                "continuing the backup that began {}",
-                age(attempt.manifest.began_ms)
-            ));
+            let began = age(attempt.manifest.began_ms);
+            meter.say(&format!("continuing the backup that began {began}"));
             Some(attempt)
         }
         Err(why) => {

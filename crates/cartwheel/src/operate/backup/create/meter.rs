@@ -57,11 +57,8 @@ impl Meter {
 
     fn log_if_due(&self) {
         if self.bar.is_hidden() && self.last_line.get().elapsed() >= LOG_INTERVAL {
-            self.say(&format!(
-                "{}, {}",
-                HumanBytes(self.bar.position()),
-                self.bar.message()
-            ));
+            let copied = HumanBytes(self.bar.position());
+            self.say(&format!("{copied}, {}", self.bar.message()));
             self.last_line.set(Instant::now());
         }
     }

@@ -73,13 +73,10 @@ impl Source {
 
     /// Fetches a page. A lost connection is retried, because a failure costs the partition's earlier pages.
     pub async fn page(&mut self, request: &PageRequest) -> Result<Bytes> {
+        let path = "/cartwheel/data/backup-page";
         let started = Instant::now();
         loop {
-            match self
-                .client
-                .download(&mut self.connection, "/cartwheel/data/backup-page", request)
-                .await
-            {
+            match self.client.download(&mut self.connection, path, request).await {
                 Err(error) if error.is::<NoResponse>() && started.elapsed() < SHORT_WAIT => {
                     tokio::time::sleep(RETRY_PAUSE).await;
                 }
@@ -168,7 +165,7 @@ impl Sources {
     }
 }
 
-/// The way to a cluster, which does not depend on any single member once the others are known.
+/// The discovery of [`Sources`], which does not depend on any single member once the others are known.
 pub struct Finder<'a> {
     pub runtime: &'a Runtime,
     given: &'a Client,
@@ -286,10 +283,8 @@ impl<'a> Finder<'a> {
     }
 
     fn connect(&self, entry: &Client, member: &NodeSurvey) -> Result<Source> {
-        if let Some(why) = self
-            .failures
-            .get(&member.name)
-            .and_then(|all| all.get(FAILURES_MAX - 1))
+        if let Some(failures) = self.failures.get(&member.name)
+            && let Some(why) = failures.get(FAILURES_MAX - 1)
         {
             bail!("{why}");
         }

@@ -4,7 +4,7 @@ use std::collections::{BTreeMap, VecDeque};
 use std::time::{Duration, Instant};
 
 use cartwheel_node::capacity::{Fit, SpaceReport, estimate};
-use indicatif::HumanDuration;
+use indicatif::{HumanBytes, HumanDuration};
 use serde::Serialize;
 
 use crate::common::survey::{NodeSurvey, Survey};
@@ -35,6 +35,7 @@ impl Progress {
             (Some(left), Some(rate @ 1..)) if space.fit() != Fit::TooLarge => Some(left.div_ceil(rate)),
             _ => None,
         };
+
         let bytes_fetched = if space.recovering {
             space.disk.map(|disk| disk.data_bytes)
         } else {
@@ -52,62 +53,68 @@ impl Progress {
 
     /// Returns the combined progress of nodes that fetch concurrently.
     pub fn total(nodes: &[Self]) -> Self {
-        let fetching = || nodes.iter().filter(|node| node.bytes_left != Some(0));
+        let fetching = nodes.iter().filter(|node| node.bytes_left != Some(0));
         let seconds: Option<Vec<u64>> = nodes.iter().map(|node| node.seconds_left).collect();
         Self {
             bytes_fetched: nodes.iter().map(|node| node.bytes_fetched).sum(),
             bytes_left: nodes.iter().map(|node| node.bytes_left).sum(),
-            bytes_per_second: fetching().map(|node| node.bytes_per_second).sum(),
+            bytes_per_second: fetching.map(|node| node.bytes_per_second).sum(),
             seconds_left: seconds.map(|seconds| seconds.into_iter().max().unwrap_or(0)),
         }
     }
 
     /// Returns the cells for bytes fetched, bytes left, rate and time left.
     pub fn cells(self) -> [String; 4] {
-        let (rate, time) = if self.bytes_left == Some(0) {
-            (Some("-".to_owned()), Some("-".to_owned()))
-        } else {
-            let rate = self
-                .bytes_per_second
-                .map(|rate| format!("{}/s", bytes(Some(rate))));
-            (
-                rate,
-                self.seconds_left
-                    .map(|seconds| HumanDuration(Duration::from_secs(seconds)).to_string()),
-            )
+        let fetched = bytes(self.bytes_fetched);
+        let left = bytes(self.bytes_left);
+        if self.bytes_left == Some(0) {
+            return [fetched, left, "-".to_owned(), "-".to_owned()];
+        }
+
+        let rate = match self.bytes_per_second {
+            Some(rate) => format!("{}/s", HumanBytes(rate)),
+            None => UNKNOWN.to_owned(),
         };
-        let [rate, time] = [rate, time].map(|cell| cell.unwrap_or_else(|| UNKNOWN.to_owned()));
-        [bytes(self.bytes_fetched), bytes(self.bytes_left), rate, time]
+        let time = match self.seconds_left {
+            Some(seconds) => HumanDuration(Duration::from_secs(seconds)).to_string(),
+            None => UNKNOWN.to_owned(),
+        };
+        [fetched, left, rate, time]
     }
 
-    /// Returns `None` if nothing is left to fetch.
+    /// Describes what is left to fetch, if anything.
     pub fn sentence(self) -> Option<String> {
+        if self.bytes_left == Some(0) {
+            return None;
+        }
         let [_, left, rate, time] = self.cells();
-        (self.bytes_left != Some(0)).then(|| format!("to fetch: {left}, rate: {rate}, time left: {time}"))
+        Some(format!("to fetch: {left}, rate: {rate}, time left: {time}"))
     }
 }
 
 /// Returns the space that the current ring change needs on each node. Empty if the queried node runs an
 /// earlier release.
 pub fn space(survey: &Survey) -> Vec<SpaceReport> {
-    let report = |node: &NodeSurvey| {
-        let member = survey
-            .cluster
-            .members
-            .iter()
-            .find(|member| member.name == node.name)?;
-        let mut space = SpaceReport::new(node.name.clone(), member.holding?);
-        space.recovering = member.recovering;
-        space.set_disk(
-            node.silent
-                .clone()
-                .map_or(Ok(node.report.as_ref().and_then(|report| report.disk)), Err),
-        );
-        Some(space)
-    };
-    let mut reports: Vec<SpaceReport> = survey.nodes.iter().filter_map(report).collect();
+    let mut reports: Vec<SpaceReport> = survey
+        .nodes
+        .iter()
+        .filter_map(|node| space_of(node, survey))
+        .collect();
     estimate(&mut reports);
     reports
+}
+
+fn space_of(node: &NodeSurvey, survey: &Survey) -> Option<SpaceReport> {
+    let member = survey.member(&node.name)?;
+    let mut space = SpaceReport::new(node.name.clone(), member.holding?);
+    space.recovering = member.recovering;
+
+    let disk = match &node.silent {
+        Some(why) => Err(why.clone()),
+        None => Ok(node.report.as_ref().and_then(|report| report.disk)),
+    };
+    space.set_disk(disk);
+    Some(space)
 }
 
 /// Fetch rates, measured from successive surveys.
@@ -126,12 +133,14 @@ impl Rates {
         for node in &survey.nodes {
             let report = node.report.as_ref();
             self.note_count(&node.name, report.and_then(|report| report.records_fetched), now);
-            let disk = report.and_then(|report| report.disk);
-            if let Some((data_bytes, count)) =
-                disk.and_then(|disk| Some((disk.data_bytes?, disk.keys? + disk.tombstones?)))
+
+            if let Some(disk) = report.and_then(|report| report.disk)
+                && let Some(data_bytes) = disk.data_bytes
+                && let Some(keys) = disk.keys
+                && let Some(tombstones) = disk.tombstones
             {
                 bytes += data_bytes;
-                records += count;
+                records += keys + tombstones;
             }
         }
         self.record_bytes = bytes.checked_div(records);
@@ -141,13 +150,16 @@ impl Rates {
         let samples = self.samples.entry(node.to_owned()).or_default();
         // The count resets to 0 when the node restarts.
         samples.retain(|(at, earlier)| now - *at <= WINDOW && Some(*earlier) <= count);
-        samples.extend(count.map(|count| (now, count)));
+        if let Some(count) = count {
+            samples.push_back((now, count));
+        }
     }
 
     pub fn bytes_per_second(&self, node: &str) -> Option<u64> {
         let samples = self.samples.get(node)?;
         let (began, first) = samples.front()?;
         let (ended, last) = samples.back()?;
+
         let millis = u64::try_from((*ended - *began).as_millis()).ok()?;
         ((last - first) * self.record_bytes? * 1_000).checked_div(millis)
     }
