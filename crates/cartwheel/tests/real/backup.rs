@@ -264,13 +264,13 @@ fn a_corrupted_backup_is_rejected_with_the_damaged_path() {
     write_all(&cluster, "kept");
     let damages: [(&str, Damage); 7] = [
         ("engine/records/tables/0", |file| {
-            change(file, |bytes| bytes[100] ^= 1)
+            change(file, |bytes| bytes[100] ^= 1);
         }),
         ("engine/records/tables/0", |file| {
-            change(file, |bytes| bytes.truncate(100))
+            change(file, |bytes| bytes.truncate(100));
         }),
         ("engine/index/tables/0", |file| {
-            fs::remove_file(file).expect("removed")
+            fs::remove_file(file).expect("removed");
         }),
         ("engine/hints", |dir| fs::remove_dir_all(dir).expect("removed")),
         ("engine", |dir| fs::remove_dir_all(dir).expect("removed")),

@@ -157,35 +157,8 @@ fn a_key_is_written_read_and_deleted() {
 fn bytes_and_data_types_come_back_as_they_are() {
     let cluster = Cluster::of_three();
     let node = &cluster.nodes[0];
-    let file = cluster.dir.path().join("value");
-    let key = OsStr::from_bytes(b"\xff\n");
-    std::fs::write(&file, b"\x00\xfe").expect("written");
-    let put = command_at(node, &["put", "-w", "all", "files"])
-        .arg(key)
-        .arg("--file")
-        .arg(&file)
-        .output();
-    assert!(put.expect("the binary").status.success());
-    assert_eq!(
-        command_at(node, &["get", "files"])
-            .arg(key)
-            .output()
-            .expect("the binary")
-            .stdout,
-        b"\x00\xfe"
-    );
-    assert_eq!(run(node, &["keys", "files"], 0).0, "\\xff\\n\n");
-    assert_eq!(
-        run_json(node, &["keys", "files"], 0),
-        json!([{ "base64": "/wo=" }])
-    );
-    assert_eq!(
-        command_at(node, &["keys", "files", "-0"])
-            .output()
-            .expect("the binary")
-            .stdout,
-        b"\xff\n\0"
-    );
+    assert_binary_keys_and_values_round_trip(&cluster, node);
+
     create_type(&cluster, "sets", &json!({ "datatype": "set" }));
     send(
         node.http,
@@ -232,6 +205,38 @@ fn bytes_and_data_types_come_back_as_they_are() {
         run(node, &["put", "b", "count", "x"], 1)
             .1
             .contains("is a counter")
+    );
+}
+
+fn assert_binary_keys_and_values_round_trip(cluster: &Cluster, node: &Node) {
+    let file = cluster.dir.path().join("value");
+    let key = OsStr::from_bytes(b"\xff\n");
+    std::fs::write(&file, b"\x00\xfe").expect("written");
+    let put = command_at(node, &["put", "-w", "all", "files"])
+        .arg(key)
+        .arg("--file")
+        .arg(&file)
+        .output();
+    assert!(put.expect("the binary").status.success());
+    assert_eq!(
+        command_at(node, &["get", "files"])
+            .arg(key)
+            .output()
+            .expect("the binary")
+            .stdout,
+        b"\x00\xfe"
+    );
+    assert_eq!(run(node, &["keys", "files"], 0).0, "\\xff\\n\n");
+    assert_eq!(
+        run_json(node, &["keys", "files"], 0),
+        json!([{ "base64": "/wo=" }])
+    );
+    assert_eq!(
+        command_at(node, &["keys", "files", "-0"])
+            .output()
+            .expect("the binary")
+            .stdout,
+        b"\xff\n\0"
     );
 }
 

@@ -87,9 +87,9 @@ fn retried_increments_count_once_even_if_nodes_die() {
             update(&cluster, node, path, Some(&id), "1").is_ok_and(|response| response.status == 204)
         });
         if results.contains(&true) {
-            acknowledged += 1
+            acknowledged += 1;
         } else {
-            unknown += 1
+            unknown += 1;
         }
     }
     assert_eq!(unknown, 0, "a node was available for every request");

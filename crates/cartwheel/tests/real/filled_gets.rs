@@ -4,7 +4,7 @@
 use cartwheel_client::{Client, Error};
 use serde_json::json;
 
-use crate::cluster::{Cluster, free_address};
+use crate::cluster::{Cluster, Node, free_address};
 use crate::data_commands::{create_type, run, run_json, set_props};
 use crate::http;
 
@@ -43,29 +43,7 @@ fn a_sloppy_read_is_reported_and_is_not_used_for_a_delete() {
             .expect("a sloppy read")
     });
 
-    assert_eq!(run_json(node, &["get", "b", &key], 3)["homes"], 1);
-    assert!(
-        run(node, &["delete", "b", &key], 1)
-            .1
-            .contains("nothing was deleted")
-    );
-    assert!(
-        run(node, &["put", "b", &key, "v"], 1)
-            .1
-            .contains("nothing was written. With --blind")
-    );
-    let path = format!("/buckets/b/keys/{key}");
-    assert_eq!(
-        http::delete(node.http, &path, None).expect("answered").status,
-        503
-    );
-    let unless_tagged = [("Content-Type", "text/plain"), ("If-None-Match", "\"tag\"")];
-    assert_eq!(
-        http::send(node.http, "PUT", &path, &unless_tagged, "v")
-            .expect("answered")
-            .status,
-        503
-    );
+    assert_commands_and_http_refuse_writes(node, &key);
 
     let runtime = tokio::runtime::Builder::new_current_thread()
         .enable_all()
@@ -99,4 +77,30 @@ fn a_sloppy_read_is_reported_and_is_not_used_for_a_delete() {
             .await
             .expect("a missed value would stay as a sibling");
     });
+}
+
+fn assert_commands_and_http_refuse_writes(node: &Node, key: &str) {
+    assert_eq!(run_json(node, &["get", "b", key], 3)["homes"], 1);
+    assert!(
+        run(node, &["delete", "b", key], 1)
+            .1
+            .contains("nothing was deleted")
+    );
+    assert!(
+        run(node, &["put", "b", key, "v"], 1)
+            .1
+            .contains("nothing was written. With --blind")
+    );
+    let path = format!("/buckets/b/keys/{key}");
+    assert_eq!(
+        http::delete(node.http, &path, None).expect("answered").status,
+        503
+    );
+    let unless_tagged = [("Content-Type", "text/plain"), ("If-None-Match", "\"tag\"")];
+    assert_eq!(
+        http::send(node.http, "PUT", &path, &unless_tagged, "v")
+            .expect("answered")
+            .status,
+        503
+    );
 }

@@ -8,7 +8,7 @@ use cartwheel_riak::pb::message::{
 };
 use serde_json::{Value, json};
 
-use crate::cluster::wait_until_ok;
+use crate::cluster::{Cluster, wait_until_ok};
 use crate::http::{self, Response, delete, get};
 use crate::https::{Authority, Client as HttpsClient};
 use crate::pb::{Client, put, single_node, three_nodes};
@@ -140,36 +140,7 @@ fn thousands_of_keys_are_listed_by_every_node_even_if_others_are_down() {
             all
         );
     }
-    assert_eq!(
-        keys_at(cluster.http(1), "/buckets/few/keys?keys=true"),
-        Ok(["only".to_owned()].into())
-    );
-    assert_eq!(json_at(cluster.http(1), "/buckets/few/keys"), json!({}));
-    let with_props = json_at(cluster.http(1), "/riak/few?keys=true");
-    assert_eq!(
-        (&with_props["keys"], &with_props["props"]["name"]),
-        (&json!(["only"]), &json!("few"))
-    );
-    let parts = objects(&get(cluster.http(1), "/riak/few?keys=stream&props=false").expect("answered"));
-    assert_eq!(
-        parts
-            .iter()
-            .flat_map(|part| texts(&part["keys"]))
-            .collect::<Vec<_>>(),
-        ["only"]
-    );
-    assert_eq!(
-        json_at(cluster.http(1), "/buckets?buckets=true"),
-        json!({ "buckets": ["few", "many"] })
-    );
-    let timeout = json_at(cluster.http(1), "/buckets/many/keys?keys=true&timeout=0");
-    assert_eq!(timeout, json!({ "error": "timeout" }));
-    assert_eq!(
-        get(cluster.http(1), "/types/none/buckets?buckets=true")
-            .expect("answered")
-            .status,
-        404
-    );
+    assert_other_http_listings(&cluster);
 
     let mut client = Client::connect(pb[2]);
     let parts =
@@ -213,6 +184,39 @@ fn thousands_of_keys_are_listed_by_every_node_even_if_others_are_down() {
         keys_at(cluster.http(1), "/buckets/many/keys?keys=true"),
         Ok(more),
         "the node lists all keys from its own copy"
+    );
+}
+
+fn assert_other_http_listings(cluster: &Cluster) {
+    assert_eq!(
+        keys_at(cluster.http(1), "/buckets/few/keys?keys=true"),
+        Ok(["only".to_owned()].into())
+    );
+    assert_eq!(json_at(cluster.http(1), "/buckets/few/keys"), json!({}));
+    let with_props = json_at(cluster.http(1), "/riak/few?keys=true");
+    assert_eq!(
+        (&with_props["keys"], &with_props["props"]["name"]),
+        (&json!(["only"]), &json!("few"))
+    );
+    let parts = objects(&get(cluster.http(1), "/riak/few?keys=stream&props=false").expect("answered"));
+    assert_eq!(
+        parts
+            .iter()
+            .flat_map(|part| texts(&part["keys"]))
+            .collect::<Vec<_>>(),
+        ["only"]
+    );
+    assert_eq!(
+        json_at(cluster.http(1), "/buckets?buckets=true"),
+        json!({ "buckets": ["few", "many"] })
+    );
+    let timeout = json_at(cluster.http(1), "/buckets/many/keys?keys=true&timeout=0");
+    assert_eq!(timeout, json!({ "error": "timeout" }));
+    assert_eq!(
+        get(cluster.http(1), "/types/none/buckets?buckets=true")
+            .expect("answered")
+            .status,
+        404
     );
 }
 
@@ -297,7 +301,11 @@ fn indexes_are_queried_by_term_by_range_in_pages_and_as_a_stream() {
         assert_eq!((refused.status, refused.body.as_str()), (400, body));
     }
 
-    let mut client = Client::connect(pb[2]);
+    assert_index_queries_over_pb(pb[2]);
+}
+
+fn assert_index_queries_over_pb(pb: SocketAddr) {
+    let mut client = Client::connect(pb);
     let terms = RpbIndexReq {
         return_terms: Some(true),
         max_results: Some(2),

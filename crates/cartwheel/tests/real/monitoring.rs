@@ -3,6 +3,8 @@ use std::collections::BTreeMap;
 use crate::cluster::{Cluster, Node, cartwheel, wait_until};
 use crate::http::{delete, get, put, send};
 
+const DROPPED: &str = r#"cartwheel_peer_dropped_messages_total{peer="n2"}"#;
+
 /// Returns the samples of `/metrics`, keyed by name with labels. Panics if the page is malformed.
 fn metrics(cluster: &Cluster, node: usize) -> BTreeMap<String, f64> {
     let page = get(cluster.http(node), "/metrics").expect("answered");
@@ -33,7 +35,6 @@ fn metrics(cluster: &Cluster, node: usize) -> BTreeMap<String, f64> {
 #[test]
 #[ignore = "second tier: slow"]
 fn requests_are_counted_in_the_metrics_of_prometheus_and_of_riak() {
-    const DROPPED: &str = r#"cartwheel_peer_dropped_messages_total{peer="n2"}"#;
     let mut cluster = Cluster::of_three();
     // n1 may have served before n2 was listening.
     let dropped_at_start = metrics(&cluster, 0)[DROPPED];
@@ -59,7 +60,33 @@ fn requests_are_counted_in_the_metrics_of_prometheus_and_of_riak() {
             .status,
         200
     );
-    let measured = metrics(&cluster, 0);
+    assert_prometheus_metrics(&cluster, dropped_at_start);
+    assert_riak_stats(&cluster);
+
+    cluster.nodes[1].kill();
+    cluster.nodes[2].kill();
+    let unmet = put(
+        cluster.http(0),
+        &format!("{path}?pw=quorum&timeout=1500"),
+        None,
+        "eggs",
+    )
+    .expect("answered");
+    assert_eq!(unmet.status, 503);
+    wait_until("failures are counted by their reason", || {
+        let measured = metrics(&cluster, 0);
+        let failed = |name: &str| measured.get(name).copied().unwrap_or(0.0);
+        failed(r#"cartwheel_requests_total{operation="put",outcome="quorum_unmet"}"#)
+            + failed(r#"cartwheel_requests_total{operation="put",outcome="timeout"}"#)
+            >= 1.0
+    });
+    wait_until("messages to a dead peer are counted", || {
+        metrics(&cluster, 0)[DROPPED] > dropped_at_start
+    });
+}
+
+fn assert_prometheus_metrics(cluster: &Cluster, dropped_at_start: f64) {
+    let measured = metrics(cluster, 0);
     let printed = cartwheel().arg("--version").output().expect("the binary").stdout;
     let build = String::from_utf8_lossy(&printed).replace(['(', ')'], "");
     let commit = build.split_whitespace().nth(2).unwrap_or("unknown");
@@ -108,7 +135,9 @@ fn requests_are_counted_in_the_metrics_of_prometheus_and_of_riak() {
         );
     }
     assert!(sample(r#"cartwheel_request_duration_seconds_sum{operation="put"}"#) > 0.0);
+}
 
+fn assert_riak_stats(cluster: &Cluster) {
     let stats: serde_json::Value =
         serde_json::from_str(&get(cluster.http(0), "/stats").expect("answered").body).expect("JSON");
     assert_eq!(
@@ -139,27 +168,6 @@ fn requests_are_counted_in_the_metrics_of_prometheus_and_of_riak() {
             .as_str()
             .is_some_and(|version| version.starts_with(|c: char| c.is_ascii_digit()))
     );
-
-    cluster.nodes[1].kill();
-    cluster.nodes[2].kill();
-    let unmet = put(
-        cluster.http(0),
-        &format!("{path}?pw=quorum&timeout=1500"),
-        None,
-        "eggs",
-    )
-    .expect("answered");
-    assert_eq!(unmet.status, 503);
-    wait_until("failures are counted by their reason", || {
-        let measured = metrics(&cluster, 0);
-        let failed = |name: &str| measured.get(name).copied().unwrap_or(0.0);
-        failed(r#"cartwheel_requests_total{operation="put",outcome="quorum_unmet"}"#)
-            + failed(r#"cartwheel_requests_total{operation="put",outcome="timeout"}"#)
-            >= 1.0
-    });
-    wait_until("messages to a dead peer are counted", || {
-        metrics(&cluster, 0)[DROPPED] > dropped_at_start
-    });
 }
 
 #[test]

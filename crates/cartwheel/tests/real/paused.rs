@@ -104,16 +104,20 @@ fn after_a_pause_only_writes_whose_clients_still_wait_are_applied() {
         }
     }
     assert!(head_of_response(patient).contains(" 204 "));
-    wait_until("a client that closes its sending side can write again", || {
-        let mut stream = open(node.http);
-        send(&mut stream, "PUT", "half-closed");
-        hang_up(&stream);
-        head_of_response(stream).contains(" 204 ")
-    });
+    wait_until_half_closed_writes_succeed(&node);
     let status = |key| {
         http::get(node.http, &format!("/buckets/b/keys/{key}"))
             .expect("answered")
             .status
     };
     assert_eq!(["kept", "abandoned", "awaited"].map(status), [200, 404, 200]);
+}
+
+fn wait_until_half_closed_writes_succeed(node: &Node) {
+    wait_until("a client that closes its sending side can write again", || {
+        let mut stream = connect(node.http).expect("connected");
+        send(&mut stream, "PUT", "half-closed");
+        hang_up(&stream);
+        head_of_response(stream).contains(" 204 ")
+    });
 }

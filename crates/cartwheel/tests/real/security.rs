@@ -97,72 +97,7 @@ fn users_can_only_do_what_they_have_permissions_for() {
     assert_eq!(plain.status, 426);
     let expected = "Security is enabled and Riak does not accept credentials over HTTP. Try HTTPS instead.";
     assert_eq!(plain.body, expected);
-    for (client, method, path, credentials, status, reason) in [
-        (&anybody, "GET", path, None, 401, "no credentials"),
-        (
-            &anybody,
-            "GET",
-            path,
-            Some("alice:bread"),
-            401,
-            "wrong password for user \"alice\"",
-        ),
-        (
-            &anybody,
-            "GET",
-            path,
-            Some("mallory:milk"),
-            401,
-            "unknown user \"mallory\"",
-        ),
-        (
-            &anybody,
-            "GET",
-            path,
-            Some("bob:milk"),
-            401,
-            "user \"bob\" needs a certificate, but sent none",
-        ),
-        (
-            &anybody,
-            "DELETE",
-            path,
-            Some("alice:milk"),
-            403,
-            "User 'alice' does not have 'riak_kv.delete' on default/carts",
-        ),
-        (
-            &bob,
-            "GET",
-            "/types/t/buckets/carts/keys/k",
-            None,
-            403,
-            "User 'bob' does not have 'riak_kv.get' on t/carts",
-        ),
-        (
-            &anybody,
-            "GET",
-            "/buckets/carts/props",
-            Some("alice:milk"),
-            403,
-            "User 'alice' does not have 'riak_core.get_bucket' on default/carts",
-        ),
-        (
-            &anybody,
-            "GET",
-            "/cartwheel/status",
-            Some("alice:milk"),
-            403,
-            "User 'alice' does not have 'cartwheel.admin'",
-        ),
-    ] {
-        let (actual, body) = request(client, method, path, credentials);
-        assert_eq!(actual, status, "{method} {path} as {credentials:?}: {body}");
-        if status == 403 {
-            assert_eq!(body, format!("Permission denied: {reason}"));
-        }
-        node.wait_until_logged(reason);
-    }
+    assert_refusals_are_explained(&node, https, &anybody, &bob, path);
     assert_eq!(
         request(&anybody, "GET", "/cartwheel/status", Some("oscar:milk")).0,
         200
@@ -172,6 +107,81 @@ fn users_can_only_do_what_they_have_permissions_for() {
         !log.contains("milk") && !log.contains("bread"),
         "no password is logged:\n{log}"
     );
+}
+
+fn assert_refusals_are_explained(node: &Node, https: SocketAddr, anybody: &Client, bob: &Client, path: &str) {
+    for (client, method, path, credentials, status, reason) in [
+        (anybody, "GET", path, None, 401, "no credentials"),
+        (
+            anybody,
+            "GET",
+            path,
+            Some("alice:bread"),
+            401,
+            "wrong password for user \"alice\"",
+        ),
+        (
+            anybody,
+            "GET",
+            path,
+            Some("mallory:milk"),
+            401,
+            "unknown user \"mallory\"",
+        ),
+        (
+            anybody,
+            "GET",
+            path,
+            Some("bob:milk"),
+            401,
+            "user \"bob\" needs a certificate, but sent none",
+        ),
+        (
+            anybody,
+            "DELETE",
+            path,
+            Some("alice:milk"),
+            403,
+            "User 'alice' does not have 'riak_kv.delete' on default/carts",
+        ),
+        (
+            bob,
+            "GET",
+            "/types/t/buckets/carts/keys/k",
+            None,
+            403,
+            "User 'bob' does not have 'riak_kv.get' on t/carts",
+        ),
+        (
+            anybody,
+            "GET",
+            "/buckets/carts/props",
+            Some("alice:milk"),
+            403,
+            "User 'alice' does not have 'riak_core.get_bucket' on default/carts",
+        ),
+        (
+            anybody,
+            "GET",
+            "/cartwheel/status",
+            Some("alice:milk"),
+            403,
+            "User 'alice' does not have 'cartwheel.admin'",
+        ),
+    ] {
+        let response = client
+            .send(https, method, path, credentials, "bread")
+            .expect("answered");
+        let body = response.body;
+        assert_eq!(
+            response.status, status,
+            "{method} {path} as {credentials:?}: {body}"
+        );
+        if status == 403 {
+            assert_eq!(body, format!("Permission denied: {reason}"));
+        }
+        node.wait_until_logged(reason);
+    }
 }
 
 #[test]

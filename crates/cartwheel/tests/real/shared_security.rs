@@ -171,6 +171,10 @@ fn users_are_shared_by_all_nodes_survive_restarts_and_operators_are_warned_befor
     wait_until("oscar is gone", || {
         !as_oscar(nodes[0].1, &authority, &["status"]).0
     });
+    regain_access(&mut nodes);
+}
+
+fn regain_access(nodes: &mut [(Node, SocketAddr)]) {
     // To regain access, the operator disables security in a file of one node.
     let n1 = &mut nodes[0].0;
     n1.terminate();
@@ -187,7 +191,7 @@ fn users_are_shared_by_all_nodes_survive_restarts_and_operators_are_warned_befor
         "{output}"
     );
     wait_until("n1 is serving again", || n1.admin(&["security", "disable"]).0);
-    for (node, _) in &nodes {
+    for (node, _) in nodes {
         wait_until("the node no longer enforces security", || {
             http::get(node.http, "/ping").is_ok_and(|response| response.status == 200)
         });

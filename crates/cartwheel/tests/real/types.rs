@@ -96,6 +96,19 @@ fn bucket_types_survive_restarts_and_reach_all_nodes_including_new_ones() {
         });
     }
 
+    assert_type_survives_restarts(&mut cluster);
+
+    cluster.start_new_node("n4");
+    cluster.commit_changes(0, &[&["join", "n4"]]);
+    let n4 = &cluster.nodes[3];
+    assert_eq!(
+        n4.admin(&["bucket-type", "list"]),
+        (true, "default (active)\ncarts (active)\n".to_owned())
+    );
+    assert_eq!(get(n4.http, KEY).expect("answered").body, "bread");
+}
+
+fn assert_type_survives_restarts(cluster: &mut Cluster) {
     // One node is killed, and two are stopped cleanly. After the restart, all three nodes must know the type.
     // The last command returned when the disk of n3 had stored the update. The killed node may not have
     // stored it yet, and then receives it again.
@@ -112,15 +125,6 @@ fn bucket_types_survive_restarts_and_reach_all_nodes_including_new_ones() {
             node.props("/types/carts/buckets/b/props")["w"] == "all"
         });
     }
-
-    cluster.start_new_node("n4");
-    cluster.commit_changes(0, &[&["join", "n4"]]);
-    let n4 = &cluster.nodes[3];
-    assert_eq!(
-        n4.admin(&["bucket-type", "list"]),
-        (true, "default (active)\ncarts (active)\n".to_owned())
-    );
-    assert_eq!(get(n4.http, KEY).expect("answered").body, "bread");
 }
 
 #[test]
@@ -221,6 +225,10 @@ fn commands_print_the_same_output_as_in_riak() {
             "{words:?}: {output:?} should say {expected_output:?}"
         );
     }
+    assert_status_and_cluster_commands(n1);
+}
+
+fn assert_status_and_cluster_commands(n1: &Node) {
     let (succeeded, status) = n1.admin(&["status"]);
     assert!(succeeded && status.contains("riak_kv_version : "), "{status}");
     let (succeeded, members) = n1.admin(&["member-status"]);
