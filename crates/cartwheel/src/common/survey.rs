@@ -4,7 +4,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use anyhow::{Result, bail, ensure};
-use cartwheel_node::{ClusterReport, MemberReport, Report};
+use cartwheel_node::{ClusterReport, MemberReport, MemberState, Report};
 use http::StatusCode;
 use serde::Serialize;
 use tokio::task::JoinSet;
@@ -59,10 +59,7 @@ pub async fn survey(client: &Client) -> Result<Survey> {
     client.response_timeout = STATUS_TIMEOUT;
     let mut given = GivenAddresses::probe(&client).await;
 
-    let present = cluster
-        .members
-        .iter()
-        .filter(|member| !["left", "removed"].contains(&member.status.as_str()));
+    let present = cluster.members.iter().filter(|member| !member.status.is_gone());
     let mut requests = Vec::new();
     for member in present {
         let name = member.name.clone();
@@ -210,15 +207,12 @@ pub async fn members(client: &Client) -> Result<Vec<NodeSurvey>> {
         cluster
             .members
             .iter()
-            .any(|member| member.name == node.name && member.status != "joining")
+            .any(|member| member.name == node.name && member.status != MemberState::Joining)
     });
     Ok(nodes)
 }
 
 /// Returns the members that have joined and have not yet left.
 pub fn active_members(cluster: &ClusterReport) -> impl Iterator<Item = &MemberReport> {
-    cluster
-        .members
-        .iter()
-        .filter(|member| ["member", "leaving"].contains(&member.status.as_str()))
+    cluster.members.iter().filter(|member| member.status.is_active())
 }

@@ -81,7 +81,7 @@ fn the_advice_for_a_removed_member_keeps_the_last_copy_of_a_write() {
             .get_page::<ClusterReport>("cluster")
             .members
             .iter()
-            .any(|member| member.status == "joining")
+            .any(|member| member.status == cartwheel_node::MemberState::Joining)
     });
     first.cluster_command_output(&["join", "n4"]);
     wait_until("the join is committed", || {

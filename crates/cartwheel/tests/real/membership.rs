@@ -26,7 +26,7 @@ pub fn member_status(report: &ClusterReport, name: &str) -> String {
         .members
         .iter()
         .find(|member| member.name == name)
-        .map(|member| member.status.clone())
+        .map(|member| member.status.to_string())
         .unwrap_or_default()
 }
 
@@ -60,7 +60,7 @@ impl Cluster {
         operator.cluster_command_output(&["transfers", "--watch"]);
         let report = cluster_report(operator);
         assert!(report.ring.epoch >= before + 3, "{report:#?}");
-        assert_eq!(report.ring.phase, "settled");
+        assert_eq!(report.ring.phase, cartwheel_node::RingPhase::Settled);
     }
 
     fn running(&self) -> impl Iterator<Item = &Node> {

@@ -6,7 +6,7 @@ use std::time::Duration;
 use cartwheel_check::{
     Copies, Copy, Explanations, History, Observations, Verdict, check_history, judge_guarantees,
 };
-use cartwheel_node::{ClusterReport, PartitionReport, Report as Status};
+use cartwheel_node::{ClusterReport, MemberState, PartitionReport, Report as Status};
 use tokio::time::{Instant, sleep};
 
 use crate::clients::ClientTasks;
@@ -161,7 +161,7 @@ async fn check_settled(test_cluster: &TestCluster, operator: &Operator) -> Resul
 /// Describes what the node `name` has yet to do, or returns `None` if it is idle.
 fn remaining_work(status: &Status, name: &str, cluster: &ClusterReport) -> Option<&'static str> {
     let member = cluster.members.iter().find(|member| member.name == name);
-    let is_member = member.is_some_and(|member| member.status == "member");
+    let is_member = member.is_some_and(|member| member.status == MemberState::Member);
     let keys: u64 = status.hints.iter().map(|hint| hint.keys).sum();
 
     let conditions = [

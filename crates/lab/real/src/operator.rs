@@ -2,6 +2,7 @@
 
 use std::process::{Output, Stdio};
 
+use cartwheel_node::RingPhase;
 use tokio::process::Command;
 
 use crate::test_cluster::TestCluster;
@@ -59,7 +60,7 @@ impl Operator {
         let Some((number, report)) = test_cluster.report().await else {
             return;
         };
-        if report.ring.phase != "settled" && !matches!(change, Change::Remove(_)) {
+        if report.ring.phase != RingPhase::Settled && !matches!(change, Change::Remove(_)) {
             return;
         }
 

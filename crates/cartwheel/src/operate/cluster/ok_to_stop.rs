@@ -6,7 +6,7 @@ use std::time::{Duration, Instant};
 
 use anyhow::{Result, bail, ensure};
 use cartwheel_core::membership::{MemberCondition, StopCheck, member_name};
-use cartwheel_node::{HealthReport, MemberReport, Report};
+use cartwheel_node::{HealthReport, MemberReport, Report, RingPhase};
 use http::Method;
 use serde::Serialize;
 
@@ -124,7 +124,7 @@ fn stopping_member(Survey { cluster, .. }: &Survey, name: Option<&str>) -> Resul
 
 fn stop_check(Survey { cluster, nodes, .. }: &Survey) -> StopCheck {
     let mut check = StopCheck::default();
-    check.is_ring_changing = cluster.ring.phase != "settled";
+    check.is_ring_changing = cluster.ring.phase != RingPhase::Settled;
     check.homes_min = cluster.ring.lowest_n_val.unwrap_or(u8::MAX).min(cluster.ring.n);
 
     for node in nodes {

@@ -1,7 +1,8 @@
 //! The text that the `cartwheel cluster` commands print.
 
 use cartwheel_node::{
-    AdminAnswer, ChangeKind, ChangeReport, ClusterReport, PlanReport, Report, RingReport, TransferReport,
+    AdminAnswer, ChangeKind, ChangeReport, ClusterReport, MemberState, PlanReport, Report, RingPhase,
+    RingReport, TransferReport,
 };
 
 use super::space;
@@ -32,7 +33,7 @@ pub fn status(report: &ClusterStatus) -> String {
 
     for member in &cluster.members {
         let name = &member.name;
-        if member.status == "joining" && !is_staged(cluster, name) {
+        if member.status == MemberState::Joining && !is_staged(cluster, name) {
             let join = next_command(&format!("cluster join {}", quoted(name)));
             lines.push(format!("{name} is waiting to join: {join}"));
         }
@@ -106,7 +107,7 @@ fn ring_state(cluster: &ClusterReport) -> String {
         .filter(|member| member.recovering)
         .map(|member| member.name.as_str())
         .collect();
-    if *phase == "settled" && !recovering.is_empty() {
+    if *phase == RingPhase::Settled && !recovering.is_empty() {
         return format!("recovering the data of {}", recovering.join(" "));
     }
 

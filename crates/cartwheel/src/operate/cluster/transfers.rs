@@ -8,7 +8,7 @@ use std::time::{Duration, Instant};
 
 use anyhow::Result;
 use cartwheel_node::capacity::{Fit, SpaceReport};
-use cartwheel_node::{MemberReport, Report, RingReport};
+use cartwheel_node::{Liveness, MemberReport, MemberState, Report, RingPhase, RingReport};
 use indicatif::{MultiProgress, ProgressBar};
 use serde::Serialize;
 
@@ -28,7 +28,7 @@ const DOUBTFUL_POLLS_MAX: u32 = 30;
 #[derive(Clone, Debug, PartialEq, Eq, Serialize)]
 struct NodeTransfers {
     node: String,
-    status: String,
+    status: MemberState,
     /// The number of partitions that this node has fetched as a new primary replica.
     fetched: usize,
     to_fetch: usize,
@@ -77,7 +77,7 @@ fn is_idle(report: &Report) -> bool {
 
 #[derive(Clone, Debug, PartialEq, Eq, Serialize)]
 struct Transfers {
-    phase: String,
+    phase: RingPhase,
     epoch: u64,
     all: usize,
     done: usize,
@@ -112,12 +112,15 @@ impl Transfers {
     }
 
     fn is_finished(&self) -> bool {
-        self.phase == "settled" && self.waits_for.is_empty()
+        self.phase == RingPhase::Settled && self.waits_for.is_empty()
     }
 
     /// Returns the members that this command could not query, with the reasons.
     fn silent_members(&self) -> impl Iterator<Item = (&String, &String)> {
-        let members = self.nodes.iter().filter(|node| node.status != "joining");
+        let members = self
+            .nodes
+            .iter()
+            .filter(|node| node.status != MemberState::Joining);
         members.filter_map(|node| Some((&node.node, node.silent.as_ref()?)))
     }
 
@@ -156,8 +159,8 @@ fn next_step(member: &MemberReport, nodes: &[NodeTransfers], ring: &RingReport) 
 
     // A member that this command cannot reach may still be running, in which case the other members see it as
     // alive.
-    let is_missing = node.silent.is_some() && !["alive", "self"].contains(&member.seen.as_str());
-    let alternative = if ring.phase == "copying" {
+    let is_missing = node.silent.is_some() && !member.seen.is_alive();
+    let alternative = if ring.phase == RingPhase::Copying {
         ", or `cancel` the change"
     } else {
         ""
@@ -168,7 +171,7 @@ fn next_step(member: &MemberReport, nodes: &[NodeTransfers], ring: &RingReport) 
             "{name} does not answer: start it{alternative}; if it is dead, `remove` it and `commit`, \
              which loses any writes that only it has"
         )
-    } else if member.seen == "down" {
+    } else if member.seen == Liveness::Down {
         format!(
             "{name} is running but unreachable from other members: check the network between \
              them{alternative}"
@@ -182,7 +185,7 @@ fn next_step(member: &MemberReport, nodes: &[NodeTransfers], ring: &RingReport) 
         )
     } else if node.handoff_open > 0 {
         format!("{name} has {} to scan", counted(node.handoff_open, "partition"))
-    } else if member.status == "leaving" {
+    } else if member.status == MemberState::Leaving {
         format!("{name} has not left yet")
     } else if !node.is_idle {
         format!("{name} is still working")
@@ -199,7 +202,7 @@ fn lack_of_space(survey: &Survey, space: &[SpaceReport]) -> Vec<String> {
         .iter()
         .filter_map(|node| disk_warning(node, space))
         .collect();
-    if !lines.is_empty() && survey.cluster.ring.phase == "copying" {
+    if !lines.is_empty() && survey.cluster.ring.phase == RingPhase::Copying {
         lines.push(
             "to get more space: enlarge these disks, `join` another node and `commit`, or `cancel` the change"
                 .to_owned(),

@@ -3,7 +3,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use anyhow::Result;
-use cartwheel_node::{ChangeKind, ChangeReport, MemberReport};
+use cartwheel_node::{ChangeKind, ChangeReport, MemberReport, MemberState};
 
 use crate::common::client::Client;
 
@@ -16,12 +16,12 @@ pub async fn of_changes(client: &Client, changes: &[ChangeReport]) -> Result<Vec
             continue;
         }
 
-        if ["alive", "self"].contains(&member.seen.as_str()) {
+        if member.seen.is_alive() {
             warnings.push(format!(
                 "warning: {name} is alive, and data that only it holds would be lost: `leave`, or `replace` \
                  without `dead`, hands off that data first; `clear` discards the staged changes"
             ));
-        } else if member.status != "joining" {
+        } else if member.status != MemberState::Joining {
             warnings.push(format!(
                 "warning: any writes that only {name} has will be lost; keep its disk if you can"
             ));
@@ -37,7 +37,9 @@ fn declares_dead(change: &ChangeReport, member: &str) -> bool {
 }
 
 fn of_emptied_zones(members: &[MemberReport], changes: &[ChangeReport]) -> Vec<String> {
-    let members = members.iter().filter(|member| member.status == "member");
+    let members = members
+        .iter()
+        .filter(|member| member.status == MemberState::Member);
     let mut zones: BTreeMap<_, _> = members.map(|member| (&member.name, &member.zone)).collect();
     let before: BTreeSet<_> = zones.values().copied().filter(|zone| !zone.is_empty()).collect();
 

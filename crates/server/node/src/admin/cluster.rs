@@ -1,6 +1,7 @@
 //! The cluster part of the admin API: the changes that operators request, and the plans and errors that
 //! result. The report on the current state is in `status`. This module has no side effects.
 
+mod states;
 mod status;
 
 use std::collections::BTreeMap;
@@ -9,11 +10,11 @@ use std::hash::Hash;
 use cartwheel_core::canonical::CanonicalBytes;
 use cartwheel_core::id::NodeId;
 use cartwheel_core::membership::{Change, Cluster, Departure, Plan, PlanError, Share};
-use cartwheel_core::ring::Phase;
 use cartwheel_wire::limits::NAME_BYTES_MAX;
 use serde::{Deserialize, Serialize};
 use xxhash_rust::xxh3::xxh3_64;
 
+pub use self::states::{Liveness, MemberState, RingPhase};
 pub(crate) use self::status::lost_partitions;
 pub use self::status::{ClusterReport, MemberReport, RingReport, TransferReport};
 use crate::admin::capacity::SpaceReport;
@@ -144,13 +145,6 @@ pub struct AdminAnswer {
     pub problem: Option<AdminError>,
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub staged_n: Option<u8>,
-}
-
-pub(crate) fn phase_name(phase: Phase) -> &'static str {
-    match phase {
-        Phase::Copying => "copying",
-        Phase::Switching => "switching",
-    }
 }
 
 /// Looks up the names of nodes. A node whose name is unknown is shown by its ID.

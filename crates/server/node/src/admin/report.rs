@@ -7,6 +7,7 @@ use cartwheel_core::BackgroundStatus;
 use cartwheel_store::PartitionStats;
 use serde::{Deserialize, Serialize};
 
+use crate::admin::cluster::MemberState;
 use crate::admin::disk::DiskReport;
 use crate::health::HealthReport;
 use crate::peers::outgoing::Peer;
@@ -31,7 +32,7 @@ pub struct Report {
     #[serde(default)]
     pub health: Option<HealthReport>,
     /// The node's status as a member, or `unknown` if the node has not learned it yet.
-    pub member: String,
+    pub member: MemberState,
     pub ring: String,
     /// Whether no membership or ring change is in progress, as far as this node knows.
     pub membership_idle: bool,
@@ -94,9 +95,9 @@ impl Report {
     /// Explains why the node rejects client requests. Only meaningful if it is not serving.
     pub(crate) fn why_not_serving(self) -> String {
         let node = &self.about.node;
-        self.held_back.unwrap_or_else(|| match self.member.as_str() {
-            "left" => "it has left its cluster".to_owned(),
-            "removed" => "it was removed from its cluster".to_owned(),
+        self.held_back.unwrap_or_else(|| match self.member {
+            MemberState::Left => "it has left its cluster".to_owned(),
+            MemberState::Removed => "it was removed from its cluster".to_owned(),
             _ => format!("it is not a member yet; add it with `cartwheel cluster join {node}` and `commit`"),
         })
     }

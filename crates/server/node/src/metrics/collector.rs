@@ -91,7 +91,10 @@ impl ReportCollector {
             "member_info",
             "Always 1; the labels give this node's member status and the state of its ring",
             [(
-                vec![("status", report.member.clone()), ("ring", report.ring.clone())],
+                vec![
+                    ("status", report.member.to_string()),
+                    ("ring", report.ring.clone()),
+                ],
                 ConstGauge::new(1.0),
             )],
         )

@@ -163,7 +163,7 @@ pub(crate) fn stats(metrics: &Metrics, report: &Report, cluster: &ClusterReport)
     let members: Vec<&String> = cluster
         .members
         .iter()
-        .filter(|member| matches!(member.status.as_str(), "member" | "leaving"))
+        .filter(|member| member.status.is_active())
         .map(|member| &member.name)
         .collect();
     let connected: Vec<&&String> = members

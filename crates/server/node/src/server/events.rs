@@ -82,7 +82,7 @@ impl EventLog {
             }
             Event::MemberChanged { node, status } => self.log_member_change(*node, *status, &name),
             Event::RingChanged { version, phase } => {
-                let phase = phase.map_or("settled", crate::admin::cluster::phase_name);
+                let phase = crate::admin::cluster::RingPhase::from(*phase).to_string();
                 tracing::info!(ring = %version, phase, "the ring changed");
             }
             Event::RingSuperseded { lost, by } => {

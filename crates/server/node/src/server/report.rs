@@ -23,7 +23,7 @@ impl Server {
             serves: status.serves(),
             is_starting: status.held_back(self.now.monotonic) == Some(NotReadyReason::Starting),
             held_back: status.held_back(self.now.monotonic).map(|why| self.explain(why)),
-            member: member.map_or_else(|| "unknown".to_owned(), |status| status.to_string()),
+            member: member.map(Into::into).unwrap_or_default(),
             ring: status.cluster().ring.version().to_string(),
             membership_idle: status.membership_idle(),
             requests_running: status.requests_running(),

@@ -8,7 +8,7 @@ use cartwheel_core::membership::Cluster;
 use cartwheel_core::ring::Partition;
 use serde::{Deserialize, Serialize};
 
-use super::{ChangeReport, Names, changes, phase_name};
+use super::{ChangeReport, Liveness, MemberState, Names, RingPhase, changes};
 use crate::admin::capacity::Holding;
 use crate::config::addresses::Addresses;
 use crate::health::verdict::describe_loss;
@@ -41,8 +41,7 @@ pub struct RingReport {
     pub epoch: u64,
     /// A hash of the ring's content, in hexadecimal.
     pub fingerprint: String,
-    /// The phase of the ring change: `settled`, `copying` or `switching`.
-    pub phase: String,
+    pub phase: RingPhase,
     pub n: u8,
     /// The value of N once the committed changes complete, if it differs from `n`.
     #[serde(default, skip_serializing_if = "Option::is_none")]
@@ -70,15 +69,13 @@ pub struct MemberReport {
     pub http: Option<String>,
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub https: Option<String>,
-    /// One of `joining`, `member`, `leaving`, `left` and `removed`.
-    pub status: String,
+    pub status: MemberState,
     /// The member's share of the ring, relative to the other members' weights.
     pub weight: u16,
     /// The failure domain: members of one zone can fail together.
     pub zone: String,
-    /// The member's state as seen by the reporting node: `self`, `alive`, `unheard`, `suspected`, `down`, or
-    /// `-` if it is not an active member.
-    pub seen: String,
+    /// The member's state as seen by the reporting node.
+    pub seen: Liveness,
     pub owns: usize,
     /// The number of partitions that the member will own after the current ring change.
     pub owns_next: usize,
@@ -120,17 +117,17 @@ impl ClusterReport {
         let mut members = Vec::new();
         for (node, member) in cluster.members.iter() {
             let seen = if *node == me {
-                "self"
+                Liveness::Reporter
             } else if !member.status.is_active() {
-                "-"
+                Liveness::Inactive
             } else if down.contains(node) {
-                "down"
+                Liveness::Down
             } else if suspected.contains(node) {
-                "suspected"
+                Liveness::Suspected
             } else if unheard.contains(node) {
-                "unheard"
+                Liveness::Unheard
             } else {
-                "alive"
+                Liveness::Alive
             };
             let holding = holdings.get(node).copied().unwrap_or_default();
             members.push(member_report(cluster, *node, seen, &transfers, holding));
@@ -164,7 +161,7 @@ impl RingReport {
         Self {
             epoch: ring.epoch().0,
             fingerprint: format!("{:016x}", ring.version().fingerprint),
-            phase: ring.phase().map_or("settled", phase_name).to_owned(),
+            phase: ring.phase().into(),
             n: cluster.homes_per_get(),
             next_n: Some(cluster.wanted_n()).filter(|n| *n != cluster.homes_per_get()),
             lowest_n_val: lowest_n_val(cluster),
@@ -213,7 +210,7 @@ fn lowest_n_val(cluster: &Cluster) -> Option<u8> {
 fn member_report(
     cluster: &Cluster,
     node: NodeId,
-    seen: &str,
+    seen: Liveness,
     transfers: &BTreeMap<NodeId, TransferReport>,
     holding: Holding,
 ) -> MemberReport {
@@ -230,10 +227,10 @@ fn member_report(
             .and_then(|addresses| addresses.http.clone())
             .map(String::from),
         https: addresses.and_then(|addresses| addresses.https).map(String::from),
-        status: cluster.status(node).unwrap_or(member.status).to_string(),
+        status: cluster.status(node).unwrap_or(member.status).into(),
         weight: member.share.value.weight,
         zone: member.share.value.zone.clone(),
-        seen: seen.to_owned(),
+        seen,
         owns: owned(cluster.ring.owners()),
         owns_next: owned(cluster.ring.next_owners().unwrap_or(cluster.ring.owners())),
         knows_ring: member.progress.seen == cluster.ring.version(),
