@@ -32,7 +32,7 @@ mod write_set;
 mod writes;
 
 pub(crate) use self::application::AppAttempt;
-pub(crate) use self::client::FinishedRequest;
+pub(crate) use self::client::{FinishedRequest, OperationKind};
 pub use self::client::{NextStep, OutgoingRequest};
 pub use self::clients::Clients;
 pub(crate) use self::conflicts::{Put, PutCondition};

@@ -35,9 +35,9 @@ mod util;
 pub use admin::backups;
 pub use admin::capacity;
 pub use admin::cluster::{
-    AcceptedLoss, AdminAnswer, BalanceReport, CancelRequest, ChangeKind, ChangeReport,
-    ClusterReport, CommitRequest, Liveness, MemberReport, MemberState, MoveReport, PlanReport, RaiseRequest,
-    RingPhase, RingReport, TransferReport,
+    AcceptedLoss, AdminAnswer, BalanceReport, CancelRequest, ChangeKind, ChangeReport, ClusterReport,
+    CommitRequest, Liveness, MemberReport, MemberState, MoveReport, PlanReport, RaiseRequest, RingPhase,
+    RingReport, TransferReport,
 };
 pub use admin::data;
 pub use admin::disk::{DiskReport, RoundReport, Rounds};

@@ -19,7 +19,7 @@ use cartwheel_core::{Answer, ClientOp, Key};
 
 use self::change_history::ChangeHistory;
 use super::changes::Change;
-use super::client::{FinishedRequest, OutgoingRequest};
+use super::client::{FinishedRequest, OperationKind, OutgoingRequest};
 use super::clients::Clients;
 use super::{AttemptFailure, Truth};
 use crate::scenario::AppVisit;
@@ -455,13 +455,13 @@ impl Clients {
         };
 
         let (tally, kind) = match &request.op {
-            ClientOp::Get(_) => (&mut self.gets, "get"),
+            ClientOp::Get(_) => (&mut self.gets, OperationKind::Get),
             ClientOp::Put {
                 value: Value::Tombstone,
                 ..
-            } => (&mut self.puts, "delete"),
-            ClientOp::Put { .. } | ClientOp::Merge { .. } => (&mut self.puts, "put"),
-            ClientOp::Update { .. } => (&mut self.puts, "update"),
+            } => (&mut self.puts, OperationKind::Delete),
+            ClientOp::Put { .. } | ClientOp::Merge { .. } => (&mut self.puts, OperationKind::Put),
+            ClientOp::Update { .. } => (&mut self.puts, OperationKind::Update),
         };
         let latency_us = now_ns / 1_000 - start_ns / 1_000;
         let outcome = tally.record(result.map(drop), latency_us, 1);

@@ -178,13 +178,24 @@ pub struct PendingRequest {
     pub crash: Option<CrashSpec>,
 }
 
+/// What a request does. It converts to its name in the rows of `--operations`.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, strum::IntoStaticStr)]
+#[strum(serialize_all = "snake_case")]
+pub enum OperationKind {
+    Get,
+    Put,
+    Delete,
+    /// An operation on a data type.
+    Update,
+}
+
 /// A finished request that counts in the statistics. Clients and nodes are numbered from 0.
 #[derive(Debug)]
 pub struct FinishedRequest {
     pub client: usize,
     pub node: usize,
     pub key: usize,
-    pub kind: &'static str,
+    pub kind: OperationKind,
     pub request: RequestId,
     pub start_ns: u64,
     /// When the first attempt started.
@@ -202,7 +213,7 @@ impl FinishedRequest {
         client: usize,
         node: usize,
         key: usize,
-        kind: &'static str,
+        kind: OperationKind,
         start_ns: u64,
         end_ns: u64,
     ) -> Self {

@@ -19,7 +19,8 @@ use super::application::AppWrites;
 use super::arrivals::Arrivals;
 use super::changes::{self, Change};
 use super::client::{
-    Action, Client, FinishedRequest, KeyView, NextStep, OutgoingRequest, PendingRequest, PendingWrite,
+    Action, Client, FinishedRequest, KeyView, NextStep, OperationKind, OutgoingRequest, PendingRequest,
+    PendingWrite,
 };
 use super::gaps::Gaps;
 use super::keyspace::Keyspace;
@@ -294,9 +295,9 @@ impl Clients {
     }
 
     /// Counts a request of this `kind` that has succeeded.
-    pub(super) fn count_success(&mut self, now_ns: u64, kind: &str) {
+    pub(super) fn count_success(&mut self, now_ns: u64, kind: OperationKind) {
         self.completed += u64::from(self.is_measuring(now_ns) && now_ns <= self.end_ns);
-        self.acked_changes += u64::from(kind == "update");
+        self.acked_changes += u64::from(kind == OperationKind::Update);
     }
 
     /// Returns the measurements that the clients contribute.
@@ -733,10 +734,12 @@ impl Clients {
         result: Result<&Answer, &AttemptFailure>,
     ) -> FinishedRequest {
         let (kind, write) = match &pending.action {
-            Action::Reading { .. } => ("get", None),
-            Action::Writing(write) if write.value == Value::Tombstone => ("delete", Some(write.id)),
-            Action::Writing(write) => ("put", Some(write.id)),
-            Action::Changing { .. } => ("update", None),
+            Action::Reading { .. } => (OperationKind::Get, None),
+            Action::Writing(write) if write.value == Value::Tombstone => {
+                (OperationKind::Delete, Some(write.id))
+            }
+            Action::Writing(write) => (OperationKind::Put, Some(write.id)),
+            Action::Changing { .. } => (OperationKind::Update, None),
         };
 
         let PendingRequest {

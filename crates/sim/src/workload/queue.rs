@@ -1,7 +1,7 @@
 //! Queueing of visits between their arrival and their start. A visit waits while its client is busy, and is
 //! missed if that takes too long.
 
-use super::client::{Arrival, FileRow, FinishedRequest, NextStep};
+use super::client::{Arrival, FileRow, FinishedRequest, NextStep, OperationKind};
 use super::clients::Clients;
 use super::plan::plain_visit;
 use crate::report::operations::OperationRow;
@@ -75,10 +75,10 @@ impl Clients {
             let is_read = self.reads_first(does);
             let node = NodeIndex::from_number(self.choose_request(client, is_read).node).position();
             let kind = match (does, &self.spec.kind) {
-                _ if is_read => "get",
-                (VisitAction::Delete, _) => "delete",
-                (_, KindSpec::DataTypes { .. }) => "update",
-                _ => "put",
+                _ if is_read => OperationKind::Get,
+                (VisitAction::Delete, _) => OperationKind::Delete,
+                (_, KindSpec::DataTypes { .. }) => OperationKind::Update,
+                _ => OperationKind::Put,
             };
 
             if !self.clients[client].is_loading {

@@ -3,7 +3,7 @@
 
 use cartwheel_core::version::Siblings;
 
-use super::client::FinishedRequest;
+use super::client::{FinishedRequest, OperationKind};
 use super::{Clients, WriteSet};
 use crate::report::operations::{OperationRow, Staleness};
 use crate::scenario::counter::Counter;
@@ -35,7 +35,7 @@ impl Clients {
     /// Returns the response of a successful get of a plain value.
     pub(crate) fn plain_read<'a>(&self, request: &'a FinishedRequest) -> Option<&'a Siblings> {
         let answer = request.answer.as_ref()?;
-        let is_plain_get = request.kind == "get" && self.log.is_plain(request.key);
+        let is_plain_get = request.kind == OperationKind::Get && self.log.is_plain(request.key);
         is_plain_get.then_some(&answer.siblings)
     }
 
@@ -121,7 +121,7 @@ impl Clients {
             zone: self.sites.zone_of_client(client),
             node: NodeIndex::from_position(node).number(),
             key: self.key_name(key),
-            kind,
+            kind: kind.into(),
             request,
             start_us: finished.start_ns / 1_000,
             sent_us: finished.sent_ns / 1_000,

@@ -20,12 +20,12 @@ use http::header::{CACHE_CONTROL, CONTENT_SECURITY_POLICY, CONTENT_TYPE};
 use http::request::Parts;
 use http::{HeaderValue, Method, StatusCode};
 
-use crate::health::HealthReport;
 use super::{Response, admin, health};
 use crate::admin::error::AdminError;
 use crate::admin::replicas::{ObjectReport, key_in};
 use crate::admin::status_page::PAGE;
 use crate::clients::api::ClientApi;
+use crate::health::HealthReport;
 use crate::metrics::{self, OPEN_METRICS};
 use crate::security::{Access, Action, Scope};
 use crate::server::NodeRequest;

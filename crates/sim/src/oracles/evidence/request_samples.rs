@@ -45,7 +45,7 @@ impl RequestSamples {
         missed: Option<WriteId>,
     ) {
         let sample = |violation_kind, check, what: String| {
-            let kind = request.kind;
+            let kind = <&str>::from(request.kind);
             let name = request_name(request.request);
             let key = clients.key_name(request.key);
             let at = seconds(now_ns);

@@ -19,7 +19,7 @@ use crate::scenario::counter::Counter;
 use crate::scenario::file::Scenario;
 use crate::trace::TraceDigest;
 use crate::util::node_index::NodeIndex;
-use crate::workload::{Clients, FinishedRequest};
+use crate::workload::{Clients, FinishedRequest, OperationKind};
 use crate::world::network::message_role::{Role, classify};
 use crate::world::network::{Network, PendingRequests};
 use crate::world::nodes::Nodes;
@@ -192,7 +192,7 @@ impl Meter {
         oracle: &Oracle,
         request: &FinishedRequest,
     ) -> Option<Staleness> {
-        if request.kind != "get" {
+        if request.kind != OperationKind::Get {
             return None;
         }
         self.on_get(request.answer.as_ref()?);
