@@ -7,11 +7,16 @@ use cartwheel_core::time::{Instant, Now, WallTime};
 
 use crate::util::node_index::NodeIndex;
 
+/// The denominator of a drift in parts per billion.
 const PPB: i64 = 1_000_000_000;
+
+/// The reading of every monotonic clock at the start of a run.
+const MONOTONIC_START_NS: u64 = 1_000_000_000;
 
 /// The wall-clock time at which every simulation starts: 2026-01-01T00:00:00Z.
 pub const EPOCH_US: i64 = 1_767_225_600_000_000;
 
+/// The wall clock and the monotonic clock of one machine.
 #[derive(Clone, Copy, Debug)]
 pub struct Clock {
     /// How far the wall clock is ahead of true time.
@@ -30,6 +35,7 @@ impl Clock {
     /// Reads both clocks at `true_ns`. The monotonic clock starts at one second.
     pub fn read(&self, true_ns: u64) -> Now {
         let local = self.local_ns(true_ns.saturating_sub(self.suspended_ns));
+
         // The wall clock keeps running while the machine is suspended.
         let unsuspended = if self.suspended_ns == 0 {
             local
@@ -42,8 +48,9 @@ impl Clock {
         } else {
             wall - wall.rem_euclid(self.tick_us)
         };
+
         Now {
-            monotonic: Instant(local + 1_000_000_000),
+            monotonic: Instant(local + MONOTONIC_START_NS),
             wall: WallTime(u64::try_from(wall).unwrap_or(0)),
         }
     }
@@ -66,7 +73,7 @@ impl Clock {
 
     /// Returns the first true time at which the monotonic clock reads at least `instant`.
     pub fn true_time_of(&self, instant: Instant) -> u64 {
-        let local = instant.0.saturating_sub(1_000_000_000);
+        let local = instant.0.saturating_sub(MONOTONIC_START_NS);
         let ahead = scale(local, self.drift_ppb, PPB + self.drift_ppb);
         local
             .saturating_add_signed(-ahead)
@@ -96,18 +103,19 @@ fn scale(ns: u64, part: i64, whole: i64) -> i64 {
 pub fn since_epoch(wall: WallTime) -> String {
     let us = wall.0 as i64 - EPOCH_US;
     let sign = if us < 0 { "-" } else { "" };
-    format!(
-        "{sign}{}.{:06} s",
-        us.unsigned_abs() / 1_000_000,
-        us.unsigned_abs() % 1_000_000
-    )
+    let seconds = us.unsigned_abs() / 1_000_000;
+    let micros = us.unsigned_abs() % 1_000_000;
+    format!("{sign}{seconds}.{micros:06} s")
 }
 
+/// A step in a node's measurement of its peers' clocks.
 #[derive(Debug)]
 pub(crate) enum ClockEvent {
+    /// The node queries each peer that is due.
     Round,
     /// The peer has started and connected to the node.
     Call(NodeIndex),
+    /// A peer's reply arrives.
     Answer(Box<ClockReading>, Box<Measurement>),
 }
 

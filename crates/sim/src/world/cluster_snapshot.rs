@@ -1,3 +1,5 @@
+//! A read-only view of the whole cluster at one instant, and the ring versions that are still in use.
+
 use std::borrow::Cow;
 use std::cell::OnceCell;
 
@@ -54,7 +56,8 @@ impl Rings {
         }
     }
 
-    pub fn met(&mut self, at_ns: u64, ring: &Ring) {
+    /// Records that a node uses `ring` at `at_ns`.
+    pub fn note_use(&mut self, at_ns: u64, ring: &Ring) {
         match self.versions.iter_mut().find(|(version, _)| version == ring) {
             Some((_, last)) => *last = at_ns,
             None => {
@@ -67,10 +70,11 @@ impl Rings {
     /// Forgets the ring versions that no node has used for a long time, except the latest one.
     pub fn forget(&mut self, at_ns: u64, request_timeout_ns: u64) {
         let latest = self.versions.iter().map(|(_, last)| *last).max().unwrap_or(0);
+        let remembered_ns = RINGS_REMEMBERED_NS.max(request_timeout_ns);
+
         let before = self.versions.len();
-        self.versions.retain(|(_, last)| {
-            *last == latest || *last + RINGS_REMEMBERED_NS.max(request_timeout_ns) > at_ns
-        });
+        self.versions
+            .retain(|(_, last)| *last == latest || *last + remembered_ns > at_ns);
         if self.versions.len() < before {
             self.homes.fill(OnceCell::new());
         }
@@ -120,6 +124,7 @@ impl<'a> ClusterSnapshot<'a> {
         let Some(status) = self.status(node) else {
             return self.n;
         };
+
         let cluster = status.cluster();
         if cluster.props.is_empty() {
             cluster.homes_per_key()
@@ -128,20 +133,21 @@ impl<'a> ClusterSnapshot<'a> {
         }
     }
 
+    /// Like [`Self::replicas`], but limited to the number of homes that the gets of `node` currently use.
     pub fn replicas_of_get(&self, node: NodeId, key: &Key) -> u8 {
-        self.replicas(node, key).min(
-            self.status(node)
-                .map_or(self.n, |status| status.cluster().homes_per_get()),
-        )
+        let homes_per_get = self
+            .status(node)
+            .map_or(self.n, |status| status.cluster().homes_per_get());
+        self.replicas(node, key).min(homes_per_get)
     }
 
     /// Returns the homes that `node` reads `key` from.
     pub fn read_homes(&self, node: NodeId, key: &Key) -> &'a [NodeId] {
         let n = self.replicas(node, key);
-        self.ring(node).map_or_else(
-            || self.homes(key),
-            |ring| ring.read_homes(ring.partition(key.token()), n),
-        )
+        match self.ring(node) {
+            Some(ring) => ring.read_homes(ring.partition(key.token()), n),
+            None => self.homes(key),
+        }
     }
 
     /// Returns the first `n` homes of `key` in each ring version that a response may be based on.
@@ -149,6 +155,7 @@ impl<'a> ClusterSnapshot<'a> {
         if n >= self.n {
             return Cow::Borrowed(self.homes(key));
         }
+
         let rings = self.rings.versions.iter();
         let sets = rings.flat_map(|(ring, _)| ring.write_home_sets(ring.partition(key.token()), n));
         Cow::Owned(sets.flatten().copied().collect())
@@ -171,11 +178,11 @@ impl<'a> ClusterSnapshot<'a> {
     /// themselves.
     pub fn superseded_by(&self, state: &Siblings) -> WriteSet {
         let mut superseded = self.truth.known_in(state);
-        let places = self
-            .truth
-            .of_siblings(state)
-            .filter_map(|write| self.truth.place(write));
-        places.for_each(|place| superseded.remove(place));
+        for write in self.truth.of_siblings(state) {
+            if let Some(place) = self.truth.place(write) {
+                superseded.remove(place);
+            }
+        }
         superseded
     }
 

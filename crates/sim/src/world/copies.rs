@@ -43,7 +43,8 @@ impl<'a> ClusterSnapshot<'a> {
         let mut copies = Vec::new();
         for (process, node) in self.processes.iter().zip(NodeIndex::all(self.processes.len())) {
             let has_left = self.statuses().any(|status| status.cluster().is_gone(node.id()));
-            if process.exists && !(has_left && outdated.contains(&node.id())) {
+            let is_quarantined = has_left && outdated.contains(&node.id());
+            if process.exists && !is_quarantined {
                 copies.extend(process.disk.readable_copy(key));
             }
         }
@@ -75,6 +76,7 @@ impl<'a> ClusterSnapshot<'a> {
         });
         let on_links = self.links.into_iter().flat_map(|links| links.messages());
         let queued = self.processes.iter().flat_map(|process| process.device.waiting());
+
         scheduled
             .chain(on_links.filter_map(|(_, message)| Payload::of_message(message)))
             .chain(queued.filter_map(Payload::of_storage))
@@ -84,7 +86,10 @@ impl<'a> ClusterSnapshot<'a> {
 impl Disk {
     fn readable_copy(&self, key: &Key) -> Option<&Siblings> {
         // A copy that its node has dropped disappears with the next sync.
-        (!self.is_damaged(key) && !self.read(key).is_empty()).then(|| self.durable(key))
+        if self.is_damaged(key) || self.read(key).is_empty() {
+            return None;
+        }
+        Some(self.durable(key))
     }
 }
 

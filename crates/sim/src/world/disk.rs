@@ -42,6 +42,7 @@ use crate::streams::Draws;
 /// The empty record that stands in for a missing key.
 static MISSING: LazyLock<Record> = LazyLock::new(Record::default);
 
+/// The store of one node: its records, their indexes, and its journal.
 #[derive(Clone, Debug)]
 pub struct Disk {
     /// A new or wiped disk gets a new store ID.
@@ -55,6 +56,7 @@ pub struct Disk {
     partitions: u32,
     /// The keys that have only tombstones and no hints.
     pub tombstones: BTreeSet<Key>,
+    /// For each home, the keys that have a hint for it.
     pub hint_index: BTreeMap<NodeId, BTreeSet<Key>>,
     /// The first boot since which every stop has been clean.
     pub continuous_since: u64,
@@ -136,22 +138,24 @@ impl Disk {
         Self { limits, ..self }
     }
 
+    /// Opens the store for a new process, and returns what its core starts with.
     pub fn next_boot(&mut self, seed: [u8; 32]) -> Boot {
         // If this fails, so does the node's first write.
         drop(self.log.begin());
         self.is_in_page_cache = false;
+
         self.boots += 1;
         let number = self.boots;
         // After a power cut, the actors of earlier boots must not issue any more dots.
         if !std::mem::take(&mut self.stopped_cleanly) {
             self.continuous_since = number;
         }
-        let hint_totals = self.hint_totals();
+
         Boot {
             store: self.store,
             number,
             continuous_since: self.continuous_since,
-            owed: hint_totals,
+            owed: self.hint_totals(),
             cluster: self.cluster.clone(),
             seed,
         }
@@ -183,10 +187,8 @@ impl Disk {
             .iter()
             .filter(|(_, record)| record.siblings.is_found());
         found.map(|(key, _)| {
-            (
-                key,
-                self.unsynced_keys().all(|other| other != key) || self.durable(key).is_found(),
-            )
+            let is_synced = self.unsynced_keys().all(|other| other != key);
+            (key, is_synced || self.durable(key).is_found())
         })
     }
 
@@ -199,25 +201,32 @@ impl Disk {
         if self.has_verified_trees.get() {
             return Vec::new();
         }
+
+        // Records and trees are both ordered by partition, so one pass over each is enough.
         let mut wrong = Vec::new();
         let mut records = self.records.iter().peekable();
         let partition_of = |key: &Key| key.token().partition(self.partitions);
         for (partition, tree) in &self.trees {
+            // These records are in partitions that have no tree at all.
             while let Some((key, _)) = records.next_if(|(key, _)| partition_of(key) < *partition) {
                 wrong.push(partition_of(key));
             }
+
             let mut built = MerkleTree::default();
             while let Some((key, record)) = records.next_if(|(key, _)| partition_of(key) == *partition) {
                 if !tree.is_verified.get() {
                     built.replace(key, &MISSING.siblings, &record.siblings, self.partitions);
                 }
             }
-            tree.is_verified
-                .set(tree.is_verified.get() || built == tree.hashes);
-            wrong.extend((!tree.is_verified.get()).then_some(*partition));
+            if tree.is_verified.get() || built == tree.hashes {
+                tree.is_verified.set(true);
+            } else {
+                wrong.push(*partition);
+            }
         }
         wrong.extend(records.map(|(key, _)| partition_of(key)));
         wrong.dedup();
+
         self.has_verified_trees.set(wrong.is_empty());
         wrong
     }
@@ -264,16 +273,18 @@ impl Disk {
         hinted.map(|(home, keys)| (*home, total(keys))).collect()
     }
 
+    /// Replaces the record of `key`, and logs the update so that a crash can undo it.
     fn store(&mut self, ticket: Ticket, key: &Key, after: Option<Record>) {
         let before = self.replace_record(key, after.as_ref());
         let was_damaged = self.damaged.remove(key);
         if is_removal(before.as_ref(), after.as_ref()) {
             self.removals.last.insert(key.clone(), self.log.next_number());
         }
-        let is_delta = before
-            .as_ref()
-            .zip(after.as_ref())
-            .is_some_and(|(before, after)| has_delta_encoding(before, after));
+
+        let is_delta = match (&before, &after) {
+            (Some(before), Some(after)) => has_delta_encoding(before, after),
+            _ => false,
+        };
         self.log.add(LoggedUpdate {
             number: 0,
             ticket,
@@ -290,9 +301,12 @@ impl Disk {
         self.log.write(self.limits.update_bytes)
     }
 
+    /// Sets whether the disk confirms syncs without performing them.
     pub fn set_lying(&mut self, is_lying: bool) {
-        self.is_sound &= !is_lying;
-        self.has_lied |= is_lying;
+        if is_lying {
+            self.is_sound = false;
+            self.has_lied = true;
+        }
         self.log.set_lying(is_lying);
     }
 
@@ -319,15 +333,20 @@ impl Disk {
     /// Stops the node cleanly, with all updates synced. If the disk fails or is full, the stop does not count
     /// as clean.
     pub fn stop(&mut self) -> Loss {
-        let sync = |log: &mut Log| {
-            log.sync(false)?;
-            log.write(self.limits.update_bytes)?;
-            log.sync(false)
-        };
-        let is_synced = sync(&mut self.log).is_ok() && self.log.written() == self.log.known_synced();
+        let synced = self.sync_all();
+        let is_synced = synced.is_ok() && self.log.written() == self.log.known_synced();
+
         let loss = self.restart();
         self.stopped_cleanly = is_synced && loss.updates == 0;
         loss
+    }
+
+    /// Syncs the batch in flight, and then writes and syncs the updates that were waiting for it.
+    fn sync_all(&mut self) -> Result<(), FileError> {
+        self.log.sync(false)?;
+        self.log.write(self.limits.update_bytes)?;
+        self.log.sync(false)?;
+        Ok(())
     }
 
     fn restart(&mut self) -> Loss {
@@ -342,27 +361,35 @@ impl Disk {
         let synced = self.log.synced();
         let (recent, mut contents) = self.log.open(directory, synced_max);
         let has_lost_base = drop_deltas_without_base(&recent, &mut contents.updates);
+
+        // The store cannot tell which keys the lost updates had, so the gap covers all tokens.
         let secured = self.removals.secured;
-        if contents.damage.is_loss() || has_lost_base || (self.log.written() < secured && !self.has_lied) {
+        let is_behind_removal_log = self.log.written() < secured && !self.has_lied;
+        if contents.damage.is_loss() || has_lost_base || is_behind_removal_log {
             self.note_gap(0..=u64::MAX, false);
         }
         self.removals.secured = secured.min(self.log.written());
+
         let mut loss = Loss {
             is_torn: contents.damage.torn.is_some(),
             has_damaged_journal: contents.damage.is_loss(),
-            replay: Some(contents.replay).filter(|_| !self.has_lied),
+            replay: if self.has_lied {
+                None
+            } else {
+                Some(contents.replay)
+            },
             ..Loss::default()
         };
+
+        // Undo all updates from the first missing one on, then reapply those that are in the journal.
         let is_in_journal = |update: &LoggedUpdate| contents.updates.contains(&update.number);
         let first_missing = recent
             .iter()
             .position(|update| !is_in_journal(update))
             .unwrap_or(recent.len());
-        // Undo all updates from the first missing one on, then reapply those that are in the journal.
-        recent
-            .range(first_missing..)
-            .rev()
-            .for_each(|update| self.undo(update));
+        for update in recent.range(first_missing..).rev() {
+            self.undo(update);
+        }
         for (index, update) in recent.into_iter().enumerate() {
             if is_in_journal(&update) {
                 if index > first_missing {
@@ -407,7 +434,10 @@ impl Disk {
             },
             ..*self
         };
-        self.log.unsynced().rev().for_each(|update| copy.undo(update));
+
+        for update in self.log.unsynced().rev() {
+            copy.undo(update);
+        }
         copy
     }
 
@@ -463,14 +493,15 @@ impl Disk {
             },
             None => self.records.remove(key),
         };
-        match (
-            before.as_ref().is_some_and(Record::is_reapable),
-            record.is_some_and(Record::is_reapable),
-        ) {
-            (false, true) => _ = self.tombstones.insert(key.clone()),
-            (true, false) => _ = self.tombstones.remove(key),
-            _ => {}
+
+        let was_reapable = before.as_ref().is_some_and(Record::is_reapable);
+        let is_reapable = record.is_some_and(Record::is_reapable);
+        if is_reapable && !was_reapable {
+            self.tombstones.insert(key.clone());
+        } else if was_reapable && !is_reapable {
+            self.tombstones.remove(key);
         }
+
         let old = before.as_ref().unwrap_or(&MISSING);
         let new = record.unwrap_or(&MISSING);
         let tree = self
@@ -482,6 +513,7 @@ impl Disk {
             tree.hashes
                 .replace(key, &old.siblings, &new.siblings, self.partitions);
         }
+
         for home in old.hints.iter().filter(|home| !new.hints.contains(home)) {
             if let Some(keys) = self.hint_index.get_mut(home) {
                 keys.remove(key);
@@ -490,6 +522,7 @@ impl Disk {
         for home in &new.hints {
             self.hint_index.entry(*home).or_default().insert(key.clone());
         }
+
         before
     }
 }

@@ -11,7 +11,6 @@ use cartwheel_core::{Answer, ClientError, ClientRequest};
 use self::event_seeds::{DiskWork, EventPlace, EventSeed, EventSeeds, Subject};
 use super::clock::ClockEvent;
 use crate::report::Traffic;
-
 use crate::scenario::faults::Fault;
 use crate::scenario::file::Scenario;
 use crate::streams::{Draws, Streams};
@@ -20,120 +19,129 @@ use crate::workload::application::AppInput;
 use crate::world::network::LinkFault;
 
 /// A scheduled event. One with a `start` field is ignored if the node has restarted since.
-///
-/// - `Deliver` drops the message if its receiver is down.
-/// - `Synced` makes durable the updates applied before the sync started, unless the sync fails.
-/// - `Timer` and `Link` only mean that something may be due.
-/// - A `Response` without a result means that the connection broke.
-/// - `Visit` starts nothing after the fault phase. `BeginListing` recurs until then, rotating through the
-///   nodes.
-/// - `ClientCrash` has no effect once the response has arrived. On `ClientRestart`, the client retries its
-///   request.
-/// - `Fault` holds an index into the scenario's list. `NemesisFault` generates a fault and schedules the next
-///   one.
-/// - `CoincidingFault` generates a fault for a node that has just entered a rare state, or for its peer.
-/// - `PartOfFault` is a recurrence of a fault, or a fault whose trigger has fired. `CheckHealing` polls for
-///   one such trigger.
-/// - No fault starts after `AllFaultsEnd`.
-/// - `CopyDisks` takes snapshots for faults that later restore a stale disk.
-/// - `StartOver` restarts a node on an empty disk after it has detected that its disk is stale.
-/// - `Copy` belongs to a second process, which runs on a copy of the disk of node `of`.
-/// - `MembershipTask`, `SettingTask` and `PlanTask` are an operator's next attempt to change members,
-///   properties or N.
 #[derive(Debug)]
 pub(crate) enum Event {
+    /// A message arrives. It is dropped if its receiver is down.
     Deliver {
         from: NodeIndex,
         to: NodeIndex,
         traffic: Traffic,
+        /// The size of the message, if it has arrived as a delta.
         delta_bytes: Option<std::num::NonZeroU32>,
         message: Message,
     },
+    /// Something may be due on a link.
     Link {
         from: NodeIndex,
         to: NodeIndex,
     },
+    /// A disk executes a request.
     Storage {
         node: NodeIndex,
         start: u32,
         request: StorageRequest,
     },
+    /// A sync ends. Unless it fails, the updates applied before it started are now durable.
     Synced {
         node: NodeIndex,
         start: u32,
     },
+    /// The node gives up on an update that is queued for a stalled disk.
     CancelUpdate {
         node: NodeIndex,
         start: u32,
         ticket: Ticket,
     },
+    /// A timeout of the node may be due.
     Timer {
         node: NodeIndex,
         start: u32,
     },
+    /// The node takes a step in measuring its peers' clocks.
     Clock {
         node: NodeIndex,
         start: u32,
         event: ClockEvent,
     },
+    /// A client's request arrives at a node.
     Request {
         node: NodeIndex,
         request: Box<ClientRequest>,
     },
+    /// A response arrives at its client. Without a result, the connection broke.
     Response {
         call: CallId,
         result: Option<Result<Answer, ClientError>>,
     },
+    /// A client starts a visit, unless the fault phase is over.
     Visit {
         client: usize,
     },
+    /// A client crashes, unless the response to this call has arrived.
     ClientCrash {
         call: CallId,
     },
+    /// A client's own timeout for this call expires.
     ClientTimeout {
         call: CallId,
     },
+    /// A crashed client restarts, and retries its request.
     ClientRestart {
         client: usize,
     },
+    /// The fault with this index in the scenario's list starts.
     Fault {
         index: usize,
     },
+    /// A fault recurs, or its trigger has fired.
     PartOfFault(Origin, Box<Fault>),
+    /// A poll for the faults that wait until the cluster has healed.
     CheckHealing,
+    /// The nemesis generates a fault, and schedules the next one.
     NemesisFault,
+    /// The nemesis generates a fault for a node that has just entered a rare state, or for its peer.
     CoincidingFault {
         node: NodeIndex,
         peer: Option<NodeIndex>,
     },
     FaultEnd(FaultEnd),
+    /// The fault phase ends. No fault starts after this.
     AllFaultsEnd,
     CheckConvergence,
+    /// Snapshots are taken for faults that later restore a stale disk.
     CopyDisks,
+    /// A node restarts on an empty disk after it has detected that its disk is stale.
     StartOver {
         node: NodeIndex,
         start: u32,
     },
+    /// An event of a second process, which runs on a copy of the disk of node `of`.
     Copy {
         of: NodeIndex,
         start: u32,
         event: CopyEvent,
     },
+    /// An operator's next attempt to change the members.
     MembershipTask {
         task: usize,
         attempt: u32,
     },
+    /// An operator's next attempt to change properties.
     SettingTask {
         task: usize,
     },
+    /// An operator's next attempt to change N.
     PlanTask {
         task: usize,
     },
+    /// A timer of a ledger client fires.
     Ledger {
         owner: usize,
     },
+    /// A listing starts. This recurs during the fault phase, rotating through the nodes.
     BeginListing,
     Application(Box<AppInput>),
+    /// A client asks for the next part of a listing.
     ContinueListing {
         node: NodeIndex,
         start: u32,
@@ -141,6 +149,7 @@ pub(crate) enum Event {
     },
 }
 
+/// The simulator's clock, and the events that have yet to happen.
 pub(crate) struct EventQueue {
     now_ns: u64,
     queue: queue::Queue<Event>,
@@ -229,6 +238,7 @@ impl EventQueue {
     }
 }
 
+/// What to undo when a fault ends.
 #[derive(Debug)]
 pub(crate) enum FaultEnd {
     Restart {
@@ -247,6 +257,7 @@ pub(crate) enum FaultEnd {
     },
 }
 
+/// An event of a second process that runs on a copy of a node's disk.
 #[derive(Debug)]
 pub(crate) enum CopyEvent {
     Timer,

@@ -1,4 +1,6 @@
 //! The nemesis, which generates random faults that the cluster must survive.
+//!
+//! A seed's faults depend on the order of all random draws, including those inside struct literals.
 
 mod aimed;
 mod budget;
@@ -20,6 +22,7 @@ use crate::streams::{Component, Stream, Streams};
 /// A generated fault, or the reason why there is none.
 type Draw = Result<Fault, &'static str>;
 
+/// What `damage_disk` damages. A repeated entry is twice as likely.
 const DAMAGES: [DiskDamage; 10] = [
     DiskDamage::Page,
     DiskDamage::Page,
@@ -32,6 +35,10 @@ const DAMAGES: [DiskDamage; 10] = [
     DiskDamage::Block,
     DiskDamage::Table,
 ];
+
+/// The longest pause between the two faults of a pair.
+const PAIR_GAP_NS_MAX: u64 = 20_000_000;
+const DURATION_NS_MIN: u64 = 1_000_000;
 
 const NO_SPARE: &str = "no spare node was left";
 const TOO_FEW_MEMBERS: &str = "fewer than N members would have remained";
@@ -52,6 +59,7 @@ pub struct Nemesis {
     node_confirms_max: u8,
     keys: u32,
     budget: Budget,
+    /// The second fault of a pair, which is injected right after the first.
     next_fault: Option<(FaultKind, Fault)>,
     /// The node of the last generated `copy_stopped`.
     copied_node: Option<u32>,
@@ -90,10 +98,12 @@ impl Nemesis {
     /// Samples the time until the next fault, in nanoseconds.
     pub fn pause(&mut self) -> u64 {
         if self.next_fault.is_some() {
-            return self.stream.below(20_000_000);
+            return self.stream.below(PAIR_GAP_NS_MAX);
         }
-        self.follow_up_pause()
-            .unwrap_or_else(|| exponential(&mut self.stream, self.spec.every))
+        if let Some(pause_ns) = self.follow_up_pause() {
+            return pause_ns;
+        }
+        exponential(&mut self.stream, self.spec.every)
     }
 
     /// Generates a fault that starts now, or returns `None` if the budget does not allow it.
@@ -109,29 +119,37 @@ impl Nemesis {
         if let Some((kind, fault)) = self.next_fault.take() {
             return (kind, Ok(fault));
         }
+
         let (kind, fault) = match self.follow_up.take() {
             Some(follow_up) => self.draw_follow_up(follow_up, up, down),
             None => self.draw_fault(up, down),
         };
-        (kind, fault.inspect(|fault| self.plan_follow_up(fault)))
+        if let Ok(fault) = &fault {
+            self.plan_follow_up(fault);
+        }
+        (kind, fault)
     }
 
     fn draw_fault(&mut self, up: &[u32], down: usize) -> (FaultKind, Draw) {
         let lasts = self.draw_duration();
         let kind = self.draw_kind();
-        let node = up.get(self.stream.index(up.len())).ok_or("no node was up");
-        (kind, node.and_then(|node| self.fault(kind, lasts, *node, down)))
+        let Some(&node) = up.get(self.stream.index(up.len())) else {
+            return (kind, Err("no node was up"));
+        };
+        (kind, self.draw_of_kind(kind, lasts, node, down))
     }
 
     fn draw_duration(&mut self) -> Span {
-        Span::from_ns(exponential(&mut self.stream, self.spec.lasts).max(1_000_000))
+        Span::from_ns(exponential(&mut self.stream, self.spec.lasts).max(DURATION_NS_MIN))
     }
 
-    fn fault(&mut self, kind: FaultKind, lasts: Span, node: u32, down: usize) -> Draw {
+    /// Generates a fault of this kind at `node`, and charges it to the budget.
+    fn draw_of_kind(&mut self, kind: FaultKind, lasts: Span, node: u32, down: usize) -> Draw {
         if kind == FaultKind::After {
             return self.draw_aimed(node, down);
         }
         let fault = self.draw_settings(kind, lasts, node)?;
+
         // The cluster cannot heal while a disk is lying or a second process is running.
         let can_wait =
             self.spec.losses_after_healing && !matches!(kind, FaultKind::LyingSync | FaultKind::CopyBeside);
@@ -143,23 +161,74 @@ impl Nemesis {
                     node: None,
                     then: vec![fault],
                 };
-                self.budget.admit(&waiting, down).map(|()| waiting)
+                self.budget.admit(&waiting, down)?;
+                Ok(waiting)
             }
-            Ok(()) if kind == FaultKind::CopyStopped => {
-                self.copied_node = Some(node);
+            Err(reason) => Err(reason),
+            Ok(()) => {
+                if kind == FaultKind::CopyStopped {
+                    self.copied_node = Some(node);
+                }
                 Ok(fault)
             }
-            admitted => admitted.map(|()| fault),
         }
     }
 
+    /// Generates a fault of this kind, with random values for its remaining settings.
     fn draw_settings(&mut self, kind: FaultKind, lasts: Span, node: u32) -> Draw {
         let at = Span::default();
         Ok(match kind {
             FaultKind::Crash => Fault::Crash { at, lasts, node },
             FaultKind::Kill => Fault::Kill { at, lasts, node },
-            FaultKind::WipeDisk => Fault::WipeDisk { at, lasts, node },
             FaultKind::Restart => Fault::Restart { at, lasts, node },
+            FaultKind::Pause => Fault::Pause { at, lasts, node },
+            FaultKind::Suspend => Fault::Suspend { at, lasts, node },
+            FaultKind::PowerCut => Fault::PowerCut { at, lasts },
+            FaultKind::CrashLoop => Fault::CrashLoop {
+                at,
+                lasts,
+                node,
+                every: self.draw_ms(50, 1_500),
+            },
+            FaultKind::ClockJump => Fault::ClockJump {
+                at,
+                node,
+                by_ms: self.stream.between(0, 120_000) as i64 - 60_000,
+            },
+
+            FaultKind::RestoreDisk
+            | FaultKind::StartCopy
+            | FaultKind::CopyBeside
+            | FaultKind::RestoreCluster
+            | FaultKind::CopyStopped
+            | FaultKind::RollBack => self.draw_copy_fault(kind, lasts, node)?,
+
+            FaultKind::WipeDisk
+            | FaultKind::WipeKey
+            | FaultKind::CorruptRecord
+            | FaultKind::LyingSync
+            | FaultKind::DamageDisk
+            | FaultKind::ReadErrors
+            | FaultKind::WriteErrors
+            | FaultKind::SyncErrors
+            | FaultKind::DiskFull
+            | FaultKind::DiskStall => self.draw_disk_fault(kind, lasts, node),
+
+            FaultKind::Join
+            | FaultKind::Leave
+            | FaultKind::Replace
+            | FaultKind::RollingRestart
+            | FaultKind::SetProps
+            | FaultKind::Reshare => self.draw_operator_action(kind, node)?,
+
+            _ => self.draw_link_fault(kind, lasts, node).ok_or(NO_LINK)?,
+        })
+    }
+
+    /// Generates a fault that makes or uses a copy of a disk.
+    fn draw_copy_fault(&mut self, kind: FaultKind, lasts: Span, node: u32) -> Draw {
+        let at = Span::default();
+        Ok(match kind {
             FaultKind::RestoreDisk => Fault::RestoreDisk {
                 at,
                 lasts,
@@ -183,6 +252,38 @@ impl Nemesis {
                 node,
                 back: self.draw_ms(1, 10_000),
             },
+            FaultKind::RestoreCluster => {
+                // Ask a clone, because the budget is charged only when the fault is admitted.
+                let is_empty = self.stream.below(2) == 0 && self.budget.clone().may_lose_data(node);
+                let empty = if is_empty { vec![node] } else { Vec::new() };
+                Fault::RestoreCluster {
+                    at,
+                    lasts,
+                    back: Span::default(),
+                    empty,
+                }
+            }
+            FaultKind::CopyStopped => {
+                let copies_all = self.stream.below(3) == 0;
+                let nodes = if copies_all { Vec::new() } else { vec![node] };
+                Fault::CopyStopped { at, lasts, nodes }
+            }
+            FaultKind::RollBack => {
+                let node = self.copied_node.ok_or("no copy_stopped had copied a disk")?;
+                Fault::RollBack {
+                    at,
+                    lasts,
+                    nodes: vec![node],
+                }
+            }
+            _ => unreachable!("{kind:?} involves no copy of a disk"),
+        })
+    }
+
+    fn draw_disk_fault(&mut self, kind: FaultKind, lasts: Span, node: u32) -> Fault {
+        let at = Span::default();
+        match kind {
+            FaultKind::WipeDisk => Fault::WipeDisk { at, lasts, node },
             FaultKind::WipeKey => Fault::WipeKey {
                 at,
                 node,
@@ -193,36 +294,6 @@ impl Nemesis {
                 node,
                 carts: vec![self.draw_key()],
             },
-            FaultKind::ClockJump => Fault::ClockJump {
-                at,
-                node,
-                by_ms: self.stream.between(0, 120_000) as i64 - 60_000,
-            },
-            FaultKind::Join => Fault::Join {
-                at,
-                node: self.take_spare().ok_or(NO_SPARE)?,
-            },
-            FaultKind::Leave => self
-                .may_leave()
-                .then_some(Fault::Leave { at, node })
-                .ok_or(TOO_FEW_MEMBERS)?,
-            FaultKind::Replace => self.replacement(at, node)?,
-            FaultKind::Pause => Fault::Pause { at, lasts, node },
-            FaultKind::Suspend => Fault::Suspend { at, lasts, node },
-            FaultKind::CrashLoop => Fault::CrashLoop {
-                at,
-                lasts,
-                node,
-                every: self.draw_ms(50, 1_500),
-            },
-            FaultKind::RollingRestart => {
-                let every = self.draw_ms(100, 1_500);
-                Fault::RollingRestart {
-                    at,
-                    lasts: self.draw_ms(10, every.ns() / 1_000_000),
-                    every,
-                }
-            }
             FaultKind::LyingSync => Fault::LyingSync { at, lasts, node },
             FaultKind::DamageDisk => Fault::DamageDisk {
                 at,
@@ -258,9 +329,32 @@ impl Nemesis {
                     what,
                 }
             }
+            _ => unreachable!("{kind:?} is not a disk fault"),
+        }
+    }
+
+    fn draw_operator_action(&mut self, kind: FaultKind, node: u32) -> Draw {
+        let at = Span::default();
+        Ok(match kind {
+            FaultKind::Join => Fault::Join {
+                at,
+                node: self.take_spare().ok_or(NO_SPARE)?,
+            },
+            FaultKind::Leave => {
+                self.remove_member()?;
+                Fault::Leave { at, node }
+            }
+            FaultKind::Replace => self.replacement(at, node)?,
+            FaultKind::RollingRestart => {
+                let every = self.draw_ms(100, 1_500);
+                let lasts = self.draw_ms(10, every.ns() / 1_000_000);
+                Fault::RollingRestart { at, lasts, every }
+            }
             FaultKind::SetProps => {
-                self.next_fault = self.draw_peer(node).map(|other| (kind, self.props(other)));
-                self.props(node)
+                if let Some(other) = self.draw_peer(node) {
+                    self.next_fault = Some((kind, self.draw_props(other)));
+                }
+                self.draw_props(node)
             }
             FaultKind::Reshare => {
                 let weight = self.draw_number(1, 4) as u16;
@@ -272,32 +366,11 @@ impl Nemesis {
                     zone,
                 }
             }
-            FaultKind::PowerCut => Fault::PowerCut { at, lasts },
-            FaultKind::RestoreCluster => {
-                let is_empty = self.stream.below(2) == 0 && self.budget.clone().may_lose_data(node);
-                Fault::RestoreCluster {
-                    at,
-                    lasts,
-                    back: Span::default(),
-                    empty: Vec::from_iter(is_empty.then_some(node)),
-                }
-            }
-            FaultKind::CopyStopped => {
-                let nodes = Vec::from_iter((self.stream.below(3) > 0).then_some(node));
-                Fault::CopyStopped { at, lasts, nodes }
-            }
-            FaultKind::RollBack => {
-                let node = self.copied_node.ok_or("no copy_stopped had copied a disk")?;
-                Fault::RollBack {
-                    at,
-                    lasts,
-                    nodes: vec![node],
-                }
-            }
-            _ => self.draw_link_fault(kind, lasts, node).ok_or(NO_LINK)?,
+            _ => unreachable!("{kind:?} is not an operator's action"),
         })
     }
 
+    /// Generates a network fault, or returns `None` if the chosen nodes have no link between them.
     fn draw_link_fault(&mut self, kind: FaultKind, lasts: Span, node: u32) -> Option<Fault> {
         let at = Span::default();
         Some(match kind {
@@ -374,7 +447,7 @@ impl Nemesis {
 
     /// Returns a property change at `node`. It is often paired with an almost simultaneous one at another
     /// node.
-    fn props(&mut self, node: u32) -> Fault {
+    fn draw_props(&mut self, node: u32) -> Fault {
         let node_confirms = Some(self.stream.between(0, u64::from(self.node_confirms_max)) as u8);
         Fault::SetBucketProps {
             at: Span::default(),
@@ -394,11 +467,13 @@ impl Nemesis {
         Some(spare)
     }
 
-    /// Returns whether a member may leave without the cluster dropping below N. If so, counts it as gone.
-    fn may_leave(&mut self) -> bool {
-        let may = self.members > self.members_min;
-        self.members -= u32::from(may);
-        may
+    /// Counts a member as gone. Fails if the cluster would drop below N.
+    fn remove_member(&mut self) -> Result<(), &'static str> {
+        if self.members <= self.members_min {
+            return Err(TOO_FEW_MEMBERS);
+        }
+        self.members -= 1;
+        Ok(())
     }
 
     /// Replaces `node` with a spare, or removes it if there is none. Either can lose the data on `node`.
@@ -406,15 +481,16 @@ impl Nemesis {
         if !self.budget.may_lose_data(node) {
             return Err(NO_LOSS_LEFT);
         }
+
         match self.take_spare() {
             Some(with) => {
                 self.members -= 1;
                 Ok(Fault::Replace { at, node, with })
             }
-            None => self
-                .may_leave()
-                .then_some(Fault::Remove { at, node })
-                .ok_or(TOO_FEW_MEMBERS),
+            None => {
+                self.remove_member()?;
+                Ok(Fault::Remove { at, node })
+            }
         }
     }
 
@@ -428,7 +504,12 @@ impl Nemesis {
 
     /// Picks one side of a partition. Returns `None` if either side would be empty.
     fn draw_side(&mut self) -> Option<Vec<u32>> {
-        let side: Vec<u32> = (1..=self.nodes).filter(|_| self.stream.below(2) == 1).collect();
+        let mut side = Vec::new();
+        for node in 1..=self.nodes {
+            if self.stream.below(2) == 1 {
+                side.push(node);
+            }
+        }
         (!side.is_empty() && side.len() < self.nodes as usize).then_some(side)
     }
 
@@ -440,13 +521,19 @@ impl Nemesis {
 
     /// Picks pairs of nodes, each with probability 1/3.
     fn draw_pairs(&mut self) -> Option<Vec<[u32; 2]>> {
-        let nodes = self.nodes;
-        let all = (1..=nodes).flat_map(|one| (one + 1..=nodes).map(move |other| [one, other]));
-        let pairs: Vec<[u32; 2]> = all.filter(|_| self.stream.below(3) == 0).collect();
+        let mut pairs = Vec::new();
+        for one in 1..=self.nodes {
+            for other in one + 1..=self.nodes {
+                if self.stream.below(3) == 0 {
+                    pairs.push([one, other]);
+                }
+            }
+        }
         (!pairs.is_empty()).then_some(pairs)
     }
 }
 
+/// Samples an exponentially distributed duration, in nanoseconds.
 fn exponential(stream: &mut Stream, mean: Span) -> u64 {
     (-libm::log(stream.unit()) * mean.ns() as f64) as u64
 }

@@ -24,12 +24,15 @@ use crate::streams::{Draws, Streams};
 use crate::util::node_index::NodeIndex;
 use crate::world::event_queue::event_seeds::{EventPlace, EventSeed, EventSeeds, Subject};
 
+/// The kind number of clock queries and their replies, which no message uses.
+const INQUIRY_KIND: u8 = u8::MAX;
+
 /// All links between nodes. Each message has its own latency, so a link can reorder messages unless the
 /// scenario sets `network.ordered`.
 #[derive(Debug)]
 pub struct Network {
     spec: NetworkSpec,
-    /// The latencies of writes, acks, reads and responses.
+    /// The latencies of writes, acks, reads and responses: the WARS model of the PBS paper.
     wars: [Latency; 4],
     pub sites: Sites,
     event_seeds: EventSeeds,
@@ -69,6 +72,7 @@ pub struct Network {
     pub last_holdup: Holdup,
 }
 
+/// The effect of a fault on one directed link.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum LinkFault {
     /// Drops all messages. The opposite direction is a separate link, and is not affected.
@@ -93,6 +97,7 @@ pub enum Leg {
     Other,
 }
 
+/// What the network needs to know about a message to decide its fate.
 struct Envelope {
     seed: EventSeed,
     leg: Leg,
@@ -100,6 +105,7 @@ struct Envelope {
     is_of_request: bool,
 }
 
+/// The delays of the zero, one or two copies of a message that arrive.
 type Delays = std::iter::Flatten<std::array::IntoIter<Option<u64>, 2>>;
 
 impl Network {
@@ -132,10 +138,11 @@ impl Network {
         }
     }
 
-    /// Returns the network of `scenario`, which is the same for both designs.
+    /// Returns the network of `scenario`, which is the same with and without a leader.
     pub fn of(scenario: &Scenario, nodes: usize, streams: Streams) -> Self {
         let keys = &scenario.further.network;
         let mut network = Self::new(scenario.network.clone(), scenario.sites(), nodes, streams);
+
         // A request must tolerate messages that are late by a twentieth of its timeout.
         network.outages.late_ns = scenario.cluster.request_timeout.ns() / 20;
         // The links of earlier releases cannot keep large messages from delaying small ones.
@@ -146,6 +153,7 @@ impl Network {
             network.strained_until_ns = Some(u64::MAX);
         }
         network.drain_ns = 3 * scenario.cluster.request_timeout.ns();
+
         network.reset = keys.reset.unwrap_or_default();
         if keys.ordered == Some(true) {
             network.last_arrival_ns = vec![0; nodes * nodes];
@@ -161,17 +169,12 @@ impl Network {
             message,
             Message::Replica(_) | Message::Forward(_) | Message::Dots(_)
         );
-        self.carry(
-            now_ns,
-            from,
-            to,
-            Envelope {
-                seed,
-                leg: Leg::of(message),
-                is_of_request,
-            },
-            || message_size(message),
-        )
+        let envelope = Envelope {
+            seed,
+            leg: Leg::of(message),
+            is_of_request,
+        };
+        self.carry(now_ns, from, to, envelope, || message_size(message))
     }
 
     /// Like [`Self::send`], for a message that does not belong to the core. Its kind and subject determine
@@ -188,19 +191,15 @@ impl Network {
         let seed = self
             .event_seeds
             .seed(now_ns, EventPlace::Link { from, to, kind }, subject);
-        self.carry(
-            now_ns,
-            from,
-            to,
-            Envelope {
-                seed,
-                leg,
-                is_of_request: false,
-            },
-            || bytes,
-        )
+        let envelope = Envelope {
+            seed,
+            leg,
+            is_of_request: false,
+        };
+        self.carry(now_ns, from, to, envelope, || bytes)
     }
 
+    /// Decides the fate of a message. Calls `bytes` only if the link's bandwidth is limited.
     #[inline(always)]
     fn carry(
         &mut self,
@@ -215,6 +214,7 @@ impl Network {
         bytes: impl FnOnce() -> u64,
     ) -> Delays {
         self.sent += 1;
+
         // Sample the same numbers with and without faults, so that they depend only on the message.
         let mut draws = seed.draws();
         let latency = self.wars.get(leg as usize).unwrap_or(&self.spec.latency);
@@ -235,64 +235,78 @@ impl Network {
             0
         };
         let draw = draws.unit();
-        let faults = self.faults.get(&(from, to)).map_or(&[][..], Vec::as_slice);
+
+        let faults = self.faults_of((from, to));
         let is_dropped = faults.iter().any(|fault| fault.drops(leg));
-        let slowness = faults.iter().map(|fault| fault.slowness()).max().unwrap_or(1);
+        let slowness = slowness(faults);
         let late_ns: u64 = faults.iter().map(|fault| fault.lateness(draw)).sum();
         let late_by = late_by + late_ns;
         if is_dropped || (is_lost && !self.is_healed) {
             self.lost += 1;
+            // A fault is already recorded as an outage for as long as it lasts.
             if !is_dropped && is_of_request {
-                self.outages.on_message(now_ns, (from, to), (None, usual_ns));
+                self.outages.on_disruption((from, to), now_ns..now_ns);
             }
             return [None, None].into_iter().flatten();
         }
+
         let is_doubled = is_doubled && !self.is_healed;
         let late_by = if self.is_healed { 0 } else { late_by };
         self.duplicated += u64::from(is_doubled);
         self.delayed += u64::from(late_by > 0);
-        let queued_ns = self
-            .bandwidth_kib((from, to))
-            .map_or(0, |kib| self.transmit(now_ns, (from, to), bytes(), kib));
+
+        let queued_ns = match self.bandwidth_kib((from, to)) {
+            Some(kib) => self.transmit(now_ns, (from, to), bytes(), kib),
+            None => 0,
+        };
         let mut first = first
             .saturating_mul(slowness)
             .saturating_add(late_by)
             .saturating_add(queued_ns);
         let mut second = second.saturating_mul(slowness);
         self.last_holdup = Holdup { late_ns, queued_ns };
-        if let Some(last_ns) = self
-            .last_arrival_ns
-            .get_mut(from.position() * self.nodes + to.position())
-        {
-            self.last_holdup.late_ns += last_ns.saturating_sub(now_ns).saturating_sub(first);
-            first = first.max(last_ns.saturating_sub(now_ns));
+
+        // On an ordered link, no copy may arrive before the previous message.
+        let link = self.link_index(from, to);
+        if let Some(last_ns) = self.last_arrival_ns.get_mut(link) {
+            let previous = last_ns.saturating_sub(now_ns);
+            self.last_holdup.late_ns += previous.saturating_sub(first);
+            first = first.max(previous);
             second = first;
             *last_ns = now_ns.saturating_add(first);
             if first > usual_ns + self.outages.late_ns {
                 self.delayed_until_ns.insert((from, to), *last_ns);
             }
         }
+
         if is_of_request {
-            self.outages
-                .on_message(now_ns, (from, to), (Some(first), usual_ns));
+            self.outages.on_message(now_ns, (from, to), first, usual_ns);
         }
         [Some(first), is_doubled.then_some(second)].into_iter().flatten()
     }
 
+    /// Returns the position of a link in the vectors that have an entry for each.
+    fn link_index(&self, from: NodeIndex, to: NodeIndex) -> usize {
+        from.position() * self.nodes + to.position()
+    }
+
     /// Returns the delay of a clock query or its reply, or `None` if the link is cut.
     pub fn inquiry_delay(&mut self, now_ns: u64, (from, to): (NodeIndex, NodeIndex)) -> Option<u64> {
-        let faults = self.faults.get(&(from, to)).map_or(&[][..], Vec::as_slice);
         let place = EventPlace::Link {
             from,
             to,
-            kind: u8::MAX,
+            kind: INQUIRY_KIND,
         };
         let mut draws = self.event_seeds.seed(now_ns, place, Subject::NONE).draws();
         let distance = self.sites.between_nodes(from.position(), to.position());
         let latency = self.spec.latency.sample_with(distance, &mut draws);
-        let slowness = faults.iter().map(|fault| fault.slowness()).max().unwrap_or(1);
+
+        if self.is_cut((from, to)) {
+            return None;
+        }
+        let faults = self.faults_of((from, to));
         let late_by: u64 = faults.iter().map(|fault| fault.lateness(draws.unit())).sum();
-        (!faults.contains(&LinkFault::Cut)).then(|| latency.saturating_mul(slowness).saturating_add(late_by))
+        Some(latency.saturating_mul(slowness(faults)).saturating_add(late_by))
     }
 
     /// Returns whether a request from `client` to `node` would be lost now, and whether a response would be.
@@ -300,22 +314,22 @@ impl Network {
         let Some(neighbour) = self.sites.neighbour(client).map(NodeIndex::from_position) else {
             return [false; 2];
         };
-        [(neighbour, node), (node, neighbour)].map(|link| {
-            self.faults
-                .get(&link)
-                .is_some_and(|faults| faults.contains(&LinkFault::Cut))
-        })
+        [self.is_cut((neighbour, node)), self.is_cut((node, neighbour))]
     }
 
     /// Returns the KiB per second that a link carries now, or `None` if there is no limit.
     fn bandwidth_kib(&self, ends: (NodeIndex, NodeIndex)) -> Option<u64> {
+        if self.is_healed {
+            return None;
+        }
+
         let of_faults = self.faults_of(ends).iter().filter_map(|fault| match fault {
             LinkFault::Narrow(kib) => Some(u64::from(*kib)),
             _ => None,
         });
         of_faults
             .chain([self.spec.bandwidth_kib])
-            .filter(|kib| *kib > 0 && !self.is_healed)
+            .filter(|kib| *kib > 0)
             .min()
     }
 
@@ -334,7 +348,8 @@ impl Network {
     /// Queues a message on a link with limited bandwidth. Returns the time until it is transmitted, in
     /// nanoseconds.
     fn transmit(&mut self, now_ns: u64, (from, to): (NodeIndex, NodeIndex), bytes: u64, kib: u64) -> u64 {
-        let free_at_ns = &mut self.free_at_ns[from.position() * self.nodes + to.position()];
+        let link = self.link_index(from, to);
+        let free_at_ns = &mut self.free_at_ns[link];
         let transmission_ns = bytes.saturating_mul(1_000_000_000) / (kib * 1_024);
         *free_at_ns = (*free_at_ns).max(now_ns).saturating_add(transmission_ns);
         *free_at_ns - now_ns
@@ -352,6 +367,7 @@ impl Network {
         if let Some(request) = request {
             return self.event_seeds.reply_seed(now_ns, request, kind);
         }
+
         let seed = self
             .event_seeds
             .seed(now_ns, EventPlace::Link { from, to, kind }, subject);
@@ -372,6 +388,7 @@ impl Network {
         let Some(faults) = self.faults.get_mut(&(from, to)) else {
             return;
         };
+
         if let Some(index) = faults.iter().position(|other| *other == fault) {
             faults.remove(index);
             self.outages.end(now_ns, (from, to), fault);
@@ -380,6 +397,7 @@ impl Network {
             }
             self.changed_ns.insert((from, to), now_ns);
         }
+
         if faults.is_empty() {
             self.faults.remove(&(from, to));
         }
@@ -393,6 +411,7 @@ impl Network {
             }
             self.changed_ns.insert(link, now_ns);
         }
+
         self.outages.end_all(now_ns);
         self.is_healed = true;
         // A message delayed by a fault must not block those sent after all faults have ended.
@@ -409,15 +428,13 @@ impl Network {
 
     /// Returns the time since which the link `from` → `to` has had no faults, or `None` if it has one now.
     pub fn clear_since(&self, from: NodeIndex, to: NodeIndex) -> Option<u64> {
-        let is_clear = !self.faults.contains_key(&(from, to));
+        if self.faults.contains_key(&(from, to)) {
+            return None;
+        }
+
         let flows_since = self.flows_since((from, to))?;
-        is_clear.then(|| {
-            self.changed_ns
-                .get(&(from, to))
-                .copied()
-                .unwrap_or(0)
-                .max(flows_since)
-        })
+        let changed_ns = self.changed_ns.get(&(from, to)).copied().unwrap_or(0);
+        Some(changed_ns.max(flows_since))
     }
 }
 
@@ -465,6 +482,11 @@ impl LinkFault {
             (-libm::log(draw / share) * by_ns as f64) as u64
         }
     }
+}
+
+/// Returns the factor by which `faults` multiply a link's latency. Only the worst one counts.
+fn slowness(faults: &[LinkFault]) -> u64 {
+    faults.iter().map(|fault| fault.slowness()).max().unwrap_or(1)
 }
 
 /// The parts of a message's delay that link faults can cause.

@@ -8,7 +8,7 @@ use std::ops::{Index, IndexMut};
 
 use cartwheel_core::Key;
 use cartwheel_core::id::NodeId;
-use cartwheel_core::internal::{Node, Outbox, StorageOp, StorageRequest};
+use cartwheel_core::internal::{Node, Outbox, StorageOp};
 use cartwheel_core::ring::Ring;
 use cartwheel_core::version::Siblings;
 
@@ -23,6 +23,7 @@ use crate::util::node_index::NodeIndex;
 use crate::workload::Truth;
 use crate::world::cluster_snapshot::{ClusterSnapshot, Rings};
 
+/// Every node of a run, indexed by [`NodeIndex`].
 pub(crate) struct Nodes {
     pub(crate) processes: Vec<Process>,
     pub rings: Rings,
@@ -150,7 +151,7 @@ impl Nodes {
     /// Records the ring that `node` currently uses. Messages based on an earlier ring can still be in flight.
     pub fn update_ring(&mut self, now_ns: u64, node: NodeIndex) {
         if let Some(core) = &self.processes[node.position()].node {
-            self.rings.met(now_ns, &core.status().cluster().ring);
+            self.rings.note_use(now_ns, &core.status().cluster().ring);
         }
     }
 
@@ -167,12 +168,13 @@ impl Nodes {
     }
 
     pub fn homes_agree_on(&self, ring: &Ring, key: &Key) -> bool {
-        let status = self
-            .repairs_only_n_val
-            .then(|| self.remaining().find_map(Process::status));
-        let homes = status
-            .flatten()
-            .map_or(u8::MAX, |status| status.effective_props_of_key(key).n);
+        let mut homes = u8::MAX;
+        if self.repairs_only_n_val
+            && let Some(status) = self.remaining().find_map(Process::status)
+        {
+            homes = status.effective_props_of_key(key).n;
+        }
+
         let mut states = self
             .home_states(ring, key)
             .take(homes.into())
@@ -196,20 +198,13 @@ impl Nodes {
 
     /// Returns when the wait ends, if `event` is for a paused node or a stalled disk.
     pub fn paused_until(&mut self, now_ns: u64, event: &Event) -> Option<u64> {
-        let process = |node: &NodeIndex| &self[*node];
-        let of_disk = |node, op| {
-            process(node)
-                .downtime
-                .paused_until_ns
-                .max(process(node).disk_errors.stalled_until(op))
-        };
         let until = match event {
             Event::Deliver { to: node, .. }
             | Event::Timer { node, .. }
             | Event::Clock { node, .. }
-            | Event::Request { node, .. } => process(node).downtime.paused_until_ns,
-            Event::Storage { node, request, .. } => of_disk(node, Some(&request.op)),
-            Event::Synced { node, .. } => of_disk(node, None),
+            | Event::Request { node, .. } => self[*node].downtime.paused_until_ns,
+            Event::Storage { node, request, .. } => self[*node].disk_blocked_until(Some(&request.op)),
+            Event::Synced { node, .. } => self[*node].disk_blocked_until(None),
             Event::CheckConvergence => self
                 .iter()
                 .map(|process| process.downtime.paused_until_ns)
@@ -219,25 +214,19 @@ impl Nodes {
         if until <= now_ns {
             return None;
         }
+
         // Updates must stay in order even if the wait was extended, so a new one queues behind those already
         // waiting.
-        let Event::Storage {
-            node,
-            request:
-                StorageRequest {
-                    op: StorageOp::Apply { .. },
-                    ..
-                },
-            ..
-        } = event
-        else {
-            return Some(until);
-        };
-        let resume_ns = &mut self[*node].updates_resume_ns;
-        if *resume_ns <= now_ns {
-            *resume_ns = until;
+        if let Event::Storage { node, request, .. } = event
+            && matches!(request.op, StorageOp::Apply { .. })
+        {
+            let resume_ns = &mut self[*node].updates_resume_ns;
+            if *resume_ns <= now_ns {
+                *resume_ns = until;
+            }
+            return Some((*resume_ns).min(until));
         }
-        Some((*resume_ns).min(until))
+        Some(until)
     }
 
     /// Schedules a timer event for the node's next timeout, unless an earlier one is already scheduled.
@@ -246,30 +235,35 @@ impl Nodes {
         let Some(wanted) = process.node.as_ref().and_then(Node::next_timeout) else {
             return;
         };
+
         // Suspending a machine can only delay its timeouts, so the scheduled event is still early enough.
         if process.timer_for.replace(wanted) == Some(wanted) {
             return;
         }
+
         let at = process.clock.true_time_of(wanted).max(queue.now());
         if process.timer_at.is_none_or(|scheduled| at < scheduled) {
             process.timer_at = Some(at);
-            queue.schedule_at(
-                at,
-                Event::Timer {
-                    node,
-                    start: process.starts,
-                },
-            );
+            let start = process.starts;
+            queue.schedule_at(at, Event::Timer { node, start });
         }
     }
 
     /// Returns whether `node` has never run, and all members in its configuration have left and stopped.
     pub(crate) fn lists_only_former_members(&self, node: NodeIndex) -> bool {
-        let is_former = |id: &NodeId| {
-            let mut saved = self.iter().filter_map(|process| process.disk.cluster.as_ref());
-            self[NodeIndex::from_id(*id)].node.is_none() && saved.any(|cluster| cluster.is_gone(*id))
-        };
-        self[node].starts == 0 && self[node].config.founders.iter().all(is_former)
+        let process = &self[node];
+        process.starts == 0
+            && process
+                .config
+                .founders
+                .iter()
+                .all(|id| self.is_former_member(*id))
+    }
+
+    /// Returns whether a node is down, and gone according to the cluster state on any disk.
+    fn is_former_member(&self, id: NodeId) -> bool {
+        let mut saved = self.iter().filter_map(|process| process.disk.cluster.as_ref());
+        self[NodeIndex::from_id(id)].node.is_none() && saved.any(|cluster| cluster.is_gone(id))
     }
 
     /// Lists the current members in the configuration of `node`, as an operator would.
@@ -283,6 +277,7 @@ impl Nodes {
         if listed.is_empty() {
             listed.push(own);
         }
+
         let config = &mut self[node].config;
         if listed != config.founders {
             config.ring = Ring::new(&listed, config.ring.partitions(), 1)

@@ -13,6 +13,15 @@ pub struct Batch {
     pub hash: u64,
 }
 
+impl Batch {
+    fn is_damaged_in(&self, report: &DamageReport) -> bool {
+        report
+            .damaged
+            .iter()
+            .any(|(first, last)| (*first..=*last).contains(&self.sequence))
+    }
+}
+
 /// The batches that are not in tables yet.
 #[derive(Clone, Debug, Default)]
 pub struct WrittenBatches {
@@ -35,62 +44,50 @@ impl WrittenBatches {
 
     /// Checks the batches that a start replayed, and its damage report, against what was written.
     pub fn check_replay(&mut self, replayed: &[Batch], report: &DamageReport) -> Result<(), String> {
-        let result = self.find_error(replayed, report);
+        let result = self.verify(replayed, report);
         for (batch, is_missing) in &mut self.batches {
             *is_missing = !replayed.contains(batch);
         }
-        result.map_or(Ok(()), Err)
+        result
     }
 
-    fn find_error(&self, replayed: &[Batch], report: &DamageReport) -> Option<String> {
-        let is_reported = |batch: &Batch| {
-            report
-                .damaged
-                .iter()
-                .any(|(first, last)| (*first..=*last).contains(&batch.sequence))
-        };
-        if let Some(pair) = replayed
-            .windows(2)
-            .find(|pair| pair[0].sequence >= pair[1].sequence)
-        {
-            return Some(format!(
-                "returned batch {} after batch {}",
-                pair[1].sequence, pair[0].sequence
+    fn verify(&self, replayed: &[Batch], report: &DamageReport) -> Result<(), String> {
+        for pair in replayed.windows(2) {
+            let previous = pair[0].sequence;
+            let next = pair[1].sequence;
+            if previous >= next {
+                return Err(format!("returned batch {next} after batch {previous}"));
+            }
+        }
+
+        if let Some(Batch { sequence, .. }) = replayed.iter().find(|batch| !self.contains(batch)) {
+            return Err(format!(
+                "returned other bytes for batch {sequence} than were written"
             ));
         }
-        if let Some(batch) = replayed
-            .iter()
-            .find(|batch| self.batches.iter().all(|(own, _)| own != *batch))
-        {
-            return Some(format!(
-                "returned other bytes for batch {} than were written",
-                batch.sequence
-            ));
-        }
-        if let Some(batch) = replayed.iter().find(|batch| is_reported(batch)) {
-            return Some(format!(
-                "returned batch {}, and reported it as damaged",
-                batch.sequence
-            ));
+        if let Some(Batch { sequence, .. }) = replayed.iter().find(|batch| batch.is_damaged_in(report)) {
+            return Err(format!("returned batch {sequence}, and reported it as damaged"));
         }
         if report.is_loss() && !self.is_damaged {
-            return Some(format!("reported a loss although nothing was damaged: {report}"));
+            return Err(format!("reported a loss although nothing was damaged: {report}"));
         }
-        // Damage to the very last batch is indistinguishable from a write torn by the power cut.
-        let must_be_accounted_for = |(batch, was_missing): &&(Batch, bool)| {
-            !was_missing && batch.sequence + u64::from(self.is_damaged) <= self.synced
-        };
-        let (lost, _) = self
-            .batches
-            .iter()
-            .filter(must_be_accounted_for)
-            .find(|(batch, _)| {
-                !replayed.contains(batch) && !is_reported(batch) && report.lost_segments.is_empty()
-            })?;
-        Some(format!(
-            "has lost the synced batch {} without reporting it",
-            lost.sequence
-        ))
+
+        for (batch, was_missing) in &self.batches {
+            let sequence = batch.sequence;
+            // Damage to the very last batch is indistinguishable from a write torn by the power cut.
+            let is_expected = !was_missing && sequence + u64::from(self.is_damaged) <= self.synced;
+            let is_reported = batch.is_damaged_in(report) || !report.lost_segments.is_empty();
+            if is_expected && !is_reported && !replayed.contains(batch) {
+                return Err(format!(
+                    "has lost the synced batch {sequence} without reporting it"
+                ));
+            }
+        }
+        Ok(())
+    }
+
+    fn contains(&self, batch: &Batch) -> bool {
+        self.batches.iter().any(|(written, _)| written == batch)
     }
 }
 

@@ -30,6 +30,7 @@ pub struct Removals {
 #[derive(Clone, Debug, Default)]
 pub struct Gaps {
     pub partitions: BTreeSet<Partition>,
+    /// Whether the log of removals may be incomplete, so that the store may hold values of reaped keys.
     may_hold_reaped: bool,
 }
 
@@ -43,6 +44,8 @@ impl Gaps {
     }
 }
 
+/// Returns whether an update belongs in the log of removals: it drops the record, or leaves only tombstones
+/// that have just become reapable.
 pub fn is_removal(before: Option<&Record>, after: Option<&Record>) -> bool {
     let Some(after) = after else {
         return before.is_some();
@@ -61,6 +64,7 @@ impl Disk {
         ) {
             self.log.note_damage();
         }
+
         match damage {
             DiskDamage::Page => damage_page(self.log.files_mut(), draws),
             DiskDamage::PageBeforeRecovery => {
@@ -90,30 +94,38 @@ impl Disk {
     pub fn damage_tables(&mut self, tokens: RangeInclusive<u64>, earlier: Option<&Self>) -> Loss {
         self.is_sound = false;
         let mut loss = self.restart();
+
         let keys = self.keys().chain(earlier.into_iter().flat_map(Self::keys));
-        for key in keys
+        let keys: BTreeSet<Key> = keys
             .filter(|key| tokens.contains(&key.token().0))
             .cloned()
-            .collect::<BTreeSet<_>>()
-        {
+            .collect();
+        for key in keys {
             let older = earlier.and_then(|copy| copy.record(&key));
-            if self.record(&key) != older {
-                self.replace_record(&key, older);
-                self.log.forget(&key);
-                self.damaged.remove(&key);
-                if self.removals.last.get(&key).copied() > earlier.map(|copy| copy.log.synced()) {
-                    self.removals.uncovered.insert(key.clone());
-                }
-                loss.synced.insert(key);
+            if self.record(&key) == older {
+                continue;
             }
+            self.replace_record(&key, older);
+            self.log.forget(&key);
+            self.damaged.remove(&key);
+
+            let last_removal = self.removals.last.get(&key).copied();
+            let last_copied_update = earlier.map(|copy| copy.log.synced());
+            if last_removal > last_copied_update {
+                self.removals.uncovered.insert(key.clone());
+            }
+            loss.synced.insert(key);
         }
+
         self.note_gap(tokens, false);
         loss
     }
 
+    /// Records that data within `tokens` is lost, for the next start to report.
     pub(super) fn note_gap(&mut self, tokens: RangeInclusive<u64>, may_hold_reaped: bool) {
-        let [first, last] =
-            [tokens.start(), tokens.end()].map(|token| Token(*token).partition(self.partitions).0);
+        let first = Token(*tokens.start()).partition(self.partitions).0;
+        let last = Token(*tokens.end()).partition(self.partitions).0;
+
         let gaps = self.gaps.get_or_insert_default();
         gaps.partitions.extend((first..=last).map(Partition));
         // A disk that lies about its syncs can silently lose the end of the log.
@@ -127,9 +139,13 @@ impl Disk {
         self.store = store;
         self.has_lost_data = false;
         self.stopped_cleanly = false;
+
         let mut uncovered = std::mem::take(&mut self.removals.uncovered);
         uncovered.retain(|key| self.record(key).is_some() && flaw != Some(Flaw::RemovalsForgotten));
-        uncovered.iter().for_each(|key| _ = self.wipe_key(key));
+        for key in &uncovered {
+            self.wipe_key(key);
+        }
+
         if flaw == Some(Flaw::DamageCostsEverything) {
             self.cluster = None;
         }

@@ -13,6 +13,7 @@ pub fn has_delta_encoding(before: &Record, after: &Record) -> bool {
     let Some(delta) = encode_record_delta(before, after) else {
         return false;
     };
+
     let read = decode_record_with_delta(before, &delta.into());
     assert!(
         read.is_ok_and(|read| read == *after),
@@ -24,11 +25,12 @@ pub fn has_delta_encoding(before: &Record, after: &Record) -> bool {
 /// Removes from `readable` the deltas that follow a lost update of their key, and returns whether there were
 /// any. A real journal loses them only if the damage also destroys its redundant copies.
 pub fn drop_deltas_without_base(recent: &VecDeque<LoggedUpdate>, readable: &mut BTreeSet<u64>) -> bool {
-    let mut keys_without_base = BTreeSet::new();
-    let count = readable.len();
     if !recent.iter().any(|update| update.is_delta) {
         return false;
     }
+
+    let count = readable.len();
+    let mut keys_without_base = BTreeSet::new();
     for update in recent {
         if update.is_delta && keys_without_base.contains(&update.key) {
             readable.remove(&update.number);

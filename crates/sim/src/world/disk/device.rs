@@ -4,7 +4,6 @@
 //! applied before its turn, because the committer of a real node also drains its queue before syncing.
 
 use std::collections::VecDeque;
-use std::mem;
 
 use cartwheel_core::Key;
 use cartwheel_core::internal::{StorageOp, StorageRequest, Update};
@@ -28,7 +27,8 @@ impl Device {
 
     /// Queues a sync, unless one is already queued.
     pub fn enqueue_sync(&mut self) {
-        if !mem::replace(&mut self.is_sync_queued, true) {
+        if !self.is_sync_queued {
+            self.is_sync_queued = true;
             self.queue.push_back(Job::Sync);
         }
     }
@@ -38,18 +38,18 @@ impl Device {
         if self.is_busy {
             return None;
         }
+
         let job = self.queue.pop_front()?;
-        self.is_sync_queued &= !matches!(job, Job::Sync);
+        if matches!(job, Job::Sync) {
+            self.is_sync_queued = false;
+        }
         Some(job)
     }
 
     pub fn waiting(&self) -> impl Iterator<Item = &StorageRequest> {
-        self.queue.iter().filter_map(|job| {
-            if let Job::Request(request) = job {
-                Some(&**request)
-            } else {
-                None
-            }
+        self.queue.iter().filter_map(|job| match job {
+            Job::Request(request) => Some(&**request),
+            Job::Sync => None,
         })
     }
 }
@@ -72,12 +72,10 @@ pub(crate) fn latency_of<'a>(spec: &'a DiskSpec, op: &StorageOp) -> &'a Latency 
 /// Returns the work that `op` causes: the number of accesses, of records scanned, and of value bytes.
 pub(crate) fn work(disk: &Disk, op: &StorageOp) -> (usize, usize, u64) {
     let scan_of = |found: &[(Key, Siblings)]| {
-        (
-            1,
-            found.len(),
-            found.iter().map(|(_, state)| state.value_bytes()).sum(),
-        )
+        let bytes = found.iter().map(|(_, state)| state.value_bytes()).sum();
+        (1, found.len(), bytes)
     };
+
     match op {
         StorageOp::Read { key } => (1, 0, disk.read(key).value_bytes()),
         StorageOp::Apply {

@@ -6,6 +6,7 @@ use crate::scenario::counter::Counter;
 use crate::scenario::faults::Stall;
 use crate::world::event_queue::Origin;
 
+/// The error rates and stalls that faults have set for one disk.
 #[derive(Clone, Copy, Debug, Default)]
 pub(crate) struct DiskErrors {
     pub reads: ErrorRate,
@@ -37,6 +38,7 @@ impl DiskErrors {
         (until_ns <= now_ns).then_some(until_ns)
     }
 
+    /// Ends all errors now. Stalls run their course.
     pub fn end(&mut self, now_ns: u64) {
         for rate in [&mut self.reads, &mut self.writes, &mut self.syncs] {
             rate.until_ns = rate.until_ns.min(now_ns);
@@ -44,13 +46,12 @@ impl DiskErrors {
     }
 
     pub fn stall(&mut self, what: Stall, until_ns: u64) {
-        let extend = |end_ns: &mut u64| *end_ns = until_ns.max(*end_ns);
-        extend(&mut self.syncs_stall_until_ns);
+        self.syncs_stall_until_ns = self.syncs_stall_until_ns.max(until_ns);
         if what != Stall::Syncs {
-            extend(&mut self.writes_stall_until_ns);
+            self.writes_stall_until_ns = self.writes_stall_until_ns.max(until_ns);
         }
         if what == Stall::Everything {
-            extend(&mut self.reads_stall_until_ns);
+            self.reads_stall_until_ns = self.reads_stall_until_ns.max(until_ns);
         }
     }
 

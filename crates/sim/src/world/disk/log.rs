@@ -4,6 +4,9 @@
 //! A journal batch contains only the numbers of its updates. This module keeps the updates themselves, each
 //! with the record that it replaced, so that it can undo those that a restart does not find. Older updates
 //! count as flushed to tables.
+//!
+//! Each update is first applied, then written, then synced. Suppose that updates 1 to 9 are applied, 1 to 7
+//! written, and 1 to 4 synced. A power cut keeps 1 to 4, loses 8 and 9, and may keep the batch of 5 to 7.
 
 use std::cell::OnceCell;
 use std::collections::{BTreeSet, VecDeque};
@@ -23,6 +26,7 @@ const BATCHES_MAX: u64 = 16;
 
 const PAGE_BYTES: usize = 4096;
 
+/// An update of one record, with everything that is needed to undo it.
 #[derive(Clone, Debug)]
 pub struct LoggedUpdate {
     pub number: u64,
@@ -48,13 +52,14 @@ pub struct Log {
     applied_ticket: Ticket,
     /// The number of the last update in the journal.
     written: u64,
+    /// The number of the last update that is durable, according to the disk.
     synced: u64,
     /// The ticket of the last update in the journal.
     written_ticket: Ticket,
-    /// The last batch and the last update that are in tables.
-    in_tables: (u64, u64),
-    /// The last segment, batch and update that are being flushed to tables.
-    flushing: Option<(u64, u64, u64)>,
+    /// How much of the journal is in tables.
+    in_tables: Position,
+    flushing: Option<Flush>,
+    /// The number of times that the journal has been reopened, from which its salt is derived.
     opens: u32,
     batches: WrittenBatches,
     /// The last update before the final batch, if a restart found that batch in the journal and has not
@@ -65,6 +70,22 @@ pub struct Log {
     is_lying: bool,
 }
 
+/// The end of a batch: its sequence number, and the number of its last update.
+#[derive(Clone, Copy, Debug)]
+struct Position {
+    batch: u64,
+    update: u64,
+}
+
+/// A flush to tables that is in progress.
+#[derive(Clone, Copy, Debug)]
+struct Flush {
+    /// The last segment that the flush covers.
+    segment: u64,
+    through: Position,
+}
+
+/// What a restart found in the journal.
 #[derive(Debug)]
 pub struct JournalContents {
     pub updates: BTreeSet<u64>,
@@ -84,7 +105,10 @@ impl Log {
             synced: applied,
             applied_ticket: Ticket(0),
             written_ticket: Ticket(0),
-            in_tables: (0, applied),
+            in_tables: Position {
+                batch: 0,
+                update: applied,
+            },
             flushing: None,
             opens: 0,
             batches: WrittenBatches::default(),
@@ -190,34 +214,39 @@ impl Log {
         if self.before_doubtful_batch.is_some() || is_syncing || self.applied == self.written {
             return Ok(false);
         }
-        let new = self.first_after(self.written);
-        let wiped = self
+
+        // Every batch contains the last number, because the journal treats an empty frame as a seal.
+        let is_last_wiped = self
             .recent
             .back()
             .is_none_or(|update| update.number < self.applied);
-        // Every batch contains the last number, because the journal treats an empty frame as a seal.
+        let new = self.first_after(self.written);
         let numbers = self
             .recent
             .range(new..)
             .map(|update| update.number)
-            .chain(wiped.then_some(self.applied));
-        let numbers = numbers.flat_map(|number| std::iter::repeat_n(number, update_bytes / 8));
+            .chain(is_last_wiped.then_some(self.applied));
+
         let journal = self.journal.get_mut().expect("`begin` has created the journal");
         let mut hash = 0;
         let fill = |frame: &mut Vec<u8>| {
             let begin = frame.len();
-            numbers.for_each(|number| frame.extend(number.to_le_bytes()));
+            for number in numbers {
+                for _ in 0..update_bytes / size_of::<u64>() {
+                    frame.extend(number.to_le_bytes());
+                }
+            }
             hash = xxh3_64(&frame[begin..]);
         };
-        match journal.write(fill) {
-            Ok(sequence) => {
-                self.batches.push(Batch { sequence, hash });
-                self.written = self.applied;
-                self.written_ticket = self.applied_ticket;
-            }
+        let sequence = match journal.write(fill) {
+            Ok(sequence) => sequence,
             Err(FileError::NoRoom) => return Ok(false),
             Err(error) => return Err(error),
-        }
+        };
+
+        self.batches.push(Batch { sequence, hash });
+        self.written = self.applied;
+        self.written_ticket = self.applied_ticket;
         Ok(true)
     }
 
@@ -227,10 +256,12 @@ impl Log {
         if self.written == self.synced {
             return Ok(None);
         }
+
         if fails {
             self.journal_mut().files_mut().fail_sync_after(0);
         }
         self.journal_mut().sync()?;
+
         self.synced = self.written;
         self.batches.synced = self.journal().last_sequence();
         self.flush_if_needed();
@@ -239,23 +270,26 @@ impl Log {
 
     /// Flushes updates to tables once the journal has enough batches. A later call removes the old segments.
     fn flush_if_needed(&mut self) {
-        if let Some((segment, batch, update)) = self.flushing {
-            self.in_tables = (batch, update);
-            self.batches.forget_through(batch);
-            let in_tables = self.recent.partition_point(|recent| recent.number <= update);
+        if let Some(Flush { segment, through }) = self.flushing {
+            self.in_tables = through;
+            self.batches.forget_through(through.batch);
+            let in_tables = self
+                .recent
+                .partition_point(|recent| recent.number <= through.update);
             self.recent.drain(..in_tables);
+
             // This fails on a full disk. The segments then remain, and the next call retries.
             if self.journal_mut().retire(segment).is_ok() {
                 self.flushing = None;
             }
-        } else if !self.is_lying && self.journal().last_sequence() >= self.in_tables.0 + BATCHES_MAX {
-            let batch = self.journal().last_sequence();
-            let update = self.synced;
-            self.flushing = self
-                .journal_mut()
-                .rotate()
-                .ok()
-                .map(|segment| (segment, batch, update));
+        } else if !self.is_lying && self.journal().last_sequence() >= self.in_tables.batch + BATCHES_MAX {
+            let through = Position {
+                batch: self.journal().last_sequence(),
+                update: self.synced,
+            };
+            if let Ok(segment) = self.journal_mut().rotate() {
+                self.flushing = Some(Flush { segment, through });
+            }
         }
     }
 
@@ -290,11 +324,12 @@ impl Log {
     /// the unsynced changes. Other disks can lose any of them, fully or partly.
     pub fn after_power_cut(&self, draws: &mut Draws) -> Directory {
         let files = self.journal().files();
-        files.after_power_cut(if self.is_lying {
+        let cut = if self.is_lying {
             PowerCut::First(draws.index(files.unsynced() + 1))
         } else {
             PowerCut::draw(files.unsynced(), |count| draws.index(count))
-        })
+        };
+        files.after_power_cut(cut)
     }
 
     /// Returns the directory as a clean stop would leave it.
@@ -312,17 +347,21 @@ impl Log {
         directory: Directory,
         synced_max: u64,
     ) -> (VecDeque<LoggedUpdate>, JournalContents) {
-        let mut updates = BTreeSet::new();
         self.opens += 1;
         let salt = self.opens.wrapping_mul(0x9e37_79b9);
-        let (batch, update) = self.in_tables;
+
+        let Position { batch, update } = self.in_tables;
+        let mut updates = BTreeSet::new();
         let mut before_last_batch = update;
         let mut replayed = Vec::new();
         let (journal, damage) = Journal::open(directory, batch, salt, |sequence, payload| {
-            replayed.extend((sequence > batch).then(|| Batch {
-                sequence,
-                hash: xxh3_64(payload),
-            }));
+            if sequence > batch {
+                replayed.push(Batch {
+                    sequence,
+                    hash: xxh3_64(payload),
+                });
+            }
+            // `write` repeats each number to pad the batch.
             let numbers = payload
                 .as_chunks()
                 .0
@@ -333,6 +372,8 @@ impl Log {
         })
         .expect("files in memory can be read");
         let replay = self.batches.check_replay(&replayed, &damage);
+
+        // Continue after the last update that was found.
         self.batches.synced = self.batches.synced.min(journal.last_sequence());
         self.journal = OnceCell::from(journal);
         self.applied = updates.last().copied().unwrap_or(update).max(update);
@@ -341,20 +382,25 @@ impl Log {
         self.flushing = None;
         self.set_full(self.is_full);
         self.set_lying(self.is_lying);
-        self.before_doubtful_batch = (!self.journal().is_durable()).then_some(before_last_batch);
-        if self.before_doubtful_batch.is_some() {
+
+        self.before_doubtful_batch = None;
+        if !self.journal().is_durable() {
+            self.before_doubtful_batch = Some(before_last_batch);
             self.synced = self.applied.min(synced_max);
         }
+
         // If the disk is full, the acknowledgement fails, and the next restart reports the loss again.
-        self.batches.is_damaged = damage.is_loss() && self.journal_mut().acknowledge_losses().is_err();
-        (
-            std::mem::take(&mut self.recent),
-            JournalContents {
-                updates,
-                damage,
-                replay,
-            },
-        )
+        self.batches.is_damaged = false;
+        if damage.is_loss() {
+            self.batches.is_damaged = self.journal_mut().acknowledge_losses().is_err();
+        }
+
+        let contents = JournalContents {
+            updates,
+            damage,
+            replay,
+        };
+        (std::mem::take(&mut self.recent), contents)
     }
 
     /// Keeps an update that [`open`](Self::open) returned and that is in the journal.
@@ -375,6 +421,7 @@ pub fn damage_page(files: &mut Directory, draws: &mut Draws) {
     let Some(chosen) = draws.weighted(sizes.into_iter()) else {
         return;
     };
+
     files.damage(&names[chosen], |bytes| {
         let page = draws.index(bytes.len() / PAGE_BYTES) * PAGE_BYTES;
         // A power cut can leave a new segment shorter than a page.

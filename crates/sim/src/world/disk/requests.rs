@@ -9,7 +9,7 @@ use cartwheel_core::anti_entropy::{Leaf, MerkleTree, TreeHash, TreeNode};
 use cartwheel_core::id::NodeId;
 use cartwheel_core::internal::{Change, Record, StorageCompletion, StorageOp, Update};
 use cartwheel_core::listing::{EntryPage, Indexer, Scan};
-use cartwheel_core::membership::Cluster;
+use cartwheel_core::membership::{Cluster, Member};
 use cartwheel_core::replica::UpdateError;
 use cartwheel_core::ring::{Partition, Token};
 use cartwheel_core::storage::{HINT_PAGE_BYTES_MAX, Page, RecordSummary, StorageError, Ticket};
@@ -45,25 +45,37 @@ impl Limits {
         }
     }
 
+    /// Returns whether `record` is within the limits.
     fn allow(&self, record: &Record) -> bool {
         /// The value size up to which a record is far below the real store's limits, and need not be encoded
         /// to check them.
         const SMALL_BYTES: u64 = 1 << 20;
-        let entries = |version: &Version| match &version.value {
-            Value::DataType(value) => version.past.entries().len().max(value.clock().entries().len()),
-            _ => version.past.entries().len(),
-        };
+
         let versions = record.siblings.versions();
+        if versions
+            .iter()
+            .any(|version| vector_entries(version) > self.vector_entries_max)
+        {
+            return false;
+        }
+
         let is_small = self.record_bytes_max == cartwheel_wire::limits::RECORD_BYTES_MAX
             && record.siblings.value_bytes() <= SMALL_BYTES
             && versions.len() <= SIBLINGS_MAX / 16;
-        versions
-            .iter()
-            .all(|version| entries(version) <= self.vector_entries_max)
-            && (is_small || encode_record(record).is_ok_and(|bytes| bytes.len() <= self.record_bytes_max))
+        is_small || encode_record(record).is_ok_and(|bytes| bytes.len() <= self.record_bytes_max)
     }
 }
 
+/// Returns the length of the longest vector clock in `version`.
+fn vector_entries(version: &Version) -> usize {
+    let history = version.past.entries().len();
+    match &version.value {
+        Value::DataType(value) => history.max(value.clock().entries().len()),
+        _ => history,
+    }
+}
+
+/// Calls `execute`, unless an I/O error is injected.
 fn attempt<T>(fails: bool, execute: impl FnOnce() -> T) -> Result<T, StorageError> {
     if fails {
         Err(StorageError::Failed)
@@ -124,8 +136,9 @@ impl Disk {
                 result: attempt(fails, || self.scan(&scan, indexer)),
             },
             StorageOp::Names { keys } => {
+                // The real store syncs its log of removals before the node agrees to reap a tombstone.
                 self.removals.secured = self.log.known_synced();
-                let result = attempt(fails, || keys.iter().map(|key| self.name(key)).collect()).flatten();
+                let result = attempt(fails, || keys.iter().map(|key| self.summary(key)).collect()).flatten();
                 StorageCompletion::Names { ticket, result }
             }
             StorageOp::SaveCluster { cluster } => StorageCompletion::Saved {
@@ -141,12 +154,12 @@ impl Disk {
 
     fn save_cluster(&mut self, cluster: Arc<Cluster>) {
         self.removals.secured = self.log.known_synced();
-        self.gaps.take_if(|_| {
-            cluster
-                .members
-                .values()
-                .any(|member| member.boots.contains_key(&self.store))
-        });
+
+        // A store with gaps has a new ID. It reports them until a saved state lists that ID.
+        let lists_store = |member: &Member| member.boots.contains_key(&self.store);
+        if self.gaps.is_some() && cluster.members.values().any(lists_store) {
+            self.gaps = None;
+        }
         self.cluster = Some(cluster);
     }
 
@@ -161,6 +174,7 @@ impl Disk {
         if self.is_damaged(key) && !matches!(update, Update::Salvage { .. }) {
             return Err(StorageError::Corrupt);
         }
+
         match update.apply_within(self.records.get(key), &self.limits.of_records) {
             Ok((Some(after), _)) if !self.limits.allow(&after) => Err(StorageError::Failed),
             Ok((after, change)) => {
@@ -194,21 +208,24 @@ impl Disk {
         page
     }
 
+    /// Returns a page of the records that have a hint for `home`.
     pub fn scan_hints(&self, home: NodeId, after: Option<&Key>, limit: u32) -> Vec<(Key, Siblings)> {
         let Some(keys) = self.hint_index.get(&home) else {
             return Vec::new();
         };
         let lower = after.map_or(Bound::Unbounded, Bound::Excluded);
-        let later = keys.range((lower, Bound::Unbounded)).take(limit as usize);
+
+        let mut page = Vec::new();
         let mut bytes = 0;
-        let with_room = later
-            .map(|key| (key.clone(), self.read(key).clone()))
-            .take_while(|(_, state)| {
-                let has_room = bytes < HINT_PAGE_BYTES_MAX;
-                bytes += state.value_bytes();
-                has_room
-            });
-        with_room.collect()
+        for key in keys.range((lower, Bound::Unbounded)).take(limit as usize) {
+            if bytes >= HINT_PAGE_BYTES_MAX {
+                break;
+            }
+            let state = self.read(key);
+            bytes += state.value_bytes();
+            page.push((key.clone(), state.clone()));
+        }
+        page
     }
 
     pub fn tree_hashes(&self, partition: Partition, nodes: &[TreeNode]) -> Vec<TreeHash> {
@@ -231,15 +248,18 @@ impl Disk {
 
     /// Returns a page of a partition's records, skipping those with hints.
     pub fn scan_partition(&self, partition: Partition, after: Option<&Key>, limit: u32) -> Page {
+        // The partition is in the top bits of a token.
         let bits = self.partitions.trailing_zeros();
         let first = if bits == 0 {
             0
         } else {
             u64::from(partition.0) << (64 - bits)
         };
-        let start = after.map_or(Bound::Included(Key::before(Token(first))), |key| {
-            Bound::Excluded(key.clone())
-        });
+        let start = match after {
+            Some(key) => Bound::Excluded(key.clone()),
+            None => Bound::Included(Key::before(Token(first))),
+        };
+
         let within = self.records.range((start, Bound::Unbounded));
         let within = within.take_while(|(key, _)| key.token().partition(self.partitions) == partition);
         self.page(within.filter(|(_, record)| record.hints.is_empty()), limit)
@@ -269,6 +289,8 @@ impl Disk {
         if self.records.len() < left {
             return page;
         }
+
+        // Find the entry at which a scan of all partitions reaches the limit.
         let mut all = Scan {
             partitions: (0..self.partitions).map(Partition).collect(),
             ..scan.clone()
@@ -282,6 +304,8 @@ impl Disk {
             left -= scanned.entries.len();
             all.after = scanned.next;
         }
+
+        // The page must not extend beyond that entry.
         if page.next.is_none() || page.next > all.after {
             page.entries.retain(|entry| Some(entry) <= all.after.as_ref());
             page.next = all.after;
@@ -306,7 +330,7 @@ impl Disk {
         self.page(due.into_iter(), limit)
     }
 
-    fn name(&self, key: &Key) -> Result<RecordSummary, StorageError> {
+    fn summary(&self, key: &Key) -> Result<RecordSummary, StorageError> {
         let record = self.records.get(key);
         let state = self.load(key)?;
         Ok(RecordSummary {

@@ -14,6 +14,7 @@ use crate::streams::{Component, Draws, Streams, mix};
 use crate::util::lookup::Lookup;
 use crate::util::node_index::NodeIndex;
 
+/// Where an event happens.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum EventPlace {
     /// A link between two nodes. `kind` is the number of the [message kind](crate::world::network).
@@ -28,6 +29,7 @@ pub enum EventPlace {
     Disk { node: NodeIndex, work: DiskWork },
 }
 
+/// A kind of disk operation. Seeds depend on the order of the variants.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum DiskWork {
     Read,
@@ -79,6 +81,7 @@ impl EventSeed {
     }
 }
 
+/// The source of all event seeds in a run.
 #[derive(Debug)]
 pub struct EventSeeds {
     root: u64,
@@ -125,6 +128,7 @@ impl EventSeeds {
             self.interval = interval;
             self.counts.clear();
         }
+
         let count = self.counts.get_or_default(event);
         *count += 1;
         EventSeed(mix(event, *count))
@@ -132,6 +136,7 @@ impl EventSeeds {
 }
 
 impl EventPlace {
+    /// Packs the place into two words, which differ from those of every other place.
     fn label(self) -> [u64; 2] {
         let pair = |high: u32, low: u32| u64::from(high) << 32 | u64::from(low);
         match self {

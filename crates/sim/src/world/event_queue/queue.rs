@@ -76,8 +76,11 @@ impl<E> Queue<E> {
         self.seq += 1;
         let entry = Entry::new(at, self.seq, slot);
         if at.saturating_sub(self.now_ns) > SOON_NS || self.soon.len() == SOON_EVENTS_MAX {
-            return self.heap.push(Reverse(entry));
+            self.heap.push(Reverse(entry));
+            return;
         }
+
+        // One step of an insertion sort. The entry also passes those with the same time, so they pop first.
         let mut index = self.soon.len();
         self.soon.push(entry);
         while index > 0 && self.soon[index - 1].at() <= at {
@@ -110,20 +113,21 @@ impl<E> Queue<E> {
 
     pub fn next_time(&self) -> Option<u64> {
         let later = self.heap.peek().map(|Reverse(entry)| entry.at());
-        self.soon
-            .last()
-            .map_or(later, |soon| Some(soon.at().min(later.unwrap_or(u64::MAX))))
+        let Some(soon) = self.soon.last() else {
+            return later;
+        };
+        Some(soon.at().min(later.unwrap_or(u64::MAX)))
     }
 
+    /// Removes and returns the earliest event.
     #[inline(always)]
     pub fn pop(&mut self) -> Option<E> {
-        let entry = match self
-            .soon
-            .pop_if(|soon| self.heap.peek().is_none_or(|Reverse(later)| *soon < *later))
-        {
+        let precedes_heap = |soon: &mut Entry| self.heap.peek().is_none_or(|Reverse(later)| *soon < *later);
+        let entry = match self.soon.pop_if(precedes_heap) {
             Some(soon) => soon,
             None => self.heap.pop()?.0,
         };
+
         self.now_ns = entry.at();
         Some(self.events.remove(entry.slot()))
     }

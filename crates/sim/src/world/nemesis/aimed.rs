@@ -5,6 +5,7 @@ use crate::scenario::Span;
 use crate::scenario::faults::{Fault, Trigger};
 use crate::scenario::nemesis::FaultKind;
 
+/// Triggers that need no ring change. In these lists, each entry is equally likely.
 const EVENTS: [Trigger; 9] = [
     Trigger::Started,
     Trigger::Started,
@@ -38,7 +39,16 @@ const KINDS: [FaultKind; 9] = [
     FaultKind::Partition,
 ];
 
+/// Faults after which the node starts again.
+const RESTARTING_KINDS: [FaultKind; 4] = [
+    FaultKind::Crash,
+    FaultKind::Crash,
+    FaultKind::Kill,
+    FaultKind::Restart,
+];
+
 impl Nemesis {
+    /// Generates an `after` fault: a trigger on `node`, and one to three faults that follow it.
     pub(super) fn draw_aimed(&mut self, node: u32, down: usize) -> Draw {
         let spec = self.spec;
         let changes_ring = spec.join + spec.leave + spec.replace + spec.reshare > 0;
@@ -48,6 +58,7 @@ impl Nemesis {
             &EVENTS
         };
         let event = self.pick(events);
+
         let kinds = self.aimed_kinds();
         let mut then = Vec::new();
         let mut delay_ns = self.draw_gap();
@@ -55,19 +66,24 @@ impl Nemesis {
             let lasts = self.draw_aimed_duration();
             let kind = self.pick(&kinds);
             let fault = self.draw_at_node(kind, lasts, node)?;
-            let is_allowed = self.budget.admit(&fault, 0).is_ok();
-            then.extend(is_allowed.then(|| fault.struck_at(Span::from_ns(delay_ns))));
+            // The nodes that are down now do not count against a triggered fault.
+            if self.budget.admit(&fault, 0).is_ok() {
+                then.push(fault.struck_at(Span::from_ns(delay_ns)));
+            }
             // The next fault starts during this one, or just after it.
             delay_ns += self.pick(&[0, lasts.ns(), lasts.ns()]) + self.draw_gap();
         }
         if then.is_empty() {
             return Err("the fault budget allowed none of the generated faults");
         }
+
+        // The node is running, so it must be stopped for this trigger to fire.
         if event == Trigger::Started && self.budget.may_go_down(down) {
-            let kind = self.pick(&KINDS[..4]);
+            let kind = self.pick(&RESTARTING_KINDS);
             let lasts = self.draw_duration();
             self.next_fault = Some((kind, self.draw_settings(kind, lasts, node)?));
         }
+
         Ok(Fault::After {
             at: Span::default(),
             event,

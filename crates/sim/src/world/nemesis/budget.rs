@@ -63,6 +63,7 @@ impl Budget {
             quorum => quorum.resolve(Quorum::Majority, homes_min).unwrap_or(1),
         };
         let w = of_buckets.map(resolve).fold(resolve(cluster.w), u8::min);
+
         let of_cluster = Self::new(cluster);
         let lossy_nodes_max = of_cluster.lossy_nodes_max.min(usize::from(w) - 1);
         Self {
@@ -74,15 +75,11 @@ impl Budget {
     /// Returns the budget that remains after the listed faults of `scenario`.
     pub(super) fn left_by(scenario: &Scenario) -> Self {
         let [down_max, lossy_nodes_max] = scenario.nemesis_limits().map(|limit| limit as usize);
-        let mut budget = Self {
+        Self {
             down_max,
             lossy_nodes_max,
-            lossy_nodes: BTreeSet::new(),
-        };
-        budget
-            .lossy_nodes
-            .extend(scenario.all_faults().flat_map(lossy_nodes));
-        budget
+            lossy_nodes: scenario.all_faults().flat_map(lossy_nodes).copied().collect(),
+        }
     }
 
     /// Returns whether `node` may lose data. If so, charges it to the budget.
@@ -98,22 +95,26 @@ impl Budget {
     /// Returns whether the data loss of `fault` is within the budget. If so, charges its nodes.
     fn affords(&mut self, fault: &Fault) -> bool {
         let nodes: BTreeSet<u32> = fault.parts().iter().flat_map(lossy_nodes).copied().collect();
-        if !matches!(
-            fault,
-            Fault::After {
-                event: Trigger::Healed,
-                ..
+        let waits_for_healing = matches!(fault, Fault::After { event, .. } if *event == Trigger::Healed);
+        if !waits_for_healing {
+            for node in nodes {
+                if !self.may_lose_data(node) {
+                    return false;
+                }
             }
-        ) {
-            return nodes.into_iter().all(|node| self.may_lose_data(node));
+            return true;
         }
+
         // The time of this fault is not known in advance, so it counts against all losses that do not wait
         // for healing.
         let is_allowed = nodes.len() <= self.lossy_nodes_max;
-        self.lossy_nodes.extend(nodes.into_iter().filter(|_| is_allowed));
+        if is_allowed {
+            self.lossy_nodes.extend(nodes);
+        }
         is_allowed
     }
 
+    /// Returns whether one more node may go down while `down` nodes already are.
     pub fn may_go_down(&self, down: usize) -> bool {
         down < self.down_max
     }
@@ -124,29 +125,43 @@ impl Budget {
         if fault.downtime().is_some() && !self.may_go_down(down) {
             return Err("the fault budget allowed no additional node to be down (W must stay up)");
         }
-        self.affords(fault).then_some(()).ok_or(NO_LOSS_LEFT)
+        if !self.affords(fault) {
+            return Err(NO_LOSS_LEFT);
+        }
+        Ok(())
     }
 
     /// Returns whether the cluster must survive the faults that `scenario` lists.
     pub fn covers(mut self, scenario: &Scenario) -> bool {
         self.lossy_nodes_max = self.lossy_nodes_max.min(Self::of(scenario).lossy_nodes_max);
-        let loses_little = scenario.fault.iter().all(|fault| self.affords(fault));
+        for fault in &scenario.fault {
+            if !self.affords(fault) {
+                return false;
+            }
+        }
+
+        // The number of nodes that are down rises only when a downtime starts.
         let downtimes: Vec<(Span, Span)> = scenario.fault.iter().filter_map(Fault::downtime).collect();
-        let down_at = |when: Span| {
-            downtimes
+        for &(start, _) in &downtimes {
+            let down = downtimes
                 .iter()
-                .filter(|(from, until)| *from <= when && when < *until)
-                .count()
-        };
-        let members = scenario.cluster.nodes;
-        let n = u32::from(scenario.cluster.n);
-        let count = |is_counted: fn(&Fault) -> bool| {
-            scenario.all_faults().filter(|fault| is_counted(fault)).count() as u32
-        };
-        let left = count(|fault| matches!(fault, Fault::Leave { .. } | Fault::Remove { .. }));
-        loses_little
-            && downtimes.iter().all(|(from, _)| down_at(*from) <= self.down_max)
-            && members + count(|fault| matches!(fault, Fault::Join { .. })) >= left + n
+                .filter(|(from, until)| (*from..*until).contains(&start));
+            if down.count() > self.down_max {
+                return false;
+            }
+        }
+
+        // At least N members must remain.
+        let mut joined = 0;
+        let mut left = 0;
+        for fault in scenario.all_faults() {
+            match fault {
+                Fault::Join { .. } => joined += 1,
+                Fault::Leave { .. } | Fault::Remove { .. } => left += 1,
+                _ => {}
+            }
+        }
+        scenario.cluster.nodes + joined >= left + u32::from(scenario.cluster.n)
     }
 }
 
@@ -167,6 +182,7 @@ impl Scenario {
             spec.losses_max.unwrap_or(usual(budget.lossy_nodes_max)),
         ]
     }
+
     /// Returns whether the cluster must survive the listed faults.
     pub fn is_within_budget(&self) -> bool {
         Budget::of(self).covers(self)
@@ -178,6 +194,7 @@ impl Scenario {
 pub(crate) fn lossy_nodes(fault: &Fault) -> &[u32] {
     /// A pseudo-node for all damaged blocks. No real node has this number.
     const ALL_BLOCKS: &[u32] = &[0];
+
     match fault {
         Fault::DamageDisk {
             what: DiskDamage::Block,
@@ -200,6 +217,7 @@ pub(crate) fn lossy_nodes(fault: &Fault) -> &[u32] {
     }
 }
 
+/// Returns the lowest number of replicas that any bucket of `scenario` can have.
 pub(super) fn fewest_homes(scenario: &Scenario) -> u8 {
     let set = scenario.all_faults().filter_map(|fault| match fault {
         Fault::SetBucketProps { n_val, .. } => *n_val,

@@ -18,11 +18,16 @@ impl Nemesis {
         if self.spec.coincide.value() == 0.0 || beginning.rarity == 0 {
             return None;
         }
+
         let one_in = 3_u64.pow(RARITY_MAX.saturating_sub(beginning.rarity)) * u64::from(beginning.count);
-        let strikes = self.stream.below(one_in) == 0 && self.stream.happens(self.spec.coincide.chance());
+        let is_injected = self.stream.below(one_in) == 0 && self.stream.happens(self.spec.coincide.chance());
+        if !is_injected {
+            return None;
+        }
+
         // A listed fault runs before other events at the same time, so a run can be expanded into explicit
         // steps only if no event shares the fault's time.
-        strikes.then(|| self.stream.between(1, 999) + self.draw_gap())
+        Some(self.stream.between(1, 999) + self.draw_gap())
     }
 
     /// Generates a fault for `node` or `peer`. If there is no peer, any running node can stand in.
@@ -33,24 +38,29 @@ impl Nemesis {
         up: &[u32],
         down: usize,
     ) -> Option<(FaultKind, Fault)> {
-        let peer = peer.or(up.get(self.stream.index(up.len())).copied())?;
+        let stand_in = up.get(self.stream.index(up.len())).copied();
+        let peer = peer.or(stand_in)?;
         let target = self.pick(&[node, peer]);
         if !up.contains(&target) {
             return None;
         }
+
         let mut kinds = self.aimed_kinds();
         kinds.extend([FaultKind::ReadErrors, FaultKind::WriteErrors, FaultKind::LateLink]);
-        (0..ATTEMPTS_MAX).find_map(|_| {
+        for _ in 0..ATTEMPTS_MAX {
             let kind = self.pick(&kinds);
-            let fault = self.draw_within_budget(kind, target, down).ok()?;
-            Some((kind, fault))
-        })
+            if let Ok(fault) = self.draw_within_budget(kind, target, down) {
+                return Some((kind, fault));
+            }
+        }
+        None
     }
 
     fn draw_within_budget(&mut self, kind: FaultKind, node: u32, down: usize) -> Draw {
         let lasts = self.draw_aimed_duration();
         let fault = self.draw_at_node(kind, lasts, node)?;
-        self.budget.admit(&fault, down).map(|()| fault)
+        self.budget.admit(&fault, down)?;
+        Ok(fault)
     }
 }
 

@@ -13,6 +13,9 @@ pub(super) struct FollowUp {
     downtime_ns: u64,
 }
 
+/// The longest time between a node's return and its follow-up fault.
+const DELAY_NS_MAX: u64 = 300_000_000;
+
 /// Each entry is equally likely.
 const KINDS: [FaultKind; 8] = [
     FaultKind::Crash,
@@ -43,23 +46,21 @@ impl Nemesis {
                 | Fault::RestoreCluster { .. }
                 | Fault::After { .. }
         );
-        let nodes = fault.nodes();
-        let ([node], false) = (nodes.as_slice(), is_operator_action) else {
+        if is_operator_action {
             return;
-        };
+        }
+        let [node] = fault.nodes()[..] else { return };
+
         if self.spec.follow_up.value() > 0.0 && self.stream.happens(self.spec.follow_up.chance()) {
             let downtime_ns = fault.downtime().map_or(0, |(from, until)| until.ns() - from.ns());
-            self.follow_up = Some(FollowUp {
-                node: *node,
-                downtime_ns,
-            });
+            self.follow_up = Some(FollowUp { node, downtime_ns });
         }
     }
 
     /// Samples the time until the planned follow-up fault, in nanoseconds. The node is up again by then.
     pub(super) fn follow_up_pause(&mut self) -> Option<u64> {
         let downtime_ns = self.follow_up?.downtime_ns;
-        Some(downtime_ns + 1 + self.stream.below(300_000_000))
+        Some(downtime_ns + 1 + self.stream.below(DELAY_NS_MAX))
     }
 
     pub(super) fn draw_follow_up(
@@ -72,14 +73,17 @@ impl Nemesis {
         let lasts = self.draw_duration();
         let kind = self.pick(&KINDS);
         let FollowUp { node, .. } = follow_up;
+        if !up.contains(&node) {
+            return (kind, Err("the node was down"));
+        }
+
         let fault = match kind {
-            _ if !up.contains(&node) => Err("the node was down"),
             FaultKind::Partition => Ok(Fault::Partition {
                 at,
                 lasts,
                 side: vec![node],
             }),
-            kind => self.fault(kind, lasts, node, down),
+            kind => self.draw_of_kind(kind, lasts, node, down),
         };
         (kind, fault)
     }

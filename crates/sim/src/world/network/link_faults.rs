@@ -1,58 +1,58 @@
-//! Which links a scenario's fault affects, and how. Shared by both designs.
+//! Which links a scenario's fault affects, and how. Used in runs with and without a leader.
 
 use super::LinkFault;
+use super::links::Ends;
 use crate::scenario::counter::Counter;
 use crate::scenario::faults::Fault;
 use crate::util::node_index::NodeIndex;
 
+/// The reason why a link fault had no effect.
 pub const NO_LINK: &str = "it affects no link between two nodes of the cluster";
 
+/// A scenario's fault, resolved to the directed links that it affects.
 pub struct LinkFailure {
     pub counter: Counter,
     pub effect: LinkFault,
     pub lasts_ns: u64,
-    pub links: Vec<(NodeIndex, NodeIndex)>,
+    pub links: Vec<Ends>,
 }
 
 impl LinkFailure {
     /// Returns the effect of `fault` on a cluster of `nodes` nodes, or `None` if it is not a link fault.
     pub fn of(fault: &Fault, nodes: usize) -> Option<Self> {
-        let select = |is_affected: &dyn Fn(u32, u32) -> bool| {
-            let links =
-                NodeIndex::all(nodes).flat_map(|from| NodeIndex::all(nodes).map(move |to| (from, to)));
-            links
-                .filter(|(from, to)| from != to && is_affected(from.number(), to.number()))
-                .collect()
-        };
-        let between = |from: &[u32], to: &[u32]| select(&|a, b| from.contains(&a) && to.contains(&b));
-        let (counter, effect, lasts, links) = match fault {
-            Fault::Partition { lasts, side, .. } => (
-                Counter::Partitions,
-                LinkFault::Cut,
-                lasts,
-                select(&|a, b| side.contains(&a) != side.contains(&b)),
-            ),
-            Fault::PartialPartition { lasts, pairs, .. } => {
-                let links = select(&|a, b| pairs.contains(&[a, b]) || pairs.contains(&[b, a]));
-                (Counter::PartialPartitions, LinkFault::Cut, lasts, links)
-            }
+        Some(match fault {
+            Fault::Partition { lasts, side, .. } => Self {
+                counter: Counter::Partitions,
+                effect: LinkFault::Cut,
+                lasts_ns: lasts.ns(),
+                links: links_where(nodes, |a, b| side.contains(&a) != side.contains(&b)),
+            },
+            Fault::PartialPartition { lasts, pairs, .. } => Self {
+                counter: Counter::PartialPartitions,
+                effect: LinkFault::Cut,
+                lasts_ns: lasts.ns(),
+                links: links_where(nodes, |a, b| pairs.contains(&[a, b]) || pairs.contains(&[b, a])),
+            },
             Fault::SlowNode {
                 lasts, node, factor, ..
-            } => (
-                Counter::SlowNodes,
-                LinkFault::Slow(*factor),
-                lasts,
-                select(&|a, b| a == *node || b == *node),
-            ),
-            Fault::OneWay { lasts, from, to, .. } => {
-                (Counter::OneWayCuts, LinkFault::Cut, lasts, between(from, to))
-            }
-            Fault::DropAcks { lasts, from, to, .. } => (
-                Counter::AckDrops,
-                LinkFault::AcksDropped,
-                lasts,
-                between(from, to),
-            ),
+            } => Self {
+                counter: Counter::SlowNodes,
+                effect: LinkFault::Slow(*factor),
+                lasts_ns: lasts.ns(),
+                links: links_where(nodes, |a, b| a == *node || b == *node),
+            },
+            Fault::OneWay { lasts, from, to, .. } => Self {
+                counter: Counter::OneWayCuts,
+                effect: LinkFault::Cut,
+                lasts_ns: lasts.ns(),
+                links: links_between(nodes, from, to),
+            },
+            Fault::DropAcks { lasts, from, to, .. } => Self {
+                counter: Counter::AckDrops,
+                effect: LinkFault::AcksDropped,
+                lasts_ns: lasts.ns(),
+                links: links_between(nodes, from, to),
+            },
             Fault::LateLink {
                 lasts,
                 from,
@@ -60,30 +60,38 @@ impl LinkFailure {
                 percent,
                 by,
                 ..
-            } => (
-                Counter::LateLinks,
-                LinkFault::Late {
+            } => Self {
+                counter: Counter::LateLinks,
+                effect: LinkFault::Late {
                     percent: *percent,
                     by_ns: by.ns(),
                 },
-                lasts,
-                between(from, to),
-            ),
+                lasts_ns: lasts.ns(),
+                links: links_between(nodes, from, to),
+            },
             Fault::NarrowLink {
                 lasts, from, to, kib, ..
-            } => (
-                Counter::NarrowLinks,
-                LinkFault::Narrow(*kib),
-                lasts,
-                between(from, to),
-            ),
+            } => Self {
+                counter: Counter::NarrowLinks,
+                effect: LinkFault::Narrow(*kib),
+                lasts_ns: lasts.ns(),
+                links: links_between(nodes, from, to),
+            },
             _ => return None,
-        };
-        Some(Self {
-            counter,
-            effect,
-            lasts_ns: lasts.ns(),
-            links,
         })
     }
+}
+
+/// Returns the links for whose sender and receiver, numbered from 1, `is_affected` holds.
+fn links_where(nodes: usize, is_affected: impl Fn(u32, u32) -> bool) -> Vec<Ends> {
+    NodeIndex::all(nodes)
+        .flat_map(|from| NodeIndex::all(nodes).map(move |to| (from, to)))
+        .filter(|(from, to)| from != to && is_affected(from.number(), to.number()))
+        .collect()
+}
+
+fn links_between(nodes: usize, senders: &[u32], receivers: &[u32]) -> Vec<Ends> {
+    links_where(nodes, |from, to| {
+        senders.contains(&from) && receivers.contains(&to)
+    })
 }

@@ -17,6 +17,7 @@ use crate::scenario::file::Scenario;
 use crate::util::node_index::NodeIndex;
 use crate::world::network::{RETRANSMISSION_NS, Segment};
 
+/// The sender and the receiver of a directed link.
 pub(crate) type Ends = (NodeIndex, NodeIndex);
 
 /// The links between all nodes.
@@ -30,6 +31,7 @@ pub(crate) struct Links {
     pub by_ends: BTreeMap<Ends, Box<Link>>,
 }
 
+/// One node's send queue for a peer, and the connection that drains it.
 #[derive(Debug)]
 pub(crate) struct Link {
     pub ends: Ends,
@@ -47,6 +49,7 @@ pub(crate) struct Link {
     pub oracle: LinkOracle,
 }
 
+/// An established TCP connection, with the receiving end of its link.
 #[derive(Debug, Default)]
 pub(crate) struct Connection {
     /// The start count of the receiving process.
@@ -72,19 +75,26 @@ pub(crate) struct Tracked {
 }
 
 impl Links {
+    /// Returns `None` if the scenario does not simulate connections.
     pub fn of(scenario: &Scenario) -> Option<Self> {
+        if !scenario.has_connections() {
+            return None;
+        }
+
         let keys = &scenario.further.network;
-        let promised = keys.connection_version.unwrap_or(*cartwheel_link::VERSIONS.end());
-        let blocks = scenario.bug() == Some(PlantedBug::LargeValueBlocksLink);
         let mut limits = keys.limits();
         limits.charges_whole_values = scenario.bug() == Some(PlantedBug::DeltasFillQueue);
-        scenario.has_connections().then(|| Self {
+
+        // With this bug, the links speak a version without chunks, but are checked as if they had them.
+        let promised = keys.connection_version.unwrap_or(*cartwheel_link::VERSIONS.end());
+        let version = match scenario.bug() {
+            Some(PlantedBug::LargeValueBlocksLink) => promised.min(DELTAS_VERSION),
+            _ => promised,
+        };
+
+        Some(Self {
             limits,
-            version: if blocks {
-                promised.min(DELTAS_VERSION)
-            } else {
-                promised
-            },
+            version,
             has_chunks: promised >= CHUNKS_VERSION,
             by_ends: BTreeMap::new(),
         })
@@ -104,7 +114,8 @@ impl Link {
     /// handshake.
     pub(crate) fn time_without_connection(&self, now_ns: u64) -> Option<Range<u64>> {
         let failed_ns = self.failed_ns?;
-        Some(failed_ns..now_ns.min((Instant(failed_ns) + BACKOFF_MAX + HANDSHAKE_TIMEOUT).0))
+        let deadline = Instant(failed_ns) + BACKOFF_MAX + HANDSHAKE_TIMEOUT;
+        Some(failed_ns..now_ns.min(deadline.0))
     }
 
     pub(crate) fn tracked(&self) -> impl Iterator<Item = &Tracked> {
@@ -115,7 +126,7 @@ impl Link {
     }
 }
 
-/// Watches one link.
+/// The state of the oracle that checks one link for needless delays and drops.
 #[derive(Debug)]
 pub struct LinkOracle {
     pub(crate) ends: (NodeIndex, NodeIndex),
@@ -159,19 +170,19 @@ impl Pipe {
         self.bytes
     }
 
+    /// Adds a write, split into pieces that arrive evenly over its transmission time.
     pub fn push(&mut self, now_ns: u64, segment: Segment, mut bytes: BytesMut) {
         let total = bytes.len() as u64;
         self.bytes += total;
+
         let begins_ns = now_ns + segment.queued_ns + segment.latency_ns;
         let pieces = (total / PACKET_BYTES)
             .min(segment.transmission_ns / PIECE_NS)
             .max(1);
         for piece in 1..=pieces {
             let length = bytes.len() / (pieces - piece + 1) as usize;
-            self.segments.push_back((
-                begins_ns + segment.transmission_ns * piece / pieces,
-                bytes.split_to(length),
-            ));
+            let arrival_ns = begins_ns + segment.transmission_ns * piece / pieces;
+            self.segments.push_back((arrival_ns, bytes.split_to(length)));
         }
     }
 

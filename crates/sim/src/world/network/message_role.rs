@@ -11,6 +11,10 @@ use cartwheel_core::message::{
 
 use crate::world::event_queue::event_seeds::Subject;
 
+/// The bytes that a message is assumed to need besides its data.
+const FRAME_BYTES: u64 = 24;
+
+/// The part that a message plays in an exchange of requests and replies.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Role {
     /// A request, whose replies refer to this operation of the sender.
@@ -23,6 +27,8 @@ pub enum Role {
 }
 
 /// Returns the number of the message's kind, and the role of the message.
+///
+/// The numbers are arbitrary, but each message's seed depends on its number, so changing one changes runs.
 pub fn classify(message: &Message) -> (u8, Role) {
     match message {
         Message::Replica(message) => replica(message),
@@ -97,7 +103,7 @@ fn anti_entropy(message: &AntiEntropyMessage) -> (u8, Role) {
 
 /// Returns the approximate size of `message` on the network: its unencoded data plus a small frame.
 pub(crate) fn message_size(message: &Message) -> u64 {
-    let mut size = Size(24);
+    let mut size = Size(FRAME_BYTES);
     message.hash(&mut size);
     size.0
 }

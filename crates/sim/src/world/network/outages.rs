@@ -9,6 +9,7 @@ use cartwheel_check::Peaks;
 use super::LinkFault;
 use crate::util::node_index::NodeIndex;
 
+/// A period in which a link was faulty.
 #[derive(Clone, Copy, Debug)]
 pub struct LinkOutage {
     pub link: (NodeIndex, NodeIndex),
@@ -19,6 +20,7 @@ pub struct LinkOutage {
     pub until_ns: u64,
 }
 
+/// The past and ongoing outages of all links.
 #[derive(Debug, Default)]
 pub struct LinkOutages {
     /// A message that takes this much longer than usual on its link counts as faulty, even if the scenario
@@ -65,18 +67,14 @@ impl LinkOutages {
         }));
     }
 
-    /// Records the latency of a message. `takes_ns` is `None` if it was randomly lost.
+    /// Records the latency of a message that arrives. If it is late, that counts as an outage.
     #[inline(always)]
-    pub fn on_message(
-        &mut self,
-        now_ns: u64,
-        link: (NodeIndex, NodeIndex),
-        (takes_ns, usual_ns): (Option<u64>, u64),
-    ) {
-        if let Some(takes_ns) = takes_ns.filter(|ns| *ns <= usual_ns + self.late_ns) {
-            return self.times.note(now_ns, takes_ns);
+    pub fn on_message(&mut self, now_ns: u64, link: (NodeIndex, NodeIndex), takes_ns: u64, usual_ns: u64) {
+        if takes_ns <= usual_ns + self.late_ns {
+            self.times.note(now_ns, takes_ns);
+        } else {
+            self.on_disruption(link, now_ns..now_ns.saturating_add(takes_ns));
         }
-        self.on_disruption(link, now_ns..now_ns.saturating_add(takes_ns.unwrap_or(0)));
     }
 
     /// Records a single message that was lost or late.

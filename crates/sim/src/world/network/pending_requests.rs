@@ -7,6 +7,9 @@ use crate::util::lookup::Lookup;
 use crate::util::node_index::NodeIndex;
 
 /// The requests awaiting a reply. Those that never get one are eventually forgotten.
+///
+/// There are two generations, so that no entry needs its own expiry time. A rotation drops `old`, and makes
+/// `recent` take its place.
 #[derive(Debug)]
 pub struct PendingRequests<T> {
     rotated_ns: u64,

@@ -1,14 +1,19 @@
 //! Transport of the bytes of [links](crate::run::links), and reporting of their messages' fate
 //! to the checkers.
+//!
+//! The checkers excuse a failed request if a link was faulty. But a link's own send queue is code under test,
+//! so a message that it delays or drops counts as an outage only shortly after an outside cause: a fault, a
+//! late segment, a reset, or more client data than even an ideal link could carry. For example, a backlog
+//! just after a partition is excused, and the same backlog on a healthy, lightly loaded link is not.
 
 use std::ops::Range;
 
 use cartwheel_core::internal::Message;
 
-use super::{Leg, LinkFault, Network};
+use super::links::Ends;
+use super::{Leg, LinkFault, Network, slowness};
 use crate::scenario::Latency;
 use crate::streams::Draws;
-use crate::util::node_index::NodeIndex;
 use crate::world::event_queue::event_seeds::{EventPlace, Subject};
 
 /// TCP's retransmission timeout.
@@ -18,8 +23,6 @@ const SEGMENT_KIND: u8 = u8::MAX - 1;
 
 /// The bytes that a request sends over a link in addition to its values.
 const REQUEST_BYTES: u64 = 256;
-
-type Ends = (NodeIndex, NodeIndex);
 
 /// The fate of one write to a connection.
 #[derive(Clone, Copy, Debug)]
@@ -42,6 +45,7 @@ impl Network {
         !is_dropped
     }
 
+    /// Decides the fate of a write of `bytes` bytes to a connection.
     pub fn send_segment(&mut self, now_ns: u64, ends: Ends, bytes: u64) -> Segment {
         let mut draws = self.draws_of_link(now_ns, ends);
         let distance = self.sites.between_nodes(ends.0.position(), ends.1.position());
@@ -49,6 +53,7 @@ impl Network {
         let is_lost = draws.happens(self.spec.loss.chance());
         let is_late = draws.happens(self.spec.reordering.chance());
         let is_reset = draws.happens(self.reset.chance());
+
         if latency_ns > self.on_time_ns(ends) {
             self.outages.hinder(ends, now_ns + latency_ns);
         }
@@ -60,18 +65,23 @@ impl Network {
                 is_reset: false,
             };
         }
+
         let draw = draws.unit();
         let faults = self.faults_of(ends);
-        let slowness = faults.iter().map(|fault| fault.slowness()).max().unwrap_or(1);
-        let latency_ns = latency_ns.saturating_mul(slowness)
-            + faults.iter().map(|fault| fault.lateness(draw)).sum::<u64>();
+        let late_ns: u64 = faults.iter().map(|fault| fault.lateness(draw)).sum();
+        let latency_ns = latency_ns.saturating_mul(slowness(faults)) + late_ns;
         let is_faulty = !faults.is_empty();
-        let late_by = if is_late {
-            self.spec.reordering_delay.sample(&mut draws)
-        } else {
-            0
-        } + u64::from(is_lost) * RETRANSMISSION_NS;
+
+        // TCP turns reordering and loss into delay.
+        let mut late_by = 0;
+        if is_late {
+            late_by += self.spec.reordering_delay.sample(&mut draws);
+        }
+        if is_lost {
+            late_by += RETRANSMISSION_NS;
+        }
         self.delayed += u64::from(late_by > 0);
+
         // A late segment blocks all later ones.
         if is_faulty || late_by > self.outages.late_ns {
             let until_ns = self.delayed_until_ns.entry(ends).or_default();
@@ -80,6 +90,7 @@ impl Network {
         if is_faulty || is_reset || latency_ns + late_by > self.on_time_ns(ends) {
             self.outages.hinder(ends, now_ns + latency_ns + late_by);
         }
+
         let mut segment = Segment {
             queued_ns: 0,
             transmission_ns: 0,
@@ -94,17 +105,12 @@ impl Network {
     }
 
     pub fn draws_of_link(&mut self, now_ns: u64, (from, to): Ends) -> Draws {
-        self.event_seeds
-            .seed(
-                now_ns,
-                EventPlace::Link {
-                    from,
-                    to,
-                    kind: SEGMENT_KIND,
-                },
-                Subject::NONE,
-            )
-            .draws()
+        let place = EventPlace::Link {
+            from,
+            to,
+            kind: SEGMENT_KIND,
+        };
+        self.event_seeds.seed(now_ns, place, Subject::NONE).draws()
     }
 
     pub fn is_cut(&self, ends: Ends) -> bool {
@@ -123,7 +129,10 @@ impl Network {
     /// Returns the time since which no fault has delayed the link's connection, or `None` if it has yet to
     /// recover from one.
     pub(super) fn flows_since(&self, ends: Ends) -> Option<u64> {
-        (!self.disrupted.contains(&ends)).then(|| self.delayed_until_ns.get(&ends).copied().unwrap_or(0))
+        if self.disrupted.contains(&ends) {
+            return None;
+        }
+        Some(self.delayed_until_ns.get(&ends).copied().unwrap_or(0))
     }
 
     /// Returns the longest time that a message may take without being late.
@@ -138,6 +147,7 @@ impl Network {
         let takes_ns = (bytes * 1_000_000_000)
             .checked_div(self.spec.bandwidth_kib * 1_024)
             .unwrap_or(0);
+
         self.ideal_free_ns = self.ideal_free_ns.max(now_ns) + takes_ns;
         if self.ideal_free_ns > now_ns + self.outages.late_ns {
             self.strained_until_ns = self.strained_until_ns.max(Some(self.ideal_free_ns));
@@ -149,9 +159,13 @@ impl Network {
     pub fn note_time_on_link(&mut self, ends: Ends, period: Range<u64>, faults_ns: Option<u64>) {
         let took_ns = period.end - period.start;
         let on_time_ns = self.on_time_ns(ends);
-        if took_ns <= on_time_ns || !self.excuse(ends, period.clone(), faults_ns) {
-            self.outages.times.note(period.end, took_ns.min(on_time_ns));
+        if took_ns > on_time_ns {
+            let is_outage = self.excuse(ends, period.clone(), faults_ns);
+            if is_outage {
+                return;
+            }
         }
+        self.outages.times.note(period.end, took_ns.min(on_time_ns));
     }
 
     /// Records that a message was lost at the end of `period`.
@@ -166,10 +180,12 @@ impl Network {
         let cause_ns = faults_ns
             .max(self.strained_until_ns)
             .max(self.outages.hindered_until_ns(ends));
-        let drained_ns = cause_ns.map(|ns| ns.saturating_add(self.drain_ns));
-        let Some(drained_ns) = drained_ns.filter(|ns| *ns >= period.start) else {
+        let Some(cause_ns) = cause_ns else { return false };
+        let drained_ns = cause_ns.saturating_add(self.drain_ns);
+        if drained_ns < period.start {
             return false;
-        };
+        }
+
         self.outages
             .on_disruption(ends, period.start..period.end.min(drained_ns));
         true
@@ -185,6 +201,7 @@ mod tests {
     use super::*;
     use crate::scenario::file::Scenario;
     use crate::streams::Streams;
+    use crate::util::node_index::NodeIndex;
 
     const SECOND: u64 = 1_000_000_000;
 

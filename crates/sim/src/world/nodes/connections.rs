@@ -25,6 +25,7 @@ struct Connection {
 }
 
 impl Connections {
+    /// Encodes a message on the connection from a peer, and returns what the receiver decodes.
     #[cold]
     pub fn carry(
         &mut self,
@@ -41,6 +42,7 @@ impl Connections {
         if connection.starts != starts {
             *connection = open();
         }
+
         let mut bytes = BytesMut::new();
         connection.writer.put_message(&mut bytes, message, |_| false);
         connection.reader.decode_message(bytes.freeze())

@@ -31,6 +31,7 @@ impl Names {
         if self.0.is_empty() {
             return None;
         }
+
         let latest = self.latest(base_name(&self.of(node)));
         self.0
             .iter()
@@ -38,22 +39,22 @@ impl Names {
             .map(|(heir, _)| *heir)
     }
 
+    /// Gives `heir` the next generation of the name of `gone`.
     pub fn pass_on(&mut self, gone: NodeIndex, heir: NodeIndex) {
-        self.0.insert(
-            heir,
-            next_name(&self.of(gone), |candidate| self.is_known(candidate)),
-        );
+        let name = next_name(&self.of(gone), |candidate| self.is_known(candidate));
+        self.0.insert(heir, name);
     }
 
     /// Returns the node that receives a message that `from` addressed to `called`. A real node rejects a
     /// connection from itself.
     pub fn receiver(&self, from: NodeIndex, called: NodeIndex, message: &Message) -> NodeIndex {
-        let takes = |heir: &NodeIndex| {
-            Callee::of(&self.of(called), &self.of(*heir)).is_some_and(|callee| callee.accepts(message))
-        };
-        self.heir(called)
-            .filter(|heir| *heir != from)
-            .filter(takes)
-            .unwrap_or(called)
+        if let Some(heir) = self.heir(called)
+            && heir != from
+            && let Some(callee) = Callee::of(&self.of(called), &self.of(heir))
+            && callee.accepts(message)
+        {
+            return heir;
+        }
+        called
     }
 }

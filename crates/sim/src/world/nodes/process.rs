@@ -3,7 +3,7 @@
 use std::collections::VecDeque;
 
 use cartwheel_core::id::{NodeId, StoreId};
-use cartwheel_core::internal::{Node, StorageCompletion};
+use cartwheel_core::internal::{Node, StorageCompletion, StorageOp};
 use cartwheel_core::membership::MemberStatus;
 use cartwheel_core::ring::Ring;
 use cartwheel_core::storage::Ticket;
@@ -12,7 +12,7 @@ use cartwheel_core::{Config, NodeConfig, RepairMechanisms, Status};
 
 use super::connections::Connections;
 use crate::scenario::file::Scenario;
-use crate::scenario::{FurtherClusterKeys, PlantedBug, Span};
+use crate::scenario::{ClockSpec, PlantedBug, Span};
 use crate::streams::{Component, Stream, Streams};
 use crate::util::node_index::NodeIndex;
 use crate::world::clock::{Clock, PeerClocks};
@@ -22,6 +22,7 @@ use crate::world::disk::{Disk, Limits};
 
 const EXPIRY_INTERVAL: std::time::Duration = std::time::Duration::from_secs(1);
 
+/// One node and its machine, across all restarts.
 #[derive(Debug)]
 pub(crate) struct Process {
     pub config: NodeConfig,
@@ -67,28 +68,23 @@ pub(crate) struct Process {
 
 impl Process {
     pub fn new(node: NodeIndex, scenario: &Scenario, config: &NodeConfig, streams: Streams) -> Self {
-        let mut clock = streams.stream(Component::Clock { node: node.index() });
-        let offset_max = scenario.clock.offset_max.ns() / 1_000;
-        let drift_max = u64::from(scenario.clock.drift_max_ppm) * 1_000;
+        let mut clock_stream = streams.stream(Component::Clock { node: node.index() });
+        let clock = draw_clock(&scenario.clock, &mut clock_stream);
+
         let mut store_ids = streams.stream(Component::Stores { node: node.index() });
+        let limits = Limits::of(&scenario.disk, scenario.further.cluster.record_limits());
+        let disk = Disk::new(StoreId(store_ids.bits()), scenario.cluster.partitions).with_limits(limits);
+
         let mut config = config.clone();
         config.node = node.id();
+
         Self {
             config,
             starts: 0,
             node: None,
             exists: node.index() < scenario.cluster.nodes,
-            disk: Disk::new(StoreId(store_ids.bits()), scenario.cluster.partitions).with_limits(Limits::of(
-                &scenario.disk,
-                scenario.further.cluster.record_limits(),
-            )),
-            clock: Clock {
-                offset_us: clock.between(0, 2 * offset_max) as i64 - offset_max as i64,
-                drift_ppb: clock.between(0, 2 * drift_max) as i64 - drift_max as i64,
-                suspended_ns: 0,
-                tick_us: (scenario.clock.tick.ns() / 1_000).max(1) as i64,
-                jumped_us: 0,
-            },
+            disk,
+            clock,
             peer_clocks: PeerClocks::default(),
             connections: Connections::default(),
             store_ids,
@@ -126,6 +122,7 @@ impl Process {
         self.starts == start && self.node.is_some()
     }
 
+    /// Returns whether the node does not exist, or is running and knows that it is no longer a member.
     pub fn is_gone(&self) -> bool {
         let own = self
             .status()
@@ -144,6 +141,13 @@ impl Process {
     /// Returns the time since which the process has run without pauses, disk errors or disk stalls.
     pub fn well_since(&self, now_ns: u64) -> Option<u64> {
         Some(self.up_since(now_ns)?.max(self.disk_errors.none_since(now_ns)?))
+    }
+
+    /// Returns until when a pause or a stall holds up `op`, where `None` means a sync.
+    pub(super) fn disk_blocked_until(&self, op: Option<&StorageOp>) -> u64 {
+        self.downtime
+            .paused_until_ns
+            .max(self.disk_errors.stalled_until(op))
     }
 
     /// Returns the disk and all copies of it that a fault can restore.
@@ -174,11 +178,10 @@ impl Process {
 
     /// Removes an update from the queue, if at least `ahead` others precede it.
     pub(crate) fn take_update(&mut self, ticket: Ticket, ahead: usize) -> Option<Ticket> {
-        let index = self
-            .queued_updates
-            .binary_search(&ticket)
-            .ok()
-            .filter(|index| *index >= ahead)?;
+        let index = self.queued_updates.binary_search(&ticket).ok()?;
+        if index < ahead {
+            return None;
+        }
         self.queued_updates.remove(index)
     }
 
@@ -193,37 +196,44 @@ impl Process {
     }
 }
 
+/// Returns a clock whose offset and drift are uniformly distributed within the limits of `spec`.
+fn draw_clock(spec: &ClockSpec, stream: &mut Stream) -> Clock {
+    let offset_max_us = spec.offset_max.ns() / 1_000;
+    let drift_max_ppb = u64::from(spec.drift_max_ppm) * 1_000;
+    Clock {
+        offset_us: stream.between(0, 2 * offset_max_us) as i64 - offset_max_us as i64,
+        drift_ppb: stream.between(0, 2 * drift_max_ppb) as i64 - drift_max_ppb as i64,
+        suspended_ns: 0,
+        tick_us: (spec.tick.ns() / 1_000).max(1) as i64,
+        jumped_us: 0,
+    }
+}
+
 /// Returns the settings of the first node. The others differ only in their ID.
 pub(crate) fn config(scenario: &Scenario, ring: Ring) -> NodeConfig {
-    let FurtherClusterKeys {
-        fallbacks_fill_reads,
-        storage_wait_max,
-        tombstone_retention,
-        founding_wait,
-        ..
-    } = scenario.further.cluster;
+    let keys = &scenario.further.cluster;
     let mut config = NodeConfig::from(base_config(scenario, ring));
-    config.fallbacks_fill_reads = fallbacks_fill_reads.unwrap_or(config.fallbacks_fill_reads);
-    config.request_memory_max = scenario
-        .further
-        .cluster
-        .puts_remembered_max
-        .unwrap_or(config.request_memory_max);
-    config.founding_wait = founding_wait.map_or(config.founding_wait, Span::duration);
-    if let Some(wait) = storage_wait_max {
+    config.fallbacks_fill_reads = keys.fallbacks_fill_reads.unwrap_or(config.fallbacks_fill_reads);
+    config.request_memory_max = keys.puts_remembered_max.unwrap_or(config.request_memory_max);
+    config.founding_wait = keys.founding_wait.map_or(config.founding_wait, Span::duration);
+    config.keeps_inventory = keys.keeps_inventory.unwrap_or(false);
+    config.set_reap_limits(keys.reap_limits());
+    if let Some(chance) = keys.read_repair_chance {
+        let per_million = (chance.value() * 1e6).round() as u32;
+        config.set_read_repair_chance(per_million);
+    }
+
+    if let Some(wait) = keys.storage_wait_max {
         config.storage_wait_max = (!wait.is_zero()).then(|| wait.duration());
     }
-    config
-        .storage_wait_max
-        .take_if(|_| scenario.further.bug == Some(PlantedBug::OverloadFeedsItself));
-    config.tombstone_retention = tombstone_retention
+    if scenario.further.bug == Some(PlantedBug::OverloadFeedsItself) {
+        config.storage_wait_max = None;
+    }
+
+    config.tombstone_retention = keys
+        .tombstone_retention
         .filter(|retention| !retention.is_zero())
         .map(Span::duration);
-    config.keeps_inventory = scenario.further.cluster.keeps_inventory.unwrap_or(false);
-    config.set_reap_limits(scenario.further.cluster.reap_limits());
-    if let Some(chance) = scenario.further.cluster.read_repair_chance {
-        config.set_read_repair_chance((chance.value() * 1e6).round() as u32);
-    }
     if config.tombstone_retention.is_some() {
         config.expiry_interval = Some(EXPIRY_INTERVAL);
     }
@@ -242,6 +252,7 @@ fn base_config(scenario: &Scenario, ring: Ring) -> Config {
         implied.start_wait = cluster.gossip_interval.duration();
         implied.expiry_interval = scenario.expiry.as_ref().map(|_| EXPIRY_INTERVAL);
     }
+
     Config {
         founders: (1..=u64::from(cluster.nodes)).map(NodeId).collect(),
         shares: scenario.founders_shares(),
