@@ -236,6 +236,7 @@ impl ClusterSpec {
     fn default_n() -> u8 {
         3
     }
+
     fn default_hint_bytes_max() -> u64 {
         1 << 30
     }

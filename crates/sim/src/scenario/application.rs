@@ -64,15 +64,19 @@ impl Scenario {
             ));
         }
         scenario.adopt_real(text, |key| REAL_KEYS.contains(&key));
+
+        // These keys apply only to the built-in clients.
         let workload = &mut scenario.further.workload;
-        (
-            workload.file,
-            workload.routing,
-            workload.backoff,
-            workload.backoff_max,
-        ) = Default::default();
-        (workload.value_bytes, workload.value_bytes_sigma) = Default::default();
-        (workload.warmup, workload.avoided_nodes, workload.request_ids) = Default::default();
+        workload.file = None;
+        workload.routing = None;
+        workload.backoff = None;
+        workload.backoff_max = None;
+        workload.value_bytes = None;
+        workload.value_bytes_sigma = None;
+        workload.warmup = None;
+        workload.avoided_nodes = None;
+        workload.request_ids = None;
+
         Ok(scenario.for_application())
     }
 
@@ -83,18 +87,17 @@ impl Scenario {
             ..self.clone()
         };
         let file: toml::Table = unseeded.to_file().parse().expect("a scenario is written as TOML");
+
         let kind = &self.workload.kind;
         let mut ignored = Vec::new();
         for (section, used) in PARTLY_USED {
             match file.get(section) {
                 Some(toml::Value::Table(values)) if !used.is_empty() => {
                     let of_kind = values.get(kind.name()).and_then(toml::Value::as_table);
-                    for key in values
-                        .keys()
-                        .chain(of_kind.into_iter().flat_map(toml::Table::keys))
-                    {
+                    let keys_of_kind = of_kind.into_iter().flat_map(toml::Table::keys);
+                    for key in values.keys().chain(keys_of_kind) {
                         // Every file is written with its number of keys.
-                        if !used.contains(&&**key) && key != kind.name() && key != kind.keys_name() {
+                        if !used.contains(&key.as_str()) && key != kind.name() && key != kind.keys_name() {
                             ignored.push(format!("{section}.{key}"));
                         }
                     }
@@ -122,6 +125,7 @@ impl Scenario {
             };
         }
         self.workload.requests = RequestMix::default();
+
         let ExpectSpec {
             lost_writes_max,
             diverged_keys_max,
@@ -132,6 +136,7 @@ impl Scenario {
             diverged_keys_max,
             ..ExpectSpec::default()
         };
+
         // An application can send an old context at any time, so the run must remember all writes.
         Self {
             visit: Vec::new(),

@@ -4,7 +4,7 @@ use cartwheel_link::{Limits, VERSIONS};
 use serde::{Deserialize, Serialize};
 
 use super::Probability;
-use super::checks::check_range;
+use super::checks::{KeyError, check_range, invalid};
 use crate::scenario::file::Scenario;
 
 /// The additional keys of the `[network]` section.
@@ -32,13 +32,15 @@ pub struct FurtherNetworkKeys {
 impl FurtherNetworkKeys {
     pub(crate) fn limits(&self) -> Limits {
         let mut limits = Limits::default();
-        limits.messages_max = self
-            .peer_queue_max
-            .map_or(limits.messages_max, |max| max as usize);
-        limits.bytes_max = self.peer_queue_bytes_max.map_or(limits.bytes_max, u64::from);
-        limits.small_bytes_max = self
-            .small_message_bytes_max
-            .map_or(limits.small_bytes_max, u64::from);
+        if let Some(max) = self.peer_queue_max {
+            limits.messages_max = max as usize;
+        }
+        if let Some(max) = self.peer_queue_bytes_max {
+            limits.bytes_max = max.into();
+        }
+        if let Some(max) = self.small_message_bytes_max {
+            limits.small_bytes_max = max.into();
+        }
         limits.bases_bytes_max = limits.bases_bytes_max.min(limits.bytes_max);
         limits
     }
@@ -49,7 +51,11 @@ impl Scenario {
         self.further.network.connections == Some(true)
     }
 
-    pub(super) fn check_connections(&self) -> Result<(), (String, String)> {
+    pub(super) fn check_connections(&self) -> Result<(), KeyError> {
+        if self.has_connections() {
+            self.reject_per_message_keys()?;
+        }
+
         let keys = &self.further.network;
         let real = Limits::default();
         let numbers = [
@@ -66,27 +72,31 @@ impl Scenario {
                 256..=real.small_bytes_max as u32,
             ),
         ];
-        let implied = if self.has_real_defaults() && self.has_connections() {
-            ", which `defaults = \"real\"` implies"
-        } else {
-            ""
-        };
-        let refuse = |key: &str, allowed: &str| {
-            Err((
-                key.to_owned(),
-                format!("allowed: only {allowed} `connections = true`{implied}"),
-            ))
-        };
-        if !self.has_connections() {
-            let set = numbers.iter().find_map(|(key, value, _)| value.map(|_| *key));
-            return set
-                .or(keys.reset.map(|_| "network.reset"))
-                .map_or(Ok(()), |key| refuse(key, "with"));
+
+        for (key, value, range) in numbers {
+            let Some(value) = value else { continue };
+            self.require_connections(key)?;
+            check_range(key, value, range, None)?;
         }
-        // A byte stream has a single latency, and never delivers duplicates.
+        if keys.reset.is_some() {
+            self.require_connections("network.reset")?;
+        }
+        Ok(())
+    }
+
+    fn require_connections(&self, key: &str) -> Result<(), KeyError> {
+        if !self.has_connections() {
+            return invalid(key, "allowed: only with `connections = true`");
+        }
+        Ok(())
+    }
+
+    /// Rejects the keys that treat messages individually. A byte stream is ordered, has a single latency, and
+    /// never delivers duplicates.
+    fn reject_per_message_keys(&self) -> Result<(), KeyError> {
         let network = &self.network;
-        let of_single_messages = [
-            ("network.ordered", keys.ordered == Some(false)),
+        let keys = [
+            ("network.ordered", self.further.network.ordered == Some(false)),
             ("network.published", network.published.is_some()),
             ("network.write", network.write.is_some()),
             ("network.ack", network.ack.is_some()),
@@ -94,11 +104,14 @@ impl Scenario {
             ("network.response", network.response.is_some()),
             ("network.duplication", network.duplication.value() > 0.0),
         ];
-        if let Some((key, _)) = of_single_messages.into_iter().find(|(_, is_set)| *is_set) {
-            return refuse(key, "without");
+        let Some((key, _)) = keys.into_iter().find(|(_, is_set)| *is_set) else {
+            return Ok(());
+        };
+
+        let mut message = "allowed: only without `connections = true`".to_owned();
+        if self.has_real_defaults() {
+            message += ", which `defaults = \"real\"` implies";
         }
-        numbers.into_iter().try_for_each(|(key, value, range)| {
-            value.map_or(Ok(()), |value| check_range(key, value, range, None))
-        })
+        invalid(key, message)
     }
 }

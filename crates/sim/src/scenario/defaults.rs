@@ -33,7 +33,6 @@ fn span(duration: Duration) -> Span {
 impl ClusterSpec {
     /// Replaces the settings whose keys are selected with those of a real node.
     pub(crate) fn adopt_real(&mut self, is_selected: impl Fn(&str) -> bool) {
-        let real = real_node();
         macro_rules! adopt {
             ($($key:ident: $value:expr,)*) => {$(
                 if is_selected(stringify!($key)) {
@@ -41,6 +40,8 @@ impl ClusterSpec {
                 }
             )*};
         }
+
+        let real = real_node();
         adopt! {
             n: real.n,
             r: QuorumSpec(real.r),
@@ -81,14 +82,18 @@ impl Scenario {
             #[serde(default)]
             cluster: std::collections::BTreeMap<String, serde::de::IgnoredAny>,
         }
+
         let stated = cartwheel_toml::parse::<Stated>(text)
             .expect("the file has been parsed")
             .cluster;
         self.cluster
             .adopt_real(|key| is_selected(key) && !stated.contains_key(key));
-        let retention = real_node()
-            .tombstone_retention
-            .filter(|_| !stated.contains_key("reap_after"));
+
+        let retention = if stated.contains_key("reap_after") {
+            None
+        } else {
+            real_node().tombstone_retention
+        };
         self.further
             .cluster
             .tombstone_retention

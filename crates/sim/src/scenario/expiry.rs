@@ -2,7 +2,7 @@
 
 use serde::{Deserialize, Serialize};
 
-use super::checks::check_range;
+use super::checks::{KeyError, check_range, invalid};
 use crate::scenario::file::Scenario;
 
 /// The `[expiry]` section. All times are whole seconds, and 0 means no expiry.
@@ -18,30 +18,30 @@ pub struct ExpirySpec {
 impl ExpirySpec {
     /// Returns the time to live requested by write number `write`.
     pub(crate) fn ttl_of(&self, write: u64) -> Option<u32> {
-        self.write_ttls
-            .get((write % (self.write_ttls.len() as u64 + 1)) as usize)
-            .copied()
+        let cycle = self.write_ttls.len() as u64 + 1;
+        self.write_ttls.get((write % cycle) as usize).copied()
     }
 }
 
 impl Scenario {
-    pub(super) fn check_expiry(&self) -> Result<(), (String, String)> {
+    pub(super) fn check_expiry(&self) -> Result<(), KeyError> {
         let Some(expiry) = &self.expiry else { return Ok(()) };
+
         // The run ends only when all values have expired.
-        let most = u32::try_from(self.settle.duration().as_secs() / 2).unwrap_or(u32::MAX);
-        let check = |key, ttl| check_range(key, ttl, 0..=most, Some("half of settle"));
+        let ttl_max = u32::try_from(self.settle.duration().as_secs() / 2).unwrap_or(u32::MAX);
+        let check = |key, ttl| check_range(key, ttl, 0..=ttl_max, Some("half of settle"));
         check("expiry.bucket_ttl", expiry.bucket_ttl)?;
-        expiry
-            .write_ttls
-            .iter()
-            .try_for_each(|ttl| check("expiry.write_ttls", *ttl))?;
+        for &ttl in &expiry.write_ttls {
+            check("expiry.write_ttls", ttl)?;
+        }
+
         // The oracles can identify an expired value's tombstone only by its request ID.
         let requests = &self.workload.requests;
         if requests.reuse_id.value() > 0.0 || requests.listed.iter().any(|visit| visit.reuse_id) {
-            return Err((
-                "expiry".into(),
-                "the workload has `reuse_id`; allowed: only one of the two".into(),
-            ));
+            return invalid(
+                "expiry",
+                "the workload has `reuse_id`; allowed: only one of the two",
+            );
         }
         Ok(())
     }

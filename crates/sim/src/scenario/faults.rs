@@ -410,6 +410,7 @@ impl Fault {
         Some(self.clone().lasts_mut()?.ns())
     }
 
+    /// Returns the fault's `at` and `lasts`.
     fn times(&mut self) -> (&mut Span, Option<&mut Span>) {
         match self {
             Self::Crash { at, lasts, .. }
@@ -476,6 +477,7 @@ impl Fault {
         let Some(every) = self.every() else {
             return Vec::new();
         };
+
         let times = (0..).map(|turn| Span::from_ns(turn * every.ns()));
         let half = Span::from_ns(every.ns() / 2);
         match *self {
@@ -555,11 +557,6 @@ impl Fault {
     }
 
     fn rename_nodes(&mut self, rename: &dyn Fn(u32) -> Option<u32>) -> bool {
-        let list = |nodes: &mut Vec<u32>| {
-            *nodes = nodes.iter().filter_map(|node| rename(*node)).collect();
-            !nodes.is_empty()
-        };
-        let one = |node: &mut u32| rename(*node).map(|new| *node = new).is_some();
         match self {
             Self::Crash { node, .. }
             | Self::Kill { node, .. }
@@ -590,22 +587,28 @@ impl Fault {
             | Self::Reshare { node, .. }
             | Self::SetQuorums { node, .. }
             | Self::ResetProps { node, .. }
-            | Self::Remove { node, .. } => one(node),
-            Self::CopyStopped { nodes, .. } | Self::RollBack { nodes, .. } => nodes.is_empty() || list(nodes),
-            Self::RestoreCluster { empty, .. } | Self::Cancel { dead: empty, .. } => {
-                list(empty);
+            | Self::Remove { node, .. } => rename_node(node, rename),
+            // An empty list means all nodes.
+            Self::CopyStopped { nodes, .. } | Self::RollBack { nodes, .. } if nodes.is_empty() => true,
+            Self::CopyStopped { nodes, .. } | Self::RollBack { nodes, .. } => rename_list(nodes, rename),
+            Self::RestoreCluster { empty: nodes, .. } | Self::Cancel { dead: nodes, .. } => {
+                rename_list(nodes, rename);
                 true
             }
             Self::After { node, then, .. } => {
                 then.retain_mut(|fault| fault.rename_nodes(rename));
-                node.as_mut().is_none_or(one) && !then.is_empty()
+                let can_trigger = match node {
+                    Some(node) => rename_node(node, rename),
+                    None => true,
+                };
+                can_trigger && !then.is_empty()
             }
-            Self::Replace { node, with, .. } => one(node) && one(with),
-            Self::Partition { side, .. } | Self::Flapping { side, .. } => list(side),
+            Self::Replace { node, with, .. } => rename_node(node, rename) && rename_node(with, rename),
+            Self::Partition { side, .. } | Self::Flapping { side, .. } => rename_list(side, rename),
             Self::OneWay { from, to, .. }
             | Self::DropAcks { from, to, .. }
             | Self::LateLink { from, to, .. }
-            | Self::NarrowLink { from, to, .. } => list(from) && list(to),
+            | Self::NarrowLink { from, to, .. } => rename_list(from, rename) && rename_list(to, rename),
             Self::PartialPartition { pairs, .. } => {
                 let renamed = |[one, other]: &[u32; 2]| Some([rename(*one)?, rename(*other)?]);
                 *pairs = pairs.iter().filter_map(renamed).collect();
@@ -625,4 +628,17 @@ impl Fault {
         });
         node_list.into_inner()
     }
+}
+
+/// Renumbers `node`. Returns `false` if `rename` drops it.
+fn rename_node(node: &mut u32, rename: &dyn Fn(u32) -> Option<u32>) -> bool {
+    let Some(new) = rename(*node) else { return false };
+    *node = new;
+    true
+}
+
+/// Renumbers `nodes`, and removes those that `rename` drops. Returns whether any remain.
+fn rename_list(nodes: &mut Vec<u32>, rename: &dyn Fn(u32) -> Option<u32>) -> bool {
+    nodes.retain_mut(|node| rename_node(node, rename));
+    !nodes.is_empty()
 }

@@ -126,23 +126,20 @@ impl Scenario {
 
     /// Returns whether any listed or random fault may need an earlier snapshot of a running node's disk.
     pub fn may_restore_disks(&self) -> bool {
-        let is_copy = |fault: &Fault| {
-            matches!(
-                fault,
-                Fault::RestoreDisk { .. } | Fault::StartCopy { .. } | Fault::CopyBeside { .. }
-            ) || matches!(fault, Fault::RestoreCluster { back, .. } if !back.is_zero())
-                || matches!(
-                    fault,
-                    Fault::DamageDisk {
-                        what: DiskDamage::Block | DiskDamage::Table,
-                        ..
-                    }
-                )
-        };
         let generates_copies = |nemesis: NemesisSpec| {
             nemesis.restore_disk + nemesis.start_copy + nemesis.copy_beside + nemesis.damage_disk > 0
         };
-        self.all_faults().any(is_copy) || self.nemesis.is_some_and(generates_copies)
+        self.all_faults().any(needs_snapshot) || self.nemesis.is_some_and(generates_copies)
+    }
+}
+
+/// Returns whether `fault` brings back earlier contents of a running node's disk.
+fn needs_snapshot(fault: &Fault) -> bool {
+    match fault {
+        Fault::RestoreDisk { .. } | Fault::StartCopy { .. } | Fault::CopyBeside { .. } => true,
+        Fault::RestoreCluster { back, .. } => !back.is_zero(),
+        Fault::DamageDisk { what, .. } => matches!(what, DiskDamage::Block | DiskDamage::Table),
+        _ => false,
     }
 }
 

@@ -12,6 +12,7 @@ use cartwheel_core::membership::Share;
 use cartwheel_core::ring::{HOMES_MAX, PREFERENCE_LIST_MAX, Partition, Ring, RingEpoch, RingError};
 
 use super::ClusterSpec;
+use super::checks::{KeyError, invalid};
 use crate::scenario::file::Scenario;
 use crate::streams::Streams;
 use crate::util::node_index::NodeIndex;
@@ -37,11 +38,13 @@ impl Scenario {
             let homes = homes.map(|home| NodeId((*home).into())).collect();
             return Ring::from_homes(RingEpoch::FIRST, partitions, homes, None);
         }
+
         let owners = owners(nodes.max(1), partitions);
         let ring = Ring::from_parts(RingEpoch::FIRST, owners, None)?;
         if old_ring {
             return Ok(ring);
         }
+
         let claimants: Vec<_> = self
             .founders_shares()
             .iter()
@@ -50,6 +53,7 @@ impl Scenario {
         if !claimants.is_empty() {
             return Ok(Ring::founded(&claimants, partitions, n));
         }
+
         let lists = (0..partitions).map(|partition| ring.partition_preference_list(Partition(partition), n));
         let homes = lists.flat_map(|list| list.homes().to_vec()).collect();
         Ring::from_homes(RingEpoch::FIRST, partitions, homes, None)
@@ -61,14 +65,17 @@ impl Scenario {
         if self.further.cluster.shuffle_homes != Some(true) {
             return ring;
         }
+
         let ClusterSpec {
             nodes, partitions, n, ..
         } = self.cluster;
         let mut stream = streams.of_homes();
         let mut founders: Vec<NodeId> = (1..=u64::from(nodes)).map(NodeId).collect();
+        // A Fisher-Yates shuffle.
         for last in (1..founders.len()).rev() {
             founders.swap(last, stream.index(last + 1));
         }
+
         let lists = (0..partitions).map(|partition| ring.partition_preference_list(Partition(partition), n));
         let homes = lists.flat_map(|list| list.homes().to_vec());
         let homes = homes
@@ -78,13 +85,13 @@ impl Scenario {
             .expect("the same homes make a valid ring in any order")
     }
 
-    pub(super) fn check_shuffle(&self) -> Result<(), (String, String)> {
+    pub(super) fn check_shuffle(&self) -> Result<(), KeyError> {
         let are_alike = self.founders_shares().is_empty() && !self.cluster.old_ring;
         if self.further.cluster.shuffle_homes == Some(true) && !are_alike {
-            return Err((
-                "cluster.shuffle_homes".into(),
-                "allowed: only without zones, weights and `old_ring`".into(),
-            ));
+            return invalid(
+                "cluster.shuffle_homes",
+                "allowed: only without zones, weights and `old_ring`",
+            );
         }
         Ok(())
     }
@@ -93,8 +100,12 @@ impl Scenario {
     pub(crate) fn founders_shares(&self) -> BTreeMap<NodeId, Share> {
         let cluster = &self.cluster;
         let is_plain = cluster.zones == 0 && cluster.weights.is_empty() && self.zone.is_empty();
-        let founders = (1..=u64::from(cluster.nodes)).filter(|_| !is_plain);
-        founders.map(NodeId).zip(self.shares()).collect()
+        if is_plain {
+            return BTreeMap::new();
+        }
+
+        let founders = (1..=u64::from(cluster.nodes)).map(NodeId);
+        founders.zip(self.shares()).collect()
     }
 
     /// Returns the weight and zone that each founding member and spare node joins with.
@@ -103,23 +114,24 @@ impl Scenario {
         let nodes = self.cluster.nodes + self.cluster.spares;
         let listed = self.assign(nodes, |zone| &zone.nodes);
         let mut weights = cluster.weights.iter().cycle();
-        let share_of = |node: u32| {
-            let zone = listed
-                .get(node as usize)
-                .map(|zone| *zone as u32)
-                .or(node.checked_rem(cluster.zones));
-            share(
-                *weights.next().unwrap_or(&Share::default().weight),
-                zone.map_or(0, |zone| zone + 1),
-            )
-        };
-        (0..nodes).map(share_of).collect()
+
+        let mut shares = Vec::with_capacity(nodes as usize);
+        for node in 0..nodes {
+            let weight = weights.next().copied().unwrap_or(Share::default().weight);
+            let zone = match listed.get(node as usize) {
+                Some(&index) => index as u32 + 1,
+                None if cluster.zones > 0 => node % cluster.zones + 1,
+                None => 0,
+            };
+            shares.push(share(weight, zone));
+        }
+        shares
     }
 }
 
 impl ClusterSpec {
-    pub(crate) fn check_homes(&self) -> Result<(), (String, String)> {
-        let wrong = |message: String| Err(("cluster.homes".to_owned(), message));
+    pub(crate) fn check_homes(&self) -> Result<(), KeyError> {
+        let wrong = |message: String| invalid("cluster.homes", message);
         let Self {
             nodes,
             partitions,
@@ -127,22 +139,27 @@ impl ClusterSpec {
             ref homes,
             ..
         } = *self;
-        let is_valid = |homes: &&Vec<u32>| {
-            let founders: BTreeSet<&u32> = homes.iter().filter(|home| (1..=nodes).contains(home)).collect();
-            founders.len() == homes.len() && homes.len() == usize::from(n)
-        };
-        if let Some(homes) = homes.iter().find(|homes| !is_valid(homes)) {
-            return wrong(format!(
-                "{homes:?}; allowed: {n} (cluster.n) different nodes of 1 to {nodes}"
-            ));
+        if homes.is_empty() {
+            return Ok(());
         }
+
+        for list in homes {
+            let founders: BTreeSet<&u32> = list.iter().filter(|home| (1..=nodes).contains(home)).collect();
+            if founders.len() != list.len() || list.len() != usize::from(n) {
+                return wrong(format!(
+                    "{list:?}; allowed: {n} (cluster.n) different nodes of 1 to {nodes}"
+                ));
+            }
+        }
+
         // The cluster would immediately rebalance to give such a member its share.
         let listed: BTreeSet<&u32> = homes.iter().flatten().collect();
-        if let Some(node) = (1..=nodes).find(|node| !homes.is_empty() && !listed.contains(node)) {
+        if let Some(node) = (1..=nodes).find(|node| !listed.contains(node)) {
             return wrong(format!(
                 "node {node} is in no list; allowed: each founding member in at least one"
             ));
         }
+
         if homes.len() > partitions as usize {
             return wrong(format!(
                 "{} lists; allowed: at most {partitions} (cluster.partitions)",
@@ -150,7 +167,7 @@ impl ClusterSpec {
             ));
         }
         let n_max = PREFERENCE_LIST_MAX.min(HOMES_MAX / partitions as usize);
-        if !homes.is_empty() && (self.old_ring || usize::from(n) > n_max) {
+        if self.old_ring || usize::from(n) > n_max {
             return wrong(format!(
                 "allowed only without `old_ring`, and with at most {n_max} homes in each list"
             ));
@@ -173,21 +190,26 @@ pub(crate) fn share(weight: u16, zone: u32) -> Share {
 
 /// Returns the owner of each partition. Each round lists every node once, in the same order. If there are too
 /// few partitions for full rounds, evenly spaced rounds skip one or more nodes.
+///
+/// For example, three nodes and eight partitions take three rounds, with one place too many. The first round
+/// skips n1, so the owners are 2 3, 1 2 3, 1 2 3.
 fn owners(nodes: u32, partitions: u32) -> Vec<NodeId> {
+    // Each of the first `surplus` nodes is skipped once. A round skips at most one group of them.
     let rounds = partitions.div_ceil(nodes);
     let surplus = rounds * nodes - partitions;
     let group_size = surplus.div_ceil(rounds.max(1)).max(1);
     let groups = surplus.div_ceil(group_size);
-    let nodes_of = |round| {
-        let group = (0..groups).find(|group| group * rounds / groups == round);
-        let left_out = group.map_or(0..0, |group| {
-            group * group_size..((group + 1) * group_size).min(surplus)
-        });
-        (0..nodes)
-            .filter(move |node| !left_out.contains(node))
-            .map(|node| NodeIndex::new(node).id())
-    };
-    (0..rounds).flat_map(nodes_of).collect()
+
+    let mut owners = Vec::new();
+    for round in 0..rounds {
+        let skipped = match (0..groups).find(|group| group * rounds / groups == round) {
+            Some(group) => group * group_size..((group + 1) * group_size).min(surplus),
+            None => 0..0,
+        };
+        let listed = (0..nodes).filter(|node| !skipped.contains(node));
+        owners.extend(listed.map(|node| NodeIndex::new(node).id()));
+    }
+    owners
 }
 
 #[cfg(test)]

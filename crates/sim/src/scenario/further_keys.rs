@@ -160,15 +160,15 @@ pub struct FurtherClusterKeys {
 impl FurtherClusterKeys {
     pub(crate) fn record_limits(&self) -> Limits {
         let mut limits = Limits::default();
-        limits.names_max = self
-            .counter_names_max
-            .map_or(limits.names_max, |max| max as usize);
-        limits.retries_max = self
-            .retries_remembered_max
-            .map_or(limits.retries_max, |max| max as usize);
-        limits.deferred_max = self
-            .deferred_removes_max
-            .map_or(limits.deferred_max, |max| max as usize);
+        if let Some(max) = self.counter_names_max {
+            limits.names_max = max as usize;
+        }
+        if let Some(max) = self.retries_remembered_max {
+            limits.retries_max = max as usize;
+        }
+        if let Some(max) = self.deferred_removes_max {
+            limits.deferred_max = max as usize;
+        }
         limits
     }
 
@@ -195,6 +195,7 @@ pub(super) static FURTHER_PATHS: LazyLock<Vec<(&str, &str)>> = LazyLock::new(|| 
     ] {
         paths.extend(keys.iter().map(|key| (section, *key)));
     }
+
     // Errors list `ordered` first and `defaults` last.
     paths.sort_by_key(|&(_, key)| (key != "ordered", key == "defaults"));
     paths

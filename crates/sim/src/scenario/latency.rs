@@ -8,6 +8,7 @@ mod sampling;
 
 use serde::{Deserialize, Serialize};
 
+use super::checks::{KeyError, invalid};
 use super::{Span, millis};
 
 /// A distribution of durations, sampled for each message, disk operation or client pause.
@@ -62,9 +63,11 @@ pub struct Bucket {
 
 impl Latency {
     /// Validates the parameters. `key` is the setting's name in the error.
-    pub(super) fn check(&self, key: &str) -> Result<(), (String, String)> {
-        self.problem()
-            .map_or(Ok(()), |(name, message)| Err((format!("{key}.{name}"), message)))
+    pub(super) fn check(&self, key: &str) -> Result<(), KeyError> {
+        match self.problem() {
+            Some((name, message)) => invalid(format!("{key}.{name}"), message),
+            None => Ok(()),
+        }
     }
 
     /// Returns the name of an invalid parameter, and a message with the allowed values.
@@ -87,11 +90,10 @@ impl Latency {
                 Some(("buckets", "no count; allowed: at least one above 0".into()))
             }
             Self::Histogram { buckets } => {
-                let falls = buckets.windows(2).find(|pair| pair[1].up_to <= pair[0].up_to)?;
-                let message = format!(
-                    "{} after {}; allowed: ascending order",
-                    falls[1].up_to, falls[0].up_to
-                );
+                let unordered = buckets.windows(2).find(|pair| pair[1].up_to <= pair[0].up_to)?;
+                let previous = unordered[0].up_to;
+                let next = unordered[1].up_to;
+                let message = format!("{next} after {previous}; allowed: ascending order");
                 Some(("buckets", message))
             }
             _ => None,

@@ -3,9 +3,11 @@
 use cartwheel_core::Quorum;
 use serde::{Deserialize, Serialize};
 
-use super::{ContextSpec, DiskSpec, FurtherKeys, KindSpec, Probability, QuorumSpec, ReadPolicySpec, Span};
+use super::checks::{KeyError, invalid};
+use super::{ContextSpec, DiskSpec, FurtherKeys, KindSpec, Probability, ReadPolicySpec, Span};
 use crate::scenario::file::Scenario;
 
+/// The faults that runs with a leader support.
 const FAULTS: [&str; 15] = [
     "crash",
     "kill",
@@ -73,70 +75,75 @@ impl Scenario {
         self.further.cluster.election_timeout.unwrap_or(ELECTION_TIMEOUT)
     }
 
+    /// Checks that the chosen replication design can run the scenario.
+    ///
     /// Each design accepts the other's tuning settings, so that a sweep can run one file with both.
-    pub(crate) fn check_leader(&self) -> Result<(), (String, String)> {
+    pub(crate) fn check_leader(&self) -> Result<(), KeyError> {
         let timeout = self.election_timeout();
         if timeout < ELECTION_TIMEOUT_MIN {
             let message = format!("{timeout}; allowed: {ELECTION_TIMEOUT_MIN} or more");
-            return Err(("cluster.election_timeout".into(), message));
+            return invalid("cluster.election_timeout", message);
         }
+
         if !self.has_leader() {
             if self.checks_linearizability() && matches!(self.workload.kind, KindSpec::DataTypes { .. }) {
-                return Err((
-                    "expect.nonlinearizable_keys_max".into(),
-                    "data types are not registers; remove it, or choose another workload".into(),
-                ));
+                return invalid(
+                    "expect.nonlinearizable_keys_max",
+                    "data types are not registers; remove it, or choose another workload",
+                );
             }
             return Ok(());
         }
-        let n = self.cluster.n;
-        if n < 2 {
-            return Err((
-                "cluster.n".into(),
-                format!("{n}; allowed {WITH_LEADER}: 2 or more"),
-            ));
+
+        self.check_leader_quorums()?;
+        self.check_leader_faults()?;
+
+        let message = format!("the simulator does not model this {WITH_LEADER}; remove it");
+        if let Some(key) = self.unmodelled_setting() {
+            return invalid(key, message);
         }
-        let resolve = |quorum: Quorum| quorum.resolve(Quorum::Majority, n).ok();
-        let is_no_majority = |(_, quorum): &(_, QuorumSpec)| resolve(quorum.0) != resolve(Quorum::Majority);
-        if let Some((key, _)) = [("cluster.r", self.cluster.r), ("cluster.w", self.cluster.w)]
-            .into_iter()
-            .find(is_no_majority)
-        {
-            return Err((
-                key.into(),
-                format!("this is not a majority of {n}; allowed {WITH_LEADER}: quorum"),
-            ));
+        if let Some(key) = self.unmodelled_requests() {
+            return invalid(key, message);
         }
-        let listed = self
-            .fault
-            .iter()
-            .enumerate()
-            .map(|(index, fault)| (format!("fault[{index}]"), fault.name()));
-        let weights = self
-            .nemesis
-            .iter()
-            .flat_map(|nemesis| nemesis.weights())
-            .filter(|(.., weight)| *weight > 0);
-        let mut faults = listed.chain(weights.map(|(_, name, _)| (format!("nemesis.{name}"), name)));
-        if let Some((key, name)) = faults.find(|(_, name)| !FAULTS.contains(name)) {
-            return Err((
-                key,
-                format!("{name}; allowed {WITH_LEADER}: {}", FAULTS.join(", ")),
-            ));
-        }
-        match self
-            .unmodelled_setting()
-            .map(str::to_owned)
-            .or_else(|| self.unmodelled_requests())
-        {
-            Some(key) => Err((
-                key,
-                format!("the simulator does not model this {WITH_LEADER}; remove it"),
-            )),
-            None => Ok(()),
-        }
+        Ok(())
     }
 
+    fn check_leader_quorums(&self) -> Result<(), KeyError> {
+        let n = self.cluster.n;
+        if n < 2 {
+            return invalid("cluster.n", format!("{n}; allowed {WITH_LEADER}: 2 or more"));
+        }
+
+        let majority = Quorum::Majority.resolve(Quorum::Majority, n).ok();
+        for (key, quorum) in [("cluster.r", self.cluster.r), ("cluster.w", self.cluster.w)] {
+            if quorum.0.resolve(Quorum::Majority, n).ok() != majority {
+                let message = format!("this is not a majority of {n}; allowed {WITH_LEADER}: quorum");
+                return invalid(key, message);
+            }
+        }
+        Ok(())
+    }
+
+    fn check_leader_faults(&self) -> Result<(), KeyError> {
+        let message = |name| format!("{name}; allowed {WITH_LEADER}: {}", FAULTS.join(", "));
+        for (index, fault) in self.fault.iter().enumerate() {
+            if !FAULTS.contains(&fault.name()) {
+                return invalid(format!("fault[{index}]"), message(fault.name()));
+            }
+        }
+
+        let Some(nemesis) = &self.nemesis else {
+            return Ok(());
+        };
+        for (_, name, weight) in nemesis.weights() {
+            if weight > 0 && !FAULTS.contains(&name) {
+                return invalid(format!("nemesis.{name}"), message(name));
+            }
+        }
+        Ok(())
+    }
+
+    /// Returns the first key that is set although runs with a leader do not model it.
     fn unmodelled_setting(&self) -> Option<&'static str> {
         let cluster = &self.cluster;
         let FurtherKeys {
@@ -192,11 +199,13 @@ impl Scenario {
             ("flaw", self.bug().is_some()),
             ("custom_read_policy", self.custom_read_policy.is_some()),
         ];
+
         settings
             .into_iter()
             .find_map(|(key, is_set)| is_set.then_some(key))
     }
 
+    /// Like [`Self::unmodelled_setting`], for the workload's unusual requests.
     fn unmodelled_requests(&self) -> Option<String> {
         let mix = &self.workload.requests;
         let never = Probability::default();
@@ -212,6 +221,7 @@ impl Scenario {
                     .any(|visit| visit.reuse_id || visit.context != ContextSpec::Read),
             ),
         ];
+
         let (key, _) = requests.into_iter().find(|(_, is_set)| *is_set)?;
         Some(format!("workload.{}.requests.{key}", self.workload.kind.name()))
     }

@@ -2,8 +2,8 @@
 
 use serde::{Deserialize, Serialize};
 
-use super::checks::check_range;
-use super::{ArrivalSpec, FurtherWorkloadKeys, KindSpec, RequestFile, Span, TypeSpec};
+use super::checks::{KeyError, check_range, invalid};
+use super::{ArrivalSpec, KindSpec, RequestFile, Span, TypeSpec};
 use crate::scenario::file::Scenario;
 
 /// A real node's limit for a key with all its siblings.
@@ -84,18 +84,26 @@ impl DiskSpeeds {
     /// outlasts the slow period continues at normal speed. `node` is numbered from 1.
     #[inline]
     pub fn took_ns(&self, node: u32, now_ns: u64, usual_ns: u64) -> u64 {
-        let took_ns = |disk: &SlowDisk| {
-            let end_ns = disk
-                .lasts
-                .map_or(u64::MAX, |lasts| disk.at.ns().saturating_add(lasts.ns()))
-                .min(self.end_ns);
-            (disk.node == node && (disk.at.ns()..end_ns).contains(&now_ns)).then(|| {
-                usual_ns
-                    .saturating_mul(disk.factor.into())
-                    .min((end_ns - now_ns).saturating_add(usual_ns))
-            })
+        self.slow
+            .iter()
+            .filter(|disk| disk.node == node)
+            .filter_map(|disk| self.slowed_ns(disk, now_ns, usual_ns))
+            .max()
+            .unwrap_or(usual_ns)
+    }
+
+    /// Returns the duration of the work on `disk`, or `None` if that is not slow at `now_ns`.
+    fn slowed_ns(&self, disk: &SlowDisk, now_ns: u64, usual_ns: u64) -> Option<u64> {
+        let end_ns = match disk.lasts {
+            Some(lasts) => disk.at.ns().saturating_add(lasts.ns()).min(self.end_ns),
+            None => self.end_ns,
         };
-        self.slow.iter().filter_map(took_ns).max().unwrap_or(usual_ns)
+        if !(disk.at.ns()..end_ns).contains(&now_ns) {
+            return None;
+        }
+
+        let slowed_ns = usual_ns.saturating_mul(disk.factor.into());
+        Some(slowed_ns.min((end_ns - now_ns).saturating_add(usual_ns)))
     }
 }
 
@@ -110,144 +118,134 @@ impl Scenario {
         self.check().map_err(|(key, message)| format!("{key}: {message}"))
     }
 
-    /// Errors are `(key, message)` pairs, where the message gives the allowed values.
-    pub(super) fn check_load(&self) -> Result<(), (String, String)> {
-        let FurtherWorkloadKeys {
-            value_bytes,
-            value_bytes_sigma,
-            backoff,
-            backoff_max,
-            ..
-        } = self.further.workload;
-        let wrong = |key: &str, message: String| Err((format!("workload.{key}"), message));
-        let kind = &self.workload.kind;
-        if let Some(writers) = self.further.workload.ledger_writers
-            && (writers > 16 || self.further.workload.ledger_every.is_none_or(Span::is_zero))
+    pub(super) fn check_load(&self) -> Result<(), KeyError> {
+        let keys = &self.further.workload;
+        if let Some(writers) = keys.ledger_writers
+            && (writers > 16 || keys.ledger_every.is_none_or(Span::is_zero))
         {
-            return wrong(
-                "ledger_writers",
-                format!("{writers}; allowed: 0 to 16, with `ledger_every`"),
-            );
+            let message = format!("{writers}; allowed: 0 to 16, with `ledger_every`");
+            return invalid("workload.ledger_writers", message);
         }
-        if value_bytes.is_some()
-            && matches!(
-                kind,
-                KindSpec::DataTypes {
-                    of: TypeSpec::Counter,
-                    ..
-                }
-            )
-        {
-            return wrong(
-                "value_bytes",
-                "with counters; allowed: only with plain values, sets and maps".into(),
-            );
-        }
-        if value_bytes_sigma.is_some() && matches!(kind, KindSpec::DataTypes { .. }) {
-            return wrong(
-                "value_bytes_sigma",
-                "with data types; allowed: only with plain values".into(),
-            );
-        }
-        check_range(
-            "workload.value_bytes",
-            value_bytes.unwrap_or(0),
-            0..=VALUE_BYTES_MAX,
-            None,
-        )?;
-        match (value_bytes_sigma, value_bytes) {
-            (Some(_), None) => return wrong("value_bytes_sigma", "allowed: only with `value_bytes`".into()),
-            (Some(sigma), _) if !(0.0..=3.0).contains(&sigma) => {
-                return wrong("value_bytes_sigma", format!("{sigma}; allowed: 0 to 3"));
-            }
-            _ => {}
-        }
+
+        self.check_value_sizes()?;
         self.check_measurement()?;
-        match (backoff, backoff_max) {
-            (None, Some(_)) => return wrong("backoff_max", "allowed: only with `backoff`".into()),
-            (Some(first), Some(max)) if max < first => {
-                return wrong(
-                    "backoff_max",
-                    format!("{max}; allowed: {first} (workload.backoff) or more"),
-                );
-            }
-            _ => {}
-        }
+        self.check_backoff()?;
         self.check_rate_changes()?;
         self.check_slow_disks()
     }
 
-    fn check_measurement(&self) -> Result<(), (String, String)> {
+    fn check_value_sizes(&self) -> Result<(), KeyError> {
+        let keys = &self.further.workload;
+        if let KindSpec::DataTypes { of, .. } = self.workload.kind {
+            if keys.value_bytes.is_some() && of == TypeSpec::Counter {
+                let message = "with counters; allowed: only with plain values, sets and maps";
+                return invalid("workload.value_bytes", message);
+            }
+            if keys.value_bytes_sigma.is_some() {
+                let message = "with data types; allowed: only with plain values";
+                return invalid("workload.value_bytes_sigma", message);
+            }
+        }
+
+        if let Some(bytes) = keys.value_bytes {
+            check_range("workload.value_bytes", bytes, 0..=VALUE_BYTES_MAX, None)?;
+        }
+
+        let Some(sigma) = keys.value_bytes_sigma else {
+            return Ok(());
+        };
+        if keys.value_bytes.is_none() {
+            return invalid("workload.value_bytes_sigma", "allowed: only with `value_bytes`");
+        }
+        if !(0.0..=3.0).contains(&sigma) {
+            return invalid("workload.value_bytes_sigma", format!("{sigma}; allowed: 0 to 3"));
+        }
+        Ok(())
+    }
+
+    fn check_backoff(&self) -> Result<(), KeyError> {
+        let keys = &self.further.workload;
+        match (keys.backoff, keys.backoff_max) {
+            (None, Some(_)) => invalid("workload.backoff_max", "allowed: only with `backoff`"),
+            (Some(first), Some(max)) if max < first => {
+                let message = format!("{max}; allowed: {first} (workload.backoff) or more");
+                invalid("workload.backoff_max", message)
+            }
+            _ => Ok(()),
+        }
+    }
+
+    fn check_measurement(&self) -> Result<(), KeyError> {
         let keys = &self.further.workload;
         if let Some(warmup) = keys.warmup.filter(|warmup| *warmup >= self.duration) {
-            return Err((
-                "workload.warmup".into(),
+            return invalid(
+                "workload.warmup",
                 format!("{warmup}; allowed: less than {} (duration)", self.duration),
-            ));
+            );
         }
-        if keys.request_ids == Some(false) && (self.workload.retries > 0 || self.workload.crash.value() > 0.0)
-        {
+
+        let may_retry = self.workload.retries > 0 || self.workload.crash.value() > 0.0;
+        if keys.request_ids == Some(false) && may_retry {
             let reason = "a retry needs an ID; allowed: only with `retries = 0` and without `crash`";
-            return Err(("workload.request_ids".into(), reason.into()));
+            return invalid("workload.request_ids", reason);
         }
-        if keys
-            .avoided_nodes
-            .as_ref()
-            .is_some_and(|avoided| (1..=self.cluster.nodes).all(|node| avoided.contains(&node)))
-        {
-            return Err((
-                "workload.avoided_nodes".into(),
-                "every node; allowed: all but one".into(),
-            ));
+
+        let Some(avoided) = &keys.avoided_nodes else {
+            return Ok(());
+        };
+        if (1..=self.cluster.nodes).all(|node| avoided.contains(&node)) {
+            return invalid("workload.avoided_nodes", "every node; allowed: all but one");
         }
         let nodes = 1..=self.cluster.nodes + self.cluster.spares;
-        keys.avoided_nodes.iter().flatten().try_for_each(|node| {
+        for node in avoided {
             check_range(
                 "workload.avoided_nodes",
                 *node,
                 nodes.clone(),
                 Some("cluster.nodes + cluster.spares"),
-            )
-        })
-    }
-
-    fn check_rate_changes(&self) -> Result<(), (String, String)> {
-        let workload = &self.further.workload;
-        let mut earliest = Span::default();
-        for (index, change) in workload.rate_changes.iter().flatten().enumerate() {
-            let RateChange { at, rate, over } = *change;
-            let (key, message) = if workload.file.is_some() {
-                (
-                    "",
-                    "the times come from `workload.file`; allowed: one of the two".into(),
-                )
-            } else if !matches!(self.workload.arrivals, ArrivalSpec::Open { .. }) {
-                (
-                    "",
-                    "a closed loop has no rate; allowed: only with `rate` instead of `think`".into(),
-                )
-            } else if !(0.0..=1e6).contains(&rate) {
-                (".rate", format!("{rate}; allowed: 0 to 1000000 visits a second"))
-            } else if at < earliest {
-                (
-                    ".at",
-                    format!("{at}; allowed: {earliest} (the end of the change before it) or later"),
-                )
-            } else if at > self.duration {
-                (
-                    ".at",
-                    format!("{at}; allowed: up to {} (duration)", self.duration),
-                )
-            } else {
-                earliest = Span::from_ns(at.ns().saturating_add(over.ns()));
-                continue;
-            };
-            return Err((format!("workload.rate_changes[{index}]{key}"), message));
+            )?;
         }
         Ok(())
     }
 
-    fn check_slow_disks(&self) -> Result<(), (String, String)> {
+    fn check_rate_changes(&self) -> Result<(), KeyError> {
+        let workload = &self.further.workload;
+        let mut earliest = Span::default();
+        for (index, change) in workload.rate_changes.iter().flatten().enumerate() {
+            let RateChange { at, rate, over } = *change;
+            let key = format!("workload.rate_changes[{index}]");
+            if workload.file.is_some() {
+                return invalid(
+                    key,
+                    "the times come from `workload.file`; allowed: one of the two",
+                );
+            }
+            if !matches!(self.workload.arrivals, ArrivalSpec::Open { .. }) {
+                return invalid(
+                    key,
+                    "a closed loop has no rate; allowed: only with `rate` instead of `think`",
+                );
+            }
+
+            if !(0.0..=1e6).contains(&rate) {
+                let message = format!("{rate}; allowed: 0 to 1000000 visits a second");
+                return invalid(format!("{key}.rate"), message);
+            }
+            if at < earliest {
+                let message = format!("{at}; allowed: {earliest} (the end of the change before it) or later");
+                return invalid(format!("{key}.at"), message);
+            }
+            if at > self.duration {
+                let message = format!("{at}; allowed: up to {} (duration)", self.duration);
+                return invalid(format!("{key}.at"), message);
+            }
+
+            earliest = Span::from_ns(at.ns().saturating_add(over.ns()));
+        }
+        Ok(())
+    }
+
+    fn check_slow_disks(&self) -> Result<(), KeyError> {
         let nodes = 1..=self.cluster.nodes + self.cluster.spares;
         for (index, disk) in self.further.disk.slow.iter().flatten().enumerate() {
             let key = |name| format!("disk.slow[{index}].{name}");
@@ -259,10 +257,10 @@ impl Scenario {
             )?;
             check_range(&key("factor"), disk.factor, 1..=10_000, None)?;
             if disk.at > self.duration {
-                return Err((
+                return invalid(
                     key("at"),
                     format!("{}; allowed: up to {} (duration)", disk.at, self.duration),
-                ));
+                );
             }
         }
         Ok(())

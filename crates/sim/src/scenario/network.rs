@@ -2,6 +2,7 @@
 
 use serde::{Deserialize, Serialize};
 
+use super::checks::KeyError;
 use super::latency::Share;
 use super::{Latency, Probability, Span};
 
@@ -66,19 +67,23 @@ impl Default for NetworkSpec {
 impl NetworkSpec {
     /// Returns the latencies of writes, acks, reads and responses.
     pub(crate) fn wars(&self) -> [Latency; 4] {
-        let usual = self.published.map_or_else(
-            || [(); 4].map(|()| self.latency.clone()),
-            PublishedLatencies::wars,
-        );
-        let mut own = [&self.write, &self.ack, &self.read, &self.response].into_iter();
-        usual.map(|usual| own.next().and_then(Clone::clone).unwrap_or(usual))
+        let [write, ack, read, response] = match self.published {
+            Some(published) => published.wars(),
+            None => std::array::from_fn(|_| self.latency.clone()),
+        };
+        [
+            self.write.clone().unwrap_or(write),
+            self.ack.clone().unwrap_or(ack),
+            self.read.clone().unwrap_or(read),
+            self.response.clone().unwrap_or(response),
+        ]
     }
 
     pub(crate) fn client_latency(&self) -> &Latency {
         self.client.as_ref().unwrap_or(&self.latency)
     }
 
-    pub(super) fn check(&self) -> Result<(), (String, String)> {
+    pub(super) fn check(&self) -> Result<(), KeyError> {
         let latencies = [
             ("latency", Some(&self.latency)),
             ("between_zones", self.between_zones.as_ref()),
@@ -89,10 +94,13 @@ impl NetworkSpec {
             ("client", self.client.as_ref()),
             ("reordering_delay", Some(&self.reordering_delay)),
         ];
-        let check = |(key, latency): (&str, Option<&Latency>)| {
-            latency.map(|latency| latency.check(&format!("network.{key}")))
-        };
-        latencies.into_iter().filter_map(check).collect()
+
+        for (key, latency) in latencies {
+            if let Some(latency) = latency {
+                latency.check(&format!("network.{key}"))?;
+            }
+        }
+        Ok(())
     }
 }
 
@@ -149,6 +157,7 @@ fn fit(body: u32, min_us: u64, alpha: f64, lambda: f64) -> Latency {
         min: Span::default(),
         mean: Span::from_ns((1e6 / lambda) as u64),
     };
+
     let of = vec![
         Share {
             weight: body,

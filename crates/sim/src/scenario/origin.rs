@@ -37,6 +37,10 @@ impl Origin {
             .collect();
         let written = comments.iter().find_map(|line| line.strip_prefix(WRITTEN_BY));
         let replay = comments.iter().find_map(|line| line.strip_prefix(REPLAY));
+        if written.is_none() && replay.is_none() {
+            return None;
+        }
+
         let after = |mark| {
             [written, replay]
                 .into_iter()
@@ -44,7 +48,6 @@ impl Origin {
                 .find_map(|line| word(line.split_once(mark)?.1))
         };
         let (version, commit) = written.map(build).unwrap_or_default();
-        written.or(replay)?;
         Some(Self {
             version,
             commit,
@@ -57,12 +60,16 @@ impl Origin {
     /// If a different build wrote the file, returns a message that says so and explains how to install that
     /// build.
     pub fn other_build(&self) -> Option<String> {
-        let same_only = format!("this is {BUILD}, and a seed may give a different run in a different build");
+        let caveat = format!("this is {BUILD}, and a seed may give a different run in a different build");
         let Some(version) = &self.version else {
-            return Some(format!("a release before a55af26b wrote the file; {same_only}"));
+            return Some(format!("a release before a55af26b wrote the file; {caveat}"));
         };
+        let (own_version, own_commit) = build(BUILD);
+        if self.version == own_version && self.commit == own_commit {
+            return None;
+        }
+
         let (name, install) = match &self.commit {
-            _ if build(BUILD) == (self.version.clone(), self.commit.clone()) => return None,
             Some(commit) => (
                 format!("{version} ({commit})"),
                 format!(
@@ -78,7 +85,7 @@ impl Origin {
                 ),
             ),
         };
-        Some(format!("cartwheel {name} wrote the file; {same_only}\n{install}"))
+        Some(format!("cartwheel {name} wrote the file; {caveat}\n{install}"))
     }
 }
 
@@ -93,7 +100,8 @@ fn word(text: &str) -> Option<String> {
     let end = text
         .find(|letter: char| !letter.is_ascii_alphanumeric() && !".-+".contains(letter))
         .unwrap_or(text.len());
-    Some(text[..end].trim_matches(['.', '-']).to_owned()).filter(|word| !word.is_empty())
+    let word = text[..end].trim_matches(['.', '-']);
+    (!word.is_empty()).then(|| word.to_owned())
 }
 
 #[cfg(test)]

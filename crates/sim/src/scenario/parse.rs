@@ -7,6 +7,7 @@ use std::path::Path;
 
 use cartwheel_toml::{Mistake, find_line};
 
+use super::checks::KeyError;
 use super::further_keys::FURTHER_PATHS;
 use super::{FurtherKeys, shorthand, suggestions};
 use crate::scenario::file::Scenario;
@@ -81,6 +82,7 @@ impl Scenario {
             .map_err(|mistake| ScenarioError::of_mistake(file, text, mistake))?;
         let (scenario, further) = deserialize(stated.clone())
             .map_err(|(key, message)| ScenarioError::at_key(file, text, key, message))?;
+
         let origin = Origin::read(text, scenario.seed.unwrap_or(1));
         let mut scenario = Self {
             further,
@@ -89,15 +91,21 @@ impl Scenario {
         }
         .with_defaults(text);
         scenario.derive_unstated(file, &mut stated);
+
         let scenario = scenario.checked(file, text)?;
-        let checked = scenario
-            .check_names()
-            .and_then(|()| scenario.check_load())
-            .and_then(|()| scenario.check_shuffle())
-            .and_then(|()| scenario.check_leader())
-            .and_then(|()| scenario.check_connections());
-        checked.map_err(|(key, message)| ScenarioError::at_key(file, text, key, message))?;
+        scenario
+            .check_parsed()
+            .map_err(|(key, message)| ScenarioError::at_key(file, text, key, message))?;
         Ok(scenario)
+    }
+
+    /// Runs the checks that [`Self::parse`] adds to [`Self::check`].
+    fn check_parsed(&self) -> Result<(), KeyError> {
+        self.check_names()?;
+        self.check_load()?;
+        self.check_shuffle()?;
+        self.check_leader()?;
+        self.check_connections()
     }
 
     /// Parses and validates a table that was read from `file` and then modified. Errors have no line numbers.
@@ -112,15 +120,17 @@ impl Scenario {
     }
 }
 
-/// Deserializes a document, with its abbreviations and defaults. Errors are `(key, message)` pairs.
-fn deserialize(mut document: toml::de::DeTable<'_>) -> Result<(Scenario, FurtherKeys), (String, String)> {
+/// Deserializes a document, with its abbreviations and defaults.
+fn deserialize(mut document: toml::de::DeTable<'_>) -> Result<(Scenario, FurtherKeys), KeyError> {
     shorthand::expand(&mut document)?;
+
+    // Serde stops at the first missing key, so add one default at a time and try again.
     loop {
         let error = match cartwheel_toml::split(document.clone(), &FURTHER_PATHS) {
             Ok(parts) => return Ok(parts),
             Err(error) => error,
         };
-        if shorthand::complete(&mut document, &error).is_none() {
+        if !shorthand::complete(&mut document, &error) {
             return Err((error.path(), in_terms_of_toml(&suggestions::explain(&error))));
         }
     }
@@ -135,11 +145,11 @@ pub(crate) fn read(path: &Path) -> Result<String, ScenarioError> {
     })
 }
 
+/// Replaces the Rust types in one of serde's messages with words that the author of a TOML file knows.
 fn in_terms_of_toml(message: &str) -> String {
-    let is_too_large = ["integer `", "too large"]
-        .iter()
-        .any(|mark| message.contains(mark))
-        && !message.contains("integer `-");
+    let is_negative = message.contains("integer `-");
+    let is_too_large = !is_negative && (message.contains("integer `") || message.contains("too large"));
+
     let mut words: Vec<&str> = Vec::new();
     let mut rest = message.split_whitespace().peekable();
     while let Some(word) = rest.next() {
@@ -153,6 +163,7 @@ fn in_terms_of_toml(message: &str) -> String {
             "map," => "table,",
             "sequence," => "list,",
             "i64" => "a whole number",
+            // The name of the Rust type follows, and is skipped.
             "struct" if rest.peek() == Some(&"variant") => {
                 rest.nth(1);
                 "a table with its keys"
@@ -170,6 +181,7 @@ fn in_terms_of_toml(message: &str) -> String {
 /// For tests and the shrinker, which parse scenarios from memory.
 impl std::str::FromStr for Scenario {
     type Err = ScenarioError;
+
     fn from_str(text: &str) -> Result<Self, ScenarioError> {
         Self::parse("scenario", text)
     }

@@ -4,6 +4,7 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use serde::{Deserialize, Serialize};
 
+use super::checks::{KeyError, invalid};
 use super::{Latency, PublishedLatencies};
 use crate::scenario::file::Scenario;
 
@@ -37,6 +38,7 @@ pub struct Sites {
     /// The node next to each client, if its zone has a founding member.
     neighbours: Vec<Option<usize>>,
     between_zones: Option<Latency>,
+    /// The entries of `latency_to`, by the zones at both ends.
     routes: BTreeMap<(usize, usize), Latency>,
 }
 
@@ -81,16 +83,15 @@ impl Sites {
     }
 
     fn between(&self, from: usize, to: usize) -> Option<&Latency> {
-        let route = || {
-            self.routes
-                .get(&(from, to))
-                .or_else(|| self.routes.get(&(to, from)))
-        };
         if from == to {
-            None
-        } else {
-            route().or(self.between_zones.as_ref())
+            return None;
         }
+
+        let route = self
+            .routes
+            .get(&(from, to))
+            .or_else(|| self.routes.get(&(to, from)));
+        route.or(self.between_zones.as_ref())
     }
 }
 
@@ -103,6 +104,7 @@ impl Scenario {
             .between_zones
             .clone()
             .or_else(|| network.published?.between_sites());
+
         if self.zone.is_empty() {
             // In the PBS wide-area model, each replica has its own site.
             let own_sites = if network.published == Some(PublishedLatencies::Wan) {
@@ -116,27 +118,31 @@ impl Scenario {
                 ..Sites::default()
             };
         }
+
         let of_node = self.assign(nodes, |zone| &zone.nodes);
         let of_client = self.assign(self.workload.clients, |zone| &zone.clients);
         let mut founders = vec![Vec::new(); self.zone.len()];
-        (0..self.cluster.nodes as usize).for_each(|node| founders[of_node[node]].push(node));
+        for node in 0..self.cluster.nodes as usize {
+            founders[of_node[node]].push(node);
+        }
+
+        // The clients of a zone are spread round-robin over its founding members.
         let mut turns: Vec<_> = founders
             .iter()
             .map(|nodes| nodes.iter().copied().cycle())
             .collect();
         let neighbours = of_client.iter().map(|zone| turns[*zone].next()).collect();
+
         let names: Vec<String> = self.zone.iter().map(|zone| zone.name.clone()).collect();
         let mut routes = BTreeMap::new();
         for (from, zone) in self.zone.iter().enumerate() {
             for (name, latency) in &zone.latency_to {
-                routes.extend(
-                    names
-                        .iter()
-                        .position(|other| other == name)
-                        .map(|to| ((from, to), latency.clone())),
-                );
+                if let Some(to) = names.iter().position(|other| other == name) {
+                    routes.insert((from, to), latency.clone());
+                }
             }
         }
+
         Sites {
             names,
             of_node,
@@ -152,10 +158,11 @@ impl Scenario {
     pub(super) fn assign(&self, count: u32, listed: fn(&ZoneSpec) -> &Vec<u32>) -> Vec<usize> {
         let mut zones = vec![None; count as usize];
         for (zone, spec) in self.zone.iter().enumerate() {
-            listed(spec)
-                .iter()
-                .for_each(|number| zones[*number as usize - 1] = Some(zone));
+            for &number in listed(spec) {
+                zones[number as usize - 1] = Some(zone);
+            }
         }
+
         let mut turns = (0..self.zone.len()).cycle();
         zones
             .into_iter()
@@ -163,58 +170,61 @@ impl Scenario {
             .collect()
     }
 
-    pub(crate) fn check_zones(&self) -> Result<(), (String, String)> {
+    pub(crate) fn check_zones(&self) -> Result<(), KeyError> {
         if self.zone.is_empty() && self.network.between_zones.is_some() {
-            return Err((
-                "network.between_zones".into(),
-                "there are no zones; add `[[zone]]` sections".into(),
-            ));
+            return invalid(
+                "network.between_zones",
+                "there are no zones; add `[[zone]]` sections",
+            );
         }
         if !self.zone.is_empty() && self.cluster.zones > 0 {
-            return Err((
-                "cluster.zones".into(),
-                "there are `[[zone]]` sections too; allowed: one of them".into(),
-            ));
+            return invalid(
+                "cluster.zones",
+                "there are `[[zone]]` sections too; allowed: one of them",
+            );
         }
+
+        let node_count = self.cluster.nodes + self.cluster.spares;
         let mut names = BTreeSet::new();
         let mut nodes = BTreeSet::new();
         let mut clients = BTreeSet::new();
         for (index, zone) in self.zone.iter().enumerate() {
-            let wrong = |key: &str, message: String| Err((format!("zone[{index}].{key}"), message));
-            if zone.name.is_empty() || !names.insert(&zone.name) {
-                return wrong(
-                    "name",
-                    format!("{:?}; allowed: a name that no other zone has", zone.name),
-                );
+            let key = |name| format!("zone[{index}].{name}");
+            let is_unique = names.insert(&zone.name);
+            if zone.name.is_empty() || !is_unique {
+                let message = format!("{:?}; allowed: a name that no other zone has", zone.name);
+                return invalid(key("name"), message);
             }
-            for (key, listed, taken, count) in [
-                (
-                    "nodes",
-                    &zone.nodes,
-                    &mut nodes,
-                    self.cluster.nodes + self.cluster.spares,
-                ),
-                ("clients", &zone.clients, &mut clients, self.workload.clients),
-            ] {
-                if let Some(number) = listed
-                    .iter()
-                    .find(|number| !(1..=count).contains(*number) || !taken.insert(**number))
-                {
-                    return wrong(key, format!("{number}; allowed: 1 to {count}, each in one zone"));
-                }
-            }
+
+            check_listed(&key("nodes"), &zone.nodes, node_count, &mut nodes)?;
+            check_listed(
+                &key("clients"),
+                &zone.clients,
+                self.workload.clients,
+                &mut clients,
+            )?;
+
             for (name, latency) in &zone.latency_to {
                 if *name == zone.name || self.zone.iter().all(|other| other.name != *name) {
-                    return wrong(
-                        "latency_to",
-                        format!("{name:?}; allowed: the name of another zone"),
-                    );
+                    let message = format!("{name:?}; allowed: the name of another zone");
+                    return invalid(key("latency_to"), message);
                 }
                 latency.check(&format!("zone[{index}].latency_to.{name}"))?;
             }
         }
         Ok(())
     }
+}
+
+/// Checks that a zone's nodes or clients exist and are not `taken` yet, and adds them to `taken`.
+fn check_listed(key: &str, listed: &[u32], count: u32, taken: &mut BTreeSet<u32>) -> Result<(), KeyError> {
+    for &number in listed {
+        let is_unique = taken.insert(number);
+        if !(1..=count).contains(&number) || !is_unique {
+            return invalid(key, format!("{number}; allowed: 1 to {count}, each in one zone"));
+        }
+    }
+    Ok(())
 }
 
 #[cfg(test)]

@@ -56,21 +56,22 @@ impl FromStr for PlantedBug {
     type Err = <Flaw as FromStr>::Err;
 
     fn from_str(name: &str) -> Result<Self, Self::Err> {
-        Self::shown()
-            .find(|bug| bug.name() == name)
-            .map_or_else(|| name.parse().map(Self::Core), Ok)
+        match Self::shown().find(|bug| bug.name() == name) {
+            Some(bug) => Ok(bug),
+            None => name.parse().map(Self::Core),
+        }
     }
 }
 
 impl Scenario {
     /// Enables a planted bug on all nodes, or disables it with `None`.
     pub fn with_bug(mut self, bug: Option<PlantedBug>) -> Self {
-        self.flaw = if let Some(PlantedBug::Core(flaw)) = bug {
-            Some(flaw)
-        } else {
-            None
-        };
-        self.further.bug = bug.filter(|_| self.flaw.is_none());
+        self.flaw = None;
+        self.further.bug = None;
+        match bug {
+            Some(PlantedBug::Core(flaw)) => self.flaw = Some(flaw),
+            other => self.further.bug = other,
+        }
         self
     }
 

@@ -1,5 +1,6 @@
 //! Rejects scenarios that would never end, because visits take no simulated time.
 
+use super::checks::{KeyError, invalid};
 use super::{ArrivalSpec, KindSpec, Latency, Mix, Span, WorkloadSpec};
 use crate::scenario::file::Scenario;
 
@@ -7,26 +8,31 @@ use crate::scenario::file::Scenario;
 const VISIT_TIME_MIN: Span = Span::from_us(1);
 
 impl Scenario {
-    /// Checks that the visits of a closed loop take some time. Errors are `(key, message)` pairs.
-    pub(super) fn check_progress(&self) -> Result<(), (String, String)> {
+    /// Checks that the visits of a closed loop take some time.
+    pub(super) fn check_progress(&self) -> Result<(), KeyError> {
         let ArrivalSpec::Closed { think } = &self.workload.arrivals else {
             return Ok(());
         };
+        // A list of visits is finite anyway.
+        if !self.visit.is_empty() {
+            return Ok(());
+        }
+
         let mut latencies = vec![think, self.network.client_latency(), &self.disk.read];
         if self.workload.has_writes() {
             latencies.extend([&self.disk.write, &self.disk.sync]);
         }
-        // A list of visits is finite anyway.
-        if !self.visit.is_empty() || latencies.iter().any(|latency| !latency.is_below(VISIT_TIME_MIN)) {
+        if latencies.iter().any(|latency| !latency.is_below(VISIT_TIME_MIN)) {
             return Ok(());
         }
+
         let key = format!("workload.{}.think", self.workload.kind.name());
         let message = format!(
             "below {VISIT_TIME_MIN}, and so are the latencies of the network and the \
             disks, so the run would not end; allowed: a pause of {VISIT_TIME_MIN} or more, or such a \
             `network.latency`"
         );
-        Err((key, message))
+        invalid(key, message)
     }
 }
 

@@ -63,10 +63,15 @@ growing_enum! {
         Expires,
     }
     added {
+        /// The metadata of a key does not grow with its use.
         Bounded,
+        /// A link delays or drops a message only if it has to.
         LinksFlow,
+        /// No node starts a write after its timeout.
         Deadline,
+        /// A journal returns what was written, and reports its damage correctly.
         JournalTruth,
+        /// Encoding data for a peer, a disk or a client does not change it.
         CodecTruth,
     }
 }
@@ -95,7 +100,7 @@ impl Promise {
     /// Returns whether the invariant applies to all keys of a bucket with `policy`. If not, the writes that
     /// such a bucket drops are exempt.
     pub fn applies_under(self, policy: Policy) -> bool {
-        let needs_memory = matches!(
+        let needs_siblings = matches!(
             self,
             Self::OncePerRequest
                 | Self::DurableAck
@@ -109,7 +114,7 @@ impl Promise {
                 | Self::HintsSuffice
                 | Self::NewHomesWhole
         );
-        policy == Policy::KeepSiblings || !needs_memory
+        policy == Policy::KeepSiblings || !needs_siblings
     }
 
     /// Returns the reason to report if a run has no cases for the invariant.

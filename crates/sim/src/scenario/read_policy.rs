@@ -62,17 +62,16 @@ impl<'de> Deserialize<'de> for ReadPolicySpec {
     fn deserialize<D: Deserializer<'de>>(deserializer: D) -> Result<Self, D::Error> {
         let name = String::deserialize(deserializer)?;
         let all = Self::all();
-        all.iter()
-            .copied()
-            .find(|policy| policy.name() == name)
-            .ok_or_else(|| {
-                let names: Vec<String> = all.iter().map(|policy| format!("`{}`", policy.name())).collect();
-                de::Error::custom(format!(
-                    "unknown variant `{}`, expected one of {}; a custom policy runs only in the program \
-                 that defines it",
-                    name.escape_debug(),
-                    names.join(", ")
-                ))
-            })
+        if let Some(policy) = all.iter().find(|policy| policy.name() == name) {
+            return Ok(*policy);
+        }
+
+        let name = name.escape_debug();
+        let known: Vec<String> = all.iter().map(|policy| format!("`{}`", policy.name())).collect();
+        let known = known.join(", ");
+        Err(de::Error::custom(format!(
+            "unknown variant `{name}`, expected one of {known}; a custom policy runs only in the program \
+             that defines it"
+        )))
     }
 }

@@ -82,9 +82,10 @@ impl RequestFile {
     ) -> Result<Self, String> {
         let name = name.into();
         let mut numbers = BTreeMap::new();
-        let mut sizes = Vec::new();
+        let mut sizes: Vec<Option<u32>> = Vec::new();
         let mut rows = 0;
         let mut digest = 0;
+
         for row in InOrder::new(&name, open()?) {
             let ListedRequest {
                 at,
@@ -101,17 +102,22 @@ impl RequestFile {
                 digest,
             ];
             digest = xxh3_64(words.map(u64::to_le_bytes).as_flattened());
+
             let number = *numbers.entry(key).or_insert(sizes.len() as u32) as usize;
             if number == COUNT_MAX as usize {
                 return Err(format!(
                     "{name}:{line}: key: one too many; allowed: {COUNT_MAX} different keys"
                 ));
-            } else if number == sizes.len() {
+            }
+            if number == sizes.len() {
                 sizes.push(None);
             }
-            sizes[number] = sizes[number].or(size.filter(|_| kind == RequestKind::Put));
+            if kind == RequestKind::Put && sizes[number].is_none() {
+                sizes[number] = size;
+            }
             rows += 1;
         }
+
         if rows == 0 {
             return Err(format!("{name}: it has no requests"));
         }
@@ -153,13 +159,13 @@ impl RequestFile {
         let rows = (file.open)().unwrap_or_else(|error| Box::new(std::iter::once(Err(error))));
         Box::new(InOrder::new(&file.name, rows).map(move |row| {
             let row = row?;
-            let changed = || {
-                format!(
+            match file.numbers.get(&row.key) {
+                Some(&number) => Ok((number, row)),
+                None => Err(format!(
                     "{}:{}: the file has changed since it was checked",
                     file.name, row.line
-                )
-            };
-            Ok((*file.numbers.get(&row.key).ok_or_else(changed)?, row))
+                )),
+            }
         }))
     }
 }
@@ -182,7 +188,8 @@ struct InOrder {
     rows: std::iter::Fuse<Rows>,
     ahead: BinaryHeap<Reverse<ListedRequest>>,
     /// The time and line of the last row returned.
-    last: (Span, u64),
+    last_at: Span,
+    last_line: u64,
 }
 
 impl InOrder {
@@ -191,7 +198,8 @@ impl InOrder {
             name: name.into(),
             rows: rows.fuse(),
             ahead: BinaryHeap::new(),
-            last: Default::default(),
+            last_at: Span::default(),
+            last_line: 0,
         }
     }
 
@@ -207,10 +215,10 @@ impl InOrder {
             format!("key: {} bytes; allowed: 1 to {KEY_BYTES_MAX}", key.len())
         } else if let Some(size) = size.filter(|size| *size > VALUE_BYTES_MAX) {
             format!("size: {size}; allowed: 0 to {VALUE_BYTES_MAX} bytes")
-        } else if at < self.last.0 {
+        } else if at < self.last_at {
             format!(
                 "time: {at} is before the {} of line {}; sort the file by time",
-                self.last.0, self.last.1
+                self.last_at, self.last_line
             )
         } else {
             return Ok(row);
@@ -231,8 +239,10 @@ impl Iterator for InOrder {
                 Err(error) => return Some(Err(error)),
             }
         }
+
         let Reverse(row) = self.ahead.pop()?;
-        self.last = (row.at, row.line);
+        self.last_at = row.at;
+        self.last_line = row.line;
         Some(Ok(row))
     }
 }

@@ -3,6 +3,9 @@
 use crate::scenario::Span;
 use crate::scenario::file::Scenario;
 
+const PATIENCE_MIN: Span = Span::from_ms(60 * 1_000);
+const PATIENCE_MAX: Span = Span::from_ms(24 * 60 * 60 * 1_000);
+
 impl Scenario {
     /// Returns the longest time in which a healthy cluster may make no visible progress.
     fn patience(&self) -> Span {
@@ -11,22 +14,19 @@ impl Scenario {
             .expiry
             .iter()
             .flat_map(|expiry| expiry.write_ttls.iter().chain([&expiry.bucket_ttl]));
+        let longest_ttl = Span::from_ms(1_000 * ttls.max().map_or(0, |ttl| u64::from(*ttl)));
+        let partition_replicas = u64::from(cluster.partitions) * u64::from(cluster.n);
+
+        // Each background mechanism gets several of its rounds.
+        let times = |count: u64, span: Span| Span::from_ns(span.ns().saturating_mul(count));
         let waits = [
-            (Span::from_ms(60_000), 1),
-            (
-                cluster.anti_entropy_interval,
-                2 * u64::from(cluster.partitions) * u64::from(cluster.n),
-            ),
-            (cluster.reap_after, 16),
-            (cluster.hint_interval.max(cluster.request_timeout), 4),
-            (cluster.gossip_interval.max(cluster.swim_interval), 60),
-            (Span::from_ms(2_000), ttls.max().map_or(0, |ttl| u64::from(*ttl))),
+            times(2 * partition_replicas, cluster.anti_entropy_interval),
+            times(16, cluster.reap_after),
+            times(4, cluster.hint_interval.max(cluster.request_timeout)),
+            times(60, cluster.gossip_interval.max(cluster.swim_interval)),
+            times(2, longest_ttl),
         ];
-        let longest_ns = waits
-            .iter()
-            .map(|(span, times)| span.ns().saturating_mul(*times))
-            .max();
-        Span::from_ns(longest_ns.unwrap_or(0)).min(Span::from_ms(86_400_000))
+        waits.into_iter().fold(PATIENCE_MIN, Span::max).min(PATIENCE_MAX)
     }
 
     /// Lets runs wait for convergence as long as the cluster makes progress.

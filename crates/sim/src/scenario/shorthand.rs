@@ -1,10 +1,16 @@
 //! Expands what a scenario file leaves out or abbreviates, so that it states only what matters.
+//!
+//! The rules rewrite the TOML document before serde reads it. For example, a `[fault]` with `kind = "crash"`
+//! and `node = "n2"` becomes a `[[fault]]` with `crash = { at = "1s", lasts = "2s", node = 2 }`.
+
+use std::borrow::Cow;
 
 use cartwheel_toml::{Problem, ValueError, value_at};
 use toml::Spanned;
 use toml::de::{DeTable, DeValue};
 
 use super::Span;
+use super::checks::{KeyError, invalid};
 use super::faults::Fault;
 use super::file::Scenario;
 use super::further_keys::FURTHER_PATHS;
@@ -14,6 +20,7 @@ pub(super) const WORKLOADS: [&str; 5] = ["cart", "registers", "counters", "data_
 /// The keys of a workload whose values can be tables, unlike a misspelled kind of workload.
 const WORKLOAD_TABLES: [&str; 4] = ["think", "popularity", "requests", "restart_after"];
 
+/// The keys whose values are nodes.
 const NODE_KEYS: [&str; 10] = [
     "node",
     "nodes",
@@ -27,27 +34,28 @@ const NODE_KEYS: [&str; 10] = [
     "avoided_nodes",
 ];
 
-/// The values of missing keys, by the first word of their table's path.
-const DEFAULTS: [(&str, &str, &str); 15] = [
-    ("", "name", "''"),
-    ("", "about", "''"),
-    ("", "duration", "'10s'"),
-    ("", "settle", "'1m'"),
-    ("", "cluster", "{}"),
-    ("cluster", "nodes", "5"),
-    ("workload", "clients", "5"),
-    ("workload", "carts", "10"),
-    ("workload", "keys", "10"),
-    ("workload", "of", "'counter'"),
-    ("workload", "mix", "'a'"),
-    ("nemesis", "every", "'2s'"),
-    ("nemesis", "lasts", "'1s'"),
-    ("fault", "at", "'1s'"),
-    ("fault", "lasts", "'2s'"),
-];
-
 /// How long clients continue after the last fault or visit, if the file has no `duration`.
 const TAIL: Span = Span::from_ms(2_000);
+
+/// Returns the value of a missing key, as TOML. `section` is the first word of its table's path.
+fn default_value(section: &str, key: &str) -> Option<&'static str> {
+    Some(match (section, key) {
+        ("", "name" | "about") => "''",
+        ("", "duration") => "'10s'",
+        ("", "settle") => "'1m'",
+        ("", "cluster") => "{}",
+        ("cluster", "nodes") => "5",
+        ("workload", "clients") => "5",
+        ("workload", "carts" | "keys") => "10",
+        ("workload", "of") => "'counter'",
+        ("workload", "mix") => "'a'",
+        ("nemesis", "every") => "'2s'",
+        ("nemesis", "lasts") => "'1s'",
+        ("fault", "at") => "'1s'",
+        ("fault", "lasts") => "'2s'",
+        _ => return None,
+    })
+}
 
 fn unspanned<T>(value: T) -> Spanned<T> {
     Spanned::new(0..0, value)
@@ -57,35 +65,38 @@ fn literal(text: &'static str) -> Spanned<DeValue<'static>> {
     DeValue::parse(text).expect("a default is valid TOML")
 }
 
-fn wrapped<'i>(key: impl Into<std::borrow::Cow<'i, str>>, value: DeValue<'i>) -> DeValue<'i> {
+/// Returns the table `{ key = value }`.
+fn wrapped<'i>(key: impl Into<Cow<'i, str>>, value: DeValue<'i>) -> DeValue<'i> {
     DeValue::Table([(unspanned(key.into()), unspanned(value))].into_iter().collect())
 }
 
-/// Rewrites the abbreviations that can be recognized by their keys. Errors are `(key, message)` pairs.
-pub(super) fn expand(document: &mut DeTable<'_>) -> Result<(), (String, String)> {
+/// Rewrites the abbreviations that can be recognized by their keys.
+pub(super) fn expand(document: &mut DeTable<'_>) -> Result<(), KeyError> {
     // More likely a failed export than a wish for all defaults.
     if document.is_empty() {
-        return Err((
-            String::new(),
-            "the file is empty; `cartwheel help sim run` has an example".into(),
-        ));
+        return invalid("", "the file is empty; `cartwheel help sim run` has an example");
     }
+
+    // A single table, such as `[fault]`, stands for a list of one.
     for name in ["fault", "zone", "visit"] {
         if let Some(value @ DeValue::Table(_)) = value_at(document, name) {
             *value = DeValue::Array([unspanned(value.clone())].into_iter().collect());
         }
     }
+
     if let Some(DeValue::Array(faults)) = value_at(document, "fault") {
-        faults.iter_mut().for_each(|fault| expand_kind(fault.get_mut()));
+        for fault in faults.iter_mut() {
+            expand_kind(fault.get_mut());
+        }
     }
     for (key, value) in document.iter_mut().filter(|(key, _)| key.get_ref() != "cluster") {
         expand_values(key.get_ref(), value.get_mut());
     }
-    match document
+
+    let workload = document
         .entry(unspanned("workload".into()))
-        .or_insert(literal("{}"))
-        .get_mut()
-    {
+        .or_insert(literal("{}"));
+    match workload.get_mut() {
         DeValue::Table(workload) => expand_workload(workload),
         _ => Ok(()),
     }
@@ -107,21 +118,24 @@ fn expand_kind(value: &mut DeValue<'_>) {
 fn expand_values(key: &str, value: &mut DeValue<'_>) {
     match value {
         DeValue::Table(table) => {
-            table
-                .iter_mut()
-                .for_each(|(key, value)| expand_values(key.get_ref(), value.get_mut()));
+            for (key, value) in table.iter_mut() {
+                expand_values(key.get_ref(), value.get_mut());
+            }
         }
-        DeValue::Array(items) => items
-            .iter_mut()
-            .for_each(|item| expand_values(key, item.get_mut())),
-        DeValue::String(std::borrow::Cow::Borrowed(name)) => {
+        DeValue::Array(items) => {
+            for item in items.iter_mut() {
+                expand_values(key, item.get_mut());
+            }
+        }
+        DeValue::String(Cow::Borrowed(name)) => {
             let digits = match key {
                 "client" | "clients" => name.strip_prefix('c'),
-                _ => name.strip_prefix('n').filter(|_| NODE_KEYS.contains(&key)),
+                _ if NODE_KEYS.contains(&key) => name.strip_prefix('n'),
+                _ => None,
             };
-            if let Some(Ok(number)) = digits
-                .filter(|digits| digits.parse::<u32>().is_ok())
-                .map(DeValue::parse)
+            if let Some(digits) = digits
+                && digits.parse::<u32>().is_ok()
+                && let Ok(number) = DeValue::parse(digits)
             {
                 *value = number.into_inner();
             }
@@ -130,9 +144,18 @@ fn expand_values(key: &str, value: &mut DeValue<'_>) {
     }
 }
 
+/// Returns whether `key` belongs in `[workload]` itself, and not in the section of a kind.
+fn is_shared(key: &str) -> bool {
+    FURTHER_PATHS.contains(&("workload", key))
+}
+
+/// Returns whether an entry of `[workload]` is the section of a kind, which may be misspelled.
+fn is_kind_section(key: &str, value: &DeValue<'_>) -> bool {
+    value.is_table() && !WORKLOAD_TABLES.contains(&key) && !is_shared(key)
+}
+
 /// Moves each key to `[workload]` or to the section of its kind, whichever has it, and adds a pace.
-fn expand_workload(workload: &mut DeTable<'_>) -> Result<(), (String, String)> {
-    let is_shared = |key: &str| FURTHER_PATHS.contains(&("workload", key));
+fn expand_workload(workload: &mut DeTable<'_>) -> Result<(), KeyError> {
     let named = workload
         .get("kind")
         .and_then(|kind| kind.get_ref().as_str().map(str::to_owned));
@@ -140,23 +163,21 @@ fn expand_workload(workload: &mut DeTable<'_>) -> Result<(), (String, String)> {
         workload.remove("kind");
         workload.entry(unspanned(kind.into())).or_insert(literal("{}"));
     }
-    let mut kinds = workload.iter().filter(|(key, value)| {
-        value.get_ref().is_table()
-            && !WORKLOAD_TABLES.contains(&&**key.get_ref())
-            && !is_shared(key.get_ref())
-    });
+
+    let mut kinds = workload
+        .iter()
+        .filter(|(key, value)| is_kind_section(key.get_ref(), value.get_ref()));
     let kind = kinds
         .next()
         .map_or("cart".into(), |(key, _)| key.get_ref().clone());
     if kinds.next().is_some() {
+        // Deserialization rejects a second kind.
         return Ok(());
     }
-    let DeValue::Table(stated) = workload
-        .remove(&*kind)
-        .unwrap_or_else(|| literal("{}"))
-        .into_inner()
-    else {
-        return Err(("workload.cart".into(), "expected a table".into()));
+
+    let section = workload.remove(&*kind).unwrap_or_else(|| literal("{}"));
+    let DeValue::Table(stated) = section.into_inner() else {
+        return invalid("workload.cart", "expected a table");
     };
     let mut own = DeTable::new();
     for (mut key, mut value) in std::mem::take(workload).into_iter().chain(stated) {
@@ -166,23 +187,22 @@ fn expand_workload(workload: &mut DeTable<'_>) -> Result<(), (String, String)> {
         if let ("strict" | "primary", DeValue::Boolean(is_on)) = (&**key.get_ref(), value.get_ref()) {
             value = literal(if *is_on { "1" } else { "0" });
         }
+
         let section = if is_shared(key.get_ref()) {
             &mut *workload
         } else {
             &mut own
         };
         if section.insert(key.clone(), value).is_some() {
-            return Err((
-                format!("workload.{kind}.{key}"),
-                "stated twice; remove one".into(),
-            ));
+            return invalid(format!("workload.{kind}.{key}"), "stated twice; remove one");
         }
     }
+
     // The request file supplies the keys and times. Until it is read, faults may refer to any key.
     if workload.contains_key("file") {
         if kind != "registers" || own.contains_key("think") {
             let message = "allowed: only with [workload.registers], and without `think`";
-            return Err(("workload.file".into(), message.into()));
+            return invalid("workload.file", message);
         }
         own.entry(unspanned("keys".into()))
             .or_insert(literal("1_000_000"));
@@ -192,42 +212,49 @@ fn expand_workload(workload: &mut DeTable<'_>) -> Result<(), (String, String)> {
         own.entry(unspanned("think".into()))
             .or_insert(literal("{ exponential = { mean = '100ms' } }"));
     }
+
     workload.insert(unspanned(kind), unspanned(DeValue::Table(own)));
     Ok(())
 }
 
-/// Removes the cause of `error` if it is a key with a default, or a duration in place of a distribution. Returns
-/// `None` for any other error.
-pub(super) fn complete(document: &mut DeTable<'_>, error: &ValueError) -> Option<()> {
+/// Removes the cause of `error` if it is a key with a default, or a duration in place of a distribution.
+/// Returns `false` for any other error.
+pub(super) fn complete(document: &mut DeTable<'_>, error: &ValueError) -> bool {
     let path = error.path();
     match &error.problem {
-        Problem::MissingKey(key) => {
-            let section = path.split(['.', '[']).next()?;
-            let is_nested = section == "workload" && path.matches('.').count() > 1;
-            let (.., value) = DEFAULTS
-                .iter()
-                .find(|entry| (entry.0, entry.1) == (section, key) && !is_nested)?;
-            let table = match section {
-                "" => document,
-                _ => match value_at(document, &path)? {
-                    DeValue::Table(table) => table,
-                    _ => return None,
-                },
-            };
-            table
-                .insert(unspanned((*key).into()), literal(value))
-                .is_none()
-                .then_some(())
-        }
+        Problem::MissingKey(key) => insert_default(document, &path, key),
         Problem::UnknownVariant(name, known)
             if known.contains(&"fixed") && name.starts_with(char::is_numeric) =>
         {
-            let value = value_at(document, &path).filter(|value| value.is_str())?;
+            let Some(value @ DeValue::String(_)) = value_at(document, &path) else {
+                return false;
+            };
             *value = wrapped("fixed", wrapped("value", value.clone()));
-            Some(())
+            true
         }
-        _ => None,
+        _ => false,
     }
+}
+
+/// Adds the default of `key` to the table at `path`. Returns whether the table has gained a key.
+fn insert_default(document: &mut DeTable<'_>, path: &str, key: &'static str) -> bool {
+    let section = path.split(['.', '[']).next().unwrap_or_default();
+    // In tables inside a workload, `keys` and `of` have other meanings.
+    if section == "workload" && path.matches('.').count() > 1 {
+        return false;
+    }
+    let Some(value) = default_value(section, key) else {
+        return false;
+    };
+
+    let table = match section {
+        "" => document,
+        _ => match value_at(document, path) {
+            Some(DeValue::Table(table)) => table,
+            _ => return false,
+        },
+    };
+    table.insert(unspanned(key.into()), literal(value)).is_none()
 }
 
 impl Scenario {
@@ -241,6 +268,7 @@ impl Scenario {
                 .to_string_lossy()
                 .into();
         }
+
         if lacks("cluster.spares") {
             let joiners = self.all_faults().filter_map(|fault| match fault {
                 Fault::Join { node, .. } | Fault::Replace { with: node, .. } => Some(*node),
@@ -248,6 +276,7 @@ impl Scenario {
             });
             self.cluster.spares = joiners.max().unwrap_or(0).saturating_sub(self.cluster.nodes);
         }
+
         if lacks("duration") {
             let ends = self
                 .fault
@@ -261,6 +290,7 @@ impl Scenario {
                 .duration
                 .max(Span::from_ns(last_ns.saturating_add(TAIL.ns())));
         }
+
         if lacks("settle") {
             self.settle_while_progressing();
         }

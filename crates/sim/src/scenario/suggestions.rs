@@ -11,6 +11,7 @@ const SECTIONS: [&str; 9] = [
     "cluster", "", "workload", "network", "disk", "clock", "nemesis", "expiry", "expect",
 ];
 
+/// The similarity, between 0 and 1, from which a known key is suggested.
 const SIMILARITY_MIN: f64 = 0.6;
 
 /// Words of other systems, each with ours.
@@ -42,15 +43,13 @@ fn keys_of(section: &str) -> Vec<&'static str> {
         "workload" => WORKLOADS.map(|kind| format!("[workload.{kind}]")).into(),
         _ => vec![format!("[{section}]")],
     };
+
     let mut keys = further_keys_of(section);
     for table in tables {
         let text = format!("{table}\n'?' = 0");
-        let parsed = cartwheel_toml::document(&text)
-            .map(|document| cartwheel_toml::split::<Scenario, FurtherKeys>(document, &[]));
-        if let Ok(Err(ValueError {
-            problem: Problem::UnknownKey(known),
-            ..
-        })) = parsed
+        if let Ok(document) = cartwheel_toml::document(&text)
+            && let Err(error) = cartwheel_toml::split::<Scenario, FurtherKeys>(document, &[])
+            && let Problem::UnknownKey(known) = error.problem
         {
             keys.extend(known);
         }
@@ -61,8 +60,8 @@ fn keys_of(section: &str) -> Vec<&'static str> {
 fn further_keys_of(section: &str) -> Vec<&'static str> {
     FURTHER_PATHS
         .iter()
-        .filter(|path| path.0 == section)
-        .map(|path| path.1)
+        .filter(|(of, _)| *of == section)
+        .map(|(_, key)| *key)
         .collect()
 }
 
@@ -74,19 +73,29 @@ pub fn sections_with(key: &str) -> Vec<&'static str> {
         .collect()
 }
 
+/// Returns how similar `word` is to `key`, between 0 and 1. A part of the key, or a single typo in a short
+/// word, is always similar enough.
+fn similarity(word: &str, key: &str) -> f64 {
+    let similarity = strsim::normalized_damerau_levenshtein(word, key);
+    let is_part = word.len() > 3 && key.contains(word);
+    let is_typo = word.len() > 1 && strsim::levenshtein(word, key) == 1;
+    if is_part || is_typo {
+        similarity.max(SIMILARITY_MIN)
+    } else {
+        similarity
+    }
+}
+
+/// Returns the known key that is most similar to `word`, if any is similar enough.
 fn closest<'a>(word: &str, known: &[&'a str]) -> Option<&'a str> {
     let word = word.to_lowercase();
-    let similarity = |key: &str| {
-        let is_near = (word.len() > 3 && key.contains(&word))
-            || (word.len() > 1 && strsim::levenshtein(&word, key) == 1);
-        strsim::normalized_damerau_levenshtein(&word, key).max(if is_near { SIMILARITY_MIN } else { 0.0 })
-    };
+    // `max_by` picks the last of equal keys, so reverse them to get the first.
     let best = known
         .iter()
         .copied()
         .rev()
-        .max_by(|a, b| similarity(a).total_cmp(&similarity(b)));
-    best.filter(|key| similarity(key) >= SIMILARITY_MIN)
+        .max_by(|a, b| similarity(&word, a).total_cmp(&similarity(&word, b)));
+    best.filter(|key| similarity(&word, key) >= SIMILARITY_MIN)
 }
 
 /// Returns the message for `error`. It lists all known keys only if none is close.
@@ -115,18 +124,18 @@ pub(super) fn explain(error: &ValueError) -> String {
     }
 }
 
+/// Returns advice for an unknown `key` in `table`: a synonym, a unit, another section, or a similar key.
 fn tip(table: &str, key: &str, known: &[&str]) -> Option<String> {
     let question = |other: &str| format!("did you mean `{other}`?");
-    if let Some((_, ours)) = SYNONYMS
-        .iter()
-        .find(|(theirs, ours)| *theirs == key && known.contains(ours))
-    {
-        return Some(question(ours));
+    for (theirs, ours) in SYNONYMS {
+        if theirs == key && known.contains(&ours) {
+            return Some(question(ours));
+        }
     }
     if let Some(stem) = key.strip_suffix("_ms").filter(|stem| known.contains(stem)) {
         return Some(format!("write `{stem}` with a unit, such as \"250ms\""));
     }
-    let close = closest(key, known);
+
     // In a fault, `nodes` is more likely a typo than a setting of the cluster.
     let is_inline = table.contains("].");
     let sections = sections_with(key)
@@ -136,8 +145,9 @@ fn tip(table: &str, key: &str, known: &[&str]) -> Option<String> {
         "" => "at the top of the file, before any section".into(),
         _ => format!("in [{section}]"),
     }));
+
     if places.is_empty() {
-        close.map(question)
+        closest(key, known).map(question)
     } else {
         Some(format!("it belongs {}", places.join(" or ")))
     }

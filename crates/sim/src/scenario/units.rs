@@ -3,10 +3,14 @@
 use std::fmt;
 use std::time::Duration;
 
-use crate::streams::Chance;
 use cartwheel_core::Quorum;
 use serde::de::{self, Visitor};
 use serde::{Deserialize, Deserializer, Serialize, Serializer};
+
+use crate::streams::Chance;
+
+/// The longest duration that a file may state.
+const SPAN_MAX: Duration = Duration::from_secs(366 * 24 * 60 * 60);
 
 /// A duration, written as `250us`, `5ms`, `1m 30s`.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord, Hash)]
@@ -62,15 +66,18 @@ impl Serialize for Span {
 impl<'de> Deserialize<'de> for Span {
     fn deserialize<D: Deserializer<'de>>(deserializer: D) -> Result<Self, D::Error> {
         struct Text;
+
         impl Visitor<'_> for Text {
             type Value = Span;
+
             fn expecting(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
                 f.write_str("a duration of 0 or more with its unit, such as \"250us\", \"5ms\" or \"1m 30s\"")
             }
+
             fn visit_str<E: de::Error>(self, text: &str) -> Result<Span, E> {
                 let found = de::Unexpected::Str(text);
                 match humantime::parse_duration(text) {
-                    Ok(span) if span <= Duration::from_secs(366 * 86_400) => Ok(Span(span)),
+                    Ok(span) if span <= SPAN_MAX => Ok(Span(span)),
                     Ok(_) | Err(humantime::DurationError::NumberOverflow) => {
                         Err(E::invalid_value(found, &"a duration of at most 366 days"))
                     }
@@ -78,6 +85,7 @@ impl<'de> Deserialize<'de> for Span {
                 }
             }
         }
+
         deserializer.deserialize_str(Text)
     }
 }
@@ -172,20 +180,25 @@ impl Serialize for QuorumSpec {
 impl<'de> Deserialize<'de> for QuorumSpec {
     fn deserialize<D: Deserializer<'de>>(deserializer: D) -> Result<Self, D::Error> {
         struct NumberOrWord;
+
         impl Visitor<'_> for NumberOrWord {
             type Value = QuorumSpec;
+
             fn expecting(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
                 f.write_str("a number of 1 to n, \"one\", \"quorum\" or \"all\"")
             }
+
             fn visit_i64<E: de::Error>(self, value: i64) -> Result<QuorumSpec, E> {
-                let count = u8::try_from(value).ok().filter(|count| *count > 0);
-                count
-                    .map(|count| QuorumSpec(Quorum::Count(count)))
-                    .ok_or_else(|| E::invalid_value(de::Unexpected::Signed(value), &self))
+                match u8::try_from(value) {
+                    Ok(count) if count > 0 => Ok(QuorumSpec(Quorum::Count(count))),
+                    _ => Err(E::invalid_value(de::Unexpected::Signed(value), &self)),
+                }
             }
+
             fn visit_u64<E: de::Error>(self, value: u64) -> Result<QuorumSpec, E> {
                 self.visit_i64(i64::try_from(value).unwrap_or(-1))
             }
+
             fn visit_str<E: de::Error>(self, word: &str) -> Result<QuorumSpec, E> {
                 match word {
                     "one" => Ok(QuorumSpec(Quorum::One)),
@@ -195,6 +208,7 @@ impl<'de> Deserialize<'de> for QuorumSpec {
                 }
             }
         }
+
         deserializer.deserialize_any(NumberOrWord)
     }
 }

@@ -6,7 +6,7 @@ mod requests;
 use serde::{Deserialize, Serialize};
 
 pub use self::requests::{ContextSpec, RequestMix, UnusualVisit};
-use super::checks::check_range;
+use super::checks::{KeyError, check_range, invalid};
 use super::{Latency, Probability};
 
 /// The maximum number of clients, and of keys.
@@ -145,6 +145,7 @@ impl PopularitySpec {
         0.99
     }
 
+    /// Returns the key of an invalid parameter, and a message with the allowed values.
     fn problem(&self) -> Option<(&'static str, String)> {
         match self {
             Self::Zipfian { theta } | Self::Latest { theta } if !(0.0..=10.0).contains(theta) => {
@@ -166,7 +167,13 @@ impl PopularitySpec {
 impl KindSpec {
     /// Returns the word after `workload.` in the section header, such as `cart`.
     pub fn name(&self) -> &'static str {
-        self.names()[0]
+        match self {
+            Self::Cart { .. } => "cart",
+            Self::Registers { .. } => "registers",
+            Self::Counters { .. } => "counters",
+            Self::DataTypes { .. } => "data_types",
+            Self::Ycsb { .. } => "ycsb",
+        }
     }
 
     /// Returns the word for keys in scenario files.
@@ -180,7 +187,13 @@ impl KindSpec {
 
     /// Returns a name such as `carts` for bucket 0, and `carts-1` for bucket 1.
     pub fn bucket(&self, number: u32) -> String {
-        let name = self.names()[1];
+        let name = match self {
+            Self::Cart { .. } => "carts",
+            Self::Registers { .. } => "registers",
+            Self::Counters { .. } => "counters",
+            Self::DataTypes { .. } => "types",
+            Self::Ycsb { .. } => "records",
+        };
         if number == 0 {
             name.to_owned()
         } else {
@@ -190,17 +203,12 @@ impl KindSpec {
 
     /// Returns the word for a single key in reports.
     pub fn noun(&self) -> &'static str {
-        self.names()[2]
-    }
-
-    /// Returns the names of this kind, of its first bucket, and of a single key.
-    fn names(&self) -> [&'static str; 3] {
         match self {
-            Self::Cart { .. } => ["cart", "carts", "cart"],
-            Self::Registers { .. } => ["registers", "registers", "register"],
-            Self::Counters { .. } => ["counters", "counters", "counter"],
-            Self::DataTypes { .. } => ["data_types", "types", "value"],
-            Self::Ycsb { .. } => ["ycsb", "records", "record"],
+            Self::Cart { .. } => "cart",
+            Self::Registers { .. } => "register",
+            Self::Counters { .. } => "counter",
+            Self::DataTypes { .. } => "value",
+            Self::Ycsb { .. } => "record",
         }
     }
 
@@ -222,10 +230,10 @@ impl WorkloadSpec {
             .unwrap_or_else(|| self.kind.default_popularity())
     }
 
-    /// Errors are `(key, message)` pairs, where the message gives the allowed values.
-    pub(super) fn check(&self) -> Result<(), (String, String)> {
+    pub(super) fn check(&self) -> Result<(), KeyError> {
         let section = format!("workload.{}", self.kind.name());
-        let wrong = |key: &str, message: String| Err((format!("{section}.{key}"), message));
+        let wrong = |key: &str, message: String| invalid(format!("{section}.{key}"), message);
+
         let keys = format!("{section}.{}", self.kind.keys_name());
         check_range(&format!("{section}.clients"), self.clients, 1..=COUNT_MAX, None)?;
         check_range(&keys, self.keys, 1..=COUNT_MAX, None)?;
@@ -235,6 +243,7 @@ impl WorkloadSpec {
             1..=self.keys,
             Some(&keys),
         )?;
+
         match &self.arrivals {
             ArrivalSpec::Closed { think } => think.check(&format!("{section}.think"))?,
             ArrivalSpec::Open { rate } if !(0.001..=1e6).contains(rate) => {
@@ -245,6 +254,7 @@ impl WorkloadSpec {
             }
             ArrivalSpec::Open { .. } => {}
         }
+
         self.restart_after.check(&format!("{section}.restart_after"))?;
         if let Some(timeout) = &self.requests.timeout {
             timeout.check(&format!("{section}.requests.timeout"))?;
@@ -252,6 +262,7 @@ impl WorkloadSpec {
         if let Some((key, message)) = self.popularity.as_ref().and_then(PopularitySpec::problem) {
             return wrong(&format!("popularity.{key}"), message);
         }
+
         match self.kind {
             KindSpec::DataTypes { .. } if self.delete.value() > 0.0 => wrong(
                 "delete",

@@ -5,6 +5,17 @@ use toml::{Table, Value};
 use super::KindSpec;
 use crate::scenario::file::Scenario;
 
+/// The keys before the first section, in the order in which they are written.
+const TOP_LEVEL_KEYS: [&str; 7] = [
+    "name",
+    "about",
+    "seed",
+    "duration",
+    "settle",
+    "rest",
+    "judge_every",
+];
+
 /// The sections in which default values are omitted.
 const SECTIONS: [&str; 6] = ["cluster", "network", "disk", "clock", "workload", "expect"];
 
@@ -19,7 +30,45 @@ impl Scenario {
         self.text(&Table::new())
     }
 
+    /// Returns the scenario as TOML, without the settings that equal those in `defaults`.
     pub(super) fn text(&self, defaults: &Table) -> String {
+        let settings = self.settings_table();
+        let mut text = String::new();
+
+        for key in TOP_LEVEL_KEYS {
+            if key == "seed"
+                && let Some(seed) = self.seed
+            {
+                text += &format!("seed = {seed}\n");
+            } else if let Some(value) = settings.get(key) {
+                text += &format!("{key} = {value}\n");
+            }
+        }
+
+        for section in SECTIONS {
+            if let Some(Value::Table(values)) = settings.get(section) {
+                write_section(&mut text, section, values, &subtable(defaults, section));
+            }
+        }
+        for section in ["nemesis", "listing", "expiry"] {
+            if let Some(values) = settings.get(section) {
+                write_table(&mut text, &format!("[{section}]"), values);
+            }
+        }
+
+        for list in ["zone", "visit", "app_visit", "fault"] {
+            let Some(Value::Array(entries)) = settings.get(list) else {
+                continue;
+            };
+            for entry in entries {
+                write_table(&mut text, &format!("[[{list}]]"), entry);
+            }
+        }
+        text
+    }
+
+    /// Returns the settings except the seed, with each additional key in its section.
+    fn settings_table(&self) -> Table {
         // A `Table` cannot hold integers of 2^63 or more, so write the seed separately, and cap the limits,
         // which no run reaches anyway.
         let mut scenario = Self {
@@ -36,12 +85,14 @@ impl Scenario {
         for limit in limits.chain(sizes).chain(&mut expect.lost_writes_max) {
             *limit = (*limit).min(i64::MAX as u64);
         }
+
         let mut whole = table(&scenario);
         for (section, keys) in Table::try_from(&self.further).unwrap_or_default() {
             if let (Some(Value::Table(values)), Value::Table(keys)) = (whole.get_mut(&section), keys) {
                 values.extend(keys);
             }
         }
+
         if self.has_real_defaults()
             && let Some(Value::Table(cluster)) = whole.get_mut("cluster")
         {
@@ -53,73 +104,39 @@ impl Scenario {
         if self.settles_while_progressing() {
             whole.remove("settle");
         }
-        let mut text = String::new();
-        for key in [
-            "name",
-            "about",
-            "seed",
-            "duration",
-            "settle",
-            "rest",
-            "judge_every",
-        ] {
-            let seed = self.seed.filter(|_| key == "seed").map(|seed| seed.to_string());
-            if let Some(value) = seed.or_else(|| whole.get(key).map(ToString::to_string)) {
-                text += &format!("{key} = {value}\n");
-            }
-        }
-        for section in SECTIONS {
-            let Some(Value::Table(values)) = whole.get(section) else {
-                continue;
-            };
-            let defaults = defaults
-                .get(section)
-                .and_then(Value::as_table)
-                .cloned()
-                .unwrap_or_default();
-            write_section(&mut text, section, values, &defaults);
-        }
-        for section in ["nemesis", "listing", "expiry"] {
-            whole
-                .get(section)
-                .inspect(|values| write_table(&mut text, &format!("[{section}]"), values));
-        }
-        for list in ["zone", "visit", "app_visit", "fault"] {
-            for entry in whole.get(list).and_then(Value::as_array).into_iter().flatten() {
-                write_table(&mut text, &format!("[[{list}]]"), entry);
-            }
-        }
-        text
+        whole
     }
 
     /// Returns the values that a file has if it contains only the required settings. `real_keys` default to
     /// those of a real node in any case.
     pub(super) fn default_values(&self, real_keys: &[&str]) -> Table {
+        let kind = self.workload.kind.name();
+        let keys = self.workload.kind.keys_name();
+        let required_by_kind = match self.workload.kind {
+            KindSpec::Ycsb { .. } => ", mix = \"a\"",
+            KindSpec::DataTypes { .. } => ", of = \"counter\"",
+            _ => "",
+        };
+        // No valid scenario has this many nodes, so `nodes` is always written.
+        let nodes = u32::MAX;
         let minimum = format!(
-            "name = \"\"\nabout = \"\"\nduration = \"1s\"\nsettle = \"1s\"\ncluster = {{ nodes = {} }}\n\
-             workload.{} = {{ clients = 1, {} = 1, rate = 1{} }}",
-            u32::MAX,
-            self.workload.kind.name(),
-            self.workload.kind.keys_name(),
-            match self.workload.kind {
-                KindSpec::Ycsb { .. } => ", mix = \"a\"",
-                KindSpec::DataTypes { .. } => ", of = \"counter\"",
-                _ => "",
-            },
+            "name = \"\"\nabout = \"\"\nduration = \"1s\"\nsettle = \"1s\"\n\
+             cluster = {{ nodes = {nodes} }}\n\
+             workload.{kind} = {{ clients = 1, {keys} = 1, rate = 1{required_by_kind} }}"
         );
+
         let Ok(mut minimum) = cartwheel_toml::parse::<Self>(&minimum) else {
             return Table::new();
         };
         minimum
             .cluster
             .adopt_real(|key| self.has_real_defaults() || real_keys.contains(&key));
+
         // The required settings have no default, so they are always written.
         let mut defaults = table(&minimum);
-        let workload = defaults
-            .get_mut("workload")
-            .and_then(|kinds| kinds.get_mut(self.workload.kind.name()));
+        let workload = defaults.get_mut("workload").and_then(|kinds| kinds.get_mut(kind));
         if let Some(Value::Table(workload)) = workload {
-            for key in ["clients", self.workload.kind.keys_name(), "rate", "mix", "of"] {
+            for key in ["clients", keys, "rate", "mix", "of"] {
                 workload.remove(key);
             }
         }
@@ -131,25 +148,32 @@ fn table(scenario: &Scenario) -> Table {
     Table::try_from(scenario).unwrap_or_default()
 }
 
+/// Returns the table at `key`, or an empty one.
+fn subtable(table: &Table, key: &str) -> Table {
+    table
+        .get(key)
+        .and_then(Value::as_table)
+        .cloned()
+        .unwrap_or_default()
+}
+
+/// Writes the values that differ from `defaults`, and then the subsections. Omits an empty section.
 fn write_section(text: &mut String, name: &str, values: &Table, defaults: &Table) {
     let mut lines = String::new();
     let mut inner = String::new();
-    for (key, value) in values
-        .iter()
-        .filter(|(key, value)| defaults.get(*key) != Some(value))
-    {
+    for (key, value) in values {
+        if defaults.get(key) == Some(value) {
+            continue;
+        }
         match value {
             Value::Table(values) if name == "workload" || name == "expect" => {
-                let defaults = defaults
-                    .get(key)
-                    .and_then(Value::as_table)
-                    .cloned()
-                    .unwrap_or_default();
+                let defaults = subtable(defaults, key);
                 write_section(&mut inner, &format!("{name}.{key}"), values, &defaults);
             }
             _ => lines += &format!("{key} = {value}\n"),
         }
     }
+
     if !lines.is_empty() {
         *text += &format!("\n[{name}]\n{lines}");
     }

@@ -10,6 +10,7 @@ use crate::streams::Stream;
 
 impl<R: Rng> Stream<R> {
     pub(crate) fn log_normal(&mut self, median: u64, sigma: f64) -> u64 {
+        // The Box-Muller transform turns two uniform samples into a standard normal one.
         let normal = libm::sqrt(-2.0 * libm::log(self.unit())) * libm::cos(TAU * self.unit());
         (libm::exp(sigma * normal) * median as f64) as u64
     }
@@ -18,8 +19,11 @@ impl<R: Rng> Stream<R> {
 impl Latency {
     /// Samples a duration, and adds a sample from `more`.
     pub(crate) fn sample_with<R: Rng>(&self, more: Option<&Self>, stream: &mut Stream<R>) -> u64 {
-        self.sample(stream)
-            .saturating_add(more.map_or(0, |more| more.sample(stream)))
+        let own = self.sample(stream);
+        match more {
+            Some(more) => own.saturating_add(more.sample(stream)),
+            None => own,
+        }
     }
 
     /// Returns the fixed part of each duration, or the median if the distribution is defined by one.
@@ -40,18 +44,19 @@ impl Latency {
         match self {
             Self::Fixed { value } => value.ns(),
             Self::Uniform { min, max } => stream.between(min.ns(), max.ns()),
-            Self::Exponential { min, mean } => min
-                .ns()
-                .saturating_add((-libm::log(stream.unit()) * mean.ns() as f64) as u64),
+            Self::Exponential { min, mean } => {
+                let extra_ns = -libm::log(stream.unit()) * mean.ns() as f64;
+                min.ns().saturating_add(extra_ns as u64)
+            }
             Self::LogNormal { median, sigma } => stream.log_normal(median.ns(), *sigma),
             Self::Pareto { min, alpha, max } => {
                 let times = libm::exp(-libm::log(stream.unit()) / alpha);
                 ((times * min.ns() as f64) as u64).min(max.ns())
             }
-            Self::Mixture { of } => {
-                let drawn = stream.weighted(of.iter().map(|share| share.weight.into()));
-                drawn.map_or(0, |index| of[index].latency.sample(stream))
-            }
+            Self::Mixture { of } => match stream.weighted(of.iter().map(|share| share.weight.into())) {
+                Some(index) => of[index].latency.sample(stream),
+                None => 0,
+            },
             Self::Histogram { buckets } => {
                 let end_of = |before: &[Bucket]| before.last().map_or(0, |bucket| bucket.up_to.ns());
                 let Some(index) = stream.weighted(buckets.iter().map(|bucket| bucket.count)) else {

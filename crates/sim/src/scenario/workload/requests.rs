@@ -60,12 +60,12 @@ impl UnusualVisit {
     }
 
     pub(crate) fn is_usual(&self) -> bool {
-        *self
-            == Self {
-                at: self.at,
-                client: self.client,
-                ..Self::default()
-            }
+        let usual = Self {
+            at: self.at,
+            client: self.client,
+            ..Self::default()
+        };
+        *self == usual
     }
 }
 
