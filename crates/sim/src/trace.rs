@@ -61,6 +61,7 @@ impl TraceDigest {
             self.bytes.clear();
             before.hash(&mut self.bytes);
         }
+
         now_ns.hash(&mut self.bytes);
         node.hash(&mut self.bytes);
         let before = self.bytes.as_slice().len();

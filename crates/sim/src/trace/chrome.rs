@@ -4,8 +4,12 @@
 //!
 //! Arrows must start and end in a slice, so a node's steps at the same time form one slice of at most a
 //! microsecond.
+//!
+//! The `ph` field of an event gives its type: `M` for metadata, `X` for a slice, `s` and `f` for the ends of
+//! an arrow, `b` and `e` for the ends of a span, `i` for an instant, and `C` for a counter.
 
 use std::io::{self, Write};
+use std::ops::Range;
 
 use serde_json::{Value, json};
 
@@ -28,11 +32,11 @@ pub(super) fn write(recording: &Recording, out: &mut dyn Write) -> io::Result<()
     let mut events = Events { out, is_first: false };
     slices(recording, &mut events)?;
     arrows(recording, &mut events)?;
-    let mut requests = recording
-        .requests
-        .iter()
-        .filter(|trace| trace.has_succeeded().is_some());
-    requests.try_for_each(|trace| request(recording, trace, &mut events))?;
+    for trace in &recording.requests {
+        if trace.has_succeeded().is_some() {
+            request(recording, trace, &mut events)?;
+        }
+    }
     faults(recording, &mut events)?;
     counters(recording, &mut events)
 }
@@ -41,6 +45,7 @@ pub(super) fn finish(out: &mut dyn Write) -> io::Result<()> {
     writeln!(out, "\n]}}")
 }
 
+/// A writer of the comma-separated elements of `traceEvents`.
 struct Events<'a> {
     out: &'a mut dyn Write,
     is_first: bool,
@@ -48,11 +53,8 @@ struct Events<'a> {
 
 impl Events<'_> {
     fn put(&mut self, event: &Value) -> io::Result<()> {
-        let separator = if std::mem::take(&mut self.is_first) {
-            ""
-        } else {
-            ",\n"
-        };
+        let separator = if self.is_first { "" } else { ",\n" };
+        self.is_first = false;
         write!(self.out, "{separator}{event}")
     }
 }
@@ -79,23 +81,21 @@ fn us(ns: u64) -> f64 {
     ns as f64 / 1_000.0
 }
 
+/// Writes the names and the order of the processes, and the names of the clients' threads.
 fn names(recording: &Recording, events: &mut Events<'_>) -> io::Result<()> {
-    let about =
-        |pid: u32, what: &str, args: Value| json!({"ph": "M", "pid": pid, "name": what, "args": args});
-    let nodes = (0..recording.nodes).map(|node| {
-        (
-            NodeIndex::new(node).number(),
-            recording.lane_name(Lane::Node(node)),
-        )
-    });
-    let others = [
+    let mut processes = vec![
         (WORLD_PID, "world".to_owned()),
         (CLIENTS_PID, "clients".to_owned()),
     ];
-    for ((pid, name), place) in others.into_iter().chain(nodes).zip(0..) {
-        events.put(&about(pid, "process_name", json!({"name": name})))?;
-        events.put(&about(pid, "process_sort_index", json!({"sort_index": place})))?;
+    for node in (0..recording.nodes).map(Lane::Node) {
+        processes.push((pid(node), recording.lane_name(node)));
     }
+    for (index, (pid, name)) in processes.into_iter().enumerate() {
+        let order = json!({"sort_index": index});
+        events.put(&json!({"ph": "M", "pid": pid, "name": "process_name", "args": {"name": name}}))?;
+        events.put(&json!({"ph": "M", "pid": pid, "name": "process_sort_index", "args": order}))?;
+    }
+
     for client in (0..recording.clients).map(Lane::Client) {
         let name = recording.lane_name(client);
         let pid = pid(client);
@@ -116,6 +116,7 @@ fn slices(recording: &Recording, events: &mut Events<'_>) -> io::Result<()> {
             .filter(|step| step.lane == lane && !step.what.is_noise())
             .collect();
         let moments: Vec<&[&Step]> = steps.chunk_by(|one, other| one.at_ns == other.at_ns).collect();
+
         for (index, moment) in moments.iter().enumerate() {
             let at_ns = moment[0].at_ns;
             let next_ns = moments
@@ -133,16 +134,16 @@ fn slices(recording: &Recording, events: &mut Events<'_>) -> io::Result<()> {
 }
 
 fn title(recording: &Recording, step: &Step) -> String {
-    match step.message.map(|index| &recording.messages[index]) {
-        Some(message) if step.what == StepKind::Receive => {
-            format!(
-                "{} from {}",
-                message.kind.name(),
-                recording.lane_name(message.from)
-            )
-        }
-        Some(message) => format!("{} to {}", message.kind.name(), recording.lane_name(message.to)),
-        None => step.what.name().to_owned(),
+    let Some(index) = step.message else {
+        return step.what.name().to_owned();
+    };
+
+    let message = &recording.messages[index];
+    let kind = message.kind.name();
+    if step.what == StepKind::Receive {
+        format!("{kind} from {}", recording.lane_name(message.from))
+    } else {
+        format!("{kind} to {}", recording.lane_name(message.to))
     }
 }
 
@@ -161,16 +162,15 @@ fn describe_step(recording: &Recording, step: &Step) -> String {
 /// Writes an arrow for each received message, from the slice in which it was sent to the slice in which it
 /// arrived.
 fn arrows(recording: &Recording, events: &mut Events<'_>) -> io::Result<()> {
-    for step in recording
-        .steps
-        .iter()
-        .filter(|step| step.what == StepKind::Receive)
-    {
-        let Some((index, message)) = step.message.map(|index| (index, &recording.messages[index])) else {
+    for step in &recording.steps {
+        if step.what != StepKind::Receive {
             continue;
-        };
+        }
+        let Some(index) = step.message else { continue };
+        let message = &recording.messages[index];
+
+        // A duplicate has the number of its original, but needs its own arrow.
         let id = 2 * recording.message_number(index) + usize::from(message.copy_of.is_some());
-        let heard_ns = step.at_ns;
         let end = |ph: &str, lane: Lane, at_ns: u64| {
             json!({
                 "ph": ph, "bp": "e", "id": id, "cat": message.purpose.name(), "name": message.kind.name(),
@@ -178,7 +178,7 @@ fn arrows(recording: &Recording, events: &mut Events<'_>) -> io::Result<()> {
             })
         };
         events.put(&end("s", message.from, message.sent_ns))?;
-        events.put(&end("f", message.to, heard_ns))?;
+        events.put(&end("f", message.to, step.at_ns))?;
     }
     Ok(())
 }
@@ -194,12 +194,13 @@ fn request(recording: &Recording, trace: &RequestTrace, events: &mut Events<'_>)
         attempts,
     } = trace;
     let id = request_name(*request);
-    let end = |ph: &str, name: &str, at_ns: u64, args: Value| {
+    let event = |ph: &str, name: &str, at_ns: u64, args: Value| {
         json!({
             "ph": ph, "cat": "request", "id": id, "name": name, "ts": us(at_ns), "args": args,
             "pid": CLIENTS_PID, "tid": client + 1,
         })
     };
+
     let ended_ns = trace.ended_ns().unwrap_or(recording.end_ns);
     let name = format!("{kind} {key}");
     let result = if trace.has_succeeded() == Some(true) {
@@ -208,51 +209,51 @@ fn request(recording: &Recording, trace: &RequestTrace, events: &mut Events<'_>)
         "failed"
     };
     let args = json!({"request": id, "result": result, "attempts": attempts.len()});
-    events.put(&end("b", &name, *began_ns, args))?;
+    events.put(&event("b", &name, *began_ns, args))?;
+
     for attempt in attempts {
         let name = format!("at {}", recording.lane_name(Lane::Node(attempt.node)));
-        events.put(&end(
-            "b",
-            &name,
-            attempt.began_ns,
-            json!({"outcome": attempt.outcome}),
-        ))?;
-        events.put(&end(
-            "e",
-            &name,
-            attempt.ended_ns.unwrap_or(recording.end_ns),
-            json!({}),
-        ))?;
+        let args = json!({"outcome": attempt.outcome});
+        let ended_ns = attempt.ended_ns.unwrap_or(recording.end_ns);
+        events.put(&event("b", &name, attempt.began_ns, args))?;
+        events.put(&event("e", &name, ended_ns, json!({})))?;
     }
-    events.put(&end("e", &name, ended_ns, json!({})))
+
+    events.put(&event("e", &name, ended_ns, json!({})))
 }
 
 /// Writes an instant and a span for each fault, and a span for each period in which a node is down.
 fn faults(recording: &Recording, events: &mut Events<'_>) -> io::Result<()> {
-    let instant = |name: &str, at_ns: u64| json!({"ph": "i", "s": "g", "cat": "fault", "name": name, "ts": us(at_ns), "pid": WORLD_PID, "tid": 1});
-    let span = |ph: &str, name: &str, pid: u32, id: String, at_ns: u64| json!({"ph": ph, "cat": "fault", "id": id, "name": name, "ts": us(at_ns), "pid": pid, "tid": 1});
     for (number, fault) in recording.faults.iter().enumerate() {
-        events.put(&instant(&fault.text, fault.at_ns))?;
+        fault_instant(&fault.text, fault.at_ns, events)?;
         if fault.until_ns > fault.at_ns {
             let id = format!("fault {number}");
-            events.put(&span("b", &fault.text, WORLD_PID, id.clone(), fault.at_ns))?;
-            events.put(&span("e", &fault.text, WORLD_PID, id, fault.until_ns))?;
+            fault_span(&fault.text, WORLD_PID, &id, fault.at_ns..fault.until_ns, events)?;
         }
     }
     if let Some(peace_ns) = recording.peace_ns {
-        events.put(&instant("faults cease", peace_ns))?;
+        fault_instant("faults cease", peace_ns, events)?;
     }
+
     for (number, down) in recording.downs.iter().enumerate() {
         let id = format!("down {number}");
-        let pid = pid(Lane::Node(down.node));
-        events.put(&span("b", "down", pid, id.clone(), down.from_ns))?;
-        events.put(&span(
-            "e",
-            "down",
-            pid,
-            id,
-            down.until_ns.unwrap_or(recording.end_ns),
-        ))?;
+        let period = down.from_ns..down.until_ns.unwrap_or(recording.end_ns);
+        fault_span("down", pid(Lane::Node(down.node)), &id, period, events)?;
+    }
+    Ok(())
+}
+
+fn fault_instant(name: &str, at_ns: u64, events: &mut Events<'_>) -> io::Result<()> {
+    events.put(&json!({
+        "ph": "i", "s": "g", "cat": "fault", "name": name, "ts": us(at_ns), "pid": WORLD_PID, "tid": 1,
+    }))
+}
+
+fn fault_span(name: &str, pid: u32, id: &str, period: Range<u64>, events: &mut Events<'_>) -> io::Result<()> {
+    for (ph, at_ns) in [("b", period.start), ("e", period.end)] {
+        events.put(&json!({
+            "ph": ph, "cat": "fault", "id": id, "name": name, "ts": us(at_ns), "pid": pid, "tid": 1,
+        }))?;
     }
     Ok(())
 }
@@ -264,10 +265,11 @@ fn counters(recording: &Recording, events: &mut Events<'_>) -> io::Result<()> {
         events.put(
             &json!({"ph": "C", "pid": WORLD_PID, "name": "siblings of one key", "ts": ts, "args": siblings}),
         )?;
+
         for (node, hints) in sample.hints.iter().enumerate() {
             let pid = NodeIndex::from_position(node).number();
-            events
-                .put(&json!({"ph": "C", "pid": pid, "name": "hints", "ts": ts, "args": {"held": hints}}))?;
+            let hints = json!({"held": hints});
+            events.put(&json!({"ph": "C", "pid": pid, "name": "hints", "ts": ts, "args": hints}))?;
         }
     }
     Ok(())

@@ -8,8 +8,10 @@ use crate::util::words::join;
 
 /// Describes an operation and its context, such as `+3` or `{+"a" -"b"}, having seen {...}`.
 pub fn operation(op: &Op, context: Option<&Context>) -> String {
-    let seen = context.map(|context| format!(", having seen {{{}}}", join(context.0.entries(), " ")));
-    format!("{}{}", change(op), seen.unwrap_or_default())
+    let change = change(op);
+    let Some(context) = context else { return change };
+    let seen = join(context.0.entries(), " ");
+    format!("{change}, having seen {{{seen}}}")
 }
 
 pub(super) fn change(op: &Op) -> String {
@@ -55,10 +57,8 @@ pub fn value(value: &DataType) -> String {
         State::Set(set) => join_in_braces(set.elements().map(|element| text(element))),
         State::Map(map) => map_value(map),
         State::Hll(hll) => {
-            format!(
-                "{} registers in use",
-                hll.registers().iter().filter(|rank| **rank > 0).count()
-            )
+            let used = hll.registers().iter().filter(|rank| **rank > 0).count();
+            format!("{used} registers in use")
         }
         State::GSet(set) => join_in_braces(set.iter().map(|element| text(element))),
     }
@@ -70,7 +70,8 @@ fn map_value(Map(fields): &Map) -> String {
             FieldValue::Counter(counter) => counter.value().to_string(),
             FieldValue::Register(register) => register.value().map_or_else(String::new, |value| text(value)),
             FieldValue::Map(map) => map_value(map),
-            FieldValue::Flag(flag) => if flag.is_on() { "on" } else { "off" }.into(),
+            FieldValue::Flag(flag) if flag.is_on() => "on".into(),
+            FieldValue::Flag(_) => "off".into(),
             FieldValue::Set(set) => join_in_braces(set.elements().map(|element| text(element))),
         };
         format!("{} {value}", text(&field.name))

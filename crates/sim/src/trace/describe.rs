@@ -1,101 +1,44 @@
 //! Human-readable descriptions of messages, updates, events and faults.
 
-use std::collections::BTreeMap;
+mod peer_messages;
 
-use cartwheel_core::id::{OpId, RequestId};
-use cartwheel_core::internal::{Change, DotsMessage, Event, Input, Message, Output, ReportMessage, Update};
-use cartwheel_core::listing::{ListingMessage, ListingOp, ListingReply, Part, Query};
-use cartwheel_core::message::{
-    AntiEntropyMessage, ForwardMessage, LivenessMessage, MembershipMessage, ReapMessage, ReplicaMessage,
-};
+use cartwheel_core::id::RequestId;
+use cartwheel_core::internal::{Change, Event, Input, Output, Update};
+use cartwheel_core::listing::{ListingOp, ListingReply, Part, Query};
 use cartwheel_core::replica::{UpdateError, WriteContent};
 use cartwheel_core::ring::Phase;
-use cartwheel_core::version::{Digest, Siblings, Value, Version, VersionVector};
+use cartwheel_core::version::{Siblings, Value, Version};
 use cartwheel_core::{Answer, ClientError, ClientOp, ClientRequest, Key};
 use serde_json::Value as Json;
 
+pub(crate) use self::peer_messages::Operations;
 use super::datatype;
 use super::fields::{self, Field, Fields};
-use super::recording::{Lane, MessageKind, MessageOutcome, MessagePurpose, MessageTrace, StepKind};
+use super::recording::{MessageKind, StepKind};
 use crate::scenario::faults::Fault;
 use crate::util::words::{join, readable};
 use crate::workload::Truth;
-use crate::world::network::message_role::{Role, classify};
 
 const DEBUG_CHARS_MAX: usize = 240;
-
-/// The kind of a message, the keys that it contains, and a description of its other contents.
-type Summary = (MessageKind, Vec<Key>, String);
-
-/// The key of each node's operations, kept because replies do not contain the key.
-#[derive(Debug, Default)]
-pub(crate) struct Operations(BTreeMap<(u32, OpId), (Key, u64)>);
-
-impl Operations {
-    /// Forgets operations older than 30 seconds once the map is large. Later replies to them get no key.
-    pub fn forget_old(&mut self, now_ns: u64) {
-        if self.0.len() > 10_000 {
-            self.0
-                .retain(|_, (_, sent_ns)| now_ns - *sent_ns < 30_000_000_000);
-        }
-    }
-
-    /// Describes a message between nodes that was sent at `at`. A reply gets the key of its request.
-    pub fn trace(&mut self, message: &Message, truth: &Truth, from: u32, to: u32, at: u64) -> MessageTrace {
-        let (purpose, (kind, mut keys, text)) = summary(message, truth);
-        if matches!(purpose, MessagePurpose::Replica | MessagePurpose::Forward) {
-            match (classify(message).1, keys.first()) {
-                (Role::Request(op, _), Some(key)) => _ = self.0.insert((from, op), (key.clone(), at)),
-                (Role::Request(op, _), None) => {
-                    keys.extend(self.0.get(&(from, op)).map(|(key, _)| key.clone()));
-                }
-                (Role::PartialReply(op) | Role::FinalReply(op), _) => {
-                    keys.extend(self.0.get(&(to, op)).map(|(key, _)| key.clone()));
-                }
-                (Role::OneWay, _) => {}
-            }
-        }
-        let request = match message {
-            Message::Forward(
-                ForwardMessage::Request { request, .. } | ForwardMessage::Offer { request, .. },
-            ) => Some(*request),
-            _ => None,
-        };
-        let from = Lane::Node(from);
-        let to = Lane::Node(to);
-        let outcome = MessageOutcome::UnderWay(None);
-        let fields = fields::message(message, truth);
-        MessageTrace {
-            from,
-            to,
-            kind,
-            purpose,
-            keys,
-            request,
-            text,
-            fields,
-            sent_ns: at,
-            outcome,
-            copy_of: None,
-        }
-    }
-}
 
 /// Returns the name of a request: `c3.7` is the seventh request of client 3. Real clients use random IDs,
 /// which are shown in hexadecimal.
 pub(crate) fn request_name(request: RequestId) -> String {
-    if request.0 >> 96 != 0 {
-        return format!("{:032x}", request.0);
+    let RequestId(id) = request;
+    let is_random = id >> 96 != 0;
+    if is_random {
+        return format!("{id:032x}");
     }
-    format!("c{}.{}", (request.0 >> 64) + 1, request.0 as u64)
+
+    let client = (id >> 64) + 1;
+    let number = id as u64;
+    format!("c{client}.{number}")
 }
 
 /// Describes siblings by the writes that created them, such as `[w3 w7]`.
 pub(crate) fn siblings(siblings: &Siblings, truth: &Truth) -> String {
-    format!(
-        "[{}]",
-        join(siblings.versions().iter().map(|made| version(made, truth)), " ")
-    )
+    let versions = siblings.versions().iter().map(|sibling| version(sibling, truth));
+    format!("[{}]", join(versions, " "))
 }
 
 /// Describes a version by its write, such as `w3` or `delete w3`, or by its dot if the write is unknown.
@@ -118,20 +61,23 @@ pub(crate) fn value(value: &Value, truth: &Truth) -> String {
         Value::Tombstone => return "tombstone".into(),
         Value::DataType(value) => return datatype::value(value),
     };
-    let rest = bytes.get(8..).unwrap_or_default();
-    if truth.of_value(bytes).is_none() || rest.chunks_exact(8).remainder().iter().any(|byte| *byte != 0) {
+
+    let after_id = bytes.get(size_of::<u64>()..).unwrap_or_default();
+    let (words, padding) = after_id.as_chunks();
+    if truth.of_value(bytes).is_none() || padding.iter().any(|byte| *byte != 0) {
         return datatype::text(bytes);
     }
-    let numbers = rest
-        .chunks_exact(8)
-        .map(|word| u64::from_le_bytes(word.try_into().unwrap_or_default()));
-    format!("{{{}}}", join(numbers.take_while(|number| *number > 0), " "))
+
+    let numbers = words.iter().map(|word| u64::from_le_bytes(*word));
+    let numbers = join(numbers.take_while(|number| *number > 0), " ");
+    format!("{{{numbers}}}")
 }
 
 /// Returns a short UTF-8 value as a quoted string, without the control characters that client APIs add.
 /// Returns `None` for any other value.
 pub fn text_of(bytes: &[u8]) -> Option<String> {
     const TEXT_BYTES_MAX: usize = 80;
+
     let text = std::str::from_utf8(bytes)
         .ok()
         .filter(|text| text.len() <= TEXT_BYTES_MAX)?;
@@ -167,13 +113,16 @@ pub(crate) fn request(request: &ClientRequest, truth: &Truth) -> (MessageKind, S
             (MessageKind::Update, datatype::operation(op, context.as_ref()))
         }
     };
+
     let is_sloppy = match &request.op {
         ClientOp::Get(options) => options.sloppy,
         ClientOp::Put { options, .. } | ClientOp::Update { options, .. } => options.sloppy,
         ClientOp::Merge { .. } => true,
     };
     let mut fields = fields::request(request, truth);
-    fields.extend((!is_sloppy).then_some(Field::Strict));
+    if !is_sloppy {
+        fields.push(Field::Strict);
+    }
     (kind, text, fields)
 }
 
@@ -220,6 +169,7 @@ fn action(update: &Update, truth: &Truth) -> String {
     }
 }
 
+/// Describes an update of a record and its result, such as `merges [w3]: [w3 w7]`.
 pub(crate) fn update(update: &Update, result: &Result<Change, UpdateError>, truth: &Truth) -> String {
     let action = action(update, truth);
     match result {
@@ -290,10 +240,8 @@ pub(crate) fn input(input: &Input) -> (StepKind, String) {
         Input::Coverage(request) => (StepKind::Note, listing_request(&request.op)),
         Input::Storage(completion) => {
             let text = debug(completion);
-            (
-                StepKind::Disk,
-                text.split([' ', '{']).next().unwrap_or_default().to_owned(),
-            )
+            let variant = text.split([' ', '{']).next().unwrap_or_default();
+            (StepKind::Disk, variant.to_owned())
         }
         _ => (StepKind::Timer, "a timer fires".into()),
     }
@@ -317,6 +265,7 @@ pub(crate) fn output(output: &Output) -> Option<(StepKind, Vec<Key>, String)> {
     })
 }
 
+/// Describes a fault by its name in scenario files and all its settings except `at`.
 pub fn fault(fault: &Fault) -> String {
     let Ok(Json::Object(whole)) = serde_json::to_value(fault) else {
         return debug(fault);
@@ -324,6 +273,7 @@ pub fn fault(fault: &Fault) -> String {
     let Some((kind, fields)) = whole.iter().next() else {
         return debug(fault);
     };
+
     let settings = fields
         .as_object()
         .into_iter()
@@ -334,6 +284,7 @@ pub fn fault(fault: &Fault) -> String {
         other => format!("{name} {other}"),
     });
     let settings: Vec<String> = settings.collect();
+
     if settings.is_empty() {
         kind.clone()
     } else {
@@ -347,72 +298,6 @@ fn debug<W: std::fmt::Debug>(what: &W) -> String {
     match text.char_indices().nth(DEBUG_CHARS_MAX) {
         Some((at, _)) => format!("{}...", &text[..at]),
         None => text,
-    }
-}
-
-fn summary(message: &Message, truth: &Truth) -> (MessagePurpose, Summary) {
-    let membership = |kind, text| (MessagePurpose::Membership, (kind, Vec::new(), text));
-    match message {
-        Message::Replica(message) => (MessagePurpose::Replica, replica(message, truth)),
-        Message::Forward(message) => (MessagePurpose::Forward, forward(message, truth)),
-        Message::AntiEntropy(
-            message @ (AntiEntropyMessage::Compare { .. } | AntiEntropyMessage::Differ { .. }),
-        ) => (MessagePurpose::Trees, anti_entropy(message)),
-        Message::AntiEntropy(message) => (MessagePurpose::AntiEntropy, anti_entropy(message)),
-        Message::Reap(message) => (MessagePurpose::Reap, reap(message)),
-        Message::Dots(DotsMessage::Ask { key, .. }) => (
-            MessagePurpose::Replica,
-            (
-                MessageKind::DotsAsk,
-                vec![key.clone()],
-                "which versions do you have?".into(),
-            ),
-        ),
-        Message::Dots(DotsMessage::Reply { dots, .. }) => {
-            let list = |dots: &VersionVector| {
-                Vec::from_iter(dots.entries().iter().map(ToString::to_string)).join(" ")
-            };
-            let text = dots
-                .as_ref()
-                .map_or("unknown".into(), |dots| format!("[{}]", list(dots)));
-            (
-                MessagePurpose::Replica,
-                (MessageKind::DotsReply, Vec::new(), text),
-            )
-        }
-        Message::Link(_) => membership(MessageKind::LinkReport, "I am slow, not dead".into()),
-        Message::Report(ReportMessage::Ask { .. }) => {
-            membership(MessageKind::LeaseAsk, "who has missed a write?".into())
-        }
-        Message::Report(ReportMessage::Report { lags, .. }) => {
-            let nodes = Vec::from_iter(lags.keys().map(ToString::to_string));
-            membership(MessageKind::LeaseGrant, format!("behind: [{}]", nodes.join(", ")))
-        }
-        Message::Report(ReportMessage::Grant { .. }) => {
-            membership(MessageKind::LeaseGrant, "you have missed none".into())
-        }
-        Message::Liveness(LivenessMessage::Ping) => membership(MessageKind::Ping, String::new()),
-        Message::Liveness(LivenessMessage::Pong) => membership(MessageKind::Pong, String::new()),
-        Message::Membership(
-            MembershipMessage::Digest { digest, ready } | MembershipMessage::Greeting { digest, ready, .. },
-        ) => membership(
-            MessageKind::GossipDigest,
-            format!("{:08x}{}", digest.0 >> 96, readiness(*ready)),
-        ),
-        Message::Membership(MembershipMessage::Occupied(_)) => membership(
-            MessageKind::Occupied,
-            "peers accept another process of this node".into(),
-        ),
-        Message::Membership(MembershipMessage::State { cluster, ready }) => {
-            let ring = cluster.ring.version();
-            let members = cluster.members.len();
-            membership(
-                MessageKind::GossipState,
-                format!("{members} members, ring {ring}{}", readiness(*ready)),
-            )
-        }
-        Message::Swim(bytes) => membership(MessageKind::Swim, format!("{} bytes", bytes.len())),
-        Message::Coverage(message) => (MessagePurpose::Replica, listing_message(message)),
     }
 }
 
@@ -440,165 +325,5 @@ fn listing_response(reply: &ListingReply) -> String {
             format!("a part of {} entries{end}", entries.len())
         }
         Err(error) => error.to_string(),
-    }
-}
-
-fn listing_message(message: &ListingMessage) -> Summary {
-    match message {
-        ListingMessage::Ask { scan, .. } => (
-            MessageKind::List,
-            Vec::new(),
-            format!("{} in {} partitions", query(&scan.query), scan.partitions.len()),
-        ),
-        ListingMessage::Answer {
-            result: Ok(found), ..
-        } => (
-            MessageKind::Listed,
-            Vec::new(),
-            format!("{} entries", found.entries.len()),
-        ),
-        ListingMessage::Answer {
-            result: Err(error), ..
-        } => (MessageKind::Listed, Vec::new(), debug(error)),
-    }
-}
-
-fn readiness(ready: bool) -> &'static str {
-    if ready { "" } else { ", not serving yet" }
-}
-
-fn replica(message: &ReplicaMessage, truth: &Truth) -> Summary {
-    match message {
-        ReplicaMessage::Read { key, .. } | ReplicaMessage::ReadDigest { key, .. } => {
-            (MessageKind::Read, vec![key.clone()], String::new())
-        }
-        ReplicaMessage::ReadReply { result: Ok(held), .. } => {
-            (MessageKind::ReadReply, Vec::new(), siblings(held, truth))
-        }
-        ReplicaMessage::ReadReply {
-            result: Err(error), ..
-        } => (MessageKind::ReadReply, Vec::new(), debug(error)),
-        ReplicaMessage::DigestReply { digest, .. } => (
-            MessageKind::ReadReply,
-            Vec::new(),
-            format!("the digest {:08x}", digest.0 >> 96),
-        ),
-        ReplicaMessage::Write {
-            key,
-            siblings: state,
-            owed,
-            fence,
-            ..
-        } => {
-            let hint = owed
-                .map(|home| format!(", with a hint for {home}"))
-                .unwrap_or_default();
-            (
-                MessageKind::Write,
-                vec![key.clone()],
-                format!("{}{hint}, behind fence {fence}", siblings(state, truth)),
-            )
-        }
-        ReplicaMessage::Confirm { key, digest, .. } => (
-            MessageKind::Confirm,
-            vec![key.clone()],
-            format!("is it {:08x}?", digest.0 >> 96),
-        ),
-        ReplicaMessage::WriteReply { result: Ok(()), .. } | ReplicaMessage::Held { .. } => {
-            (MessageKind::WriteReply, Vec::new(), "held durably".into())
-        }
-        ReplicaMessage::WriteReply {
-            result: Err(error), ..
-        } => (MessageKind::WriteReply, Vec::new(), debug(error)),
-    }
-}
-
-fn forward(message: &ForwardMessage, truth: &Truth) -> Summary {
-    match message {
-        ForwardMessage::Request {
-            request,
-            key,
-            value: written,
-            ..
-        }
-        | ForwardMessage::Offer {
-            request,
-            key,
-            value: written,
-            ..
-        } => {
-            let write = truth
-                .of_request(*request)
-                .map(|write| format!("{write}: "))
-                .unwrap_or_default();
-            let written = match written {
-                WriteContent::Value(written) => value(written, truth),
-                WriteContent::Changed(mutation) => {
-                    datatype::operation(&mutation.op, mutation.context.as_ref())
-                }
-            };
-            (
-                MessageKind::Forward,
-                vec![key.clone()],
-                format!("{write}{written}"),
-            )
-        }
-        ForwardMessage::Ready { .. } => (MessageKind::ForwardReady, Vec::new(), String::new()),
-        ForwardMessage::Declined { error, .. } => {
-            (MessageKind::ForwardDeclined, Vec::new(), error.to_string())
-        }
-        ForwardMessage::Proceed { key, .. } => {
-            (MessageKind::ForwardProceed, vec![key.clone()], String::new())
-        }
-        ForwardMessage::Withdraw { .. } => (MessageKind::ForwardWithdraw, Vec::new(), String::new()),
-        ForwardMessage::Ended { .. } => (MessageKind::ForwardEnded, Vec::new(), String::new()),
-        ForwardMessage::Accepted { .. } => (MessageKind::ForwardAccepted, Vec::new(), String::new()),
-        ForwardMessage::Reply { result, .. } => {
-            (MessageKind::ForwardReply, Vec::new(), response(result, truth).1)
-        }
-    }
-}
-
-fn anti_entropy(message: &AntiEntropyMessage) -> Summary {
-    match message {
-        AntiEntropyMessage::Compare { partition, nodes, .. } => (
-            MessageKind::Compare,
-            Vec::new(),
-            format!("{} hashes of partition {}", nodes.len(), partition.0),
-        ),
-        AntiEntropyMessage::Differ { nodes, .. } => (
-            MessageKind::Differ,
-            Vec::new(),
-            format!("{} of them", nodes.len()),
-        ),
-        AntiEntropyMessage::Keys {
-            partition,
-            keys,
-            leaves,
-            ..
-        } => {
-            let text = format!("{} leaves of partition {}", leaves.len(), partition.0);
-            (
-                MessageKind::Keys,
-                keys.iter().map(|(key, _)| key.clone()).collect(),
-                text,
-            )
-        }
-        AntiEntropyMessage::KeysDiffer { keys, .. } => (MessageKind::KeysDiffer, keys.clone(), String::new()),
-    }
-}
-
-fn reap(message: &ReapMessage) -> Summary {
-    let names = |keys: &[(Key, Digest)]| keys.iter().map(|(key, _)| key.clone()).collect();
-    match message {
-        ReapMessage::Ask { keys, fence, .. } => {
-            (MessageKind::ReapAsk, names(keys), format!("behind fence {fence}"))
-        }
-        ReapMessage::Agree { keys, fence, .. } => (
-            MessageKind::ReapAgree,
-            keys.clone(),
-            format!("behind fence {fence}"),
-        ),
-        ReapMessage::Drop { keys } => (MessageKind::ReapDrop, names(keys), String::new()),
     }
 }

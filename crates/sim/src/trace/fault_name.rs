@@ -5,19 +5,6 @@ use crate::util::words::{counted, join};
 
 /// Returns a short clause, such as `n2 crashes`.
 pub fn fault_name(fault: &Fault) -> String {
-    let names = |nodes: &[u32]| match nodes {
-        [] => String::new(),
-        [only] => format!("n{only}"),
-        [others @ .., last] => format!("n{} and n{last}", join(others, ", n")),
-    };
-    let some = |nodes: &[u32]| {
-        if nodes.is_empty() {
-            "every node".into()
-        } else {
-            names(nodes)
-        }
-    };
-    let are = |nodes: &[u32]| format!("{} {}", names(nodes), if nodes.len() == 1 { "is" } else { "are" });
     let node = names(&fault.nodes());
     match fault {
         Fault::Crash { .. } => format!("{node} crashes"),
@@ -31,14 +18,12 @@ pub fn fault_name(fault: &Fault) -> String {
         Fault::Partition { side, .. } if side.len() > 2 => {
             format!("the network splits {} from the rest", names(side))
         }
-        Fault::Partition { side, .. } => format!("{} cut off", are(side)),
-        Fault::Flapping { side, .. } => format!("{} cut off repeatedly", are(side)),
+        Fault::Partition { side, .. } => format!("{} cut off", names_with_verb(side)),
+        Fault::Flapping { side, .. } => format!("{} cut off repeatedly", names_with_verb(side)),
         Fault::OneWay { from, to, .. } => format!("{} cannot reach {}", names(from), names(to)),
         Fault::PartialPartition { pairs, .. } => {
-            format!(
-                "{} is cut",
-                join(pairs.iter().map(|[one, other]| format!("n{one}-n{other}")), ", ")
-            )
+            let links = join(pairs.iter().map(|[one, other]| format!("n{one}-n{other}")), ", ");
+            format!("{links} is cut")
         }
         Fault::DropAcks { from, to, .. } => format!("replies from {} to {} are lost", names(from), names(to)),
         Fault::SlowNode { .. } => format!("the links of {node} are slow"),
@@ -60,15 +45,9 @@ pub fn fault_name(fault: &Fault) -> String {
         Fault::DiskFull { .. } => format!("the disk of {node} is full"),
         Fault::DiskStall { .. } => format!("the disk of {node} hangs"),
         Fault::ClockJump { by_ms, .. } => {
-            let by = match by_ms.unsigned_abs() {
-                ms @ ..2_000 => format!("{ms} ms"),
-                ms @ ..200_000 => format!("{} s", (ms + 500) / 1_000),
-                ms => format!("{} min", (ms + 30_000) / 60_000),
-            };
-            format!(
-                "{node}'s clock jumps {by} {}",
-                if *by_ms < 0 { "back" } else { "ahead" }
-            )
+            let by = rounded_duration(by_ms.unsigned_abs());
+            let direction = if *by_ms < 0 { "back" } else { "ahead" };
+            format!("{node}'s clock jumps {by} {direction}")
         }
         Fault::Join { .. } => format!("{node} joins"),
         Fault::Leave { .. } => format!("{node} leaves"),
@@ -84,9 +63,41 @@ pub fn fault_name(fault: &Fault) -> String {
         Fault::Cancel { .. } => "a change is cancelled".into(),
         Fault::PowerCut { .. } => "all nodes crash".into(),
         Fault::RestoreCluster { .. } => "the cluster is restored".into(),
-        Fault::CopyStopped { nodes, .. } => format!("the disk of {} is copied", some(nodes)),
-        Fault::RollBack { nodes, .. } => format!("the disk of {} is rolled back", some(nodes)),
+        Fault::CopyStopped { nodes, .. } => format!("the disk of {} is copied", names_or_all(nodes)),
+        Fault::RollBack { nodes, .. } => format!("the disk of {} is rolled back", names_or_all(nodes)),
         Fault::After { then, .. } => format!("after an event, {}", join(then.iter().map(fault_name), ", ")),
+    }
+}
+
+/// Lists nodes, as in `n1, n2 and n3`.
+fn names(nodes: &[u32]) -> String {
+    match nodes {
+        [] => String::new(),
+        [only] => format!("n{only}"),
+        [others @ .., last] => format!("n{} and n{last}", join(others, ", n")),
+    }
+}
+
+/// Like [`names`], for faults in which an empty list means all nodes.
+fn names_or_all(nodes: &[u32]) -> String {
+    if nodes.is_empty() {
+        "every node".into()
+    } else {
+        names(nodes)
+    }
+}
+
+/// Returns `n1 is` or `n1 and n2 are`.
+fn names_with_verb(nodes: &[u32]) -> String {
+    let verb = if nodes.len() == 1 { "is" } else { "are" };
+    format!("{} {verb}", names(nodes))
+}
+
+fn rounded_duration(ms: u64) -> String {
+    match ms {
+        ..2_000 => format!("{ms} ms"),
+        2_000..200_000 => format!("{} s", (ms + 500) / 1_000),
+        _ => format!("{} min", (ms + 30_000) / 60_000),
     }
 }
 

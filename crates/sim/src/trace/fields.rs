@@ -25,6 +25,7 @@ use crate::world::network::message_role::{Role, classify};
 
 pub(crate) type Fields = Vec<Field>;
 
+/// One fact about a step or a message.
 #[derive(Clone, Debug)]
 pub(crate) enum Field {
     /// The write that a request or an update makes.
@@ -136,16 +137,17 @@ pub(crate) fn message(message: &Message, truth: &Truth) -> Fields {
         }) => {
             let mut fields = state(siblings, truth);
             fields.push(Field::Fence(*fence));
-            fields.extend(owed.map(Field::HintFor));
+            if let Some(home) = owed {
+                fields.push(Field::HintFor(*home));
+            }
             fields
         }
         Message::Forward(
             ForwardMessage::Request { request, value, .. } | ForwardMessage::Offer { request, value, .. },
-        ) => Fields::from_iter(
-            truth
-                .of_request(truth.own_request_of(*request, value))
-                .map(Field::Write),
-        ),
+        ) => {
+            let write = truth.of_request(truth.own_request_of(*request, value));
+            Fields::from_iter(write.map(Field::Write))
+        }
         Message::Forward(ForwardMessage::Declined { error, .. }) => vec![Error::Client(error.clone()).into()],
         Message::Forward(ForwardMessage::Reply { result, .. }) => response(result, truth),
         Message::AntiEntropy(AntiEntropyMessage::Compare { partition, nodes, .. }) => {
@@ -162,6 +164,7 @@ pub(crate) fn message(message: &Message, truth: &Truth) -> Fields {
         }
         _ => Fields::new(),
     };
+
     if let Role::Request(op, _) | Role::PartialReply(op) | Role::FinalReply(op) = classify(message).1 {
         fields.push(Field::Op(op));
     }
@@ -177,7 +180,9 @@ pub(crate) fn response(result: &Result<Answer, ClientError>, truth: &Truth) -> F
         Ok(answer) => {
             let mut fields = state(&answer.siblings, truth);
             fields.push(Field::By(answer.by.clone()));
-            fields.extend(answer.dot.map(|dot| Field::Dot(Box::new(dot))));
+            if let Some(dot) = answer.dot {
+                fields.push(Field::Dot(Box::new(dot)));
+            }
             fields
         }
         Err(error) => vec![Error::Client(error.clone()).into()],
@@ -199,19 +204,23 @@ pub(crate) fn update(update: &Update, result: &Result<Change, UpdateError>, trut
         Update::Settle { .. } => UpdateKind::DeleteHint,
         Update::Salvage { .. } => UpdateKind::Mend,
     };
+
     let mut fields = vec![Field::Update(kind)];
-    fields.extend(
-        update
-            .write()
-            .and_then(|write| truth.of_request(write.request))
-            .map(Field::Write),
-    );
+    if let Some(write) = update.write()
+        && let Some(id) = truth.of_request(write.request)
+    {
+        fields.push(Field::Write(id));
+    }
+
     match result {
         Ok(change) => {
             fields.extend(state(&change.siblings, truth));
-            fields.extend(change.dot.map(|dot| Field::Dot(Box::new(dot))));
-            fields
-                .extend((!change.newly_owed.is_empty()).then(|| Field::NewHints(change.newly_owed.to_vec())));
+            if let Some(dot) = change.dot {
+                fields.push(Field::Dot(Box::new(dot)));
+            }
+            if !change.newly_owed.is_empty() {
+                fields.push(Field::NewHints(change.newly_owed.to_vec()));
+            }
         }
         Err(error) => fields.push(Error::Update(error.clone()).into()),
     }
@@ -228,13 +237,10 @@ pub(crate) fn input(input: &Input) -> Fields {
 pub(crate) fn output(output: &Output) -> Fields {
     match output {
         Output::Event(event) => vec![Field::Event(Box::new(event.clone()))],
-        Output::AdminReply(reply) => Fields::from_iter(
-            reply
-                .result
-                .as_ref()
-                .err()
-                .map(|error| Field::Refusal(Box::new(error.clone()))),
-        ),
+        Output::AdminReply(reply) => match &reply.result {
+            Ok(_) => Fields::new(),
+            Err(error) => vec![Field::Refusal(Box::new(error.clone()))],
+        },
         _ => Fields::new(),
     }
 }

@@ -73,12 +73,19 @@ impl TraceWriter {
 
     /// Writes the next part of the recording.
     pub fn write(&mut self, part: &Recording, out: &mut dyn Write) -> io::Result<()> {
-        let is_first = !std::mem::replace(&mut self.has_begun, true);
+        let is_first = !self.has_begun;
+        let steps_before = self.steps;
+        self.has_begun = true;
         self.steps += part.steps();
+
         match self.format {
-            Format::JsonLines => jsonl::write(part, self.steps - part.steps(), out),
-            Format::Chrome if is_first => chrome::begin(part, out).and_then(|()| chrome::write(part, out)),
-            Format::Chrome => chrome::write(part, out),
+            Format::JsonLines => jsonl::write(part, steps_before, out),
+            Format::Chrome => {
+                if is_first {
+                    chrome::begin(part, out)?;
+                }
+                chrome::write(part, out)
+            }
             Format::Shiviz => shiviz::write(part, &mut self.clocks, out),
         }
     }
@@ -110,6 +117,7 @@ pub struct UnknownFormat;
 
 impl FromStr for Format {
     type Err = UnknownFormat;
+
     fn from_str(name: &str) -> Result<Self, UnknownFormat> {
         Self::ALL
             .into_iter()

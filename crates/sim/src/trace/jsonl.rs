@@ -41,7 +41,7 @@ struct Line<'a> {
     fields: BTreeMap<&'static str, serde_json::Value>,
 }
 
-/// `steps_before` is the number of steps in the earlier parts.
+/// Writes one part of a recording. `steps_before` is the number of steps in the earlier parts.
 pub(super) fn write(recording: &Recording, steps_before: usize, out: &mut dyn Write) -> io::Result<()> {
     for (number, step) in (steps_before..).zip(&recording.steps) {
         serde_json::to_writer(&mut *out, &line(recording, number, step))?;
@@ -51,17 +51,20 @@ pub(super) fn write(recording: &Recording, steps_before: usize, out: &mut dyn Wr
 }
 
 fn line<'a>(recording: &'a Recording, number: usize, step: &'a Step) -> Line<'a> {
-    let message = step.message.map(|index| (index, &recording.messages[index]));
-    let is_lost = |outcome| step.what == StepKind::Send && outcome == MessageOutcome::Lost;
+    let message = step.message.map(|index| &recording.messages[index]);
+    let is_lost =
+        step.what == StepKind::Send && message.is_some_and(|message| message.outcome == MessageOutcome::Lost);
+
+    // A line has `key` or `keys`, but never both.
     let mut keys: Vec<String> = step.keys.iter().map(ToString::to_string).collect();
+    let key = if keys.len() == 1 { keys.pop() } else { None };
+
     let mut fields = BTreeMap::new();
-    for field in step
-        .fields
-        .iter()
-        .chain(message.iter().flat_map(|(_, message)| &message.fields))
-    {
+    let message_fields = message.iter().flat_map(|message| &message.fields);
+    for field in step.fields.iter().chain(message_fields) {
         field.add_to_json(&mut fields);
     }
+
     Line {
         fields,
         time_ns: step.at_ns,
@@ -69,12 +72,12 @@ fn line<'a>(recording: &'a Recording, number: usize, step: &'a Step) -> Line<'a>
         node: recording.lane_name(step.lane),
         kind: step.what.name(),
         message: step.message.map(|index| recording.message_number(index)),
-        from: message.map(|(_, message_trace)| recording.lane_name(message_trace.from)),
-        to: message.map(|(_, message_trace)| recording.lane_name(message_trace.to)),
-        says: message.map(|(_, message_trace)| message_trace.kind.name()),
-        lost: message.and_then(|(_, message_trace)| is_lost(message_trace.outcome).then_some(true)),
+        from: message.map(|message| recording.lane_name(message.from)),
+        to: message.map(|message| recording.lane_name(message.to)),
+        says: message.map(|message| message.kind.name()),
+        lost: is_lost.then_some(true),
         request: step.request.map(request_name),
-        key: if keys.len() == 1 { keys.pop() } else { None },
+        key,
         keys,
         text: recording.text(step),
         siblings: step.held.map(|held| held.siblings),

@@ -3,19 +3,17 @@
 //! The network between the nodes is not recorded, so sent and received messages are matched by their
 //! contents. The nodes' clocks are then adjusted so that no message is received before it was sent.
 
-use std::collections::{BTreeMap, BTreeSet, VecDeque};
-use std::hash::Hash;
+mod matching;
+
+use std::collections::{BTreeMap, BTreeSet};
 use std::ops::Range;
 
-use cartwheel_core::canonical::CanonicalBytes;
 use cartwheel_core::id::{CallId, NodeId, RequestId};
-use cartwheel_core::internal::{
-    Input, Message, Output, StorageCompletion, StorageOp, StorageRequest, Update,
-};
+use cartwheel_core::internal::{Input, Output, StorageCompletion, StorageOp, StorageRequest, Update};
 use cartwheel_core::storage::Ticket;
 use cartwheel_core::{ClientReply, ClientRequest, Key};
-use xxhash_rust::xxh3::xxh3_64;
 
+use self::matching::{ClockOffsets, Observed};
 use super::describe::{self, Operations};
 use super::fields;
 use super::recording::{
@@ -37,6 +35,12 @@ pub struct TraceFilter {
     pub steps_max: usize,
 }
 
+impl TraceFilter {
+    fn covers(&self, at_ns: u64) -> bool {
+        (self.from_ns..=self.until_ns).contains(&at_ns)
+    }
+}
+
 /// Collects the recorded inputs and outputs of real nodes, one node at a time. Each node's times are on its
 /// own clock.
 ///
@@ -51,10 +55,10 @@ pub struct TraceMerger {
     filter: TraceFilter,
     truth: Truth,
     steps: Vec<Step>,
-    /// The sent messages, each with its [`fingerprint`], or with 0 if it is between a client and a node.
-    sent: Vec<(u64, MessageTrace)>,
-    /// The messages that nodes received from peers, each with its [`fingerprint`].
-    received: Vec<(u64, MessageTrace)>,
+    /// The messages that nodes sent to peers, and all those between a client and a node.
+    sent: Vec<Observed>,
+    /// The messages that nodes received from peers.
+    received: Vec<Observed>,
     requests: Vec<RequestTrace>,
     /// Each node's client requests in progress, as indexes into `requests`.
     calls: BTreeMap<(u32, CallId), usize>,
@@ -66,10 +70,17 @@ pub struct TraceMerger {
     unrecorded: Vec<(u32, Range<u64>)>,
     /// The time of the last known step of each node.
     last_ns: BTreeMap<u32, u64>,
-    /// The hint counts that nodes reported: time, node and number of keys.
-    hints: Vec<(u64, u32, u32)>,
+    hints: Vec<HintCount>,
     /// The time of each update, and the number of siblings after it.
     siblings: Vec<(u64, u32)>,
+}
+
+/// The number of hints that a node reported. Ordered by time first.
+#[derive(Debug, PartialEq, Eq, PartialOrd, Ord)]
+struct HintCount {
+    at_ns: u64,
+    node: u32,
+    hints: u32,
 }
 
 /// The result of [`TraceMerger::finish`].
@@ -125,7 +136,7 @@ impl TraceMerger {
     fn is_shown(&self, at_ns: u64, keys: &[Key]) -> bool {
         let has_selected_key =
             self.filter.keys.is_empty() || keys.iter().any(|key| self.filter.keys.contains(key));
-        (self.filter.from_ns..=self.filter.until_ns).contains(&at_ns) && has_selected_key
+        self.filter.covers(at_ns) && has_selected_key
     }
 
     fn add_step(&mut self, at_ns: u64, node: u32, what: StepKind, keys: Vec<Key>, text: String) {
@@ -146,9 +157,12 @@ impl TraceMerger {
                 until_ns: Some(at_ns),
             });
         }
+
+        // The requests and updates of the previous process will never complete.
         self.calls.retain(|(of, _), _| *of != node);
         self.updates.retain(|(of, _), _| *of != node);
-        if (self.filter.from_ns..=self.filter.until_ns).contains(&at_ns) {
+
+        if self.filter.covers(at_ns) {
             self.add_step(at_ns, node, StepKind::Up, Vec::new(), text);
         }
     }
@@ -157,7 +171,7 @@ impl TraceMerger {
     pub fn add_end(&mut self, at_ns: u64, node: NodeId, text: String) {
         let Some(node) = self.node_index(node) else { return };
         self.last_ns.insert(node, at_ns);
-        if (self.filter.from_ns..=self.filter.until_ns).contains(&at_ns) {
+        if self.filter.covers(at_ns) {
             self.add_step(at_ns, node, StepKind::Down, Vec::new(), text);
         }
     }
@@ -165,7 +179,7 @@ impl TraceMerger {
     /// Adds the number of hints that `node` reported at `at_ns`.
     pub fn add_hints(&mut self, at_ns: u64, node: NodeId, hints: u32) {
         let Some(node) = self.node_index(node) else { return };
-        self.hints.push((at_ns, node, hints));
+        self.hints.push(HintCount { at_ns, node, hints });
     }
 
     /// Adds an input of `node`. `at_ns` is on that node's clock.
@@ -173,13 +187,15 @@ impl TraceMerger {
     pub fn push_input(&mut self, at_ns: u64, node: NodeId, input: &Input) {
         let Some(node) = self.node_index(node) else { return };
         self.last_ns.insert(node, at_ns);
+
         match input {
             Input::Peer { from, message } => {
                 let from = self.peer_index(*from);
                 let mut trace = self.ops.trace(message, &self.truth, from, node, at_ns);
                 if self.is_shown(at_ns, &trace.keys) {
                     trace.outcome = MessageOutcome::Heard(at_ns);
-                    self.received.push((fingerprint(from, node, message), trace));
+                    self.received
+                        .push(Observed::between_peers(from, node, message, trace));
                 }
             }
             Input::Clock(_) => {}
@@ -203,7 +219,7 @@ impl TraceMerger {
                 let to = self.peer_index(*to);
                 let trace = self.ops.trace(message, &self.truth, node, to, at_ns);
                 if self.is_shown(at_ns, &trace.keys) {
-                    self.sent.push((fingerprint(node, to, message), trace));
+                    self.sent.push(Observed::between_peers(node, to, message, trace));
                 }
             }
             Output::Reply(reply) => self.add_response(at_ns, node, reply),
@@ -242,9 +258,11 @@ impl TraceMerger {
         text: String,
         request: Option<(u64, bool)>,
     ) {
-        let Some(node) = self.node_index(node).filter(|_| self.is_shown(at_ns, keys)) else {
+        let Some(node) = self.node_index(node) else { return };
+        if !self.is_shown(at_ns, keys) {
             return;
-        };
+        }
+
         if let (Some((began_ns, succeeded)), [key]) = (request, keys) {
             let mut trace = RequestTrace {
                 request: RequestId(self.requests.len() as u128),
@@ -258,6 +276,7 @@ impl TraceMerger {
             trace.end_attempt(at_ns, succeeded, text.clone());
             self.requests.push(trace);
         }
+
         let lane = if request.is_some() {
             Lane::Client(node)
         } else {
@@ -273,8 +292,8 @@ impl TraceMerger {
     /// Adds a period in which `node` recorded no messages, so that those sent to it do not count as lost.
     #[doc(hidden)]
     pub fn add_unrecorded(&mut self, node: NodeId, period_ns: Range<u64>) {
-        self.unrecorded
-            .extend(self.node_index(node).map(|node| (node, period_ns)));
+        let Some(node) = self.node_index(node) else { return };
+        self.unrecorded.push((node, period_ns));
     }
 
     fn add_completion(&mut self, at: u64, node: u32, completion: &StorageCompletion) {
@@ -288,6 +307,7 @@ impl TraceMerger {
         if !self.is_shown(at, &keys) {
             return;
         }
+
         let (text, held) = match result {
             Ok(result) => {
                 let siblings = result
@@ -299,6 +319,7 @@ impl TraceMerger {
             }
             Err(error) => (format!("the disk fails: {error:?}"), None),
         };
+
         let request = update.write().map(|write| write.request);
         let fields = result
             .as_ref()
@@ -320,14 +341,16 @@ impl TraceMerger {
         if !self.is_shown(at, std::slice::from_ref(&request.key)) {
             return;
         }
+
         let mut trace = RequestTrace::new(request, node, at);
         trace.begin_attempt(node, at);
         self.calls.insert((node, request.call), self.requests.len());
+
         // The message counts as sent and received at the same time, so it needs no fingerprint for matching.
         let lanes = (Lane::Client(node), Lane::Node(node));
         let text = describe::request(request, &self.truth);
-        self.sent
-            .push((0, trace.message(at, lanes, text, MessageOutcome::Heard(at))));
+        let message = trace.message(at, lanes, text, MessageOutcome::Heard(at));
+        self.sent.push(Observed::without_counterpart(message));
         self.requests.push(trace);
     }
 
@@ -335,257 +358,133 @@ impl TraceMerger {
         let Some(index) = self.calls.remove(&(node, reply.call)) else {
             return;
         };
-        let outcome = reply
-            .result
-            .as_ref()
-            .map_or_else(ToString::to_string, |_| "ok".into());
+
+        let outcome = match &reply.result {
+            Ok(_) => "ok".into(),
+            Err(error) => error.to_string(),
+        };
         self.requests[index].end_attempt(at, reply.result.is_ok(), outcome);
+
         let lanes = (Lane::Node(node), Lane::Client(node));
         let text = describe::response(&reply.result, &self.truth);
-        self.sent.push((
-            0,
-            self.requests[index].message(at, lanes, text, MessageOutcome::Heard(at)),
-        ));
+        let message = self.requests[index].message(at, lanes, text, MessageOutcome::Heard(at));
+        self.sent.push(Observed::without_counterpart(message));
     }
 
     /// Matches the messages, corrects the clocks, and returns the combined recording.
     pub fn finish(mut self) -> MergedTrace {
         let pairs = self.unique_pairs();
-        let (offsets_ns, is_contradictory) = self.offsets(&pairs);
+        let offsets = self.clock_offsets(&pairs);
         self.match_messages(&pairs);
-        let shift = |lane: Lane| match lane {
-            Lane::Node(node) | Lane::Client(node) => offsets_ns.get(node as usize).copied().unwrap_or(0),
-            Lane::World => 0,
-        };
-        let shifted = |(fingerprint, mut message): (u64, MessageTrace)| {
-            message.sent_ns += shift(message.from);
-            if let MessageOutcome::Heard(at) = &mut message.outcome {
-                *at += shift(message.to);
-                // The time at which this message was sent is not known.
-                message.sent_ns = if fingerprint == 0 { *at } else { message.sent_ns };
-            }
-            message
-        };
-        let mut messages: Vec<MessageTrace> = self.sent.into_iter().map(shifted).collect();
-        messages.sort_by_key(|message| message.sent_ns);
-        let mut steps = self.steps;
-        steps.iter_mut().for_each(|step| step.at_ns += shift(step.lane));
-        for (index, message) in messages.iter().enumerate() {
-            steps.push(message.step(index, message.sent_ns, message.from, StepKind::Send));
-            if let MessageOutcome::Heard(at) = message.outcome {
-                steps.push(message.step(index, at, message.to, StepKind::Receive));
-            }
-        }
-        // A node receives a message before it acts on it, even if both have the same time.
-        steps.sort_by_key(|step| (step.at_ns, step.what != StepKind::Receive));
-        let left_out = steps.len().saturating_sub(self.filter.steps_max);
-        steps.drain(..left_out);
-        let end_ns = steps.last().map_or(0, |step| step.at_ns);
-        let at_of = |node: u32, at: u64| at + shift(Lane::Node(node));
+        self.mark_lost_messages();
+        self.correct_times(&offsets);
+
         for trace in &mut self.requests {
             // The node may have responded after its recording ended, or the response cannot be reconstructed
             // because the inputs were only read.
             if trace.ended_ns().is_none() {
                 trace.attempts.clear();
             }
-            trace.began_ns = at_of(trace.client, trace.began_ns);
-            for attempt in &mut trace.attempts {
-                attempt.ended_ns = attempt.ended_ns.map(|at| at_of(trace.client, at));
+        }
+
+        let names = self.lane_names();
+        let mut messages: Vec<MessageTrace> = self.sent.into_iter().map(|sent| sent.trace).collect();
+        messages.sort_by_key(|message| message.sent_ns);
+        let mut steps = self.steps;
+        for (index, message) in messages.iter().enumerate() {
+            steps.push(message.step(index, message.sent_ns, message.from, StepKind::Send));
+            if let MessageOutcome::Heard(at) = message.outcome {
+                steps.push(message.step(index, at, message.to, StepKind::Receive));
             }
         }
-        let downs = self.downs.into_iter().map(|down| Downtime {
-            from_ns: at_of(down.node, down.from_ns),
-            until_ns: down.until_ns.map(|at| at_of(down.node, at)),
-            ..down
-        });
+
+        // A node receives a message before it acts on it, even if both have the same time.
+        steps.sort_by_key(|step| (step.at_ns, step.what != StepKind::Receive));
+        let left_out = steps.len().saturating_sub(self.filter.steps_max);
+        steps.drain(..left_out);
         let begin_ns = steps.first().map_or(0, |step| step.at_ns);
-        let mut lanes: Vec<(u32, NodeId)> = self.nodes.iter().map(|(node, lane)| (*lane, *node)).collect();
-        lanes.sort_unstable();
-        let name =
-            |(_, node): (u32, NodeId)| self.names.get(&node).cloned().unwrap_or_else(|| node.to_string());
+        let end_ns = steps.last().map_or(0, |step| step.at_ns);
+
         let mut recording = Recording {
-            nodes: lanes.len() as u32,
+            nodes: self.nodes.len() as u32,
             clients: self.recorded,
-            names: lanes.into_iter().map(name).collect(),
+            names,
             steps,
             messages,
             requests: self.requests,
-            downs: downs.collect(),
-            samples: samples(self.hints, self.siblings, &offsets_ns),
+            downs: self.downs,
+            samples: samples(self.hints, self.siblings, self.nodes.len()),
             begin_ns,
             end_ns,
             ..Recording::default()
         };
         keep_since(&mut recording, begin_ns);
         name_nodes(&mut recording, &self.names);
+
         MergedTrace {
             recording,
-            offsets_ns,
-            is_contradictory,
+            offsets_ns: offsets.by_node_ns,
+            is_contradictory: offsets.is_contradictory,
             left_out: left_out as u64,
         }
     }
 
-    /// Returns the pairs of sent and received messages, by index, whose fingerprint was sent and received
-    /// only once.
-    fn unique_pairs(&self) -> Vec<(usize, usize)> {
-        let once = |list: &[(u64, MessageTrace)]| {
-            let mut indexes: BTreeMap<u64, Option<usize>> = BTreeMap::new();
-            for (index, (fingerprint, _)) in list.iter().enumerate().filter(|(_, entry)| entry.0 != 0) {
-                indexes
-                    .entry(*fingerprint)
-                    .and_modify(|index| *index = None)
-                    .or_insert(Some(index));
-            }
-            indexes
-        };
-        let sent = once(&self.sent);
-        let received = once(&self.received);
-        let pair = |(fingerprint, sent): (u64, Option<usize>)| Some((sent?, (*received.get(&fingerprint)?)?));
-        sent.into_iter().filter_map(pair).collect()
-    }
-
-    /// Returns the smallest clock corrections with which no message is received before it was sent. If there
-    /// is no solution, returns all zeros and `true`.
-    fn offsets(&self, pairs: &[(usize, usize)]) -> (Vec<u64>, bool) {
-        // Find the shortest transit time between each pair of nodes, according to their clocks. It can be
-        // negative.
-        let mut shortest: BTreeMap<(u32, u32), i128> = BTreeMap::new();
-        for &(sent, received) in pairs {
-            let (message, MessageOutcome::Heard(at)) =
-                (&self.sent[sent].1, self.received[received].1.outcome)
-            else {
-                continue;
-            };
-            let Lane::Node(from) = message.from else { continue };
-            let Lane::Node(to) = message.to else { continue };
-            let took = i128::from(at) - i128::from(message.sent_ns);
-            shortest
-                .entry((from, to))
-                .and_modify(|shortest| *shortest = took.min(*shortest))
-                .or_insert(took);
-        }
-        let mut offsets = vec![0_i128; self.nodes.len()];
-        for _ in 0..=self.nodes.len() {
-            let mut is_solved = true;
-            for (&(from, to), &took) in &shortest {
-                let earliest = offsets[from as usize] - took;
-                if offsets[to as usize] < earliest {
-                    offsets[to as usize] = earliest;
-                    is_solved = false;
-                }
-            }
-            if is_solved {
-                let offsets = offsets
-                    .into_iter()
-                    .map(|offset| u64::try_from(offset).unwrap_or(0))
-                    .collect();
-                return (offsets, false);
-            }
-        }
-        (vec![0; self.nodes.len()], true)
-    }
-
-    /// Sets the arrival time of each sent message.
-    ///
-    /// If several sent messages have the same fingerprint, a received message is matched with the last one
-    /// sent before it. A received message without a match is added as if it had been sent when it arrived.
-    fn match_messages(&mut self, pairs: &[(usize, usize)]) {
-        let matched: BTreeSet<usize> = pairs.iter().map(|(_, received)| *received).collect();
-        for &(sent, received) in pairs {
-            self.sent[sent].1.outcome = self.received[received].1.outcome;
-        }
-        let mut open: BTreeMap<u64, VecDeque<usize>> = BTreeMap::new();
-        let mut in_order: Vec<usize> = (0..self.sent.len()).collect();
-        in_order.sort_by_key(|index| self.sent[*index].1.sent_ns);
-        for index in in_order {
-            let (fingerprint, message) = &self.sent[index];
-            if *fingerprint != 0 && matches!(message.outcome, MessageOutcome::UnderWay(_)) {
-                open.entry(*fingerprint).or_default().push_back(index);
-            }
-        }
-        let received = std::mem::take(&mut self.received);
-        for (index, (fingerprint, message)) in received.into_iter().enumerate() {
-            let MessageOutcome::Heard(at) = message.outcome else {
-                continue;
-            };
-            if matched.contains(&index) {
-                continue;
-            }
-            let waiting = open.entry(fingerprint).or_default();
-            let mut found = None;
-            while waiting
-                .front()
-                .is_some_and(|sent| self.sent[*sent].1.sent_ns <= at)
-            {
-                found = waiting.pop_front();
-            }
-            match found {
-                Some(sent) => self.sent[sent].1.outcome = MessageOutcome::Heard(at),
-                None => {
-                    let text = mark(&message.text, "when it was sent is not known");
-                    self.sent.push((0, MessageTrace { text, ..message }));
+    /// Moves the collected times from each node's own clock to the common one.
+    fn correct_times(&mut self, offsets: &ClockOffsets) {
+        for Observed { fingerprint, trace } in &mut self.sent {
+            trace.sent_ns += offsets.of(trace.from);
+            if let MessageOutcome::Heard(at) = &mut trace.outcome {
+                *at += offsets.of(trace.to);
+                // Only one end has recorded this message, so its transit time is not known.
+                if fingerprint.is_none() {
+                    trace.sent_ns = *at;
                 }
             }
         }
-        self.mark_lost_messages();
-    }
 
-    /// Marks a message as lost if it did not arrive although its receiver's recording continues for more than
-    /// a second after it was sent.
-    fn mark_lost_messages(&mut self) {
-        for (_, message) in &mut self.sent {
-            let Lane::Node(to) = message.to else {
-                continue;
-            };
-            let MessageOutcome::UnderWay(_) = message.outcome else {
-                continue;
-            };
-            let is_unrecorded = self
-                .unrecorded
-                .iter()
-                .any(|(node, period)| *node == to && period.contains(&message.sent_ns));
-            if to >= self.recorded || is_unrecorded {
-                message.text = mark(&message.text, "whether it arrived is not known");
-            } else if self
-                .last_ns
-                .get(&to)
-                .is_some_and(|last| *last > message.sent_ns + 1_000_000_000)
-            {
-                message.outcome = MessageOutcome::Lost;
+        for trace in &mut self.requests {
+            let offset_ns = offsets.of(Lane::Client(trace.client));
+            trace.began_ns += offset_ns;
+            for attempt in &mut trace.attempts {
+                attempt.ended_ns = attempt.ended_ns.map(|at| at + offset_ns);
             }
         }
+
+        for step in &mut self.steps {
+            step.at_ns += offsets.of(step.lane);
+        }
+        for down in &mut self.downs {
+            let offset_ns = offsets.of(Lane::Node(down.node));
+            down.from_ns += offset_ns;
+            down.until_ns = down.until_ns.map(|at| at + offset_ns);
+        }
+        for count in &mut self.hints {
+            count.at_ns += offsets.of(Lane::Node(count.node));
+        }
     }
-}
 
-fn mark(text: &str, mark: &str) -> String {
-    format!("{text} ({mark})").trim_start().to_owned()
-}
-
-/// Returns a hash of the sender, the receiver and the contents of a message. It is never 0.
-fn fingerprint(from: u32, to: u32, message: &Message) -> u64 {
-    let mut bytes = CanonicalBytes::default();
-    (from, to, message).hash(&mut bytes);
-    xxh3_64(bytes.as_slice()).max(1)
+    /// Returns the names of all nodes, in lane order.
+    fn lane_names(&self) -> Vec<String> {
+        let mut lanes: Vec<(u32, NodeId)> = self.nodes.iter().map(|(node, lane)| (*lane, *node)).collect();
+        lanes.sort_unstable();
+        lanes
+            .iter()
+            .map(|(_, node)| self.names.get(node).cloned().unwrap_or_else(|| node.to_string()))
+            .collect()
+    }
 }
 
 /// Returns a sample for each time at which a node reported its hints, with the last known counts of all
 /// nodes.
-fn samples(
-    mut hints: Vec<(u64, u32, u32)>,
-    mut siblings: Vec<(u64, u32)>,
-    offsets_ns: &[u64],
-) -> Vec<Sample> {
-    hints
-        .iter_mut()
-        .for_each(|(at, node, _)| *at += offsets_ns[*node as usize]);
-    hints.sort_unstable();
+fn samples(mut counts: Vec<HintCount>, mut siblings: Vec<(u64, u32)>, nodes: usize) -> Vec<Sample> {
+    counts.sort_unstable();
     siblings.sort_unstable();
+
     let mut siblings = siblings.into_iter().peekable();
-    let mut hints_by_node = vec![0; offsets_ns.len()];
+    let mut hints_by_node = vec![0; nodes];
     let mut samples = Vec::new();
-    for (at_ns, node, count) in hints {
-        hints_by_node[node as usize] = count;
+    for HintCount { at_ns, node, hints } in counts {
+        hints_by_node[node as usize] = hints;
         let mut siblings_max = 0;
         while let Some((_, count)) = siblings.next_if(|(at, _)| *at <= at_ns) {
             siblings_max = siblings_max.max(count);
@@ -602,15 +501,17 @@ fn samples(
 /// Removes everything that ended before `begin_ns`, and the messages without any remaining steps.
 fn keep_since(recording: &mut Recording, begin_ns: u64) {
     let used: BTreeSet<usize> = recording.steps.iter().filter_map(|step| step.message).collect();
-    let places: BTreeMap<usize, usize> = used.iter().copied().zip(0..).collect();
-    let mut next = 0;
-    recording.messages.retain(|_| {
-        next += 1;
-        used.contains(&(next - 1))
-    });
+    let new_indexes: BTreeMap<usize, usize> = used.iter().copied().zip(0..).collect();
+    recording.messages = std::mem::take(&mut recording.messages)
+        .into_iter()
+        .enumerate()
+        .filter(|(index, _)| used.contains(index))
+        .map(|(_, message)| message)
+        .collect();
     for step in &mut recording.steps {
-        step.message = step.message.and_then(|message| places.get(&message).copied());
+        step.message = step.message.map(|index| new_indexes[&index]);
     }
+
     recording
         .requests
         .retain(|trace| trace.ended_ns().unwrap_or(trace.began_ns) >= begin_ns);
@@ -620,28 +521,28 @@ fn keep_since(recording: &mut Recording, begin_ns: u64) {
     recording.samples.retain(|sample| sample.at_ns >= begin_ns);
 }
 
+/// Replaces the node IDs in all descriptions with the nodes' names.
 fn name_nodes(recording: &mut Recording, names: &BTreeMap<NodeId, String>) {
     let names: Vec<(String, &String)> = names
         .iter()
         .map(|(node, name)| (node.to_string(), name))
         .collect();
-    let named = |text: &mut String| {
+
+    let step_texts = recording.steps.iter_mut().map(|step| &mut step.text);
+    let message_texts = recording.messages.iter_mut().map(|message| &mut message.text);
+    for text in step_texts.chain(message_texts) {
         for (id, name) in &names {
             if text.contains(id.as_str()) {
                 *text = text.replace(id.as_str(), name);
             }
         }
-    };
-    recording.steps.iter_mut().for_each(|step| named(&mut step.text));
-    recording
-        .messages
-        .iter_mut()
-        .for_each(|message| named(&mut message.text));
+    }
 }
 
 #[cfg(test)]
 mod tests {
     use cartwheel_core::id::OpId;
+    use cartwheel_core::internal::Message;
     use cartwheel_core::message::{LivenessMessage, ReplicaMessage};
     use cartwheel_core::version::Siblings;
     use cartwheel_core::{Answer, ClientError, ClientOp, ReadOptions};

@@ -12,6 +12,7 @@ use crate::workload::changes::has_seen;
 use crate::workload::entries::{self, Entries};
 use crate::workload::{Truth, WriteSet};
 
+/// A record before and after an update, and which versions replaced which.
 #[derive(Clone, Debug)]
 pub(crate) struct RecordChange {
     pub before: State,
@@ -53,6 +54,7 @@ pub(crate) struct DiskChange {
     pub is_in_fault: bool,
 }
 
+/// The cause of a [`DiskChange`].
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Occasion {
     /// The node stopped, and its disk lost updates.
@@ -78,6 +80,7 @@ pub(crate) struct Issued {
     pub written_at: WallTime,
 }
 
+/// The removal of one write's version in favour of another's.
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct Replacement {
     pub old: WriteId,
@@ -88,10 +91,12 @@ pub(crate) struct Replacement {
     pub reason: Reason,
 }
 
+/// Why one version replaced another.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Reason {
     /// The vector clock of the new version covers the old one.
     Covered,
+    /// Two different writes have the same dot.
     SameDot,
     /// The bucket keeps only one value, and the timestamps decided.
     Time,
@@ -184,78 +189,101 @@ impl RecordChange {
             Update::Merge { siblings, .. } | Update::Salvage { siblings, .. } => State::of(siblings, truth),
             _ => State::default(),
         };
-        let issued = update.write().zip(change.dot).and_then(|(write, dot)| {
-            let request = truth.own_request_of(write.request, &write.value);
-            let id = truth.of_request(request)?;
-            Some(Issued {
-                write: id,
-                place: truth.place(id),
-                dot,
-                context: write.context.0.clone(),
-                written_at: write.written_at,
-            })
-        });
-        let before = State::of(before, truth);
-        let after = State::of(after, truth);
-        let known = before
-            .versions()
-            .chain(incoming.versions())
-            .map(|(write, version)| (write, version.dot));
-        let replacement = |(old, dot): (WriteId, Dot)| {
-            // A version that wins by timestamp adds the loser to its causal history, so only the history that
-            // it arrived with counts.
-            let had_covered = |(write, version): &(WriteId, &Version)| match issued
-                .as_ref()
-                .filter(|issued| issued.write == *write)
-            {
-                _ if keeps_siblings(update) => version.past.contains(dot),
-                Some(issued) if policy(update) != Policy::OneValue => issued.context.contains(dot),
-                Some(_) => version.past.contains(dot),
-                None => [&before, &incoming]
-                    .iter()
-                    .any(|state| state.version(*write).is_some_and(|held| held.past.contains(dot))),
-            };
-            let covering = after
-                .versions()
-                .find(had_covered)
-                .map(|winner| (winner, Reason::Covered));
-            let same = after
-                .versions()
-                .find(|(_, version)| version.dot == dot)
-                .map(|winner| (winner, Reason::SameDot));
-            let later = after
-                .versions()
-                .next()
-                .filter(|_| !keeps_siblings(update))
-                .map(|winner| (winner, Reason::Time));
-            let ((new, _), reason) = same.or(covering).or(later).filter(|_| !after.has(old))?;
-            Some(Replacement {
-                old,
-                new,
-                is_justified: truth.has_seen(new, old),
-                reason,
-            })
-        };
-        let replacements = known
-            .chain(issued.iter().map(|issued| (issued.write, issued.dot)))
-            .filter_map(replacement)
-            .collect();
-        Self {
-            before,
+        let mut this = Self {
+            before: State::of(before, truth),
             incoming,
-            after,
-            dot: change.dot.filter(|_| update.write().is_some()),
-            issued,
-            replacements,
+            after: State::of(after, truth),
+            dot: update.write().and(change.dot),
+            issued: Issued::of(update, change, truth),
+            replacements: Vec::new(),
             hints: Vec::new(),
-            keeps_siblings: keeps_siblings(update),
+            keeps_siblings: policy(update) == Policy::KeepSiblings,
             homes: Vec::new(),
+        };
+
+        this.replacements = this.find_replacements(policy(update), truth);
+        this
+    }
+
+    /// Finds the writes that went into the update, and have lost to another one.
+    fn find_replacements(&self, policy: Policy, truth: &Truth) -> Vec<Replacement> {
+        let existing = self.before.versions().chain(self.incoming.versions());
+        let existing = existing.map(|(write, version)| (write, version.dot));
+        let issued = self.issued.iter().map(|issued| (issued.write, issued.dot));
+
+        let mut replacements = Vec::new();
+        for (old, dot) in existing.chain(issued) {
+            if !self.after.has(old)
+                && let Some((new, reason)) = self.winner_over(dot, policy)
+            {
+                replacements.push(Replacement {
+                    old,
+                    new,
+                    is_justified: truth.has_seen(new, old),
+                    reason,
+                });
+            }
         }
+        replacements
+    }
+
+    /// Returns the remaining write that has displaced the version with `dot`, and why.
+    fn winner_over(&self, dot: Dot, policy: Policy) -> Option<(WriteId, Reason)> {
+        for (write, version) in self.after.versions() {
+            if version.dot == dot {
+                return Some((write, Reason::SameDot));
+            }
+        }
+        for (write, version) in self.after.versions() {
+            if self.had_covered(write, version, dot, policy) {
+                return Some((write, Reason::Covered));
+            }
+        }
+
+        if self.keeps_siblings {
+            return None;
+        }
+        let (write, _) = self.after.versions().next()?;
+        Some((write, Reason::Time))
+    }
+
+    /// Returns whether the causal history of `write`, which remains as `version`, contained `dot`.
+    fn had_covered(&self, write: WriteId, version: &Version, dot: Dot, policy: Policy) -> bool {
+        if self.keeps_siblings {
+            return version.past.contains(dot);
+        }
+
+        // A version that wins by timestamp adds the loser to its causal history, so only the history that it
+        // arrived with counts.
+        if let Some(issued) = &self.issued
+            && issued.write == write
+        {
+            return match policy {
+                Policy::OneValue => version.past.contains(dot),
+                _ => issued.context.contains(dot),
+            };
+        }
+        [&self.before, &self.incoming]
+            .iter()
+            .filter_map(|state| state.version(write))
+            .any(|earlier| earlier.past.contains(dot))
     }
 }
 
-fn keeps_siblings(update: &Update) -> bool {
-    policy(update) == Policy::KeepSiblings
+impl Issued {
+    /// Returns `None` unless the update has given a dot to a known write.
+    fn of(update: &Update, change: &Change, truth: &Truth) -> Option<Self> {
+        let write = update.write()?;
+        let dot = change.dot?;
+        let id = truth.of_request(truth.own_request_of(write.request, &write.value))?;
+        Some(Self {
+            write: id,
+            place: truth.place(id),
+            dot,
+            context: write.context.0.clone(),
+            written_at: write.written_at,
+        })
+    }
 }
 
 fn policy(update: &Update) -> Policy {

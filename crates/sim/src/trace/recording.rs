@@ -52,34 +52,35 @@ impl Recording {
         self.steps.len()
     }
 
+    /// Returns the number that the message at `index` has in the whole run.
     pub(crate) fn message_number(&self, index: usize) -> usize {
-        self.message_numbers
-            .get(index)
-            .copied()
-            .or(self.messages[index].copy_of)
-            .unwrap_or(index)
+        match self.message_numbers.get(index) {
+            Some(&number) => number,
+            None => self.messages[index].copy_of.unwrap_or(index),
+        }
     }
 
     /// Returns all lanes: the nodes, the clients, and the world if it has any steps.
     pub(crate) fn lanes(&self) -> Vec<Lane> {
         let nodes = (0..self.nodes).map(Lane::Node);
         let clients = (0..self.clients).map(Lane::Client);
-        let world = self
-            .steps
-            .iter()
-            .any(|step| step.lane == Lane::World)
-            .then_some(Lane::World);
-        nodes.chain(clients).chain(world).collect()
+        let mut lanes: Vec<Lane> = nodes.chain(clients).collect();
+        if self.steps.iter().any(|step| step.lane == Lane::World) {
+            lanes.push(Lane::World);
+        }
+        lanes
     }
 
     pub(crate) fn lane_name(&self, lane: Lane) -> String {
-        let name = |node: u32| self.names.get(node as usize);
-        match lane {
-            Lane::Node(node) => name(node).cloned(),
-            Lane::Client(node) => name(node).map(|name| format!("clients of {name}")),
+        let name = match lane {
+            Lane::Node(node) => self.names.get(node as usize).cloned(),
+            Lane::Client(node) => self
+                .names
+                .get(node as usize)
+                .map(|name| format!("clients of {name}")),
             Lane::World => None,
-        }
-        .unwrap_or_else(|| lane.to_string())
+        };
+        name.unwrap_or_else(|| lane.to_string())
     }
 
     /// Returns the text of a step, or that of its message if the step has none.
@@ -116,6 +117,7 @@ impl fmt::Display for Lane {
     }
 }
 
+/// One event in a recording.
 #[derive(Debug)]
 pub(crate) struct Step {
     pub at_ns: u64,
@@ -135,6 +137,7 @@ pub(crate) struct Step {
     pub detail: Option<Box<Detail>>,
 }
 
+/// What the simulator knows about a step beyond what traces export.
 #[derive(Clone, Debug)]
 pub(crate) enum Detail {
     Record(Box<RecordChange>),
@@ -419,6 +422,7 @@ impl RequestTrace {
     }
 }
 
+/// One attempt of a client request, at one node.
 #[derive(Debug)]
 pub(crate) struct Attempt {
     pub node: u32,
@@ -428,6 +432,7 @@ pub(crate) struct Attempt {
     pub outcome: String,
 }
 
+/// A fault that was injected.
 #[derive(Debug)]
 pub(crate) struct FaultTrace {
     pub name: String,
@@ -442,6 +447,7 @@ pub(crate) struct FaultTrace {
     pub cuts: Vec<[Vec<u32>; 2]>,
 }
 
+/// A period in which a node was down.
 #[derive(Debug)]
 pub(crate) struct Downtime {
     pub node: u32,
@@ -449,9 +455,11 @@ pub(crate) struct Downtime {
     pub until_ns: Option<u64>,
 }
 
+/// The state of the disks at one time.
 #[derive(Debug)]
 pub(crate) struct Sample {
     pub at_ns: u64,
+    /// The number of hints on each node.
     pub hints: Vec<u32>,
     /// The highest number of siblings of any key on one disk.
     pub siblings_max: u32,

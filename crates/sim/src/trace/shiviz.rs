@@ -14,6 +14,7 @@ pub const SHIVIZ_PARSER: &str = r"(?<host>\S+) (?<clock>\{.*\})\n(?<time>\S+) s 
 
 type Clock = BTreeMap<Lane, u64>;
 
+/// The vector clocks, which carry over from one part of a recording to the next.
 #[derive(Debug, Default)]
 pub(super) struct Clocks {
     of_hosts: BTreeMap<Lane, Clock>,
@@ -21,35 +22,46 @@ pub(super) struct Clocks {
     sent: BTreeMap<usize, Clock>,
 }
 
-pub(super) fn write(recording: &Recording, state: &mut Clocks, out: &mut dyn Write) -> io::Result<()> {
-    let Clocks {
-        of_hosts: clocks,
-        sent,
-    } = state;
-    // A part starts with the messages from earlier parts that may still arrive.
-    let numbers: BTreeSet<usize> = (0..recording.messages.len())
-        .map(|index| recording.message_number(index))
-        .collect();
-    sent.retain(|number, _| numbers.contains(number));
-    for step in recording.steps.iter().filter(|step| is_shown(recording, step)) {
-        let clock = clocks.entry(step.lane).or_default();
-        let message = step.message.map(|index| recording.message_number(index));
-        if let (StepKind::Receive, Some(carried)) =
-            (step.what, message.and_then(|message| sent.get(&message)))
+impl Clocks {
+    /// Advances the clock of the step's host, and returns it. `message` is the number of its message.
+    fn advance(&mut self, step: &Step, message: Option<usize>) -> &Clock {
+        let clock = self.of_hosts.entry(step.lane).or_default();
+        if step.what == StepKind::Receive
+            && let Some(message) = message
+            && let Some(carried) = self.sent.get(&message)
         {
             for (lane, count) in carried {
                 let known = clock.entry(*lane).or_default();
                 *known = (*known).max(*count);
             }
         }
+
         *clock.entry(step.lane).or_default() += 1;
-        if let (StepKind::Send, Some(message)) = (step.what, message) {
-            sent.insert(message, clock.clone());
+
+        if step.what == StepKind::Send
+            && let Some(message) = message
+        {
+            self.sent.insert(message, clock.clone());
         }
+        clock
+    }
+}
+
+pub(super) fn write(recording: &Recording, clocks: &mut Clocks, out: &mut dyn Write) -> io::Result<()> {
+    // A part starts with the messages from earlier parts that may still arrive.
+    let numbers: BTreeSet<usize> = (0..recording.messages.len())
+        .map(|index| recording.message_number(index))
+        .collect();
+    clocks.sent.retain(|number, _| numbers.contains(number));
+
+    for step in recording.steps.iter().filter(|step| is_shown(recording, step)) {
+        let message = step.message.map(|index| recording.message_number(index));
+        let clock = clocks.advance(step, message);
         let entries = clock
             .iter()
             .map(|(lane, count)| format!("\"{}\":{count}", host(recording, *lane)));
         writeln!(out, "{} {{{}}}", host(recording, step.lane), join(entries, ", "))?;
+
         let seconds = step.at_ns / 1_000_000_000;
         let ns = step.at_ns % 1_000_000_000;
         writeln!(out, "{seconds}.{ns:09} s {}", event(recording, step))?;
@@ -84,6 +96,7 @@ fn event(recording: &Recording, step: &Step) -> String {
     }
     words.extend(step.keys.iter().map(ToString::to_string));
     words.push(recording.text(step).replace(['\n', '\r'], " "));
+
     words.retain(|word| !word.is_empty());
     words.join(" ")
 }

@@ -72,11 +72,11 @@ fn of_event(event: &Event) -> Vec<(&'static str, Value)> {
             vec![("partition", json!(partition.0))]
         }
         Event::RingChanged { version, phase } => {
-            let status = phase.as_ref().map(|phase| ("status", json!(variant(phase))));
-            [("epoch", json!(version.epoch.0))]
-                .into_iter()
-                .chain(status)
-                .collect()
+            let mut entries = vec![("epoch", json!(version.epoch.0))];
+            if let Some(phase) = phase {
+                entries.push(("status", json!(variant(phase))));
+            }
+            entries
         }
         Event::BackgroundThrottled { rate, .. } => vec![("count", json!(rate))],
         _ => Vec::new(),
@@ -89,13 +89,20 @@ fn of_fault(fault: &Fault) -> Vec<(&'static str, Value)> {
         .into_iter()
         .map(|node| NodeId(node.into()))
         .collect();
+
+    // A fault is serialized as `{ name: settings }`.
     let mut settings = json!(fault)
         .as_object()
         .and_then(|whole| whole.values().next().cloned())
         .unwrap_or_default();
-    settings.as_object_mut().map(|settings| settings.remove("at"));
+    if let Some(settings) = settings.as_object_mut() {
+        settings.remove("at");
+    }
+
     let mut entries = vec![("nodes", names(&nodes)), ("settings", settings)];
-    entries.extend(fault.lasts_ns().map(|ns| ("lasts_ns", json!(ns))));
+    if let Some(lasts_ns) = fault.lasts_ns() {
+        entries.push(("lasts_ns", json!(lasts_ns)));
+    }
     entries
 }
 
@@ -105,11 +112,9 @@ fn names(items: &[impl ToString]) -> Value {
 
 /// Returns the name of a variant in snake case, such as `hint_stored`.
 pub(super) fn variant(value: &impl std::fmt::Debug) -> String {
+    let debug = format!("{value:?}");
     let mut name = String::new();
-    for letter in format!("{value:?}")
-        .chars()
-        .take_while(char::is_ascii_alphanumeric)
-    {
+    for letter in debug.chars().take_while(char::is_ascii_alphanumeric) {
         if letter.is_ascii_uppercase() && !name.is_empty() {
             name.push('_');
         }
