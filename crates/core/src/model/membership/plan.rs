@@ -122,6 +122,7 @@ impl Cluster {
         self.check(node, &change)?;
         let mut changes = self.staged.value.clone();
         changes.insert(node, change);
+        check_replacements(&changes)?;
         self.staged.set(by, changes);
         Ok(())
     }
@@ -308,6 +309,9 @@ impl Cluster {
     }
 
     fn with_changes(&self, changes: &BTreeMap<NodeId, Change>) -> Result<Self, PlanError> {
+        // An earlier release may have staged these changes.
+        check_replacements(changes)?;
+
         let mut changed = self.clone();
         for (node, change) in changes {
             self.check(*node, change)?;
@@ -351,6 +355,26 @@ impl Cluster {
         self.members
             .update(node, |member| member.status = member.status.max(status));
     }
+}
+
+/// Checks that each replacement takes over from only one node, and stays. Otherwise some partitions would get
+/// the same home twice, or one that is gone.
+fn check_replacements(changes: &BTreeMap<NodeId, Change>) -> Result<(), PlanError> {
+    let mut replacements = Vec::new();
+    for change in changes.values() {
+        let Change::Replace { with, .. } = *change else {
+            continue;
+        };
+        if replacements.contains(&with) || changes.get(&with) == Some(&Change::Remove) {
+            return Err(PlanError::Status {
+                node: with,
+                status: MemberStatus::Joining,
+                needed: "staged to replace only one node, and not to be removed",
+            });
+        }
+        replacements.push(with);
+    }
+    Ok(())
 }
 
 /// Substitutes the new node for each of the `homes` that `changes` replace.
@@ -457,5 +481,38 @@ impl core::error::Error for PlanError {}
 impl From<PropsError> for PlanError {
     fn from(error: PropsError) -> Self {
         Self::Props(error)
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::model::encodings::address::Capabilities;
+    use crate::model::membership::{Contact, Departure};
+
+    #[test]
+    fn a_replacement_takes_over_from_one_node_and_stays() {
+        let founders = [1, 2, 3, 4].map(NodeId);
+        let new = NodeId(5);
+        let mut cluster = Cluster::founded(&founders, Ring::new(&founders, 8, 3).unwrap(), 3, &[].into());
+        let contact = Contact::default().announcing(Capabilities::WITHOUT_FEATURES);
+        for node in 1..=5 {
+            cluster.set_contact(NodeId(node), &contact);
+        }
+        let replace = Change::Replace {
+            with: new,
+            departure: Departure::Dead,
+        };
+        cluster.stage(founders[0], founders[1], replace.clone()).unwrap();
+        assert!(cluster.plan().is_ok());
+
+        for (node, change) in [(founders[2], replace), (new, Change::Remove)] {
+            let mut cluster = cluster.clone();
+            let error = cluster.stage(founders[0], node, change.clone()).unwrap_err();
+            assert!(matches!(error, PlanError::Status { node, .. } if node == new));
+
+            cluster.staged.value.insert(node, change);
+            assert_eq!(cluster.plan(), Err(error));
+        }
     }
 }
