@@ -297,9 +297,13 @@ impl Engine {
 
     /// Returns whether `store` got its ID from a repair that the core has not acknowledged yet.
     pub fn is_repair_open(&self, store: StoreId, saved: &Cluster) -> bool {
+        self.was_repaired_as(store) && !names_store(saved, store)
+    }
+
+    /// Returns whether the engine got the ID `store` in a repair.
+    pub fn was_repaired_as(&self, store: StoreId) -> bool {
         self.meta_number(REPAIRED)
             .is_ok_and(|repaired| repaired == store.0)
-            && !names_store(saved, store)
     }
 
     fn meta(&self, name: &'static str) -> Result<Slice, OpenError> {

@@ -146,7 +146,9 @@ impl Removals {
     ) -> Result<Self, EngineError> {
         let path = database.join(FILE);
         let file = write_temporary(&path, read_entries(&path, u64::MAX).map(Ok).chain(removals))?;
-        Ok(Self::of(path.clone(), install(&path, &file, header)?))
+        let header = install(&path, &file, header)?;
+        sync_directory(database)?;
+        Ok(Self::of(path, header))
     }
 
     fn of(path: PathBuf, header: Header) -> Self {
@@ -262,7 +264,9 @@ impl Removals {
         *header = install(&self.path, &file, new)?;
         self.bytes_after_pruning
             .store(header.file_bytes, Ordering::Relaxed);
-        Ok(())
+
+        // Even if this fails, later entries go to the new file, so the header has to describe it already.
+        Ok(sync_directory(parent_of(&self.path))?)
     }
 }
 
@@ -312,7 +316,6 @@ fn install(path: &Path, file: &File, header: Header) -> io::Result<Header> {
     };
     header.write(file)?;
     fs::rename(with_suffix(path, TEMPORARY), path)?;
-    sync_directory(parent_of(path))?;
     Ok(header)
 }
 

@@ -59,34 +59,45 @@ pub fn check_and_repair(
     witnesses: &Witnesses,
 ) -> Result<StoreId, OpenError> {
     let dir = engine.data_directory();
-    let failed = || OpenError::engine(engine.path());
     let owner = engine.identity();
     if let Ok((owner, _)) = &owner {
         identity.check_owner(owner, engine.path())?;
     }
 
-    let gaps = match Gaps::read(engine.path()).filter(|gaps| !gaps.is_repaired) {
-        // Without the boot file, there is no way to tell whether the engine has lost more than it has
-        // recorded.
-        Some(gaps) if witnesses.boot.is_some() => gaps,
-        Some(_) => Gaps::add(engine.path(), [ALL_TOKENS]).map_err(failed())?,
-        None => {
-            let (_, store) = owner?;
-            let Some(loss) = find_loss(engine, store, witnesses) else {
+    let recorded = Gaps::read(engine.path());
+    let has_new_gaps = recorded.as_ref().is_some_and(|gaps| !gaps.is_repaired);
+    let loss = match owner {
+        Ok((_, store)) if has_new_gaps && is_half_repaired(engine, store, witnesses) => None,
+        Ok((_, store)) => {
+            // Recorded gaps do not rule out a second, larger loss.
+            let loss = find_loss(engine, store, witnesses);
+            if loss.is_none() && !has_new_gaps {
                 if witnesses.store.is_none() {
                     engine.count_damage(1);
                     identity.write(dir, store)?;
                 }
                 return Ok(store);
-            };
-
-            tracing::error!(dir = %dir.display(), loss = loss.reason(), "the data directory is damaged");
-            let mut gaps = Gaps::add(engine.path(), [ALL_TOKENS]).map_err(failed())?;
-            gaps.may_hold_reaped |= loss.may_hold_reaped();
-            gaps
+            }
+            loss
         }
+        // The damage has hit the engine's own ID and commit count, so there is nothing to compare.
+        Err(_) if has_new_gaps => witnesses.boot.is_none().then_some(Loss::MissingBootFile),
+        Err(error) => return Err(error),
     };
+
+    let mut gaps = recorded.unwrap_or_default();
+    gaps.is_repaired = false;
+    if let Some(loss) = loss {
+        tracing::error!(dir = %dir.display(), loss = loss.reason(), "the data directory is damaged");
+        gaps.tokens = vec![ALL_TOKENS];
+        gaps.may_hold_reaped |= loss.may_hold_reaped();
+    }
     repair(engine, identity, witnesses, gaps)
+}
+
+/// Returns whether a repair has given the engine the ID `store`, but has not reached the boot file.
+fn is_half_repaired(engine: &Engine, store: StoreId, witnesses: &Witnesses) -> bool {
+    engine.was_repaired_as(store) && witnesses.boot.is_some_and(|boot| boot.store != store)
 }
 
 /// Makes the records and indexes within `gaps` consistent, under a new store ID, which it returns.
@@ -178,4 +189,41 @@ fn find_loss(engine: &Engine, store: StoreId, witnesses: &Witnesses) -> Option<L
         return Some(Loss::MissingGaps);
     }
     None
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::database::Tokens;
+    use crate::testing::{directory, identity, new_store, open};
+
+    const DAMAGED: Tokens = 10..=20;
+
+    /// Restarts a store that has recorded a small gap, after `also` has happened to it.
+    fn gaps_after_restart(also: impl FnOnce(&Engine, BootFile)) -> Vec<Tokens> {
+        let (dir, opened) = new_store(directory());
+        Gaps::add(opened.engine.path(), [DAMAGED]).expect("written");
+        also(&opened.engine, opened.boot);
+        drop(opened);
+
+        Gaps::read(open(dir.path()).engine.path()).expect("gaps").tokens
+    }
+
+    #[test]
+    fn a_damaged_table_does_not_hide_lost_commits() {
+        let tokens = gaps_after_restart(|engine, mut boot| {
+            boot.commits += 10;
+            boot.write(engine.data_directory()).expect("written");
+        });
+        assert_eq!(tokens, [ALL_TOKENS]);
+    }
+
+    #[test]
+    fn an_interrupted_repair_keeps_its_gaps_small() {
+        assert_eq!(gaps_after_restart(|_, _| {}), [DAMAGED]);
+        let tokens = gaps_after_restart(|engine, _| {
+            engine.set_owner(&identity(), StoreId(7), true).expect("written");
+        });
+        assert_eq!(tokens, [DAMAGED]);
+    }
 }
