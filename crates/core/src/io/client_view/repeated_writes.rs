@@ -4,12 +4,10 @@
 //! first node applied the write after all, two equal siblings result. The client gets only one of them, with
 //! a context that covers both.
 
-use alloc::collections::BTreeMap;
 use alloc::vec::Vec;
 
 use crate::io::boundary::Answer;
-use crate::model::id::RequestId;
-use crate::model::version::{Siblings, Value, Version};
+use crate::model::version::{Siblings, Version};
 
 /// Returns `answer` without duplicate versions. The context for the client's next write stays the same.
 pub(super) fn without_copies(answer: Answer) -> Answer {
@@ -18,11 +16,12 @@ pub(super) fn without_copies(answer: Answer) -> Answer {
         return answer;
     }
 
-    let mut values: BTreeMap<RequestId, &Value> = BTreeMap::new();
     let mut shown: Vec<&Version> = Vec::new();
     for version in versions {
-        let earlier = values.insert(version.request, &version.value);
-        if earlier != Some(&version.value) {
+        let is_copy = shown
+            .iter()
+            .any(|other| other.request == version.request && other.value == version.value);
+        if !is_copy {
             shown.push(version);
         }
     }
@@ -42,9 +41,9 @@ pub(super) fn without_copies(answer: Answer) -> Answer {
 mod tests {
     use alloc::vec;
 
-    use crate::model::id::{NodeId, StoreId};
+    use crate::model::id::{NodeId, RequestId, StoreId};
     use crate::model::time::WallTime;
-    use crate::model::version::{Actor, Dot, Expiry, Policy, VersionVector};
+    use crate::model::version::{Actor, Dot, Expiry, Policy, Value, VersionVector};
 
     use super::*;
 
@@ -96,6 +95,16 @@ mod tests {
             ]),
             [1, 3]
         );
+    }
+
+    #[test]
+    fn a_reused_request_id_does_not_hide_the_duplicate_of_a_write() {
+        let versions = vec![
+            version(1, 7, "milk"),
+            version(2, 7, "eggs"),
+            version(3, 7, "milk"),
+        ];
+        assert_eq!(shown(versions), [1, 2]);
     }
 
     #[test]

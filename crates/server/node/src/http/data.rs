@@ -115,7 +115,7 @@ impl ClientConnection {
             (None, Action::ListBuckets) => Access::to_type(action, request.bucket_type.0.clone()),
             (Some(bucket), _) if action != Action::ListBuckets => Access::to_bucket(action, bucket),
             _ => {
-                let why = "every request except `buckets` needs a bucket";
+                let why = "`buckets` takes no bucket, and every other request needs a bucket";
                 return Err(AdminError::invalid(why).into());
             }
         };

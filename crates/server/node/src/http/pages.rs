@@ -16,7 +16,7 @@ use bytes::Bytes;
 use cartwheel_core::bucket::Bucket;
 use cartwheel_riak::ErrorCode;
 use cartwheel_riak::serve::Unavailable;
-use http::header::{CACHE_CONTROL, CONTENT_SECURITY_POLICY, CONTENT_TYPE};
+use http::header::{ALLOW, CACHE_CONTROL, CONTENT_SECURITY_POLICY, CONTENT_TYPE};
 use http::request::Parts;
 use http::{HeaderValue, Method, StatusCode};
 
@@ -65,7 +65,10 @@ fn is_read(head: &Parts) -> bool {
 impl ClientApi {
     pub(super) async fn page(&self, head: &Parts) -> Response {
         if !is_read(head) {
-            let response = render(StatusCode::METHOD_NOT_ALLOWED, TEXT, "only GET is allowed\n");
+            let mut response = render(StatusCode::METHOD_NOT_ALLOWED, TEXT, "only GET is allowed\n");
+            response
+                .headers_mut()
+                .insert(ALLOW, HeaderValue::from_static("GET, HEAD"));
             return ErrorCode::Invalid.add_to(response);
         }
 
