@@ -34,6 +34,7 @@ pub enum Command {
     #[command(subcommand)]
     Backup(backup::Command),
     /// Restore a node's data from a backup.
+    ///
     /// Copies the node's part of a backup into its data directory. The node must be stopped and must not have
     /// any data. A backup with missing or damaged files is rejected.
     ///

@@ -287,9 +287,10 @@ impl<K: Kind> DataType<K> {
     pub async fn store(&mut self) -> Result<Option<&K::Value>, Error> {
         let client = self.bucket.client.within(self.timeout);
         if let Some((message, retry)) = self.unconfirmed.clone() {
+            let has_pending = K::op(&self.pending).is_some() || K::oversized_sum(&self.pending).is_some();
             match self.send(&client, &message, retry).await {
                 // Returning this error would wrongly imply that the pending operations were applied too.
-                Err(Error::CounterTooLarge(_)) if K::op(&self.pending).is_some() => {}
+                Err(Error::CounterTooLarge(_)) if has_pending => {}
                 // Even if this attempt had no effect, an earlier one may have been applied.
                 sent => sent.map_err(Error::with_unknown_fate)?,
             }

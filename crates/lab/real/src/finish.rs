@@ -214,7 +214,8 @@ async fn read_written_keys(
     client_tasks: &ClientTasks,
 ) -> Result<Copies, PlayError> {
     let Some((number, _)) = test_cluster.report().await else {
-        return Ok(Copies::new());
+        let error = std::io::Error::other("no node responds");
+        return Err(PlayError::machine("reading the final state")(error));
     };
     let node = &test_cluster.nodes[number];
 

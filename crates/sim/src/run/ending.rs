@@ -303,7 +303,8 @@ impl Simulator<'_> {
         if self.rest.is_over {
             self.queue.now()
         } else if self.is_over() {
-            self.time_limit_ns()
+            // Delayed messages can keep a run going beyond its limit.
+            self.time_limit_ns().max(self.queue.now())
         } else {
             self.queue.stop_at_ns
         }

@@ -27,7 +27,7 @@ impl Ports {
         let http = first_http.checked_add(index.checked_mul(PORT_STEP)?)?;
         Some(Self {
             http,
-            pb: http.checked_sub(PB_OFFSET)?,
+            pb: http.checked_sub(PB_OFFSET).filter(|port| *port > 0)?,
             peer: http.checked_add(1)?,
         })
     }

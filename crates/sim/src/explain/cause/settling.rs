@@ -12,9 +12,6 @@ use crate::trace::recording::StepKind;
 use crate::trace::{Lane, MessageKind};
 use crate::util::words::{and, counted, seconds};
 
-/// The maximum number of unfinished tasks that a sentence accounts for.
-const UNFINISHED_MAX: usize = 8;
-
 /// Explains why the homes of a key have different states.
 pub fn diverged(trail: &Trail, violation: &Violation, cause: &mut Cause) -> Option<()> {
     let end = trail.moment(violation);
@@ -203,10 +200,7 @@ pub fn out_of_time(trail: &Trail, cause: &mut Cause) -> Option<()> {
 
     let work = match &report.unfinished[..] {
         [] => String::new(),
-        all => format!(
-            ", with this work unfinished: {}",
-            and(all.iter().take(UNFINISHED_MAX))
-        ),
+        all => format!(", with this work unfinished: {}", and(all)),
     };
     let hints = match &trail.cluster {
         Some(cluster) if report.hints_left > 0 => format!(
