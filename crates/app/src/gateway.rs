@@ -16,6 +16,7 @@ use std::rc::Rc;
 use std::task::{Context, Poll, Waker};
 
 use cartwheel_core::id::{CallId, RequestId};
+use cartwheel_core::internal::Frozen;
 use cartwheel_core::listing::{Entry, Listing};
 use cartwheel_core::version::{Policy, Version};
 use cartwheel_core::{Answer, ClientError, ClientOp, Key};
@@ -235,7 +236,7 @@ impl<'a> Gateway<'a> {
                 if let Some(served) = self.requests.get_mut(&ticket)
                     && let Some(Err(error)) = served.replaced.take()
                 {
-                    (ticket, Answered::Executed(Err(error.into())))
+                    (ticket, Answered::Executed(Err(error.into_open().into())))
                 } else {
                     let (_, reply) = self.replies_in_flight.remove(&ticket)?;
                     return Some((ticket, reply));
@@ -250,7 +251,7 @@ impl<'a> Gateway<'a> {
                 let result = match result {
                     Ok(answer) => Ok(self.on_answer(cluster, ticket, answer)?),
                     Err(AttemptFailure::Error(error)) => Err(serve::Failure {
-                        error,
+                        error: error.into_open(),
                         is_not_applied: cluster.take_not_applied(ticket),
                     }),
                     Err(failure) => {

@@ -9,6 +9,7 @@ pub mod former_names;
 pub mod message;
 pub mod node;
 pub mod record;
+pub mod reply;
 pub mod storage;
 
 use alloc::boxed::Box;
@@ -83,14 +84,20 @@ macro_rules! __frozen_enum {
                 $(#[$variant_attribute:meta])*
                 $variant:ident
                 $(($value:ident: $value_type:ty $(as $value_mark:ident)?))?
-                $({ $($field:ident: $field_type:ty $(as $field_mark:ident)?),* $(,)? $(; $($added:ident = $default:expr),+)? })?
+                $({
+                    $($(#[$field_attribute:meta])* $field:ident: $field_type:ty $(as $field_mark:ident)?),* $(,)?
+                    $(; $($added:ident = $default:expr),+)?
+                })?
             ),* $(,)?
         }
         $(after_opening = $after:expr; before_freezing = $before:expr;)?
     ) => {
         $(#[$attribute])*
         pub enum $name {
-            $($(#[$variant_attribute])* $variant $(($value_type))? $({ $($field: $field_type),* })?,)*
+            $(
+                $(#[$variant_attribute])*
+                $variant $(($value_type))? $({ $($(#[$field_attribute])* $field: $field_type),* })?,
+            )*
         }
 
         impl $crate::internal::Frozen for $name {

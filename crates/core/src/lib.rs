@@ -89,6 +89,8 @@ pub use compat::boundary::{Event, Input, NodeInput, Outbox, Output};
 #[doc(hidden)]
 pub use compat::former_names::{Healing, Invalid, Unfit, coverage};
 pub use compat::node::Node;
+#[doc(inline)]
+pub use compat::reply::{ClientError, ClientReply};
 #[doc(hidden)]
 pub use env::background::BackgroundStatus;
 #[doc(hidden)]
@@ -96,9 +98,10 @@ pub use env::peer_requests::Purpose;
 pub use io::boundary::input::ClockReading;
 #[doc(inline)]
 pub use io::boundary::{
-    AdminOp, AdminReply, AdminRequest, Answer, ClientError, ClientOp, ClientReply, ClientRequest, Condition,
-    QuorumKind, ReadOptions, UnmetCondition, WriteOptions,
+    AdminOp, AdminReply, AdminRequest, Answer, ClientOp, ClientRequest, Condition, QuorumKind, ReadOptions,
+    UnmetCondition, WriteOptions,
 };
+
 pub use io::config::{Boot, Config, ConfigError, RepairMechanisms};
 pub use io::node_config::NodeConfig;
 #[doc(hidden)]

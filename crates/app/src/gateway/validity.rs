@@ -4,8 +4,9 @@
 use std::collections::BTreeMap;
 
 use cartwheel_core::datatype::Refusal;
+use cartwheel_core::internal::ClientError;
 use cartwheel_core::version::{Actor, Context, Value};
-use cartwheel_core::{Answer, ClientError, ClientOp, Key};
+use cartwheel_core::{Answer, ClientOp, Key};
 
 #[derive(Debug, Default)]
 pub enum Validity {

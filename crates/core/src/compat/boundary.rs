@@ -6,10 +6,11 @@ use core::time::Duration;
 
 use super::Frozen;
 use super::message::Message;
+use super::reply::ClientReply;
 use super::storage::{StorageCompletion, StorageRequest};
 use crate::internal::{self, frozen_enum};
 use crate::io::boundary::input::ClockReading;
-use crate::io::boundary::{AdminReply, AdminRequest, ClientReply, ClientRequest};
+use crate::io::boundary::{AdminReply, AdminRequest, ClientRequest};
 use crate::io::storage::Ticket;
 use crate::model::bucket::Bucket;
 use crate::model::id::{NodeId, RequestId};
@@ -96,7 +97,7 @@ frozen_enum! {
     #[derive(Clone, Debug, PartialEq, Eq, Hash)]
     pub enum Output for internal::Output {
         /// The response to an [`Input::Client`].
-        Reply(reply: ClientReply),
+        Reply(reply: ClientReply as frozen),
         /// The response to an [`Input::Admin`].
         AdminReply(reply: AdminReply),
         /// The `contact` (name and address) at which to reach `node` from now on.

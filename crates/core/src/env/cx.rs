@@ -26,9 +26,10 @@ use crate::env::renewed_hints::RenewedHints;
 use crate::env::reports::Reports;
 use crate::env::startup::Startup;
 use crate::env::write_barrier::WriteBarrier;
+use crate::io::boundary::Answer;
 use crate::io::boundary::event::Event;
 use crate::io::boundary::output::{Outbox, Output};
-use crate::io::boundary::{Answer, ClientError, ClientReply};
+use crate::io::boundary::reply::{ClientError, ClientReply, Overload};
 use crate::io::config::{Boot, Config, first_mint};
 use crate::io::message::ReplicaMessage;
 use crate::io::message::envelope::Message;
@@ -560,9 +561,9 @@ impl Cx<'_> {
         self.env.pending_storage.value_bytes() >= PUT_VALUE_BYTES_MAX
     }
 
-    pub fn overloaded_error(&self) -> ClientError {
+    pub fn overloaded_error(&self, cause: Overload) -> ClientError {
         let limit = u32::try_from(self.env.pending_storage.in_flight()).unwrap_or(u32::MAX);
-        ClientError::Overloaded { limit }
+        ClientError::Overloaded { limit, cause }
     }
 
     /// Returns whether this node may store a hint for `home`. If not, `home` has to wait for anti-entropy.

@@ -3,24 +3,25 @@
 pub(crate) mod event;
 pub(crate) mod input;
 pub(crate) mod output;
+pub(crate) mod reply;
 
 use alloc::vec::Vec;
-use core::fmt;
 use core::hash::{Hash, Hasher};
 use core::time::Duration;
 
 pub use crate::compat::boundary::{Event, Input, NodeInput, Outbox, Output};
 #[doc(hidden)]
 pub use crate::compat::former_names::{Invalid, Unfit};
+pub use crate::compat::reply::{ClientError, ClientReply};
 pub use crate::model::bucket::quorum::InvalidRequest;
 pub use crate::model::bucket::quorum::Quorum;
 use crate::model::bucket::{Bucket, Props};
-use crate::model::datatype::{Op, Refusal};
+use crate::model::datatype::Op;
 use crate::model::id::{CallId, NodeId, RequestId};
 use crate::model::key::Key;
 use crate::model::membership::{Change, MetadataValue, Plan, PlanError};
 use crate::model::time::WallTime;
-use crate::model::version::{Context, Dot, Policy, SIBLINGS_MAX, Siblings, Value};
+use crate::model::version::{Context, Dot, Policy, Siblings, Value};
 
 /// A client's request to read or write one key.
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
@@ -293,15 +294,6 @@ pub enum QuorumKind {
     Pw,
 }
 
-/// The response to a [`ClientRequest`].
-#[derive(Clone, Debug, PartialEq, Eq, Hash)]
-pub struct ClientReply {
-    /// The call that this answers.
-    pub call: CallId,
-    /// The outcome of the request.
-    pub result: Result<Answer, ClientError>,
-}
-
 /// The response to a successful request.
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
 pub struct Answer {
@@ -350,107 +342,5 @@ impl Answer {
         // covers.
         let latest = seen.latest().max(shown.0.latest());
         Context(seen.clone().with_latest(latest))
-    }
-}
-
-/// Why a client request failed. Each variant documents whether the write may have been applied.
-#[derive(Clone, Debug, PartialEq, Eq, Hash)]
-pub enum ClientError {
-    /// The request is invalid, and was not applied.
-    Invalid(InvalidRequest),
-    /// This node has too many requests in flight. The request was not applied.
-    Overloaded {
-        /// The limit that was reached, or 0 if the request was queued for too long.
-        limit: u32,
-    },
-    /// The quorum was not reached in time. `got` nodes may have stored a put, and more may follow.
-    Timeout {
-        /// The number of replies required.
-        needed: u8,
-        /// The number of successful replies received.
-        got: u8,
-    },
-    /// All available nodes have replied, but too many with an error. `got` nodes may have stored a put.
-    QuorumUnmet {
-        /// The quorum that was not met.
-        quorum: QuorumKind,
-        /// The number of replies required.
-        needed: u8,
-        /// The number of successful replies received.
-        got: u8,
-    },
-    /// The put's precondition was not met. Nothing was written.
-    Unfit(UnmetCondition),
-    /// This node has not joined the cluster yet, or has left it. The request was not applied.
-    NotAMember,
-    /// The coordinator's store failed. The put was neither stored there nor sent to any other node.
-    StorageFailed,
-    /// This node knows of no active bucket type with this name, though gossip may still bring one. The
-    /// request was not applied.
-    NoType,
-    /// The data type rejected the operation. Nothing was changed.
-    Refused(Refusal),
-    /// The write would have added a sibling beyond the size limit, or beyond [`SIBLINGS_MAX`], and was not
-    /// applied. A write with the context of a get is still accepted, because it leaves only one version.
-    SiblingsTooLarge {
-        /// The key that was to be written.
-        key: Key,
-        /// The total size of its existing siblings.
-        bytes: u64,
-        /// The limit on that size, [`Config::siblings_bytes_max`](crate::Config::siblings_bytes_max).
-        limit: u64,
-    },
-}
-
-impl fmt::Display for ClientError {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        match self {
-            Self::Invalid(InvalidRequest::Quorum { asked, n }) => {
-                write!(f, "quorum {asked} is not within 1..={n}; nothing was done")
-            }
-            Self::Invalid(InvalidRequest::Replicas { asked, n }) => {
-                write!(f, "n {asked} is not within 1..={n}; nothing was done")
-            }
-            Self::Invalid(InvalidRequest::OneValue) => {
-                write!(
-                    f,
-                    "data types need a bucket that keeps siblings; nothing was done"
-                )
-            }
-            Self::Overloaded { limit: 0 } => {
-                write!(f, "overloaded: the request has waited too long; nothing was done")
-            }
-            Self::Overloaded { limit } => {
-                write!(f, "overloaded: {limit} requests in flight; nothing was done")
-            }
-            Self::Timeout { needed, got } => write!(f, "timeout: {got} of {needed} replicas answered"),
-            Self::QuorumUnmet { quorum, needed, got } => {
-                write!(
-                    f,
-                    "{quorum:?} unmet: {got} of {needed} replicas answered without error"
-                )
-            }
-            Self::Unfit(unfit) => write!(f, "condition unmet: {unfit:?}; nothing was written"),
-            Self::NotAMember => write!(f, "this node is not a member of the cluster; nothing was done"),
-            Self::StorageFailed => write!(f, "the coordinator's store failed"),
-            Self::NoType => write!(f, "there is no such active bucket type; nothing was done"),
-            Self::Refused(refusal) => write!(f, "{refusal}; nothing was changed"),
-            Self::SiblingsTooLarge { key, bytes, limit } => {
-                write!(
-                    f,
-                    "too many siblings: the siblings of {key} take {bytes} bytes, and \
-                    siblings_bytes_max is {limit}; a key may have at most {SIBLINGS_MAX} siblings; read \
-                    the key and write one value with the context (vclock) of that read; nothing was done"
-                )
-            }
-        }
-    }
-}
-
-impl core::error::Error for ClientError {}
-
-impl From<InvalidRequest> for ClientError {
-    fn from(invalid: InvalidRequest) -> Self {
-        Self::Invalid(invalid)
     }
 }

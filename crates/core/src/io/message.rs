@@ -1,24 +1,21 @@
 //! The messages that nodes exchange.
 
 pub(crate) mod envelope;
+pub(crate) mod forward;
 pub(crate) mod rescued_write;
 
 use alloc::sync::Arc;
 use alloc::vec::Vec;
 use core::hash::{Hash, Hasher};
-use core::time::Duration;
 
-pub use crate::compat::message::Message;
-use crate::io::boundary::{Answer, ClientError};
-use crate::io::quorum::Needs;
+pub use crate::compat::message::{ForwardMessage, Message};
 use crate::io::storage::StorageError;
-use crate::model::id::{NodeId, OpId, RequestId};
+use crate::model::id::{NodeId, OpId};
 use crate::model::key::Key;
 use crate::model::membership::{BootConflict, Cluster, ClusterDigest, StoreMark};
 use crate::model::merkle_tree::{Leaf, TreeHash, TreeNode};
-use crate::model::record::WriteContent;
 use crate::model::ring::Partition;
-use crate::model::version::{Context, Digest, Dot, Expiry, Siblings};
+use crate::model::version::{Digest, Siblings};
 
 /// A message between a coordinator and a replica. The replica echoes the coordinator's `op` in its reply.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -116,57 +113,6 @@ pub enum ReplicaError {
     Fenced(u64),
     /// The replica's store failed.
     Storage(StorageError),
-}
-
-/// A message between the node that received a client's put and the coordinator that it chose. The coordinator
-/// echoes the forwarder's `op` in its replies.
-#[derive(Clone, Debug, PartialEq, Eq, Hash)]
-pub enum ForwardMessage {
-    /// Asks the receiver to coordinate a put immediately. Only older releases send this.
-    Request {
-        op: OpId,
-        /// The client's request ID, which stays the same however often the put is forwarded.
-        request: RequestId,
-        key: Key,
-        /// The versions that the client had seen. Also carries the write's timestamp: the latest time in the
-        /// context is one microsecond before it.
-        context: Context,
-        value: WriteContent,
-        needs: Needs,
-        time_left: Duration,
-        expiry: Expiry,
-    },
-    /// The sender is coordinating the put, and has no result yet.
-    Accepted { op: OpId },
-    /// The put has succeeded or failed.
-    Reply {
-        op: OpId,
-        result: Result<Answer, ClientError>,
-    },
-    /// Asks whether the receiver is ready to coordinate a put. It has the same fields as `Request`, and older
-    /// releases decode it as one.
-    Offer {
-        op: OpId,
-        request: RequestId,
-        key: Key,
-        context: Context,
-        value: WriteContent,
-        needs: Needs,
-        time_left: Duration,
-        expiry: Expiry,
-    },
-    /// The sender will execute the offered put when it gets `ticket` back, and not before.
-    Ready { op: OpId, ticket: OpId },
-    /// The sender declines the offer.
-    Declined { op: OpId, error: ClientError },
-    /// Tells the receiver, and no other node, to execute the put. The sender repeats this until it has a
-    /// result. The reply is `Accepted`, `Reply` or `Ended`.
-    Proceed { op: OpId, ticket: OpId, key: Key },
-    /// The sender will never use this ticket.
-    Withdraw { op: OpId, ticket: OpId },
-    /// The sender is not working on the put, and has no result for it. It may have executed the put, in which
-    /// case it may remember the dot.
-    Ended { op: OpId, dot: Option<Dot> },
 }
 
 /// A message between two homes of a partition. The leader of the exchange chooses `op`, and the peer echoes

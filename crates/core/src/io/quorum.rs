@@ -7,7 +7,8 @@ mod planted_bugs;
 
 use alloc::vec::Vec;
 
-use crate::io::boundary::{ClientError, QuorumKind, ReadOptions, WriteOptions};
+use crate::io::boundary::reply::ClientError;
+use crate::io::boundary::{QuorumKind, ReadOptions, WriteOptions};
 use crate::io::config::Config;
 use crate::model::bucket::EffectiveProps;
 use crate::model::bucket::quorum::{InvalidRequest, Quorum};

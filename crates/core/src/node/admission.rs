@@ -4,7 +4,8 @@ use super::Machines;
 use crate::env::cx::{Caller, Cx};
 use crate::env::overload::Work;
 use crate::env::startup::Stage;
-use crate::io::boundary::{ClientError, ClientRequest};
+use crate::io::boundary::ClientRequest;
+use crate::io::boundary::reply::{ClientError, Overload};
 use crate::machines::coordinator::{PutRequest, SloppyReads};
 use crate::model::membership::Cluster;
 use crate::model::time::Instant;
@@ -28,10 +29,12 @@ impl Machines {
         if self.requests_running() >= config.requests_max as usize {
             Err(ClientError::Overloaded {
                 limit: config.requests_max,
+                cause: Overload::Requests,
             })
         } else if !cx.storage_has_room() {
             Err(ClientError::Overloaded {
                 limit: config.storage_inflight_max,
+                cause: Overload::Storage,
             })
         } else {
             Ok(())
@@ -103,7 +106,7 @@ impl Machines {
 
         let is_overloaded = cx.storage_is_far_behind() || !cx.admits_update(&put.key, Work::New);
         if is_overloaded && !self.puts.knows(&put) {
-            put.refuse(cx, caller, cx.overloaded_error());
+            put.refuse(cx, caller, cx.overloaded_error(Overload::Storage));
         } else {
             self.coordinate(cx, caller, put);
         }

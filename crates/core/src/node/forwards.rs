@@ -9,9 +9,9 @@ use alloc::sync::Arc;
 use super::Machines;
 use super::clients::check_data_type;
 use crate::env::cx::{Caller, Cx};
-use crate::io::boundary::ClientError;
-use crate::io::message::ForwardMessage;
+use crate::io::boundary::reply::{ClientError, Overload};
 use crate::io::message::envelope::Message;
+use crate::io::message::forward::ForwardMessage;
 use crate::machines::coordinator::{PutRequest, answer_caller};
 use crate::model::flaw::Flaw;
 use crate::model::id::{NodeId, OpId, RequestId};
@@ -120,8 +120,11 @@ impl Machines {
         }
 
         self.admit(cx)?;
-        if !self.may_coordinate(cx, put) || !self.offers.has_room() {
-            return Err(cx.overloaded_error());
+        if !self.may_coordinate(cx, put) {
+            return Err(cx.overloaded_error(Overload::Storage));
+        }
+        if !self.offers.has_room() {
+            return Err(cx.overloaded_error(Overload::Offers));
         }
 
         // The sender may know of a higher N, and then tries another node or sends its cluster state.

@@ -2,10 +2,10 @@
 
 use cartwheel_core::datatype::{MergedValue, Op, REQUESTS_MAX, State};
 use cartwheel_core::id::CallId;
-use cartwheel_core::internal::Message;
+use cartwheel_core::internal::{ClientError, Message};
 use cartwheel_core::message::ReplicaMessage;
 use cartwheel_core::version::Value;
-use cartwheel_core::{ClientError, ClientOp, Quorum, WriteOptions};
+use cartwheel_core::{ClientOp, Quorum, WriteOptions};
 
 use crate::lab::{TestCluster, key};
 use crate::{LONG, SHORT};

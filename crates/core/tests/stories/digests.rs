@@ -4,9 +4,9 @@
 use std::time::Duration;
 
 use cartwheel_core::id::CallId;
-use cartwheel_core::internal::Event;
+use cartwheel_core::internal::{ClientError, Event};
 use cartwheel_core::version::Context;
-use cartwheel_core::{ClientError, Quorum, QuorumKind};
+use cartwheel_core::{Quorum, QuorumKind};
 
 use crate::LONG;
 use crate::lab::TestCluster;

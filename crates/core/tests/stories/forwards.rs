@@ -1,10 +1,10 @@
 //! A forwarded put must take effect once, whatever happens to its messages and its coordinator.
 
 use cartwheel_core::id::RequestId;
-use cartwheel_core::internal::Message;
-use cartwheel_core::message::{ForwardMessage, ReplicaMessage};
+use cartwheel_core::internal::{ClientError, ForwardMessage, Message};
+use cartwheel_core::message::ReplicaMessage;
 use cartwheel_core::version::{Context, Expiry};
-use cartwheel_core::{AdminOp, ClientError, Quorum};
+use cartwheel_core::{AdminOp, Quorum};
 
 use crate::lab::{TestCluster, key};
 use crate::{LONG, SHORT};

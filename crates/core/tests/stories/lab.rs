@@ -8,7 +8,9 @@ use std::time::Duration;
 
 use cartwheel_core::bucket::{Bucket, Props};
 use cartwheel_core::id::{CallId, NodeId, RequestId, StoreId};
-use cartwheel_core::internal::{Event, Input, Message, Node, Outbox, Output, Record, StorageCompletion};
+use cartwheel_core::internal::{
+    ClientError, ClientReply, Event, Input, Message, Node, Outbox, Output, Record, StorageCompletion,
+};
 use cartwheel_core::listing::{Entry, Listing, ListingError, ListingOp, ListingRequest, Part};
 use cartwheel_core::membership::{Cluster, Contact, LastBoot};
 use cartwheel_core::ring::{Partition, Ring, RingEpoch};
@@ -16,8 +18,8 @@ use cartwheel_core::storage::{StorageError, Ticket};
 use cartwheel_core::time::{Instant, Now, WallTime};
 use cartwheel_core::version::{Context, Siblings, Value};
 use cartwheel_core::{
-    AdminOp, AdminRequest, Answer, Boot, ClientError, ClientOp, ClientReply, ClientRequest, ClockReading,
-    Config, Key, Quorum, ReadOptions, Status, WriteOptions,
+    AdminOp, AdminRequest, Answer, Boot, ClientOp, ClientRequest, ClockReading, Config, Key, Quorum,
+    ReadOptions, Status, WriteOptions,
 };
 
 const PARTITIONS: u32 = 64;

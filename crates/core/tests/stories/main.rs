@@ -28,10 +28,10 @@ mod starts;
 mod types;
 
 use cartwheel_core::datatype::{Op, SetOp};
-use cartwheel_core::internal::{Event, Message};
-use cartwheel_core::message::{ForwardMessage, ReplicaMessage};
+use cartwheel_core::internal::{ClientError, Event, ForwardMessage, Message};
+use cartwheel_core::message::ReplicaMessage;
 use cartwheel_core::version::{Actor, Context, Dot, Value};
-use cartwheel_core::{ClientError, ClientOp, Condition, Quorum, UnmetCondition, WriteOptions};
+use cartwheel_core::{ClientOp, Condition, Quorum, UnmetCondition, WriteOptions};
 use std::time::Duration;
 
 use lab::TestCluster;

@@ -1,9 +1,7 @@
 use cartwheel_core::bucket::{Bucket, Props};
-use cartwheel_core::internal::Event;
+use cartwheel_core::internal::{ClientError, Event};
 use cartwheel_core::version::{Context, Value};
-use cartwheel_core::{
-    AdminOp, ClientError, InvalidRequest, Key, Quorum, QuorumKind, ReadOptions, WriteOptions,
-};
+use cartwheel_core::{AdminOp, InvalidRequest, Key, Quorum, QuorumKind, ReadOptions, WriteOptions};
 
 use crate::lab::{TestCluster, key};
 use crate::{LONG, SHORT};

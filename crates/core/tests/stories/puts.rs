@@ -1,8 +1,8 @@
 //! Puts must succeed while homes, coordinators or disks fail.
 
-use cartwheel_core::internal::Event;
+use cartwheel_core::internal::{ClientError, Event};
 use cartwheel_core::version::{Context, Value};
-use cartwheel_core::{ClientError, Quorum, WriteOptions};
+use cartwheel_core::{Quorum, WriteOptions};
 
 use crate::lab::{TestCluster, key};
 use crate::{GRACE, LONG, SHORT};
@@ -299,10 +299,9 @@ fn a_node_takes_no_more_puts_while_too_many_values_wait_for_its_disk() {
     cluster.cut.extend(2..=5);
     let put = cluster.put(1, "bread", Context::EMPTY);
     cluster.advance(5 * SHORT);
-    let reply = cluster.reply(put);
-    assert!(
-        matches!(reply, Some(Err(ClientError::Overloaded { .. }))),
-        "{reply:?}"
+    assert_eq!(
+        cluster.reply(put).unwrap().unwrap_err().to_string(),
+        "overloaded: too much work is waiting for the disk; nothing was done"
     );
 }
 

@@ -1,5 +1,6 @@
+use cartwheel_core::internal::ClientError;
 use cartwheel_core::version::Context;
-use cartwheel_core::{ClientError, Quorum, QuorumKind, ReadOptions, WriteOptions};
+use cartwheel_core::{Quorum, QuorumKind, ReadOptions, WriteOptions};
 
 use crate::lab::TestCluster;
 use crate::{LONG, SHORT};

@@ -2,10 +2,9 @@
 
 use cartwheel_core::datatype::Op;
 use cartwheel_core::id::{CallId, RequestId};
-use cartwheel_core::internal::{Event, Message};
-use cartwheel_core::message::ForwardMessage;
+use cartwheel_core::internal::{ClientError, Event, ForwardMessage, Message};
 use cartwheel_core::version::{Context, Value};
-use cartwheel_core::{ClientError, ClientOp, Key, Quorum, WriteOptions};
+use cartwheel_core::{ClientOp, Key, Quorum, WriteOptions};
 
 use crate::LONG;
 use crate::lab::{self, TestCluster};

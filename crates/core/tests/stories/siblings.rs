@@ -1,9 +1,9 @@
 //! The size limits for a key's siblings and for data types.
 
 use cartwheel_core::datatype::{Op, Refusal, SetOp};
-use cartwheel_core::internal::Event;
+use cartwheel_core::internal::{ClientError, Event};
 use cartwheel_core::version::Context;
-use cartwheel_core::{ClientError, ClientOp, Quorum, WriteOptions};
+use cartwheel_core::{ClientOp, Quorum, WriteOptions};
 
 use crate::lab::{TestCluster, key};
 use crate::{LONG, SHORT};

@@ -5,11 +5,11 @@ use std::time::Duration;
 
 use cartwheel_core::datatype::Op;
 use cartwheel_core::id::{CallId, NodeId};
-use cartwheel_core::internal::{LinkMessage, Message};
+use cartwheel_core::internal::{ClientError, LinkMessage, Message};
 use cartwheel_core::membership::{Change, Share};
 use cartwheel_core::message::{MembershipMessage, ReplicaMessage};
 use cartwheel_core::version::Context;
-use cartwheel_core::{AdminOp, ClientError, ClientOp, Quorum, QuorumKind, WriteOptions};
+use cartwheel_core::{AdminOp, ClientOp, Quorum, QuorumKind, WriteOptions};
 
 use crate::LONG;
 use crate::lab::TestCluster;

@@ -11,12 +11,12 @@ use std::sync::Arc;
 use bytes::Bytes;
 use cartwheel_core::datatype::Mutation;
 use cartwheel_core::internal::{
-    Input, Message, Output, StorageCompletion, StorageOp, StorageRequest, Update,
+    ClientReply, ForwardMessage, Input, Message, Output, StorageCompletion, StorageOp, StorageRequest, Update,
 };
-use cartwheel_core::message::{ForwardMessage, ReplicaMessage};
+use cartwheel_core::message::ReplicaMessage;
 use cartwheel_core::replica::{Write, WriteContent};
 use cartwheel_core::version::{Siblings, Value, Version};
-use cartwheel_core::{ClientOp, ClientReply, Key};
+use cartwheel_core::{ClientOp, Key};
 use xxhash_rust::xxh3::xxh3_128;
 
 /// Returns the xxh3-128 of the value, repeated up to the length of the value.

@@ -9,11 +9,13 @@ use std::time::Duration;
 
 use bytes::Bytes;
 use cartwheel_core::id::{CallId, NodeId, StoreId};
-use cartwheel_core::internal::{Event, Input, Output, StorageCompletion, StorageOp, StorageRequest, Update};
+use cartwheel_core::internal::{
+    ClientError, ClientReply, Event, Input, Output, StorageCompletion, StorageOp, StorageRequest, Update,
+};
 use cartwheel_core::storage::Ticket;
 use cartwheel_core::time::Instant;
 use cartwheel_core::version::{Actor, Dot, Value, Version};
-use cartwheel_core::{ClientError, ClientOp, ClientReply, Key};
+use cartwheel_core::{ClientOp, Key};
 use cartwheel_wire::DecodeError;
 use prost::encoding::{decode_varint, encode_varint};
 

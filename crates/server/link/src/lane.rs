@@ -4,9 +4,9 @@
 
 use cartwheel_core::Purpose;
 use cartwheel_core::id::OpId;
-use cartwheel_core::internal::Message;
+use cartwheel_core::internal::{ForwardMessage, Message};
 use cartwheel_core::listing::ListingMessage;
-use cartwheel_core::message::{AntiEntropyMessage, ForwardMessage, ReplicaMessage};
+use cartwheel_core::message::{AntiEntropyMessage, ReplicaMessage};
 use cartwheel_wire::DeltaWriter;
 
 /// Whether a client may be waiting for a message.

@@ -9,8 +9,9 @@ mod riak;
 use std::sync::{Mutex, MutexGuard, OnceLock};
 use std::time::Duration;
 
+use cartwheel_core::internal::ClientError;
 use cartwheel_core::listing::ListingError;
-use cartwheel_core::{Answer, ClientError, QuorumKind};
+use cartwheel_core::{Answer, QuorumKind};
 use http::HeaderValue;
 use prometheus_client::encoding::text::{encode, encode_registry};
 use prometheus_client::metrics::counter::Counter;

@@ -27,12 +27,13 @@ use bytes::Bytes;
 use cartwheel_core::id::{CallId, NodeId};
 use cartwheel_core::import::Target;
 use cartwheel_core::internal::{
-    Event, Input, Message, Node, Outbox, Output, StorageCompletion, StorageOp, StorageRequest,
+    ClientError, ClientReply, Event, Input, Message, Node, Outbox, Output, Overload, StorageCompletion,
+    StorageOp, StorageRequest,
 };
 use cartwheel_core::membership::Metadata;
 use cartwheel_core::message::LivenessMessage;
 use cartwheel_core::time::{Instant, Now};
-use cartwheel_core::{ClientError, ClientReply, ClientRequest, Key};
+use cartwheel_core::{ClientRequest, Key};
 use cartwheel_link::Priority;
 use cartwheel_riak::pb::message::RpbBucketKeyPreflistItem;
 use cartwheel_riak::props::{Owner, OwnerProps};
@@ -388,8 +389,11 @@ impl Server {
         // The node may have been paused since the round started.
         let now = tokio::time::Instant::now();
         let Some(step) = self.pauses.admit(step, &socket, received_at, now) else {
-            // A limit of 0 means that the request has waited too long.
-            drop(answer.send(Err(ClientError::Overloaded { limit: 0 }.into())));
+            let error = ClientError::Overloaded {
+                limit: 0,
+                cause: Overload::Waited,
+            };
+            drop(answer.send(Err(error.into())));
             return;
         };
 

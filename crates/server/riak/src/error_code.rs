@@ -4,9 +4,10 @@
 mod older_releases;
 
 use cartwheel_core::datatype::Refusal;
+use cartwheel_core::internal::ClientError;
 use cartwheel_core::listing::ListingError;
 use cartwheel_core::membership::PlanError;
-use cartwheel_core::{ClientError, InvalidRequest, UnmetCondition};
+use cartwheel_core::{InvalidRequest, UnmetCondition};
 use http::{HeaderName, HeaderValue};
 
 use crate::http::Response;

@@ -16,7 +16,8 @@ mod props;
 
 use bytes::{Bytes, BytesMut};
 use cartwheel_core::id::RequestId;
-use cartwheel_core::{Answer, ClientError, ClientOp, InvalidRequest, Key, Quorum};
+use cartwheel_core::internal::ClientError;
+use cartwheel_core::{Answer, ClientOp, InvalidRequest, Key, Quorum};
 use cartwheel_riak::http::Defaults;
 use cartwheel_riak::pb::frame::{self, Frame};
 use cartwheel_riak::pb::message::{

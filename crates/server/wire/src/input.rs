@@ -3,8 +3,10 @@
 //! list lengths are not limited.
 
 use bytes::Bytes;
-use cartwheel_core::internal::{Change, Input, Message, StorageCompletion, join_dot_and_stamp};
-use cartwheel_core::message::{ForwardMessage, ReplicaMessage};
+use cartwheel_core::internal::{
+    Change, ForwardMessage, Input, Message, StorageCompletion, join_dot_and_stamp,
+};
+use cartwheel_core::message::ReplicaMessage;
 use cartwheel_core::replica::WriteContent;
 use cartwheel_core::version::{Siblings, Value};
 use cartwheel_core::{Boot, NodeConfig};

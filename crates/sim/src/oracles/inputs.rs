@@ -1,8 +1,8 @@
 //! Dispatches node inputs to the oracles.
 
 use cartwheel_core::id::NodeId;
-use cartwheel_core::internal::{Input, Message, StorageCompletion};
-use cartwheel_core::message::{ForwardMessage, ReplicaMessage};
+use cartwheel_core::internal::{ForwardMessage, Input, Message, StorageCompletion};
+use cartwheel_core::message::ReplicaMessage;
 use cartwheel_core::{AdminOp, ClientOp, ClientRequest};
 
 use super::Oracle;

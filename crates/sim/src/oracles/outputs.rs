@@ -4,11 +4,11 @@ use std::borrow::Cow;
 
 use cartwheel_check::ViolationKind;
 use cartwheel_core::id::NodeId;
-use cartwheel_core::internal::{Event, Message, Output, StorageOp};
+use cartwheel_core::internal::{ClientError, ClientReply, Event, ForwardMessage, Message, Output, StorageOp};
 use cartwheel_core::listing::ListingMessage;
-use cartwheel_core::message::{ForwardMessage, ReplicaMessage};
+use cartwheel_core::message::ReplicaMessage;
 use cartwheel_core::ring::Partition;
-use cartwheel_core::{Answer, ClientError, ClientReply, InvalidRequest, Key};
+use cartwheel_core::{Answer, InvalidRequest, Key};
 
 use super::Oracle;
 use super::evidence::facts::KeyFact;

@@ -4,9 +4,11 @@
 use std::time::Duration;
 
 use cartwheel_core::id::NodeId;
-use cartwheel_core::internal::{Event, Input, LinkMessage, Message, Output, StorageOp, Update};
+use cartwheel_core::internal::{
+    Event, ForwardMessage, Input, LinkMessage, Message, Output, StorageOp, Update,
+};
 use cartwheel_core::membership::MemberStatus;
-use cartwheel_core::message::{ForwardMessage, MembershipMessage, ReapMessage, ReplicaMessage};
+use cartwheel_core::message::{MembershipMessage, ReapMessage, ReplicaMessage};
 use cartwheel_core::{ClientOp, ClientRequest};
 
 use super::Oracle;

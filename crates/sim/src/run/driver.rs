@@ -3,10 +3,10 @@
 use std::mem;
 use std::num::NonZeroU32;
 
-use cartwheel_core::ClientError;
 use cartwheel_core::id::{NodeId, StoreId};
 use cartwheel_core::internal::{
-    Event as CoreEvent, Input, Message, Node, Outbox, Output, StorageCompletion, StorageOp, StorageRequest,
+    ClientError, Event as CoreEvent, Input, Message, Node, Outbox, Output, StorageCompletion, StorageOp,
+    StorageRequest,
 };
 use cartwheel_core::message::{LivenessMessage, ReplicaMessage};
 use cartwheel_wire::DeltaWriter;

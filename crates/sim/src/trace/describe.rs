@@ -3,12 +3,12 @@
 mod peer_messages;
 
 use cartwheel_core::id::RequestId;
-use cartwheel_core::internal::{Change, Event, Input, Output, Update};
+use cartwheel_core::internal::{Change, ClientError, Event, Input, Output, Update};
 use cartwheel_core::listing::{ListingOp, ListingReply, Part, Query};
 use cartwheel_core::replica::{UpdateError, WriteContent};
 use cartwheel_core::ring::Phase;
 use cartwheel_core::version::{Siblings, Value, Version};
-use cartwheel_core::{Answer, ClientError, ClientOp, ClientRequest, Key};
+use cartwheel_core::{Answer, ClientOp, ClientRequest, Key};
 use serde_json::Value as Json;
 
 pub(crate) use self::peer_messages::Operations;

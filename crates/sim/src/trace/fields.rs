@@ -8,14 +8,14 @@ use std::sync::Arc;
 
 use cartwheel_check::WriteId;
 use cartwheel_core::id::{NodeId, OpId};
-use cartwheel_core::internal::{Change, Event, Input, Message, Output, Update};
+use cartwheel_core::internal::{Change, ClientError, Event, ForwardMessage, Input, Message, Output, Update};
 use cartwheel_core::listing::ListingMessage;
 use cartwheel_core::membership::PlanError;
-use cartwheel_core::message::{AntiEntropyMessage, ForwardMessage, ReplicaError, ReplicaMessage};
+use cartwheel_core::message::{AntiEntropyMessage, ReplicaError, ReplicaMessage};
 use cartwheel_core::replica::UpdateError;
 use cartwheel_core::ring::Partition;
 use cartwheel_core::version::{Dot, Siblings};
-use cartwheel_core::{AdminOp, Answer, ClientError, ClientRequest};
+use cartwheel_core::{AdminOp, Answer, ClientRequest};
 use strum::IntoStaticStr;
 
 use crate::report::Traffic;

@@ -9,9 +9,11 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::ops::Range;
 
 use cartwheel_core::id::{CallId, NodeId, RequestId};
-use cartwheel_core::internal::{Input, Output, StorageCompletion, StorageOp, StorageRequest, Update};
+use cartwheel_core::internal::{
+    ClientReply, Input, Output, StorageCompletion, StorageOp, StorageRequest, Update,
+};
 use cartwheel_core::storage::Ticket;
-use cartwheel_core::{ClientReply, ClientRequest, Key};
+use cartwheel_core::{ClientRequest, Key};
 
 use self::matching::{ClockOffsets, Observed};
 use super::describe::{self, Operations};
@@ -446,6 +448,7 @@ impl TraceMerger {
             let offset_ns = offsets.of(Lane::Client(trace.client));
             trace.began_ns += offset_ns;
             for attempt in &mut trace.attempts {
+                attempt.began_ns += offset_ns;
                 attempt.ended_ns = attempt.ended_ns.map(|at| at + offset_ns);
             }
         }
@@ -542,10 +545,10 @@ fn name_nodes(recording: &mut Recording, names: &BTreeMap<NodeId, String>) {
 #[cfg(test)]
 mod tests {
     use cartwheel_core::id::OpId;
-    use cartwheel_core::internal::Message;
+    use cartwheel_core::internal::{ClientError, Message};
     use cartwheel_core::message::{LivenessMessage, ReplicaMessage};
     use cartwheel_core::version::Siblings;
-    use cartwheel_core::{Answer, ClientError, ClientOp, ReadOptions};
+    use cartwheel_core::{Answer, ClientOp, ReadOptions};
 
     use super::*;
     use crate::trace::Format;

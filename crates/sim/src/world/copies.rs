@@ -4,8 +4,8 @@ use std::collections::BTreeSet;
 
 use cartwheel_core::Key;
 use cartwheel_core::id::{NodeId, RequestId};
-use cartwheel_core::internal::{Message, StorageOp, StorageRequest, Update};
-use cartwheel_core::message::{ForwardMessage, ReplicaMessage};
+use cartwheel_core::internal::{ForwardMessage, Message, StorageOp, StorageRequest, Update};
+use cartwheel_core::message::ReplicaMessage;
 use cartwheel_core::version::Siblings;
 
 use super::cluster_snapshot::ClusterSnapshot;

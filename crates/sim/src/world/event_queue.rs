@@ -4,9 +4,9 @@ pub(crate) mod event_seeds;
 pub(crate) mod queue;
 
 use cartwheel_core::id::CallId;
-use cartwheel_core::internal::{Message, StorageRequest};
+use cartwheel_core::internal::{ClientError, Message, StorageRequest};
 use cartwheel_core::storage::Ticket;
-use cartwheel_core::{Answer, ClientError, ClientRequest};
+use cartwheel_core::{Answer, ClientRequest};
 
 use self::event_seeds::{DiskWork, EventPlace, EventSeed, EventSeeds, Subject};
 use super::clock::ClockEvent;

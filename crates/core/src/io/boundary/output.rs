@@ -2,7 +2,8 @@
 
 use alloc::vec::Vec;
 
-use super::{AdminReply, ClientReply};
+use super::AdminReply;
+use super::reply::ClientReply;
 use crate::io::boundary::event::Event;
 use crate::io::message::envelope::Message;
 use crate::io::storage::request::StorageRequest;

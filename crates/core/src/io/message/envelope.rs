@@ -6,9 +6,8 @@ use core::time::Duration;
 
 use bytes::Bytes;
 
-use super::{
-    AntiEntropyMessage, ForwardMessage, LivenessMessage, MembershipMessage, ReapMessage, ReplicaMessage,
-};
+use super::forward::ForwardMessage;
+use super::{AntiEntropyMessage, LivenessMessage, MembershipMessage, ReapMessage, ReplicaMessage};
 use crate::model::id::{NodeId, OpId};
 use crate::model::key::Key;
 use crate::model::listing::ListingMessage;

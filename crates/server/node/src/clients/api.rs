@@ -8,8 +8,9 @@ use std::sync::atomic::AtomicU64;
 use std::time::Duration;
 
 use cartwheel_core::id::RequestId;
+use cartwheel_core::internal::{ClientError, Overload};
 use cartwheel_core::version::Value;
-use cartwheel_core::{AdminOp, ClientError, ClientOp};
+use cartwheel_core::{AdminOp, ClientOp};
 use cartwheel_riak::http::Defaults;
 use cartwheel_riak::props::{Owner, OwnerProps};
 use cartwheel_riak::serve::{self, Reply, Step, Unavailable};
@@ -210,7 +211,11 @@ impl serve::Node for ClientConnection {
             Err(mpsc::error::TrySendError::Closed(_)) => stopping,
             Err(mpsc::error::TrySendError::Full(_)) => {
                 let limit = u32::try_from(self.api.client_calls.max_capacity()).unwrap_or(u32::MAX);
-                Err(ClientError::Overloaded { limit }.into())
+                Err(ClientError::Overloaded {
+                    limit,
+                    cause: Overload::Requests,
+                }
+                .into())
             }
         };
 
@@ -295,7 +300,10 @@ mod tests {
         let refused = poll_once(get()).await;
         assert_eq!(
             refused.map(|result| result.map_err(|failure| failure.error)),
-            Some(Err(ClientError::Overloaded { limit: REQUESTS_MAX }))
+            Some(Err(ClientError::Overloaded {
+                limit: REQUESTS_MAX,
+                cause: Overload::Requests
+            }))
         );
     }
 

@@ -1,6 +1,7 @@
 //! Reports on bucket types and effective bucket properties.
 
-use cartwheel_core::{ClientError, Key};
+use cartwheel_core::Key;
+use cartwheel_core::internal::ClientError;
 use cartwheel_riak::props::{Owner, OwnerProps, render};
 
 use super::Server;

@@ -163,8 +163,9 @@ pub(super) fn code_of_message(text: &str) -> ErrorCode {
 
 #[cfg(test)]
 mod tests {
+    use cartwheel_core::internal::{ClientError, Overload};
     use cartwheel_core::listing::{ListingError, Query};
-    use cartwheel_core::{ClientError, InvalidRequest, Key, QuorumKind, UnmetCondition, datatype};
+    use cartwheel_core::{InvalidRequest, Key, QuorumKind, UnmetCondition, datatype};
 
     use super::*;
     use crate::pb::frame::FrameError;
@@ -186,8 +187,18 @@ mod tests {
             ClientError::Invalid(InvalidRequest::Quorum { asked: 0, n: 3 }),
             ClientError::Invalid(InvalidRequest::Replicas { asked: 9, n: 3 }),
             ClientError::Timeout { needed: 2, got: 1 },
-            ClientError::Overloaded { limit: 0 },
-            ClientError::Overloaded { limit: 9 },
+            ClientError::Overloaded {
+                limit: 0,
+                cause: Overload::Waited,
+            },
+            ClientError::Overloaded {
+                limit: 9,
+                cause: Overload::Requests,
+            },
+            ClientError::Overloaded {
+                limit: 9,
+                cause: Overload::Storage,
+            },
             ClientError::NotAMember,
             ClientError::StorageFailed,
             ClientError::SiblingsTooLarge {

@@ -2,8 +2,9 @@
 
 use std::time::Duration;
 
+use cartwheel_core::internal::ClientError;
 use cartwheel_core::version::Version;
-use cartwheel_core::{Answer, ClientError, ClientOp, Key};
+use cartwheel_core::{Answer, ClientOp, Key};
 use cartwheel_wire::ContextFormat;
 
 use super::accept::AcceptHeader;

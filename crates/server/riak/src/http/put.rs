@@ -4,8 +4,9 @@ use std::time::Duration;
 
 use bytes::Bytes;
 use cartwheel_core::id::RequestId;
+use cartwheel_core::internal::ClientError;
 use cartwheel_core::version::Context;
-use cartwheel_core::{Answer, ClientError, ClientOp, Key, ReadOptions, WriteOptions};
+use cartwheel_core::{Answer, ClientOp, Key, ReadOptions, WriteOptions};
 use cartwheel_wire::ContextFormat;
 use http::StatusCode;
 use http::header::{CONTENT_LENGTH, CONTENT_TYPE, LOCATION};
@@ -13,12 +14,11 @@ use http::header::{CONTENT_LENGTH, CONTENT_TYPE, LOCATION};
 use super::accept::AcceptHeader;
 use super::call::{Head, attempt};
 use super::condition::{self, Preconditions};
-use super::fields;
 use super::object::{self, RenderedVersion};
 use super::refusal::Refusal;
 use super::response::{self, Response, set};
 use super::route::{BucketPath, quote};
-use super::siblings;
+use super::{fields, siblings};
 use crate::content::{Content, ContentError};
 use crate::{index, vtag};
 

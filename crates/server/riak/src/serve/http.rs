@@ -3,9 +3,10 @@
 use bytes::Bytes;
 use cartwheel_core::bucket::Props;
 use cartwheel_core::id::RequestId;
+use cartwheel_core::internal::ClientError;
 use cartwheel_core::membership::PlanError;
 use cartwheel_core::version::Context;
-use cartwheel_core::{AdminOp, Answer, ClientError, ClientOp};
+use cartwheel_core::{AdminOp, Answer, ClientOp};
 use http::HeaderName;
 
 use super::{Failure, Node, Reply, Step, read, read_for_delete, update};

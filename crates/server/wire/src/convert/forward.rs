@@ -2,20 +2,28 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use cartwheel_core::id::{OpId, RequestId};
-use cartwheel_core::message::ForwardMessage;
+use cartwheel_core::internal::{ClientError, ForwardMessage, Overload};
 use cartwheel_core::replica::WriteContent;
 use cartwheel_core::version::Value;
-use cartwheel_core::{Answer, ClientError, InvalidRequest, Needs, QuorumKind, UnmetCondition};
+use cartwheel_core::{Answer, InvalidRequest, Needs, QuorumKind, UnmetCondition};
 
 use super::record::{decode_expiry, encode_expiry};
 use super::{
-    Result, choice, codes, decode_nodes, encode_nodes, from_code, from_halves, narrow, optional, required,
-    to_code, to_halves, to_nanos,
+    Codes, Result, choice, codes, decode_nodes, encode_nodes, from_code, from_halves, narrow, optional,
+    required, to_code, to_halves, to_nanos,
 };
 use crate::error::DecodeError;
 use crate::proto::client_error::Kind;
 use crate::proto::forward::Body;
 use crate::proto::{self, forward_reply, forwarded_put};
+
+const OVERLOAD_CAUSES: &Codes<Overload, proto::OverloadCause> = &[
+    (Overload::Requests, proto::OverloadCause::Requests),
+    (Overload::Storage, proto::OverloadCause::Storage),
+    (Overload::Offers, proto::OverloadCause::Offers),
+    (Overload::Retries, proto::OverloadCause::Retries),
+    (Overload::Waited, proto::OverloadCause::Waited),
+];
 
 impl From<&ForwardMessage> for proto::Forward {
     fn from(message: &ForwardMessage) -> Self {
@@ -257,6 +265,7 @@ codes!(CONDITIONS: UnmetCondition => proto::UnmetCondition { Found, NotFound, Mo
 impl From<&ClientError> for proto::ClientError {
     fn from(error: &ClientError) -> Self {
         let mut siblings_too_large = None;
+        let mut overload_cause = 0;
         let kind = match *error {
             ClientError::Invalid(InvalidRequest::Quorum { asked, n }) => {
                 Kind::InvalidQuorum(proto::InvalidCount {
@@ -271,7 +280,10 @@ impl From<&ClientError> for proto::ClientError {
                 })
             }
             ClientError::Invalid(InvalidRequest::OneValue) => Kind::OneValue(()),
-            ClientError::Overloaded { limit } => Kind::Overloaded(limit),
+            ClientError::Overloaded { limit, cause } => {
+                overload_cause = to_code(OVERLOAD_CAUSES, cause);
+                Kind::Overloaded(limit)
+            }
             ClientError::Timeout { needed, got } => Kind::Timeout(proto::Tally {
                 needed: needed.into(),
                 got: got.into(),
@@ -301,6 +313,7 @@ impl From<&ClientError> for proto::ClientError {
         Self {
             kind: Some(kind),
             siblings_too_large,
+            overload_cause,
         }
     }
 }
@@ -319,6 +332,7 @@ impl TryFrom<proto::ClientError> for ClientError {
         let proto::ClientError {
             kind,
             siblings_too_large,
+            overload_cause,
         } = error;
 
         // With this error, `kind` is only a substitute for older releases.
@@ -342,7 +356,12 @@ impl TryFrom<proto::ClientError> for ClientError {
                 })
             }
             Kind::OneValue(()) => Self::Invalid(InvalidRequest::OneValue),
-            Kind::Overloaded(limit) => Self::Overloaded { limit },
+            Kind::Overloaded(limit) => Self::Overloaded {
+                limit,
+                // The cause only changes the wording, so one from a later release must not fail the message.
+                cause: from_code("overload_cause", OVERLOAD_CAUSES, overload_cause)
+                    .unwrap_or(Overload::Unknown),
+            },
             Kind::Timeout(proto::Tally { needed, got }) => Self::Timeout {
                 needed: narrow("needed", needed)?,
                 got: narrow("got", got)?,

@@ -12,8 +12,8 @@ use std::sync::Arc;
 
 use bytes::{Bytes, BytesMut};
 use cartwheel_core::datatype::DataType;
-use cartwheel_core::internal::{Input, Message, StorageCompletion};
-use cartwheel_core::message::{ForwardMessage, ReplicaMessage};
+use cartwheel_core::internal::{ForwardMessage, Input, Message, StorageCompletion};
+use cartwheel_core::message::ReplicaMessage;
 use cartwheel_core::version::{Actor, Dot, Siblings};
 
 use super::{

@@ -4,6 +4,10 @@
 #[path = "arbitrary/datatype.rs"]
 mod datatype;
 
+use cartwheel_core::internal::{
+    Change as RecordChange, ClientError, DotsMessage, ForwardMessage, Input, LinkMessage, Message, Overload,
+    Record, ReportMessage, Stamp, StorageCompletion,
+};
 use core::time::Duration;
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
@@ -13,10 +17,6 @@ use cartwheel_core::anti_entropy::{Leaf, TreeHash, TreeNode};
 use cartwheel_core::bucket::{Bucket, BucketType, Datatype, Props};
 use cartwheel_core::datatype::Mutation;
 use cartwheel_core::id::{CallId, NodeId, OpId, RequestId, StoreId};
-use cartwheel_core::internal::{
-    Change as RecordChange, DotsMessage, Input, LinkMessage, Message, Record, ReportMessage, Stamp,
-    StorageCompletion,
-};
 use cartwheel_core::listing::{
     Entry, EntryPage, Listing, ListingMessage, ListingOp, ListingRequest, Query, Refusal as ListingRefusal,
     Scan, Span,
@@ -26,8 +26,7 @@ use cartwheel_core::membership::{
     Progress, Register, Share,
 };
 use cartwheel_core::message::{
-    AntiEntropyMessage, ForwardMessage, LivenessMessage, MembershipMessage, ReapMessage, ReplicaError,
-    ReplicaMessage,
+    AntiEntropyMessage, LivenessMessage, MembershipMessage, ReapMessage, ReplicaError, ReplicaMessage,
 };
 use cartwheel_core::read_policy::ReadPolicy;
 use cartwheel_core::replica::{HintTotal, UpdateError, WriteContent};
@@ -38,8 +37,8 @@ use cartwheel_core::version::{
     Actor, Context, Digest, Dot, Expiry, Policy, Siblings, Value, Version, VersionVector,
 };
 use cartwheel_core::{
-    AdminOp, AdminRequest, Answer, Boot, ClientError, ClientOp, ClientRequest, ClockReading, Condition,
-    Config, InvalidRequest, Key, Needs, NodeConfig, Quorum, QuorumKind, ReadOptions, RepairMechanisms,
+    AdminOp, AdminRequest, Answer, Boot, ClientOp, ClientRequest, ClockReading, Condition, Config,
+    InvalidRequest, Key, Needs, NodeConfig, Quorum, QuorumKind, ReadOptions, RepairMechanisms,
     UnmetCondition, WriteOptions,
 };
 use quickcheck::{Arbitrary, Gen};
@@ -275,7 +274,19 @@ fn client_error(g: &mut Gen) -> ClientError {
         6 => ClientError::NotAMember,
         0 => ClientError::Invalid(InvalidRequest::Quorum { asked: a, n: b }),
         1 => ClientError::Invalid(InvalidRequest::Replicas { asked: a, n: b }),
-        2 => ClientError::Overloaded { limit: any(g) },
+        2 => ClientError::Overloaded {
+            limit: any(g),
+            cause: *g
+                .choose(&[
+                    Overload::Requests,
+                    Overload::Storage,
+                    Overload::Offers,
+                    Overload::Retries,
+                    Overload::Waited,
+                    Overload::Unknown,
+                ])
+                .expect("not empty"),
+        },
         3 => ClientError::Timeout { needed: a, got: b },
         4 => {
             let kinds = [QuorumKind::R, QuorumKind::Pr, QuorumKind::W, QuorumKind::Pw];

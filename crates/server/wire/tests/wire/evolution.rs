@@ -3,8 +3,8 @@
 use bytes::Bytes;
 use cartwheel_core::Key;
 use cartwheel_core::id::OpId;
-use cartwheel_core::internal::Message;
-use cartwheel_core::message::{ForwardMessage, ReplicaMessage};
+use cartwheel_core::internal::{ForwardMessage, Message};
+use cartwheel_core::message::ReplicaMessage;
 use cartwheel_core::time::WallTime;
 use cartwheel_core::version::Context;
 use cartwheel_wire::{

@@ -10,21 +10,22 @@ use cartwheel_core::anti_entropy::{Leaf, TreeHash, TreeNode};
 use cartwheel_core::bucket::{Bucket, BucketType, Datatype, Props};
 use cartwheel_core::datatype::{Count, Counter, DataType, DeferredRemovals, RecentRequest, Set, State};
 use cartwheel_core::id::{NodeId, OpId, RequestId, StoreId};
-use cartwheel_core::internal::{DotsMessage, LinkMessage, Message, Record, ReportMessage};
+use cartwheel_core::internal::{
+    ClientError, DotsMessage, ForwardMessage, LinkMessage, Message, Record, ReportMessage,
+};
 use cartwheel_core::listing::{Entry, EntryPage, ListingMessage, Query, Refusal, Scan, Span};
 use cartwheel_core::membership::{
     Change, Cluster, ClusterDigest, Contact, Departure, LastBoot, Member, MemberStatus, MetadataValue,
     Progress, Register, Share,
 };
 use cartwheel_core::message::{
-    AntiEntropyMessage, ForwardMessage, LivenessMessage, MembershipMessage, ReapMessage, ReplicaError,
-    ReplicaMessage,
+    AntiEntropyMessage, LivenessMessage, MembershipMessage, ReapMessage, ReplicaError, ReplicaMessage,
 };
 use cartwheel_core::ring::{Partition, Phase, Ring, RingEpoch, RingVersion};
 use cartwheel_core::storage::StorageError;
 use cartwheel_core::time::WallTime;
 use cartwheel_core::version::{Actor, Context, Digest, Dot, Expiry, Siblings, Value, Version, VersionVector};
-use cartwheel_core::{Answer, ClientError, Key, Needs, Quorum, QuorumKind};
+use cartwheel_core::{Answer, Key, Needs, Quorum, QuorumKind};
 use cartwheel_wire::{
     decode_cluster, decode_context, decode_data_type, decode_key, decode_message, decode_record,
     encode_cluster, encode_context, encode_data_type, encode_key, encode_message, encode_record,

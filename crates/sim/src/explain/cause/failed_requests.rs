@@ -3,7 +3,7 @@
 mod attempt;
 
 use cartwheel_check::{Service, Violation};
-use cartwheel_core::ClientError;
+use cartwheel_core::internal::ClientError;
 
 use super::obstacles::{self, Kind};
 use super::trail::{Event, Trail};

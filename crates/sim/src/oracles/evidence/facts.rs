@@ -6,8 +6,8 @@ use std::ops::Range;
 use cartwheel_check::{Internals, Outage, Part};
 use cartwheel_core::Key;
 use cartwheel_core::id::RequestId;
-use cartwheel_core::internal::{Event, Input, Message, Output, StorageOp};
-use cartwheel_core::message::{ForwardMessage, MembershipMessage, ReplicaMessage};
+use cartwheel_core::internal::{Event, ForwardMessage, Input, Message, Output, StorageOp};
+use cartwheel_core::message::{MembershipMessage, ReplicaMessage};
 
 use super::disk_queues::{Access, DiskQueues};
 use super::limits::HintRoom;

@@ -7,7 +7,7 @@ use std::time::Duration;
 
 use cartwheel_core::datatype::Op;
 use cartwheel_core::id::{CallId, RequestId};
-use cartwheel_core::internal::Input;
+use cartwheel_core::internal::{Frozen, Input};
 use cartwheel_core::listing::{Entry, Indexer, Listing, ListingOp, ListingReply, ListingRequest};
 use cartwheel_core::version::Siblings;
 use cartwheel_core::{AdminOp, AdminReply, AdminRequest, Answer, ClientError, ClientOp, Key, Status};
@@ -472,7 +472,9 @@ impl<'a> Simulator<'a> {
             Err(AttemptFailure::Error(
                 ClientError::Invalid(_) | ClientError::NoType | ClientError::Refused(_),
             )) => None,
-            Err(AttemptFailure::Error(error)) => self.failure_of(call, &attempt.request, Some(error)),
+            Err(AttemptFailure::Error(error)) => {
+                self.failure_of(call, &attempt.request, Some(&error.clone().into_open()))
+            }
             Err(AttemptFailure::Disconnected) if !is_abandoned => {
                 self.failure_of(call, &attempt.request, None)
             }

@@ -8,10 +8,11 @@
 
 use cartwheel_check::{Attempt, Exemption, FailedGet, Failure, Outcome, Violation};
 use cartwheel_core::id::NodeId;
+use cartwheel_core::internal::ClientError;
 use cartwheel_core::membership::{Cluster, MemberStatus};
 use cartwheel_core::ring::{Ring, RingEpoch};
 use cartwheel_core::version::{Siblings, Value};
-use cartwheel_core::{ClientError, ClientOp, ClientRequest, Key, Needs, ReadOptions, Status};
+use cartwheel_core::{ClientOp, ClientRequest, Key, Needs, ReadOptions, Status};
 
 use crate::oracles::evidence::disk_queues::Access;
 use crate::oracles::evidence::facts::KeyFact;

@@ -2,8 +2,8 @@
 //! commitment and its next action.
 
 use cartwheel_core::id::NodeId;
-use cartwheel_core::internal::{Event as CoreEvent, Message, Output};
-use cartwheel_core::message::{ForwardMessage, MembershipMessage, ReapMessage};
+use cartwheel_core::internal::{Event as CoreEvent, ForwardMessage, Message, Output};
+use cartwheel_core::message::{MembershipMessage, ReapMessage};
 
 use super::Faults;
 use crate::report::Feature;

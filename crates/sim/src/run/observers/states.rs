@@ -1,12 +1,14 @@
 //! Detection of protocol [states](State) in the nodes' outputs, and of when each is entered.
 
 use cartwheel_core::id::NodeId;
-use cartwheel_core::internal::{Event, Message, Output, ReportMessage, StorageOp, Update};
+use cartwheel_core::internal::{
+    ClientError, Event, ForwardMessage, Message, Output, ReportMessage, StorageOp, Update,
+};
 use cartwheel_core::listing::ListingMessage;
 use cartwheel_core::membership::NotReadyReason;
-use cartwheel_core::message::{ForwardMessage, ReapMessage, ReplicaError, ReplicaMessage};
+use cartwheel_core::message::{ReapMessage, ReplicaError, ReplicaMessage};
 use cartwheel_core::ring::Phase;
-use cartwheel_core::{ClientError, Purpose, Status};
+use cartwheel_core::{Purpose, Status};
 use strum::VariantArray;
 
 use crate::report::states::{ReachedStates, Situation, State};

@@ -4,10 +4,10 @@ use std::collections::BTreeMap;
 
 use cartwheel_core::Key;
 use cartwheel_core::id::OpId;
-use cartwheel_core::internal::{DotsMessage, Message, ReportMessage};
+use cartwheel_core::internal::{DotsMessage, ForwardMessage, Message, ReportMessage};
 use cartwheel_core::listing::ListingMessage;
 use cartwheel_core::message::{
-    AntiEntropyMessage, ForwardMessage, LivenessMessage, MembershipMessage, ReapMessage, ReplicaMessage,
+    AntiEntropyMessage, LivenessMessage, MembershipMessage, ReapMessage, ReplicaMessage,
 };
 use cartwheel_core::replica::WriteContent;
 

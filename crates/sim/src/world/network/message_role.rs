@@ -3,10 +3,10 @@
 use std::hash::{Hash, Hasher};
 
 use cartwheel_core::id::OpId;
-use cartwheel_core::internal::{DotsMessage, Message, ReportMessage};
+use cartwheel_core::internal::{DotsMessage, ForwardMessage, Message, ReportMessage};
 use cartwheel_core::listing::ListingMessage;
 use cartwheel_core::message::{
-    AntiEntropyMessage, ForwardMessage, LivenessMessage, MembershipMessage, ReapMessage, ReplicaMessage,
+    AntiEntropyMessage, LivenessMessage, MembershipMessage, ReapMessage, ReplicaMessage,
 };
 
 use crate::world::event_queue::event_seeds::Subject;

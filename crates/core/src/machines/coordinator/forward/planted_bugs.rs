@@ -3,7 +3,7 @@
 use alloc::sync::Arc;
 
 use crate::env::cx::Cx;
-use crate::io::message::ForwardMessage;
+use crate::io::message::forward::ForwardMessage;
 use crate::machines::coordinator::PutRequest;
 use crate::model::flaw::Flaw;
 use crate::model::id::RequestId;

@@ -2,7 +2,7 @@
 
 use super::{Get, Gets};
 use crate::env::cx::Cx;
-use crate::io::boundary::ClientError;
+use crate::io::boundary::reply::{ClientError, Overload};
 use crate::io::message::ReplicaError;
 use crate::io::quorum::{Needs, Role};
 use crate::model::id::NodeId;
@@ -22,7 +22,7 @@ impl Gets {
             .filter(|home| self.is_rejecting(cx, key, **home))
             .count();
         if are_too_many(rejections, needs) {
-            Err(cx.overloaded_error())
+            Err(cx.overloaded_error(Overload::Storage))
         } else {
             Ok(())
         }

@@ -10,7 +10,8 @@
 use super::replica_read::ReplicaRead;
 use super::{Get, GetCaller};
 use crate::env::cx::Cx;
-use crate::io::boundary::{Answer, ClientError, QuorumKind, WriteOptions};
+use crate::io::boundary::reply::{ClientError, Overload};
+use crate::io::boundary::{Answer, QuorumKind, WriteOptions};
 use crate::io::quorum::{Needs, NotFoundRules, Role, Shortfall};
 use crate::model::id::OpId;
 
@@ -122,7 +123,7 @@ impl Get {
         op: OpId,
     ) -> Option<Result<Answer, ClientError>> {
         if self.must_shed_load(cx) {
-            return Some(Err(cx.overloaded_error()));
+            return Some(Err(cx.overloaded_error(Overload::Storage)));
         }
         if self.reads.iter().any(|read| read.may_reply(cx)) {
             return None;

@@ -7,7 +7,7 @@ use super::running::{NewState, WaitingCaller};
 use super::{PutRequest, Puts};
 use crate::env::cx::{Caller, Cx};
 use crate::env::overload::Work;
-use crate::io::boundary::ClientError;
+use crate::io::boundary::reply::{ClientError, Overload};
 use crate::io::quorum::Needs;
 use crate::model::id::RequestId;
 use crate::model::key::Key;
@@ -38,7 +38,7 @@ impl Puts {
         siblings: Siblings,
     ) -> Result<(), ClientError> {
         if !cx.storage_has_room_for_values() || !cx.env.pending_storage.updates.admits(cx.time(), Work::New) {
-            return Err(cx.overloaded_error());
+            return Err(cx.overloaded_error(Overload::Storage));
         }
 
         // If this disk may get the only copy, that must be on record in case it proves to be out of date.

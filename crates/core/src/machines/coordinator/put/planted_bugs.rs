@@ -3,8 +3,8 @@
 use super::running::{NewState, Put};
 use super::{PutRequest, Puts};
 use crate::env::cx::Cx;
-use crate::io::message::ForwardMessage;
 use crate::io::message::envelope::Message;
+use crate::io::message::forward::ForwardMessage;
 use crate::model::id::{NodeId, OpId};
 use crate::model::version::Context;
 

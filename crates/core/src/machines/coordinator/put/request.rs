@@ -4,7 +4,8 @@ use alloc::boxed::Box;
 use alloc::sync::Arc;
 
 use crate::env::cx::{Caller, Cx};
-use crate::io::boundary::{Answer, ClientError, QuorumKind, WriteOptions};
+use crate::io::boundary::reply::ClientError;
+use crate::io::boundary::{Answer, QuorumKind, WriteOptions};
 use crate::io::quorum::Needs;
 use crate::machines::coordinator::answer_caller;
 use crate::model::datatype::counter::{KEPT_REQUESTS_MAX, REQUESTS_MAX};

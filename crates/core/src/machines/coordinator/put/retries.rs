@@ -4,9 +4,9 @@
 use super::running::{Put, WaitingCaller};
 use super::{PutRequest, Puts, answer_caller};
 use crate::env::cx::Cx;
-use crate::io::boundary::ClientError;
 use crate::io::boundary::event::Event;
-use crate::io::message::ForwardMessage;
+use crate::io::boundary::reply::{ClientError, Overload};
+use crate::io::message::forward::ForwardMessage;
 use crate::io::quorum::Needs;
 use crate::machines::coordinator::recent_puts::Retention;
 use crate::machines::coordinator::request_memory::RequestStatus;
@@ -128,8 +128,11 @@ impl Put {
             self.callers.push(waiting);
             self.rearm(cx, op, self.timer_at);
         } else {
-            let limit = CALLERS_MAX as u32;
-            answer_caller(cx, waiting.caller, Err(ClientError::Overloaded { limit }));
+            let error = ClientError::Overloaded {
+                limit: CALLERS_MAX as u32,
+                cause: Overload::Retries,
+            };
+            answer_caller(cx, waiting.caller, Err(error));
         }
     }
 

@@ -4,10 +4,10 @@ use std::time::Duration;
 
 use cartwheel_core::id::{CallId, NodeId};
 use cartwheel_core::internal::{
-    Event, Input, Message, Node, Output, StorageCompletion, StorageOp, StorageRequest,
+    ClientReply, Event, Input, Message, Node, Output, StorageCompletion, StorageOp, StorageRequest,
 };
 use cartwheel_core::storage::StorageError;
-use cartwheel_core::{ClientReply, ClientRequest, ClockReading, Config};
+use cartwheel_core::{ClientRequest, ClockReading, Config};
 
 use super::{World, words};
 use crate::schedules::client::Failure;

@@ -10,8 +10,10 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use cartwheel_core::Key;
 use cartwheel_core::id::{CallId, NodeId, OpId};
-use cartwheel_core::internal::{Input, Message, StorageCompletion, StorageOp, StorageRequest};
-use cartwheel_core::message::{ForwardMessage, ReplicaMessage};
+use cartwheel_core::internal::{
+    ForwardMessage, Input, Message, StorageCompletion, StorageOp, StorageRequest,
+};
+use cartwheel_core::message::ReplicaMessage;
 use cartwheel_core::ring::Token;
 use cartwheel_core::storage::Ticket;
 use cartwheel_core::time::Instant;

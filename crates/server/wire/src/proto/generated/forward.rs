@@ -126,6 +126,8 @@ pub struct ClientError {
     /// Details that `kind` cannot express. Older releases ignore this field and use `kind`.
     #[prost(message, optional, tag = "12")]
     pub siblings_too_large: ::core::option::Option<SiblingsOverflow>,
+    #[prost(enumeration = "OverloadCause", tag = "13")]
+    pub overload_cause: i32,
     #[prost(oneof = "client_error::Kind", tags = "1, 2, 3, 4, 5, 6, 7, 8, 9, 10, 11")]
     pub kind: ::core::option::Option<client_error::Kind>,
 }
@@ -189,6 +191,44 @@ pub struct Tally {
     pub needed: u32,
     #[prost(uint32, tag = "2")]
     pub got: u32,
+}
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, PartialOrd, Ord, ::prost::Enumeration)]
+#[repr(i32)]
+pub enum OverloadCause {
+    Unspecified = 0,
+    Requests = 1,
+    Storage = 2,
+    Offers = 3,
+    Retries = 4,
+    Waited = 5,
+}
+impl OverloadCause {
+    /// String value of the enum field names used in the ProtoBuf definition.
+    ///
+    /// The values are not transformed in any way and thus are considered stable
+    /// (if the ProtoBuf definition does not change) and safe for programmatic use.
+    pub fn as_str_name(&self) -> &'static str {
+        match self {
+            Self::Unspecified => "OVERLOAD_CAUSE_UNSPECIFIED",
+            Self::Requests => "OVERLOAD_CAUSE_REQUESTS",
+            Self::Storage => "OVERLOAD_CAUSE_STORAGE",
+            Self::Offers => "OVERLOAD_CAUSE_OFFERS",
+            Self::Retries => "OVERLOAD_CAUSE_RETRIES",
+            Self::Waited => "OVERLOAD_CAUSE_WAITED",
+        }
+    }
+    /// Creates an enum from field names used in the ProtoBuf definition.
+    pub fn from_str_name(value: &str) -> ::core::option::Option<Self> {
+        match value {
+            "OVERLOAD_CAUSE_UNSPECIFIED" => Some(Self::Unspecified),
+            "OVERLOAD_CAUSE_REQUESTS" => Some(Self::Requests),
+            "OVERLOAD_CAUSE_STORAGE" => Some(Self::Storage),
+            "OVERLOAD_CAUSE_OFFERS" => Some(Self::Offers),
+            "OVERLOAD_CAUSE_RETRIES" => Some(Self::Retries),
+            "OVERLOAD_CAUSE_WAITED" => Some(Self::Waited),
+            _ => None,
+        }
+    }
 }
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, PartialOrd, Ord, ::prost::Enumeration)]
 #[repr(i32)]
