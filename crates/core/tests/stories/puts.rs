@@ -300,7 +300,7 @@ fn a_node_takes_no_more_puts_while_too_many_values_wait_for_its_disk() {
     let put = cluster.put(1, "bread", Context::EMPTY);
     cluster.advance(5 * SHORT);
     assert_eq!(
-        cluster.reply(put).unwrap().unwrap_err().to_string(),
+        cluster.reply(put).unwrap().clone().unwrap_err().to_string(),
         "overloaded: too much work is waiting for the disk; nothing was done"
     );
 }
