@@ -204,7 +204,13 @@ mod tests {
                             is_absent
                         }
                     };
-                    is_equal && queue.slots == model && queue.index.len() == model.iter().flatten().count()
+                    let slots = queue
+                        .slots
+                        .iter()
+                        .map(|slot| slot.as_ref().map(|put| (put.request, put.key, put.value)));
+                    is_equal
+                        && slots.eq(model.iter().copied())
+                        && queue.index.len() == model.iter().flatten().count()
                 })
         }
         cartwheel_laws::checker().quickcheck(holds as fn(Vec<(u8, u8, bool)>) -> bool);
