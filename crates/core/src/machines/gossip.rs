@@ -312,11 +312,13 @@ impl Gossip {
     /// Adopts the fence of a request, unless this disk may be stale. The request may predate a rollback of its
     /// sender, whose current state then lacks the reapings that the fence would hide.
     pub fn adopt_fence_of_request(&mut self, cx: &mut Cx, from: NodeId, fence: u64) {
-        // `ensure_compared_with` comes first, because it starts the comparison that brings the fence instead.
-        if fence > cx.env.cluster.fence
-            && self.ensure_compared_with(cx, from)
-            && cx.startup.trusts_disk(cx.env)
-        {
+        if fence <= cx.env.cluster.fence {
+            return;
+        }
+
+        // Even with an untrusted disk, start the comparison, which brings the fence instead.
+        let is_compared = self.ensure_compared_with(cx, from);
+        if is_compared && cx.startup.trusts_disk(cx.env) {
             self.raise_fence(cx, fence);
         }
     }
@@ -472,15 +474,9 @@ impl Gossip {
         let is_recovering_stale_disk = cx.startup.keeps_stale_data() && cx.env.cluster.is_lost(cx.me());
         cx.startup.note_compared(cx.env, from, theirs);
 
-        let keeps_own_on_tie = cx.has(Flaw::MetadataTiePrefersLocal);
         let differs = *theirs != *cx.env.cluster;
         if differs {
-            let mut merged = Cluster::clone(&cx.env.cluster);
-            merged.merge(theirs);
-            if keeps_own_on_tie {
-                merged.keep_own_props_on_tie(&cx.env.cluster);
-            }
-            self.adopt(cx, merged);
+            self.merge_state(cx, theirs);
         }
 
         if is_recovering_stale_disk {
@@ -498,12 +494,22 @@ impl Gossip {
         // A serving node answers one that is still starting. Two starting nodes must not answer each other,
         // because they would never stop.
         let is_awaited = !ready && cx.startup.is_serving();
-        let is_news = (differs || is_lost) && *cx.env.cluster != *theirs && !keeps_own_on_tie;
+        let is_news =
+            (differs || is_lost) && *cx.env.cluster != *theirs && !cx.has(Flaw::MetadataTiePrefersLocal);
         let shares_news = is_news && (is_lost || self.may_answer_state(cx, from));
         if shares_news || is_awaited {
             send_state(cx, from);
         }
         self.serve_if_cleared(cx, Some(data));
+    }
+
+    fn merge_state(&mut self, cx: &mut Cx, theirs: &Cluster) {
+        let mut merged = Cluster::clone(&cx.env.cluster);
+        merged.merge(theirs);
+        if cx.has(Flaw::MetadataTiePrefersLocal) {
+            merged.keep_own_props_on_tie(&cx.env.cluster);
+        }
+        self.adopt(cx, merged);
     }
 
     /// Allows one answer per peer and interval. While the state changes faster than a round trip, every
@@ -535,7 +541,8 @@ impl Gossip {
                 self.serve_if_cleared(cx, None);
             }
             self.send_digest_to_many(cx);
-        } else if core::mem::take(&mut self.has_news) {
+        } else if self.has_news {
+            self.has_news = false;
             for node in self.random_peers(cx, FAN_OUT) {
                 send_state(cx, node);
             }
@@ -543,16 +550,7 @@ impl Gossip {
             self.send_digest(cx, node);
         }
 
-        for node in core::mem::take(&mut self.peers_to_greet) {
-            // A serving peer does not answer a digest that equals its own, so the comparison would never end.
-            let is_compared = cx.startup.is_compared_with(cx.env, node);
-            let digest = if is_compared {
-                cx.env.cluster_digest
-            } else {
-                ClusterDigest::default()
-            };
-            self.greet(cx, node, digest);
-        }
+        self.greet_waiting_peers(cx);
 
         let has_recovered = cx.env.recovering.is_empty() && !cx.env.needs_recovery;
         if cx.env.cluster.is_lost(cx.me()) && has_recovered && cx.startup.is_serving() {
@@ -563,6 +561,19 @@ impl Gossip {
         self.save(cx);
         self.report_progress(cx, work);
         self.rearm(cx);
+    }
+
+    fn greet_waiting_peers(&mut self, cx: &mut Cx) {
+        for node in core::mem::take(&mut self.peers_to_greet) {
+            // A serving peer does not answer a digest that equals its own, so the comparison would never end.
+            let is_compared = cx.startup.is_compared_with(cx.env, node);
+            let digest = if is_compared {
+                cx.env.cluster_digest
+            } else {
+                ClusterDigest::default()
+            };
+            self.greet(cx, node, digest);
+        }
     }
 
     /// Saves the state, unless it is already on disk.
@@ -638,13 +649,18 @@ impl Gossip {
             return;
         }
 
+        let has_reported_ring = member.progress.seen == version;
+        let has_handed_off = cx.env.cluster.ring.phase().is_none() && has_reported_ring && work.is_drained;
+        self.advance_leaving(cx, work, has_handed_off);
+    }
+
+    fn advance_leaving(&mut self, cx: &mut Cx, work: WorkInProgress, has_handed_off: bool) {
+        let me = cx.me();
         let is_relieved = cx.env.cluster.status(me) == Some(MemberStatus::Leaving)
             && !cx.env.cluster.ring.members().contains(&me);
-        let is_done =
-            cx.env.cluster.ring.phase().is_none() && member.progress.seen == version && work.is_drained;
-        self.is_closing = is_relieved && (is_done || self.is_closing);
+        self.is_closing = is_relieved && (has_handed_off || self.is_closing);
 
-        if self.is_closing && is_done && work.oldest_ring.is_none() && !work.has_puts {
+        if self.is_closing && has_handed_off && work.oldest_ring.is_none() && !work.has_puts {
             assert!(cx.env.hint_totals.totals().is_empty(), "a node leaves with hints");
             assert!(
                 cx.env.pending_storage.busy_since().is_none(),

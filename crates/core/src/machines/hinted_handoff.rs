@@ -177,29 +177,20 @@ impl HintDelivery {
                 let limit = *limit;
                 delivery.scan(cx, after, limit);
             }
-            // Only the local store is late, which must not make the home a suspect.
-            Pass::Delivering(page) if page.unacknowledged.is_empty() => delivery.abandon_pass(cx),
-            Pass::Delivering(page) if cx.time() < page.expires_at && !is_suspected => {
-                let at = page.expires_at.min(cx.time() + cx.env.config.request_timeout);
-                cx.rearm(&mut delivery.timer, at, Timer::Hints(home));
-            }
             Pass::Delivering(page) => {
-                cx.record_missed_reply(home, page.sent_at);
-                cx.env.peer_requests.end_all(Requester::Hints(home));
-                delivery.abandon_pass(cx);
+                if page.unacknowledged.is_empty() {
+                    // Only the local store is late, which must not make the home a suspect.
+                    delivery.abandon_pass(cx);
+                } else if cx.time() < page.expires_at && !is_suspected {
+                    let at = page.expires_at.min(cx.time() + cx.env.config.request_timeout);
+                    cx.rearm(&mut delivery.timer, at, Timer::Hints(home));
+                } else {
+                    cx.record_missed_reply(home, page.sent_at);
+                    cx.env.peer_requests.end_all(Requester::Hints(home));
+                    delivery.abandon_pass(cx);
+                }
             }
-            // The members ignore a former member.
-            Pass::Idle if cx.env.cluster.is_gone(cx.me()) => delivery.schedule_pass(cx),
-            Pass::Idle
-                if is_suspected || cx.env.cluster.awaits_replacement(home) || !cx.storage_has_room() =>
-            {
-                delivery.schedule_pass(cx);
-            }
-            Pass::Idle => {
-                delivery.needs_pass = false;
-                delivery.last_step = None;
-                delivery.request_page(cx, None);
-            }
+            Pass::Idle => delivery.start_or_postpone_pass(cx),
         }
     }
 
@@ -221,7 +212,7 @@ impl HintDelivery {
         let Pass::Scanning { limit, is_first } = delivery.pass else {
             return;
         };
-        let mut hints = match result {
+        let hints = match result {
             // The home may have left since the pass started.
             Ok(hints) if !cx.env.cluster.awaits_replacement(home) => hints,
             _ => {
@@ -236,6 +227,13 @@ impl HintDelivery {
             cx.env.hint_totals.reset(home);
         }
 
+        let page = Self::send_page(cx, home, hints, limit);
+        delivery.set_pass(cx, Pass::Delivering(page));
+        delivery.finish_page_if_done(cx);
+    }
+
+    /// Sends as many `hints` as fit into a page. `limit` is the number that the scan asked for.
+    fn send_page(cx: &mut Cx, home: NodeId, mut hints: Vec<(Key, Siblings)>, limit: u32) -> Page {
         let page_len = count_fitting(&hints, HINT_PAGE_BYTES_MAX);
         let may_be_last = hints.len() < limit as usize && page_len == hints.len();
         hints.truncate(page_len);
@@ -258,28 +256,30 @@ impl HintDelivery {
         };
 
         for (key, siblings) in hints {
-            if let Some(to) = Self::new_homes(cx, home, &key) {
-                page.updates_in_flight += 1;
-                if cx.has(Flaw::HintsBoundToNode) {
-                    Self::request_deletion(cx, home, key, siblings.digest(), LastHintAction::DropRecord);
-                } else {
-                    cx.apply(key, Update::Redirect { home, to }, Waiter::HintRedirect { home });
-                }
-                continue;
-            }
+            Self::send_or_redirect(cx, &mut page, home, key, siblings);
+        }
+        page
+    }
 
-            let op = cx.next_request(Requester::Hints(home));
-            let sent = SentHint {
-                key: key.clone(),
-                digest: siblings.digest(),
-                bytes: siblings.value_bytes(),
-            };
-            page.unacknowledged.insert(op, sent);
-            cx.send_repair(home, op, key, siblings);
+    fn send_or_redirect(cx: &mut Cx, page: &mut Page, home: NodeId, key: Key, siblings: Siblings) {
+        if let Some(to) = Self::new_homes(cx, home, &key) {
+            page.updates_in_flight += 1;
+            if cx.has(Flaw::HintsBoundToNode) {
+                Self::request_deletion(cx, home, key, siblings.digest(), LastHintAction::DropRecord);
+            } else {
+                cx.apply(key, Update::Redirect { home, to }, Waiter::HintRedirect { home });
+            }
+            return;
         }
 
-        delivery.set_pass(cx, Pass::Delivering(page));
-        delivery.finish_page_if_done(cx);
+        let op = cx.next_request(Requester::Hints(home));
+        let sent = SentHint {
+            key: key.clone(),
+            digest: siblings.digest(),
+            bytes: siblings.value_bytes(),
+        };
+        page.unacknowledged.insert(op, sent);
+        cx.send_repair(home, op, key, siblings);
     }
 
     /// Returns the other nodes that must get the hint instead of `home`, or `None` if it is still a home of
@@ -457,6 +457,21 @@ impl HomeDelivery {
                 Timer::Hints(self.home),
             );
         }
+    }
+
+    fn start_or_postpone_pass(&mut self, cx: &mut Cx) {
+        // The members ignore a former member.
+        let is_ignored = cx.env.cluster.is_gone(cx.me());
+        let is_home_away =
+            cx.env.liveness.is_suspected(self.home) || cx.env.cluster.awaits_replacement(self.home);
+        if is_ignored || is_home_away || !cx.storage_has_room() {
+            self.schedule_pass(cx);
+            return;
+        }
+
+        self.needs_pass = false;
+        self.last_step = None;
+        self.request_page(cx, None);
     }
 
     fn abandon_pass(&mut self, cx: &mut Cx) {

@@ -20,12 +20,27 @@ use crate::model::ring::{Partition, RingEpoch};
 #[derive(Debug)]
 pub(crate) struct InventoryKeeper {
     copies: Copies,
-    /// The cluster state and the number of open fetches at the last update. Most inputs change neither.
-    updated_for: Option<(ClusterDigest, usize)>,
+    /// Saves repeating the last update, because most events change neither of its inputs.
+    updated_for: Option<UpdateInputs>,
     /// The peers that know which store this node runs on.
     informed: BTreeSet<NodeId>,
     /// The last question of each other peer.
     held_questions: BTreeMap<NodeId, AntiEntropyMessage>,
+}
+
+#[derive(Debug, PartialEq, Eq)]
+struct UpdateInputs {
+    cluster: ClusterDigest,
+    open_fetches: usize,
+}
+
+impl UpdateInputs {
+    fn of(cx: &Cx, exchanges: &Exchanges) -> Self {
+        Self {
+            cluster: cx.env.cluster_digest,
+            open_fetches: exchanges.schedule.fetches(),
+        }
+    }
 }
 
 impl InventoryKeeper {
@@ -43,7 +58,7 @@ impl InventoryKeeper {
 
     /// Publishes the inventory if it has changed, and fetches the complete copies that this node lacks.
     pub fn follow_up(&mut self, cx: &mut Cx, gossip: &mut Gossip, exchanges: &mut Exchanges) {
-        let is_current = self.updated_for == Some((cx.env.cluster_digest, exchanges.schedule.fetches()));
+        let is_current = self.updated_for == Some(UpdateInputs::of(cx, exchanges));
         if is_current && exchanges.completed.is_empty() {
             return;
         }
@@ -58,7 +73,7 @@ impl InventoryKeeper {
         self.update(&cx.env.cluster, me, core::mem::take(&mut exchanges.completed));
         self.publish(cx, gossip);
         self.fetch_missing(cx, exchanges);
-        self.updated_for = Some((cx.env.cluster_digest, exchanges.schedule.fetches()));
+        self.updated_for = Some(UpdateInputs::of(cx, exchanges));
     }
 
     fn update(&mut self, cluster: &Cluster, me: NodeId, fetched: Vec<Partition>) {

@@ -86,6 +86,32 @@ struct RecordTransfer {
     unconfirmed: BTreeSet<NodeId>,
 }
 
+impl Pass {
+    fn request_confirmations(&mut self, cx: &mut Cx, homes: &[NodeId], key: Key, siblings: Siblings) {
+        let digest = siblings.digest();
+        for &home in homes {
+            if cx.env.is_unavailable(home) {
+                continue;
+            }
+            let op = cx.next_request(Requester::Handoff);
+            self.requests.insert(op, (key.clone(), home));
+            let confirm = ReplicaMessage::Confirm {
+                op,
+                key: key.clone(),
+                digest,
+            };
+            cx.send(home, Message::Replica(confirm));
+        }
+
+        // Unavailable homes are not asked, but the record must stay until they have confirmed it too.
+        let transfer = RecordTransfer {
+            siblings,
+            unconfirmed: homes.iter().copied().collect(),
+        };
+        self.records.insert(key, transfer);
+    }
+}
+
 impl OwnershipHandoff {
     /// Schedules a check of all partitions. After a start or a ring change, any record may belong to other
     /// nodes.
@@ -276,27 +302,7 @@ impl OwnershipHandoff {
         }
 
         for (key, siblings) in page.records {
-            let digest = siblings.digest();
-            for home in homes.iter().copied() {
-                if cx.env.is_unavailable(home) {
-                    continue;
-                }
-                let op = cx.next_request(Requester::Handoff);
-                pass.requests.insert(op, (key.clone(), home));
-                let confirm = ReplicaMessage::Confirm {
-                    op,
-                    key: key.clone(),
-                    digest,
-                };
-                cx.send(home, Message::Replica(confirm));
-            }
-
-            // Unavailable homes are not asked, but the record must stay until they have confirmed it too.
-            let transfer = RecordTransfer {
-                siblings,
-                unconfirmed: homes.iter().copied().collect(),
-            };
-            pass.records.insert(key, transfer);
+            pass.request_confirmations(cx, &homes, key, siblings);
         }
 
         if cx.has(Flaw::HandoffToSelf) {
@@ -321,8 +327,12 @@ impl OwnershipHandoff {
             return;
         };
 
+        if home != from {
+            self.finish_page_if_done(cx);
+            return;
+        }
+
         match result {
-            _ if home != from => {}
             Ok(()) => {
                 transfer.unconfirmed.remove(&home);
                 if transfer.unconfirmed.is_empty() {

@@ -61,6 +61,9 @@ pub(crate) const PAGE_BATCHES_MAX: u32 = 16;
 /// How many times sooner the rounds of a tombstone follow each other while the reaper has a backlog.
 const HURRY: u32 = 64;
 
+/// The second round fences out the writes that were in flight during the first.
+const AGREEMENTS_WITHOUT_RETENTION: u8 = 2;
+
 #[derive(Debug, Default)]
 pub(crate) struct Reaper {
     /// The tombstones that wait for their next round, earliest first.
@@ -176,7 +179,19 @@ impl Reaper {
     /// a slow disk would exceed it every time.
     pub fn on_timer(&mut self, cx: &mut Cx) {
         Self::schedule_scan(cx);
+        self.retry_overdue_rounds(cx);
 
+        // With a backlog, frequent scans would read each tombstone many times before it is old enough.
+        let reap_after = cx.env.config.reap_after.unwrap_or_default();
+        let scan_at = self.backlog_until.min(self.scanned_at + reap_after * 2);
+        if cx.time() >= scan_at {
+            self.scanned_at = cx.time();
+            self.scan.get_or_insert(Cursor { after: None });
+        }
+        self.proceed(cx);
+    }
+
+    fn retry_overdue_rounds(&mut self, cx: &mut Cx) {
         let is_overdue =
             |_: &OpId, round: &mut Round| cx.time().since(round.asked_at) >= cx.env.config.request_timeout;
         for (_, round) in self.rounds.extract_if(.., is_overdue).collect::<Vec<_>>() {
@@ -187,15 +202,6 @@ impl Reaper {
                 self.abandon(round);
             }
         }
-
-        // With a backlog, frequent scans would read each tombstone many times before it is old enough.
-        let reap_after = cx.env.config.reap_after.unwrap_or_default();
-        let scan_at = self.backlog_until.min(self.scanned_at + reap_after * 2);
-        if cx.time() >= scan_at {
-            self.scanned_at = cx.time();
-            self.scan.get_or_insert(Cursor { after: None });
-        }
-        self.proceed(cx);
     }
 
     pub fn on_budget(&mut self, cx: &mut Cx) {
@@ -297,41 +303,45 @@ impl Reaper {
 
         let mut of_others = Vec::new();
         for (key, siblings) in page.records {
-            if cx.read_homes(&key, cx.n()).first() != Some(&cx.me()) {
+            if cx.read_homes(&key, cx.n()).first() == Some(&cx.me()) {
+                self.consider_tombstone(cx, key, &siblings, reap_after);
+            } else {
                 of_others.push((key, siblings));
-                continue;
-            }
-
-            // A queue of bounded length keeps up with any rate only if tombstones leave it quickly.
-            if self.known.len() > cx.env.config.reap_limits.candidates_max as usize / 2 {
-                self.backlog_until = cx.time() + 6 * reap_after;
-            }
-            let has_backlog = cx.time() < self.backlog_until;
-            if has_backlog && !is_old(&siblings, cx.cluster_time().for_reads, reap_after) {
-                continue;
-            }
-
-            if self.known.insert(key.clone()) {
-                let digest = siblings.digest();
-                let pause = if has_backlog {
-                    reap_after / HURRY
-                } else {
-                    reap_after
-                };
-                let due = cx.time() + pause;
-                self.enqueue(Candidate {
-                    key,
-                    digest,
-                    due,
-                    pause,
-                    agreements: 0,
-                    highest_fence: None,
-                });
             }
         }
 
         self.leave_to_first_homes(cx, of_others, reap_after);
         self.proceed(cx);
+    }
+
+    /// Queues a tombstone for its first round. During a backlog, a young one is left for a later scan.
+    fn consider_tombstone(&mut self, cx: &Cx, key: Key, siblings: &Siblings, reap_after: Duration) {
+        // A queue of bounded length keeps up with any rate only if tombstones leave it quickly.
+        if self.known.len() > cx.env.config.reap_limits.candidates_max as usize / 2 {
+            self.backlog_until = cx.time() + 6 * reap_after;
+        }
+        let has_backlog = cx.time() < self.backlog_until;
+        if has_backlog && !is_old(siblings, cx.cluster_time().for_reads, reap_after) {
+            return;
+        }
+
+        if self.known.insert(key.clone()) {
+            let digest = siblings.digest();
+            let pause = if has_backlog {
+                reap_after / HURRY
+            } else {
+                reap_after
+            };
+            let due = cx.time() + pause;
+            self.enqueue(Candidate {
+                key,
+                digest,
+                due,
+                pause,
+                agreements: 0,
+                highest_fence: None,
+            });
+        }
     }
 
     fn enqueue(&mut self, candidate: Candidate) {
@@ -468,7 +478,7 @@ impl Reaper {
         let agreements_needed = if retention.is_some() {
             retention::AGREEMENTS
         } else {
-            2
+            AGREEMENTS_WITHOUT_RETENTION
         };
 
         for mut candidate in round.candidates {
@@ -507,7 +517,7 @@ impl Reaper {
     /// its key.
     fn drop_on_all_homes(&mut self, cx: &Cx, key: &Key, digest: Digest, fence: u64) {
         if !planted_bugs::skips_members(cx) {
-            self.fence_to_announce = self.fence_to_announce.max(Some(fence));
+            self.fence_to_announce = Some(self.fence_to_announce.map_or(fence, |earlier| earlier.max(fence)));
         }
         for home in cx.read_homes(key, cx.n()) {
             self.drops.entry(*home).or_default().push((key.clone(), digest));

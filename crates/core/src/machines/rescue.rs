@@ -87,19 +87,7 @@ impl Rescue {
             first_boot: order.first_boot,
         };
         if self.pass != Some(pass) {
-            self.pass = Some(pass);
-            let partitions = (0..order.cluster.ring.partitions())
-                .map(Partition)
-                .map(Part::Partition);
-            let hints = cx
-                .env
-                .hint_totals
-                .totals()
-                .into_iter()
-                .map(|(home, _)| Part::Hints(home));
-            self.parts = partitions.chain(hints).collect();
-            self.foreign_dots = cx.startup.foreign_dots(cx.env);
-            self.after = None;
+            self.start_pass(cx, order, pass);
         }
 
         let after = self.after.clone();
@@ -116,6 +104,23 @@ impl Rescue {
         cx.storage(scan, Waiter::RescueScan);
         self.step = Step::Scanning;
         false
+    }
+
+    fn start_pass(&mut self, cx: &Cx, order: &RescueOrder, pass: Pass) {
+        self.pass = Some(pass);
+        let partitions = (0..order.cluster.ring.partitions())
+            .map(Partition)
+            .map(Part::Partition);
+        let hints = cx
+            .env
+            .hint_totals
+            .totals()
+            .into_iter()
+            .map(|(home, _)| Part::Hints(home));
+        // The hints are scanned first, so a rescue that needs no partitions can stop at the first one.
+        self.parts = partitions.chain(hints).collect();
+        self.foreign_dots = cx.startup.foreign_dots(cx.env);
+        self.after = None;
     }
 
     /// Sends the new writes in a page, and returns whether the next step is due. `order` is `None` if the
@@ -144,18 +149,7 @@ impl Rescue {
             }
 
             bytes += siblings.value_bytes();
-            let op = cx.next_request(Requester::Rescue);
-            let fence = order.cluster.fence;
-            for to in order.receivers_of(&key) {
-                let write = ReplicaMessage::Write {
-                    op,
-                    key: key.clone(),
-                    siblings: siblings.clone(),
-                    owed,
-                    fence,
-                };
-                cx.send(to, Message::Replica(write));
-            }
+            let op = send_to_receivers(cx, order, &key, &siblings, owed);
             unacknowledged.insert(op);
         }
 
@@ -267,6 +261,28 @@ impl Rescue {
             }
         }
     }
+}
+
+fn send_to_receivers(
+    cx: &mut Cx,
+    order: &RescueOrder,
+    key: &Key,
+    siblings: &Siblings,
+    owed: Option<NodeId>,
+) -> OpId {
+    let op = cx.next_request(Requester::Rescue);
+    let fence = order.cluster.fence;
+    for to in order.receivers_of(key) {
+        let write = ReplicaMessage::Write {
+            op,
+            key: key.clone(),
+            siblings: siblings.clone(),
+            owed,
+            fence,
+        };
+        cx.send(to, Message::Replica(write));
+    }
+    op
 }
 
 /// Returns whether `order` selects writes by their time, and this node wrote one of `siblings` late enough.

@@ -110,8 +110,7 @@ struct Exchange {
     /// The differing leaves whose keys have not been compared yet.
     leaves_left: VecDeque<Leaf>,
     leaves_per_step: usize,
-    /// The number of leaves in the last list, and of this node's keys in them.
-    last_list: (usize, usize),
+    last_list: ListSize,
     repairs: Repairs,
     /// The next step and its batch size, while it is waiting for the background budget.
     throttled: Option<(Step, usize)>,
@@ -125,6 +124,12 @@ enum Step {
     Compare,
     List,
     Repair,
+}
+
+#[derive(Clone, Copy, Debug, Default)]
+struct ListSize {
+    leaves: usize,
+    own_keys: usize,
 }
 
 /// The number of keys in a repair step, and the total size of their values.
@@ -387,7 +392,7 @@ impl Exchanges {
             nodes_left: alloc::vec![TreeNode::ROOT],
             leaves_left: VecDeque::new(),
             leaves_per_step: 1,
-            last_list: (0, 0),
+            last_list: ListSize::default(),
             repairs: Repairs::default(),
             throttled: None,
             last_step: None,
@@ -452,7 +457,10 @@ impl Exchanges {
             return;
         };
 
-        exchange.last_list = (leaves.len(), keys.len());
+        exchange.last_list = ListSize {
+            leaves: leaves.len(),
+            own_keys: keys.len(),
+        };
         cx.background_done(keys.len());
 
         let partition = exchange.partition;
@@ -471,7 +479,7 @@ impl Exchanges {
         };
 
         // Each of the peer's keys in these leaves either differs or is also one of ours.
-        let (leaves, own_keys) = exchange.last_list;
+        let ListSize { leaves, own_keys } = exchange.last_list;
         let keys_max = (own_keys + keys.len()).max(1);
         exchange.leaves_per_step = (leaves * KEYS_PER_LIST / keys_max).clamp(1, LEAVES_PER_STEP);
 
@@ -740,17 +748,21 @@ impl Exchanges {
             && exchange.is_fetch()
             && !exchange.is_incomplete
         {
-            exchange.assert_all_fetched();
-            self.schedule
-                .finish_fetch(cx, exchange.partition, exchange.peer, exchange.purpose);
-
-            // The peer may have lost its disk since the first question.
-            if exchange.has_complete_source && has_complete_copy(cx, exchange.peer, exchange.partition) {
-                self.completed.push(exchange.partition);
-            }
+            self.record_fetched(cx, &exchange);
         }
 
         self.schedule_next(cx);
+    }
+
+    fn record_fetched(&mut self, cx: &mut Cx, exchange: &Exchange) {
+        exchange.assert_all_fetched();
+        self.schedule
+            .finish_fetch(cx, exchange.partition, exchange.peer, exchange.purpose);
+
+        // The peer may have lost its disk since the first question.
+        if exchange.has_complete_source && has_complete_copy(cx, exchange.peer, exchange.partition) {
+            self.completed.push(exchange.partition);
+        }
     }
 
     fn abandon(&mut self, cx: &mut Cx, op: OpId) {

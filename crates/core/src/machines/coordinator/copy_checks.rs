@@ -55,18 +55,21 @@ fn can_read(cx: &Cx, key: &Key) -> bool {
         && !cx.env.recovering.contains(&partition)
 }
 
+fn is_supported(cx: &Cx, put: &PutRequest) -> bool {
+    let cluster = &cx.env.cluster;
+    // The drivers of earlier releases announce every feature, but drop the messages that they do not know.
+    let are_peers_able = cluster.has_feature(Feature::LagReports) && cx.env.reports.has_reports();
+    let has_usual_homes = put.needs.n == cx.n() && cluster.homes_per_get() == cx.n();
+    are_peers_able && has_usual_homes
+}
+
 impl CopyChecks {
     /// Returns `false` if only a get can tell whether the copy is current.
     pub fn start(&mut self, cx: &mut Cx, caller: Caller, put: &PutRequest) -> bool {
         let me = cx.me();
         let key = &put.key;
         let list = cx.preference_list(key, cx.n());
-        let cluster = &cx.env.cluster;
-
-        // The drivers of earlier releases announce every feature, but drop the messages that they do not know.
-        let are_peers_able = cluster.has_feature(Feature::LagReports) && cx.env.reports.has_reports();
-        let has_usual_homes = put.needs.n == cx.n() && cluster.homes_per_get() == cx.n();
-        if !(are_peers_able && has_usual_homes && list.homes().contains(&me) && can_read(cx, key)) {
+        if !(is_supported(cx, put) && list.homes().contains(&me) && can_read(cx, key)) {
             return false;
         }
 

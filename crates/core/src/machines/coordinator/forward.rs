@@ -251,11 +251,7 @@ impl ForwardedPuts {
 
         let may_lag = error == ClientError::NotAMember;
         if may_lag {
-            forward.put.adopt_lower_n(cx);
-            if !forward.lagging.contains(&from) {
-                forward.lagging.push(from);
-                forward.candidates.insert(0, from);
-            }
+            forward.ask_again_last(cx, from);
         }
 
         let is_nobody_left = forward.candidates.is_empty() && forward.undecided.is_empty();
@@ -342,10 +338,10 @@ impl ForwardedPuts {
         let coordinator = forward.coordinator.as_mut()?;
 
         let write = &forward.put.write;
-        let is_complete =
+        let knows_all_attempts =
             coordinator.dot.is_some() || !write.has_unknown_attempts(&state, cx.policy(&forward.put.key));
         if let Some(dot) = write.dot_in(&state, coordinator.dot)
-            && is_complete
+            && knows_all_attempts
         {
             let ForwardedPut { caller, put, .. } = self.end(cx, op)?;
             return Some(OrphanedPut {
@@ -383,6 +379,11 @@ impl ForwardedPuts {
             return None;
         }
 
+        self.on_offer_timeout(cx, op)
+    }
+
+    fn on_offer_timeout(&mut self, cx: &mut Cx, op: OpId) -> ReturnedPut {
+        let forward = self.running.get_mut(&op)?;
         if let Some(&silent) = forward.undecided.last() {
             cx.record_missed_reply(silent, forward.sent_at);
         }
@@ -422,10 +423,7 @@ impl ForwardedPuts {
             Some(next) if next == cx.me() => return self.take_back(cx, op),
             Some(next) if forward.lagging[forward.informed..].contains(&next) => {
                 // The offer waits for the timer, because it could overtake the state.
-                for &node in &forward.lagging[forward.informed..] {
-                    send_state(cx, node);
-                }
-                forward.informed = forward.lagging.len();
+                forward.inform_lagging_nodes(cx);
                 forward.candidates.push(next);
             }
             Some(next) => forward.offer(cx, op, next),
@@ -541,6 +539,21 @@ impl ForwardedPut {
             offer
         };
         cx.send(to, Message::Forward(message));
+    }
+
+    fn inform_lagging_nodes(&mut self, cx: &mut Cx) {
+        for &node in &self.lagging[self.informed..] {
+            send_state(cx, node);
+        }
+        self.informed = self.lagging.len();
+    }
+
+    fn ask_again_last(&mut self, cx: &Cx, node: NodeId) {
+        self.put.adopt_lower_n(cx);
+        if !self.lagging.contains(&node) {
+            self.lagging.push(node);
+            self.candidates.insert(0, node);
+        }
     }
 
     fn choose(&mut self, cx: &mut Cx, op: OpId, node: NodeId, ticket: Option<OpId>) {

@@ -155,18 +155,7 @@ impl Gets {
             key,
         };
 
-        for &home in list.homes() {
-            if !get.hedging.delays(home) {
-                get.read_from_home(cx, op, home);
-            }
-        }
-        get.send_delayed_reads(cx, op);
-        get.read_from_former_homes(cx, op);
-        // Under a sloppy quorum, a fallback may have a delete that the homes have missed.
-        if get.is_read_before_update() && !get.majority_suffices(cx) {
-            get.read_from_fallback(cx, op);
-        }
-
+        get.send_first_reads(cx, op, list.homes());
         cx.arm(get.timing.timer_at, Timer::Get(op));
         self.running.insert(op, Box::new(get));
     }
@@ -249,6 +238,21 @@ impl Gets {
 }
 
 impl Get {
+    fn send_first_reads(&mut self, cx: &mut Cx, op: OpId, homes: &[NodeId]) {
+        for &home in homes {
+            if !self.hedging.delays(home) {
+                self.read_from_home(cx, op, home);
+            }
+        }
+        self.send_delayed_reads(cx, op);
+        self.read_from_former_homes(cx, op);
+
+        // Under a sloppy quorum, a fallback may have a delete that the homes have missed.
+        if self.is_read_before_update() && !self.majority_suffices(cx) {
+            self.read_from_fallback(cx, op);
+        }
+    }
+
     /// Reads from `home` even if it is suspected, because a reply would prove that it is alive.
     fn read_from_home(&mut self, cx: &mut Cx, op: OpId, home: NodeId) {
         self.send_read(cx, op, home, Role::Home);

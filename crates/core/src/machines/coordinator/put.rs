@@ -47,13 +47,12 @@ use self::slots::PendingWrite;
 use self::slots::Slots;
 use super::recent_puts::Retention;
 use super::remote_puts::RemotePuts;
-use super::request_memory::RequestMemory;
+use super::request_memory::{KeptAnswer, RequestMemory};
 use crate::env::cx::{Caller, Cx};
 use crate::env::deadlines::Timer;
 use crate::env::peer_requests::Requester;
 use crate::env::pending_storage::Waiter;
 use crate::io::boundary::Answer;
-use crate::io::boundary::event::Event;
 use crate::io::boundary::reply::ClientError;
 use crate::io::message::ReplicaError;
 use crate::io::message::envelope::Message;
@@ -214,36 +213,26 @@ impl Puts {
                 return;
             }
 
-            // A write that only this node has waits until the note made in `start` is on disk.
-            let is_only_copy = put.tally.by() == [cx.me()];
-            if is_only_copy && cx.startup.holds_back_unreplicated_writes() {
-                return;
-            }
-            if put.awaits_homes(cx, op) {
+            if put.awaits_rescue_note(cx) || put.awaits_homes(cx, op) {
                 return;
             }
 
-            let NewState { siblings, dot } = put.new_state.clone().unwrap_or_default();
-            // The response has the state that this write produced, because its client has not seen later
-            // writes.
-            let mut answer = Answer::new(&siblings, put.policy, dot, put.tally.by().to_vec());
+            let mut answer = put.response();
             answer.seen = later_context.or(answer.seen);
-            if answer.by.iter().any(|&node| !put.slots.is_home(node)) {
-                cx.event(Event::SloppyWrite {
-                    key: put.request.key.clone(),
-                });
-            }
-
+            put.report_if_sloppy(cx, &answer);
             put.acknowledge(cx, &answer);
             if !put.callers.is_empty() {
                 // A retry is waiting for a stronger quorum.
                 self.restart(cx, op, &[]);
                 return;
             }
-            if let Some(dot) = dot {
-                let answer = (answer, put.request.needs);
+            if let Some(NewState { dot: Some(dot), .. }) = put.new_state {
+                let kept = KeptAnswer {
+                    answer,
+                    met: put.request.needs,
+                };
                 self.memory
-                    .record_success(put.identity, &put.request.key, dot, answer, Retention::of(cx));
+                    .record_success(put.identity, &put.request.key, dot, kept, Retention::of(cx));
             }
         }
 
@@ -253,9 +242,16 @@ impl Puts {
         if !put.callers.is_empty() {
             put.send_without_hints(cx, op);
         }
-        if !put.slots.are_settled() {
-            return;
+        if put.slots.are_settled() {
+            self.on_settled(cx, op);
         }
+    }
+
+    /// Fails the callers whose quorum is out of reach. The put ends once no caller is left.
+    fn on_settled(&mut self, cx: &mut Cx, op: OpId) {
+        let Some(put) = self.running.get_mut(&op) else {
+            return;
+        };
 
         if !put.callers.is_empty() && put.slots.have_all_replied() && !put.awaits_vote(cx) {
             put.report_unmet_quorum(cx);

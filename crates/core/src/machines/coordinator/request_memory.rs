@@ -68,13 +68,13 @@ impl RequestMemory {
         request: RequestId,
         key: &Key,
         dot: Dot,
-        (answer, met): (Answer, Needs),
+        kept: KeptAnswer,
         retention: Retention,
     ) {
-        let is_kept = bytes_of(&answer).is_some_and(|bytes| bytes <= ANSWERS_BYTES_MAX);
+        let fits = bytes_of(&kept.answer).is_some_and(|bytes| bytes <= ANSWERS_BYTES_MAX);
         let status = RequestStatus::Done {
             dot,
-            answer: is_kept.then(|| Box::new(KeptAnswer { answer, met })),
+            answer: fits.then(|| Box::new(kept)),
         };
 
         if self.running.remove(&(request, key.clone())).is_none() {
@@ -241,7 +241,13 @@ mod tests {
             homes: 0,
             sloppy: true,
         };
-        memory.record_success(RequestId(request), &key(), DOT, (answer, met), up_to(memory_max));
+        memory.record_success(
+            RequestId(request),
+            &key(),
+            DOT,
+            KeptAnswer { answer, met },
+            up_to(memory_max),
+        );
     }
 
     #[test]

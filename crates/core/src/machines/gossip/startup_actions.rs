@@ -159,9 +159,12 @@ impl Gossip {
     /// [has been done](crate::env::startup::Startup::is_compared_with). Returns `true` if it has.
     pub fn ensure_compared_with(&mut self, cx: &mut Cx, peer: NodeId) -> bool {
         let has_compared = cx.startup.is_compared_with(cx.env, peer);
-        if !has_compared && cx.startup.is_serving() && self.peers_to_greet.insert(peer) {
-            self.send_digest(cx, peer);
-            self.gossip_soon(cx);
+        if !has_compared && cx.startup.is_serving() {
+            let is_new = self.peers_to_greet.insert(peer);
+            if is_new {
+                self.send_digest(cx, peer);
+                self.gossip_soon(cx);
+            }
         }
         has_compared
     }

@@ -29,6 +29,11 @@ pub(super) fn in_force(cx: &Cx) -> Option<Duration> {
     is_supported.then_some(retention)
 }
 
+/// Lower than every valid fence, so its timestamp hides a tombstone but never allows its deletion.
+const VOID_FENCE: u64 = 0;
+/// A `valid_from` above every fence in use.
+const REPLACE_ANY_STAMP: u64 = u64::MAX;
+
 impl Reaper {
     /// Queues a retention timestamp for `key`. An existing one stays if its fence is at least `valid_from`.
     pub(super) fn stamp(&mut self, cx: &Cx, key: Key, stamp: Stamp, valid_from: u64) {
@@ -73,8 +78,8 @@ impl Reaper {
         let time = cx.cluster_time();
         for (key, siblings) in records {
             if is_old(&siblings, time.for_reads, reap_after) {
-                let stamp = Stamp::new(siblings.digest(), 0, time.for_writes, retention);
-                self.stamp(cx, key, stamp, u64::MAX);
+                let stamp = Stamp::new(siblings.digest(), VOID_FENCE, time.for_writes, retention);
+                self.stamp(cx, key, stamp, REPLACE_ANY_STAMP);
             }
         }
     }

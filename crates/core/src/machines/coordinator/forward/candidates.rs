@@ -33,8 +33,9 @@ pub(super) fn candidates(cx: &mut Cx, put: &PutRequest) -> Vec<NodeId> {
         candidates.push(me);
     }
 
+    // The sort is stable, and moves the suspected nodes to the end.
+    candidates.sort_by_key(|&node| node != me && cx.env.is_unavailable(node));
     candidates.reverse();
-    candidates.sort_by_key(|&node| node == me || !cx.env.is_unavailable(node));
     candidates
 }
 
@@ -50,7 +51,12 @@ fn turn_of_stand_in(cx: &Cx, put: &PutRequest, homes: &[NodeId]) -> Option<usize
         && matches!(put.write.value, WriteContent::Value(_))
         && cx.effective_props(&put.key).datatype.is_none()
         && !cx.is_busy();
-    let time_max = may_stand_in.then(|| cx.put_time_at(cx.me()) * 3 / 2 + 2 * NOTABLE_DELAY)?;
+    if !may_stand_in {
+        return None;
+    }
+
+    // A nearby home keeps its turn unless it is clearly slower than this node.
+    let time_max = cx.put_time_at(cx.me()) * 3 / 2 + 2 * NOTABLE_DELAY;
     homes
         .iter()
         .position(|home| is_distant(cx, *home) || cx.put_time_at(*home) > time_max)

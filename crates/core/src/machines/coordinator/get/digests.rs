@@ -127,8 +127,6 @@ impl Get {
         self.request_missing_states(cx, op);
     }
 
-    /// Requests the state of each digest for which none is expected, and arms the timer for the first state
-    /// that would be late.
     fn request_missing_states(&mut self, cx: &mut Cx, op: OpId) {
         let now = cx.time();
         let state_wait = self.digests.state_wait;
@@ -139,7 +137,7 @@ impl Get {
             .collect();
         if !expected
             .iter()
-            .any(|expected| matches!(expected, ExpectedReply::Nothing(_)))
+            .any(|expected| matches!(expected, ExpectedReply::DigestOnly(_)))
         {
             return;
         }
@@ -159,6 +157,12 @@ impl Get {
             );
         }
 
+        self.arm_state_timer(cx, op);
+    }
+
+    fn arm_state_timer(&mut self, cx: &mut Cx, op: OpId) {
+        let now = cx.time();
+        let state_wait = self.digests.state_wait;
         let is_expected =
             |read: &&ReplicaRead| matches!(read.expected(now, state_wait), ExpectedReply::State(_));
         let awaited = self.reads.iter().filter(is_expected);
@@ -196,23 +200,27 @@ enum ExpectedReply {
     /// The node was asked for its state, and may send it soon. Contains the digest, if the node has sent one.
     State(Option<Digest>),
     /// The node has only sent this digest, and no node has sent the matching state.
-    Nothing(Digest),
+    DigestOnly(Digest),
     /// The node has replied, failed, or is too slow.
-    Other,
+    Nothing,
 }
 
 impl ReplicaRead {
     /// Returns what the get can expect from this node, if a state counts as late after `state_wait`.
     fn expected(&self, now: Instant, state_wait: Duration) -> ExpectedReply {
         if self.reply.is_some() {
-            return ExpectedReply::Other;
+            return ExpectedReply::Nothing;
         }
-        match self.digest {
-            digest if self.needs_state && now.since(self.sent_at) < state_wait => {
-                ExpectedReply::State(digest)
-            }
-            Some(digest) if !self.needs_state => ExpectedReply::Nothing(digest),
-            _ => ExpectedReply::Other,
+        if !self.needs_state {
+            return self
+                .digest
+                .map_or(ExpectedReply::Nothing, ExpectedReply::DigestOnly);
+        }
+
+        if now.since(self.sent_at) < state_wait {
+            ExpectedReply::State(self.digest)
+        } else {
+            ExpectedReply::Nothing
         }
     }
 }
@@ -222,12 +230,12 @@ impl ReplicaRead {
 fn states_to_request(nodes: &[ExpectedReply]) -> Vec<usize> {
     let mut requested: Vec<(usize, Digest)> = Vec::new();
     for (index, node) in nodes.iter().enumerate() {
-        let ExpectedReply::Nothing(missing) = *node else {
+        let ExpectedReply::DigestOnly(missing) = *node else {
             continue;
         };
         let may_send = |node: &ExpectedReply| match node {
             ExpectedReply::State(digest) => digest.is_none_or(|digest| digest == missing),
-            ExpectedReply::Nothing(_) | ExpectedReply::Other => false,
+            ExpectedReply::DigestOnly(_) | ExpectedReply::Nothing => false,
         };
         if !nodes.iter().any(may_send) && requested.iter().all(|(_, digest)| *digest != missing) {
             requested.push((index, missing));
@@ -262,7 +270,7 @@ mod tests {
                 let expected = if index == 0 {
                     ExpectedReply::State(None)
                 } else {
-                    ExpectedReply::Nothing(digest)
+                    ExpectedReply::DigestOnly(digest)
                 };
                 Home {
                     digest,
@@ -275,7 +283,7 @@ mod tests {
             let expected: Vec<ExpectedReply> = homes.iter().map(|home| home.expected).collect();
             for index in states_to_request(&expected) {
                 assert!(
-                    matches!(homes[index].expected, ExpectedReply::Nothing(_)),
+                    matches!(homes[index].expected, ExpectedReply::DigestOnly(_)),
                     "each node is asked once"
                 );
                 homes[index].expected = ExpectedReply::State(Some(homes[index].digest));
@@ -286,13 +294,13 @@ mod tests {
             else {
                 return sent;
             };
-            asked.expected = ExpectedReply::Other;
+            asked.expected = ExpectedReply::Nothing;
             if !asked.is_slow {
                 sent.push(asked.digest);
             }
             for home in &mut homes {
-                if matches!(home.expected, ExpectedReply::Nothing(digest) if sent.contains(&digest)) {
-                    home.expected = ExpectedReply::Other;
+                if matches!(home.expected, ExpectedReply::DigestOnly(digest) if sent.contains(&digest)) {
+                    home.expected = ExpectedReply::Nothing;
                 }
             }
         }
@@ -309,7 +317,7 @@ mod tests {
 
         fn nothing_is_requested_while_the_first_state_may_arrive(digests: Vec<u8>) -> bool {
             let mut nodes: Vec<ExpectedReply> =
-                digests.iter().map(|digest| ExpectedReply::Nothing(Digest(u128::from(*digest)))).collect();
+                digests.iter().map(|&digest| ExpectedReply::DigestOnly(Digest(digest.into()))).collect();
             nodes.push(ExpectedReply::State(None));
             states_to_request(&nodes).is_empty()
         }

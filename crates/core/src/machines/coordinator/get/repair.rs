@@ -35,7 +35,7 @@ impl Gets {
 
 impl Get {
     pub(super) fn repair_homes(&mut self, cx: &mut Cx, op: OpId) {
-        let versions = self.merged.versions().len();
+        let versions_before = self.merged.versions().len();
         self.merged = core::mem::take(&mut self.merged).without_values_behind_tombstone(self.policy);
 
         let may_repair = cx.env.config.healing.read_repair && cx.storage_has_room_for_values();
@@ -46,18 +46,8 @@ impl Get {
             return;
         }
 
-        // If the repair itself changes the state, the partition's other homes need the change too.
-        let has_changed = self.merged.versions().len() < versions;
-        let is_outdated = |read: &&ReplicaRead| {
-            (read.role == Role::Home || (has_changed && self.other_homes.contains(read.node)))
-                && read.state().is_some_and(|state| self.is_behind(cx, state))
-        };
-        let outdated: Vec<NodeId> = self
-            .reads
-            .iter()
-            .filter(is_outdated)
-            .map(|read| read.node)
-            .collect();
+        let has_changed = self.merged.versions().len() < versions_before;
+        let outdated = self.outdated_homes(cx, has_changed);
         if outdated.is_empty() {
             return;
         }
@@ -74,6 +64,19 @@ impl Get {
                 self.repair(cx, node);
             }
         }
+    }
+
+    /// If the repair itself `has_changed` the state, the partition's other homes need the change too.
+    fn outdated_homes(&self, cx: &Cx, has_changed: bool) -> Vec<NodeId> {
+        let is_outdated = |read: &&ReplicaRead| {
+            (read.role == Role::Home || (has_changed && self.other_homes.contains(read.node)))
+                && read.state().is_some_and(|state| self.is_behind(cx, state))
+        };
+        self.reads
+            .iter()
+            .filter(is_outdated)
+            .map(|read| read.node)
+            .collect()
     }
 
     fn is_behind(&self, cx: &Cx, state: &Siblings) -> bool {

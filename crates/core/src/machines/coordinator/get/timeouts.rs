@@ -38,6 +38,18 @@ impl Timing {
         self.timer_at = self.expires_at.min(cx.time() + cx.env.config.replica_timeout);
         cx.arm(self.timer_at, Timer::Get(op));
     }
+
+    /// The pauses grow with the age of the get, because the nodes may only be busy.
+    fn is_resend_due(&self, cx: &Cx) -> bool {
+        let connected_at = self
+            .started_at
+            .max(cx.env.liveness.rejoined_at.unwrap_or_default());
+        let pause = self
+            .resent_at
+            .since(connected_at)
+            .min(cx.env.config.request_timeout);
+        cx.time().since(self.resent_at) >= pause
+    }
 }
 
 impl Gets {
@@ -139,12 +151,53 @@ impl Gets {
             }
         }
     }
+
+    /// Lets a get wait for a state that is [in transit](crate::env::transit).
+    pub fn on_in_transit(&mut self, cx: &mut Cx, node: NodeId, op: OpId) {
+        let Some(get) = self.running.get_mut(&op) else {
+            return;
+        };
+        let Some(read) = get
+            .reads
+            .iter_mut()
+            .find(|read| read.node == node && read.is_pending())
+        else {
+            return;
+        };
+
+        read.sent_at = cx.time();
+        read.is_overdue = false;
+        // Another node would send the same state no faster.
+        get.digests.state_wait = get.digests.state_wait.max(cx.env.config.replica_timeout);
+
+        get.extend_for_transit(cx);
+    }
 }
 
 impl Get {
     /// Returns whether the get has used half of its time, after which the budget for extra reads is ignored.
     pub(super) fn is_urgent(&self, cx: &Cx) -> bool {
         cx.is_urgent(self.timing.started_at, self.timing.expires_at)
+    }
+
+    fn extend_for_transit(&mut self, cx: &mut Cx) {
+        let caller = match &self.caller {
+            Some(GetCaller::Client(call, _)) => Caller::Client(*call),
+            Some(GetCaller::Put(waiting)) => waiting.caller,
+            Some(GetCaller::Repair) | None => return,
+        };
+        let Some(granted_until) = cx.grant_time_for_transit(caller, self.timing.started_at) else {
+            return;
+        };
+
+        let expires_at = if let Some(GetCaller::Put(waiting)) = &mut self.caller {
+            waiting.put.expires_at = waiting.put.expires_at.max(granted_until);
+            // Leave half of the time for the put.
+            cx.time() + granted_until.since(cx.time()) / 2
+        } else {
+            granted_until
+        };
+        self.timing.expires_at = self.timing.expires_at.max(expires_at);
     }
 
     /// Reports the nodes that have newly timed out to the failure detector, and returns them.
@@ -170,21 +223,11 @@ impl Get {
         timeouts
     }
 
-    /// Pings the nodes whose reads are overdue, and resends the read to those that answer. The pauses grow
-    /// with the age of the get, because the nodes may only be busy.
+    /// Pings the nodes whose reads are overdue, and resends the read to those that answer.
     fn resend_reads(&mut self, cx: &mut Cx, op: OpId) {
         let now = cx.time();
         let interval = cx.env.config.replica_timeout;
-        let connected_at = self
-            .timing
-            .started_at
-            .max(cx.env.liveness.rejoined_at.unwrap_or_default());
-        let pause = self
-            .timing
-            .resent_at
-            .since(connected_at)
-            .min(cx.env.config.request_timeout);
-        let is_due = now.since(self.timing.resent_at) >= pause;
+        let is_due = self.timing.is_resend_due(cx);
 
         for read in &self.reads {
             let is_overdue = read.is_pending() && now.since(read.sent_at) >= interval;
@@ -211,42 +254,5 @@ impl Get {
                 self.timing.resent_at = now;
             }
         }
-    }
-}
-
-impl Gets {
-    /// Lets a get wait for a state that is [in transit](crate::env::transit).
-    pub fn on_in_transit(&mut self, cx: &mut Cx, node: NodeId, op: OpId) {
-        let Some(get) = self.running.get_mut(&op) else {
-            return;
-        };
-        let Some(read) = get
-            .reads
-            .iter_mut()
-            .find(|read| read.node == node && read.is_pending())
-        else {
-            return;
-        };
-
-        read.sent_at = cx.time();
-        read.is_overdue = false;
-        // Another node would send the same state no faster.
-        get.digests.state_wait = get.digests.state_wait.max(cx.env.config.replica_timeout);
-
-        let caller = match &get.caller {
-            Some(GetCaller::Client(call, _)) => Caller::Client(*call),
-            Some(GetCaller::Put(waiting)) => waiting.caller,
-            Some(GetCaller::Repair) | None => return,
-        };
-        let Some(mut at) = cx.grant_time_for_transit(caller, get.timing.started_at) else {
-            return;
-        };
-
-        if let Some(GetCaller::Put(waiting)) = &mut get.caller {
-            waiting.put.expires_at = waiting.put.expires_at.max(at);
-            // Leave half of the time for the put.
-            at = cx.time() + at.since(cx.time()) / 2;
-        }
-        get.timing.expires_at = get.timing.expires_at.max(at);
     }
 }

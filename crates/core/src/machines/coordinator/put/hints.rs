@@ -31,20 +31,23 @@ impl Put {
 
         for home in self.slots.homes_waiting_for(node) {
             let suspected = |node| cx.env.is_unavailable(node);
-            let key = &self.request.key;
-            // The limit on hints must not keep an existing copy from counting towards W.
-            let needs_vote =
-                self.request.needs.sloppy && !self.callers.is_empty() && self.slots.has_spare_copy(cx.me());
             match self.slots.next_fallback(cx.env.config.node, home, suspected) {
                 Some(fallback) => self.send(cx, op, fallback, Some(home)),
-                None if home != cx.me() && !needs_vote && !cx.may_store_hint(home, key) => {
-                    self.slots.record_missing_hint(home);
-                }
-                None => {
-                    let update = self.local_hint(cx, home);
-                    cx.apply(key.clone(), update, Waiter::PutHint { op, home });
-                }
+                None => self.try_store_local_hint(cx, op, home),
             }
+        }
+    }
+
+    fn try_store_local_hint(&mut self, cx: &mut Cx, op: OpId, home: NodeId) {
+        let key = &self.request.key;
+        // The limit on hints must not keep an existing copy from counting towards W.
+        let needs_vote =
+            self.request.needs.sloppy && !self.callers.is_empty() && self.slots.has_spare_copy(cx.me());
+        if home == cx.me() || needs_vote || cx.may_store_hint(home, key) {
+            let update = self.local_hint(cx, home);
+            cx.apply(key.clone(), update, Waiter::PutHint { op, home });
+        } else {
+            self.slots.record_missing_hint(home);
         }
     }
 

@@ -60,7 +60,7 @@ impl Puts {
     pub fn is_stalled(&self, op: OpId) -> bool {
         self.running
             .get(&op)
-            .is_some_and(|put| put.local_write.is_stalled)
+            .is_some_and(|put| put.local_write.is_cancel_requested)
     }
 
     /// Returns the oldest version of the ring that an unanswered put uses. A put that has no dot yet moves to

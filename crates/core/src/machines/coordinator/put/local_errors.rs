@@ -33,7 +33,10 @@ impl Puts {
         }
 
         // A retry without a number stays with the node that knows its dot, unless that node's disk hangs.
-        if put.earlier_dot.is_some() && !put.local_write.is_stalled && put.request.write.attempt() == 0 {
+        if put.earlier_dot.is_some()
+            && !put.local_write.is_cancel_requested
+            && put.request.write.attempt() == 0
+        {
             self.refuse(cx, op, &ClientError::StorageFailed);
             return Vec::new();
         }

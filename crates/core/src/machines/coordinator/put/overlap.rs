@@ -67,7 +67,7 @@ impl Put {
 
         let met_at = *self.met_sloppily_at.get_or_insert(cx.time());
         let waited = cx.time().since(met_at);
-        let must_warn = self.deletes_data_type
+        let awaits_unaware_home = self.deletes_data_type
             && waited < delete_delay(cx)
             && self
                 .slots
@@ -78,7 +78,7 @@ impl Put {
             .homes_without_copy()
             .filter(|home| self.may_still_store(cx, *home, waited))
             .collect();
-        if homes.len() < missing && !must_warn {
+        if homes.len() < missing && !awaits_unaware_home {
             return false;
         }
 
@@ -111,9 +111,11 @@ impl Put {
 
     /// Returns whether this node was cut off during the put, and has met a W above 1 only since it rejoined.
     fn was_delayed_by_cut(&self, cx: &Cx) -> bool {
-        cx.was_cut_off_since(self.started_at)
-            && self.met_sloppily_at >= cx.env.liveness.rejoined_at
-            && self.request.needs.total > 1
+        let is_met_since_rejoining = match cx.env.liveness.rejoined_at {
+            Some(rejoined_at) => self.met_sloppily_at.is_some_and(|at| at >= rejoined_at),
+            None => true,
+        };
+        cx.was_cut_off_since(self.started_at) && is_met_since_rejoining && self.request.needs.total > 1
     }
 
     pub(super) fn homes_with_copy(&self) -> usize {

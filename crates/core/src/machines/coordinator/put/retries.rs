@@ -51,21 +51,29 @@ impl Puts {
         // Only the store can supersede the attempts that went to other nodes in between.
         let attempt = request.write.attempt();
         match status {
-            RequestStatus::Running(op)
+            RequestStatus::Running(op) => {
                 if let Some(put) = self.running.get(&op)
-                    && put.request.write.attempt() + 1 < attempt =>
-            {
-                return put.dot().map_or(Retry::No, Retry::Of);
+                    && put.request.write.attempt() + 1 < attempt
+                {
+                    return put.dot().map_or(Retry::No, Retry::Of);
+                }
+                self.join(cx, op, waiting);
+                Retry::Handled
             }
-            RequestStatus::Running(op) => self.join(cx, op, waiting),
-            RequestStatus::Done {
-                answer: Some(kept), ..
-            } if attempt < 2 && kept.met.implies(request.needs) => {
-                answer_caller(cx, waiting.caller, Ok(kept.answer));
+            RequestStatus::Done { dot, answer } => {
+                // Attempts count from 0, so none can lie between the first two.
+                let may_have_missed_attempt = attempt >= 2;
+                if let Some(kept) = answer
+                    && !may_have_missed_attempt
+                    && kept.met.implies(request.needs)
+                {
+                    answer_caller(cx, waiting.caller, Ok(kept.answer));
+                    return Retry::Handled;
+                }
+                Retry::Of(dot)
             }
-            RequestStatus::Done { dot, .. } | RequestStatus::Tried(dot) => return Retry::Of(dot),
+            RequestStatus::Tried(dot) => Retry::Of(dot),
         }
-        Retry::Handled
     }
 
     fn join(&mut self, cx: &mut Cx, op: OpId, waiting: WaitingCaller) {

@@ -8,6 +8,7 @@ use super::slots::Slots;
 use super::timeouts::{Backoff, LocalWrite};
 use super::{PutRequest, answer_caller};
 use crate::env::cx::{Caller, Cx};
+use crate::io::boundary::event::Event;
 use crate::io::boundary::reply::ClientError;
 use crate::io::boundary::{Answer, QuorumKind};
 use crate::io::quorum::{HomeSet, Needs, Role, Shortfall, Tally};
@@ -93,18 +94,7 @@ impl Put {
     ) -> (Self, Option<NodeId>) {
         let needs = request.needs;
         let now = cx.time();
-        let mut placement = cx.placement(&request.key, needs.n);
-        let mut n_of_sets = cx.env.cluster.ring.n_of_read_and_joint();
-
-        // During a ring change, `placement.joint` is a second set of homes that also needs a quorum. This
-        // `if` handles another case: an increase of N was cancelled after the put began, so W exceeds today's
-        // N. The first `needs.n` nodes of the preference list then form the second set, provided that at most
-        // N of the copies must be on homes.
-        if needs.total > cx.n() && needs.homes_min() <= cx.n() && placement.joint.is_none() {
-            placement.joint = Some(placement.list.with_homes(needs.n));
-            n_of_sets = [cx.n(), needs.n];
-        }
-
+        let (placement, tally) = placement_and_tally(cx, &request);
         let needed = suspects_needed_for_pw(cx, &placement, needs);
         let (slots, hint_home) = Slots::choose(cx.me(), &placement, needs.sloppy, |node| {
             (cx.env.is_unavailable(node) && !needed.contains(&node)) || silent_nodes.contains(&node)
@@ -121,11 +111,7 @@ impl Put {
             deletes_data_type: deletes_data_type(cx, &request.write, &request.key, policy),
             ring: cx.env.cluster.ring.version(),
             callers,
-            tally: if placement.joint.is_some() {
-                Tally::joint(needs).within(n_of_sets)
-            } else {
-                Tally::new(needs)
-            },
+            tally,
             slots,
             earlier_dot,
             local_write: LocalWrite::default(),
@@ -211,6 +197,25 @@ impl Put {
         })
     }
 
+    /// Returns whether this node has the only copy, and has yet to save the note that it has such writes.
+    pub fn awaits_rescue_note(&self, cx: &Cx) -> bool {
+        self.tally.by() == [cx.me()] && cx.startup.holds_back_unreplicated_writes()
+    }
+
+    /// The response has the state that this write produced, because its client has not seen later writes.
+    pub fn response(&self) -> Answer {
+        let NewState { siblings, dot } = self.new_state.clone().unwrap_or_default();
+        Answer::new(&siblings, self.policy, dot, self.tally.by().to_vec())
+    }
+
+    pub fn report_if_sloppy(&self, cx: &mut Cx, answer: &Answer) {
+        if answer.by.iter().any(|&node| !self.slots.is_home(node)) {
+            cx.event(Event::SloppyWrite {
+                key: self.request.key.clone(),
+            });
+        }
+    }
+
     /// Acknowledges the write. Callers that need a stronger quorum keep waiting.
     pub fn acknowledge(&mut self, cx: &mut Cx, answer: &Answer) {
         if self.request.needs.total == 1 && self.local_write.ticket.is_some() && answer.by == [cx.me()] {
@@ -252,6 +257,28 @@ impl Put {
             );
         }
     }
+}
+
+fn placement_and_tally(cx: &Cx, request: &PutRequest) -> (Placement, Tally) {
+    let needs = request.needs;
+    let mut placement = cx.placement(&request.key, needs.n);
+    let mut n_of_sets = cx.env.cluster.ring.n_of_read_and_joint();
+
+    // During a ring change, `placement.joint` is a second set of homes that also needs a quorum. This
+    // `if` handles another case: an increase of N was cancelled after the put began, so W exceeds today's
+    // N. The first `needs.n` nodes of the preference list then form the second set, provided that at most
+    // N of the copies must be on homes.
+    if needs.total > cx.n() && needs.homes_min() <= cx.n() && placement.joint.is_none() {
+        placement.joint = Some(placement.list.with_homes(needs.n));
+        n_of_sets = [cx.n(), needs.n];
+    }
+
+    let tally = if placement.joint.is_some() {
+        Tally::joint(needs).within(n_of_sets)
+    } else {
+        Tally::new(needs)
+    };
+    (placement, tally)
 }
 
 /// Returns the suspected homes of each set that cannot meet PW without them. Fallbacks do not count towards

@@ -23,8 +23,7 @@ use crate::model::version::Siblings;
 pub(super) struct LocalWrite {
     /// `None` if the write already had its dot.
     pub ticket: Option<Ticket>,
-    /// Whether the driver was asked to cancel the request.
-    pub is_stalled: bool,
+    pub is_cancel_requested: bool,
 }
 
 /// The schedule for resending the state. The pause doubles each time.
@@ -70,17 +69,8 @@ impl Puts {
             return put.wait_for_store(cx, op);
         }
 
-        // A put with a long timeout must not hold up a ring change.
-        let is_overdue = put.is_overdue(cx);
-        let silent_nodes = put.must_move_fallback(cx);
-        // No fallback can stand in for a former home in a strict quorum.
-        let lacks_homes = put.request.needs.homes_min() > 0 && !put.is_met() && put.is_urgent(cx);
-        if (is_overdue || lacks_homes || put.next_needs().is_some()) && self.restart_if_outdated(cx, op) {
-            return Vec::new();
-        }
-        if let Some(nodes) = silent_nodes
-            && self.restart(cx, op, &nodes)
-        {
+        let has_restarted = self.restart_if_needed(cx, op);
+        if has_restarted {
             return Vec::new();
         }
 
@@ -95,11 +85,49 @@ impl Puts {
         Vec::new()
     }
 
+    /// Returns `true` if the put was restarted, which replaces `op` with a new operation.
+    fn restart_if_needed(&mut self, cx: &mut Cx, op: OpId) -> bool {
+        let Some(put) = self.running.get(&op) else {
+            return false;
+        };
+        let nodes_to_avoid = put.nodes_to_restart_without(cx);
+
+        // A put with a long timeout must not hold up a ring change.
+        let is_overdue = put.is_overdue(cx);
+        // No fallback can stand in for a former home in a strict quorum.
+        let lacks_homes = put.request.needs.homes_min() > 0 && !put.is_met() && put.is_urgent(cx);
+        if is_overdue || lacks_homes || put.next_needs().is_some() {
+            let has_restarted = self.restart_if_outdated(cx, op);
+            if has_restarted {
+                return true;
+            }
+        }
+
+        match nodes_to_avoid {
+            Some(nodes) => self.restart(cx, op, &nodes),
+            None => false,
+        }
+    }
+
     /// Sends the acknowledgements that [`Startup`](crate::env::startup::Startup) was holding back until the node
     /// had saved that it may have the only copy of some writes.
     pub fn on_unreplicated_writes_saved(&mut self, cx: &mut Cx) {
         for op in self.running.iter().map(|(op, _)| *op).collect::<Vec<_>>() {
             self.advance(cx, op);
+        }
+    }
+
+    /// Lets a put wait for a node that is [slow rather than dead](crate::env::transit).
+    pub fn on_in_transit(&mut self, cx: &mut Cx, node: NodeId, op: OpId) {
+        let Some(put) = self.running.get_mut(&op) else {
+            return;
+        };
+
+        put.in_transit_at.insert(node, cx.time());
+        for waiting in &mut put.callers {
+            if let Some(at) = cx.grant_time_for_transit(waiting.caller, put.started_at) {
+                waiting.expires_at = waiting.expires_at.max(at);
+            }
         }
     }
 }
@@ -119,6 +147,8 @@ impl Put {
     fn expire_callers(&mut self, cx: &mut Cx) {
         let now = cx.time();
         let error = if self.tally.is_met() {
+            // W is met, but the response was held back, for example until more homes have the write
+            // (see `awaits_homes`).
             ClientError::Timeout {
                 needed: self.request.needs.total,
                 got: self.homes_with_copy() as u8,
@@ -155,6 +185,20 @@ impl Put {
                 self.settle_without_hints(node);
             } else if self.is_overdue(cx) || self.is_urgent(cx) || cx.may_replace(node) {
                 self.replace_node(cx, op, node);
+            }
+        }
+    }
+
+    /// Returns whether `node` should not be replaced yet, although it has not replied. A waiting client
+    /// justifies a hint that may prove unnecessary, but not a second transfer of a large state.
+    pub(super) fn is_only_slow(&self, cx: &Cx, node: NodeId) -> bool {
+        let patience = cx.patience_with(node);
+        match self.in_transit_at.get(&node) {
+            Some(at) => cx.time().since(*at) < patience.max(cx.env.config.replica_timeout),
+            None => {
+                self.callers.is_empty()
+                    && cx.time().since(self.started_at) < patience
+                    && !cx.env.is_unavailable(node)
             }
         }
     }
@@ -207,7 +251,7 @@ impl Put {
     ///
     /// Within one put it cannot, because its reply does not say which hint it stored. Unless enough nodes
     /// have replied, this happens only once, or slow nodes might never count.
-    fn must_move_fallback(&self, cx: &Cx) -> Option<Vec<NodeId>> {
+    fn nodes_to_restart_without(&self, cx: &Cx) -> Option<Vec<NodeId>> {
         if cx.time() < self.resend.due_at {
             return None;
         }
@@ -229,15 +273,8 @@ impl Put {
 
         let is_abandoned =
             self.callers.is_empty() && cx.time().since(self.started_at) >= cx.env.config.forward_timeout;
-        let is_available = |node: &NodeId| *node != cx.me() && !cx.env.is_unavailable(*node);
-        let must_move = !self.request.is_last_resort
-            && cx.storage_is_stalled()
-            && cx
-                .preference_list(&self.request.key, self.request.needs.n)
-                .nodes()
-                .iter()
-                .any(is_available);
-        if self.local_write.is_stalled || !(is_abandoned || must_move) {
+        let must_move = self.needs_other_coordinator(cx);
+        if self.local_write.is_cancel_requested || !(is_abandoned || must_move) {
             return Vec::new();
         }
         let Some(ticket) = self.local_write.ticket else {
@@ -247,40 +284,19 @@ impl Put {
         if cx.has(Flaw::HungDiskPassesPutOn) {
             return self.take_callers(|_| true);
         }
-        self.local_write.is_stalled = true;
+        self.local_write.is_cancel_requested = true;
         cx.event(Event::StoreStalled { ticket });
         Vec::new()
     }
-}
 
-impl Puts {
-    /// Lets a put wait for a node that is [slow rather than dead](crate::env::transit).
-    pub fn on_in_transit(&mut self, cx: &mut Cx, node: NodeId, op: OpId) {
-        let Some(put) = self.running.get_mut(&op) else {
-            return;
-        };
-
-        put.in_transit_at.insert(node, cx.time());
-        for waiting in &mut put.callers {
-            if let Some(at) = cx.grant_time_for_transit(waiting.caller, put.started_at) {
-                waiting.expires_at = waiting.expires_at.max(at);
-            }
-        }
-    }
-}
-
-impl Put {
-    /// Returns whether `node` should not be replaced yet, although it has not replied. A waiting client
-    /// justifies a hint that may prove unnecessary, but not a second transfer of a large state.
-    pub(super) fn is_only_slow(&self, cx: &Cx, node: NodeId) -> bool {
-        let patience = cx.patience_with(node);
-        match self.in_transit_at.get(&node) {
-            Some(at) => cx.time().since(*at) < patience.max(cx.env.config.replica_timeout),
-            None => {
-                self.callers.is_empty()
-                    && cx.time().since(self.started_at) < patience
-                    && !cx.env.is_unavailable(node)
-            }
-        }
+    fn needs_other_coordinator(&self, cx: &Cx) -> bool {
+        let is_available = |node: &NodeId| *node != cx.me() && !cx.env.is_unavailable(*node);
+        !self.request.is_last_resort
+            && cx.storage_is_stalled()
+            && cx
+                .preference_list(&self.request.key, self.request.needs.n)
+                .nodes()
+                .iter()
+                .any(is_available)
     }
 }

@@ -65,15 +65,18 @@ impl Slots {
                 if let Some(node) = self.take_fallback(&suspected) {
                     self.nodes_asked.push(Asked { node, home });
                 }
-                for node in self.nodes_asked_for(home) {
-                    if node != home && node != me && !suspected(node) {
-                        let hint_home = (!self.full_fallbacks.contains(&node)).then_some(home);
-                        writes.push((node, hint_home));
-                    }
-                }
+                let fallbacks = self
+                    .nodes_asked_for(home)
+                    .filter(|&node| node != home && node != me && !suspected(node));
+                writes.extend(fallbacks.map(|node| (node, self.hint_to_send(node, home))));
             }
         }
         writes
+    }
+
+    /// A fallback that has had no room for a hint is asked to store the write without one.
+    fn hint_to_send(&self, fallback: NodeId, home: NodeId) -> Option<NodeId> {
+        (!self.full_fallbacks.contains(&fallback)).then_some(home)
     }
 
     fn nodes_asked_for(&self, home: NodeId) -> impl Iterator<Item = NodeId> {
@@ -86,7 +89,7 @@ impl Slots {
     /// Returns whether a home has no vote and no fallback left, while a fallback was spent on a home that
     /// later voted itself.
     pub fn has_misplaced_fallback(&self, suspected: impl Fn(NodeId) -> bool) -> bool {
-        let is_spare = |&Asked { node, home }: &Asked| {
+        let is_misplaced = |&Asked { node, home }: &Asked| {
             let is_available = !suspected(node) && !self.has_refused(node);
             node != home && is_available && self.slots.iter().any(|slot| slot.voter == Some(home))
         };
@@ -94,7 +97,7 @@ impl Slots {
             .slots
             .iter()
             .any(|slot| slot.is_settled && slot.voter.is_none());
-        lacks_vote && !self.has_fallback(&suspected) && self.nodes_asked.iter().any(is_spare)
+        lacks_vote && !self.has_fallback(&suspected) && self.nodes_asked.iter().any(is_misplaced)
     }
 
     /// Returns the nodes that have not replied, if those that have would give `total` votes when each had its
