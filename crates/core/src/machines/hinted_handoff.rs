@@ -85,7 +85,6 @@ enum Pass {
 struct Page {
     sent_at: Instant,
     expires_at: Instant,
-    /// The hints that the home has yet to acknowledge.
     unacknowledged: BTreeMap<OpId, SentHint>,
     /// The number of hints that the store is deleting or redirecting.
     updates_in_flight: usize,
@@ -93,7 +92,6 @@ struct Page {
     next: Option<Key>,
 }
 
-/// A key, with the digest and size of the state that was sent for it.
 #[derive(Debug)]
 struct SentHint {
     key: Key,

@@ -240,7 +240,6 @@ impl Reaper {
         }
     }
 
-    /// Asks the store for the next page of tombstones, which may be several batches while there is a backlog.
     fn read_page(&mut self, cx: &mut Cx) {
         self.is_reading = true;
         let after = self.scan.take().and_then(|cursor| cursor.after);

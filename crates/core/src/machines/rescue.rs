@@ -48,7 +48,6 @@ pub(crate) struct Rescue {
 struct Pass {
     /// The number of updates issued to the store when the pass started.
     updates: u64,
-    /// The first boot to rescue.
     first_boot: Option<u64>,
 }
 
@@ -285,7 +284,6 @@ fn send_to_receivers(
     op
 }
 
-/// Returns whether `order` selects writes by their time, and this node wrote one of `siblings` late enough.
 fn has_recent_own_write(cx: &Cx, order: &RescueOrder, siblings: &Siblings) -> bool {
     let Some(since) = order.written_since else {
         return false;

@@ -88,7 +88,6 @@ impl ExchangeServer {
     }
 }
 
-/// Returns whether this node is a home of `partition`, and its store has room for another request.
 fn can_read(cx: &Cx, partition: Partition) -> bool {
     let ring = &cx.env.cluster.ring;
     cx.storage_has_room() && partition.0 < ring.partitions() && ring.is_home_of(cx.me(), partition, cx.n())

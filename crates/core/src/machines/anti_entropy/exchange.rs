@@ -132,7 +132,6 @@ struct ListSize {
     own_keys: usize,
 }
 
-/// The number of keys in a repair step, and the total size of their values.
 #[derive(Clone, Copy, Debug, Default)]
 struct RepairSize {
     keys: usize,
@@ -182,7 +181,6 @@ impl Exchange {
         self.purpose != Purpose::Compare
     }
 
-    /// Returns whether the last repair step has at least as many requests in flight as it has keys.
     fn is_repair_stuck(&self) -> bool {
         let repairs = &self.repairs;
         let unfinished = repairs.reads.len() + repairs.writes.len() + repairs.merges_in_flight;

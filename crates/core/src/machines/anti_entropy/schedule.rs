@@ -27,7 +27,6 @@ pub(crate) enum Purpose {
     Prefetch,
 }
 
-/// An exchange that this node is to lead.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) struct Task {
     pub partition: Partition,
@@ -76,7 +75,6 @@ impl Schedule {
         }
     }
 
-    /// Pairs this node with each home that shares a partition with it, and has a higher ID.
     fn schedule_comparisons(&mut self, cx: &Cx) {
         let me = cx.me();
         let n = cx.n();

@@ -359,7 +359,6 @@ impl ForwardedPuts {
         None
     }
 
-    /// Fails a put that has timed out. Otherwise polls its coordinator, or offers it to the next candidate.
     pub fn on_timer(&mut self, cx: &mut Cx, op: OpId) -> ReturnedPut {
         let forward = self.running.get_mut(&op)?;
         forward.put.may_be_applied |= forward
@@ -506,7 +505,6 @@ impl ForwardedPuts {
 }
 
 impl ForwardedPut {
-    /// Returns whether the put's time is up, or its coordinator has been silent for too long.
     fn has_timed_out(&self, cx: &Cx) -> bool {
         let is_silent = |chosen: &Coordinator| cx.time().since(chosen.working_at) >= silence_max(cx);
         cx.time() >= self.put.expires_at || self.coordinator.as_ref().is_some_and(is_silent)

@@ -348,7 +348,6 @@ impl Get {
         }
     }
 
-    /// Emits an event if the caller is about to receive siblings.
     fn report_siblings(&self, cx: &mut Cx) {
         let count = u32::try_from(self.merged.versions().len()).unwrap_or(u32::MAX);
         if count > 1 && !matches!(self.caller, Some(GetCaller::Repair)) {

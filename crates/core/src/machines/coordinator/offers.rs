@@ -24,12 +24,10 @@ pub(crate) struct Offers {
     executed: BTreeMap<OpId, ExecutedOffer>,
 }
 
-/// A put that waits for permission to proceed.
 #[derive(Debug)]
 struct Offer {
     caller: Caller,
     put: PutRequest,
-    /// When the offer is dropped.
     until: Instant,
 }
 

@@ -33,7 +33,6 @@ pub(crate) enum RequestStatus {
     },
 }
 
-/// The response to a put, and the quorum that it met.
 #[derive(Clone, Debug)]
 pub(crate) struct KeptAnswer {
     pub answer: Answer,
@@ -121,7 +120,6 @@ impl RequestMemory {
         self.drop_old_answers();
     }
 
-    /// Drops the oldest responses, until at most [`PUTS_MIN`] remain and they fit into [`ANSWERS_BYTES_MAX`].
     fn drop_old_answers(&mut self) {
         while self.without_answer + PUTS_MIN < self.ended.len()
             || (self.answers_bytes > ANSWERS_BYTES_MAX && self.without_answer < self.ended.len())

@@ -40,7 +40,6 @@ impl Sender {
             .collect()
     }
 
-    /// Stores hints for `count` such records, and returns the records.
     fn store_new_hints(&mut self, count: usize) -> Vec<(Key, Siblings)> {
         let hinted = self.hinted_records(count);
         self.store_hints(&hinted);

@@ -52,7 +52,6 @@ struct Rebuild {
     /// The homes in `missing` that this node does not wait for, because their own record is damaged, or they
     /// have been recovering for a long time.
     excused: BTreeSet<NodeId>,
-    /// How often each home has replied that it is recovering.
     recovering_replies: BTreeMap<NodeId, u32>,
     /// Whether at least one home has sent its state, even an empty one.
     has_state: bool,

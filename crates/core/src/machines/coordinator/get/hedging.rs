@@ -81,7 +81,6 @@ impl Get {
         self.hedging.disarm(cx, op);
     }
 
-    /// Returns whether the homes that have voted, or may still reply, would meet the quorum.
     fn has_asked_enough_homes(&self, cx: &Cx) -> bool {
         let Needs { total, homes, .. } = self.tally.needs();
         let may_vote = |read: &&ReplicaRead| {

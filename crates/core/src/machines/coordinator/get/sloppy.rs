@@ -100,7 +100,6 @@ impl Get {
             && !(self.merged.is_empty() && self.has_digest())
     }
 
-    /// Returns whether the configuration, the caller and its options all allow a sloppy read.
     fn allows_sloppy_read(&self, cx: &Cx) -> bool {
         cx.env.config.fallbacks_fill_reads
             && matches!(self.caller, Some(GetCaller::Client(_, SloppyReads::Allowed)))
@@ -148,7 +147,6 @@ impl Get {
         self.final_result(cx)
     }
 
-    /// Returns whether the quorum would be met if all reachable homes replied.
     fn slow_homes_would_suffice(&self, cx: &Cx) -> bool {
         let is_slow_home =
             |read: &&ReplicaRead| read.role == Role::Home && read.reply.is_none() && !read.is_unreachable(cx);

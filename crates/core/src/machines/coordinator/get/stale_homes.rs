@@ -14,7 +14,6 @@ impl Get {
         matches!(&self.caller, Some(GetCaller::Put(put)) if matches!(put.purpose, ReadPurpose::CatchUp { .. }))
     }
 
-    /// Returns whether the get may have missed a delete, and another reply can be expected in time.
     pub(super) fn awaits_missed_delete(&self, cx: &Cx) -> bool {
         let is_expected = |read: &ReplicaRead| read.may_reply(cx) && cx.replies_in_time(read.node);
         self.may_miss_delete(cx) && self.reads.iter().any(is_expected)

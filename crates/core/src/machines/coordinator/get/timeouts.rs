@@ -90,7 +90,6 @@ impl Gets {
         self.advance(cx, op)
     }
 
-    /// Replaces the get with a new one for the same caller, which keeps its deadline.
     fn restart(&mut self, cx: &mut Cx, op: OpId) {
         let Some(get) = self.running.get_mut(&op) else {
             return;

@@ -109,7 +109,6 @@ impl Put {
         (has_time || cx.is_rejoining()) && !self.slots.has_refused(home) && !cx.is_unreachable(home)
     }
 
-    /// Returns whether this node was cut off during the put, and has met a W above 1 only since it rejoined.
     fn was_delayed_by_cut(&self, cx: &Cx) -> bool {
         let is_met_since_rejoining = match cx.env.liveness.rejoined_at {
             Some(rejoined_at) => self.met_sloppily_at.is_some_and(|at| at >= rejoined_at),

@@ -53,14 +53,12 @@ struct Slot {
     has_replied: bool,
 }
 
-/// A `node` that was asked to store the write, for the slot of `home`.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 struct Asked {
     node: NodeId,
     home: NodeId,
 }
 
-/// A write that a node has yet to store.
 pub(super) struct PendingWrite {
     /// The home for which the node must also store a hint.
     pub hint_home: Option<NodeId>,
@@ -142,7 +140,6 @@ impl Slots {
             .map(|slot| slot.home)
     }
 
-    /// Returns the write that `node` still has to store, if any.
     pub fn pending_write(&self, node: NodeId) -> Option<PendingWrite> {
         let slot = self
             .slots
@@ -253,7 +250,6 @@ impl Slots {
         first.max(second)
     }
 
-    /// Returns the slots of the homes in `set`, including those that are in both sets.
     fn slots_in(&self, set: HomeSet) -> impl Iterator<Item = &Slot> + Clone {
         self.slots
             .iter()
@@ -410,7 +406,6 @@ impl Slots {
         None
     }
 
-    /// Returns whether `set` has homes, but fewer than `total` of their slots have a vote or expect one.
     fn lacks_votes(&self, set: HomeSet, total: u8) -> bool {
         let may_vote = |slot: &&Slot| {
             let is_asked = self.nodes_asked.contains(&Asked {

@@ -162,8 +162,6 @@ impl Put {
         }
     }
 
-    /// Tells the failure detector which nodes have not replied, and replaces them. Until the put is urgent or
-    /// overdue, [`Cx::may_replace`] must allow that.
     fn replace_silent_nodes(&mut self, cx: &mut Cx, op: OpId) {
         // A large state is not resent in time, so this is the only chance to ask a leaving member.
         if self
