@@ -125,7 +125,7 @@ impl Checker<'_> {
 
     /// Returns the outcome of a data type update. One that may have expired counts as unknown, since it need
     /// not be visible.
-    fn lasting_outcome(&self, write: &Write) -> Outcome {
+    fn outcome_after_expiry(&self, write: &Write) -> Outcome {
         match write.outcome() {
             Outcome::Acked if self.observations.expired.contains(&write.id) => Outcome::Unknown,
             outcome => outcome,
@@ -165,20 +165,29 @@ impl Checker<'_> {
             .any(|key| key.kind != KeyKind::Opaque && !key.writes.is_empty() && key.final_reads.is_empty());
 
         for (guarantee, tally) in Guarantee::ALL.into_iter().zip(self.tallies) {
-            let why_unchecked = match guarantee {
-                _ if !is_written => Some("no client wrote"),
-                Guarantee::Writable => (tally.cases == 0).then_some("no write could reach W nodes"),
-                _ if is_unread => Some("the final state was not read"),
-                _ if tally.cases > 0 => None,
-                Guarantee::Kept => Some("no value was acknowledged"),
-                Guarantee::Once => Some("clients retried every write"),
-                Guarantee::AllShown => Some("no writes were concurrent where all versions are kept"),
-                Guarantee::StaysDeleted => Some("nothing was deleted or replaced"),
+            let why_unchecked = if !is_written {
+                Some("no client wrote")
+            } else if is_unread && guarantee != Guarantee::Writable {
+                Some("the final state was not read")
+            } else if tally.cases == 0 {
+                Some(why_no_cases(guarantee))
+            } else {
+                None
             };
             let ruling = tally.ruling(why_unchecked, &mut self.judgement);
             self.judgement.guarantees.insert(guarantee, ruling);
         }
         self.judgement
+    }
+}
+
+fn why_no_cases(guarantee: Guarantee) -> &'static str {
+    match guarantee {
+        Guarantee::Writable => "no write could reach W nodes",
+        Guarantee::Kept => "no value was acknowledged",
+        Guarantee::Once => "clients retried every write",
+        Guarantee::AllShown => "no writes were concurrent where all versions are kept",
+        Guarantee::StaysDeleted => "nothing was deleted or replaced",
     }
 }
 

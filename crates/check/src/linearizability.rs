@@ -141,6 +141,26 @@ impl Block {
     fn must_precede(self, other: Self) -> bool {
         self.first_end.time < other.last_begin.time
     }
+
+    /// Adds the operations of `later`, which must follow this block's in any linearization.
+    fn append(&mut self, history: &[Operation], later: Self) -> Result<(), Anomaly> {
+        if later.must_precede(*self) {
+            let stale = self.last_begin.operation;
+            let newer = later.first_end.operation;
+            return Err(match history[stale].access {
+                Access::Read(_) => Anomaly::Stale {
+                    stale,
+                    newer,
+                    proof: None,
+                },
+                _ => Anomaly::Unwritten(newer),
+            });
+        }
+
+        self.first_end = self.first_end.min(later.first_end);
+        self.last_begin = self.last_begin.max(later.last_begin);
+        Ok(())
+    }
 }
 
 /// Checks that `history` is linearizable, and returns one anomaly if it is not.
@@ -246,25 +266,10 @@ fn check_block(
             let Some(later) = Block::of(history, group) else {
                 continue;
             };
-            let Some(earlier) = &mut block else {
-                block = Some(later);
-                continue;
-            };
-
-            if later.must_precede(*earlier) {
-                let stale = earlier.last_begin.operation;
-                let newer = later.first_end.operation;
-                return Err(match history[stale].access {
-                    Access::Read(_) => Anomaly::Stale {
-                        stale,
-                        newer,
-                        proof: None,
-                    },
-                    _ => Anomaly::Unwritten(newer),
-                });
+            match &mut block {
+                Some(earlier) => earlier.append(history, later)?,
+                None => block = Some(later),
             }
-            earlier.first_end = earlier.first_end.min(later.first_end);
-            earlier.last_begin = earlier.last_begin.max(later.last_begin);
         }
 
         value = cluster.successor.map(|index| history[index].access.value());

@@ -33,7 +33,7 @@ impl Increments {
             let Some(amount) = increment_of(write) else {
                 continue;
             };
-            match (checker.lasting_outcome(write), checker.undo_exemption(write)) {
+            match (checker.outcome_after_expiry(write), checker.undo_exemption(write)) {
                 (Outcome::Acked, None) => increments.acked.push(amount),
                 (Outcome::Acked, Some(exemption)) => {
                     increments.undone.push(amount);
@@ -45,62 +45,76 @@ impl Increments {
         }
         increments
     }
+
+    fn judge_sum(&self, checker: &Checker<'_>, key: &KeyHistory, sum: i128) -> SumVerdict {
+        let surplus = sum - self.acked.iter().sum::<i128>();
+        let optional = [&self.unknown[..], &self.undone].concat();
+        if is_subset_sum(surplus, &optional) {
+            // The exemption only counts as used if the sum cannot be explained without it.
+            let undone_sum: i128 = self.undone.iter().sum();
+            if let Some(exemption) = self.undo_exemption
+                && !is_subset_sum(surplus - undone_sum, &self.unknown)
+            {
+                return SumVerdict::Exempt(exemption);
+            }
+            return SumVerdict::Correct;
+        }
+
+        let with_retries = [optional, late_retries(checker, key)].concat();
+        if is_subset_sum(surplus, &with_retries) {
+            SumVerdict::Exempt(Exemption::RepeatedByClient)
+        } else if surplus > 0 {
+            SumVerdict::TooHigh
+        } else {
+            SumVerdict::TooLow
+        }
+    }
+}
+
+enum SumVerdict {
+    Correct,
+    Exempt(Exemption),
+    TooHigh,
+    TooLow,
 }
 
 /// Checks that a counter contains each acknowledged increment exactly once, no refused one, and any other at
 /// most once. This also holds for retried increments, unless [`REQUEST_IDS_REMEMBERED`] others came in
 /// between.
 pub(super) fn check_counter(checker: &mut Checker<'_>, key: &KeyHistory) {
-    let Increments {
-        acked,
-        unknown,
-        undone,
-        undo_exemption,
-    } = Increments::of(checker, key);
-    let required: i128 = acked.iter().sum();
-    let undone_sum: i128 = undone.iter().sum();
-    let optional = [&unknown[..], &undone].concat();
-    let is_concurrent = acked.len() > 1;
+    let increments = Increments::of(checker, key);
+    let acked = increments.acked.len();
+    let is_concurrent = acked > 1;
 
     for read in &key.final_reads {
         let Reading::Sum(sum) = read.value else { continue };
-        checker.count(Guarantee::Kept, acked.len());
+        checker.count(Guarantee::Kept, acked);
         checker.count(Guarantee::Once, key.writes.len());
         if is_concurrent {
-            checker.count(Guarantee::AllShown, acked.len());
+            checker.count(Guarantee::AllShown, acked);
         }
 
-        let surplus = sum - required;
-        if is_subset_sum(surplus, &optional) {
-            // The exemption only counts as used if the sum cannot be explained without it.
-            if let Some(exemption) = undo_exemption
-                && !is_subset_sum(surplus - undone_sum, &unknown)
-            {
-                checker.exempt(exemption);
+        let sentence = || describe_wrong_sum(key, read.node, sum, &increments);
+        match increments.judge_sum(checker, key, sum) {
+            SumVerdict::Correct => {}
+            SumVerdict::Exempt(exemption) => checker.exempt(exemption),
+            SumVerdict::TooHigh => {
+                checker.report(Guarantee::Once, key.violation(Other).node(read.node), sentence);
             }
-            continue;
-        }
-
-        let with_retries = [&optional[..], &late_retries(checker, key)].concat();
-        if is_subset_sum(surplus, &with_retries) {
-            checker.exempt(Exemption::RepeatedByClient);
-            continue;
-        }
-
-        let sentence = || describe_wrong_sum(key, read.node, sum, required, optional.len());
-        if surplus > 0 {
-            checker.report(Guarantee::Once, key.violation(Other).node(read.node), sentence);
-        } else {
-            let facts = key.violation(Lost).node(read.node);
-            checker.report(Guarantee::Kept, facts.clone(), sentence);
-            if is_concurrent {
-                checker.report(Guarantee::AllShown, facts, sentence);
+            SumVerdict::TooLow => {
+                let facts = key.violation(Lost).node(read.node);
+                checker.report(Guarantee::Kept, facts.clone(), sentence);
+                if is_concurrent {
+                    checker.report(Guarantee::AllShown, facts, sentence);
+                }
             }
         }
     }
 }
 
-fn describe_wrong_sum(key: &KeyHistory, node: u32, sum: i128, required: i128, optional: usize) -> String {
+fn describe_wrong_sum(key: &KeyHistory, node: u32, sum: i128, increments: &Increments) -> String {
+    let required: i128 = increments.acked.iter().sum();
+    let optional = increments.unknown.len() + increments.undone.len();
     let name = &key.name;
     let unknown = match optional {
         0 => String::new(),
@@ -182,7 +196,8 @@ fn element_histories(key: &KeyHistory) -> BTreeMap<&str, ElementHistory<'_>> {
                 for element in removed {
                     let history = elements.entry(element).or_default();
                     history.removes.push(write);
-                    history.last_read_ns = history.last_read_ns.max(Some(*read_ns));
+                    let last_read_ns = history.last_read_ns.unwrap_or(0);
+                    history.last_read_ns = Some(last_read_ns.max(*read_ns));
                 }
             }
             _ => {}
@@ -242,7 +257,7 @@ fn check_adds(
         let may_be_removed = history
             .last_read_ns
             .is_some_and(|read_ns| add.began_ns() <= read_ns);
-        if may_be_removed || checker.lasting_outcome(add) != Outcome::Acked {
+        if may_be_removed || checker.outcome_after_expiry(add) != Outcome::Acked {
             continue;
         }
 
@@ -288,7 +303,7 @@ fn check_removes(
     let remove = history
         .removes
         .iter()
-        .filter(|remove| checker.lasting_outcome(remove) == Outcome::Acked)
+        .filter(|remove| checker.outcome_after_expiry(remove) == Outcome::Acked)
         .min_by_key(|remove| checker.undo_exemption(remove));
     let Some(remove) = remove else {
         return;

@@ -16,6 +16,9 @@ use crate::observations::{Change, KeyHistory, KeyKind, Observations, Read, Readi
 use crate::verdict::seconds;
 use crate::violation::ViolationKind::{Lost, Other, Returned};
 
+/// The end of a period that lasts beyond the run.
+const NEVER_NS: u64 = u64::MAX;
+
 /// The writes of one key, each identified by its index in [`KeyHistory::writes`].
 struct Lineage<'a> {
     key: &'a KeyHistory,
@@ -38,6 +41,40 @@ struct Reappearance<'a> {
     read: &'a Read,
 }
 
+/// What became of an acknowledged value, according to a final read.
+enum Fate {
+    /// It is shown, has expired, or was superseded by a client that had seen it.
+    Kept,
+    /// It lost to a later write in a single-value bucket, or to any write in a register. That is normal.
+    Overwritten,
+    Exempt(Exemption),
+    Lost,
+}
+
+/// The timing of the surviving writes that may have displaced others where only one value is kept.
+#[derive(Clone, Copy)]
+struct Winners {
+    last_began_ns: u64,
+    applied_by_ns: u64,
+}
+
+impl Winners {
+    fn of(writes: &[&Write]) -> Option<Self> {
+        Some(Self {
+            last_began_ns: writes.iter().copied().map(Write::began_ns).max()?,
+            applied_by_ns: writes.iter().copied().map(applied_by_ns).max()?,
+        })
+    }
+
+    fn all_precede(self, write: &Write) -> bool {
+        self.applied_by_ns < write.began_ns()
+    }
+
+    fn any_follows(self, write: &Write) -> bool {
+        self.last_began_ns >= write.ended_ns()
+    }
+}
+
 pub(super) fn check(checker: &mut Checker<'_>, key: &KeyHistory) {
     let mut lineage = Lineage::new(key);
     for read in key.reads.iter().chain(&key.final_reads) {
@@ -45,7 +82,8 @@ pub(super) fn check(checker: &mut Checker<'_>, key: &KeyHistory) {
     }
 
     lineage.check_once(checker);
-    lineage.check_stays_deleted(checker);
+    lineage.note_final_reappearances(checker);
+    lineage.judge_reappearances(checker);
 
     for (number, read) in key.final_reads.iter().enumerate() {
         let is_duplicate = key.final_reads[..number]
@@ -76,7 +114,7 @@ fn applied_by_ns(write: &Write) -> u64 {
     if write.outcome() == Outcome::Acked && !write.is_repeated() {
         write.ended_ns()
     } else {
-        u64::MAX
+        NEVER_NS
     }
 }
 
@@ -259,25 +297,31 @@ impl<'a> Lineage<'a> {
         }
     }
 
-    /// Checks that no final read shows a version that an acknowledged write superseded. Also reports the
-    /// superseded siblings that [`Self::examine`] has found.
-    fn check_stays_deleted(&mut self, checker: &mut Checker<'_>) {
-        let writes = &self.key.writes;
-        let is_acked = |index: usize| match self.key.kind {
-            KeyKind::Register => checker.lasting_outcome(&writes[index]) == Outcome::Acked,
-            _ => writes[index].outcome() == Outcome::Acked,
+    /// Returns whether the versions that the client of `write` had seen must disappear. An expired plain
+    /// write still deletes them, but an expired assignment to a register counts as having an unknown outcome.
+    fn must_supersede(&self, checker: &Checker<'_>, write: &Write) -> bool {
+        let outcome = match self.key.kind {
+            KeyKind::Register => checker.outcome_after_expiry(write),
+            _ => write.outcome(),
         };
-        let acked_successors = self.successors(is_acked);
-        let lasting_successors =
-            self.successors(|index| is_acked(index) && checker.undo_exemption(&writes[index]).is_none());
-        checker.count(
-            Guarantee::StaysDeleted,
-            lasting_successors.iter().flatten().count(),
-        );
+        outcome == Outcome::Acked
+    }
+
+    /// Counts the cases of `StaysDeleted`, and records the versions in the final reads that an acknowledged
+    /// write superseded. A version is exempt if all such writes may have been undone.
+    fn note_final_reappearances(&mut self, checker: &mut Checker<'_>) {
+        let writes = &self.key.writes;
+        let acked_successors = self.successors(|index| self.must_supersede(checker, &writes[index]));
+        let durable_successors = self.successors(|index| {
+            let write = &writes[index];
+            self.must_supersede(checker, write) && checker.undo_exemption(write).is_none()
+        });
+        let cases = durable_successors.iter().flatten().count();
+        checker.count(Guarantee::StaysDeleted, cases);
 
         for read in &self.key.final_reads {
             for index in self.shown(read) {
-                if let Some(successor) = lasting_successors[index] {
+                if let Some(successor) = durable_successors[index] {
                     self.reappearances[index] = Some(Reappearance { successor, read });
                 } else if let Some(successor) = acked_successors[index]
                     && let Some(exemption) = checker.undo_exemption(&writes[successor])
@@ -286,7 +330,10 @@ impl<'a> Lineage<'a> {
                 }
             }
         }
+    }
 
+    fn judge_reappearances(&self, checker: &mut Checker<'_>) {
+        let writes = &self.key.writes;
         for (index, reappearance) in self.reappearances.iter().enumerate() {
             let Some(reappearance) = *reappearance else {
                 continue;
@@ -322,41 +369,51 @@ impl<'a> Lineage<'a> {
     }
 
     /// Returns which writes are accounted for by `read`: its versions, the deletes that may have been
-    /// applied, and everything their clients had seen. A tombstone need not be returned, but a delete was not
-    /// applied if something it deletes is returned.
+    /// applied, and everything their clients had seen.
     fn survivors(&self, checker: &Checker<'_>, read: &Read) -> Vec<bool> {
-        let writes = &self.key.writes;
-        let mut survives = vec![false; writes.len()];
+        let count = self.key.writes.len();
+        let mut is_shown = vec![false; count];
         for index in self.shown(read) {
-            survives[index] = true;
+            is_shown[index] = true;
         }
 
-        // Add the deletes. A version with an excuse for returning is no evidence that a delete was not
-        // applied.
-        let mut is_shown_or_later = vec![false; writes.len()];
-        for (index, write) in writes.iter().enumerate() {
-            let has_seen_shown = self.parents[index]
-                .iter()
-                .any(|parent| is_shown_or_later[*parent]);
-            is_shown_or_later[index] =
-                has_seen_shown || (survives[index] && self.excuse_return(checker, index).is_none());
+        let is_applied_delete = self.applied_deletes(checker, &is_shown);
+        let took_effect = |index: usize| is_shown[index] || is_applied_delete[index];
+        let successors = self.successors(took_effect);
+        (0..count)
+            .map(|index| took_effect(index) || successors[index].is_some())
+            .collect()
+    }
 
+    /// Returns which writes are deletes that may have been applied. A read need not show tombstones, so a
+    /// delete in doubt counts, unless the read shows something that it would have deleted.
+    fn applied_deletes(&self, checker: &Checker<'_>, is_shown: &[bool]) -> Vec<bool> {
+        let has_shown_ancestor = self.descendants_of(|index| {
+            // A version with an excuse for returning is no evidence against a delete.
+            is_shown[index] && self.excuse_return(checker, index).is_none()
+        });
+
+        let mut is_applied_delete = Vec::with_capacity(is_shown.len());
+        for (write, is_contradicted) in self.key.writes.iter().zip(has_shown_ancestor) {
             let is_applied = match write.outcome() {
-                Outcome::Acked if checker.undo_exemption(write).is_none() => true,
-                Outcome::Acked | Outcome::Unknown => !has_seen_shown,
+                Outcome::Acked => !is_contradicted || checker.undo_exemption(write).is_none(),
+                Outcome::Unknown => !is_contradicted,
                 Outcome::Refused => false,
             };
-            if deletes(checker, write) && is_applied {
-                survives[index] = true;
-            }
+            is_applied_delete.push(is_applied && deletes(checker, write));
         }
+        is_applied_delete
+    }
 
-        let successors = self.successors(|index| survives[index]);
-        survives
-            .iter()
-            .zip(successors)
-            .map(|(survives, successor)| *survives || successor.is_some())
-            .collect()
+    /// Returns, for each write, whether its client had seen a root, directly or transitively.
+    fn descendants_of(&self, is_root: impl Fn(usize) -> bool) -> Vec<bool> {
+        let mut is_descendant = vec![false; self.parents.len()];
+        for (index, parents) in self.parents.iter().enumerate() {
+            is_descendant[index] = parents
+                .iter()
+                .any(|&parent| is_descendant[parent] || is_root(parent));
+        }
+        is_descendant
     }
 
     /// Returns which acknowledged writes are concurrent with another one, meaning that neither client had
@@ -405,7 +462,7 @@ impl<'a> Lineage<'a> {
             .collect();
 
         let ends_with_one_value =
-            matches!(&self.key.kind, KeyKind::OneValue(period) if *period.end() == u64::MAX);
+            matches!(&self.key.kind, KeyKind::OneValue(period) if *period.end() == NEVER_NS);
         if ends_with_one_value && let Some(applied_ns) = self.values_applied_by_ns(checker, read) {
             winners.retain(|write| !deletes(checker, write) || write.began_ns() <= applied_ns);
         }
@@ -426,47 +483,59 @@ impl<'a> Lineage<'a> {
 
     /// Checks that the final `read` accounts for every acknowledged value.
     fn check_kept(&self, checker: &mut Checker<'_>, read: &Read) {
-        let writes = &self.key.writes;
         let survives = self.survivors(checker, read);
         let is_concurrent = self.concurrent();
-        let winners = self.possible_winners(checker, read, &survives);
-        let last_begin_ns = winners.iter().copied().map(Write::began_ns).max();
-        let last_effect_ns = winners.iter().copied().map(applied_by_ns).max();
-        let has_true_order = checker.observations.has_exact_clocks && self.key.kind != KeyKind::Register;
+        let winners = Winners::of(&self.possible_winners(checker, read, &survives));
 
-        for (index, write) in writes.iter().enumerate() {
+        for (index, write) in self.key.writes.iter().enumerate() {
             if write.outcome() != Outcome::Acked || write.change == Change::Delete {
                 continue;
             }
 
-            let keeps_one_value = self.keeps_one_value(write);
-            let must_be_sibling = is_concurrent[index] && !keeps_one_value;
+            let must_be_sibling = is_concurrent[index] && !self.keeps_one_value(write);
             checker.count(Guarantee::Kept, 1);
             checker.count(Guarantee::AllShown, must_be_sibling.into());
-            if survives[index] {
-                continue;
-            }
 
-            // With exact clocks, a plain write cannot lose to one that was applied before it began.
-            let may_have_lost = last_effect_ns.is_some_and(|ns| !has_true_order || ns >= write.began_ns());
-            if keeps_one_value && may_have_lost {
-                // Losing to a later write, or in a register, is normal and needs no exemption.
-                let is_overwritten =
-                    self.key.kind == KeyKind::Register || last_begin_ns >= Some(write.ended_ns());
-                if !is_overwritten {
-                    checker.exempt(Exemption::OneValueBucket);
-                }
-            } else if let Some(exemption) = checker.undo_exemption(write) {
-                checker.exempt(exemption);
-            } else {
-                let sentence = || self.describe_loss(index, read);
-                let facts = self.key.violation(Lost).write(write.id).node(read.node);
-                checker.report(Guarantee::Kept, facts.clone(), sentence);
-                if must_be_sibling && !versions(read).is_empty() {
-                    checker.report(Guarantee::AllShown, facts, sentence);
+            match self.fate(checker, index, &survives, winners) {
+                Fate::Kept | Fate::Overwritten => {}
+                Fate::Exempt(exemption) => checker.exempt(exemption),
+                Fate::Lost => {
+                    let sentence = || self.describe_loss(index, read);
+                    let facts = self.key.violation(Lost).write(write.id).node(read.node);
+                    checker.report(Guarantee::Kept, facts.clone(), sentence);
+                    if must_be_sibling && !versions(read).is_empty() {
+                        checker.report(Guarantee::AllShown, facts, sentence);
+                    }
                 }
             }
         }
+    }
+
+    fn fate(&self, checker: &Checker<'_>, index: usize, survives: &[bool], winners: Option<Winners>) -> Fate {
+        if survives[index] {
+            return Fate::Kept;
+        }
+
+        let write = &self.key.writes[index];
+        if self.keeps_one_value(write)
+            && let Some(winners) = winners
+        {
+            if self.key.kind == KeyKind::Register {
+                return Fate::Overwritten;
+            }
+
+            // With exact clocks, a plain write cannot lose to one that was applied before it began.
+            let must_have_won = checker.observations.has_exact_clocks && winners.all_precede(write);
+            if !must_have_won {
+                return if winners.any_follows(write) {
+                    Fate::Overwritten
+                } else {
+                    Fate::Exempt(Exemption::OneValueBucket)
+                };
+            }
+        }
+
+        checker.undo_exemption(write).map_or(Fate::Lost, Fate::Exempt)
     }
 
     fn describe_loss(&self, write: usize, read: &Read) -> String {

@@ -61,6 +61,13 @@ pub(crate) struct Clocks {
     pub wait_ends_at: Instant,
 }
 
+/// The current time according to one member's clock.
+struct Estimate {
+    earlier: WallTime,
+    /// Assumes that this machine was suspended for as long as its wall clock has gained on the monotonic one.
+    later: WallTime,
+}
+
 impl Clocks {
     fn add(&mut self, reading: ClockReading, arrived: Instant) {
         self.readings.insert(reading.peer, (reading, arrived));
@@ -68,11 +75,12 @@ impl Clocks {
 
     /// `peers` must be all members other than this node.
     fn time(&self, now: Now, peers: impl Iterator<Item = NodeId>) -> ClusterTime {
-        // Each known clock gives an earlier and a later time. The later one assumes that this machine was
-        // suspended for as long as its wall clock has gained on the monotonic one.
         let mut members = 1;
         let mut times = Vec::with_capacity(self.readings.len() + 1);
-        times.push((now.wall, now.wall));
+        times.push(Estimate {
+            earlier: now.wall,
+            later: now.wall,
+        });
         for peer in peers {
             members += 1;
             if let Some((reading, arrived)) = self.readings.get(&peer) {
@@ -80,19 +88,20 @@ impl Clocks {
                     .wall
                     .0
                     .saturating_sub(steady_wall(reading.asked, now.monotonic));
-                times.push((
-                    reading.advanced(*arrived, now, 0),
-                    reading.advanced(*arrived, now, gained_us),
-                ));
+                times.push(Estimate {
+                    earlier: reading.advanced(*arrived, now, 0),
+                    later: reading.advanced(*arrived, now, gained_us),
+                });
             }
         }
 
         let known = times.len();
         let has_majority = known > members / 2;
         let half = if has_majority { members / 2 } else { known / 2 };
-        let (_, &mut (for_reads, _), _) =
-            times.select_nth_unstable_by_key(known - 1 - half, |(earlier, _)| *earlier);
-        let (_, &mut (_, for_writes), _) = times.select_nth_unstable_by_key(half, |(_, later)| *later);
+        let (_, low, _) = times.select_nth_unstable_by_key(known - 1 - half, |time| time.earlier);
+        let for_reads = low.earlier;
+        let (_, high, _) = times.select_nth_unstable_by_key(half, |time| time.later);
+        let for_writes = high.later;
         ClusterTime {
             for_reads,
             for_writes,

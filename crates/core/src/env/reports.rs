@@ -172,15 +172,10 @@ impl Reports {
         let Some(peer) = reports.peers.get_mut(&from) else {
             return;
         };
-        let Some(index) = peer.questions.iter().position(|(asked, _)| *asked == op) else {
+        let Some(asked_at) = peer.take_question(op) else {
             return;
         };
 
-        let (_, asked_at) = peer.questions[index];
-        peer.questions.drain(..=index);
-        if peer.questions.is_empty() {
-            peer.late_answers = 0;
-        }
         peer.add_round_trip(now.since(asked_at.monotonic));
         peer.report = Some(Report {
             asked_at,
@@ -193,11 +188,15 @@ impl Reports {
         if has_open_delete {
             reports.doubted_at = Some(now + Duration::from_nanos(1));
         } else if had_gap {
-            reports.doubted_at = reports.doubted_at.max(Some(asked_at.monotonic));
+            let asked_at = asked_at.monotonic;
+            reports.doubted_at = Some(reports.doubted_at.map_or(asked_at, |since| since.max(asked_at)));
         }
+        Self::clear_doubt_if_answered(cx);
+    }
 
-        if let Some(since) = reports.doubted_at
-            && Self::all(cx, |report| {
+    fn clear_doubt_if_answered(cx: &mut Cx) {
+        if let Some(since) = cx.env.reports.doubted_at
+            && Self::all_peers_report(cx, |report| {
                 report.asked_at.monotonic >= since && !report.lags.contains_key(&cx.me())
             })
         {
@@ -210,11 +209,11 @@ impl Reports {
         cx.env.reports.doubted_at.is_none()
             && cx.env.config.healing.hints
             && cx.env.cluster.homes_per_get() == cx.n()
-            && Self::all(cx, |report| age(cx, report.asked_at) <= age_max(cx))
+            && Self::all_peers_report(cx, |report| age(cx, report.asked_at) <= age_max(cx))
     }
 
     /// Returns whether every active peer has sent a report, and its last one satisfies `holds`.
-    fn all(cx: &Cx, holds: impl Fn(&Report) -> bool) -> bool {
+    fn all_peers_report(cx: &Cx, holds: impl Fn(&Report) -> bool) -> bool {
         cx.active_peers()
             .all(|peer| cx.env.reports.report_of(peer).is_some_and(&holds))
     }
@@ -243,6 +242,17 @@ impl Reports {
 }
 
 impl Peer {
+    /// Forgets the question `op` and all earlier ones. Returns when it was asked.
+    fn take_question(&mut self, op: OpId) -> Option<Now> {
+        let index = self.questions.iter().position(|(asked, _)| *asked == op)?;
+        let (_, asked_at) = self.questions[index];
+        self.questions.drain(..=index);
+        if self.questions.is_empty() {
+            self.late_answers = 0;
+        }
+        Some(asked_at)
+    }
+
     /// Returns whether this peer has left several questions unanswered, has never reported, or has writes
     /// that `node` lacks.
     fn is_out_of_touch_with(&self, node: NodeId) -> bool {

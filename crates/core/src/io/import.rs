@@ -137,14 +137,8 @@ impl Target {
             return (Outcome::SiblingsNotKept(count), None);
         }
 
-        // If an earlier import has renamed this history, the same renaming avoids duplicate siblings.
         let earlier = Renaming::between(&exported.context(), &known);
-        let state = match earlier {
-            None | Some(Renaming::NONE) => exported.clone(),
-            Some(renaming) => self.with_times(&renaming.apply(exported), |version| {
-                time_among(version, &held.siblings)
-            }),
-        };
+        let state = self.renamed_as_before(exported, earlier, &held.siblings);
 
         let merged = held
             .siblings
@@ -167,12 +161,7 @@ impl Target {
         let mut survivors = merged
             .versions()
             .iter()
-            .filter(|version| {
-                state
-                    .versions()
-                    .iter()
-                    .any(|exported| exported.dot == version.dot)
-            })
+            .filter(|version| has_version(&state, version))
             .peekable();
         if survivors.peek().is_none() {
             return (Outcome::Outdated, None);
@@ -191,9 +180,20 @@ impl Target {
             return (Outcome::Imported, Some(state));
         }
 
-        let renamed = Renaming::unused(&state.context(), self.fence).apply(&state);
-        let renamed = self.with_times(&renamed, |version| version.written_at.max(self.now));
-        (Outcome::Imported, Some(renamed))
+        (Outcome::Imported, Some(self.with_new_dots(&state)))
+    }
+
+    /// Repeats the renaming of an `earlier` import of this history, which avoids duplicate siblings.
+    fn renamed_as_before(&self, exported: &Siblings, earlier: Option<Renaming>, held: &Siblings) -> Siblings {
+        match earlier {
+            None | Some(Renaming::NONE) => exported.clone(),
+            Some(renaming) => self.with_times(&renaming.apply(exported), |version| time_among(version, held)),
+        }
+    }
+
+    fn with_new_dots(&self, state: &Siblings) -> Siblings {
+        let renamed = Renaming::unused(&state.context(), self.fence).apply(state);
+        self.with_times(&renamed, |version| version.written_at.max(self.now))
     }
 
     /// Returns whether a partly reaped tombstone may cover `exported`, although a get from `homes` did not
@@ -224,6 +224,10 @@ impl Target {
         });
         Siblings::from_versions(versions.collect())
     }
+}
+
+fn has_version(state: &Siblings, version: &Version) -> bool {
+    state.versions().iter().any(|other| other.dot == version.dot)
 }
 
 /// Returns the timestamp for `version`, given that an earlier import has rewritten its timestamp or that of a

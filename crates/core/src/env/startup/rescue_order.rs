@@ -53,6 +53,12 @@ pub(crate) struct RescueOrder {
     pub receivers: Vec<NodeId>,
 }
 
+/// The boots from which on writes are rescued, depending on whether their record has a hint.
+struct FirstBoots {
+    any_record: Option<u64>,
+    hinted_record: Option<u64>,
+}
+
 impl Startup {
     /// Returns which writes to rescue, or `None` if there are none.
     pub fn rescue_order(&self, env: &Env, now: Now) -> Option<RescueOrder> {
@@ -61,24 +67,10 @@ impl Startup {
         }
         let cluster = Arc::clone(self.latest_cluster(env));
         let is_member = !cluster.is_gone(env.config.node);
-
-        // Writes with W > 1 have other replicas. But if this node was removed, those may have been too.
-        let unreplicated = self
-            .unreplicated
-            .boots
-            .filter(|boots| !(boots.are_shared && is_member));
-        let first_unreplicated_boot = unreplicated.map(|boots| boots.first);
-        let first_unseen_boot = self.fork(env).map(|fork| fork.first_boot);
-        let first_hinted_boot = first_unreplicated_boot.into_iter().chain(first_unseen_boot).min();
-
-        // Other nodes may have received the writes of a boot that they knew, and deleted and reaped them.
-        let may_be_reaped =
-            unreplicated.is_some_and(|boots| boots.were_heard) && cluster.fence > env.cluster.fence;
-        let first_boot = if may_be_reaped {
-            first_unseen_boot
-        } else {
-            first_hinted_boot
-        };
+        let FirstBoots {
+            any_record: first_boot,
+            hinted_record: first_hinted_boot,
+        } = self.first_boots(env, &cluster);
 
         // A damaged store has another ID than the one in its dots, so it finds its writes by their age.
         let written_since = match self.data {
@@ -100,6 +92,26 @@ impl Startup {
             receivers: self.serving_members(env, now.monotonic),
             cluster,
         })
+    }
+
+    fn first_boots(&self, env: &Env, latest: &Cluster) -> FirstBoots {
+        // Writes with W > 1 have other replicas. But if this node was removed, those may have been too.
+        let was_removed = latest.is_gone(env.config.node);
+        let unreplicated = self
+            .unreplicated
+            .boots
+            .filter(|boots| !boots.are_shared || was_removed);
+        let first_unreplicated = unreplicated.map(|boots| boots.first);
+        let first_unseen = self.fork(env).map(|fork| fork.first_boot);
+        let earliest = first_unreplicated.into_iter().chain(first_unseen).min();
+
+        // Other nodes may have received the writes of a boot that they knew, and deleted and reaped them.
+        let may_be_reaped =
+            unreplicated.is_some_and(|boots| boots.were_heard) && latest.fence > env.cluster.fence;
+        FirstBoots {
+            any_record: if may_be_reaped { first_unseen } else { earliest },
+            hinted_record: earliest,
+        }
     }
 }
 

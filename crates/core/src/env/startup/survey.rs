@@ -168,10 +168,6 @@ impl Startup {
 
     /// Asserts the preconditions of `verdict` directly on the peers' answers. Call this before acting on it.
     pub fn assert_justified(&self, env: &Env, now: Instant, verdict: Verdict) {
-        let me = env.config.node;
-        let latest = self.latest_cluster(env);
-        let others = || latest.active().filter(|node| *node != me);
-
         let stage = if verdict == Verdict::Serve {
             Stage::Checking
         } else {
@@ -180,59 +176,72 @@ impl Startup {
         assert_eq!(self.stage, stage, "{verdict:?} in the wrong stage");
 
         match verdict {
-            Verdict::Serve => {
-                assert!(
-                    self.rejecting_peer(env, now).is_none(),
-                    "a node serves beside its own copy"
-                );
-                assert!(
-                    !self.keeps_stale_data() || latest.is_lost(me),
-                    "a stale disk passes as complete"
-                );
-                if env.boot.cluster.is_some() && !self.is_time_up(env, now) {
-                    let compared = &self.survey.compared_with;
-                    assert!(
-                        compared.len() >= PEERS_ASKED_MAX
-                            || others().all(|node| compared.contains(&node) || env.is_unavailable(node)),
-                        "a node serves before it has heard the reachable members"
-                    );
-                }
-            }
-            Verdict::Keep => {
-                let fence = env.boot.cluster.as_ref().map_or(0, |saved| saved.fence);
-                assert!(
-                    !latest.has_reaped_since(fence),
-                    "a disk from before a reaping counts as safe"
-                );
-                assert_eq!(self.data, LocalData::NoConclusion, "suspect data counts as safe");
-                assert!(
-                    !self.stale.peers_fences.is_empty() || others().next().is_none(),
-                    "a stale disk counts as safe without any member's state"
-                );
-            }
-            Verdict::Quarantine => {
-                assert!(
-                    self.stale.needed_since.is_none(),
-                    "a node quarantines data that others need"
-                );
-                assert!(
-                    !self.stale.peers_fences.is_empty(),
-                    "a quarantine without any peer's state"
-                );
-                for node in others() {
-                    let data = self.survey.valid_answer(env, now, node).map(|answer| answer.data);
-                    assert_eq!(
-                        data,
-                        Some(PeerData::Complete),
-                        "a quarantine while {node} may lack data"
-                    );
-                    assert!(
-                        self.stale.peers_fences.contains_key(&node),
-                        "a quarantine while {node} may be stale"
-                    );
-                }
-            }
+            Verdict::Serve => self.assert_may_serve(env, now),
+            Verdict::Keep => self.assert_may_keep(env),
+            Verdict::Quarantine => self.assert_may_quarantine(env, now),
             Verdict::KeepDespiteRisk | Verdict::Wait => {}
+        }
+    }
+
+    fn assert_may_serve(&self, env: &Env, now: Instant) {
+        let me = env.config.node;
+        let latest = self.latest_cluster(env);
+        assert!(
+            self.rejecting_peer(env, now).is_none(),
+            "a node serves beside its own copy"
+        );
+        assert!(
+            !self.keeps_stale_data() || latest.is_lost(me),
+            "a stale disk passes as complete"
+        );
+        if env.boot.cluster.is_some() && !self.is_time_up(env, now) {
+            let compared = &self.survey.compared_with;
+            assert!(
+                compared.len() >= PEERS_ASKED_MAX
+                    || latest
+                        .active()
+                        .all(|node| node == me || compared.contains(&node) || env.is_unavailable(node)),
+                "a node serves before it has heard the reachable members"
+            );
+        }
+    }
+
+    fn assert_may_keep(&self, env: &Env) {
+        let latest = self.latest_cluster(env);
+        let fence = env.boot.cluster.as_ref().map_or(0, |saved| saved.fence);
+        assert!(
+            !latest.has_reaped_since(fence),
+            "a disk from before a reaping counts as safe"
+        );
+        assert_eq!(self.data, LocalData::NoConclusion, "suspect data counts as safe");
+        assert!(
+            !self.stale.peers_fences.is_empty() || latest.active().all(|node| node == env.config.node),
+            "a stale disk counts as safe without any member's state"
+        );
+    }
+
+    fn assert_may_quarantine(&self, env: &Env, now: Instant) {
+        assert!(
+            self.stale.needed_since.is_none(),
+            "a node quarantines data that others need"
+        );
+        assert!(
+            !self.stale.peers_fences.is_empty(),
+            "a quarantine without any peer's state"
+        );
+
+        let latest = self.latest_cluster(env);
+        for node in latest.active().filter(|node| *node != env.config.node) {
+            let data = self.survey.valid_answer(env, now, node).map(|answer| answer.data);
+            assert_eq!(
+                data,
+                Some(PeerData::Complete),
+                "a quarantine while {node} may lack data"
+            );
+            assert!(
+                self.stale.peers_fences.contains_key(&node),
+                "a quarantine while {node} may be stale"
+            );
         }
     }
 

@@ -237,12 +237,7 @@ impl Cluster {
 
         let mut changed = self.with_changes(&changes)?;
         let raised = if obstacle.is_none() { self.staged_n() } else { None };
-        let is_forced = changes.values().any(Change::is_forced);
-        let left = changed.claimants().count();
-        let n = raised.unwrap_or_else(|| self.n_to_keep(is_forced));
-        if left < usize::from(n.max(1)) {
-            return Err(PlanError::TooFewMembers { left, n });
-        }
+        self.check_enough_members(&changed, &changes, raised)?;
         if raised.is_some() {
             changed.want_n(raised);
         }
@@ -258,11 +253,7 @@ impl Cluster {
         replace_homes(&mut homes, &changes);
 
         // A node that replaces another one takes over exactly its partitions.
-        let only_replaces = !changes.is_empty()
-            && changes
-                .values()
-                .all(|change| matches!(change, Change::Replace { .. }));
-        if !only_replaces || raised.is_some() {
+        if !are_only_replacements(&changes) || raised.is_some() {
             homes = changed.claim_homes(&homes, flaw);
         }
         let ring = base.moving_to(homes.clone());
@@ -274,6 +265,21 @@ impl Cluster {
             changed.ring = self.ring.moving_to(homes);
         }
         Ok((changed, Plan::new(changes, ring)))
+    }
+
+    fn check_enough_members(
+        &self,
+        changed: &Self,
+        changes: &BTreeMap<NodeId, Change>,
+        raised_n: Option<u8>,
+    ) -> Result<(), PlanError> {
+        let is_forced = changes.values().any(Change::is_forced);
+        let left = changed.claimants().count();
+        let n = raised_n.unwrap_or_else(|| self.n_to_keep(is_forced));
+        if left < usize::from(n.max(1)) {
+            return Err(PlanError::TooFewMembers { left, n });
+        }
+        Ok(())
     }
 
     /// Returns whether committing `changes` reverts the ring change in progress, so that it restarts with
@@ -375,6 +381,13 @@ fn check_replacements(changes: &BTreeMap<NodeId, Change>) -> Result<(), PlanErro
         replacements.push(with);
     }
     Ok(())
+}
+
+fn are_only_replacements(changes: &BTreeMap<NodeId, Change>) -> bool {
+    !changes.is_empty()
+        && changes
+            .values()
+            .all(|change| matches!(change, Change::Replace { .. }))
 }
 
 /// Substitutes the new node for each of the `homes` that `changes` replace.

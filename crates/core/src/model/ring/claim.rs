@@ -81,12 +81,8 @@ pub(crate) fn claim_with(
             .binary_search_by_key(node, |claimant| claimant.node)
             .ok()
     };
-    let present: Vec<Option<usize>> = before.iter().map(index).collect();
-    let homes_before = (before.len() / partitions).max(1);
-    let mut present = present.chunks(homes_before);
-    let before: Vec<&[Option<usize>]> = (0..partitions)
-        .map(|_| present.next().unwrap_or_default())
-        .collect();
+    let indices_before: Vec<Option<usize>> = before.iter().map(index).collect();
+    let homes_before = split_by_partition(&indices_before, partitions);
 
     let n = usize::from(n.max(1))
         .min(PREFERENCE_LIST_MAX)
@@ -96,19 +92,27 @@ pub(crate) fn claim_with(
         flaw,
         ..Assignment::new(&claimants, partitions, n)
     };
-    let is_complete = assignment.keep_and_fill(&before);
+    let is_complete = assignment.keep_and_fill(&homes_before);
     // Shares are rounded, so a claimant may be entitled to one more partition than before. That is not worth
     // a move.
     if !is_complete || assignment.missing.iter().any(|missing| missing.abs() > 1) {
         assignment.level();
     }
-    assignment.order_homes(&before);
+    assignment.order_homes(&homes_before);
 
     assignment
         .homes
         .into_iter()
         .flatten()
         .map(|home| claimants[home].node)
+        .collect()
+}
+
+/// Returns one row for each partition, even if `table` is empty.
+fn split_by_partition<T>(table: &[T], partitions: usize) -> Vec<&[T]> {
+    let width = table.len() / partitions;
+    (0..partitions)
+        .map(|row| &table[row * width..(row + 1) * width])
         .collect()
 }
 
