@@ -156,7 +156,6 @@ impl Checker<'_> {
         }
     }
 
-    /// Turns the tallies into verdicts.
     fn finish(mut self) -> Judgement {
         let keys = &self.observations.keys;
         let is_written = keys.iter().any(|key| !key.writes.is_empty());

@@ -12,7 +12,6 @@ pub(crate) fn held_by_key(copies: &Copies) -> BTreeMap<&str, BTreeSet<WriteId>> 
         .collect()
 }
 
-/// Returns the writes whose version is in at least one of a key's `copies`.
 pub(crate) fn held_by_any(copies: &[Copy]) -> BTreeSet<WriteId> {
     copies
         .iter()

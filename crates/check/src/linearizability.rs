@@ -121,7 +121,6 @@ struct Block {
 }
 
 impl Block {
-    /// Returns the block that consists of `operations`, or `None` if there are none.
     fn of(history: &[Operation], operations: &[usize]) -> Option<Self> {
         let ends = operations.iter().map(|&operation| Event {
             time: history[operation].ended.unwrap_or(u64::MAX),

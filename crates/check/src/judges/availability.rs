@@ -139,7 +139,6 @@ impl<'a> Case<'a> {
         }
     }
 
-    /// Describes the failure as a violation.
     pub fn explain(&self) -> String {
         let Attempt {
             node,

@@ -180,7 +180,6 @@ struct ElementHistory<'a> {
     last_read_ns: Option<u64>,
 }
 
-/// Groups the updates of a set by element.
 fn element_histories(key: &KeyHistory) -> BTreeMap<&str, ElementHistory<'_>> {
     let mut elements: BTreeMap<&str, ElementHistory<'_>> = BTreeMap::new();
     for write in &key.writes {

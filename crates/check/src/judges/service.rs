@@ -108,7 +108,6 @@ fn fails_more_than(load: Load, percent: u64) -> bool {
     load.failed * 100 > load.attempts * percent
 }
 
-/// Returns the rate of `count` events over the period of `load`.
 fn per_second(count: u64, load: Load) -> f64 {
     count as f64 * 1e9 / load.until_ns.saturating_sub(load.from_ns) as f64
 }

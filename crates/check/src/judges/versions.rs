@@ -122,7 +122,6 @@ fn index_of(key: &KeyHistory, id: WriteId) -> Option<usize> {
     key.writes.binary_search_by_key(&id, |write| write.id).ok()
 }
 
-/// Returns the earlier writes that the client of write `index` had seen.
 fn parents_of(key: &KeyHistory, index: usize) -> Vec<usize> {
     key.writes[index]
         .seen

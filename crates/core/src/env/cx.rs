@@ -321,7 +321,6 @@ impl Cx<'_> {
         available.nth(list.homes().len()).is_some()
     }
 
-    /// Returns the possible fallbacks that are not in `list`.
     fn spare_fallbacks(&self, list: &PreferenceList) -> impl Iterator<Item = NodeId> {
         self.env
             .cluster

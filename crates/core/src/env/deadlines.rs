@@ -58,7 +58,6 @@ impl Timer {
     }
 }
 
-/// The maximum length of [`Deadlines::few`].
 const FEW_MAX: usize = 16;
 
 /// Each timer is in one of two collections. A lightly loaded node has few timers, for which a sorted `Vec` is

@@ -178,7 +178,6 @@ impl PendingStorage {
         ticket
     }
 
-    /// Adds an update to the totals, and returns its entry for `waiting`.
     fn add_update(&mut self, waiter: &Waiter, key: &Key, update: &Update) -> WaitingUpdate {
         self.updates_waiting += 1;
         self.updates_issued += 1;

@@ -65,7 +65,6 @@ pub(crate) fn plan(cx: &mut Cx, op: OpId, homes: &[NodeId], needs: Needs) -> Vec
     choice.complete(requested, planner.replica_timeout)
 }
 
-/// Returns what a policy gets to know about `node`.
 fn describe_home(cx: &Cx, node: NodeId) -> Home {
     let latencies = &cx.env.read_planner.latencies;
     Home {

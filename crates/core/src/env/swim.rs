@@ -491,7 +491,6 @@ impl fmt::Debug for Swim {
     }
 }
 
-/// Turns the callbacks of `foca` into [`SwimEffect`]s.
 struct Effects<'a> {
     now: Instant,
     interval: Duration,

@@ -187,7 +187,6 @@ pub struct Tally {
     second: Option<SetTally>,
 }
 
-/// A quorum that has fewer votes than it needs.
 pub(crate) struct Shortfall {
     pub quorum: QuorumKind,
     pub needed: u8,

@@ -165,7 +165,6 @@ impl ReadChoice<'_> {
     }
 }
 
-/// Returns the reads of [`ReadPolicy::Hedged`].
 fn hedged(choice: &ReadChoice<'_>, after: Option<Duration>) -> Vec<PlannedRead> {
     let mut homes: Vec<&Home> = choice.homes.iter().collect();
     homes.sort_by_key(|home| (home.is_suspected, home.latency.mean, !home.is_local));

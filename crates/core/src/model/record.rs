@@ -88,7 +88,6 @@ impl Write {
         }
     }
 
-    /// Returns the version in `state` that some attempt of this write has created.
     fn version_in<'a>(&self, state: &'a Siblings) -> Option<&'a Version> {
         state.versions().iter().find(|version| self.has_created(version))
     }

@@ -129,7 +129,6 @@ impl Machines {
         Ok(())
     }
 
-    /// Continues the put, if any, whose get has just ended.
     pub(super) fn on_put_checked(&mut self, cx: &mut Cx, checked: CheckedPut) {
         let Some((conditional, result)) = checked else {
             return;

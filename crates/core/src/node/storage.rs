@@ -259,7 +259,6 @@ impl Machines {
         }
     }
 
-    /// Handles an update of `key` that the store has failed to apply.
     fn on_apply_error(&mut self, cx: &mut Cx, waiter: Waiter, key: &Key, error: StorageError) {
         match waiter {
             Waiter::Rebuild => {

@@ -60,7 +60,6 @@ struct FirstBoots {
 }
 
 impl Startup {
-    /// Returns which writes to rescue, or `None` if there are none.
     pub fn rescue_order(&self, env: &Env, now: Now) -> Option<RescueOrder> {
         if self.stage != Stage::Stale || env.config.flaw == Some(Flaw::OldCopyDropsNewWrites) {
             return None;

@@ -74,7 +74,6 @@ impl Form {
         }
     }
 
-    /// Switches to the representation that fits the current size of the state.
     pub fn adapt(&mut self) {
         match self {
             Self::Small(State::Counter(_) | State::Hll(_)) => {}

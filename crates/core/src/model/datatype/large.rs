@@ -141,7 +141,6 @@ impl LargeState {
         is_valid.then(|| self.with_tree(tree))
     }
 
-    /// Returns a state that consists of only the parts at `places`.
     fn excerpt(&self, places: &BTreeSet<Place>) -> State {
         join(self.kind, places.iter().filter_map(|place| self.tree.get(place)))
     }

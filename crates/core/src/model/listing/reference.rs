@@ -45,7 +45,6 @@ impl Scan {
             .is_none_or(|after| compare_entries((&after.term, &after.key), (term, name)).is_lt())
     }
 
-    /// Returns as many of the sorted `(term, name)` pairs as fit into a page.
     fn first_page(&self, sorted: Vec<(Bytes, &[u8])>) -> EntryPage {
         let mut rest = sorted.into_iter();
         let mut entries: Vec<Entry> = Vec::new();

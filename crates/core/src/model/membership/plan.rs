@@ -390,7 +390,6 @@ fn are_only_replacements(changes: &BTreeMap<NodeId, Change>) -> bool {
             .all(|change| matches!(change, Change::Replace { .. }))
 }
 
-/// Substitutes the new node for each of the `homes` that `changes` replace.
 fn replace_homes(homes: &mut [NodeId], changes: &BTreeMap<NodeId, Change>) {
     for (node, change) in changes {
         let Change::Replace { with, .. } = change else {

@@ -89,7 +89,6 @@ impl Record {
         write
     }
 
-    /// Returns the lowest counter among the stored versions of `actor`.
     fn lowest_counter(&self, actor: Actor) -> Option<u64> {
         self.siblings
             .versions()

@@ -151,7 +151,6 @@ impl Version {
         other.dot.actor.is_change_lane() && other_writes.all(|dot| self.past.contains_version_of(*dot))
     }
 
-    /// Returns whether this version's causal history contains every dot in that of `other`.
     fn covers_past_of(&self, other: &Self) -> bool {
         other
             .past
@@ -190,7 +189,6 @@ struct Retries<'a> {
 }
 
 impl<'a> Retries<'a> {
-    /// Collects the retries, or returns `None` if there are none.
     fn find(ours: &'a Siblings, theirs: &'a Siblings) -> Option<Self> {
         let versions = ours.versions().iter().chain(theirs.versions());
         let mut requests: Vec<RequestHash> = versions

@@ -188,7 +188,6 @@ impl Siblings {
         self.0.iter().any(|version| !version.is_tombstone())
     }
 
-    /// Returns the versions whose value is a data type.
     pub(super) fn data_types(&self) -> impl Iterator<Item = &Version> {
         self.0.iter().filter(|version| version.is_data_type())
     }
