@@ -350,6 +350,33 @@ impl Report {
     }
 
     fn check_expectations(&self, scenario: &Scenario) -> Vec<Expectation> {
+        let mut found = self.check_data_expectations(scenario);
+
+        for (promise, broken) in self.violations_by_promise() {
+            if self.has_checked(&promise.to_string()) {
+                found.extend(at_most(&format!("{promise} broken"), broken.count, 0));
+            }
+        }
+        for (guarantee, ruling) in self.judgement.rulings().filter(|(_, ruling)| ruling.cases() > 0) {
+            found.extend(at_most(&format!("{guarantee} broken"), ruling.violations(), 0));
+        }
+
+        found.extend(self.check_availability(scenario));
+        for (counter, min) in &scenario.expect.happened {
+            found.push(at_least(&counter.name(), self.count_of(*counter), *min));
+        }
+
+        if let Some(ruling) = self.oracles.get(Self::LINEARIZABLE)
+            && ruling.cases() > 0
+        {
+            let max = scenario.further.expect.nonlinearizable_keys_max.unwrap_or(0);
+            let what = format!("{} broken", Self::LINEARIZABLE);
+            found.extend(at_most(&what, ruling.violations(), max));
+        }
+        found
+    }
+
+    fn check_data_expectations(&self, scenario: &Scenario) -> Vec<Expectation> {
         let expect = &scenario.expect;
         let mut found: Vec<Expectation> = Vec::new();
 
@@ -376,37 +403,17 @@ impl Report {
         }
         found.extend(at_most("hints left", self.hints_left, 0));
         found.extend(at_most("things unfinished", self.unfinished.len() as u64, 0));
-
-        for (promise, broken) in self.violations_by_promise() {
-            if self.has_checked(&promise.to_string()) {
-                found.extend(at_most(&format!("{promise} broken"), broken.count, 0));
-            }
-        }
-        for (guarantee, ruling) in self.judgement.rulings().filter(|(_, ruling)| ruling.cases() > 0) {
-            found.extend(at_most(&format!("{guarantee} broken"), ruling.violations(), 0));
-        }
-
-        let actual = self.availability;
-        let min = expect.availability_min.value();
-        if !actual.is_nan() || min > 0.0 {
-            let what = format!("{AVAILABILITY}: {}, at least {}", percent(actual), percent(min));
-            found.push(Expectation {
-                what,
-                holds: actual >= min,
-            });
-        }
-
-        let happened = expect.happened.iter();
-        found.extend(happened.map(|(counter, min)| at_least(&counter.name(), self.count_of(*counter), *min)));
-
-        if let Some(ruling) = self.oracles.get(Self::LINEARIZABLE)
-            && ruling.cases() > 0
-        {
-            let max = scenario.further.expect.nonlinearizable_keys_max.unwrap_or(0);
-            let what = format!("{} broken", Self::LINEARIZABLE);
-            found.extend(at_most(&what, ruling.violations(), max));
-        }
         found
+    }
+
+    fn check_availability(&self, scenario: &Scenario) -> Option<Expectation> {
+        let actual = self.availability;
+        let min = scenario.expect.availability_min.value();
+        let is_measured = !actual.is_nan();
+        (is_measured || min > 0.0).then(|| Expectation {
+            what: format!("{AVAILABILITY}: {}, at least {}", percent(actual), percent(min)),
+            holds: actual >= min,
+        })
     }
 }
 

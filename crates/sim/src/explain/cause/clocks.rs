@@ -95,19 +95,17 @@ pub fn wrong_order(trail: &Trail, kept: Stamp, lost: Stamp, cause: &mut Cause) -
         ),
     );
 
-    if !is_skewed {
-        let tick = Span::from_ns(late.clock.tick_us * 1_000);
-        cause.note("tick");
-        cause.tell(
-            late.event,
-            format!(
-                "The clocks advance only in steps of {tick} (`clock.tick`), which is too coarse to tell \
-             the two apart"
-            ),
-        );
-        return Some(());
+    if is_skewed {
+        cause.tell(origin.event, describe_skew(origin, early, late));
+        let jumps = decisive_jumps(trail, origin, late, skew_us, gap_us);
+        blame_skew(origin, &jumps, cause);
+    } else {
+        blame_tick(late, cause);
     }
+    Some(())
+}
 
+fn describe_skew(origin: Stamping<'_>, early: Stamping<'_>, late: Stamping<'_>) -> String {
     let inherited = if origin.write == early.write {
         "The timestamps are in the wrong order because".into()
     } else {
@@ -116,16 +114,15 @@ pub fn wrong_order(trail: &Trail, kept: Stamp, lost: Stamp, cause: &mut Cause) -
             early.write, origin.write
         )
     };
-    cause.tell(
-        origin.event,
-        format!(
-            "{inherited} {}, while {}",
-            origin.describe_clock(),
-            late.describe_clock()
-        ),
-    );
+    format!(
+        "{inherited} {}, while {}",
+        origin.describe_clock(),
+        late.describe_clock()
+    )
+}
 
-    match &decisive_jumps(trail, origin, late, skew_us, gap_us)[..] {
+fn blame_skew(origin: Stamping<'_>, jumps: &[&Event], cause: &mut Cause) {
+    match jumps {
         [] => {
             cause.note("offset or drift");
             cause.tell(
@@ -134,12 +131,23 @@ pub fn wrong_order(trail: &Trail, kept: Stamp, lost: Stamp, cause: &mut Cause) -
                  (`clock.offset_max`, `clock.drift_max_ppm`)",
             );
         }
-        jumps => {
+        [first, ..] => {
             let names = cause.blame_all(jumps.iter().copied());
-            cause.tell(jumps[0], format!("That clock skew came from {names}"));
+            cause.tell(first, format!("That clock skew came from {names}"));
         }
     }
-    Some(())
+}
+
+fn blame_tick(late: Stamping<'_>, cause: &mut Cause) {
+    let tick = Span::from_ns(late.clock.tick_us * 1_000);
+    cause.note("tick");
+    cause.tell(
+        late.event,
+        format!(
+            "The clocks advance only in steps of {tick} (`clock.tick`), which is too coarse to tell \
+             the two apart"
+        ),
+    );
 }
 
 /// Returns the arrival of the put at which the node's clock showed this timestamp, or else the last arrival

@@ -10,6 +10,7 @@ use super::members::changes_members;
 use super::trail::{Event, Trail, lane};
 use crate::report::Traffic;
 use crate::trace::fields::UpdateKind;
+use crate::trace::record_change::RecordChange;
 use crate::trace::recording::StepKind;
 use crate::trace::{Lane, MessageKind};
 use crate::util::words::and;
@@ -39,6 +40,24 @@ pub fn dropped(trail: &Trail, violation: &Violation, cause: &mut Cause) -> Optio
         format!("{node} deleted {what} of {key} ({state}) at {at}, but {problem}"),
     );
 
+    tell_confirmations(trail, node, event, change, cause)?;
+    if let Some(fault) = trail.fault(..event.at_ns, changes_members) {
+        let name = cause.blame(fault);
+        cause.tell(
+            fault,
+            format!("The last membership change before that was {name}"),
+        );
+    }
+    Some(())
+}
+
+fn tell_confirmations(
+    trail: &Trail,
+    node: Lane,
+    event: &Event,
+    change: &RecordChange,
+    cause: &mut Cause,
+) -> Option<()> {
     let (changed, _) = trail
         .stores_before(event, node)
         .find(|(_, update)| !update.before.is_same(&update.after))?;
@@ -48,6 +67,8 @@ pub fn dropped(trail: &Trail, violation: &Violation, cause: &mut Cause) -> Optio
     } else {
         format!("only {}", and(&confirmed))
     };
+
+    let is_drop = event.update() == Some(UpdateKind::Drop);
     let hints = if is_drop || !change.hints.is_empty() {
         ""
     } else {
@@ -62,14 +83,6 @@ pub fn dropped(trail: &Trail, violation: &Violation, cause: &mut Cause) -> Optio
             changed.at()
         ),
     );
-
-    if let Some(fault) = trail.fault(..event.at_ns, changes_members) {
-        let name = cause.blame(fault);
-        cause.tell(
-            fault,
-            format!("The last membership change before that was {name}"),
-        );
-    }
     Some(())
 }
 

@@ -68,24 +68,7 @@ fn resurrected(trail: &Trail, violation: &Violation, cause: &mut Cause) -> Optio
         _ => node,
     };
     if let Some(fault) = restoring_fault(trail, holder, write, event) {
-        let name = cause.blame(fault);
-        cause.tell(
-            fault,
-            format!(
-                "{holder} had regained {write} due to {name}, and continued with what its disk held at \
-                 that point"
-            ),
-        );
-        cause.tell(
-            reaping,
-            format!(
-                "Nothing superseded it, because {} had {} at {}",
-                reaping.lane,
-                reaped(reaping)?,
-                reaping.at()
-            ),
-        );
-        return Some(());
+        return blame_restore(fault, holder, write, reaping, cause);
     }
 
     if !change.before.is_empty() || !is_stored {
@@ -94,6 +77,33 @@ fn resurrected(trail: &Trail, violation: &Violation, cause: &mut Cause) -> Optio
     let (_, message) = source?;
     let (own, _) = reapings.iter().rfind(|(step, _)| step.lane == node)?;
     accepted_late(trail, event, message, own, cause)
+}
+
+fn blame_restore(
+    fault: &Event,
+    holder: Lane,
+    write: WriteId,
+    reaping: &Event,
+    cause: &mut Cause,
+) -> Option<()> {
+    let name = cause.blame(fault);
+    cause.tell(
+        fault,
+        format!(
+            "{holder} had regained {write} due to {name}, and continued with what its disk held at \
+             that point"
+        ),
+    );
+    cause.tell(
+        reaping,
+        format!(
+            "Nothing superseded it, because {} had {} at {}",
+            reaping.lane,
+            reaped(reaping)?,
+            reaping.at()
+        ),
+    );
+    Some(())
 }
 
 /// Returns the fault, if any, that gave `holder` the version of `write` that it still has at `now`.
@@ -270,6 +280,11 @@ fn agreement(trail: &Trail, reaping: &Event, holder: Lane, cause: &mut Cause) ->
         cause.tell(ask, format!("{opening}, but not {holder}"));
     }
 
+    blame_downtime(trail, holder, ask, cause);
+    Some(())
+}
+
+fn blame_downtime(trail: &Trail, holder: Lane, ask: &Event, cause: &mut Cause) {
     if let Some(down) = trail.down_at(ask, holder)
         && let Some(fault) = obstacles::fault_behind_stop(trail, down, ask)
     {
@@ -279,5 +294,4 @@ fn agreement(trail: &Trail, reaping: &Event, holder: Lane, cause: &mut Cause) ->
             format!("{holder} was down at the time, and had been since {name}"),
         );
     }
-    Some(())
 }

@@ -74,32 +74,36 @@ fn returned<'a>(trail: &'a Trail, subject: &Subject<'a>, end: &'a Event, cause: 
         arrival = copy.arrival;
     }
 
-    let origin = match trail.fault_behind(arrival) {
-        Some(fault) => format!("regained {} due to {}", subject.name, cause.blame(fault)),
-        None if arrival.index < removal.index => {
-            let reason = match obstacles::between_nodes(trail, (removal.lane, arrival.lane), removal) {
-                Some(obstacle) => format!(" (it {})", obstacle.predicate(cause)),
-                None => String::new(),
-            };
-            format!(
-                "had held {} since {} and kept it after that write{reason}",
-                subject.name,
-                arrival.at()
-            )
-        }
-        None if arrival.update() == Some(UpdateKind::Coordinate) => {
-            format!("coordinated the write of the entry again at {}", arrival.at())
-        }
-        None if arrival.store().is_some() => {
-            format!(
-                "stored the entry again at {}, from an import or its own repair",
-                arrival.at()
-            )
-        }
-        None => format!("found the entry on its disk again at {}", arrival.at()),
-    };
+    let origin = describe_origin(trail, subject, arrival, removal, cause);
     cause.tell(arrival, format!("{} {origin}{route}", arrival.lane));
     Some(())
+}
+
+/// Describes how the node of `arrival` had the entry despite its `removal`, as the predicate of a sentence.
+fn describe_origin(
+    trail: &Trail,
+    subject: &Subject<'_>,
+    arrival: &Event,
+    removal: &Event,
+    cause: &mut Cause,
+) -> String {
+    let name = &subject.name;
+    let at = arrival.at();
+    if let Some(fault) = trail.fault_behind(arrival) {
+        format!("regained {name} due to {}", cause.blame(fault))
+    } else if arrival.index < removal.index {
+        let reason = match obstacles::between_nodes(trail, (removal.lane, arrival.lane), removal) {
+            Some(obstacle) => format!(" (it {})", obstacle.predicate(cause)),
+            None => String::new(),
+        };
+        format!("had held {name} since {at} and kept it after that write{reason}")
+    } else if arrival.update() == Some(UpdateKind::Coordinate) {
+        format!("coordinated the write of the entry again at {at}")
+    } else if arrival.store().is_some() {
+        format!("stored the entry again at {at}, from an import or its own repair")
+    } else {
+        format!("found the entry on its disk again at {at}")
+    }
 }
 
 fn counted_twice(trail: &Trail, subject: &Subject<'_>, number: u8, cause: &mut Cause) -> Option<()> {

@@ -4,8 +4,8 @@ use cartwheel_check::Violation;
 
 use super::Cause;
 use super::trail::{Event, Trail, lane};
-use crate::trace::MessageKind;
 use crate::trace::fields::UpdateKind;
+use crate::trace::{Lane, MessageKind};
 use crate::util::words::seconds;
 
 /// Explains which node a listing read the key's partition from, and what that node held at the time.
@@ -39,7 +39,11 @@ pub fn wrong(trail: &Trail, violation: &Violation, cause: &mut Cause) -> Option<
         request.or_else(|| trail.nearest(violation)),
         format!("A listing reads each partition from one node; for the partition of {key}, {node} {source}"),
     );
+    tell_held_state(trail, asked, arrival, cause)
+}
 
+fn tell_held_state(trail: &Trail, asked: Lane, arrival: &Event, cause: &mut Cause) -> Option<()> {
+    let key = trail.key();
     let Some(last) = trail.last_state_change(arrival, asked) else {
         cause.tell(arrival, format!("{asked} had never stored {key}"));
         return Some(());

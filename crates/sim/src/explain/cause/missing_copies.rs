@@ -61,26 +61,9 @@ pub fn fate<'a>(trail: &'a Trail, subject: &Subject<'a>, end: &'a Event, cause: 
     let copies = subject.copies(trail, end);
     let holders = subject.holders(trail, end);
     if !holders.is_empty() {
-        let lacks_version = |node: &Lane| {
-            let state = trail.last_state_change(end, *node).and_then(Event::state);
-            subject
-                .write
-                .zip(state)
-                .is_some_and(|(write, state)| !state.has(write))
-        };
-        let or_successor = if holders.iter().any(lacks_version) {
-            OR_SUCCESSOR
-        } else {
-            ""
-        };
         cause.tell(
             copies[&holders[0]].arrival,
-            format!(
-                "At {}, {}{or_successor} is only on {}",
-                end.at(),
-                subject.name,
-                and(&holders)
-            ),
+            describe_holders(trail, subject, &holders, end),
         );
         lacking(trail, subject, &trail.homes_at(end), end, cause);
         return settling::out_of_time(trail, cause);
@@ -107,8 +90,38 @@ pub fn fate<'a>(trail: &'a Trail, subject: &Subject<'a>, end: &'a Event, cause: 
 
     let removals = describe_removals(trail, subject, &copies, cause);
     cause.tell(last, removals);
+    why_no_more_copies(trail, subject, &copies, last, cause)
+}
 
-    // The rest explains why there were no more copies than these.
+fn describe_holders(trail: &Trail, subject: &Subject<'_>, holders: &[Lane], end: &Event) -> String {
+    let lacks_version = |node: &Lane| {
+        let state = trail.last_state_change(end, *node).and_then(Event::state);
+        subject
+            .write
+            .zip(state)
+            .is_some_and(|(write, state)| !state.has(write))
+    };
+    let or_successor = if holders.iter().any(lacks_version) {
+        OR_SUCCESSOR
+    } else {
+        ""
+    };
+    format!(
+        "At {}, {}{or_successor} is only on {}",
+        end.at(),
+        subject.name,
+        and(holders)
+    )
+}
+
+/// `last` is the event that removed the last of `copies`.
+fn why_no_more_copies<'a>(
+    trail: &'a Trail,
+    subject: &Subject<'a>,
+    copies: &BTreeMap<Lane, Custody<'a>>,
+    last: &'a Event,
+    cause: &mut Cause,
+) -> Option<()> {
     let short_quorum = trail
         .violation(|found| found.kind == ViolationKind::ShortWriteQuorum && found.write == subject.write);
     if let Some(violation) = short_quorum {
@@ -118,7 +131,7 @@ pub fn fate<'a>(trail: &'a Trail, subject: &Subject<'a>, end: &'a Event, cause: 
     let mut others = trail.homes_at(last);
     others.retain(|home| !copies.contains_key(home) && subject.coordination.homes().contains(home));
     lacking(trail, subject, &others, last, cause);
-    blocked_repairs(trail, subject, &copies, last, cause);
+    blocked_repairs(trail, subject, copies, last, cause);
     if let Some(answer) = subject.acknowledgement(trail) {
         settings::quorums(trail, answer, cause);
     }

@@ -22,25 +22,8 @@ pub fn refusal(trail: &Trail, faults_end: &Event, cause: &mut Cause) -> Option<(
         .filter(|event| event.lane == reply.lane)
         .find_map(Event::command)?;
 
-    // A fault is blamed only if no other can have led to this command.
-    let mut faults = trail
-        .events
-        .iter()
-        .filter(|event| event.fault().is_some_and(|fault| asks_for(fault, command)));
-    let only = match (faults.next(), faults.next()) {
-        (Some(fault), None) => Some(fault),
-        _ => None,
-    };
-
-    let action = match command {
-        AdminOp::Stage { node, .. } => format!("stage a change of {node}"),
-        AdminOp::Commit { .. } => "commit the staged changes".into(),
-        AdminOp::StageN { n } => format!("raise N to {n}"),
-        AdminOp::Cancel { .. } => "cancel the change".into(),
-        AdminOp::Clear | AdminOp::Plan => "change the plan".into(),
-        _ => "change properties".into(),
-    };
-    let purpose = cause.blame_with(" for", only);
+    let action = describe_command(command);
+    let purpose = cause.blame_with(" for", only_fault_behind(trail, command));
     cause.note("operator");
     cause.tell(
         reply,
@@ -51,10 +34,42 @@ pub fn refusal(trail: &Trail, faults_end: &Event, cause: &mut Cause) -> Option<(
         ),
     );
 
-    let PlanError::UnknownNode(unknown) = error else {
-        return Some(());
-    };
-    let unknown = Lane::of(*unknown);
+    match error {
+        PlanError::UnknownNode(unknown) => why_unknown(trail, Lane::of(*unknown), reply, faults_end, cause),
+        _ => Some(()),
+    }
+}
+
+fn describe_command(command: &AdminOp) -> String {
+    match command {
+        AdminOp::Stage { node, .. } => format!("stage a change of {node}"),
+        AdminOp::Commit { .. } => "commit the staged changes".into(),
+        AdminOp::StageN { n } => format!("raise N to {n}"),
+        AdminOp::Cancel { .. } => "cancel the change".into(),
+        AdminOp::Clear | AdminOp::Plan => "change the plan".into(),
+        _ => "change properties".into(),
+    }
+}
+
+/// A fault is blamed only if no other can have led to `command`.
+fn only_fault_behind<'a>(trail: &'a Trail, command: &AdminOp) -> Option<&'a Event> {
+    let mut faults = trail
+        .events
+        .iter()
+        .filter(|event| event.fault().is_some_and(|fault| asks_for(fault, command)));
+    match (faults.next(), faults.next()) {
+        (Some(fault), None) => Some(fault),
+        _ => None,
+    }
+}
+
+fn why_unknown(
+    trail: &Trail,
+    unknown: Lane,
+    reply: &Event,
+    faults_end: &Event,
+    cause: &mut Cause,
+) -> Option<()> {
     let last = trail.before(faults_end).next()?;
     let has_started = trail
         .events

@@ -124,9 +124,29 @@ pub fn hint_left(trail: &Trail, violation: &Violation, cause: &mut Cause) -> Opt
         format!("{node} had stored that hint at {}{reason}", stored.at()),
     );
 
-    let start = trail
+    let restart = trail
         .between(stored, end)
         .rfind(|event| event.lane == node && event.what == StepKind::Up);
+    tell_deliveries(trail, stored, home, restart, end, cause);
+
+    if violation.at_ns.is_none() {
+        out_of_time(trail, cause)
+    } else {
+        // Before the end of the run, only a restart counts as a complete explanation.
+        restart.map(|_| ())
+    }
+}
+
+/// Counts the attempts since the node's `restart`, or since the hint was `stored` if there was none.
+fn tell_deliveries(
+    trail: &Trail,
+    stored: &Event,
+    home: Lane,
+    restart: Option<&Event>,
+    end: &Event,
+    cause: &mut Cause,
+) {
+    let node = stored.lane;
     let is_delivery = |event: &&Event| {
         event.lane == node
             && event.sends(MessageKind::Write)
@@ -134,7 +154,7 @@ pub fn hint_left(trail: &Trail, violation: &Violation, cause: &mut Cause) -> Opt
             && event.purpose() == Some(Traffic::Hints)
     };
     let deliveries: Vec<&Event> = trail
-        .between(start.unwrap_or(stored), end)
+        .between(restart.unwrap_or(stored), end)
         .filter(is_delivery)
         .collect();
     let tries = match deliveries.last() {
@@ -149,7 +169,7 @@ pub fn hint_left(trail: &Trail, violation: &Violation, cause: &mut Cause) -> Opt
         }
     };
 
-    match start {
+    match restart {
         Some(start) => {
             let fault = trail
                 .down_at(start, node)
@@ -162,13 +182,6 @@ pub fn hint_left(trail: &Trail, violation: &Violation, cause: &mut Cause) -> Opt
         }
         None => cause.tell(deliveries.last().unwrap_or(&stored), format!("It has {tries}")),
     }
-
-    if violation.at_ns.is_none() {
-        out_of_time(trail, cause)
-    } else {
-        // Before the end of the run, only a restart counts as a complete explanation.
-        start.map(|_| ())
-    }
 }
 
 /// Describes the work that was still in progress at the end. Adds nothing if the run converged.
@@ -180,6 +193,24 @@ pub fn out_of_time(trail: &Trail, cause: &mut Cause) -> Option<()> {
     }
     let faults_ended = trail.faults_end()?;
 
+    blame_unfinished_move(trail, end, cause);
+    operators::refusal(trail, faults_ended, cause);
+
+    let work = describe_remaining_work(trail);
+    let settle = seconds(end.at_ns - faults_ended.at_ns);
+    cause.note("out of time");
+    cause.tell(
+        faults_ended,
+        format!(
+            "All faults ended at {}, and the time allowed for convergence (`settle`) ran out {settle} \
+             later{work}",
+            faults_ended.at()
+        ),
+    );
+    Some(())
+}
+
+fn blame_unfinished_move(trail: &Trail, end: &Event, cause: &mut Cause) {
     // Blame the change that started the move: a later one may have been refused.
     let rings = trail.before(end).filter(|event| event.ring_change().is_some());
     let first_move = rings.take_while(|event| event.ring_change() == Some(true)).last();
@@ -195,12 +226,14 @@ pub fn out_of_time(trail: &Trail, cause: &mut Cause) -> Option<()> {
             format!("Partitions were still moving to new homes{limit}, after {name}"),
         );
     }
+}
 
-    operators::refusal(trail, faults_ended, cause);
-
+/// Returns clauses to append to a sentence, each with its leading punctuation.
+fn describe_remaining_work(trail: &Trail) -> String {
+    let report = &trail.report;
     let work = match &report.unfinished[..] {
         [] => String::new(),
-        all => format!(", with this work unfinished: {}", and(all)),
+        unfinished => format!(", with this work unfinished: {}", and(unfinished)),
     };
     let hints = match &trail.cluster {
         Some(cluster) if report.hints_left > 0 => format!(
@@ -216,16 +249,5 @@ pub fn out_of_time(trail: &Trail, cause: &mut Cause) -> Option<()> {
         ),
         _ => String::new(),
     };
-    let settle = seconds(end.at_ns - faults_ended.at_ns);
-
-    cause.note("out of time");
-    cause.tell(
-        faults_ended,
-        format!(
-            "All faults ended at {}, and the time allowed for convergence (`settle`) ran out {settle} \
-             later{work}{hints}{pace}",
-            faults_ended.at()
-        ),
-    );
-    Some(())
+    format!("{work}{hints}{pace}")
 }

@@ -151,26 +151,7 @@ pub fn missed<'a>(
         quorum.iter().partition(|node| homes.contains(node));
     missing_copies::lacking(trail, subject, &asked_homes, began, cause);
 
-    let is_on_a_home = holders.iter().any(|holder| homes.contains(holder));
-    let mut unheard = Vec::new();
-    for node in holders {
-        let is_home = homes.contains(&node);
-        if let Some(read) = reads.iter().find(|event| event.peer() == Some(node)) {
-            if let Some(obstacle) = obstacles::of_message(trail, read, sent) {
-                unheard.push((node, obstacle));
-            }
-        } else if is_home && node == sent.lane {
-            // The coordinator reads its own copy without a message.
-            let obstacle = match obstacles::disk_error(trail, node, began, sent) {
-                Some(fault) => Obstacle::new(Kind::DiskErrors, began, Some(fault)),
-                None => obstacles::busy(trail, began, began, sent),
-            };
-            unheard.push((node, obstacle));
-        } else if is_home || !is_on_a_home {
-            unheard.push((node, Obstacle::new(Kind::NotAsked, began, None)));
-        }
-    }
-
+    let unheard = unheard_holders(trail, &holders, began, &reads, sent);
     if let Some((_, first)) = unheard.first() {
         let reasons = obstacles::describe(&unheard, cause);
         let nodes = and(unheard.iter().map(|(node, _)| node));
@@ -189,6 +170,39 @@ pub fn missed<'a>(
         settings::quorums(trail, acknowledgement, cause);
     }
     Some(())
+}
+
+/// Returns what kept `holders` out of the quorum of the get that `began` and was answered by `sent`. A
+/// fallback that was not asked is listed only if no home had the write.
+fn unheard_holders<'a>(
+    trail: &'a Trail,
+    holders: &[Lane],
+    began: &'a Event,
+    reads: &[&'a Event],
+    sent: &'a Event,
+) -> Vec<(Lane, Obstacle<'a>)> {
+    let homes = began.homes();
+    let is_on_a_home = holders.iter().any(|holder| homes.contains(holder));
+
+    let mut unheard = Vec::new();
+    for &node in holders {
+        let is_home = homes.contains(&node);
+        if let Some(read) = reads.iter().find(|event| event.peer() == Some(node)) {
+            if let Some(obstacle) = obstacles::of_message(trail, read, sent) {
+                unheard.push((node, obstacle));
+            }
+        } else if is_home && node == sent.lane {
+            // The coordinator reads its own copy without a message.
+            let obstacle = match obstacles::disk_error(trail, node, began, sent) {
+                Some(fault) => Obstacle::new(Kind::DiskErrors, began, Some(fault)),
+                None => obstacles::busy(trail, began, began, sent),
+            };
+            unheard.push((node, obstacle));
+        } else if is_home || !is_on_a_home {
+            unheard.push((node, Obstacle::new(Kind::NotAsked, began, None)));
+        }
+    }
+    unheard
 }
 
 /// Explains why the put and get quorums need not overlap, if that is the case.

@@ -149,11 +149,11 @@ impl RingConvergeOracle {
     }
 
     pub fn finish(&self, snapshot: &ClusterSnapshot<'_>, findings: &mut Findings) {
-        let all = serving_nodes(snapshot);
+        let views = serving_nodes(snapshot);
         let mut add =
             |facts, what: String| findings.add(Promise::RingConverge, facts, || format!("at the end {what}"));
 
-        for pair in all.windows(2) {
+        for pair in views.windows(2) {
             let [(one, view), (other, other_view)] = pair else {
                 continue;
             };
@@ -168,33 +168,36 @@ impl RingConvergeOracle {
             }
         }
 
-        for (node, cluster) in &all {
-            let facts = || Violation::of(ViolationKind::Other).node(number(*node));
-            if let Some(phase) = cluster.ring.phase() {
-                add(facts(), format!("{node} is {phase:?}"));
-            }
-
-            if let Some(back) = self.departed.iter().find(|gone| !has_departed(cluster, **gone)) {
-                add(
-                    facts(),
-                    format!("{back}, which had left, is back in the view of {node}"),
-                );
-            }
-
-            let disk = snapshot.disk(*node);
-            let boot = cluster
-                .members
-                .get(node)
-                .and_then(|member| member.boots.get(&disk.store));
-            if boot.is_none_or(|boot| boot.number < disk.boots) {
-                let boots = disk.boots;
-                let known = boot.map(|boot| boot.number);
-                add(
-                    facts(),
-                    format!("the boot count of {node} is {boots}, but its cluster state has {known:?}"),
-                );
+        for &(node, cluster) in &views {
+            for problem in self.final_problems(snapshot, node, cluster) {
+                add(Violation::of(ViolationKind::Other).node(number(node)), problem);
             }
         }
+    }
+
+    fn final_problems(&self, snapshot: &ClusterSnapshot<'_>, node: NodeId, cluster: &Cluster) -> Vec<String> {
+        let mut problems = Vec::new();
+        if let Some(phase) = cluster.ring.phase() {
+            problems.push(format!("{node} is {phase:?}"));
+        }
+
+        if let Some(back) = self.departed.iter().find(|gone| !has_departed(cluster, **gone)) {
+            problems.push(format!("{back}, which had left, is back in the view of {node}"));
+        }
+
+        let disk = snapshot.disk(node);
+        let boot = cluster
+            .members
+            .get(&node)
+            .and_then(|member| member.boots.get(&disk.store));
+        if boot.is_none_or(|boot| boot.number < disk.boots) {
+            let boots = disk.boots;
+            let known = boot.map(|boot| boot.number);
+            problems.push(format!(
+                "the boot count of {node} is {boots}, but its cluster state has {known:?}"
+            ));
+        }
+        problems
     }
 }
 

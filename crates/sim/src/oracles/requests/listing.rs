@@ -443,13 +443,24 @@ impl ActiveListing {
         let returned: BTreeSet<&Entry> = self.returned.iter().collect();
         let starts_early = returned
             .first()
-            .is_some_and(|first| Some(*first) <= self.after.as_ref());
+            .zip(self.after.as_ref())
+            .is_some_and(|(first, after)| *first <= after);
         let is_too_long = self.limit.is_some_and(|limit| returned.len() > limit as usize);
         if starts_early || is_too_long {
             report(None, "has entries outside the requested page");
             return;
         }
 
+        self.check_required(&returned, terms, &mut report);
+        self.check_permitted(&returned, terms, &mut report);
+    }
+
+    fn check_required(
+        &self,
+        returned: &BTreeSet<&Entry>,
+        terms: &BTreeMap<Key, Terms>,
+        report: &mut impl FnMut(Option<&Key>, &str),
+    ) {
         let lacks = |key: &&Key| {
             self.entries(key, terms.get(*key).map(|key_terms| &key_terms.of_all_states))
                 .iter()
@@ -463,7 +474,14 @@ impl ActiveListing {
             let why = "which its first home held throughout, and its bucket may have gained homes";
             report(Some(missing), &format!("lacks {missing}, {why}"));
         }
+    }
 
+    fn check_permitted(
+        &self,
+        returned: &BTreeSet<&Entry>,
+        terms: &BTreeMap<Key, Terms>,
+        report: &mut impl FnMut(Option<&Key>, &str),
+    ) {
         let entries = |key| self.entries(key, terms.get(key).map(|key_terms| &key_terms.of_any_state));
         let permitted: BTreeSet<Entry> = self.permitted.iter().flat_map(entries).collect();
         if let Some(unexpected) = returned.iter().find(|returned| !permitted.contains(**returned)) {

@@ -9,6 +9,7 @@ use std::collections::BTreeMap;
 use cartwheel_check::ViolationKind;
 use cartwheel_core::id::{NodeId, OpId};
 use cartwheel_core::internal::{Message, Output};
+use cartwheel_core::membership::Cluster;
 use cartwheel_core::message::{MembershipMessage, ReapMessage};
 use cartwheel_core::ring::RingVersion;
 
@@ -39,43 +40,58 @@ impl SavedStateOracle {
             return;
         };
 
-        let saved = || snapshot.disk(node).cluster.as_deref();
         let claim = match message {
             Message::Reap(ReapMessage::Ask { op, fence, .. }) => {
                 self.rounds.insert(node, (*op, *fence));
-                return;
+                None
             }
             Message::Reap(ReapMessage::Agree { op, keys, .. }) if !keys.is_empty() => {
-                let Some((_, fence)) = self.rounds.get(to).filter(|(round, _)| round == op) else {
-                    return;
-                };
-                if saved().map_or(0, |cluster| cluster.fence) >= *fence {
-                    return;
-                }
-                format!("agreed to a reaping behind fence {fence}")
+                self.check_agreement(snapshot, node, *to, *op)
             }
             Message::Membership(MembershipMessage::State { cluster, .. }) => {
-                let Some(seen) = cluster.members.get(&node).map(|member| member.progress.seen) else {
-                    return;
-                };
-                let reported = self.reports.entry(node).or_default();
-                if seen <= *reported {
-                    return;
-                }
-
-                *reported = seen;
-                if saved().is_some_and(|cluster| cluster.ring.version() >= seen) {
-                    return;
-                }
-                format!("reported the ring of {seen}")
+                self.check_report(snapshot, node, cluster)
             }
-            _ => return,
+            _ => None,
         };
+        let Some(claim) = claim else { return };
 
         let facts = found(ViolationKind::Other, node, snapshot.at_ns);
         findings.add(Promise::DurableAck, facts, || {
             let at = seconds(snapshot.at_ns);
             format!("{node} {claim} to {to} at {at}, before it had saved that")
         });
+    }
+
+    /// Describes the agreement if `node` has not saved the fence of the `leader`'s round.
+    fn check_agreement(
+        &self,
+        snapshot: &ClusterSnapshot<'_>,
+        node: NodeId,
+        leader: NodeId,
+        op: OpId,
+    ) -> Option<String> {
+        let (_, fence) = self.rounds.get(&leader).filter(|(round, _)| *round == op)?;
+        let saved = snapshot.disk(node).cluster.as_deref();
+        let saved_fence = saved.map_or(0, |cluster| cluster.fence);
+        (saved_fence < *fence).then(|| format!("agreed to a reaping behind fence {fence}"))
+    }
+
+    /// Records the ring that `node` reports in `sent`, and describes the report if it is new and unsaved.
+    fn check_report(
+        &mut self,
+        snapshot: &ClusterSnapshot<'_>,
+        node: NodeId,
+        sent: &Cluster,
+    ) -> Option<String> {
+        let seen = sent.members.get(&node)?.progress.seen;
+        let reported = self.reports.entry(node).or_default();
+        if seen <= *reported {
+            return None;
+        }
+        *reported = seen;
+
+        let saved = snapshot.disk(node).cluster.as_deref();
+        let is_saved = saved.is_some_and(|cluster| cluster.ring.version() >= seen);
+        (!is_saved).then(|| format!("reported the ring of {seen}"))
     }
 }

@@ -89,6 +89,12 @@ impl DotOracle {
     pub fn on_dot_issued(&mut self, issued: IssuedDot<'_>, may_skip: bool, findings: &mut Findings) {
         findings.count(Promise::DotUnique, 1);
         findings.count(Promise::ClockMonotone, 1);
+        self.check_unique(issued, findings);
+        self.check_counter(issued, may_skip, findings);
+        self.check_owner(issued, findings);
+    }
+
+    fn check_unique(&mut self, issued: IssuedDot<'_>, findings: &mut Findings) {
         let IssuedDot {
             at_ns,
             node,
@@ -111,6 +117,16 @@ impl DotOracle {
                 )
             });
         }
+    }
+
+    fn check_counter(&mut self, issued: IssuedDot<'_>, may_skip: bool, findings: &mut Findings) {
+        let IssuedDot {
+            at_ns,
+            node,
+            key,
+            dot,
+            ..
+        } = issued;
 
         let last = self.last.get_or_default((key.clone(), first_lane(dot.actor)));
         let before = std::mem::replace(last, dot.counter);
@@ -124,6 +140,16 @@ impl DotOracle {
                 format!("{node} issued {dot} for {key} at {at}, but that actor's counter was at {before}")
             });
         }
+    }
+
+    fn check_owner(&self, issued: IssuedDot<'_>, findings: &mut Findings) {
+        let IssuedDot {
+            at_ns,
+            node,
+            key,
+            dot,
+            ..
+        } = issued;
 
         let start = self.starts.get(&node);
         let is_own = dot.actor.node == node.id() && start.is_some_and(|start| start.owns(dot.actor));

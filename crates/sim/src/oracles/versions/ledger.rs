@@ -139,65 +139,23 @@ impl LedgerOracle {
             return;
         };
         account.begin_write(intent);
+        account.pending = Claims::default();
 
         let seen = read.context().0;
         let mut stored = snapshot.all_copies(key).flat_map(Siblings::versions);
         let is_current = !account.is_in_doubt && stored.all(|version| seen.contains(version.dot));
-        let has_hidden_delete = account.has_hidden_delete(snapshot, key, read);
-
-        let claims = &mut account.claims;
-        let mut pending = Claims::default();
         if let ClientOp::Put { .. } = op {
-            let shown = entries::of(&read.siblings);
-            claims.present &= !shown;
-            // A stale context can cover an imported entry that its read does not return.
-            if !seen.is_empty() {
-                claims.present &= !account.imported;
-            }
-            pending.absent = if is_current { shown } else { 0 };
+            account.replace_shown(read, &seen, is_current);
         }
-
-        match intent {
-            Intent::Write(entry) => pending.present = entry,
-            Intent::Remove(entry) => {
-                claims.present &= !entry;
-                // An import can give the entry a second dot, which the coordinator may lack.
-                pending.absent = if is_current { entry & !account.imported } else { 0 };
-            }
-            Intent::Import(exported, Outcome::Imported | Outcome::Undeleted) => {
-                claims.absent &= !exported;
-                account.imported |= exported;
-                // If a value still exists somewhere, the import may race with an in-flight delete.
-                let is_deleted = !account.is_in_doubt && !snapshot.all_copies(key).any(Siblings::is_found);
-                let is_whole = (read.siblings.is_empty() && !has_hidden_delete)
-                    || matches!(intent, Intent::Import(_, Outcome::Undeleted));
-                pending.present = if is_deleted && is_whole { exported } else { 0 };
-            }
-            Intent::DoubtfulImport(exported, _) => {
-                claims.absent &= !exported;
-                account.imported |= exported;
-            }
-            Intent::ForeignImport(entry) => {
-                account.imported |= entry;
-                pending.present = entry;
-            }
-            Intent::Import(..) | Intent::Delete => {}
-        }
-
+        account.apply_intent(snapshot, key, read, intent, is_current);
         if has_ttl(op) {
-            account.expiring |= account.written;
-            pending.present = 0;
-            // A data type expires as a whole.
-            if account.is_data_type {
-                claims.present = 0;
-            }
+            account.allow_expiry();
         }
 
-        let is_latest =
-            is_current && pending.present.is_power_of_two() && !matches!(intent, Intent::ForeignImport(_));
-        claims.latest = 0;
-        pending.latest = if is_latest { pending.present } else { 0 };
-        account.pending = pending;
+        let added = account.pending.present;
+        let is_latest = is_current && added.is_power_of_two() && !matches!(intent, Intent::ForeignImport(_));
+        account.claims.latest = 0;
+        account.pending.latest = if is_latest { added } else { 0 };
         account.seen = seen;
     }
 
@@ -430,6 +388,62 @@ impl Account {
             .skip(names_max)
             .sum();
         (displaced & self.repeated & self.applied_apart) << 1
+    }
+
+    /// `is_current` means that `seen` covers every stored version, and that no write is in doubt.
+    fn replace_shown(&mut self, read: &Answer, seen: &VersionVector, is_current: bool) {
+        let shown = entries::of(&read.siblings);
+        self.claims.present &= !shown;
+        // A stale context can cover an imported entry that its read does not return.
+        if !seen.is_empty() {
+            self.claims.present &= !self.imported;
+        }
+        self.pending.absent = if is_current { shown } else { 0 };
+    }
+
+    fn apply_intent(
+        &mut self,
+        snapshot: &ClusterSnapshot<'_>,
+        key: &Key,
+        read: &Answer,
+        intent: Intent,
+        is_current: bool,
+    ) {
+        match intent {
+            Intent::Write(entry) => self.pending.present = entry,
+            Intent::Remove(entry) => {
+                self.claims.present &= !entry;
+                // An import can give the entry a second dot, which the coordinator may lack.
+                self.pending.absent = if is_current { entry & !self.imported } else { 0 };
+            }
+            Intent::Import(exported, Outcome::Imported | Outcome::Undeleted) => {
+                self.claims.absent &= !exported;
+                self.imported |= exported;
+                // If a value still exists somewhere, the import may race with an in-flight delete.
+                let is_deleted = !self.is_in_doubt && !snapshot.all_copies(key).any(Siblings::is_found);
+                let is_whole = (read.siblings.is_empty() && !self.has_hidden_delete(snapshot, key, read))
+                    || matches!(intent, Intent::Import(_, Outcome::Undeleted));
+                self.pending.present = if is_deleted && is_whole { exported } else { 0 };
+            }
+            Intent::DoubtfulImport(exported, _) => {
+                self.claims.absent &= !exported;
+                self.imported |= exported;
+            }
+            Intent::ForeignImport(entry) => {
+                self.imported |= entry;
+                self.pending.present = entry;
+            }
+            Intent::Import(..) | Intent::Delete => {}
+        }
+    }
+
+    fn allow_expiry(&mut self) {
+        self.expiring |= self.written;
+        self.pending.present = 0;
+        // A data type expires as a whole.
+        if self.is_data_type {
+            self.claims.present = 0;
+        }
     }
 
     /// Returns whether a tombstone exists that `read` could not find, because only stale disks have replied.

@@ -177,18 +177,12 @@ impl OncePerRequestOracle {
 
         findings.count(Promise::OncePerRequest, 1);
         let remembered = self.find_remembered(request, &record, is_forgotten, findings);
-        let was_asked = self.times_asked.get(&(request, node.id())).is_some();
         let problem = if let Some(earlier) = remembered {
             Some(Problem::IssuedBefore(earlier))
         } else if let Some(held) = held {
             Some(Problem::Held(held))
         } else {
-            match self.dots_of(request).first() {
-                None if !was_asked => Some(Problem::UnknownRequest),
-                Some(first) if !was_asked => Some(Problem::NotAsked(*first)),
-                Some(first) if !is_retried => Some(Problem::NotRetried(*first)),
-                _ => None,
-            }
+            self.find_unrequested(request, node.id(), is_retried)
         };
 
         if let Some(problem) = problem {
@@ -204,6 +198,17 @@ impl OncePerRequestOracle {
             self.applied_twice.insert(request, is_retried);
         }
         dots.push(record);
+    }
+
+    /// A node may issue a dot only if it was asked to, and a request may get a second only if it was retried.
+    fn find_unrequested(&self, request: RequestId, node: NodeId, is_retried: bool) -> Option<Problem> {
+        let was_asked = self.times_asked.get(&(request, node)).is_some();
+        match (self.dots_of(request).first(), was_asked) {
+            (None, false) => Some(Problem::UnknownRequest),
+            (None, true) => None,
+            (Some(first), false) => Some(Problem::NotAsked(*first)),
+            (Some(first), true) => (!is_retried).then_some(Problem::NotRetried(*first)),
+        }
     }
 
     fn dots_of(&self, request: RequestId) -> &[DotRecord] {

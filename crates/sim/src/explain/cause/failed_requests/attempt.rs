@@ -219,12 +219,7 @@ fn of_contacted_node<'a>(
     let node = arrival.lane;
     let error = end.error();
     if error == Some(&Error::Client(ClientError::NotAMember)) {
-        let restart = obstacles::fault_behind_start(trail, node, end);
-        let change = trail.fault(..end.at_ns, |fault| {
-            members::changes_members(fault) && hits(fault, node)
-        });
-        let data_loss = obstacles::fault_behind_recovery(trail, node, end);
-        let fault = restart.or(change).or(data_loss);
+        let fault = fault_behind_not_a_member(trail, node, end);
         return Some(Obstacle::new(Kind::NotServing, end, fault));
     }
 
@@ -245,11 +240,7 @@ fn of_contacted_node<'a>(
     }
 
     if error.is_some_and(Error::is_overload) {
-        if let Some(restart) = obstacles::fault_behind_start(trail, node, end) {
-            return Some(Obstacle::new(Kind::NotServing, end, Some(restart)));
-        }
-        let kind = obstacles::slowness(trail, end).map_or(Kind::Overloaded, Kind::FullSlowDisk);
-        return Some(Obstacle::new(kind, end, None));
+        return Some(of_overload(trail, node, end));
     }
 
     if uses_disk && sent.sends(MessageKind::Get) {
@@ -260,4 +251,22 @@ fn of_contacted_node<'a>(
         }
     }
     None
+}
+
+/// Prefers the fault behind a restart, then a membership change, then a loss of data.
+fn fault_behind_not_a_member<'a>(trail: &'a Trail, node: Lane, end: &Event) -> Option<&'a Event> {
+    let restart = obstacles::fault_behind_start(trail, node, end);
+    let change = trail.fault(..end.at_ns, |fault| {
+        members::changes_members(fault) && hits(fault, node)
+    });
+    let data_loss = obstacles::fault_behind_recovery(trail, node, end);
+    restart.or(change).or(data_loss)
+}
+
+fn of_overload<'a>(trail: &'a Trail, node: Lane, end: &'a Event) -> Obstacle<'a> {
+    if let Some(restart) = obstacles::fault_behind_start(trail, node, end) {
+        return Obstacle::new(Kind::NotServing, end, Some(restart));
+    }
+    let kind = obstacles::slowness(trail, end).map_or(Kind::Overloaded, Kind::FullSlowDisk);
+    Obstacle::new(kind, end, None)
 }

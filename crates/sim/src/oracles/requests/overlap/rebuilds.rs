@@ -82,14 +82,7 @@ impl Oracle {
             return;
         }
 
-        let mut at_homes = snapshot.truth.known_in(state);
-        for home in homes {
-            at_homes.join(&snapshot.truth.known_in(snapshot.disk(*home).durable(key)));
-        }
-        let surviving: Vec<usize> = acked
-            .surviving()
-            .filter(|place| at_homes.contains(*place))
-            .collect();
+        let surviving = acked.surviving_at_homes(snapshot, key, homes, state);
 
         let shown = self.known.reaped_tombstones.shown_by(snapshot.truth, key, state);
         let missing = surviving
@@ -112,18 +105,38 @@ impl Oracle {
         let has_running_get = self.overlap.gets.any(|get| get.key == *key);
         let acked = Arc::make_mut(acked);
         acked.losses.insert(node, 0);
-        if !has_running_get
-            && acked.losses.values().all(|count| *count == 0)
-            && let Some(exempt) = acked.exempt.get_mut(&Exemption::CopyLost)
-        {
-            for place in surviving {
-                exempt.remove(place);
-            }
+        if !has_running_get && acked.losses.values().all(|count| *count == 0) {
+            acked.end_loss_exemption(&surviving);
         }
     }
 }
 
 impl AckedWrites {
+    /// Returns the positions of the surviving writes that are in the fetched `state` or durable on a home.
+    fn surviving_at_homes(
+        &self,
+        snapshot: &ClusterSnapshot<'_>,
+        key: &Key,
+        homes: &[NodeId],
+        state: &Siblings,
+    ) -> Vec<usize> {
+        let mut at_homes = snapshot.truth.known_in(state);
+        for home in homes {
+            at_homes.join(&snapshot.truth.known_in(snapshot.disk(*home).durable(key)));
+        }
+        self.surviving()
+            .filter(|place| at_homes.contains(*place))
+            .collect()
+    }
+
+    fn end_loss_exemption(&mut self, places: &[usize]) {
+        if let Some(exempt) = self.exempt.get_mut(&Exemption::CopyLost) {
+            for &place in places {
+                exempt.remove(place);
+            }
+        }
+    }
+
     pub(super) fn on_copy_lost(&mut self, node: NodeId) {
         self.exempt_all(Exemption::CopyLost);
         *self.losses.entry(node).or_default() += 1;

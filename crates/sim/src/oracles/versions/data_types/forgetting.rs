@@ -13,6 +13,24 @@ use super::{DataTypeOracle, had_read};
 use crate::workload::changes::{Change, Effect, Path, effect, has_seen, register_values};
 use crate::workload::{Obsolete, Truth};
 
+/// The updates of one set, in their original order.
+#[derive(Default)]
+struct SetUpdates<'a> {
+    adds: BTreeMap<Bytes, Vec<&'a Change>>,
+    /// A remove without an element applies to all of them.
+    removes: Vec<(Option<Bytes>, &'a Change)>,
+}
+
+impl<'a> SetUpdates<'a> {
+    fn removes_of(&self, element: &Bytes) -> Vec<&'a Change> {
+        self.removes
+            .iter()
+            .filter(|(removed, _)| removed.as_ref().is_none_or(|removed| removed == element))
+            .map(|(_, remove)| *remove)
+            .collect()
+    }
+}
+
 impl DataTypeOracle {
     /// Returns the acknowledged updates that all `states` of their key contain, except assignments that one
     /// of them still holds.
@@ -56,8 +74,7 @@ impl DataTypeOracle {
     pub fn obsolete(&self, truth: &Truth, settled: &BTreeSet<RequestId>) -> Obsolete {
         let mut obsolete = Obsolete::default();
         let mut sums: BTreeMap<(usize, Path), (RequestId, i64)> = BTreeMap::new();
-        let mut adds: BTreeMap<(usize, Path), BTreeMap<Bytes, Vec<&Change>>> = BTreeMap::new();
-        let mut removes: BTreeMap<(usize, Path), Vec<_>> = BTreeMap::new();
+        let mut sets: BTreeMap<(usize, Path), SetUpdates<'_>> = BTreeMap::new();
 
         for (change, _) in truth.changes() {
             let is_settled = change.is_acked
@@ -75,17 +92,12 @@ impl DataTypeOracle {
                     *sum += amount;
                 }
                 Some(Effect::Add(path, element)) => {
-                    adds.entry((change.key, path))
-                        .or_default()
-                        .entry(element)
-                        .or_default()
-                        .push(change);
+                    let set = sets.entry((change.key, path)).or_default();
+                    set.adds.entry(element).or_default().push(change);
                 }
                 Some(Effect::Remove(path, element)) => {
-                    removes
-                        .entry((change.key, path))
-                        .or_default()
-                        .push((element, change));
+                    let set = sets.entry((change.key, path)).or_default();
+                    set.removes.push((element, change));
                 }
                 _ => {}
             }
@@ -96,14 +108,9 @@ impl DataTypeOracle {
             .changes
             .retain(|request| !obsolete.sums.contains_key(request));
 
-        for (set, elements) in &adds {
-            for (element, adds) in elements {
-                let of_set = removes.get(set).into_iter().flatten();
-                let of_element: Vec<_> = of_set
-                    .filter(|(removed, _)| removed.as_ref().is_none_or(|removed| removed == element))
-                    .map(|(_, remove)| *remove)
-                    .collect();
-                self.keep_element(adds, &of_element, &mut obsolete.changes);
+        for set in sets.values() {
+            for (element, adds) in &set.adds {
+                self.keep_element(adds, &set.removes_of(element), &mut obsolete.changes);
             }
         }
         obsolete
