@@ -115,7 +115,6 @@ pub struct Sentence {
 /// A function that adds sentences. Returns `None` if an event that it needs is missing from the recording.
 type Rule = fn(&Trail, &Violation, &mut Cause) -> Option<()>;
 
-/// Returns the rule that explains `violation`.
 fn rule(violation: &Violation) -> Rule {
     match violation.kind {
         _ if violation.entry.is_some() => ledger::wrong_entry,

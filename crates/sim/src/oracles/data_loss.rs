@@ -82,8 +82,8 @@ impl Oracle {
                 .without(&kept)
                 .filter_map(|place| truth.write_at(acked.latest, place));
             for write in missing {
-                // The fault is not to blame for a write that a node had already dropped, unless it destroyed
-                // the winner in a single-value bucket.
+                // The fault is not to blame for a write that was already lost in an unjustified drop, unless
+                // it destroyed the winner in a single-value bucket.
                 let is_destroyed = match self.version_drops.replacement(write) {
                     Some((winner, _)) => {
                         self.findings.one_value.contains(key) && !truth.is_among(winner, &kept)

@@ -16,12 +16,10 @@ pub(crate) mod siblings;
 
 use cartwheel_core::version::{Dot, Policy, Siblings, Version};
 
-/// Returns the sibling in `state` that has `dot`.
 pub(super) fn version_with(state: &Siblings, dot: Dot) -> Option<&Version> {
     state.versions().iter().find(|version| version.dot == dot)
 }
 
-/// Merges `states`, keeping all siblings.
 fn merged<'a>(states: impl Iterator<Item = &'a Siblings>) -> Siblings {
     states.fold(Siblings::default(), |all, state| {
         all.merge(state, Policy::KeepSiblings)

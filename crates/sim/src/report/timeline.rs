@@ -16,7 +16,6 @@ pub struct TimelineEntry {
     pub background_records: u64,
 }
 
-/// A builder of consecutive [`TimelineEntry`]s.
 #[derive(Debug, Default)]
 pub(crate) struct Timeline {
     entries: Vec<TimelineEntry>,
@@ -49,7 +48,6 @@ impl Timeline {
         }
     }
 
-    /// Ends the current interval, and starts the next.
     fn close(&mut self) {
         self.latencies_us.sort_unstable();
         let rank = (self.latencies_us.len() * 99).div_ceil(100);

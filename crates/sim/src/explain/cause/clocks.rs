@@ -21,7 +21,6 @@ use crate::util::words::seconds;
 /// already later.
 const AFTER_CONTEXT_US: u64 = 2;
 
-/// A write and its timestamp.
 #[derive(Clone, Copy)]
 pub struct Stamp {
     pub write: WriteId,
@@ -62,7 +61,6 @@ impl Stamping<'_> {
     }
 }
 
-/// A fault that moved a node's clock.
 #[derive(Clone, Copy)]
 struct Jump<'a> {
     event: &'a Event,

@@ -86,7 +86,6 @@ impl<'a> Subject<'a> {
         })
     }
 
-    /// Returns whether a disk with `state` holds the write.
     pub fn is_in(&self, state: &State) -> bool {
         self.place.is_some_and(|place| state.known.contains(place))
             || self.dots.iter().any(|dot| state.has_seen(*dot))

@@ -173,7 +173,6 @@ fn accepted_late(
     Some(())
 }
 
-/// Describes why the message of `arrival` was sent.
 pub fn purpose(arrival: &Event) -> &'static str {
     match arrival.purpose() {
         Some(Traffic::ReadRepair) => "a read repair, which updates a copy that a read found out of date",

@@ -38,7 +38,6 @@ pub fn quote(trail: &Trail, cause: &mut Cause) {
     cause.quotes = events.len();
 }
 
-/// Returns whether `event` changes its node's copy of the key.
 fn changes_copy(event: &Event) -> bool {
     event.disk_change().is_some()
         || event

@@ -33,7 +33,6 @@ pub fn sets_props(fault: &Fault) -> bool {
     )
 }
 
-/// Explains a ring that violates the placement rules.
 pub fn misplaced(trail: &Trail, violation: &Violation, cause: &mut Cause) -> Option<()> {
     let node = lane(violation.node?);
     let problem = &violation.detail;

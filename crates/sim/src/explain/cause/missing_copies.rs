@@ -138,7 +138,6 @@ fn why_no_more_copies<'a>(
     Some(())
 }
 
-/// Describes how each of `copies` was removed, in the order of the removals.
 fn describe_removals(
     trail: &Trail,
     subject: &Subject<'_>,

@@ -549,7 +549,6 @@ pub fn disk_error<'a>(trail: &'a Trail, node: Lane, request: &Event, now: &Event
         .or_else(|| trail.lasting_fault(request, fails_request))
 }
 
-/// Returns the fault that made a node answer the request `sent` with `error`.
 fn fault_behind_error<'a>(trail: &'a Trail, error: &Error, sent: &Event, reply: &Event) -> Option<&'a Event> {
     match error {
         _ if error.is_of_storage() => {

@@ -54,7 +54,6 @@ pub struct Suspects<'a> {
     pub effort: &'a Effort<'a>,
 }
 
-/// Describes `fault` by its time and its kind.
 pub(super) fn name(fault: &Fault) -> String {
     format!(
         "the fault at {} ({})",

@@ -69,7 +69,6 @@ impl Trail {
         trail
     }
 
-    /// Appends the relevant events of the next part of the recording.
     fn add(&mut self, part: &Recording) {
         self.nodes = part.nodes;
         self.end_ns = part.end_ns;
@@ -267,7 +266,6 @@ impl Trail {
             .unwrap_or_default()
     }
 
-    /// Returns the last start of `node` before `now`.
     pub fn last_start(&self, now: &Event, node: Lane) -> Option<&Event> {
         self.before(now)
             .find(|event| event.lane == node && event.what == StepKind::Up)
@@ -279,7 +277,6 @@ impl Trail {
             .find(|event| event.lane == node && event.state().is_some())
     }
 
-    /// Returns the event at which all faults end.
     pub fn faults_end(&self) -> Option<&Event> {
         self.events.iter().find(|event| event.what == StepKind::FaultsEnd)
     }

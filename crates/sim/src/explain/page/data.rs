@@ -23,10 +23,8 @@ const FALLBACKS_MAX: usize = 4;
 /// Runs with more requests show no vector clocks, which would only make their pages larger.
 const CLOCKED_REQUESTS_MAX: usize = 100;
 
-/// The cell for a value that is absent.
 const MISSING: i64 = -1;
 
-/// A table stored as named columns.
 struct Columns<const N: usize> {
     names: [&'static str; N],
     columns: [Vec<i64>; N],
@@ -104,7 +102,6 @@ fn delta(last: &mut i64, value: i64) -> i64 {
     value - std::mem::replace(last, value)
 }
 
-/// Returns the events of `recording` as JSON.
 pub fn json(recording: &Recording) -> String {
     let mut kinds = Table::new();
     let mut whats = Table::new();
@@ -296,7 +293,6 @@ fn lanes_of(nodes: &[u32]) -> Vec<u32> {
         .collect()
 }
 
-/// A Merkle exchange in progress.
 #[derive(Default)]
 struct Exchange {
     partition: Option<u32>,

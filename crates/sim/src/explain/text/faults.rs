@@ -115,7 +115,6 @@ fn unused_kind<'a>(report: &'a Report, sentence: &str) -> Option<(&'a str, &'a s
     Some((kind, reason))
 }
 
-/// Describes each kind of fault that occurred, with its count.
 fn kinds(counts: &BTreeMap<Counter, u64>) -> Vec<String> {
     let counted = Counter::FAULTS
         .iter()

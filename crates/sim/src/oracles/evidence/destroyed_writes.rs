@@ -55,7 +55,6 @@ impl DestroyedWrites {
         }
     }
 
-    /// Returns the keys that have lost copies since the last call, if any.
     pub fn take_unassessed(&mut self) -> Option<HitKeys> {
         self.unassessed.take()
     }

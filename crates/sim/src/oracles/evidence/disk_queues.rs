@@ -43,7 +43,6 @@ struct Queue {
     waiting: VecDeque<(Ticket, u64)>,
     /// The periods in which the real queue was long.
     long: Vec<RangeInclusive<u64>>,
-    /// When the ideal queue will be empty.
     ideal_empty_ns: u64,
     is_strained: bool,
 }
@@ -138,7 +137,6 @@ impl DiskQueues {
         }
     }
 
-    /// Keeps the ideal disk of `node` busy until at least `until_ns`.
     fn occupy(&mut self, now_ns: u64, node: NodeIndex, until_ns: u64) {
         let queue = &mut self.disks[node.position()];
         let is_still_strained = queue.is_strained && queue.ideal_empty_ns >= now_ns;

@@ -100,7 +100,6 @@ impl HintRoom {
     }
 }
 
-/// Returns whether `node` has hints for `home` on its disk, or is delivering hints and believes that it has.
 fn may_count_hints(snapshot: &ClusterSnapshot<'_>, node: NodeId, home: NodeId) -> bool {
     let on_disk = snapshot.disk(node).hint_index.get(&home);
     if on_disk.is_some_and(|keys| !keys.is_empty()) {

@@ -45,7 +45,6 @@ impl LocalReads {
     }
 }
 
-/// Returns whether the reads that `message` causes are on behalf of its sender.
 fn reads_for_peer(message: &Message) -> bool {
     match message {
         Message::Replica(ReplicaMessage::Read { .. } | ReplicaMessage::ReadDigest { .. }) => true,

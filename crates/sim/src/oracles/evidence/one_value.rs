@@ -16,7 +16,6 @@ use cartwheel_core::{AdminOp, Key, Status};
 use crate::util::lookup::Lookup;
 use crate::world::cluster_snapshot::ClusterSnapshot;
 
-/// The end of a period that is not over yet.
 const OPEN_END: u64 = u64::MAX;
 
 #[derive(Clone, Debug, Default)]
@@ -183,7 +182,6 @@ fn asks_for_one_value(props: &Props) -> bool {
     props.last_write_wins == Some(true) || props.allow_mult == Some(false) || props.write_once == Some(true)
 }
 
-/// Returns whether the node with `status` currently keeps a single value of `key`.
 fn keeps_one_value(status: &Status<'_>, key: &Key) -> bool {
     status.effective_props_of_key(key).policy != Policy::KeepSiblings
 }

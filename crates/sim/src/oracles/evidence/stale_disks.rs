@@ -91,7 +91,6 @@ impl StaleDisks {
             .or_insert(snapshot.process(node).starts);
     }
 
-    /// Returns whether `node` was sent an import before its start number `start`, with its disk in `state`.
     pub fn has_imported_before(&self, node: NodeId, start: u32, state: DiskState) -> bool {
         self.first_imports
             .get(&(node, state))

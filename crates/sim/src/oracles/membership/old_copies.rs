@@ -33,7 +33,6 @@ struct Unaware {
 }
 
 impl Unaware {
-    /// Returns a witness whose answer has arrived, and the time of its arrival.
     fn heard_witness(&self) -> Option<(NodeId, u64)> {
         self.witnesses.iter().find_map(|(peer, witness)| match witness {
             Witness::Heard(at_ns) => Some((*peer, *at_ns)),

@@ -39,7 +39,6 @@ impl RestOracle {
         }
     }
 
-    /// Reports that the nodes are still working at the time limit.
     pub fn on_timeout(&self, at_ns: u64, findings: &mut Findings) {
         let converged_ns = self.converged_ns.unwrap_or(at_ns);
         let facts = Violation::of(ViolationKind::Other).at_ns(at_ns);

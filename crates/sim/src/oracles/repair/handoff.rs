@@ -44,7 +44,6 @@ pub struct HandoffOracle {
     hinted: Lookup<HintId, Siblings>,
 }
 
-/// The acknowledged writes of a key.
 #[derive(Debug)]
 pub struct AckedWrites {
     /// The latest of the writes, for looking up the others in the ground truth.
@@ -91,7 +90,6 @@ impl HandoffOracle {
         self.hinted.insert(HintId { holder, home, key }, state.clone());
     }
 
-    /// Forgets a hint, and returns the state for which it was stored.
     pub fn take_hint(&mut self, holder: NodeId, home: NodeId, key: &Key) -> Option<Siblings> {
         let key = key.clone();
         self.hinted.remove(&HintId { holder, home, key })
@@ -218,7 +216,6 @@ impl HandoffOracle {
     }
 }
 
-/// Returns whether `node` is serving, has not left in the view of `home`, and has the fence of `home`.
 fn has_rejoined(snapshot: &ClusterSnapshot<'_>, node: NodeId, home: NodeId) -> bool {
     let Some(status) = snapshot.status(node) else {
         return false;

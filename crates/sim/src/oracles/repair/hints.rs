@@ -92,7 +92,6 @@ pub struct HintOracle {
     pending: BTreeMap<HintId, PendingHint>,
 }
 
-/// A hint that `holder` stores for `home`.
 #[derive(Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub(super) struct HintId {
     pub holder: NodeId,

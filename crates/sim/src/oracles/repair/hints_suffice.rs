@@ -51,7 +51,6 @@ struct AckedPut {
 #[derive(Debug)]
 struct FinishedPut {
     put: AckedPut,
-    /// Whether the coordinator stayed healthy throughout.
     was_healthy: bool,
     /// The homes for which there was no room for a hint before the put finished.
     unhinted: Vec<NodeId>,

@@ -70,7 +70,6 @@ impl Claim<'_> {
             && snapshot.homes(key).iter().any(|home| is_held_by(*home))
     }
 
-    /// Returns whether the node has dropped its copy, and reaped tombstones account for all of the state.
     pub fn is_reaped(&self, snapshot: &ClusterSnapshot<'_>, known: &NodeKnowledge) -> bool {
         known.losses.is_dropped_since(self.since_ns, self.node, self.key)
             && known
@@ -91,7 +90,6 @@ pub fn check_mark(snapshot: &ClusterSnapshot<'_>, node: NodeId, commits: u64, fi
     }
 }
 
-/// Counts an acknowledgement, and reports it unless its `claim` holds.
 pub fn check_acknowledgement(at_ns: u64, to: NodeId, claim: Claim<'_>, holds: bool, findings: &mut Findings) {
     findings.count(Promise::DurableAck, 1);
     if holds {

@@ -156,7 +156,6 @@ impl LinkOracle {
         }
     }
 
-    /// Returns how long the link takes to send `bytes`.
     fn time_ns(&self, bytes: u64) -> u64 {
         bytes * 1_000_000_000 / (self.bandwidth_kib * 1_024)
     }

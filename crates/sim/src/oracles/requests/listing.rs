@@ -438,7 +438,6 @@ impl ActiveListing {
         entries
     }
 
-    /// Checks the finished listing, and calls `report` with each problem.
     fn check(&self, terms: &BTreeMap<Key, Terms>, mut report: impl FnMut(Option<&Key>, &str)) {
         let returned: BTreeSet<&Entry> = self.returned.iter().collect();
         let starts_early = returned

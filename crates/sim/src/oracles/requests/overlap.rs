@@ -364,7 +364,6 @@ impl AckedWrites {
     }
 }
 
-/// Returns whether all homes of `key` are serving, have no membership work left, and hold `writes` durably.
 fn all_homes_hold(snapshot: &ClusterSnapshot<'_>, key: &Key, writes: &WriteSet) -> bool {
     snapshot.homes(key).iter().all(|&home| {
         let is_ready = snapshot
@@ -374,7 +373,6 @@ fn all_homes_hold(snapshot: &ClusterSnapshot<'_>, key: &Key, writes: &WriteSet) 
     })
 }
 
-/// Returns the oldest ring that `process` uses, if it is serving and has finished moving data.
 fn settled_ring(process: &Process) -> Option<RingVersion> {
     let status = process.status()?;
     let is_settled =

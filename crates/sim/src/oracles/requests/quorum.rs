@@ -39,7 +39,6 @@ pub struct PendingPut {
     pub needs: QuorumNeeds,
 }
 
-/// What a replica has sent in reply to a read.
 #[derive(Clone, Copy, Debug)]
 pub enum ReplicaReply<'a> {
     State(&'a Siblings),

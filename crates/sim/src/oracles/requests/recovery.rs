@@ -141,7 +141,6 @@ impl RecoveryOracle {
     }
 }
 
-/// Returns whether `cluster` records that `node` has started before.
 fn knows_a_boot(cluster: &Cluster, node: NodeId) -> bool {
     cluster
         .members

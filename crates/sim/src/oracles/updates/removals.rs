@@ -153,7 +153,6 @@ impl Oracle {
         }
     }
 
-    /// Returns whether all nodes of one list in `receivers` have [lost](Self::has_lost_record) the record.
     pub(super) fn have_lost_record(&self, removal: Removal<'_>, receivers: &[Vec<NodeId>]) -> bool {
         receivers
             .iter()

@@ -24,7 +24,6 @@ use crate::util::words::seconds;
 use crate::workload::{Truth, WriteSet};
 use crate::world::cluster_snapshot::ClusterSnapshot;
 
-/// A write to which an actor has given a dot.
 #[derive(Debug)]
 struct IssuedWrite {
     counter: u64,

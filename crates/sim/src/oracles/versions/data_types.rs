@@ -34,7 +34,6 @@ use crate::world::cluster_snapshot::ClusterSnapshot;
 #[derive(Debug, Default)]
 pub struct DataTypeOracle {
     executions: BTreeMap<RequestId, Vec<Execution>>,
-    /// The number of executions so far.
     executed: usize,
     /// An empty history with the scenario's limits.
     pub settings: History,

@@ -40,7 +40,6 @@ pub struct NodeStart {
 }
 
 impl NodeStart {
-    /// Returns whether `actor` belongs to this store, and to a boot since its last unclean shutdown.
     fn owns(&self, actor: Actor) -> bool {
         actor.store == self.store && (self.continuous_since..=self.boot).contains(&actor.boot)
     }

@@ -171,7 +171,6 @@ fn is_gossip(output: &Output) -> bool {
     )
 }
 
-/// Returns the time on a clock that is `lead_us` ahead of the true time `at_ns`.
 fn wall_time(at_ns: u64, lead_us: i64) -> WallTime {
     WallTime((at_ns / 1_000).saturating_add_signed(lead_us))
 }

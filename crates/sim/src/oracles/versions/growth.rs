@@ -106,7 +106,6 @@ impl GrowthOracle {
     }
 }
 
-/// Returns whether `update` is a write that leaves siblings in a bucket that shows only one of them.
 fn hides_a_version(update: &Update, after: &Siblings) -> bool {
     matches!(update, Update::Coordinate { policy, .. } if *policy == Policy::OneValue)
         && after.versions().len() > 1

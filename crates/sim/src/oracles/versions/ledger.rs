@@ -44,7 +44,6 @@ pub enum Intent {
 #[derive(Debug, Default)]
 pub struct LedgerOracle(BTreeMap<Key, Account>);
 
-/// What the oracle knows about one key.
 #[derive(Debug, Default)]
 struct Account {
     is_data_type: bool,
@@ -446,7 +445,7 @@ impl Account {
         }
     }
 
-    /// Returns whether a tombstone exists that `read` could not find, because only stale disks have replied.
+    /// An empty `read` may have missed a tombstone if only stale disks replied, and some copy exists.
     fn has_hidden_delete(&self, snapshot: &ClusterSnapshot<'_>, key: &Key, read: &Answer) -> bool {
         read.by.iter().all(|node| self.stale_disks.contains(node))
             && snapshot.all_copies(key).any(|copy| !copy.is_empty())
@@ -505,7 +504,6 @@ impl Account {
     }
 }
 
-/// Reports the first of the `wrong` entries, if there are any.
 fn report_first(
     key: &Key,
     wrong: Entries,

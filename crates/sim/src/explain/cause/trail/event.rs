@@ -54,7 +54,6 @@ macro_rules! field {
 }
 
 impl Event {
-    /// Returns the event with its effect, if it is an update of a record.
     pub fn store(&self) -> Option<Store<'_>> {
         if let Detail::Record(change) = self.detail.as_deref()? {
             Some((self, change))
@@ -69,7 +68,6 @@ impl Event {
             .is_some_and(|(_, change)| change.before.is_deleted() && change.after.is_empty())
     }
 
-    /// Returns the fault that the event injects.
     pub fn fault(&self) -> Option<&Fault> {
         field!(self, Fault).map(Box::as_ref)
     }
@@ -111,7 +109,6 @@ impl Event {
         homes.into_iter().flatten().map(|home| Lane::of(*home)).collect()
     }
 
-    /// Returns whether the event's node is one of [`Self::homes`].
     pub fn is_at_home(&self) -> bool {
         self.homes().contains(&self.lane)
     }
@@ -122,7 +119,6 @@ impl Event {
         self.at_ns.saturating_add(lasts_ns.unwrap_or(0))
     }
 
-    /// Returns whether the event's fault is in effect at `at_ns`.
     pub fn lasts_at(&self, at_ns: u64) -> bool {
         (self.at_ns..self.ends_ns()).contains(&at_ns)
     }

@@ -132,7 +132,6 @@ impl HistoryBuilder {
         by_counter.insert(execution.dot.counter, id);
     }
 
-    /// Returns the writes so far that `vector` covers.
     fn seen_in(&self, vector: &VersionVector) -> Seen {
         let mut seen = Seen::with_capacity(self.history.writes().len());
         for dot in vector.entries() {

@@ -12,7 +12,6 @@ pub struct Leads {
 }
 
 impl Leads {
-    /// Widens `all` to include these bounds.
     pub fn add_to(self, all: &mut Option<Self>) {
         let other = all.unwrap_or(self);
         *all = Some(Self {

@@ -35,7 +35,6 @@ impl RequestedTtls {
         Some(ttl)
     }
 
-    /// Returns each `ttl` that may apply to `key`.
     pub fn of(&self, key: &Key) -> impl Iterator<Item = u32> {
         self.0
             .iter()
