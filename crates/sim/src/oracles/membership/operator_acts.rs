@@ -105,10 +105,21 @@ impl OperatorActOracle {
         }
 
         let is_lost = |node: NodeId| losses.has_lost(node) || !snapshot.process(node).exists;
+        self.check_second_leaves(snapshot.at_ns, last, is_lost, findings);
+        self.check_acknowledged(last, is_lost, findings);
+    }
+
+    fn check_second_leaves(
+        &self,
+        at_ns: u64,
+        last: &Cluster,
+        is_lost: impl Fn(NodeId) -> bool,
+        findings: &mut Findings,
+    ) {
         for &SecondLeave { node, call, member } in &self.second_leaves {
             let is_acknowledged = !self.calls.contains(&(node, call));
             if is_acknowledged && !is_lost(node) && last.status(member) == Some(MemberStatus::Member) {
-                let facts = found(ViolationKind::Other, node, snapshot.at_ns);
+                let facts = found(ViolationKind::Other, node, at_ns);
                 findings.add(Promise::RingConverge, facts, || {
                     format!(
                         "{node} acknowledged the second leave of {member}, but at the end it is still \
@@ -117,9 +128,15 @@ impl OperatorActOracle {
                 });
             }
         }
+    }
 
+    fn check_acknowledged(&self, last: &Cluster, is_lost: impl Fn(NodeId) -> bool, findings: &mut Findings) {
         for AcknowledgedAction { node, at_ns, saved } in &self.acknowledged {
-            if is_lost(*node) || self.state_lost_ns.get(node) >= Some(at_ns) {
+            let has_lost_state = self
+                .state_lost_ns
+                .get(node)
+                .is_some_and(|lost_ns| lost_ns >= at_ns);
+            if is_lost(*node) || has_lost_state {
                 findings.skip(Skip::DataLost);
                 continue;
             }

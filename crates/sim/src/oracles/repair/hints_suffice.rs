@@ -56,6 +56,33 @@ struct FinishedPut {
     unhinted: Vec<NodeId>,
 }
 
+impl FinishedPut {
+    /// Prefers a home that has no refused hint as an excuse.
+    fn lacking_home(
+        &self,
+        snapshot: &ClusterSnapshot<'_>,
+        ring: &Ring,
+        known: &NodeKnowledge,
+    ) -> Option<NodeId> {
+        let key = &self.put.key;
+        let list = ring.preference_list(key.token(), snapshot.replicas(self.put.coordinator, key));
+
+        let mut excused = None;
+        for &home in list.homes() {
+            let held = snapshot.disk(home).read(key);
+            let shown = known.reaped_tombstones.shown_by(snapshot.truth, key, held);
+            if snapshot.truth.is_among(self.put.write, &shown) {
+                continue;
+            }
+            if !self.unhinted.contains(&home) {
+                return Some(home);
+            }
+            excused.get_or_insert(home);
+        }
+        excused
+    }
+}
+
 impl HintsSufficeOracle {
     pub fn new(scenario: &Scenario) -> Self {
         let cluster = &scenario.cluster;
@@ -145,39 +172,27 @@ impl HintsSufficeOracle {
         self.finish_puts(snapshot, u64::MAX);
         findings.count(Promise::HintsSuffice, self.finished.len());
 
-        for FinishedPut {
-            put,
-            was_healthy,
-            unhinted,
-        } in &self.finished
-        {
+        for finished in &self.finished {
+            let Some(home) = finished.lacking_home(snapshot, ring, known) else {
+                continue;
+            };
             let AckedPut {
                 received_ns,
                 acknowledged_ns,
                 coordinator,
                 key,
                 write,
-            } = put;
-
-            // Of the homes that lack the write, one without an excuse comes first.
-            let list = ring.preference_list(key.token(), snapshot.replicas(*coordinator, key));
-            let lacks = |home: &&NodeId| {
-                let held = snapshot.disk(**home).read(key);
-                let shown = known.reaped_tombstones.shown_by(snapshot.truth, key, held);
-                !snapshot.truth.is_among(*write, &shown)
-            };
-            let was_refused = |home: &&NodeId| unhinted.contains(home);
-            let Some(home) = list.homes().iter().filter(lacks).min_by_key(was_refused) else {
-                continue;
-            };
+            } = &finished.put;
 
             let mut holders = nodes_since(self.holders.get(key), *received_ns);
-            if was_refused(&home) {
+            if finished.unhinted.contains(&home) {
                 findings.exempt(Exemption::HintRefused);
-            } else if !was_healthy || holders.any(|node| known.losses.is_hit_since(*received_ns, node, key)) {
+            } else if !finished.was_healthy
+                || holders.any(|node| known.losses.is_hit_since(*received_ns, node, key))
+            {
                 findings.exempt(Exemption::CopyLost);
             } else {
-                let facts = found(ViolationKind::Diverged, *home, snapshot.at_ns).write(*write);
+                let facts = found(ViolationKind::Diverged, home, snapshot.at_ns).write(*write);
                 findings.add_missing(Promise::HintsSuffice, key, Missing::Write(*write), facts, || {
                     let at = seconds(snapshot.at_ns);
                     let since = seconds(*acknowledged_ns);

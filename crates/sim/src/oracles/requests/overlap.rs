@@ -172,24 +172,11 @@ impl OverlapOracle {
         let partition = now.partition(get.key.token());
         let count = |ring: &Ring| count_homes(ring.read_homes(partition, get.acked.n), &answer.by);
         let homes = count(&get.ring).min(count(now));
-        let mut shown = reaped_tombstones.shown_by(snapshot.truth, &get.key, &answer.siblings);
+        let shown = reaped_tombstones.shown_by(snapshot.truth, &get.key, &answer.siblings);
         findings.count(Promise::Overlap, 1);
-        let Some(mut write) = get.acked.find_missing(snapshot.truth, &shown, homes) else {
+        let Some(write) = self.find_unexcused(snapshot.truth, &get, shown, homes, findings) else {
             return;
         };
-
-        if self.is_contested {
-            findings.exempt(Exemption::RivalRings);
-            return;
-        }
-        for (exemption, writes) in self.acked.get(&get.key).iter().flat_map(|acked| &acked.exempt) {
-            shown.join(writes);
-            let Some(other) = get.acked.find_missing(snapshot.truth, &shown, homes) else {
-                findings.exempt(*exemption);
-                return;
-            };
-            write = other;
-        }
 
         let facts = found(ViolationKind::StaleRead, node, snapshot.at_ns).write(write);
         findings.add_missing(Promise::Overlap, &get.key, Missing::Write(write), facts, || {
@@ -204,6 +191,34 @@ impl OverlapOracle {
                  acknowledged before, or anything that had seen it"
             )
         });
+    }
+
+    /// Finds a write that `get` wrongly missed. If exemptions excuse all that it missed, counts the last one
+    /// that was needed.
+    fn find_unexcused(
+        &self,
+        truth: &Truth,
+        get: &PendingGet,
+        shown: WriteSet,
+        homes: usize,
+        findings: &mut Findings,
+    ) -> Option<WriteId> {
+        let mut write = get.acked.find_missing(truth, &shown, homes)?;
+        if self.is_contested {
+            findings.exempt(Exemption::RivalRings);
+            return None;
+        }
+
+        let mut accounted_for = shown;
+        for (exemption, writes) in self.acked.get(&get.key).iter().flat_map(|acked| &acked.exempt) {
+            accounted_for.join(writes);
+            let Some(other) = get.acked.find_missing(truth, &accounted_for, homes) else {
+                findings.exempt(*exemption);
+                return None;
+            };
+            write = other;
+        }
+        Some(write)
     }
 
     /// Called when a fault destroys `node`'s copies of the keys that satisfy `is_lost`.

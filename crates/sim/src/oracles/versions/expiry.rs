@@ -316,7 +316,7 @@ impl ExpiryOracle {
             (None, Some(bucket_ttl)) => options.ttl.or(Some(bucket_ttl)),
             (None, None) => return,
         };
-        if ttl > Some(0) {
+        if ttl.is_some_and(|seconds| seconds > 0) {
             self.bucket_ttl.get_or_insert(0);
         }
 
@@ -325,17 +325,10 @@ impl ExpiryOracle {
             return;
         };
         let began_ns = snapshot.at_ns;
-        let process = snapshot.process(node);
-        let timeout = request.timeout.unwrap_or(process.config.request_timeout);
-
-        // Waiting for the node to start counts against the same timeout.
-        if timeout / 4 < process.config.replica_timeout || !process.takes_part(began_ns) {
-            let until_ns = self.hurried_until_ns.entry(node).or_default();
-            *until_ns = (began_ns + timeout.as_nanos() as u64).max(*until_ns);
-        }
+        self.note_if_hurried(snapshot, node, request);
 
         // A request that has to wait uses the bucket properties of a later moment.
-        let now = process.clock.read(began_ns);
+        let now = snapshot.process(node).clock.read(began_ns);
         let status = snapshot
             .status(node)
             .filter(|status| status.serves() && !status.awaits_clocks(now));
@@ -351,6 +344,18 @@ impl ExpiryOracle {
         match ttl {
             Some(ttl) => lifetime.allow(ttl),
             None => lifetime.follows_bucket = true,
+        }
+    }
+
+    fn note_if_hurried(&mut self, snapshot: &ClusterSnapshot<'_>, node: NodeId, request: &ClientRequest) {
+        let began_ns = snapshot.at_ns;
+        let process = snapshot.process(node);
+        let timeout = request.timeout.unwrap_or(process.config.request_timeout);
+
+        // Waiting for the node to start counts against the same timeout.
+        if timeout / 4 < process.config.replica_timeout || !process.takes_part(began_ns) {
+            let until_ns = self.hurried_until_ns.entry(node).or_default();
+            *until_ns = (began_ns + timeout.as_nanos() as u64).max(*until_ns);
         }
     }
 

@@ -124,34 +124,41 @@ impl SiblingOracle {
             return;
         }
 
-        let is_new = |version: &&Version| !before.versions().iter().any(|held| held.dot == version.dot);
-        for new in after.versions().iter().filter(is_new) {
-            for other in after.versions().iter().filter(|other| other.dot != new.dot) {
-                for (old, newer) in [(new, other), (other, new)] {
-                    let Some((old_id, newer_id)) = Self::find_false_pair(snapshot.truth, old, newer) else {
-                        continue;
-                    };
-                    if is_applied_twice(old) || self.may_return(old_id) {
-                        findings.skip(Skip::MayReturn);
-                        continue;
-                    }
-
-                    let facts = found(ViolationKind::KeptBeside, node.id(), snapshot.at_ns)
-                        .key(key)
-                        .write(old_id)
-                        .successor(newer_id);
-                    findings.add(Promise::SiblingBound, facts, || {
-                        let at = seconds(snapshot.at_ns);
-                        let old = old.dot;
-                        let newer = newer.dot;
-                        format!(
-                            "{node} holds {old_id} ({old}) of {key} beside {newer_id} ({newer}) \
-                             since {at}, although the client that wrote {newer_id} had read {old_id}"
-                        )
-                    });
-                }
+        for (old, newer) in Self::new_pairs(before, after) {
+            let Some((old_id, newer_id)) = Self::find_false_pair(snapshot.truth, old, newer) else {
+                continue;
+            };
+            if is_applied_twice(old) || self.may_return(old_id) {
+                findings.skip(Skip::MayReturn);
+                continue;
             }
+
+            let facts = found(ViolationKind::KeptBeside, node.id(), snapshot.at_ns)
+                .key(key)
+                .write(old_id)
+                .successor(newer_id);
+            findings.add(Promise::SiblingBound, facts, || {
+                let at = seconds(snapshot.at_ns);
+                let old = old.dot;
+                let newer = newer.dot;
+                format!(
+                    "{node} holds {old_id} ({old}) of {key} beside {newer_id} ({newer}) \
+                     since {at}, although the client that wrote {newer_id} had read {old_id}"
+                )
+            });
         }
+    }
+
+    /// Pairs each version that an update added with each of its siblings, in both orders.
+    fn new_pairs<'a>(
+        before: &Siblings,
+        after: &'a Siblings,
+    ) -> impl Iterator<Item = (&'a Version, &'a Version)> {
+        let is_new = move |version: &&Version| !before.versions().iter().any(|held| held.dot == version.dot);
+        after.versions().iter().filter(is_new).flat_map(move |new| {
+            let others = after.versions().iter().filter(move |other| other.dot != new.dot);
+            others.flat_map(move |other| [(new, other), (other, new)])
+        })
     }
 
     /// Returns the writes of `old` and `newer`, if the client that wrote `newer` had seen `old`.
