@@ -306,18 +306,10 @@ impl Checkpoints {
             ..run.oracle.data_types.obsolete(truth, &settled_changes)
         };
 
-        let changed = truth
-            .changes()
-            .iter()
-            .filter(|(change, _)| obsolete.changes.contains(&change.request));
-        let mut keys: BTreeSet<usize> = obsolete.floors.keys().copied().collect();
-        keys.extend(changed.map(|(change, _)| change.key));
-        let states = keys
-            .into_iter()
-            .map(|key| (key, run.state_on_disks(key)))
-            .collect();
-
+        let states = states_of_affected_keys(run, &obsolete);
         self.check_obsolete_writes(run, &obsolete, &states, &undone);
+
+        // Later checks will find again what remains, so count only what disappears with the old writes.
         let with_old_writes = run.check_keys(&states);
         let is_old = |request| has_begun(&requests_begun, request);
         run.clients.forget(&obsolete, is_old);
@@ -351,16 +343,7 @@ impl Checkpoints {
                 .is_some_and(|key| states.contains_key(&key))
         });
 
-        let copy = |state| {
-            vec![Copy {
-                node: "all nodes".into(),
-                versions: truth.of_siblings(state).collect(),
-            }]
-        };
-        let copies: Copies = states
-            .iter()
-            .map(|(key, state)| (run.clients.keys()[*key].to_string(), copy(state)))
-            .collect();
+        let copies = as_single_copies(run.clients, states);
         let mut lost = run.check_history(&history, &copies).lost;
         lost.retain(|lost| truth.is_obsolete(lost.write.id, obsolete));
 
@@ -377,6 +360,33 @@ impl Checkpoints {
         self.lost.examples.extend(lost.into_iter().map(|lost| lost.why));
         self.lost.examples.truncate(Violations::EXAMPLES_MAX);
     }
+}
+
+fn states_of_affected_keys(run: &Evidence<'_>, obsolete: &Obsolete) -> BTreeMap<usize, Siblings> {
+    let changed = run
+        .clients
+        .truth()
+        .changes()
+        .iter()
+        .filter(|(change, _)| obsolete.changes.contains(&change.request));
+    let mut keys: BTreeSet<usize> = obsolete.floors.keys().copied().collect();
+    keys.extend(changed.map(|(change, _)| change.key));
+    keys.into_iter()
+        .map(|key| (key, run.state_on_disks(key)))
+        .collect()
+}
+
+/// Presents each key's merged state to the checker as its only copy.
+fn as_single_copies(clients: &Clients, states: &BTreeMap<usize, Siblings>) -> Copies {
+    let mut copies = Copies::new();
+    for (key, state) in states {
+        let copy = Copy {
+            node: "all nodes".into(),
+            versions: clients.truth().of_siblings(state).collect(),
+        };
+        copies.insert(clients.keys()[*key].to_string(), vec![copy]);
+    }
+    copies
 }
 
 /// Returns when the scheduled deliveries and storage requests, and the current pauses and stalls, are over.

@@ -91,11 +91,23 @@ impl Simulator<'_> {
         if let Some(after) = ask.crash_after {
             self.queue.schedule(after.ns(), Event::ClientCrash { call });
         }
+        self.carry_request(client, node, request, arrives_ns, expires_ns);
+        call
+    }
 
+    fn carry_request(
+        &mut self,
+        client: usize,
+        node: NodeIndex,
+        request: ClientRequest,
+        arrives_ns: u64,
+        expires_ns: u64,
+    ) {
+        let call = request.call;
         let [is_request_lost, _] = self.network.cuts_off(client, node);
         if is_request_lost {
             self.lose_client_message(call, expires_ns);
-            return call;
+            return;
         }
         self.queue.schedule_at(
             arrives_ns,
@@ -109,7 +121,6 @@ impl Simulator<'_> {
         if self.nodes[node].downtime.paused_until_ns > self.queue.now() {
             self.queue.schedule_at(expires_ns, Event::ClientTimeout { call });
         }
-        call
     }
 
     /// Passes a request to the node at which it has just arrived.

@@ -3,6 +3,7 @@
 use std::mem;
 use std::num::NonZeroU32;
 
+use cartwheel_core::Boot;
 use cartwheel_core::id::{NodeId, StoreId};
 use cartwheel_core::internal::{
     ClientError, Event as CoreEvent, Input, Message, Node, Outbox, Output, StorageCompletion, StorageOp,
@@ -60,6 +61,14 @@ impl Simulator<'_> {
         self.meter.on_start(node);
         self.record(|recorder, snapshot| recorder.record_start(snapshot, node, boot.number));
 
+        self.start_core(node, &boot);
+        self.report_store_at_start(node);
+        self.nodes.schedule_timer(&mut self.queue, node);
+        self.faults
+            .on_trigger(&mut self.queue, &mut self.meter, node, Trigger::Started);
+    }
+
+    fn start_core(&mut self, node: NodeIndex, boot: &Boot) {
         let process = &mut self.nodes[node];
         let now = process.clock.read(self.queue.now());
         let mut outbox = Outbox::new();
@@ -67,7 +76,7 @@ impl Simulator<'_> {
         self.audience.emit_step(NodeStep {
             node: node.index(),
             now,
-            cause: StepCause::Start(&process.config, &boot),
+            cause: StepCause::Start(&process.config, boot),
             outputs: outbox.outputs(),
             next: core.next_timeout(),
         });
@@ -78,10 +87,6 @@ impl Simulator<'_> {
         }
         self.nodes.update_ring(self.queue.now(), node);
         self.execute_outputs(node, &mut outbox);
-        self.report_store_at_start(node);
-        self.nodes.schedule_timer(&mut self.queue, node);
-        self.faults
-            .on_trigger(&mut self.queue, &mut self.meter, node, Trigger::Started);
     }
 
     /// Repairs a store that has lost data, which gives it a new ID.
@@ -139,14 +144,7 @@ impl Simulator<'_> {
     ) {
         // Without links, nothing has encoded and decoded the delta yet.
         if DeltaWriter::uses_delta(&message) && self.nodes.links.is_none() {
-            let starts = [from, to].map(|node| self.nodes[node].starts);
-            let decoded = self.nodes[to].connections.carry(from, starts, &message);
-            let origin = Origin {
-                node: from.id(),
-                at_ns: self.queue.now(),
-            };
-            message = codecs::check(origin, "a delta", &message, decoded, &mut self.oracle.findings)
-                .unwrap_or(message);
+            message = self.round_trip_delta(from, to, message);
         }
 
         self.faults
@@ -173,6 +171,17 @@ impl Simulator<'_> {
         if traffic == Traffic::Gossip {
             self.meter.measure_spread(self.queue.now(), &self.nodes);
         }
+    }
+
+    /// Returns what `to` decodes from `message`. If the codec fails, that is a finding.
+    fn round_trip_delta(&mut self, from: NodeIndex, to: NodeIndex, message: Message) -> Message {
+        let starts = [from, to].map(|node| self.nodes[node].starts);
+        let decoded = self.nodes[to].connections.carry(from, starts, &message);
+        let origin = Origin {
+            node: from.id(),
+            at_ns: self.queue.now(),
+        };
+        codecs::check(origin, "a delta", &message, decoded, &mut self.oracle.findings).unwrap_or(message)
     }
 
     /// Passes an input to a node, and executes the resulting outputs. A node that is down receives nothing.
@@ -325,9 +334,18 @@ impl Simulator<'_> {
             .traffic_of(self.queue.now(), &self.nodes, from, to, message);
         if self.nodes.links.is_some() {
             self.send_on_link((from, to), traffic, take_message(message));
-            return;
+        } else {
+            self.send_without_link((from, to), traffic, message);
         }
+    }
 
+    #[inline(always)]
+    fn send_without_link(
+        &mut self,
+        (from, to): (NodeIndex, NodeIndex),
+        traffic: Traffic,
+        message: &mut Message,
+    ) {
         // A lost message has no arrival, and a duplicated one has two.
         let mut arrivals = self.network.send(self.queue.now(), (from, to), message);
         let first = arrivals.next();
@@ -337,30 +355,18 @@ impl Simulator<'_> {
             recorder.record_send(snapshot, from, to, traffic, message, arrivals);
         });
 
+        let delivery = |message| Event::Deliver {
+            from,
+            to,
+            traffic,
+            delta_bytes: None,
+            message,
+        };
         if let Some(second) = second {
-            self.queue.schedule(
-                second,
-                Event::Deliver {
-                    from,
-                    to,
-                    traffic,
-                    delta_bytes: None,
-                    message: message.clone(),
-                },
-            );
+            self.queue.schedule(second, delivery(message.clone()));
         }
         if let Some(first) = first {
-            let message = take_message(message);
-            self.queue.schedule(
-                first,
-                Event::Deliver {
-                    from,
-                    to,
-                    traffic,
-                    delta_bytes: None,
-                    message,
-                },
-            );
+            self.queue.schedule(first, delivery(take_message(message)));
         }
     }
 

@@ -88,6 +88,24 @@ enum Step {
     },
 }
 
+/// What an owner does next.
+#[derive(Clone, Copy)]
+enum Choice {
+    ListBucket,
+    DeleteListedKey,
+    Import,
+    ImportOnceReaped {
+        until_ns: u64,
+    },
+    ImportFromOtherCluster,
+    Export,
+    Delete,
+    Remove,
+    Write,
+    /// A write without a preceding get, and so with an empty context.
+    BlindWrite,
+}
+
 #[derive(Debug)]
 enum Task {
     Write,
@@ -190,6 +208,34 @@ impl Ledger {
 impl Owner {
     fn awaits(&self, call: CallId) -> bool {
         self.sent.as_ref().is_some_and(|sent| sent.request.call == call)
+    }
+
+    fn choose(&mut self) -> Choice {
+        // Every choice consumes one number of the stream, even if it is forced.
+        let roll = self.stream.below(40);
+        if let Step::AwaitingReaping { until_ns } = self.step {
+            return Choice::ImportOnceReaped { until_ns };
+        }
+        if self.is_shared {
+            return Choice::Write;
+        }
+        if self.is_listed {
+            return Choice::DeleteListedKey;
+        }
+        if roll == 0 && self.kind.is_none() {
+            return Choice::ListBucket;
+        }
+
+        // An export stands in for an import that is not possible now, and a write for a removal.
+        match roll {
+            0..8 if self.export.is_some() => Choice::Import,
+            8..11 if self.entries < ENTRIES_MAX => Choice::ImportFromOtherCluster,
+            0..16 => Choice::Export,
+            16..23 => Choice::Delete,
+            23..27 if matches!(self.kind, Some(Kind::Set | Kind::Map)) => Choice::Remove,
+            23..31 => Choice::Write,
+            _ => Choice::BlindWrite,
+        }
     }
 
     /// Draws the options of a write. One in five is conditional on the key being unchanged since `read`.
@@ -327,15 +373,15 @@ impl Simulator<'_> {
         let process = &self.nodes[node];
         let Some(status) = process.status() else { return };
 
+        let choice = owner.choose();
         let import = || {
             let target = status.import_target(&owner.key, process.clock.read(self.queue.now()));
             let homes = target.homes_to_read();
             Task::Import(target, homes)
         };
 
-        // The ranges overlap, so that a later arm takes the share of a task that is not possible now.
-        let task = match owner.stream.below(40) {
-            _ if let Step::AwaitingReaping { until_ns } = owner.step => {
+        let task = match choice {
+            Choice::ImportOnceReaped { until_ns } => {
                 let mut states = self.nodes.home_states(&status.cluster().ring, &owner.key);
                 let is_reaped = states.any(|(_, held)| held.is_empty());
                 if !is_reaped && self.queue.now() < until_ns {
@@ -343,20 +389,19 @@ impl Simulator<'_> {
                 }
                 import()
             }
-            _ if owner.is_shared => Task::Write,
-            _ if owner.is_listed => {
+            Choice::DeleteListedKey => {
                 owner.is_listed = false;
                 Task::BucketDelete
             }
-            0 if owner.kind.is_none() => {
+            Choice::ListBucket => {
                 let call = self.calls.next_id();
                 self.ledger.listing = Some(call);
                 let bucket = index as u64 % u64::from(self.scenario.workload.buckets);
                 self.begin_listing(call, node, bucket);
                 return;
             }
-            0..8 if owner.export.is_some() => import(),
-            8..11 if owner.entries < ENTRIES_MAX => {
+            Choice::Import => import(),
+            Choice::ImportFromOtherCluster => {
                 let import = import();
                 let now = process.clock.read(self.queue.now()).wall;
                 owner.export = Some(entries::foreign_export(owner.kind, owner.entries, now));
@@ -364,12 +409,11 @@ impl Simulator<'_> {
                 owner.entries += 1;
                 import
             }
-            0..16 => Task::Export,
-            16..23 => Task::Delete,
-            23..27 if matches!(owner.kind, Some(Kind::Set | Kind::Map)) => Task::Remove,
-            23..31 => Task::Write,
-            // A blind write, with an empty context.
-            _ => {
+            Choice::Export => Task::Export,
+            Choice::Delete => Task::Delete,
+            Choice::Remove => Task::Remove,
+            Choice::Write => Task::Write,
+            Choice::BlindWrite => {
                 let unread = Answer::new(&Siblings::default(), Policy::KeepSiblings, None, Vec::new());
                 self.finish_ledger_task(index, node, Task::Write, &unread);
                 return;

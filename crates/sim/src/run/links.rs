@@ -23,6 +23,7 @@ use crate::run::Simulator;
 use crate::scenario::counter::Counter;
 use crate::util::node_index::NodeIndex;
 use crate::world::event_queue::Event;
+use crate::world::network::Segment;
 use crate::world::network::links::{Connection, Ends, Link, LinkOracle, Tracked};
 
 /// A socket blocks writes while this many bytes are unread by the peer.
@@ -372,16 +373,8 @@ impl Simulator<'_> {
             return;
         }
 
-        // The socket is writable again once at most `unsent_max` of these bytes are still unsent.
         let segment = self.network.send_segment(now_ns, link.ends, bytes.len() as u64);
-        let unsent_max = self
-            .nodes
-            .links
-            .as_ref()
-            .map_or(0, |links| links.limits.small_bytes_max);
-        let buffered_ns = segment.transmission_ns.saturating_mul(unsent_max) / bytes.len() as u64;
-        connection.writable_ns =
-            now_ns + (segment.queued_ns + segment.transmission_ns).saturating_sub(buffered_ns);
+        connection.writable_ns = now_ns + self.time_until_writable_ns(segment, bytes.len() as u64);
 
         link.oracle.on_latency(segment.latency_ns);
         for turn in sent.iter().filter_map(|tracked| tracked.turn) {
@@ -397,6 +390,17 @@ impl Simulator<'_> {
         if segment.is_reset {
             self.close(link);
         }
+    }
+
+    /// A socket is writable again once at most `small_bytes_max` of the segment's `bytes` are still unsent.
+    fn time_until_writable_ns(&self, segment: Segment, bytes: u64) -> u64 {
+        let unsent_max = self
+            .nodes
+            .links
+            .as_ref()
+            .map_or(0, |links| links.limits.small_bytes_max);
+        let buffered_ns = segment.transmission_ns.saturating_mul(unsent_max) / bytes;
+        (segment.queued_ns + segment.transmission_ns).saturating_sub(buffered_ns)
     }
 
     /// Reads the bytes that have reached the receiver, delivers their messages, and acknowledges them.
@@ -434,16 +438,18 @@ impl Simulator<'_> {
             .forward
             .take_arrived(now_ns, connection.receiver.buffer());
         match self.deliver_messages(link.ends, connection) {
-            Ok(()) => {}
-            Err(ReceiveError::Link(LinkError::NoBase(_))) => {
-                self.close(link);
-                return;
-            }
-            Err(error) => {
-                self.close_undecodable(link, from, &error);
-                return;
-            }
+            Ok(()) => self.acknowledge_received(link),
+            Err(ReceiveError::Link(LinkError::NoBase(_))) => self.close(link),
+            Err(error) => self.close_undecodable(link, from, &error),
         }
+    }
+
+    fn acknowledge_received(&mut self, link: &mut Link) {
+        let (from, to) = link.ends;
+        let now_ns = self.queue.now();
+        let Some(connection) = &mut link.connection else {
+            return;
+        };
 
         if let Some(report) = connection.receiver.report(Instant(now_ns)) {
             self.deliver_report(link.ends, report);

@@ -15,7 +15,7 @@ use crate::scenario::Span;
 use crate::scenario::counter::Counter;
 use crate::streams::Draws;
 use crate::util::node_index::NodeIndex;
-use crate::world::disk::device::{Job, latency_of, work};
+use crate::world::disk::device::{Job, Work, latency_of};
 use crate::world::disk::errors::ErrorRate;
 use crate::world::event_queue::event_seeds::{DiskWork, Subject};
 use crate::world::event_queue::{Event, EventQueue};
@@ -35,16 +35,21 @@ impl Simulator<'_> {
             self.nodes[node].disk_requests += 1;
         }
 
-        let is_update = matches!(request.op, StorageOp::Apply { .. });
-        if is_update {
+        if let StorageOp::Apply { .. } = request.op {
             self.nodes[node].queued_updates.push_back(request.ticket);
         }
         if self.scenario.disk.device.is_some() {
             self.nodes[node].device.enqueue(request);
             self.start_next_job(node);
-            return;
+        } else {
+            self.schedule_storage(node, request);
         }
+    }
 
+    /// Schedules a request on a disk that is not a single device. There, only updates wait for each other.
+    #[inline(always)]
+    fn schedule_storage(&mut self, node: NodeIndex, request: StorageRequest) {
+        let is_update = matches!(request.op, StorageOp::Apply { .. });
         let mut draws = storage_draws(&mut self.queue, node, &request.op);
         let took = latency_of(&self.scenario.disk, &request.op).sample(&mut draws);
         let mut begins_ns = self.queue.now();
@@ -100,34 +105,19 @@ impl Simulator<'_> {
             }
         }
 
-        let early = process
+        let early_read = process
             .early_reads
             .extract_if(.., |(read, _)| *read == ticket)
             .next();
         let rate = process.disk_errors.rate_of(&op);
         let (_, subject) = classify(&op);
         let fails = self.fails(node, rate, subject);
-        let completion = match op {
-            StorageOp::Read { .. } if !fails && let Some((_, completion)) = early => completion,
-            StorageOp::Apply { key, update } if !fails => StorageCompletion::Applied {
-                ticket,
-                result: self.apply(node, ticket, &key, &update),
-            },
-            StorageOp::Scan { scan } if !fails && let Some(host) = &self.host => StorageCompletion::Found {
-                ticket,
-                result: Ok(self.nodes[node].disk.scan(&scan, host.indexer)),
-            },
-            // An application's values may keep expiring for days, so their homes would never agree. Reads
-            // still hide them.
-            StorageOp::ScanExpired { limit, .. } if self.host.is_some() && !self.queue.is_fault_phase() => {
-                let op = StorageOp::ScanExpired {
-                    now: WallTime(0),
-                    stamped_by: WallTime(0),
-                    limit,
-                };
-                self.nodes[node].disk.execute(ticket, op, fails)
-            }
-            op => self.nodes[node].disk.execute(ticket, op, fails),
+        let completion = if fails {
+            self.nodes[node].disk.execute(ticket, op, fails)
+        } else if let (StorageOp::Read { .. }, Some((_, completion))) = (&op, early_read) {
+            completion
+        } else {
+            self.execute_on_disk(node, ticket, op)
         };
         if let Some(error) = error_of(&completion)
             && (fails || error == StorageError::Corrupt)
@@ -140,6 +130,32 @@ impl Simulator<'_> {
         self.finish_job(node);
         self.report_own_load(node);
         self.handle(node, Input::Storage(completion));
+    }
+
+    /// Executes a request into which no error is injected.
+    #[inline(always)]
+    fn execute_on_disk(&mut self, node: NodeIndex, ticket: Ticket, op: StorageOp) -> StorageCompletion {
+        match op {
+            StorageOp::Apply { key, update } => StorageCompletion::Applied {
+                ticket,
+                result: self.apply(node, ticket, &key, &update),
+            },
+            StorageOp::Scan { scan } if let Some(host) = &self.host => StorageCompletion::Found {
+                ticket,
+                result: Ok(self.nodes[node].disk.scan(&scan, host.indexer)),
+            },
+            // An application's values may keep expiring for days, so their homes would never agree. Reads
+            // still hide them.
+            StorageOp::ScanExpired { limit, .. } if self.host.is_some() && !self.queue.is_fault_phase() => {
+                let op = StorageOp::ScanExpired {
+                    now: WallTime(0),
+                    stamped_by: WallTime(0),
+                    limit,
+                };
+                self.nodes[node].disk.execute(ticket, op, false)
+            }
+            op => self.nodes[node].disk.execute(ticket, op, false),
+        }
     }
 
     /// Fails an update immediately, unless it is the one that the disk is stuck on. The real store cannot
@@ -301,11 +317,10 @@ impl Simulator<'_> {
                         continue;
                     }
 
-                    let (accesses, records, bytes) = work(&self.nodes[node].disk, &request.op);
+                    let work = Work::of(&self.nodes[node].disk, &request.op);
                     let mut draws = storage_draws(&mut self.queue, node, &request.op);
                     let latency = latency_of(disk_spec, &request.op);
-                    let waits: u64 = (0..accesses).map(|_| latency.sample(&mut draws)).sum();
-                    let took = waits + records as u64 * spec.scanned.ns() + bytes * spec.kib.ns() / 1_024;
+                    let took = work.draw_duration_ns(spec, latency, &mut draws);
                     let request = *request;
                     (took, Event::Storage { node, start, request })
                 }
@@ -317,21 +332,27 @@ impl Simulator<'_> {
                     (disk_spec.sync.sample(&mut draws), Event::Synced { node, start })
                 }
             };
-
-            let took = self.disk_speeds.took_ns(node.number(), self.queue.now(), took);
-            let op = if let Event::Storage { request, .. } = &event {
-                Some(&request.op)
-            } else {
-                None
-            };
-            self.oracle.facts.on_disk_work(self.queue.now(), node, op, took);
-            if let Some(StorageOp::Read { .. }) = op {
-                self.nodes[node].read_took_ns = took;
-            }
-
-            self.nodes[node].device.is_busy = true;
-            self.queue.schedule(took, event);
+            self.occupy_device(node, took, event);
         }
+    }
+
+    /// Keeps the device busy until `event`, for a job that takes `usual_ns` at the normal disk speed.
+    fn occupy_device(&mut self, node: NodeIndex, usual_ns: u64, event: Event) {
+        let took = self
+            .disk_speeds
+            .took_ns(node.number(), self.queue.now(), usual_ns);
+        let op = if let Event::Storage { request, .. } = &event {
+            Some(&request.op)
+        } else {
+            None
+        };
+        self.oracle.facts.on_disk_work(self.queue.now(), node, op, took);
+        if let Some(StorageOp::Read { .. }) = op {
+            self.nodes[node].read_took_ns = took;
+        }
+
+        self.nodes[node].device.is_busy = true;
+        self.queue.schedule(took, event);
     }
 }
 

@@ -392,16 +392,7 @@ impl TraceMerger {
         let names = self.lane_names();
         let mut messages: Vec<MessageTrace> = self.sent.into_iter().map(|sent| sent.trace).collect();
         messages.sort_by_key(|message| message.sent_ns);
-        let mut steps = self.steps;
-        for (index, message) in messages.iter().enumerate() {
-            steps.push(message.step(index, message.sent_ns, message.from, StepKind::Send));
-            if let MessageOutcome::Heard(at) = message.outcome {
-                steps.push(message.step(index, at, message.to, StepKind::Receive));
-            }
-        }
-
-        // A node receives a message before it acts on it, even if both have the same time.
-        steps.sort_by_key(|step| (step.at_ns, step.what != StepKind::Receive));
+        let mut steps = interleave_messages(self.steps, &messages);
         let left_out = steps.len().saturating_sub(self.filter.steps_max);
         steps.drain(..left_out);
         let begin_ns = steps.first().map_or(0, |step| step.at_ns);
@@ -522,6 +513,20 @@ fn keep_since(recording: &mut Recording, begin_ns: u64) {
         .downs
         .retain(|down| down.until_ns.is_none_or(|at| at >= begin_ns));
     recording.samples.retain(|sample| sample.at_ns >= begin_ns);
+}
+
+/// Adds a step for each send and each arrival, and orders all steps by time.
+fn interleave_messages(mut steps: Vec<Step>, messages: &[MessageTrace]) -> Vec<Step> {
+    for (index, message) in messages.iter().enumerate() {
+        steps.push(message.step(index, message.sent_ns, message.from, StepKind::Send));
+        if let MessageOutcome::Heard(at) = message.outcome {
+            steps.push(message.step(index, at, message.to, StepKind::Receive));
+        }
+    }
+
+    // A node receives a message before it acts on it, even if both have the same time.
+    steps.sort_by_key(|step| (step.at_ns, step.what != StepKind::Receive));
+    steps
 }
 
 /// Replaces the node IDs in all descriptions with the nodes' names.

@@ -390,29 +390,40 @@ impl Disk {
         for update in recent.range(first_missing..).rev() {
             self.undo(update);
         }
-        for (index, update) in recent.into_iter().enumerate() {
-            if is_in_journal(&update) {
-                if index > first_missing {
-                    self.replace_record(&update.key, update.after.as_ref());
-                    self.damaged.remove(&update.key);
-                    self.removals.uncovered.remove(&update.key);
-                    loss.synced.remove(&update.key);
-                }
-                self.log.keep(update);
+        for update in recent.range(first_missing..) {
+            if is_in_journal(update) {
+                self.redo(update);
+                loss.synced.remove(&update.key);
             } else {
+                self.note_lost_removal(update, secured);
                 loss.updates += 1;
-                if self.has_lost_data
-                    && update.number <= secured
-                    && is_removal(update.before.as_ref(), update.after.as_ref())
-                {
-                    self.removals.uncovered.insert(update.key.clone());
-                }
                 if update.number <= synced {
-                    loss.synced.insert(update.key);
+                    loss.synced.insert(update.key.clone());
                 }
             }
         }
+
+        for update in recent.into_iter().filter(is_in_journal) {
+            self.log.keep(update);
+        }
         loss
+    }
+
+    fn redo(&mut self, update: &LoggedUpdate) {
+        self.replace_record(&update.key, update.after.as_ref());
+        self.damaged.remove(&update.key);
+        self.removals.uncovered.remove(&update.key);
+    }
+
+    /// Marks the key as uncovered if the lost `update` is in the log of removals, which is synced up to
+    /// update number `secured`.
+    fn note_lost_removal(&mut self, update: &LoggedUpdate, secured: u64) {
+        if self.has_lost_data
+            && update.number <= secured
+            && is_removal(update.before.as_ref(), update.after.as_ref())
+        {
+            self.removals.uncovered.insert(update.key.clone());
+        }
     }
 
     /// Copies the disk without its unsynced updates.

@@ -105,6 +105,18 @@ struct Envelope {
     is_of_request: bool,
 }
 
+/// The random part of a message's fate. It is drawn in the same way with and without faults, so that it
+/// depends only on the message.
+struct Transit {
+    latency_ns: u64,
+    usual_latency_ns: u64,
+    is_lost: bool,
+    duplicate_latency_ns: Option<u64>,
+    reordering_ns: u64,
+    /// The input of [`LinkFault::lateness`].
+    lateness_draw: f64,
+}
+
 /// The delays of the zero, one or two copies of a message that arrive.
 type Delays = std::iter::Flatten<std::array::IntoIter<Option<u64>, 2>>;
 
@@ -214,34 +226,16 @@ impl Network {
         bytes: impl FnOnce() -> u64,
     ) -> Delays {
         self.sent += 1;
-
-        // Sample the same numbers with and without faults, so that they depend only on the message.
-        let mut draws = seed.draws();
-        let latency = self.wars.get(leg as usize).unwrap_or(&self.spec.latency);
-        let distance = self.sites.between_nodes(from.position(), to.position());
-        let first = latency.sample_with(distance, &mut draws);
-        let usual_ns = latency.usual_ns() + distance.map_or(0, Latency::usual_ns);
-        let is_lost = draws.happens(self.spec.loss.chance());
-        let is_doubled = draws.happens(self.spec.duplication.chance());
-        let second = if is_doubled {
-            latency.sample_with(distance, &mut draws)
-        } else {
-            0
-        };
-        let is_late = draws.happens(self.spec.reordering.chance());
-        let late_by = if is_late {
-            self.spec.reordering_delay.sample(&mut draws)
-        } else {
-            0
-        };
-        let draw = draws.unit();
+        let transit = self.draw_transit(from, to, seed, leg);
 
         let faults = self.faults_of((from, to));
         let is_dropped = faults.iter().any(|fault| fault.drops(leg));
         let slowness = slowness(faults);
-        let late_ns: u64 = faults.iter().map(|fault| fault.lateness(draw)).sum();
-        let late_by = late_by + late_ns;
-        if is_dropped || (is_lost && !self.is_healed) {
+        let late_ns: u64 = faults
+            .iter()
+            .map(|fault| fault.lateness(transit.lateness_draw))
+            .sum();
+        if is_dropped || (transit.is_lost && !self.is_healed) {
             self.lost += 1;
             // A fault is already recorded as an outage for as long as it lasts.
             if !is_dropped && is_of_request {
@@ -250,39 +244,86 @@ impl Network {
             return [None, None].into_iter().flatten();
         }
 
-        let is_doubled = is_doubled && !self.is_healed;
-        let late_by = if self.is_healed { 0 } else { late_by };
-        self.duplicated += u64::from(is_doubled);
+        let (duplicate_ns, late_by) = if self.is_healed {
+            (None, 0)
+        } else {
+            (transit.duplicate_latency_ns, transit.reordering_ns + late_ns)
+        };
+        self.duplicated += u64::from(duplicate_ns.is_some());
         self.delayed += u64::from(late_by > 0);
 
         let queued_ns = match self.bandwidth_kib((from, to)) {
             Some(kib) => self.transmit(now_ns, (from, to), bytes(), kib),
             None => 0,
         };
-        let mut first = first
+        self.last_holdup = Holdup { late_ns, queued_ns };
+        let unordered_ns = transit
+            .latency_ns
             .saturating_mul(slowness)
             .saturating_add(late_by)
             .saturating_add(queued_ns);
-        let mut second = second.saturating_mul(slowness);
-        self.last_holdup = Holdup { late_ns, queued_ns };
 
-        // On an ordered link, no copy may arrive before the previous message.
-        let link = self.link_index(from, to);
-        if let Some(last_ns) = self.last_arrival_ns.get_mut(link) {
-            let previous = last_ns.saturating_sub(now_ns);
-            self.last_holdup.late_ns += previous.saturating_sub(first);
-            first = first.max(previous);
-            second = first;
-            *last_ns = now_ns.saturating_add(first);
-            if first > usual_ns + self.outages.late_ns {
-                self.delayed_until_ns.insert((from, to), *last_ns);
-            }
-        }
+        // On an ordered link, a duplicate arrives together with its original.
+        let ordered_ns = self.keep_order(now_ns, (from, to), unordered_ns, transit.usual_latency_ns);
+        let first = ordered_ns.unwrap_or(unordered_ns);
+        let second = duplicate_ns.map(|ns| ordered_ns.unwrap_or(ns.saturating_mul(slowness)));
 
         if is_of_request {
-            self.outages.on_message(now_ns, (from, to), first, usual_ns);
+            self.outages
+                .on_message(now_ns, (from, to), first, transit.usual_latency_ns);
         }
-        [Some(first), is_doubled.then_some(second)].into_iter().flatten()
+        [Some(first), second].into_iter().flatten()
+    }
+
+    #[inline(always)]
+    fn draw_transit(&self, from: NodeIndex, to: NodeIndex, seed: EventSeed, leg: Leg) -> Transit {
+        let mut draws = seed.draws();
+        let latency = self.wars.get(leg as usize).unwrap_or(&self.spec.latency);
+        let distance = self.sites.between_nodes(from.position(), to.position());
+
+        let latency_ns = latency.sample_with(distance, &mut draws);
+        let is_lost = draws.happens(self.spec.loss.chance());
+        let duplicate_latency_ns = if draws.happens(self.spec.duplication.chance()) {
+            Some(latency.sample_with(distance, &mut draws))
+        } else {
+            None
+        };
+        let reordering_ns = if draws.happens(self.spec.reordering.chance()) {
+            self.spec.reordering_delay.sample(&mut draws)
+        } else {
+            0
+        };
+
+        Transit {
+            latency_ns,
+            usual_latency_ns: latency.usual_ns() + distance.map_or(0, Latency::usual_ns),
+            is_lost,
+            duplicate_latency_ns,
+            reordering_ns,
+            lateness_draw: draws.unit(),
+        }
+    }
+
+    /// Holds a message back until the previous one on its link has arrived. Returns its whole delay, or
+    /// `None` if links may reorder messages.
+    #[inline(always)]
+    fn keep_order(
+        &mut self,
+        now_ns: u64,
+        (from, to): (NodeIndex, NodeIndex),
+        delay_ns: u64,
+        usual_ns: u64,
+    ) -> Option<u64> {
+        let link = self.link_index(from, to);
+        let last_ns = self.last_arrival_ns.get_mut(link)?;
+        let ordered_ns = delay_ns.max(last_ns.saturating_sub(now_ns));
+
+        self.last_holdup.late_ns += ordered_ns - delay_ns;
+        *last_ns = now_ns.saturating_add(ordered_ns);
+        if ordered_ns > usual_ns + self.outages.late_ns {
+            self.delayed_until_ns.insert((from, to), *last_ns);
+        }
+        Some(ordered_ns)
     }
 
     /// Returns the position of a link in the vectors that have an entry for each.

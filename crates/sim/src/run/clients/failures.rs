@@ -241,12 +241,6 @@ impl Simulator<'_> {
     /// *fillers*, whose "not found" could have counted towards the quorum.
     fn failed_get(&self, call: &Call, options: &ReadOptions, failure: Failure) -> FailedGet {
         let Call { key, sent_ns, .. } = call;
-        let list = call
-            .ring
-            .as_ref()
-            .zip(call.needs)
-            .map(|(ring, needs)| ring.preference_list(key.token(), needs.n));
-        let has_ring_changed = self.nodes.latest_ring().epoch() > RingEpoch::FIRST;
         // Once it has received a digest, the node knows that "not found" would be wrong.
         let needs_copy = self
             .oracle
@@ -256,18 +250,9 @@ impl Simulator<'_> {
 
         let mut witnesses = Vec::new();
         let mut fillers = Vec::new();
-        for node in self.nodes.indexes() {
-            let is_listed = list
-                .as_ref()
-                .is_some_and(|list| list.nodes().contains(&node.id()));
-            if !is_listed || !self.may_answer(call, node) {
-                continue;
-            }
-
+        for node in self.possible_responders(call) {
             let is_home = failure.homes.iter().all(|homes| homes.contains(&node.number()));
-            let was_recovering = self.oracle.facts.was_recovering(*sent_ns, node)
-                && (has_ring_changed || self.oracle.may_lack_data(node.id()));
-            let may_lack_key = options.notfound_ok == Some(true) && !was_recovering;
+            let may_lack_key = options.notfound_ok == Some(true) && !self.was_recovering_data(call, node);
             if self.had_copy(call, node) || (!needs_copy && is_home && may_lack_key) {
                 witnesses.push(node.number());
             }
@@ -287,6 +272,25 @@ impl Simulator<'_> {
         get.witnesses = witnesses;
         get.fillers = fillers;
         get
+    }
+
+    /// Returns the nodes of the call's preference list that [may answer](Self::may_answer).
+    fn possible_responders(&self, call: &Call) -> Vec<NodeIndex> {
+        let (Some(ring), Some(needs)) = (&call.ring, call.needs) else {
+            return Vec::new();
+        };
+        let list = ring.preference_list(call.key.token(), needs.n);
+        self.nodes
+            .indexes()
+            .filter(|node| list.nodes().contains(&node.id()) && self.may_answer(call, *node))
+            .collect()
+    }
+
+    /// A recovery counts only if the node had a reason for it: a ring change, or data that it may lack.
+    fn was_recovering_data(&self, call: &Call, node: NodeIndex) -> bool {
+        let has_ring_changed = self.nodes.latest_ring().epoch() > RingEpoch::FIRST;
+        self.oracle.facts.was_recovering(call.sent_ns, node)
+            && (has_ring_changed || self.oracle.may_lack_data(node.id()))
     }
 
     /// Returns whether `node` is running, and its replies could count at the node that received `call`.

@@ -48,6 +48,31 @@ struct FinalRound {
     results: BTreeMap<u64, (NodeIndex, BTreeSet<Bytes>)>,
 }
 
+impl FinalRound {
+    fn on_reply(&mut self, node: NodeIndex, reply: &ListingReply) {
+        if self.call != Some(reply.call) {
+            return;
+        }
+        if let Ok(part) = &reply.result {
+            self.names
+                .extend(part.entries.iter().map(|entry| entry.key.clone()));
+            if !part.is_last {
+                return;
+            }
+        }
+
+        self.call = None;
+        let names = std::mem::take(&mut self.names);
+        if reply.result.is_err() {
+            // The listing stays in `remaining`, and is retried.
+            return;
+        }
+        if let Some(number) = self.remaining.pop() {
+            self.results.insert(number, (node, names));
+        }
+    }
+}
+
 impl Listings {
     pub fn begun(&self) -> u64 {
         self.begun
@@ -88,12 +113,8 @@ impl Listings {
             return;
         };
 
-        if let (Some(round), Ok(part)) = (&mut self.final_round, &reply.result)
-            && round.call == Some(reply.call)
-        {
-            round
-                .names
-                .extend(part.entries.iter().map(|entry| entry.key.clone()));
+        if let Some(round) = &mut self.final_round {
+            round.on_reply(node, reply);
         }
         if let Ok(Part { entries, .. }) = &reply.result
             && entries.len() > 1
@@ -118,17 +139,6 @@ impl Listings {
         }
 
         self.running.remove(&reply.call);
-        if let Some(round) = &mut self.final_round
-            && round.call == Some(reply.call)
-        {
-            round.call = None;
-            let names = std::mem::take(&mut round.names);
-            if reply.result.is_ok()
-                && let Some(number) = round.remaining.pop()
-            {
-                round.results.insert(number, (node, names));
-            }
-        }
     }
 
     /// Returns the number of the next listing of the final round, unless one is running.

@@ -97,14 +97,7 @@ impl Run<'_> {
         );
 
         let latency_ns = self.network.request_latency_ns(client, node, &mut seed.draws());
-        // As in the leaderless design, a lost request with a long timeout fails soon after all faults have
-        // ended.
-        let latest_ns = call_expires_ns(
-            self.scenario,
-            self.scenario.duration.ns().max(self.now_ns + latency_ns),
-            None,
-        );
-        let expires_ns = call_expires_ns(self.scenario, self.now_ns + latency_ns, ask.timeout).min(latest_ns);
+        let expires_ns = self.attempt_expires_ns(self.now_ns + latency_ns, ask.timeout);
         self.queue.push(
             expires_ns,
             Event::Response {
@@ -131,6 +124,14 @@ impl Run<'_> {
                 timeout_ns,
             },
         );
+    }
+
+    /// As in the leaderless design, a lost request with a long timeout fails soon after all faults have
+    /// ended.
+    fn attempt_expires_ns(&self, arrives_ns: u64, timeout: Option<Span>) -> u64 {
+        let faults_end_ns = self.scenario.duration.ns();
+        let latest_ns = call_expires_ns(self.scenario, faults_end_ns.max(arrives_ns), None);
+        call_expires_ns(self.scenario, arrives_ns, timeout).min(latest_ns)
     }
 
     pub(super) fn on_arrival(

@@ -10,6 +10,7 @@ use super::Run;
 use super::groups::Group;
 use super::log::Log;
 use super::messages::Message;
+use super::reads::Question;
 use super::replica::{Replica, Waiter};
 use super::router::Router;
 use super::store::{Outcome, Request};
@@ -250,21 +251,10 @@ impl Run<'_> {
             self.send((node, to), group, Message::Paxos(message));
         }
         for question in questions {
-            for home in self.groups[group].homes.clone() {
-                if home != node {
-                    self.send((node, home), group, Message::AskIfLeader(question));
-                }
-            }
+            self.ask_followers(node, group, question);
         }
-
         for (waiter, outcome) in answers {
-            let is_read = waiter.request.put.is_none();
-            let took_ns = if is_read {
-                self.disk_time_ns(node, DiskWork::Read)
-            } else {
-                0
-            };
-            self.schedule_input(took_ns, node, NodeInput::Answer(waiter, outcome));
+            self.schedule_answer(node, waiter, outcome);
         }
 
         if ballot != old_ballot {
@@ -278,6 +268,24 @@ impl Run<'_> {
         if log.needs_sync() && !self.node(node).is_syncing {
             self.begin_sync(node);
         }
+    }
+
+    fn ask_followers(&mut self, node: NodeIndex, group: usize, question: Question) {
+        for home in self.groups[group].homes.clone() {
+            if home != node {
+                self.send((node, home), group, Message::AskIfLeader(question));
+            }
+        }
+    }
+
+    fn schedule_answer(&mut self, node: NodeIndex, waiter: Waiter, outcome: Outcome) {
+        let is_read = waiter.request.put.is_none();
+        let took_ns = if is_read {
+            self.disk_time_ns(node, DiskWork::Read)
+        } else {
+            0
+        };
+        self.schedule_input(took_ns, node, NodeInput::Answer(waiter, outcome));
     }
 
     /// Tells the routers outside the group about its new leader. The members learn of it through Paxos.

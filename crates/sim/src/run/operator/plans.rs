@@ -39,6 +39,33 @@ impl PlanTask {
             .filter_map(Process::status)
             .any(|status| status.serves() && status.cluster().wanted_n() >= n)
     }
+
+    /// Ends a task that has not raised N. Returns the command that clears a staged N, which another
+    /// operator's commit would otherwise include.
+    fn give_up(&mut self, console: &mut Console<'_>, serving: &[NodeIndex]) -> Option<Command> {
+        let was_staged = self.is_staged;
+        self.end();
+        if !was_staged {
+            return None;
+        }
+
+        let node = *serving.first()?;
+        let call = console.calls.next_id();
+        let op = AdminOp::Clear;
+        Some((node, AdminRequest { call, op }))
+    }
+
+    fn end(&mut self) {
+        self.is_staged = false;
+        self.is_done = true;
+    }
+
+    fn retry_ns(&self) -> u64 {
+        match self.op {
+            AdminOp::Cancel { .. } => CANCEL_RETRY_NS,
+            _ => RETRY_NS / 2,
+        }
+    }
 }
 
 impl Operator {
@@ -75,31 +102,19 @@ impl Operator {
     /// Makes the next attempt, each at a different node. The operator gives up when all faults end.
     pub fn attempt_plan_task(&mut self, console: &mut Console<'_>, index: usize) -> Option<Command> {
         let serving = console.nodes.serving();
-        let is_late = !console.queue.is_fault_phase();
         let task = &mut self.plans[index];
-        let is_raised = task.has_raised_n(console.nodes);
-        if task.is_done || is_raised || is_late {
-            let origin = task.origin;
-            let is_staged = std::mem::take(&mut task.is_staged);
-            task.is_done = true;
-            if is_raised {
-                console.meter.count(Counter::NRaises);
-                console.fault_log.note(origin, Ok(()));
-            } else if is_staged && let Some(&node) = serving.first() {
-                // If N stayed staged, another operator's commit would include it.
-                let call = console.calls.next_id();
-                let op = AdminOp::Clear;
-                return Some((node, AdminRequest { call, op }));
-            }
+        if task.has_raised_n(console.nodes) {
+            task.end();
+            console.meter.count(Counter::NRaises);
+            console.fault_log.note(task.origin, Ok(()));
             return None;
         }
-
-        let pause = if let AdminOp::Cancel { .. } = task.op {
-            CANCEL_RETRY_NS
-        } else {
-            RETRY_NS / 2
-        };
-        console.queue.schedule(pause, Event::PlanTask { task: index });
+        if task.is_done || !console.queue.is_fault_phase() {
+            return task.give_up(console, &serving);
+        }
+        console
+            .queue
+            .schedule(task.retry_ns(), Event::PlanTask { task: index });
 
         // A commit does not move on to the next node, which may not know of the staged N yet.
         let op = if task.is_staged {
@@ -109,7 +124,10 @@ impl Operator {
             task.op.clone()
         };
         let call = console.calls.next_id();
-        let node = serving[task.attempts.checked_rem(serving.len())?];
+        if serving.is_empty() {
+            return None;
+        }
+        let node = serving[task.attempts % serving.len()];
 
         // A cancel must not dismiss the nodes without which a dead member cannot be removed.
         if let AdminOp::Cancel { dead } = &op {

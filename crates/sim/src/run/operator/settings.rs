@@ -24,6 +24,24 @@ pub(crate) struct SettingTask {
     pub state: SettingState,
 }
 
+impl SettingTask {
+    fn counter(&self) -> Counter {
+        match self.op {
+            AdminOp::SetProps { .. } | AdminOp::ResetProps { .. } => Counter::PropsSet,
+            _ => Counter::TypesSet,
+        }
+    }
+
+    /// A node that could not save an active type forgets it when it stops.
+    fn has_unsaved_type(&self, nodes: &Nodes) -> bool {
+        let (AdminOp::CreateType { name, .. } | AdminOp::ActivateType { name }) = &self.op else {
+            return false;
+        };
+        let saved = nodes[self.node].disk.cluster.as_ref();
+        !saved.is_some_and(|cluster| cluster.has_type(name))
+    }
+}
+
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum SettingState {
     /// The operator has not sent a request yet.
@@ -97,23 +115,9 @@ impl Operator {
         let task = self.settings.iter_mut().find(|task| task.state == requested);
         let Some(task) = task else { return };
 
-        let counter = match task.op {
-            AdminOp::SetProps { .. } | AdminOp::ResetProps { .. } => Counter::PropsSet,
-            _ => Counter::TypesSet,
-        };
-        // A node that could not save an active type forgets it when it stops.
-        let is_saved = match &task.op {
-            AdminOp::CreateType { name, .. } | AdminOp::ActivateType { name } => console.nodes[task.node]
-                .disk
-                .cluster
-                .as_ref()
-                .is_some_and(|saved| saved.has_type(name)),
-            _ => true,
-        };
-
         let strike = match &reply.result {
             Ok(_) => Ok(()),
-            Err(PlanError::Type(TypeError::AlreadyActive)) if is_saved => {
+            Err(PlanError::Type(TypeError::AlreadyActive)) if !task.has_unsaved_type(console.nodes) => {
                 Err("another operator had activated the type")
             }
             // No retry could succeed.
@@ -134,7 +138,7 @@ impl Operator {
             console.fault_log.note(origin, strike);
         }
         if strike.is_ok() {
-            console.meter.count(counter);
+            console.meter.count(task.counter());
             console.meter.features.note(Feature::PropsChange);
             console.meter.on_setting_changed(console.queue.now());
         }

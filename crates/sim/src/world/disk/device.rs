@@ -10,7 +10,8 @@ use cartwheel_core::internal::{StorageOp, StorageRequest, Update};
 use cartwheel_core::version::Siblings;
 
 use super::Disk;
-use crate::scenario::{DiskSpec, Latency};
+use crate::scenario::{DeviceSpec, DiskSpec, Latency};
+use crate::streams::Draws;
 use crate::world::disk::indexer;
 
 #[derive(Debug, Default)]
@@ -69,46 +70,84 @@ pub(crate) fn latency_of<'a>(spec: &'a DiskSpec, op: &StorageOp) -> &'a Latency 
     }
 }
 
-/// Returns the work that `op` causes: the number of accesses, of records scanned, and of value bytes.
-pub(crate) fn work(disk: &Disk, op: &StorageOp) -> (usize, usize, u64) {
-    let scan_of = |found: &[(Key, Siblings)]| {
-        let bytes = found.iter().map(|(_, state)| state.value_bytes()).sum();
-        (1, found.len(), bytes)
-    };
+/// What a request costs a device.
+#[derive(Clone, Copy, Debug)]
+pub(crate) struct Work {
+    accesses: usize,
+    records_scanned: usize,
+    value_bytes: u64,
+}
 
-    match op {
-        StorageOp::Read { key } => (1, 0, disk.read(key).value_bytes()),
-        StorageOp::Apply {
-            update: Update::Merge { siblings, .. },
-            ..
-        } => (1, 0, siblings.value_bytes()),
-        StorageOp::Apply { update, .. } => {
-            (1, 0, update.write().map_or(0, |write| write.value.value_bytes()))
+impl Work {
+    pub fn of(disk: &Disk, op: &StorageOp) -> Self {
+        match op {
+            StorageOp::Read { key } => Self::transfer(disk.read(key).value_bytes()),
+            StorageOp::Apply {
+                update: Update::Merge { siblings, .. },
+                ..
+            } => Self::transfer(siblings.value_bytes()),
+            StorageOp::Apply { update, .. } => {
+                Self::transfer(update.write().map_or(0, |write| write.value.value_bytes()))
+            }
+            StorageOp::ScanHints { home, after, limit } => {
+                Self::scan(&disk.scan_hints(*home, after.as_ref(), *limit))
+            }
+            StorageOp::ScanPartition {
+                partition,
+                after,
+                limit,
+            } => Self::scan(&disk.scan_partition(*partition, after.as_ref(), *limit).records),
+            StorageOp::ScanTombstones { after, limit } => {
+                Self::scan(&disk.scan_tombstones(after.as_ref(), *limit).records)
+            }
+            StorageOp::ScanExpired {
+                now,
+                stamped_by,
+                limit,
+            } => Self::scan(&disk.scan_expired(*now, *stamped_by, *limit).records),
+            StorageOp::Scan { scan } => Self::accesses(1).scanning(disk.scan(scan, indexer).entries.len()),
+            StorageOp::Names { keys } => Self::accesses(keys.len()),
+            StorageOp::Occupied => Self::accesses(disk.occupied().len()),
+            StorageOp::SaveCluster { .. } => Self::accesses(1),
+            // Merkle trees are in memory, so reading them does not touch the disk.
+            StorageOp::TreeHashes { .. } => Self::accesses(0).scanning(1),
+            StorageOp::LeafKeys { partition, leaves } => {
+                Self::accesses(leaves.len()).scanning(disk.leaf_keys(*partition, leaves).len())
+            }
         }
-        StorageOp::ScanHints { home, after, limit } => {
-            scan_of(&disk.scan_hints(*home, after.as_ref(), *limit))
+    }
+
+    pub fn draw_duration_ns(self, spec: &DeviceSpec, access: &Latency, draws: &mut Draws) -> u64 {
+        let accesses_ns: u64 = (0..self.accesses).map(|_| access.sample(draws)).sum();
+        let scan_ns = self.records_scanned as u64 * spec.scanned.ns();
+        let transfer_ns = self.value_bytes * spec.kib.ns() / 1_024;
+        accesses_ns + scan_ns + transfer_ns
+    }
+
+    fn accesses(accesses: usize) -> Self {
+        Self {
+            accesses,
+            records_scanned: 0,
+            value_bytes: 0,
         }
-        StorageOp::ScanPartition {
-            partition,
-            after,
-            limit,
-        } => scan_of(&disk.scan_partition(*partition, after.as_ref(), *limit).records),
-        StorageOp::ScanTombstones { after, limit } => {
-            scan_of(&disk.scan_tombstones(after.as_ref(), *limit).records)
+    }
+
+    fn transfer(value_bytes: u64) -> Self {
+        Self {
+            value_bytes,
+            ..Self::accesses(1)
         }
-        StorageOp::ScanExpired {
-            now,
-            stamped_by,
-            limit,
-        } => scan_of(&disk.scan_expired(*now, *stamped_by, *limit).records),
-        StorageOp::Scan { scan } => (1, disk.scan(scan, indexer).entries.len(), 0),
-        StorageOp::Names { keys } => (keys.len(), 0, 0),
-        StorageOp::Occupied => (disk.occupied().len(), 0, 0),
-        StorageOp::SaveCluster { .. } => (1, 0, 0),
-        // Merkle trees are in memory, so reading them does not touch the disk.
-        StorageOp::TreeHashes { .. } => (0, 1, 0),
-        StorageOp::LeafKeys { partition, leaves } => {
-            (leaves.len(), disk.leaf_keys(*partition, leaves).len(), 0)
+    }
+
+    fn scan(found: &[(Key, Siblings)]) -> Self {
+        let bytes = found.iter().map(|(_, state)| state.value_bytes()).sum();
+        Self::transfer(bytes).scanning(found.len())
+    }
+
+    fn scanning(self, records_scanned: usize) -> Self {
+        Self {
+            records_scanned,
+            ..self
         }
     }
 }

@@ -373,16 +373,8 @@ impl Log {
         .expect("files in memory can be read");
         let replay = self.batches.check_replay(&replayed, &damage);
 
-        // Continue after the last update that was found.
-        self.batches.synced = self.batches.synced.min(journal.last_sequence());
-        self.journal = OnceCell::from(journal);
-        self.applied = updates.last().copied().unwrap_or(update).max(update);
-        self.written = self.applied;
-        self.synced = self.applied;
-        self.flushing = None;
-        self.set_full(self.is_full);
-        self.set_lying(self.is_lying);
-
+        let last_update = updates.last().copied().unwrap_or(update).max(update);
+        self.continue_after(journal, last_update);
         self.before_doubtful_batch = None;
         if !self.journal().is_durable() {
             self.before_doubtful_batch = Some(before_last_batch);
@@ -401,6 +393,17 @@ impl Log {
             replay,
         };
         (std::mem::take(&mut self.recent), contents)
+    }
+
+    fn continue_after(&mut self, journal: Journal<Directory>, last_update: u64) {
+        self.batches.synced = self.batches.synced.min(journal.last_sequence());
+        self.journal = OnceCell::from(journal);
+        self.applied = last_update;
+        self.written = last_update;
+        self.synced = last_update;
+        self.flushing = None;
+        self.set_full(self.is_full);
+        self.set_lying(self.is_lying);
     }
 
     /// Keeps an update that [`open`](Self::open) returned and that is in the journal.
