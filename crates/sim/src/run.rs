@@ -357,7 +357,6 @@ impl<'a> Simulator<'a> {
         }
     }
 
-    /// Calls `event` with the oracles and a view of the cluster.
     pub fn inform<T>(&mut self, event: impl FnOnce(&mut Oracle, &ClusterSnapshot<'_>) -> T) -> T {
         let snapshot = self
             .nodes
@@ -365,7 +364,6 @@ impl<'a> Simulator<'a> {
         event(&mut self.oracle, &snapshot)
     }
 
-    /// Calls `event` with the recorder and a view of the cluster, if the run is being recorded.
     fn record(&mut self, event: impl FnOnce(&mut Recorder, &ClusterSnapshot<'_>)) {
         if let Some(recorder) = self.audience.recorder() {
             let snapshot = self

@@ -198,7 +198,6 @@ impl ScenarioFile {
         }
     }
 
-    /// Joins the base and the newer parts again.
     pub(super) fn to_open(&self) -> internal::Scenario {
         let Self {
             base,

@@ -421,7 +421,6 @@ fn forget_old_outages(run: &mut Evidence<'_>, checkpoint_ns: u64) {
     run.oracle.facts.forget_before(needed_ns);
 }
 
-/// Returns whether `request` is among those counted for its client in `requests_begun`.
 fn has_begun(requests_begun: &[u64], request: RequestId) -> bool {
     let id = if request.is_anonymous() {
         request.0 ^ RequestId::anonymous(0).0

@@ -22,7 +22,6 @@ use crate::world::event_queue::Event;
 use crate::world::event_queue::event_seeds::{EventPlace, Subject};
 
 impl Simulator<'_> {
-    /// Starts the next visit of `client`, unless its visits are over.
     pub fn begin_visit(&mut self, client: usize) {
         let now_ns = self.queue.now();
         let may_begin = self.queue.is_fault_phase() || self.clients.has_late_visit(client, now_ns);
@@ -45,7 +44,6 @@ impl Simulator<'_> {
         self.send_request(client, request);
     }
 
-    /// Sends one attempt of a client's request to its node.
     pub fn send_request(&mut self, client: usize, ask: OutgoingRequest) -> CallId {
         let call = self.calls.next_id();
         let node = NodeIndex::from_position(ask.node);
@@ -123,7 +121,6 @@ impl Simulator<'_> {
         }
     }
 
-    /// Passes a request to the node at which it has just arrived.
     pub fn on_request(&mut self, node: NodeIndex, request: ClientRequest) {
         if self.nodes[node].node.is_none() {
             self.break_connection(request.call);

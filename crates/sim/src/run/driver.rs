@@ -133,7 +133,6 @@ impl Simulator<'_> {
         }
     }
 
-    /// Passes a peer's message to its receiver.
     #[inline(always)]
     pub fn deliver(
         &mut self,
@@ -273,7 +272,6 @@ impl Simulator<'_> {
         }
     }
 
-    /// Shows an output to the oracles, the recorder, and the faults that wait for a trigger.
     #[inline(always)]
     fn observe_output(&mut self, node: NodeIndex, output: &Output) {
         self.inform(|oracle, snapshot| oracle.on_output(snapshot, node, output));
@@ -425,7 +423,6 @@ impl Simulator<'_> {
     }
 }
 
-/// Takes `message`, and leaves a placeholder.
 #[inline(always)]
 fn take_message(message: &mut Message) -> Message {
     mem::replace(message, Message::Liveness(LivenessMessage::Ping))

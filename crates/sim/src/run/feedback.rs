@@ -47,7 +47,6 @@ impl Process {
 }
 
 impl Simulator<'_> {
-    /// Remembers the sender's load, if `message` is the reply to a read.
     #[inline(always)]
     pub fn attach_load(&mut self, from: NodeIndex, to: NodeIndex, message: &Message) {
         if let Some(feedback) = &mut self.feedback
@@ -59,7 +58,6 @@ impl Simulator<'_> {
         }
     }
 
-    /// Tells the receiver of `message` the load that was attached to it.
     #[inline(always)]
     pub fn report_attached_load(&mut self, from: NodeIndex, to: NodeIndex, message: &Message) {
         if let Some(feedback) = &mut self.feedback

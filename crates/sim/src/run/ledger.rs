@@ -64,7 +64,6 @@ struct Owner {
     response: Option<Result<Answer, AttemptFailure>>,
 }
 
-/// An owner's request in flight.
 #[derive(Debug)]
 struct SentRequest {
     request: ClientRequest,
@@ -258,7 +257,6 @@ impl Owner {
         PlannedWrite::new(Intent::Remove(entries::entry(number)), op)
     }
 
-    /// Plans the write of the next entry.
     fn plan_entry(&mut self, scenario: &Scenario, read: &Answer, mut options: WriteOptions) -> PlannedWrite {
         let number = self.entries;
         self.entries += 1;
@@ -431,7 +429,6 @@ impl Simulator<'_> {
         self.send_ledger_request(index, node, Step::Reading(task), None, ClientOp::Get(options));
     }
 
-    /// Sends the write that `task` needs after `read`, if any.
     fn finish_ledger_task(&mut self, index: usize, node: NodeIndex, task: Task, read: &Answer) {
         let owner = &mut self.ledger.owners[index];
         let is_found = read.siblings.is_found();

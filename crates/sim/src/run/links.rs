@@ -305,7 +305,6 @@ impl Simulator<'_> {
         link.attempt = Some((answered_ns.min(limit_ns), answered_ns <= limit_ns));
     }
 
-    /// Starts or completes a connection attempt, if either is due.
     fn connect(&mut self, link: &mut Link) {
         let (from, to) = link.ends;
         let now_ns = self.queue.now();
@@ -354,7 +353,6 @@ impl Simulator<'_> {
         connection.forward.bytes() < SOCKET_BYTES_MAX.min(queue_bytes_max)
     }
 
-    /// Writes queued messages to the socket, if it can take more.
     fn transmit(&mut self, link: &mut Link) {
         let now_ns = self.queue.now();
         let Some(connection) = link.connection.as_mut() else {
@@ -463,7 +461,6 @@ impl Simulator<'_> {
         }
     }
 
-    /// Delivers all complete messages in the receiver's buffer.
     fn deliver_messages(&mut self, ends: Ends, connection: &mut Connection) -> Result<(), ReceiveError> {
         let (from, to) = ends;
         while let Some(received) = connection.receiver.next_message()? {

@@ -109,7 +109,6 @@ impl<'a> Audience<'a> {
         }
     }
 
-    /// Tells the observers the simulated time.
     pub fn note_progress(&self, now_ns: u64) {
         self.observers.publish_time(now_ns);
         self.observers.report_progress(now_ns);

@@ -54,7 +54,6 @@ pub(crate) struct Console<'a> {
     meter: &'a mut Meter,
 }
 
-/// An admin request, with the node that it is sent to.
 pub(crate) type Command = (NodeIndex, AdminRequest);
 
 impl Operator {
@@ -176,7 +175,6 @@ impl Simulator<'_> {
         self.add_setting_task(node, op, Some(origin));
     }
 
-    /// Sets the scenario's `bucket_ttl`, if it has one, on all buckets.
     pub fn request_bucket_ttls(&mut self) {
         let ttl = self
             .scenario

@@ -190,7 +190,6 @@ impl Simulator<'_> {
         fails
     }
 
-    /// Applies an update to the node's disk, reports it to the oracles and the recorder, and starts a sync.
     fn apply(
         &mut self,
         node: NodeIndex,
@@ -356,7 +355,6 @@ impl Simulator<'_> {
     }
 }
 
-/// Returns the error of a failed update, read, or save of the cluster state.
 fn error_of(completion: &StorageCompletion) -> Option<StorageError> {
     match completion {
         StorageCompletion::Applied { result, .. } => result.as_ref().err().copied(),

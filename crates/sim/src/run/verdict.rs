@@ -191,7 +191,6 @@ impl Evidence<'_> {
             .collect()
     }
 
-    /// Returns the final state of each key on each of its homes.
     fn copies_by_home(&self) -> Copies {
         let ring = self.nodes.latest_ring();
         let mut copies = Copies::new();
@@ -203,7 +202,6 @@ impl Evidence<'_> {
         copies
     }
 
-    /// Returns the final state of each key, merged across its homes.
     fn merged_copies(&self) -> Copies {
         let ring = self.nodes.latest_ring();
         let policy = self.scenario.cluster.policy();

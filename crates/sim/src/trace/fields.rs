@@ -25,7 +25,6 @@ use crate::world::network::message_role::{Role, classify};
 
 pub(crate) type Fields = Vec<Field>;
 
-/// One fact about a step or a message.
 #[derive(Clone, Debug)]
 pub(crate) enum Field {
     /// The write that a request or an update makes.

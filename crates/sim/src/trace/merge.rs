@@ -457,7 +457,6 @@ impl TraceMerger {
         }
     }
 
-    /// Returns the names of all nodes, in lane order.
     fn lane_names(&self) -> Vec<String> {
         let mut lanes: Vec<(u32, NodeId)> = self.nodes.iter().map(|(node, lane)| (*lane, *node)).collect();
         lanes.sort_unstable();

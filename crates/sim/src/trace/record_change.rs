@@ -91,12 +91,10 @@ pub(crate) struct Replacement {
     pub reason: Reason,
 }
 
-/// Why one version replaced another.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Reason {
     /// The vector clock of the new version covers the old one.
     Covered,
-    /// Two different writes have the same dot.
     SameDot,
     /// The bucket keeps only one value, and the timestamps decided.
     Time,

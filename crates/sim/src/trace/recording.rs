@@ -117,7 +117,6 @@ impl fmt::Display for Lane {
     }
 }
 
-/// One event in a recording.
 #[derive(Debug)]
 pub(crate) struct Step {
     pub at_ns: u64,
@@ -432,7 +431,6 @@ pub(crate) struct Attempt {
     pub outcome: String,
 }
 
-/// A fault that was injected.
 #[derive(Debug)]
 pub(crate) struct FaultTrace {
     pub name: String,
@@ -447,7 +445,6 @@ pub(crate) struct FaultTrace {
     pub cuts: Vec<[Vec<u32>; 2]>,
 }
 
-/// A period in which a node was down.
 #[derive(Debug)]
 pub(crate) struct Downtime {
     pub node: u32,

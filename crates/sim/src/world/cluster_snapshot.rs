@@ -56,7 +56,6 @@ impl Rings {
         }
     }
 
-    /// Records that a node uses `ring` at `at_ns`.
     pub fn note_use(&mut self, at_ns: u64, ring: &Ring) {
         match self.versions.iter_mut().find(|(version, _)| version == ring) {
             Some((_, last)) => *last = at_ns,

@@ -63,7 +63,6 @@ pub(crate) enum Event {
         start: u32,
         event: ClockEvent,
     },
-    /// A client's request arrives at a node.
     Request {
         node: NodeIndex,
         request: Box<ClientRequest>,

@@ -225,7 +225,6 @@ impl Nemesis {
         })
     }
 
-    /// Generates a fault that makes or uses a copy of a disk.
     fn draw_copy_fault(&mut self, kind: FaultKind, lasts: Span, node: u32) -> Draw {
         let at = Span::default();
         Ok(match kind {

@@ -326,7 +326,6 @@ impl Network {
         Some(ordered_ns)
     }
 
-    /// Returns the position of a link in the vectors that have an entry for each.
     fn link_index(&self, from: NodeIndex, to: NodeIndex) -> usize {
         from.position() * self.nodes + to.position()
     }

@@ -127,7 +127,6 @@ struct NodeCall {
 pub(crate) enum CallEnd {
     /// A response has arrived, or the connection has broken.
     Completed(Result<Answer, AttemptFailure>),
-    /// The client has stopped waiting.
     Abandoned,
 }
 
@@ -157,7 +156,6 @@ impl<'a> Host<'a> {
         }
     }
 
-    /// Returns the time of the client's next listed visit.
     fn next_visit_ns(&self, client: usize) -> Option<u64> {
         Some(self.listed.get(&client)?.last()?.at.ns())
     }

@@ -76,7 +76,6 @@ impl Calls {
         self.running.remove(&id)
     }
 
-    /// Returns the pending calls whose request has reached `node`.
     pub fn received_by(&self, node: NodeIndex) -> Vec<CallId> {
         let received = self
             .running

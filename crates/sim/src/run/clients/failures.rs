@@ -310,7 +310,6 @@ impl Simulator<'_> {
             && !facts.has_happened(call.sent_ns, &call.key, KeyFact::NewCopy(node))
     }
 
-    /// Returns the numbers of the selected nodes.
     fn select(&self, is_selected: impl Fn(NodeIndex) -> bool) -> Vec<u32> {
         self.nodes
             .indexes()

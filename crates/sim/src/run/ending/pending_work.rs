@@ -135,7 +135,6 @@ fn wall_time_near_deadline(
     times[(times.len() - 1) / 2]
 }
 
-/// Returns whether the run waits for `process` to reap its tombstones.
 fn reaps(scenario: &Scenario, process: &Process) -> bool {
     // Nodes reap a tombstone once all homes have it. A node that has left can still have some on a stale
     // copy of its disk.

@@ -90,7 +90,6 @@ impl Simulator<'_> {
         judgement
     }
 
-    /// Describes everything that kept the run from finishing.
     fn unfinished(&self) -> Vec<String> {
         let mut work = Vec::new();
         if !self.rest.is_over {

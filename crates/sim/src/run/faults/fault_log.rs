@@ -25,7 +25,6 @@ struct Entry {
 
 #[derive(Debug)]
 enum Source {
-    /// A fault that the scenario lists.
     Listed(Fault),
     /// A fault in the `then` of a listed `after` fault whose trigger has fired.
     Aimed(Fault),
@@ -51,7 +50,6 @@ impl FaultLog {
         Self(listed.chain(drawn).collect())
     }
 
-    /// Returns the origin for the scenario's fault with this index.
     pub fn listed(index: usize) -> Origin {
         Origin(index)
     }
@@ -108,7 +106,6 @@ impl FaultLog {
 }
 
 impl Entry {
-    /// Says why the fault never took effect, or returns `None` if it did.
     fn describe_miss(&self) -> Option<String> {
         let reason = self.strike.err()?;
         Some(match &self.source {

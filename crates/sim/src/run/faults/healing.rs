@@ -68,7 +68,6 @@ impl Healing {
     }
 }
 
-/// Returns whether the node is serving from an intact disk, with no recovery or membership work pending.
 fn is_healthy(process: &Process, now_ns: u64) -> bool {
     let is_idle = process
         .status()

@@ -16,7 +16,6 @@ use crate::world::disk::{Disk, Loss};
 use crate::world::event_queue::Event;
 use crate::world::event_queue::event_seeds::{DiskWork, Subject};
 
-/// A copy of a node's disk that an operator restores.
 struct Backup {
     node: NodeIndex,
     taken_ns: u64,
@@ -170,7 +169,6 @@ impl Simulator<'_> {
         was_running
     }
 
-    /// Tells the recorder, the oracles and the meter what the node's disk has lost.
     pub fn report_loss(&mut self, node: NodeIndex, loss: &Loss) {
         self.record(|recorder, snapshot| recorder.record_loss(snapshot, node, &loss.synced));
 
@@ -211,7 +209,6 @@ impl Simulator<'_> {
         was_running
     }
 
-    /// Reports `loss`, and counts the stop that caused it in `stops`.
     pub fn count_loss(&mut self, node: NodeIndex, loss: &Loss, stops: Counter) {
         if loss.updates > 0 {
             self.meter.count(Counter::UnsyncedUpdatesLost);

@@ -11,7 +11,6 @@ use crate::world::event_queue::Origin;
 use crate::world::network::{LinkFailure, NO_LINK, Network};
 use crate::world::nodes::process::Downtime;
 
-/// The way in which a process stops.
 #[derive(Clone, Copy, Debug)]
 pub(crate) enum Stop {
     /// The machine loses unsynced writes.

@@ -67,7 +67,6 @@ impl Faults {
         }
     }
 
-    /// Releases all faults that are waiting for `event` at `node`.
     pub fn on_trigger(&mut self, queue: &mut EventQueue, meter: &mut Meter, node: NodeIndex, event: Trigger) {
         let is_due = |aimed: &AimedFault| aimed.event == event && aimed.node.is_none_or(|only| only == node);
         while let Some(index) = self.aimed.iter().position(is_due) {

@@ -83,7 +83,6 @@ impl Log {
         *durable = Acceptor { entries, ..batch };
     }
 
-    /// Completes the sync in progress, and then syncs all later writes.
     pub fn sync_now(&self) {
         self.end_sync();
         self.begin_sync();

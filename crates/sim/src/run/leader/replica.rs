@@ -53,7 +53,6 @@ struct Leadership {
     inherited_entries: usize,
 }
 
-/// A request that is waiting for its outcome.
 #[derive(Debug)]
 pub struct Waiter {
     pub router: NodeIndex,
@@ -195,7 +194,6 @@ impl Replica {
         }
     }
 
-    /// Returns whether a later call of the same client is already waiting.
     fn has_later_call(&self, waiter: &Waiter) -> bool {
         let other = self.waiters.get(&waiter.request.client);
         other.is_some_and(|other| other.call > waiter.call)

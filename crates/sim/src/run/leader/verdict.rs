@@ -98,7 +98,6 @@ impl Run<'_> {
         work
     }
 
-    /// Returns the stores of the group's running replicas.
     fn stores(&self, group: usize) -> impl Iterator<Item = (NodeIndex, &Store)> {
         let store =
             move |home: &NodeIndex| Some((*home, &self.nodes[home.position()].replicas.get(&group)?.store));

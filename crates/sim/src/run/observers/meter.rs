@@ -36,7 +36,6 @@ pub(crate) struct Meter {
     pub parts_of_faults: BTreeMap<String, u64>,
     /// The latest ring of any node.
     ring: RingVersion,
-    /// When the ring change in progress began.
     ring_change_began_ns: Option<u64>,
     ring_change_ns: Mean,
     bytes_received: u64,

@@ -327,7 +327,6 @@ impl Recorder {
         step.detail = change.map(|change| Box::new(Detail::Record(Box::new(change))));
     }
 
-    /// Records the node's ring, if it is newer than the last recorded one.
     pub fn record_ring(&mut self, snapshot: &ClusterSnapshot<'_>, node: NodeIndex) {
         let rings = &mut self.recording.rings;
         if let Some(ring) = snapshot.ring(node.id())
@@ -391,7 +390,6 @@ impl Recorder {
         step.text = "is down".into();
     }
 
-    /// Samples the hints and siblings on all disks, if a sample is due.
     fn sample(&mut self, snapshot: &ClusterSnapshot<'_>) {
         let at_ns = snapshot.at_ns;
         if let Some(last_ns) = self.sampled_ns
@@ -419,7 +417,6 @@ impl Recorder {
     }
 }
 
-/// Returns the outcome of a message that will arrive at `due_ns`, or never.
 fn outcome_of(due_ns: Option<u64>) -> MessageOutcome {
     match due_ns {
         Some(_) => MessageOutcome::UnderWay(due_ns),

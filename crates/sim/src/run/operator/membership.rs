@@ -277,7 +277,6 @@ fn is_unused_spare(scenario: &Scenario, nodes: &Nodes, node: NodeIndex) -> bool 
     node.index() >= scenario.cluster.nodes && nodes[node].starts == 0
 }
 
-/// Returns whether any fault of the scenario adds `node` to the cluster.
 fn is_to_join(scenario: &Scenario, node: NodeIndex) -> bool {
     scenario.all_faults().any(|fault| match *fault {
         Fault::Join { node: new, .. } | Fault::Replace { with: new, .. } => new == node.number(),

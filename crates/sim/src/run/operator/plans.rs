@@ -29,7 +29,6 @@ pub(crate) struct PlanTask {
 }
 
 impl PlanTask {
-    /// Returns whether the task raises N, and a serving node already wants at least that N.
     fn has_raised_n(&self, nodes: &Nodes) -> bool {
         let AdminOp::StageN { n } = self.op else {
             return false;

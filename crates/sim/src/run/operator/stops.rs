@@ -43,7 +43,6 @@ impl Simulator<'_> {
     }
 }
 
-/// Returns the condition of `member`, from its own status and from what the `asked` node knows of it.
 fn condition(nodes: &Nodes, asked: Status<'_>, member: Status<'_>) -> MemberCondition {
     let is_lost = asked
         .cluster()

@@ -121,7 +121,6 @@ fn precise_seconds(ns: u64) -> String {
     format!("{}.{:06} s", ns / 1_000_000_000, ns / 1_000 % 1_000_000)
 }
 
-/// Writes how many of a list's `lines` were left out, if any.
 fn write_omitted(f: &mut fmt::Formatter<'_>, lines: usize) -> fmt::Result {
     if lines > LINES_MAX {
         let omitted = lines - LINES_MAX;

@@ -45,7 +45,6 @@ impl Observed {
     }
 }
 
-/// The indexes of one message among the sent and the received ones.
 pub(super) struct Pair {
     sent: usize,
     received: usize,

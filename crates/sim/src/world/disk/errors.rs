@@ -6,7 +6,6 @@ use crate::scenario::counter::Counter;
 use crate::scenario::faults::Stall;
 use crate::world::event_queue::Origin;
 
-/// The error rates and stalls that faults have set for one disk.
 #[derive(Clone, Copy, Debug, Default)]
 pub(crate) struct DiskErrors {
     pub reads: ErrorRate,

@@ -45,7 +45,6 @@ impl Limits {
         }
     }
 
-    /// Returns whether `record` is within the limits.
     fn allow(&self, record: &Record) -> bool {
         /// The value size up to which a record is far below the real store's limits, and need not be encoded
         /// to check them.
@@ -75,7 +74,6 @@ fn vector_entries(version: &Version) -> usize {
     }
 }
 
-/// Calls `execute`, unless an I/O error is injected.
 fn attempt<T>(fails: bool, execute: impl FnOnce() -> T) -> Result<T, StorageError> {
     if fails {
         Err(StorageError::Failed)
@@ -208,7 +206,6 @@ impl Disk {
         page
     }
 
-    /// Returns a page of the records that have a hint for `home`.
     pub fn scan_hints(&self, home: NodeId, after: Option<&Key>, limit: u32) -> Vec<(Key, Siblings)> {
         let Some(keys) = self.hint_index.get(&home) else {
             return Vec::new();

@@ -14,7 +14,6 @@ use crate::streams::{Component, Draws, Streams, mix};
 use crate::util::lookup::Lookup;
 use crate::util::node_index::NodeIndex;
 
-/// Where an event happens.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum EventPlace {
     /// A link between two nodes. `kind` is the number of the [message kind](crate::world::network).
@@ -81,7 +80,6 @@ impl EventSeed {
     }
 }
 
-/// The source of all event seeds in a run.
 #[derive(Debug)]
 pub struct EventSeeds {
     root: u64,

@@ -119,7 +119,6 @@ impl<E> Queue<E> {
         Some(soon.at().min(later.unwrap_or(u64::MAX)))
     }
 
-    /// Removes and returns the earliest event.
     #[inline(always)]
     pub fn pop(&mut self) -> Option<E> {
         let precedes_heap = |soon: &mut Entry| self.heap.peek().is_none_or(|Reverse(later)| *soon < *later);

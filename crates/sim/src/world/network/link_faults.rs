@@ -6,7 +6,6 @@ use crate::scenario::counter::Counter;
 use crate::scenario::faults::Fault;
 use crate::util::node_index::NodeIndex;
 
-/// The reason why a link fault had no effect.
 pub const NO_LINK: &str = "it affects no link between two nodes of the cluster";
 
 /// A scenario's fault, resolved to the directed links that it affects.

@@ -9,7 +9,6 @@ use cartwheel_check::Peaks;
 use super::LinkFault;
 use crate::util::node_index::NodeIndex;
 
-/// A period in which a link was faulty.
 #[derive(Clone, Copy, Debug)]
 pub struct LinkOutage {
     pub link: (NodeIndex, NodeIndex),

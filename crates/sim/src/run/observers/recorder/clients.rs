@@ -109,7 +109,6 @@ impl Recorder {
         self.end_abandoned_call(request.call);
     }
 
-    /// Records that `node` sends a response, if a client is waiting for it.
     pub(super) fn record_reply(
         &mut self,
         snapshot: &ClusterSnapshot<'_>,
