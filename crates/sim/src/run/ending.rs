@@ -180,21 +180,26 @@ impl Simulator<'_> {
 
         let are_reads_done = self.continue_final_reads();
         // The run must not end while members are still gossiping a new cluster state.
-        let mut may_end = are_reads_done && (rest_ns > 0 || self.nodes.cluster_states_agree());
+        let is_finished = are_reads_done && (rest_ns > 0 || self.nodes.cluster_states_agree());
         let since_ns = self.rest.began_ns.unwrap_or(0).max(self.rest.final_reads.last_ns);
         let is_overdue = self.queue.now() > since_ns + rest_ns + ACTIVITY_NS_MAX;
+        if !is_finished {
+            self.rest.is_over = is_overdue;
+            return;
+        }
 
         // Without anti-entropy, the run has not waited for tombstones, so some homes may just have reaped
         // one. With it, a final read may have dropped a sibling under last-write-wins, and only on the first
         // `n_val` homes.
-        if may_end && !self.homes_agree() {
+        if !self.homes_agree() {
             if !self.scenario.cluster.anti_entropy {
                 self.read_keys(CHECKS_PER_PASS);
             }
-            may_end = false;
+            self.rest.is_over = is_overdue;
+            return;
         }
-        if !may_end || rest_ns == 0 {
-            self.rest.is_over = may_end || is_overdue;
+        if rest_ns == 0 {
+            self.rest.is_over = true;
             return;
         }
 

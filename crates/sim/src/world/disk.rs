@@ -515,6 +515,12 @@ impl Disk {
 
         let old = before.as_ref().unwrap_or(&MISSING);
         let new = record.unwrap_or(&MISSING);
+        self.update_tree(key, old, new);
+        self.update_hint_index(key, old, new);
+        before
+    }
+
+    fn update_tree(&mut self, key: &Key, old: &Record, new: &Record) {
         let tree = self
             .trees
             .entry(key.token().partition(self.partitions))
@@ -524,7 +530,9 @@ impl Disk {
             tree.hashes
                 .replace(key, &old.siblings, &new.siblings, self.partitions);
         }
+    }
 
+    fn update_hint_index(&mut self, key: &Key, old: &Record, new: &Record) {
         for home in old.hints.iter().filter(|home| !new.hints.contains(home)) {
             if let Some(keys) = self.hint_index.get_mut(home) {
                 keys.remove(key);
@@ -533,8 +541,6 @@ impl Disk {
         for home in &new.hints {
             self.hint_index.entry(*home).or_default().insert(key.clone());
         }
-
-        before
     }
 }
 

@@ -78,10 +78,15 @@ impl Simulator<'_> {
             return;
         }
 
+        let is_undisrupted = self
+            .network
+            .outages
+            .last_disruption_ns
+            .is_none_or(|at_ns| at_ns < call.sent_ns);
         // A failure says nothing about load if it could also have happened in an idle cluster.
         let mut shows_load = failure.limit != Some(Exemption::SizeLimit)
             && failure.timeout_ns >= self.scenario.cluster.request_timeout.ns()
-            && self.network.outages.last_disruption_ns < Some(call.sent_ns);
+            && is_undisrupted;
         if let ClientOp::Get(options) = &request.op {
             let homes = failure.homes.concat();
             let get = self.failed_get(call, options, failure);
@@ -288,9 +293,11 @@ impl Simulator<'_> {
 
     /// A recovery counts only if the node had a reason for it: a ring change, or data that it may lack.
     fn was_recovering_data(&self, call: &Call, node: NodeIndex) -> bool {
+        if !self.oracle.facts.was_recovering(call.sent_ns, node) {
+            return false;
+        }
         let has_ring_changed = self.nodes.latest_ring().epoch() > RingEpoch::FIRST;
-        self.oracle.facts.was_recovering(call.sent_ns, node)
-            && (has_ring_changed || self.oracle.may_lack_data(node.id()))
+        has_ring_changed || self.oracle.may_lack_data(node.id())
     }
 
     /// Returns whether `node` is running, and its replies could count at the node that received `call`.

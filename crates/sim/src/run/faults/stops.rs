@@ -25,18 +25,7 @@ struct Backup {
 impl Simulator<'_> {
     /// Simulates `cartwheel restore` on every node. `empty` holds one-based node numbers.
     pub fn restore_cluster(&mut self, lasts: Span, back: Span, empty: &[u32]) -> Strike {
-        let backup_ns = self.queue.now().saturating_sub(back.ns());
-        let mut backups = Vec::new();
-        for node in self.nodes.existing() {
-            if empty.contains(&node.number()) {
-                continue;
-            }
-            let copies = &self.nodes[node].copies;
-            let newest = copies.iter().rfind(|(taken_ns, _)| *taken_ns <= backup_ns);
-            if let Some((taken_ns, disk)) = newest.cloned() {
-                backups.push(Backup { node, taken_ns, disk });
-            }
-        }
+        let backups = self.newest_backups(self.queue.now().saturating_sub(back.ns()), empty);
         if !back.is_zero() && backups.is_empty() {
             return Err("no node had a backup");
         }
@@ -61,6 +50,22 @@ impl Simulator<'_> {
         }
         self.meter.count(Counter::ClusterRestores);
         Ok(())
+    }
+
+    /// Skips the nodes in `empty`, and those without a copy from `backup_ns` or earlier.
+    fn newest_backups(&self, backup_ns: u64, empty: &[u32]) -> Vec<Backup> {
+        let mut backups = Vec::new();
+        for node in self.nodes.existing() {
+            if empty.contains(&node.number()) {
+                continue;
+            }
+            let copies = &self.nodes[node].copies;
+            let newest = copies.iter().rfind(|(taken_ns, _)| *taken_ns <= backup_ns);
+            if let Some((taken_ns, disk)) = newest.cloned() {
+                backups.push(Backup { node, taken_ns, disk });
+            }
+        }
+        backups
     }
 
     /// Stops `nodes` cleanly, and copies their disks for a later [`Self::roll_back`].

@@ -50,29 +50,8 @@ const RESTARTING_KINDS: [FaultKind; 4] = [
 impl Nemesis {
     /// Generates an `after` fault: a trigger on `node`, and one to three faults that follow it.
     pub(super) fn draw_aimed(&mut self, node: u32, down: usize) -> Draw {
-        let spec = self.spec;
-        let changes_ring = spec.join + spec.leave + spec.replace + spec.reshare > 0;
-        let events: &[Trigger] = if changes_ring && self.stream.below(2) == 0 {
-            &RING_EVENTS
-        } else {
-            &EVENTS
-        };
-        let event = self.pick(events);
-
-        let kinds = self.aimed_kinds();
-        let mut then = Vec::new();
-        let mut delay_ns = self.draw_gap();
-        for _ in 0..self.pick(&[1, 1, 2, 3]) {
-            let lasts = self.draw_aimed_duration();
-            let kind = self.pick(&kinds);
-            let fault = self.draw_at_node(kind, lasts, node)?;
-            // The nodes that are down now do not count against a triggered fault.
-            if self.budget.admit(&fault, 0).is_ok() {
-                then.push(fault.struck_at(Span::from_ns(delay_ns)));
-            }
-            // The next fault starts during this one, or just after it.
-            delay_ns += self.pick(&[0, lasts.ns(), lasts.ns()]) + self.draw_gap();
-        }
+        let event = self.draw_trigger();
+        let then = self.draw_triggered_faults(node)?;
         if then.is_empty() {
             return Err("the fault budget allowed none of the generated faults");
         }
@@ -90,6 +69,36 @@ impl Nemesis {
             node: Some(node),
             then,
         })
+    }
+
+    fn draw_trigger(&mut self) -> Trigger {
+        let spec = self.spec;
+        let changes_ring = spec.join + spec.leave + spec.replace + spec.reshare > 0;
+        let events: &[Trigger] = if changes_ring && self.stream.below(2) == 0 {
+            &RING_EVENTS
+        } else {
+            &EVENTS
+        };
+        self.pick(events)
+    }
+
+    /// Leaves out the faults that the budget does not admit.
+    fn draw_triggered_faults(&mut self, node: u32) -> Result<Vec<Fault>, &'static str> {
+        let kinds = self.aimed_kinds();
+        let mut then = Vec::new();
+        let mut delay_ns = self.draw_gap();
+        for _ in 0..self.pick(&[1, 1, 2, 3]) {
+            let lasts = self.draw_aimed_duration();
+            let kind = self.pick(&kinds);
+            let fault = self.draw_at_node(kind, lasts, node)?;
+            // The nodes that are down now do not count against a triggered fault.
+            if self.budget.admit(&fault, 0).is_ok() {
+                then.push(fault.struck_at(Span::from_ns(delay_ns)));
+            }
+            // The next fault starts during this one, or just after it.
+            delay_ns += self.pick(&[0, lasts.ns(), lasts.ns()]) + self.draw_gap();
+        }
+        Ok(then)
     }
 
     /// Returns the kinds of fault that can target a node. Those that lose data are included only if they have

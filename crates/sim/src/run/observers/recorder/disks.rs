@@ -40,19 +40,19 @@ impl Recorder {
         occasion: impl Fn(&Key) -> Occasion,
     ) {
         let process = &snapshot.processes[node.position()];
-        let mut now = BTreeMap::new();
+        let mut stored = BTreeMap::new();
         if process.exists {
             for key in process.disk.keys() {
-                now.insert(key.clone(), process.disk.read(key).clone());
+                stored.insert(key.clone(), process.disk.read(key).clone());
             }
         }
 
         let known = self.copies.entry(node).or_default();
         let nothing = Siblings::default();
-        let new_keys = now.keys().filter(|key| !known.contains_key(*key));
+        let new_keys = stored.keys().filter(|key| !known.contains_key(*key));
         for key in known.keys().chain(new_keys) {
             let before = known.get(key).unwrap_or(&nothing);
-            let after = now.get(key).unwrap_or(&nothing);
+            let after = stored.get(key).unwrap_or(&nothing);
             if before != after {
                 self.recording.disk_changes.push(DiskChange {
                     steps_before: self.recording.steps.len(),
@@ -69,6 +69,6 @@ impl Recorder {
                 });
             }
         }
-        *known = now;
+        *known = stored;
     }
 }
