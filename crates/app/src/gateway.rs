@@ -107,6 +107,12 @@ struct Served {
     replaced: Option<Result<Answer, ClientError>>,
 }
 
+/// Whether an input ends a request, or lets its steps continue.
+enum Next {
+    Deliver(Reply),
+    Resume(Answered),
+}
+
 /// Returns whether `input` reports that the cluster performed the operation, or rejected it because of the
 /// data.
 fn is_answer(input: &AppInput) -> bool {
@@ -224,43 +230,15 @@ impl<'a> Gateway<'a> {
         input: AppInput,
     ) -> Option<(Ticket, Reply)> {
         let is_answer = is_answer(&input);
-        let (ticket, answered) = match input {
-            AppInput::Woken(ticket) if self.paused.contains(&(ticket ^ TIMEOUT)) => return None,
-            AppInput::Woken(ticket) if ticket & TIMEOUT != 0 => {
-                let ticket = ticket & !TIMEOUT;
-                self.note_error(ticket, Met::TimedOut);
-                let was_running = self.abandon(cluster, story, ticket);
-                return was_running.then_some((ticket, Reply::TimedOut));
+        let (ticket, next) = match input {
+            AppInput::Woken(timer) if timer & TIMEOUT != 0 => {
+                let ticket = timer & !TIMEOUT;
+                (ticket, self.on_timeout(cluster, story, ticket)?)
             }
-            AppInput::Woken(ticket) => {
-                if let Some(served) = self.requests.get_mut(&ticket)
-                    && let Some(Err(error)) = served.replaced.take()
-                {
-                    (ticket, Answered::Executed(Err(error.into_open().into())))
-                } else {
-                    let (_, reply) = self.replies_in_flight.remove(&ticket)?;
-                    return Some((ticket, reply));
-                }
-            }
+            AppInput::Woken(ticket) => (ticket, self.on_woken(ticket)?),
             AppInput::Executed(ticket, result) => {
                 story.end_execution(cluster, ticket, &result);
-                if let Some(met) = result.as_ref().err().and_then(Met::of) {
-                    self.note_error(ticket, met);
-                }
-
-                let result = match result {
-                    Ok(answer) => Ok(self.on_answer(cluster, ticket, answer)?),
-                    Err(AttemptFailure::Error(error)) => Err(serve::Failure {
-                        error: error.into_open(),
-                        is_not_applied: cluster.take_not_applied(ticket),
-                    }),
-                    Err(failure) => {
-                        let served = self.requests.remove(&ticket)?;
-                        let is_refused = failure == AttemptFailure::Unreachable && !served.has_reached_node;
-                        return Some((ticket, if is_refused { Reply::Refused } else { Reply::Broken }));
-                    }
-                };
-                (ticket, Answered::Executed(result))
+                (ticket, self.on_executed(cluster, ticket, result)?)
             }
             AppInput::Listed(ticket, result) => {
                 let served = self.requests.get_mut(&ticket)?;
@@ -272,10 +250,14 @@ impl<'a> Gateway<'a> {
                     Ok(entries) => Ok(self.on_entries(client, &listing, began_ns, entries)),
                     Err(error) => Err(error),
                 };
-                (ticket, Answered::Listed(result))
+                (ticket, Next::Resume(Answered::Listed(result)))
             }
-            AppInput::Changed(ticket, result) => (ticket, Answered::Changed(result)),
+            AppInput::Changed(ticket, result) => (ticket, Next::Resume(Answered::Changed(result))),
             AppInput::Start | AppInput::Visit(_) | AppInput::Converged => return None,
+        };
+        let answered = match next {
+            Next::Deliver(reply) => return Some((ticket, reply)),
+            Next::Resume(answered) => answered,
         };
 
         let served = self.requests.get_mut(&ticket)?;
@@ -285,6 +267,57 @@ impl<'a> Gateway<'a> {
         }
         served.questions.answer(answered);
         Some((ticket, self.advance(cluster, story, ticket)?))
+    }
+
+    fn on_timeout(
+        &mut self,
+        cluster: &mut Cluster<'_, '_>,
+        story: &mut Story,
+        ticket: Ticket,
+    ) -> Option<Next> {
+        if self.paused.contains(&ticket) {
+            return None;
+        }
+        self.note_error(ticket, Met::TimedOut);
+        let was_running = self.abandon(cluster, story, ticket);
+        was_running.then_some(Next::Deliver(Reply::TimedOut))
+    }
+
+    /// Ends the delay of a substituted error, or of a reply in flight.
+    fn on_woken(&mut self, ticket: Ticket) -> Option<Next> {
+        if let Some(served) = self.requests.get_mut(&ticket)
+            && let Some(Err(error)) = served.replaced.take()
+        {
+            return Some(Next::Resume(Answered::Executed(Err(error.into_open().into()))));
+        }
+        let (_, reply) = self.replies_in_flight.remove(&ticket)?;
+        Some(Next::Deliver(reply))
+    }
+
+    fn on_executed(
+        &mut self,
+        cluster: &mut Cluster<'_, '_>,
+        ticket: Ticket,
+        result: Result<Answer, AttemptFailure>,
+    ) -> Option<Next> {
+        if let Some(met) = result.as_ref().err().and_then(Met::of) {
+            self.note_error(ticket, met);
+        }
+
+        let result = match result {
+            Ok(answer) => Ok(self.on_answer(cluster, ticket, answer)?),
+            Err(AttemptFailure::Error(error)) => Err(serve::Failure {
+                error: error.into_open(),
+                is_not_applied: cluster.take_not_applied(ticket),
+            }),
+            Err(failure) => {
+                let served = self.requests.remove(&ticket)?;
+                let is_refused = failure == AttemptFailure::Unreachable && !served.has_reached_node;
+                let reply = if is_refused { Reply::Refused } else { Reply::Broken };
+                return Some(Next::Deliver(reply));
+            }
+        };
+        Some(Next::Resume(Answered::Executed(result)))
     }
 
     /// Counts an error on behalf of a client that does not report its own.

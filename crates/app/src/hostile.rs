@@ -93,36 +93,29 @@ pub fn scenario(seed: u64, names: &[String], setup_ns: u64, settings: &Table) ->
     };
 
     let twice_setup_us = setup_ns / 500;
-    let mut now = twice_setup_us.next_multiple_of(SECOND).max(CALM_US_MIN);
-    generator.burst(now);
-    for _ in 0..generator.draws.between(1, 3) {
-        let begin = now + generator.draws.between(200 * MS, 3 * SECOND);
-        let lasts = pick(&mut generator.draws, &OUTAGES_US);
-        now = begin + lasts;
-        generator.outage(begin, lasts);
+    let start = twice_setup_us.next_multiple_of(SECOND).max(CALM_US_MIN);
+    generator.burst(start);
+    let end = generator.outages_with_bursts(start);
 
-        let just_before = begin - generator.draws.below(15 * MS);
-        let during = generator.draws.between(begin, now);
-        for at in [just_before, during, now] {
-            generator.burst(at);
-        }
-    }
-
-    let mut text = generator.text(now + 3 * SECOND);
+    let mut text = generator.text(end + 3 * SECOND);
     if !settings.is_empty() {
-        let mut table: Table = text.parse().expect("a generated scenario is TOML");
-        merge(&mut table, settings);
-        // The generated text already has this number, as `workload.cart.clients`.
-        if let Some(workload) = table["workload"].as_table_mut() {
-            workload.remove("clients");
-        }
-        text = table.to_string();
+        text = with_settings(&text, settings);
     }
 
     let mut scenario =
         Scenario::parse_for_application(NAME, &text).map_err(|error| error.without_line().to_string())?;
     draw_pauses(&mut Draws::from(seed), &mut scenario.app_visit);
     Ok(scenario)
+}
+
+fn with_settings(text: &str, settings: &Table) -> String {
+    let mut table: Table = text.parse().expect("a generated scenario is TOML");
+    merge(&mut table, settings);
+    // The generated text already has this number, as `workload.cart.clients`.
+    if let Some(workload) = table["workload"].as_table_mut() {
+        workload.remove("clients");
+    }
+    table.to_string()
 }
 
 /// Returns the number that `settings` have under the nested keys `path`.
@@ -171,6 +164,24 @@ fn quoted(text: &str) -> String {
 }
 
 impl Generator<'_> {
+    /// Returns when the last outage ends.
+    fn outages_with_bursts(&mut self, start: u64) -> u64 {
+        let mut end = start;
+        for _ in 0..self.draws.between(1, 3) {
+            let begin = end + self.draws.between(200 * MS, 3 * SECOND);
+            let lasts = pick(&mut self.draws, &OUTAGES_US);
+            end = begin + lasts;
+            self.outage(begin, lasts);
+
+            let just_before = begin - self.draws.below(15 * MS);
+            let during = self.draws.between(begin, end);
+            for at in [just_before, during, end] {
+                self.burst(at);
+            }
+        }
+        end
+    }
+
     /// Adds a few visits of each client in quick succession.
     fn burst(&mut self, begin: u64) {
         let pause_max = pick(&mut self.draws, &[MS, 10 * MS, 10 * MS, 100 * MS]);

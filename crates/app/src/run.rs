@@ -9,6 +9,7 @@ use cartwheel_core::{AdminOp, Status};
 use cartwheel_sim::Report;
 use cartwheel_sim::internal::application::{self, AppInput, Application, Cluster, Ticket};
 use cartwheel_sim::internal::{Observers, Scenario};
+use cartwheel_sim::scenario::AppVisit;
 
 use crate::clocks::Clock;
 use crate::gateway::{Gateway, InvalidRequest, Pause, Replacement, Traffic};
@@ -243,49 +244,55 @@ impl Application for Run<'_> {
                 self.fail("a bucket type".into(), "its creation", error.to_string());
             }
             AppInput::Woken(WATCH) => self.watch(cluster),
-            AppInput::Visit(visit) => {
-                let client = visit.client as usize - 1;
-                if let Some(duration) = visit.pause {
-                    let pause = Pause {
-                        responses_left: visit.pause_after.unwrap_or(1),
-                        duration_ns: duration.ns(),
-                    };
-                    self.gateway.pauses.insert(client, pause);
-                }
-
-                let task = Task {
-                    client,
-                    name: visit.name,
-                    id: visit.id,
-                    seed: visit.seed,
-                };
-                self.begin(cluster, task);
-            }
+            AppInput::Visit(visit) => self.begin_visit(cluster, visit),
             AppInput::Converged if self.definition.has_check && !self.has_setup_failed() => {
                 self.begin(cluster, Task::setup_or_check(CHECK));
                 for input in self.held.take().unwrap_or_default() {
                     self.handle(cluster, input);
                 }
             }
-            input if let Some(held) = &mut self.held => held.push(input),
-            input => {
-                let reply = self.gateway.handle(cluster, &mut self.story, input);
-                for (client, met) in std::mem::take(&mut self.gateway.met) {
-                    self.count_met(client, met);
-                }
-                self.check_requests(cluster);
-
-                if let Some((ticket, reply)) = reply
-                    && self.mistake.is_none()
-                {
-                    self.step(cluster, Event::Reply(ticket, reply));
-                }
-            }
+            input => match &mut self.held {
+                Some(held) => held.push(input),
+                None => self.pass_to_gateway(cluster, input),
+            },
         }
     }
 }
 
 impl Run<'_> {
+    fn begin_visit(&mut self, cluster: &mut Cluster<'_, '_>, visit: AppVisit) {
+        let client = visit.client as usize - 1;
+        if let Some(duration) = visit.pause {
+            let pause = Pause {
+                responses_left: visit.pause_after.unwrap_or(1),
+                duration_ns: duration.ns(),
+            };
+            self.gateway.pauses.insert(client, pause);
+        }
+
+        let task = Task {
+            client,
+            name: visit.name,
+            id: visit.id,
+            seed: visit.seed,
+        };
+        self.begin(cluster, task);
+    }
+
+    fn pass_to_gateway(&mut self, cluster: &mut Cluster<'_, '_>, input: AppInput) {
+        let reply = self.gateway.handle(cluster, &mut self.story, input);
+        for (client, met) in std::mem::take(&mut self.gateway.met) {
+            self.count_met(client, met);
+        }
+        self.check_requests(cluster);
+
+        if let Some((ticket, reply)) = reply
+            && self.mistake.is_none()
+        {
+            self.step(cluster, Event::Reply(ticket, reply));
+        }
+    }
+
     fn has_setup_failed(&self) -> bool {
         self.tallies.get(SETUP).is_some_and(|tally| tally.done == 0)
     }

@@ -180,10 +180,9 @@ impl Campaign<'_> {
     fn why(&self, outcome: &Outcome) -> Cause {
         let scenario = &outcome.expanded;
         let report = &outcome.report;
-        let kind = Kind::of(outcome);
 
         let mut cause = Cause::default();
-        if let Some(Kind::Store(symptom) | Kind::KnownLimit(symptom)) = kind {
+        if let Some(Kind::Store(symptom) | Kind::KnownLimit(symptom)) = Kind::of(outcome) {
             cause = Cause::of_repeated_run(report, symptom, |on_recording| {
                 let scenario = &scenario.clone().into_variant();
                 let mut observers = Observers::default();
@@ -206,6 +205,13 @@ impl Campaign<'_> {
             }
         }
 
+        self.test_suspects(outcome, &mut cause);
+        cause
+    }
+
+    fn test_suspects(&self, outcome: &Outcome, cause: &mut Cause) {
+        let kind = Kind::of(outcome);
+
         // Limit the time: an application can be slow, and shrinking may have stopped early.
         let end = Instant::now() + WHY_TIME_MAX;
         let effort = Effort {
@@ -215,14 +221,13 @@ impl Campaign<'_> {
         };
         let fails = |scenario: &Scenario, seed| Kind::of(&self.run(scenario, seed, Story::default())) == kind;
         Suspects {
-            scenario,
-            events: report.events,
+            scenario: &outcome.expanded,
+            events: outcome.report.events,
             fails: &fails,
             loses_write: false,
             effort: &effort,
         }
-        .ask(&mut cause);
-        cause
+        .ask(cause);
     }
 
     /// Returns the shell command that replays a file or a seed.

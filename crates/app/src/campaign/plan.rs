@@ -44,14 +44,7 @@ impl Plan {
         };
 
         let seconds = match variable(SECONDS) {
-            Some(text) => match text.parse::<f64>() {
-                Ok(seconds) if seconds > 0.0 => Some(seconds),
-                _ => {
-                    return Err(format!(
-                        "{SECONDS}={text:?}; expected a positive number, such as 60"
-                    ));
-                }
-            },
+            Some(text) => Some(parse_seconds(&text)?),
             None => settings.seconds,
         };
         let shard = match variable(SHARD) {
@@ -62,30 +55,7 @@ impl Plan {
                 .map_or(Shard::WHOLE, |(shard, of)| Shard { shard, of }),
         };
 
-        let mut seeds = settings.seeds.clone();
-        if settings.has_default_seeds && seconds.is_some() {
-            seeds.end = SEED_MAX;
-        }
-        let mut is_fresh = settings.has_fresh_seeds;
-        match variable(SEEDS) {
-            Some(text) if text == "fresh" => is_fresh = true,
-            Some(text) => {
-                let expected = "expected `fresh`, a range such as 100..200, or a count";
-                seeds = parse_seeds(&text)
-                    .filter(|seeds| seeds.end <= SEED_MAX)
-                    .ok_or_else(|| format!("{SEEDS}={text:?}; {expected}"))?;
-                is_fresh = false;
-            }
-            None => {}
-        }
-
-        if seeds.is_empty() {
-            return Err("nothing was checked: there are no seeds".into());
-        }
-        if is_fresh {
-            let start = RandomState::new().hash_one(0) % FRESH_SEED_MAX;
-            seeds = start..start.saturating_add(seeds.end - seeds.start).min(SEED_MAX);
-        }
+        let seeds = choose_seeds(settings, seconds, variable(SEEDS).as_deref())?;
 
         let budget = seconds.and_then(|seconds| Duration::try_from_secs_f64(seconds).ok());
         Ok(Self {
@@ -109,6 +79,49 @@ impl Plan {
     pub fn is_over(&self) -> bool {
         self.deadline.is_some_and(|deadline| Instant::now() >= deadline)
     }
+}
+
+fn parse_seconds(text: &str) -> Result<f64, String> {
+    match text.parse::<f64>() {
+        Ok(seconds) if seconds > 0.0 => Ok(seconds),
+        _ => Err(format!(
+            "{SECONDS}={text:?}; expected a positive number, such as 60"
+        )),
+    }
+}
+
+/// `requested` is the value of `CARTWHEEL_SEEDS`. If neither it nor the test gives a range, a time budget
+/// lifts the limit on the number of seeds.
+fn choose_seeds(
+    settings: &Settings,
+    seconds: Option<f64>,
+    requested: Option<&str>,
+) -> Result<Range<u64>, String> {
+    let mut seeds = settings.seeds.clone();
+    if settings.has_default_seeds && seconds.is_some() {
+        seeds.end = SEED_MAX;
+    }
+    let mut is_fresh = settings.has_fresh_seeds;
+    match requested {
+        Some("fresh") => is_fresh = true,
+        Some(text) => {
+            let expected = "expected `fresh`, a range such as 100..200, or a count";
+            seeds = parse_seeds(text)
+                .filter(|seeds| seeds.end <= SEED_MAX)
+                .ok_or_else(|| format!("{SEEDS}={text:?}; {expected}"))?;
+            is_fresh = false;
+        }
+        None => {}
+    }
+
+    if seeds.is_empty() {
+        return Err("nothing was checked: there are no seeds".into());
+    }
+    if is_fresh {
+        let start = RandomState::new().hash_one(0) % FRESH_SEED_MAX;
+        seeds = start..start.saturating_add(seeds.end - seeds.start).min(SEED_MAX);
+    }
+    Ok(seeds)
 }
 
 #[cfg(test)]

@@ -42,6 +42,28 @@ pub fn tick(now_ns: u64, due_ns: u64) -> Action {
 /// How many turns spawned tasks get per step. Any remaining work waits for the next tick.
 const TURNS: usize = 8;
 
+/// Runs the functions that share a task's name in order, until one returns an error.
+async fn run_parts(
+    parts: Vec<LocalBoxFuture<'static, Result<(), Error>>>,
+    allows_invalid_requests: bool,
+) -> Ending {
+    for part in parts {
+        let Err(error) = part.await else { continue };
+        let place = match error {
+            // No fault excuses these: the application misinterpreted what the store returned.
+            Error::Siblings { .. } | Error::Value(_) => "a value",
+            // The client detects these itself, so the gateway never sees them.
+            Error::Setup(_) | Error::WrongType(_) if !allows_invalid_requests => "a client call",
+            _ => return Ending::Error(error.to_string()),
+        };
+        return Ending::Failed(Mistake {
+            place: place.into(),
+            message: error.to_string(),
+        });
+    }
+    Ending::Done
+}
+
 pub struct Executor<'a, S> {
     app: &'a App<S>,
     visits: FuturesUnordered<LocalBoxFuture<'static, Action>>,
@@ -139,24 +161,7 @@ impl<'a, S: 'static> Executor<'a, S> {
         let parts = Vec::from_iter(
             functions.map(|(_, function)| function(Rc::clone(&visit), Rc::clone(&self.state))),
         );
-        let allows_invalid_requests = self.app.definition.allows_invalid_requests;
-        let running = async move {
-            for part in parts {
-                let Err(error) = part.await else { continue };
-                let place = match error {
-                    // No fault excuses these: the application misinterpreted what the store returned.
-                    Error::Siblings { .. } | Error::Value(_) => "a value",
-                    // The client detects these itself, so the gateway never sees them.
-                    Error::Setup(_) | Error::WrongType(_) if !allows_invalid_requests => "a client call",
-                    _ => return Ending::Error(error.to_string()),
-                };
-                return Ending::Failed(Mistake {
-                    place: place.into(),
-                    message: error.to_string(),
-                });
-            }
-            Ending::Done
-        };
+        let running = run_parts(parts, self.app.definition.allows_invalid_requests);
 
         let crashes = if is_setup_or_check { 0.0 } else { self.crashes };
         let running =

@@ -82,28 +82,21 @@ impl Scenario {
 
     /// Returns the keys that differ from their defaults, but have no effect on an application.
     pub fn keys_ignored_by_applications(&self) -> Vec<String> {
+        // A `toml::Table` cannot hold a seed of 2^63 or more.
         let unseeded = Self {
             seed: None,
             ..self.clone()
         };
         let file: toml::Table = unseeded.to_file().parse().expect("a scenario is written as TOML");
 
-        let kind = &self.workload.kind;
         let mut ignored = Vec::new();
         for (section, used) in PARTLY_USED {
-            match file.get(section) {
-                Some(toml::Value::Table(values)) if !used.is_empty() => {
-                    let of_kind = values.get(kind.name()).and_then(toml::Value::as_table);
-                    let keys_of_kind = of_kind.into_iter().flat_map(toml::Table::keys);
-                    for key in values.keys().chain(keys_of_kind) {
-                        // Every file is written with its number of keys.
-                        if !used.contains(&key.as_str()) && key != kind.name() && key != kind.keys_name() {
-                            ignored.push(format!("{section}.{key}"));
-                        }
-                    }
-                }
-                Some(_) => ignored.push(section.to_owned()),
-                None => {}
+            let Some(value) = file.get(section) else { continue };
+            if used.is_empty() {
+                ignored.push(section.to_owned());
+            } else if let Some(table) = value.as_table() {
+                let unused = stated_keys(table, &self.workload.kind).filter(|key| !used.contains(key));
+                ignored.extend(unused.map(|key| format!("{section}.{key}")));
             }
         }
         ignored
@@ -114,9 +107,12 @@ impl Scenario {
         self.text(&self.default_values(&REAL_KEYS))
     }
 
-    /// Keeps the cluster, the faults, and the clients' number and pacing. Drops everything specific to the
-    /// built-in workload.
+    /// Drops the listed visits, the unusual requests, the listings, the museum entry, the checkpoints, and
+    /// all expectations except those about lost writes and diverged keys. A YCSB or data type workload
+    /// becomes a cart workload with the same clients and pacing.
     pub fn for_application(mut self) -> Self {
+        // These kinds affect more than the visits: YCSB has a load phase, and data types are judged
+        // differently.
         let never = Probability::default();
         if let KindSpec::Ycsb { .. } | KindSpec::DataTypes { .. } = self.workload.kind {
             self.workload.kind = KindSpec::Cart {
@@ -147,6 +143,18 @@ impl Scenario {
             ..self
         }
     }
+}
+
+/// Returns the keys of `section` and of its subsection for `kind`. Omits the subsection's name and the number
+/// of keys, which are written even if the user has not stated them.
+fn stated_keys<'a>(section: &'a toml::Table, kind: &KindSpec) -> impl Iterator<Item = &'a str> {
+    let always_written = [kind.name(), kind.keys_name()];
+    let subsection = section.get(kind.name()).and_then(toml::Value::as_table);
+    section
+        .keys()
+        .chain(subsection.into_iter().flat_map(toml::Table::keys))
+        .map(String::as_str)
+        .filter(move |key| !always_written.contains(key))
 }
 
 #[cfg(test)]

@@ -151,6 +151,11 @@ impl Scenario {
             check_nonzero("cluster.data_type_bytes_max", bytes)?;
         }
 
+        self.check_background_work()
+    }
+
+    fn check_background_work(&self) -> Result<(), KeyError> {
+        let cluster = &self.cluster;
         if let Some(target) = cluster.background_latency_target.0 {
             check_positive("cluster.background_latency_target", target)?;
         }
@@ -301,6 +306,11 @@ impl Scenario {
             )?;
         }
 
+        self.check_unusual_visits()
+    }
+
+    fn check_unusual_visits(&self) -> Result<(), KeyError> {
+        let workload = &self.workload;
         let visits: BTreeSet<_> = self.visit.iter().map(|visit| (visit.at, visit.client)).collect();
         for (index, unusual) in workload.requests.listed.iter().enumerate() {
             if !visits.contains(&(unusual.at, unusual.client)) {
@@ -383,7 +393,7 @@ impl Scenario {
         let keys = self.workload.keys;
         let buckets = self.workload.buckets;
         let kind = self.workload.kind.name();
-        let named = self.workload.kind.keys_name();
+        let keys_name = self.workload.kind.keys_name();
 
         match fault {
             Fault::SetBucketProps {
@@ -422,7 +432,8 @@ impl Scenario {
             Fault::WipeKey { carts, .. } | Fault::CorruptRecord { carts, .. } => {
                 if let Some(cart) = carts.iter().find(|cart| **cart >= keys) {
                     let last = keys - 1;
-                    let message = format!("cart {cart}; allowed: 0 to {last} (workload.{kind}.{named} - 1)");
+                    let message =
+                        format!("cart {cart}; allowed: 0 to {last} (workload.{kind}.{keys_name} - 1)");
                     return invalid(format!(".{}", fault.name()), message);
                 }
             }

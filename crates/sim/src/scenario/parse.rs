@@ -130,7 +130,7 @@ fn deserialize(mut document: toml::de::DeTable<'_>) -> Result<(Scenario, Further
             Ok(parts) => return Ok(parts),
             Err(error) => error,
         };
-        if !shorthand::complete(&mut document, &error) {
+        if !shorthand::try_repair(&mut document, &error) {
             return Err((error.path(), in_terms_of_toml(&suggestions::explain(&error))));
         }
     }

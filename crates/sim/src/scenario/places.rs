@@ -133,25 +133,27 @@ impl Scenario {
             .collect();
         let neighbours = of_client.iter().map(|zone| turns[*zone].next()).collect();
 
-        let names: Vec<String> = self.zone.iter().map(|zone| zone.name.clone()).collect();
-        let mut routes = BTreeMap::new();
-        for (from, zone) in self.zone.iter().enumerate() {
-            for (name, latency) in &zone.latency_to {
-                if let Some(to) = names.iter().position(|other| other == name) {
-                    routes.insert((from, to), latency.clone());
-                }
-            }
-        }
-
         Sites {
-            names,
+            names: self.zone.iter().map(|zone| zone.name.clone()).collect(),
             of_node,
             of_client,
             founders,
             neighbours,
             between_zones,
-            routes,
+            routes: self.routes(),
         }
+    }
+
+    fn routes(&self) -> BTreeMap<(usize, usize), Latency> {
+        let mut routes = BTreeMap::new();
+        for (from, zone) in self.zone.iter().enumerate() {
+            for (name, latency) in &zone.latency_to {
+                if let Some(to) = self.zone.iter().position(|other| other.name == *name) {
+                    routes.insert((from, to), latency.clone());
+                }
+            }
+        }
+        routes
     }
 
     /// Returns the zone of each of `count` nodes or clients.

@@ -154,7 +154,7 @@ fn is_kind_section(key: &str, value: &DeValue<'_>) -> bool {
     value.is_table() && !WORKLOAD_TABLES.contains(&key) && !is_shared(key)
 }
 
-/// Moves each key to `[workload]` or to the section of its kind, whichever has it, and adds a pace.
+/// Rewrites `[workload]` so that it holds only the shared keys and the section of its kind.
 fn expand_workload(workload: &mut DeTable<'_>) -> Result<(), KeyError> {
     let named = workload
         .get("kind")
@@ -177,36 +177,13 @@ fn expand_workload(workload: &mut DeTable<'_>) -> Result<(), KeyError> {
 
     let section = workload.remove(&*kind).unwrap_or_else(|| literal("{}"));
     let DeValue::Table(stated) = section.into_inner() else {
+        // Only the default kind gets here, because any other was recognized by being a table.
         return invalid("workload.cart", "expected a table");
     };
-    let mut own = DeTable::new();
-    for (mut key, mut value) in std::mem::take(workload).into_iter().chain(stated) {
-        if kind == "cart" && key.get_ref() == "keys" {
-            key = unspanned("carts".into());
-        }
-        if let ("strict" | "primary", DeValue::Boolean(is_on)) = (&**key.get_ref(), value.get_ref()) {
-            value = literal(if *is_on { "1" } else { "0" });
-        }
+    let mut own = distribute_keys(&kind, workload, stated)?;
 
-        let section = if is_shared(key.get_ref()) {
-            &mut *workload
-        } else {
-            &mut own
-        };
-        if section.insert(key.clone(), value).is_some() {
-            return invalid(format!("workload.{kind}.{key}"), "stated twice; remove one");
-        }
-    }
-
-    // The request file supplies the keys and times. Until it is read, faults may refer to any key.
     if workload.contains_key("file") {
-        if kind != "registers" || own.contains_key("think") {
-            let message = "allowed: only with [workload.registers], and without `think`";
-            return invalid("workload.file", message);
-        }
-        own.entry(unspanned("keys".into()))
-            .or_insert(literal("1_000_000"));
-        own.entry(unspanned("rate".into())).or_insert(literal("1"));
+        add_request_file_defaults(&kind, &mut own)?;
     }
     if !own.contains_key("rate") {
         own.entry(unspanned("think".into()))
@@ -217,9 +194,56 @@ fn expand_workload(workload: &mut DeTable<'_>) -> Result<(), KeyError> {
     Ok(())
 }
 
+/// Sorts the keys of `workload` and of its kind's section `stated`, wherever the user wrote them. The shared
+/// keys end up in `workload`, and the rest are returned.
+fn distribute_keys<'i>(
+    kind: &str,
+    workload: &mut DeTable<'i>,
+    stated: DeTable<'i>,
+) -> Result<DeTable<'i>, KeyError> {
+    let mut own = DeTable::new();
+    for (mut key, mut value) in std::mem::take(workload).into_iter().chain(stated) {
+        if kind == "cart" && key.get_ref() == "keys" {
+            key = unspanned("carts".into());
+        }
+        // These settings are probabilities, so `true` means always and `false` never.
+        if let ("strict" | "primary", DeValue::Boolean(is_on)) = (&**key.get_ref(), value.get_ref()) {
+            value = literal(if *is_on { "1" } else { "0" });
+        }
+
+        let section = if is_shared(key.get_ref()) {
+            &mut *workload
+        } else {
+            &mut own
+        };
+        if section.insert(key.clone(), value).is_some() {
+            return Err((
+                format!("workload.{kind}.{key}"),
+                "stated twice; remove one".into(),
+            ));
+        }
+    }
+    Ok(own)
+}
+
+/// Fills in placeholders for the keys and the times, which the request file supplies.
+fn add_request_file_defaults(kind: &str, own: &mut DeTable<'_>) -> Result<(), KeyError> {
+    if kind != "registers" || own.contains_key("think") {
+        let message = "allowed: only with [workload.registers], and without `think`";
+        return invalid("workload.file", message);
+    }
+
+    // Until the file is read, faults may refer to any key.
+    own.entry(unspanned("keys".into()))
+        .or_insert(literal("1_000_000"));
+    // Any rate makes the workload an open loop.
+    own.entry(unspanned("rate".into())).or_insert(literal("1"));
+    Ok(())
+}
+
 /// Removes the cause of `error` if it is a key with a default, or a duration in place of a distribution.
 /// Returns `false` for any other error.
-pub(super) fn complete(document: &mut DeTable<'_>, error: &ValueError) -> bool {
+pub(super) fn try_repair(document: &mut DeTable<'_>, error: &ValueError) -> bool {
     let path = error.path();
     match &error.problem {
         Problem::MissingKey(key) => insert_default(document, &path, key),

@@ -545,28 +545,7 @@ impl Clients {
         let AppWrites { writes, mut keys, .. } = std::mem::take(&mut self.app);
         for write in writes {
             let key = &mut keys[write.key];
-            if let Some(changes) = &mut key.changes
-                && write.may_be_applied()
-            {
-                changes.note_maybe_applied(write.request);
-                let is_put_or_delete = write.operation.is_some();
-                let has_lost_several_entries = destroyed.contains(&write.request) && write.entries.len() > 1;
-                if is_put_or_delete || has_lost_several_entries {
-                    changes.history.kind = KeyKind::Opaque;
-                }
-            }
-
-            if let Some(operation) = write.operation
-                && !key.is_ambiguous
-            {
-                let entry = &self.log.histories[write.key].writes[write.entries.start];
-                let ended_ns = operation.ended_ns.min(entry.ended_ns());
-                self.history.record(Operation {
-                    outcome: entry.outcome(),
-                    ended_ns,
-                    ..operation
-                });
-            }
+            self.complete_application_write(write, key, destroyed);
         }
 
         for (index, key) in keys.into_iter().enumerate() {
@@ -581,6 +560,36 @@ impl Clients {
             }
             let history = changes.finish(plain.final_reads.last().zip(key.final_state.as_ref()));
             self.log.histories.push(history);
+        }
+    }
+
+    fn complete_application_write(
+        &mut self,
+        write: AppWrite,
+        key: &mut AppKey,
+        destroyed: &BTreeSet<RequestId>,
+    ) {
+        if let Some(changes) = &mut key.changes
+            && write.may_be_applied()
+        {
+            changes.note_maybe_applied(write.request);
+            let is_put_or_delete = write.operation.is_some();
+            let has_lost_several_entries = destroyed.contains(&write.request) && write.entries.len() > 1;
+            if is_put_or_delete || has_lost_several_entries {
+                changes.history.kind = KeyKind::Opaque;
+            }
+        }
+
+        if let Some(operation) = write.operation
+            && !key.is_ambiguous
+        {
+            let entry = &self.log.histories[write.key].writes[write.entries.start];
+            let ended_ns = operation.ended_ns.min(entry.ended_ns());
+            self.history.record(Operation {
+                outcome: entry.outcome(),
+                ended_ns,
+                ..operation
+            });
         }
     }
 }

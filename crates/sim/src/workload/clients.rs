@@ -506,15 +506,8 @@ impl Clients {
             crash: spec.crash,
         });
 
-        // A numbered attempt would supersede another write with its ID, as if that were an earlier attempt.
         if sent_id != request {
-            for other in &mut self.clients {
-                if let Some(pending) = &mut other.pending
-                    && pending.sent_id == sent_id
-                {
-                    pending.attempt_number = None;
-                }
-            }
+            self.stop_numbering_attempts(sent_id);
         }
 
         self.transcribe_request(client, sent_ns);
@@ -522,6 +515,17 @@ impl Clients {
         OutgoingRequest {
             crash_after,
             ..self.ask(client)
+        }
+    }
+
+    /// A numbered attempt would supersede another write with its ID, as if that were an earlier attempt.
+    fn stop_numbering_attempts(&mut self, shared_id: RequestId) {
+        for client in &mut self.clients {
+            if let Some(pending) = &mut client.pending
+                && pending.sent_id == shared_id
+            {
+                pending.attempt_number = None;
+            }
         }
     }
 
@@ -818,26 +822,8 @@ impl Clients {
             return self.end_visit(client, now_ns, Ok(()));
         }
 
-        let other = self.choose_other_read(client, key, read, now_ns);
-        let (read, read_ns) = match &other {
-            Some((other, at_ns)) => (other, *at_ns),
-            None => (read, now_ns),
-        };
-        let action = match self.spec.kind {
-            KindSpec::DataTypes { of, .. } => {
-                let request = self.next_request(client);
-                let Some((op, context)) = changes::removal(of, request, read) else {
-                    return self.end_visit(client, now_ns, Ok(()));
-                };
-                let op = changes::padded(op, self.keys.value_bytes);
-                self.log
-                    .begin_change(client, key, request, &op, Some((&read.siblings, read_ns)));
-                Action::Changing {
-                    op,
-                    context: Some(context),
-                }
-            }
-            _ => Action::Writing(self.decide(client, key, read)),
+        let Some(action) = self.write_after_read(client, key, read, now_ns) else {
+            return self.end_visit(client, now_ns, Ok(()));
         };
 
         let mut request = self.choose_request(client, false);
@@ -846,6 +832,28 @@ impl Clients {
             request.node = NodeIndex::from_position(node).number();
         }
         NextStep::Ask(self.start_request(client, key, now_ns, now_ns, action, request))
+    }
+
+    /// Returns `None` if the visit would remove from a data type, but finds nothing to remove.
+    fn write_after_read(&mut self, client: usize, key: usize, read: &Answer, now_ns: u64) -> Option<Action> {
+        let other = self.choose_other_read(client, key, read, now_ns);
+        let (read, read_ns) = match &other {
+            Some((other, at_ns)) => (other, *at_ns),
+            None => (read, now_ns),
+        };
+        let KindSpec::DataTypes { of, .. } = self.spec.kind else {
+            return Some(Action::Writing(self.decide(client, key, read)));
+        };
+
+        let request = self.next_request(client);
+        let (op, context) = changes::removal(of, request, read)?;
+        let op = changes::padded(op, self.keys.value_bytes);
+        self.log
+            .begin_change(client, key, request, &op, Some((&read.siblings, read_ns)));
+        Some(Action::Changing {
+            op,
+            context: Some(context),
+        })
     }
 
     /// Records that the response which `client` is about to get rules out any effect of its attempt.
@@ -857,6 +865,7 @@ impl Clients {
 
     /// Retries the request at the next node, or gives up.
     fn on_failure(&mut self, client: usize, now_ns: u64, failure: &AttemptFailure) -> NextStep {
+        // A delete without a context repeats its read with R = 1 if at least one node has responded.
         let may_be_lenient = self.is_blind_delete(client)
             && matches!(
                 failure,

@@ -47,13 +47,18 @@ fn either(
 impl KindSpec {
     /// Chooses what a visit does. For carts, part of the choice is made only after the cart has been read.
     pub(super) fn intent(&self, delete: Probability, stream: &mut Stream) -> Intent {
+        // A cart's delete is drawn after its read, and data types are never deleted.
+        let draws_delete = !matches!(self, Self::Cart { .. } | Self::DataTypes { .. });
+        if draws_delete && stream.happens(delete.chance()) {
+            return Intent::of(VisitAction::Delete);
+        }
+
         Intent::of(match self {
             Self::Cart { blind, .. } => either(stream, blind, VisitAction::AddBlindly, VisitAction::Add),
             Self::DataTypes { read, remove, .. } => {
                 let change = either(stream, remove, VisitAction::Remove, VisitAction::AddBlindly);
                 either(stream, read, VisitAction::Read, change)
             }
-            _ if stream.happens(delete.chance()) => VisitAction::Delete,
             Self::Registers { read } => either(stream, read, VisitAction::Read, VisitAction::AddBlindly),
             Self::Counters { read } => either(stream, read, VisitAction::Read, VisitAction::Add),
             Self::Ycsb { mix, scan_max } => return mix.intent(*scan_max, stream),
@@ -82,21 +87,25 @@ impl KindSpec {
 impl Mix {
     /// Chooses a visit with the percentages of YCSB's core workloads.
     fn intent(self, scan_max: u32, stream: &mut Stream) -> Intent {
-        let drawn = stream.below(100);
-        match self {
-            Self::A | Self::F if drawn < 50 => Intent::of(VisitAction::Read),
-            Self::B | Self::D if drawn < 95 => Intent::of(VisitAction::Read),
-            Self::C => Intent::of(VisitAction::Read),
-            Self::E if drawn < 95 => Intent {
+        let read_percent = match self {
+            Self::A | Self::F => 50,
+            Self::B | Self::D | Self::E => 95,
+            Self::C => 100,
+        };
+        let is_read = stream.below(100) < read_percent;
+
+        match (self, is_read) {
+            (Self::A | Self::B | Self::D | Self::F, true) | (Self::C, _) => Intent::of(VisitAction::Read),
+            (Self::E, true) => Intent {
                 reads: stream.between(1, scan_max.into()) as u32,
                 ..Intent::of(VisitAction::Read)
             },
-            Self::A | Self::B => Intent::of(VisitAction::Update),
-            Self::D | Self::E => Intent {
+            (Self::A | Self::B, false) => Intent::of(VisitAction::Update),
+            (Self::D | Self::E, false) => Intent {
                 inserts: true,
                 ..Intent::of(VisitAction::AddBlindly)
             },
-            Self::F => Intent::of(VisitAction::Add),
+            (Self::F, false) => Intent::of(VisitAction::Add),
         }
     }
 }

@@ -21,13 +21,13 @@ impl Inquiry<'_> {
     pub(super) fn wrong_updates(&self, index: usize) -> Option<Finding> {
         let read = &self.accesses[index];
         let answer = read.answer()?;
-        let all = Vec::from_iter(
+        let started = Vec::from_iter(
             self.writes_of(&read.key)
                 .filter(|write| write.first.at_ns < read.ended_ns),
         );
         let is_included = |write: &Write<'_>| read.updates.contains(&write.first.request);
-        let included = Vec::from_iter(all.iter().copied().filter(|write| is_included(write)));
-        let value = data_type_in_words(&value_of(&all, is_included)?);
+        let included = Vec::from_iter(started.iter().copied().filter(|write| is_included(write)));
+        let value = data_type_in_words(&value_of(&started, is_included)?);
 
         // After a delete, an expiry or a concurrent remove, the value is not just its updates in order.
         let is_explained = match MergedValue::of_any(&answer.siblings) {
@@ -40,7 +40,7 @@ impl Inquiry<'_> {
 
         // Returns the value of the counted updates, if reading it instead makes the run pass.
         let passing_value = |is_counted: &dyn Fn(&Write<'_>) -> bool| {
-            let other = value_of(&all, is_counted)?;
+            let other = value_of(&started, is_counted)?;
             let words = data_type_in_words(&other);
             let siblings = as_siblings(
                 [&Value::DataType(Arc::new(other))].into_iter(),
@@ -50,22 +50,25 @@ impl Inquiry<'_> {
         };
 
         // A visit that went on after a missing update may have relied on it, so such updates are tried first.
-        let mut suspects = all.clone();
+        let mut suspects = started.clone();
         suspects.sort_by_key(|write| {
             !is_included(write) && included.iter().any(|other| other.first.who == write.first.who)
         });
 
         // The first experiment leaves out all failed updates. Each further one adds or removes one update.
-        let mut wanted = passing_value(&|write| is_included(write) && write.acknowledgement().is_some());
-        let mut toggled = None;
-        for suspect in suspects.into_iter().rev().take(SUSPECTS_MAX) {
-            if wanted.is_some() {
-                break;
-            }
-            wanted = passing_value(&|write| is_included(write) != (write.index == suspect.index));
-            toggled = Some(suspect);
-        }
-        let wanted = wanted?;
+        let without_failed = passing_value(&|write| is_included(write) && write.acknowledgement().is_some());
+        let (wanted, toggled) = match without_failed {
+            Some(wanted) => (wanted, None),
+            None => suspects
+                .into_iter()
+                .rev()
+                .take(SUSPECTS_MAX)
+                .find_map(|suspect| {
+                    let wanted =
+                        passing_value(&|write| is_included(write) != (write.index == suspect.index))?;
+                    Some((wanted, Some(suspect)))
+                })?,
+        };
 
         let mut finding = Finding {
             is_effect: true,

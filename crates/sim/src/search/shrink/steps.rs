@@ -367,39 +367,7 @@ fn remove_unused_clients_and_keys(search: &mut Search<'_>) {
 /// then on individual visits if there are only a few.
 fn simplify_visits(search: &mut Search<'_>) {
     const SINGLE_VISITS_MAX: usize = 15;
-    let changes: [fn(&mut VisitSpec); 7] = [
-        |visit| {
-            visit.write = visit.write.or(visit.read);
-            visit.does = VisitAction::AddBlindly;
-            visit.item = 0;
-            visit.read = None;
-        },
-        |visit| {
-            for request in visit.requests_mut() {
-                request.strict = false;
-                request.primary = false;
-            }
-        },
-        |visit| visit.item = 0,
-        |visit| visit.reads = 1,
-        |visit| {
-            for request in visit.requests_mut() {
-                request.crash = None;
-            }
-        },
-        |visit| {
-            if visit.does == VisitAction::Remove {
-                visit.does = VisitAction::Add;
-            }
-        },
-        |visit| {
-            if visit.read.is_some() {
-                visit.write = None;
-            }
-        },
-    ];
-
-    for change in changes {
+    for change in VISIT_SIMPLIFICATIONS {
         let mut candidate = search.best.clone();
         for visit in &mut candidate.visit {
             change(visit);
@@ -413,6 +381,48 @@ fn simplify_visits(search: &mut Search<'_>) {
             change(&mut candidate.visit[index]);
             search.try_one_seed(&candidate);
         }
+    }
+}
+
+const VISIT_SIMPLIFICATIONS: [fn(&mut VisitSpec); 7] = [
+    write_blindly,
+    use_default_quorums,
+    |visit| visit.item = 0,
+    |visit| visit.reads = 1,
+    drop_client_crashes,
+    add_instead_of_removing,
+    write_with_settings_of_read,
+];
+
+fn write_blindly(visit: &mut VisitSpec) {
+    visit.write = visit.write.or(visit.read);
+    visit.does = VisitAction::AddBlindly;
+    visit.item = 0;
+    visit.read = None;
+}
+
+fn use_default_quorums(visit: &mut VisitSpec) {
+    for request in visit.requests_mut() {
+        request.strict = false;
+        request.primary = false;
+    }
+}
+
+fn drop_client_crashes(visit: &mut VisitSpec) {
+    for request in visit.requests_mut() {
+        request.crash = None;
+    }
+}
+
+fn add_instead_of_removing(visit: &mut VisitSpec) {
+    if visit.does == VisitAction::Remove {
+        visit.does = VisitAction::Add;
+    }
+}
+
+fn write_with_settings_of_read(visit: &mut VisitSpec) {
+    if visit.read.is_some() {
+        visit.write = None;
     }
 }
 

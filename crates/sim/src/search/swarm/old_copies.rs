@@ -134,16 +134,7 @@ pub(super) fn draw_outgrown_copy(stream: &mut Stream, scenario: &mut Scenario) {
     faults.extend((founders + 1..=4).map(|node| Fault::Join { at, node }));
     faults.push(Fault::RaiseN { at, n: 3 });
 
-    // A sole founding member that left would never meet the others again: it lists only itself, and they do
-    // not contact it.
-    let leaving = if founders == 1 {
-        None
-    } else {
-        match stream.below(3) {
-            0 => None,
-            node => Some(node as u32),
-        }
-    };
+    let leaving = draw_leaving_founder(stream, founders);
     if let Some(node) = leaving {
         faults.push(Fault::Leave {
             at: Span::from_ms(5_000),
@@ -174,6 +165,18 @@ pub(super) fn draw_outgrown_copy(stream: &mut Stream, scenario: &mut Scenario) {
     scenario.fault = faults;
     scenario.nemesis = None;
     scenario.duration = Span::from_ms(at_ms + 3_000);
+}
+
+fn draw_leaving_founder(stream: &mut Stream, founders: u32) -> Option<u32> {
+    // A sole founding member that left would never meet the others again: it lists only itself, and they do
+    // not contact it.
+    if founders == 1 {
+        return None;
+    }
+    match stream.below(3) {
+        0 => None,
+        node => Some(node as u32),
+    }
 }
 
 /// Each key has one home, and one home restarts on a stale disk. Only the writes made since that copy may be

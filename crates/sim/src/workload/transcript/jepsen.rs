@@ -22,6 +22,20 @@ struct Event<'a> {
     outcome: Option<Outcome>,
 }
 
+impl Event<'_> {
+    /// Returns Jepsen's `:type`.
+    fn kind(&self) -> &'static str {
+        match self.outcome {
+            None => "invoke",
+            Some(Outcome::Acked) => "ok",
+            Some(Outcome::Refused) => "fail",
+            // A read has no effect that could still happen.
+            Some(Outcome::Unknown) if matches!(self.entry.operation, Operation::Read) => "fail",
+            Some(Outcome::Unknown) => "info",
+        }
+    }
+}
+
 impl Transcript {
     /// Writes the history, and returns the number of lines.
     pub fn write_jepsen(&self, out: &mut dyn Write) -> io::Result<u64> {
@@ -32,28 +46,20 @@ impl Transcript {
 
         let mut index = 0;
         for event in self.events() {
-            let Event {
-                moment,
-                entry,
-                outcome,
-            } = event;
+            let entry = event.entry;
+            let time = event.moment.ns;
+            let kind = event.kind();
+            let mark = if entry.client.is_none() {
+                ", :final? true"
+            } else {
+                ""
+            };
+            let first_lane = entry.client.unwrap_or(self.clients) * self.names_per_key;
+
             for field in self.fields_of(entry) {
-                let process =
-                    &mut processes[entry.client.unwrap_or(self.clients) * self.names_per_key + field];
-                let kind = match (outcome, &entry.operation) {
-                    (None, _) => "invoke",
-                    (Some(Outcome::Acked), _) => "ok",
-                    (Some(Outcome::Refused), _) | (_, Operation::Read) => "fail",
-                    (Some(Outcome::Unknown), _) => "info",
-                };
+                let process = &mut processes[first_lane + field];
                 let (f, value) = self.function_and_value(&event, field);
                 let key = string(&self.names[entry.key * self.names_per_key + field]);
-                let mark = if entry.client.is_none() {
-                    ", :final? true"
-                } else {
-                    ""
-                };
-                let time = moment.ns;
                 writeln!(
                     out,
                     "{{:index {index}, :time {time}, :type :{kind}, :process {process}, :f :{f}, \
