@@ -446,7 +446,8 @@ impl<'a> Campaign<'a> {
         Err(self.explain(&scenario, &outcome))
     }
 
-    /// Runs seeds from `queue` and adds them to `summary`, until none is left or `subject` quits.
+    /// Runs seeds from `queue` and adds them to `summary`, until `subject` quits or the queue ends. After a
+    /// failure, the queue yields only lower seeds.
     fn run_queued_seeds(
         &self,
         subject: &dyn Subject,

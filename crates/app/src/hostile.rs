@@ -118,7 +118,6 @@ fn with_settings(text: &str, settings: &Table) -> String {
     table.to_string()
 }
 
-/// Returns the number that `settings` have under the nested keys `path`.
 fn count_in(settings: &Table, path: &[&str]) -> Option<u64> {
     let mut value = settings.get(path[0])?;
     for key in &path[1..] {
@@ -231,7 +230,6 @@ impl Generator<'_> {
         }
     }
 
-    /// Returns the scenario as TOML.
     fn text(mut self, duration: u64) -> String {
         let Self { nodes, clients, .. } = self;
         self.visits.sort_unstable();

@@ -98,7 +98,6 @@ pub trait Program {
     fn finish(&mut self) -> Option<Mistake>;
 }
 
-/// An input to a [`Program`].
 #[derive(Debug)]
 pub enum Event {
     Begin(Task),
@@ -123,7 +122,6 @@ pub(crate) struct Route {
     pub node: u32,
 }
 
-/// An output of a [`Program`].
 #[derive(Debug)]
 pub enum Action {
     /// Without `timeout_ns`, the client must abandon a request that gets no reply.

@@ -39,7 +39,6 @@ const CHECK_SLEEP_NS_MAX: u64 = 400 * 86_400 * SECOND_NS;
 /// A check that wakes up this often without a request is polling for something that never happens.
 const SKIPS_MAX: u32 = 5_000;
 
-/// The result of one run.
 pub struct Outcome {
     /// Whether the application's check judges writes that a single-value bucket discards.
     pub may_discard_writes: bool,

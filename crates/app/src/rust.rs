@@ -364,7 +364,6 @@ impl<S: 'static> App<S> {
     }
 }
 
-/// Returns the command line that runs only `test`.
 fn cargo_test_command(test: &str) -> Vec<String> {
     let mut command = vec!["cargo".into(), "test".into()];
     if let Ok(package) = std::env::var("CARGO_PKG_NAME") {

@@ -35,7 +35,6 @@ impl Plan {
         }
     }
 
-    /// Combines `settings` with the environment variables that `variable` looks up.
     pub fn new(settings: &Settings, variable: impl Fn(&str) -> Option<String>) -> Result<Self, String> {
         let variable = |name| {
             variable(name)

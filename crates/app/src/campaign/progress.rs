@@ -15,7 +15,6 @@ pub struct Progress {
 }
 
 struct State {
-    /// What the campaign is doing.
     activity: String,
     /// When each running seed started.
     running: BTreeMap<u64, Instant>,
@@ -45,7 +44,6 @@ impl Progress {
         self.state().activity = activity;
     }
 
-    /// Marks `seed` as running for the duration of `run`.
     pub fn of_seed<T>(&self, seed: u64, run: impl FnOnce() -> T) -> T {
         self.state().running.insert(seed, Instant::now());
         let result = run();

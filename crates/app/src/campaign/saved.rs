@@ -12,7 +12,6 @@ use crate::story::one_line;
 
 const TEST: &str = "# test: ";
 const APPLICATION: &str = "# application: ";
-/// How much of a test's name goes into a file name.
 const NAME_CHARS_MAX: usize = 50;
 
 /// Identifies a campaign within a project.
@@ -26,7 +25,6 @@ pub struct Owner {
 }
 
 impl Owner {
-    /// Returns the comment that records this owner in a file.
     pub fn comment(&self) -> String {
         format!(
             "{TEST}{}\n{APPLICATION}{}\n",
@@ -69,7 +67,6 @@ impl Owner {
     }
 }
 
-/// Returns the rest of the first line that starts with `label`.
 fn field<'a>(text: &'a str, label: &str) -> Option<&'a str> {
     text.lines()
         .find_map(|line| line.strip_prefix(label))

@@ -103,7 +103,6 @@ impl Summary {
         }
     }
 
-    /// Adds one run's totals for the visit `name`.
     fn add_tally(&mut self, seed: u64, name: String, tally: Tally) {
         let Tally {
             done,

@@ -54,7 +54,6 @@ fn may_lose_writes(report: &Report) -> bool {
     report.judgement.is_green() && (keeps_one_value(report) || !report.judgement.exemptions.is_empty())
 }
 
-/// Returns how the store failed, if it did.
 fn symptom(outcome: &Outcome) -> Option<Symptom> {
     let report = &outcome.report;
     let is_destroyed = [Exemption::LastCopyDestroyed, Exemption::RolledBack]

@@ -298,7 +298,6 @@ impl<'a> Inquiry<'a> {
         ))
     }
 
-    /// Tests whether the failure depends on paused clients.
     fn pauses(&self) -> Option<String> {
         let pauses = &self.failed.story.pauses;
         let latest = pauses.rchunks(CIRCUMSTANCES_MAX).next()?.join(", and ");
@@ -311,7 +310,6 @@ impl<'a> Inquiry<'a> {
             .then(|| format!("{latest}, as for a garbage collection. Without pauses, the run passes"))
     }
 
-    /// Tests whether the failure depends on the clients' clock offsets.
     fn clocks(&self) -> Option<String> {
         let clocks = &self.failed.story.clocks;
         let latest = clocks.rchunks(CIRCUMSTANCES_MAX).next()?.join(", and ");

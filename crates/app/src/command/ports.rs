@@ -47,7 +47,6 @@ struct Port {
     arrivals: mpsc::Sender<Arrival>,
 }
 
-/// The port numbers of one client.
 #[derive(Clone, Copy)]
 pub struct Ports {
     pub http: u16,

@@ -4,7 +4,6 @@
 use crate::program::{CHECK, Definition, SETUP};
 
 const VERSION: &str = "1";
-/// How much of an invalid line an error message quotes.
 const QUOTED_CHARS_MAX: usize = 200;
 
 /// What a program says about a running visit.

@@ -174,7 +174,6 @@ impl Session {
         }
     }
 
-    /// Explains that `task` has been silent for too long.
     fn hang(&self, task: &Task, others: usize) -> String {
         let advice = if others > 0 {
             "Other visits are waiting for their responses, so each visit needs its own thread or task, and \

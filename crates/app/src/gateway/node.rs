@@ -29,7 +29,6 @@ pub enum Question {
     Change(AdminOp),
 }
 
-/// The gateway's answer to a [`Question`].
 pub enum Answered {
     Executed(Result<Reply, Failure>),
     Props {

@@ -130,7 +130,6 @@ pub struct SimulatedWorld {
     began: Instant,
 }
 
-/// The two ends of a simulated connection.
 #[derive(Clone, Copy)]
 struct Endpoints {
     client: usize,

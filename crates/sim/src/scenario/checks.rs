@@ -387,7 +387,6 @@ impl Scenario {
         Ok(())
     }
 
-    /// Validates the settings that are specific to the kind of `fault`.
     fn check_fault_settings(&self, fault: &Fault) -> Result<(), KeyError> {
         let n = self.n_max();
         let keys = self.workload.keys;
@@ -460,7 +459,6 @@ impl Scenario {
     }
 }
 
-/// Returns an error for `key`.
 pub(super) fn invalid(key: impl Into<String>, message: impl Into<String>) -> Result<(), KeyError> {
     Err((key.into(), message.into()))
 }

@@ -410,7 +410,6 @@ impl Fault {
         Some(self.clone().lasts_mut()?.ns())
     }
 
-    /// Returns the fault's `at` and `lasts`.
     fn times(&mut self) -> (&mut Span, Option<&mut Span>) {
         match self {
             Self::Crash { at, lasts, .. }

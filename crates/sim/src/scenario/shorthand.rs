@@ -20,7 +20,6 @@ pub(super) const WORKLOADS: [&str; 5] = ["cart", "registers", "counters", "data_
 /// The keys of a workload whose values can be tables, unlike a misspelled kind of workload.
 const WORKLOAD_TABLES: [&str; 4] = ["think", "popularity", "requests", "restart_after"];
 
-/// The keys whose values are nodes.
 const NODE_KEYS: [&str; 10] = [
     "node",
     "nodes",

@@ -86,7 +86,6 @@ fn similarity(word: &str, key: &str) -> f64 {
     }
 }
 
-/// Returns the known key that is most similar to `word`, if any is similar enough.
 fn closest<'a>(word: &str, known: &[&'a str]) -> Option<&'a str> {
     let word = word.to_lowercase();
     // `max_by` picks the last of equal keys, so reverse them to get the first.

@@ -148,7 +148,6 @@ fn table(scenario: &Scenario) -> Table {
     Table::try_from(scenario).unwrap_or_default()
 }
 
-/// Returns the table at `key`, or an empty one.
 fn subtable(table: &Table, key: &str) -> Table {
     table
         .get(key)

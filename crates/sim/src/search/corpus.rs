@@ -68,7 +68,6 @@ pub struct KeptScenario {
     pub is_new: bool,
 }
 
-/// Which campaign found a scenario.
 #[derive(Clone, Copy, PartialEq, Eq)]
 enum FoundBy {
     ThisCampaign,

@@ -83,7 +83,6 @@ pub(crate) struct AppAttempt {
     write: Option<AttemptIndex>,
 }
 
-/// The index of a write, and of one attempt within it.
 #[derive(Clone, Copy, Debug)]
 struct AttemptIndex {
     write: usize,
@@ -102,7 +101,6 @@ impl AppWrite {
             }
     }
 
-    /// Returns whether any attempt so far may have taken effect.
     fn may_be_applied(&self) -> bool {
         self.may_be_done || self.running > 0
     }
@@ -140,7 +138,6 @@ impl AppWrite {
 }
 
 impl AppWrites {
-    /// Returns the index of the write that `sent` retries.
     fn retried_write(&self, key: usize, sent: &OutgoingRequest) -> Option<usize> {
         let mut earlier = self.by_sent_id.get(&sent.request)?.iter().copied();
         earlier.find(|index| self.writes[*index].is_retried_by(key, &sent.op))

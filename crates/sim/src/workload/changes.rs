@@ -213,7 +213,6 @@ pub fn counter_value(value: &DataType, path: &Path) -> i128 {
     }
 }
 
-/// Returns the elements of the set at `path`, if there is one.
 pub fn elements<'a>(value: &'a DataType, path: &Path) -> impl Iterator<Item = &'a Bytes> + use<'a> {
     let set = match (value.state(), field_at(value, path, FieldKind::Set)) {
         (State::Set(set), _) if path.is_empty() => Some(set),
@@ -257,7 +256,6 @@ fn field_at<'a>(value: &'a DataType, path: &[&'static str], kind: FieldKind) -> 
     map.0.get(&field).map(|entry| &entry.value)
 }
 
-/// Picks an element by the random number `drawn`.
 fn nth<'a>(elements: impl Iterator<Item = &'a Bytes>, drawn: u64) -> Option<Bytes> {
     let elements: Vec<&Bytes> = elements.collect();
     let index = drawn.checked_rem(elements.len() as u64)?;

@@ -112,7 +112,6 @@ pub struct Arrival {
     pub row: Option<FileRow>,
 }
 
-/// A row of a request file.
 #[derive(Clone, Copy, Debug)]
 pub struct FileRow {
     pub key: u32,

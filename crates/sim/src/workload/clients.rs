@@ -549,7 +549,6 @@ impl Clients {
         self.log.begin_write(client, key, write.id, change, seen);
     }
 
-    /// Returns the ID that the next request of `client` will get.
     pub(super) fn next_request(&self, client: usize) -> RequestId {
         let id = (client as u128) << 64 | u128::from(self.clients[client].requests + 1);
         if self.keys.request_ids == Some(false) {

@@ -81,7 +81,6 @@ pub fn keys(scenario: &Scenario) -> Vec<(Key, Option<Kind>)> {
     keys
 }
 
-/// Returns whether `fault` makes a bucket keep a single value.
 fn drops_siblings(fault: &Fault) -> bool {
     match *fault {
         Fault::SetBucketProps {
@@ -239,7 +238,6 @@ fn field_kind(number: u8) -> FieldKind {
     kinds[usize::from(number) % kinds.len()]
 }
 
-/// Returns the entries that `state` contains.
 pub fn of(state: &Siblings) -> Entries {
     let Some(value) = MergedValue::of_any(state) else {
         let plain = state.versions().iter().filter_map(|version| {
@@ -264,7 +262,6 @@ pub fn of(state: &Siblings) -> Entries {
     }
 }
 
-/// Returns the index of the HyperLogLog register that entry `number` sets.
 fn hll_register(number: u8) -> usize {
     (xxh3_64(&[number]) >> (64 - PRECISION)) as usize
 }

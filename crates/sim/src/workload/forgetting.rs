@@ -54,7 +54,6 @@ impl Clients {
         })
     }
 
-    /// Converts `write` to an entry of the history.
     pub(super) fn operation(
         &self,
         client: usize,

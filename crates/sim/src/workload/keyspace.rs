@@ -102,7 +102,6 @@ impl Keyspace {
         self.existing
     }
 
-    /// Picks an existing key according to its popularity.
     pub fn choose(&self, stream: &mut Stream) -> usize {
         let existing = self.existing;
         match &self.chooser {

@@ -30,7 +30,6 @@ impl Intent {
     }
 }
 
-/// Returns `this` with the probability `chance`, or else `otherwise`.
 fn either(
     stream: &mut Stream,
     chance: &Probability,

@@ -70,7 +70,6 @@ impl RequestLog {
         self.fields.is_empty() && self.histories[key].kind == KeyKind::Siblings
     }
 
-    /// Returns the indexes of the histories of `key`.
     fn histories_of(&self, key: usize) -> Range<usize> {
         let per_key = self.fields.len().max(1);
         key * per_key..(key + 1) * per_key

@@ -21,7 +21,6 @@ pub(super) struct Playback {
 }
 
 impl Playback {
-    /// Returns `None` if the workload has no request file.
     pub fn new(keys: &FurtherWorkloadKeys) -> Option<Self> {
         let file = keys.requests.clone();
         let error = match &file {

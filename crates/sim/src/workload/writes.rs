@@ -25,7 +25,6 @@ impl Clients {
         }
     }
 
-    /// Returns the remembered state of a key, or an empty one.
     pub(super) fn recall(&self, client: usize, key: usize) -> KeyView {
         let views = match &self.playback {
             Some(playback) => &playback.views,

@@ -62,7 +62,6 @@ fn members_join_first(scenario: &Scenario) -> bool {
     true
 }
 
-/// Applies one random mutation.
 fn change(mutant: &mut Scenario, donor: &Scenario, stream: &mut Stream) {
     let chosen = stream.index(mutant.fault.len());
     let is_empty = mutant.fault.is_empty();

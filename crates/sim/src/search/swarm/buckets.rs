@@ -151,7 +151,6 @@ fn draw_change(stream: &mut Stream, scenario: &Scenario, at: Span) -> Fault {
     }
 }
 
-/// Returns a quorum of at most `n` nodes, with a probability of 1 in `one_in`.
 fn draw_quorum(stream: &mut Stream, n: u64, one_in: u64) -> Option<QuorumSpec> {
     let count = Quorum::Count(stream.between(1, n) as u8);
     let quorum = pick(

@@ -275,7 +275,6 @@ fn rolls_back_one_node(scenario: &Scenario) -> bool {
         .any(|fault| matches!(fault, Fault::RollBack { nodes, .. } if nodes.len() == 1))
 }
 
-/// Returns a crash or a clean restart of `node`.
 fn draw_stop(stream: &mut Stream, at: Span, lasts: Span, node: u32) -> Fault {
     match stream.index(2) {
         0 => Fault::Crash { at, lasts, node },

@@ -56,7 +56,6 @@ fn draw_base(stream: &mut Stream) -> Scenario {
     }
 }
 
-/// Runs the generators that modify the base scenario.
 fn draw_options(stream: &mut Stream, scenario: &mut Scenario, data_type: Option<TypeSpec>) {
     cluster::draw_background_throttling(stream, &mut scenario.cluster);
     faults::draw_weights(stream, scenario, &[faults::RESTART, faults::RESTORE_DISK]);

@@ -54,7 +54,6 @@ impl Truth {
         })
     }
 
-    /// Records that `client` has read the versions in `state`.
     pub(crate) fn note_reader(&mut self, client: usize, state: &Siblings) {
         for version in state.versions() {
             let Some(write) = self.of_version(version).and_then(|id| self.writes.get_mut(&id)) else {
