@@ -129,10 +129,7 @@ impl ClientInner {
                 Err(failure) => failure,
             };
 
-            if matches!(
-                error,
-                Error::TimedOut { after: Some(_), .. } | Error::Unreachable { .. }
-            ) {
+            if is_silence(&error) {
                 silences += 1;
             }
             let next = call.retry.after(kind, &mut in_doubt);
@@ -140,10 +137,8 @@ impl ClientInner {
             pinned_node = must_stay.then_some(index);
 
             // Give the nodes some time to recover, unless another one is available.
-            let has_other_node = !must_stay
-                && (attempt as usize) < self.nodes.len()
-                && self.nodes.iter().any(|node| node.backoff().is_zero());
-            let pause = if has_other_node {
+            let can_retry_at_once = !must_stay && self.has_node_left(attempt);
+            let pause = if can_retry_at_once {
                 Duration::ZERO
             } else {
                 self.pause(attempt)
@@ -158,10 +153,14 @@ impl ClientInner {
                 });
             }
 
-            if !has_other_node {
+            if !can_retry_at_once {
                 sleep(pause).await;
             }
         }
+    }
+
+    fn has_node_left(&self, attempts_made: u32) -> bool {
+        (attempts_made as usize) < self.nodes.len() && self.nodes.iter().any(|node| node.backoff().is_zero())
     }
 
     /// Returns the timeouts for an attempt. `silences` counts the earlier attempts whose node was silent or
@@ -262,6 +261,13 @@ async fn send_once<T>(
 
     node.mark_failed();
     Err((error, FailureKind::NoResponse))
+}
+
+fn is_silence(error: &Error) -> bool {
+    matches!(
+        error,
+        Error::TimedOut { after: Some(_), .. } | Error::Unreachable { .. }
+    )
 }
 
 fn connect_failure(node: &Node, error: ConnectError) -> Failure {

@@ -357,23 +357,7 @@ impl<K: Kind> DataType<K> {
             RetryPolicy::Never
         };
 
-        let message = DtUpdateReq {
-            bucket: self.bucket.name.clone(),
-            bucket_type: Bytes::copy_from_slice(self.bucket.bucket_type()),
-            key: self.key.clone(),
-            context,
-            op,
-            w: self.message.w,
-            dw: self.message.dw,
-            pw: self.message.pw,
-            ttl: self.message.ttl,
-            // Riak KV 3.2.3 crashes if it has to return the value of a grow-only set.
-            return_body: Some(K::SHOWN_BY_RIAK || remembers_ids),
-            timeout: self.message.timeout,
-            request_id: client.write_id(self.pending_id),
-            ..DtUpdateReq::default()
-        };
-
+        let message = self.update_request(client, op, context);
         let pending = std::mem::take(&mut self.pending);
         let id = self.pending_id.take();
         // Set this before sending, because the caller may drop this future before the response arrives.
@@ -392,6 +376,25 @@ impl<K: Kind> DataType<K> {
             self.unconfirmed = None;
         }
         result
+    }
+
+    fn update_request(&self, client: &Client, op: DtOp, context: Option<Bytes>) -> DtUpdateReq {
+        DtUpdateReq {
+            bucket: self.bucket.name.clone(),
+            bucket_type: Bytes::copy_from_slice(self.bucket.bucket_type()),
+            key: self.key.clone(),
+            context,
+            op,
+            w: self.message.w,
+            dw: self.message.dw,
+            pw: self.message.pw,
+            ttl: self.message.ttl,
+            // Riak KV 3.2.3 crashes if it has to return the value of a grow-only set.
+            return_body: Some(K::SHOWN_BY_RIAK || self.bucket.client.inner.named_writes),
+            timeout: self.message.timeout,
+            request_id: client.write_id(self.pending_id),
+            ..DtUpdateReq::default()
+        }
     }
 
     /// Sends an update, and marks it as confirmed if it succeeds.

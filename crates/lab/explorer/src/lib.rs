@@ -232,8 +232,7 @@ fn check_size(report: &Report) -> Result<(), Error> {
     }
 }
 
-/// Returns the results that the page shows side by side.
-fn outcome(report: &Report, lines: &[String]) -> Value {
+fn broken_checks(report: &Report) -> String {
     let guarantees = report
         .judgement
         .convictions()
@@ -243,18 +242,21 @@ fn outcome(report: &Report, lines: &[String]) -> Value {
         .iter()
         .filter(|(_, ruling)| ruling.violations() > 0);
     let broken: Vec<String> = guarantees.chain(oracles.map(|(name, _)| name.clone())).collect();
-    let broken = if broken.is_empty() {
+    if broken.is_empty() {
         "none".into()
     } else {
         broken.join(" ")
-    };
+    }
+}
 
+/// Returns the results that the page shows side by side.
+fn outcome(report: &Report, lines: &[String]) -> Value {
     let lost = format!("{} of {}", report.lost_writes, report.acked_writes);
     let availability = percent(report.availability).replace(' ', "\u{a0}");
     let put_p99_ms = report.puts.latency.p99_us as f64 / 1e3;
     let rows = [
         ("writes lost", lost),
-        ("broken", broken),
+        ("broken", broken_checks(report)),
         ("stale reads", report.count_of(Counter::StaleReads).to_string()),
         ("availability", availability),
         ("put, p99", format!("{put_p99_ms:.1} ms")),

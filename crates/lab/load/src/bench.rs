@@ -50,8 +50,8 @@ pub(crate) struct Burst {
 impl Burst {
     /// Returns the total server CPU time per successful operation.
     pub fn server_cpu(&self) -> Option<Duration> {
-        let all: Duration = self.cpu.servers.as_ref()?.iter().map(|server| server.cpu).sum();
-        Some(all.div_f64(self.tally.succeeded().max(1) as f64))
+        let total: Duration = self.cpu.servers.as_ref()?.iter().map(|server| server.cpu).sum();
+        Some(total.div_f64(self.tally.succeeded().max(1) as f64))
     }
 
     pub fn rate(&self) -> f64 {
@@ -158,6 +158,32 @@ impl<'a> Bench<'a> {
         schedule: &Schedule,
         watch: EventHandler<'_>,
     ) -> Result<Burst, Error> {
+        let (mut tally, cpu_after_warmup) = self.run_workers(name, work, schedule, watch)?;
+        let never_sent = schedule.unsent();
+        tally.failed += never_sent;
+        if never_sent > 0 {
+            tally.count_error(NEVER_SENT, never_sent);
+        }
+
+        // A burst that reached the operation limit ended with its last operation.
+        let reached_maximum = tally.succeeded() + tally.failed >= schedule.operations_max;
+        let took = if reached_maximum {
+            tally.last
+        } else {
+            tally.last.max(schedule.end - schedule.warmup)
+        };
+        let cpu = CpuUsage::now(&self.pids).combine(&cpu_after_warmup, Duration::saturating_sub);
+        Ok(Burst { tally, took, cpu })
+    }
+
+    /// Returns the sum of the threads' tallies, and the CPU usage at the end of the warm-up.
+    fn run_workers(
+        &self,
+        name: &str,
+        work: &Work,
+        schedule: &Schedule,
+        watch: EventHandler<'_>,
+    ) -> Result<(Tally, CpuUsage), Error> {
         let context = WorkerContext {
             schedule,
             codec: &self.codec,
@@ -170,7 +196,7 @@ impl<'a> Bench<'a> {
         let slice = (planned / SLICES_MAX).max(SLICE_MIN);
         let slices = planned.div_duration_f64(slice).ceil() as usize;
 
-        let (tallies, used) = std::thread::scope(|scope| {
+        let (tallies, cpu_after_warmup) = std::thread::scope(|scope| {
             // Each thread owns a sender, so the channel closes when all have finished.
             let (running, all_finished) = mpsc::channel::<()>();
             let mut threads = Vec::new();
@@ -187,32 +213,18 @@ impl<'a> Bench<'a> {
             }
             drop(running);
 
-            let used = self.watch_progress(name, &context, &all_finished, watch);
+            let cpu_after_warmup = self.watch_progress(name, &context, &all_finished, watch);
             let tallies = threads
                 .into_iter()
                 .map(|thread| thread.join().expect("no worker panics"));
-            (tallies.collect::<Result<Vec<_>, _>>(), used)
+            (tallies.collect::<Result<Vec<_>, _>>(), cpu_after_warmup)
         });
 
         let mut tally = Tally::new(slice, slices);
         for thread_tally in &tallies.map_err(Error::Machine)? {
             tally.add(thread_tally);
         }
-        let never_sent = schedule.unsent();
-        tally.failed += never_sent;
-        if never_sent > 0 {
-            tally.count_error(NEVER_SENT, never_sent);
-        }
-
-        // A burst that reached the operation limit ended with its last operation.
-        let reached_maximum = tally.succeeded() + tally.failed >= schedule.operations_max;
-        let took = if reached_maximum {
-            tally.last
-        } else {
-            tally.last.max(planned)
-        };
-        let cpu = CpuUsage::now(&self.pids).combine(&used, Duration::saturating_sub);
-        Ok(Burst { tally, took, cpu })
+        Ok((tally, cpu_after_warmup))
     }
 
     fn request_generator(&self, work: &Work, thread: usize) -> RequestGenerator<'_> {
@@ -229,49 +241,54 @@ impl<'a> Bench<'a> {
         all_finished: &mpsc::Receiver<()>,
         watch: EventHandler<'_>,
     ) -> CpuUsage {
-        let Schedule {
-            warmup,
-            end,
-            operations_max,
-            ..
-        } = *context.schedule;
-        let mut used = None;
-        let mut reported = Duration::ZERO;
-        let mut reported_count = 0;
+        let warmup = context.schedule.warmup;
+        let mut cpu_after_warmup = None;
+        let mut meter = ProgressMeter::default();
         loop {
             let now = context.began.elapsed();
-            if used.is_none() && now >= warmup {
-                used = Some(CpuUsage::now(&self.pids));
+            if cpu_after_warmup.is_none() && now >= warmup {
+                cpu_after_warmup = Some(CpuUsage::now(&self.pids));
             }
 
-            let next_report = reported + PROGRESS_INTERVAL;
-            let next = if used.is_none() {
+            let next_report = meter.reported_at + PROGRESS_INTERVAL;
+            let wake_at = if cpu_after_warmup.is_none() {
                 warmup.min(next_report)
             } else {
                 next_report
             };
-            if all_finished.recv_timeout(next.saturating_sub(now)) == Err(RecvTimeoutError::Disconnected) {
-                return used.unwrap_or_else(|| CpuUsage::now(&self.pids));
+            if all_finished.recv_timeout(wake_at.saturating_sub(now)) == Err(RecvTimeoutError::Disconnected) {
+                return cpu_after_warmup.unwrap_or_else(|| CpuUsage::now(&self.pids));
             }
 
             let now = context.began.elapsed();
-            if now < next_report {
-                continue;
+            if now >= next_report {
+                watch(meter.report(name, context, now));
             }
-
-            let count = context.succeeded.load(Ordering::Relaxed);
-            let per_second = (count - reported_count) as f64 / (now - reported).as_secs_f64();
-            let failed = context.failed.load(Ordering::Relaxed);
-            let share = now
-                .div_duration_f64(end)
-                .max(count as f64 / operations_max as f64)
-                .min(1.0);
-            let percent = share * 100.0;
-            let text =
-                format!("{name}: {percent:.0} %, {count} operations, {per_second:.0}/s, {failed} failed");
-            watch(Event::Progress { text, share });
-            reported = now;
-            reported_count = count;
         }
+    }
+}
+
+#[derive(Default)]
+struct ProgressMeter {
+    reported_at: Duration,
+    reported_count: u64,
+}
+
+impl ProgressMeter {
+    fn report(&mut self, name: &str, context: &WorkerContext<'_>, now: Duration) -> Event {
+        let count = context.succeeded.load(Ordering::Relaxed);
+        let failed = context.failed.load(Ordering::Relaxed);
+        let per_second = (count - self.reported_count) as f64 / (now - self.reported_at).as_secs_f64();
+        self.reported_at = now;
+        self.reported_count = count;
+
+        // A phase ends at whichever of its two limits it reaches first.
+        let share_of_time = now.div_duration_f64(context.schedule.end);
+        let share_of_operations = count as f64 / context.schedule.operations_max as f64;
+        let share = share_of_time.max(share_of_operations).min(1.0);
+
+        let percent = share * 100.0;
+        let text = format!("{name}: {percent:.0} %, {count} operations, {per_second:.0}/s, {failed} failed");
+        Event::Progress { text, share }
     }
 }

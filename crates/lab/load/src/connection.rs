@@ -20,6 +20,11 @@ pub(crate) struct SentRequest {
     pub at: Duration,
 }
 
+pub(crate) enum StreamState {
+    Open,
+    ClosedByNode,
+}
+
 /// A pipelined connection to a node, which responds in request order.
 pub(crate) struct Connection {
     stream: TcpStream,
@@ -84,14 +89,13 @@ impl Connection {
         Ok(())
     }
 
-    /// Reads all available bytes, using `buffer` as scratch space. Returns whether the node has closed the
-    /// connection.
-    pub fn receive(&mut self, buffer: &mut [u8]) -> io::Result<bool> {
+    /// Reads all available bytes, using `buffer` as scratch space.
+    pub fn receive(&mut self, buffer: &mut [u8]) -> io::Result<StreamState> {
         loop {
             match self.stream.read(buffer) {
-                Ok(0) => return Ok(true),
+                Ok(0) => return Ok(StreamState::ClosedByNode),
                 Ok(bytes) => self.incoming.extend_from_slice(&buffer[..bytes]),
-                Err(error) if error.kind() == io::ErrorKind::WouldBlock => return Ok(false),
+                Err(error) if error.kind() == io::ErrorKind::WouldBlock => return Ok(StreamState::Open),
                 Err(error) if error.kind() == io::ErrorKind::Interrupted => {}
                 Err(error) => return Err(error),
             }

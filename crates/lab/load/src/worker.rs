@@ -12,7 +12,7 @@ use mio::{Events, Poll, Token};
 
 use crate::alarm::Alarm;
 use crate::codec::{Codec, Request, Response};
-use crate::connection::{Connection, SentRequest};
+use crate::connection::{Connection, SentRequest, StreamState};
 use crate::operation::{Operation, RequestGenerator};
 use crate::schedule::Schedule;
 use crate::tally::Tally;
@@ -259,25 +259,31 @@ impl<'a> Worker<'a> {
         }
 
         // Responses that arrived before the connection broke still count.
-        loop {
-            let Some(connection) = &mut self.clients[client].connection else {
-                return;
-            };
+        self.handle_responses(client, now);
+        if self.clients[client].connection.is_none() {
+            return;
+        }
+
+        match received {
+            Ok(StreamState::Open) => self.flush(client),
+            Ok(StreamState::ClosedByNode) => {
+                self.fail_connection(client, "connection lost: closed by the node")
+            }
+            Err(error) if error.kind() == io::ErrorKind::NotConnected => {}
+            Err(error) => self.fail_connection(client, &format!("connection lost: {error}")),
+        }
+    }
+
+    fn handle_responses(&mut self, client: usize, now: Duration) {
+        while let Some(connection) = &mut self.clients[client].connection {
             match connection.next_response() {
                 Ok(Some((sent, response))) => self.on_response(client, sent, &response, now),
-                Ok(None) => break,
+                Ok(None) => return,
                 Err(error) => {
                     self.fail_connection(client, &error);
                     return;
                 }
             }
-        }
-
-        match received {
-            Ok(false) => self.flush(client),
-            Ok(true) => self.fail_connection(client, "connection lost: closed by the node"),
-            Err(error) if error.kind() == io::ErrorKind::NotConnected => {}
-            Err(error) => self.fail_connection(client, &format!("connection lost: {error}")),
         }
     }
 

@@ -17,7 +17,8 @@ use crate::{Comparison, Lab, Row, Section, Source, check_limit};
 const TOKENS_MAX: u32 = 1_000_000;
 const NODES_MAX: u32 = 1_000;
 
-/// The points of the three strategies, read off the figure, for T = 2, 4, ..., 1,024.
+const PUBLISHED_TOKENS: [u32; 10] = [2, 4, 8, 16, 32, 64, 128, 256, 512, 1_024];
+/// The points of the three strategies, read off the figure, for each T in [`PUBLISHED_TOKENS`].
 const PUBLISHED: [[f64; 10]; 3] = [
     [0.52, 0.61, 0.69, 0.76, 0.82, 0.87, 0.91, 0.93, 0.95, 0.96],
     [0.53, 0.61, 0.70, 0.76, 0.82, 0.85, 0.88, 0.87, 0.85, 0.84],
@@ -80,30 +81,32 @@ impl Parameters {
             return None;
         }
 
-        let column = (1..=10).position(|power| tokens == 1 << power)?;
+        let column = PUBLISHED_TOKENS
+            .iter()
+            .position(|&published| published == tokens)?;
         Some(PUBLISHED[strategy.number() - 1][column])
     }
 }
 
 pub fn compare(parameters: Parameters, lab: Lab<'_>) -> Result<Comparison, String> {
     parameters.check()?;
-    let sizes = match parameters.tokens {
+    let token_counts = match parameters.tokens {
         Some(tokens) => vec![tokens],
-        None => (1..=10).map(|power| 1 << power).collect(),
+        None => PUBLISHED_TOKENS.to_vec(),
     };
 
-    let rows = lab.in_parallel("fig8", Strategy::ALL.len() * sizes.len(), |part| {
-        let strategy = Strategy::ALL[part / sizes.len()];
-        measure(parameters, strategy, sizes[part % sizes.len()], lab)
+    let rows = lab.in_parallel("fig8", Strategy::ALL.len() * token_counts.len(), |part| {
+        let strategy = Strategy::ALL[part / token_counts.len()];
+        measure(parameters, strategy, token_counts[part % token_counts.len()], lab)
     });
-    let claims = lab.in_parallel("fig8: Cartwheel's ring", sizes.len(), |size| {
-        claim(parameters, sizes[size])
+    let own_rows = lab.in_parallel("fig8: Cartwheel's ring", token_counts.len(), |part| {
+        measure_own_ring(parameters, token_counts[part])
     });
 
     Ok(Comparison {
         name: "fig8",
         source: "DeCandia et al., \"Dynamo\", SOSP 2007, figure 8".into(),
-        figure: figure(parameters, &sizes, &rows, &claims),
+        figure: figure(parameters, &token_counts, &rows, &own_rows),
         sections: vec![
             Section {
                 key: "rows",
@@ -113,7 +116,7 @@ pub fn compare(parameters: Parameters, lab: Lab<'_>) -> Result<Comparison, Strin
             Section {
                 key: "cartwheel",
                 heading: "efficiency of Cartwheel's own ring",
-                rows: claims,
+                rows: own_rows,
             },
         ],
         notes: vec![
@@ -153,15 +156,7 @@ fn mean_efficiency(parameters: Parameters, strategy: Strategy, tokens: u32, draw
 
     let mut sum = 0.0;
     for _ in 0..rings {
-        // With random tokens, the order of owners is a random permutation, independent of the token
-        // positions.
-        let mut owners: Vec<usize> = (0..(nodes * tokens) as usize)
-            .map(|token| token % nodes as usize)
-            .collect();
-        for last in (1..owners.len()).rev() {
-            owners.swap(last, draws.index(last + 1));
-        }
-
+        let owners = shuffled_owners(nodes, tokens, draws);
         let shares = shares(strategy, owners.len(), partitions, draws);
         let highest = loads(&owners, &shares, nodes as usize, n.into())
             .into_iter()
@@ -169,6 +164,17 @@ fn mean_efficiency(parameters: Parameters, strategy: Strategy, tokens: u32, draw
         sum += f64::from(n) / f64::from(nodes) / highest;
     }
     sum / f64::from(rings)
+}
+
+/// With random tokens, the order of owners is a random permutation, independent of the token positions.
+fn shuffled_owners(nodes: u32, tokens: u32, draws: &mut Draws) -> Vec<usize> {
+    let mut owners: Vec<usize> = (0..(nodes * tokens) as usize)
+        .map(|token| token % nodes as usize)
+        .collect();
+    for last in (1..owners.len()).rev() {
+        owners.swap(last, draws.index(last + 1));
+    }
+    owners
 }
 
 /// Returns for each token, clockwise, the share of the key space whose first home is the owner of this token.
@@ -219,7 +225,7 @@ fn loads(owners: &[usize], shares: &[f64], nodes: usize, n: usize) -> Vec<f64> {
 
 /// Measures Cartwheel's own ring. Its partition count must be a power of two, so this uses the one nearest to
 /// S times T.
-fn claim(Parameters { nodes, n, .. }: Parameters, tokens: u32) -> Row {
+fn measure_own_ring(Parameters { nodes, n, .. }: Parameters, tokens: u32) -> Row {
     let partitions = (nodes * tokens * 2 / 3 + 1)
         .next_power_of_two()
         .clamp(Ring::PARTITIONS_MIN, Ring::PARTITIONS_MAX);
@@ -240,19 +246,21 @@ fn claim(Parameters { nodes, n, .. }: Parameters, tokens: u32) -> Row {
         .checked_by(Source::ClosedForm, mean / mean.ceil())
 }
 
-fn figure(parameters: Parameters, sizes: &[u32], rows: &[Row], claims: &[Row]) -> Figure {
-    let sizes = || sizes.iter().map(|tokens| f64::from(tokens * parameters.nodes));
-    let ours = |rows: &[Row]| Vec::from_iter(sizes().zip(rows.iter().map(|row| 100.0 * row.ours)));
+fn figure(parameters: Parameters, token_counts: &[u32], rows: &[Row], own_rows: &[Row]) -> Figure {
+    let total_tokens = || {
+        token_counts
+            .iter()
+            .map(|tokens| f64::from(tokens * parameters.nodes))
+    };
+    let ours = |rows: &[Row]| Vec::from_iter(total_tokens().zip(rows.iter().map(|row| 100.0 * row.ours)));
+    let rows_by_strategy = Strategy::ALL.into_iter().zip(rows.chunks(token_counts.len()));
+
     let mut series = Vec::new();
-    for (colour, (strategy, rows)) in Strategy::ALL
-        .into_iter()
-        .zip(rows.chunks(claims.len()))
-        .enumerate()
-    {
+    for (colour, (strategy, rows)) in rows_by_strategy.enumerate() {
         let name = format!("strategy {}", strategy.number());
         series.push(Series::new(&name, colour, Style::Line, ours(rows)));
 
-        let published = sizes()
+        let published = total_tokens()
             .zip(rows)
             .filter_map(|(size, row)| Some((size, 100.0 * row.published?)));
         // The published points of all strategies share one entry in the legend.
@@ -263,7 +271,7 @@ fn figure(parameters: Parameters, sizes: &[u32], rows: &[Row], claims: &[Row]) -
         };
         series.push(Series::new(name, colour, Style::Rings, published));
     }
-    series.push(Series::new("Cartwheel", 3, Style::Line, ours(claims)));
+    series.push(Series::new("Cartwheel", 3, Style::Line, ours(own_rows)));
 
     let title = "efficiency: mean load of a node (% of the highest load)".into();
     let x_label = "tokens of all nodes".into();

@@ -20,6 +20,7 @@ const CLIENTS_MAX: u32 = 100;
 const SEEDS: usize = 8;
 /// The approximate duration of an add. With a lock, adds are spaced twice this far apart.
 const ADD_MS: u64 = 10;
+const FIRST_ADD_MS: u64 = 100;
 const HEALED_MS: u64 = 60_000;
 
 /// The numbers of adds by their outcome, in one run or as the mean of several.
@@ -137,17 +138,7 @@ pub fn compare(clients: Option<u32>, lab: Lab<'_>) -> Result<Comparison, String>
             Row::new(format!("{}: {what}", run.name), fields, of(ours), decimals).published(published.map(of))
         };
 
-        let mut loss = row("lost", 3, Counts::loss_rate);
-        if run.settings == LWW && !run.has_lock {
-            loss = loss.checked_by(Source::ClosedForm, lost_in_race(run.racing_clients(clients)));
-        }
-        if published.is_some() {
-            loss = loss
-                .between(run.accepted.clone())
-                .explained(run.explains(ours), run.why_fewer_are_lost);
-        }
-        losses.push(loss);
-
+        losses.push(run.judge_loss(row("lost", 3, Counts::loss_rate), ours, clients));
         others.push(row("acknowledged", 0, |counts| counts.acked));
         others.push(row("survived without acknowledgement", 1, |counts| counts.found));
     }
@@ -191,6 +182,18 @@ fn lost_in_race(clients: u32) -> f64 {
 }
 
 impl Run {
+    fn judge_loss(&self, mut loss: Row, ours: Counts, clients: u32) -> Row {
+        if self.settings == LWW && !self.has_lock {
+            loss = loss.checked_by(Source::ClosedForm, lost_in_race(self.racing_clients(clients)));
+        }
+        if clients == PUBLISHED_CLIENTS {
+            loss = loss
+                .between(self.accepted.clone())
+                .explained(self.explains(ours), self.why_fewer_are_lost);
+        }
+        loss
+    }
+
     /// Returns how many clients race. During the partition, only those on one side can read.
     fn racing_clients(&self, clients: u32) -> u32 {
         if self.is_partitioned {
@@ -228,7 +231,7 @@ impl Run {
                 primary: self.is_primary,
                 ..request(add % clients % NODES + 1)
             };
-            let at_ms = 100 + u64::from(add) * gap_ms;
+            let at_ms = FIRST_ADD_MS + u64::from(add) * gap_ms;
             let client = add % clients + 1;
             scenario
                 .visit
@@ -244,17 +247,20 @@ impl Run {
             .push(visit(2 * HEALED_MS - 1_000, 1, VisitAction::Read, last));
 
         if self.is_partitioned {
-            // The partition starts after about 4 % of the adds.
-            let at_ms = 100 + u64::from(ADDS) * gap_ms.max(ADD_MS.div_ceil(clients.into())) / 25;
-            let at = Span::from_ms(at_ms);
-            let lasts = Span::from_ms(HEALED_MS);
-            scenario.fault.push(Fault::Partition {
-                at,
-                lasts,
-                side: vec![1, 2],
-            });
+            scenario.fault.push(partition(clients, gap_ms));
         }
         scenario
+    }
+}
+
+/// Cuts two nodes off after about 4 % of the adds.
+fn partition(clients: u32, gap_ms: u64) -> Fault {
+    let ms_per_add = gap_ms.max(ADD_MS.div_ceil(clients.into()));
+    let all_adds_ms = u64::from(ADDS) * ms_per_add;
+    Fault::Partition {
+        at: Span::from_ms(FIRST_ADD_MS + all_adds_ms / 25),
+        lasts: Span::from_ms(HEALED_MS),
+        side: vec![1, 2],
     }
 }
 
@@ -264,10 +270,10 @@ fn count(scenario: &Scenario, seed: u64) -> Counts {
     let mut last_reads = BTreeMap::new();
     let mut parents = BTreeMap::new();
     let mut acked = BTreeSet::new();
-    let mut last = Vec::new();
+    let mut final_read = Vec::new();
     run(scenario, seed, |row| match row.write {
         None => {
-            last.clone_from(&row.returned);
+            final_read.clone_from(&row.returned);
             last_reads.insert(row.client, row.returned.clone());
         }
         Some(write) => {
@@ -279,9 +285,10 @@ fn count(scenario: &Scenario, seed: u64) -> Counts {
     });
 
     let mut survivors = BTreeSet::new();
-    while let Some(write) = last.pop() {
+    let mut to_visit = final_read;
+    while let Some(write) = to_visit.pop() {
         survivors.insert(write);
-        last.extend(parents.remove(&write).unwrap_or_default());
+        to_visit.extend(parents.remove(&write).unwrap_or_default());
     }
 
     Counts {

@@ -63,23 +63,8 @@ pub fn compare(writes: Option<u32>, lab: Lab<'_>) -> Result<Comparison, String> 
     let writes = writes.unwrap_or(PUBLISHED_WRITES);
     check_limit("--writes", writes, WRITES_MAX)?;
 
-    let runs = lab.in_parallel("siblings", 2 * RUNS.len(), |part| {
-        let (name, second) = RUNS[part / 2];
-        let clocks = Clocks::ALL[part % 2];
-        let counts = siblings_after_each_write(writes, second, clocks, lab.seed);
-
-        let ours = counts.last().copied().unwrap_or(0);
-        let expected = clocks.expected_siblings(writes, second);
-        let fields = json!({ "scenario": part / 2 + 1, "clocks": clocks.name(), "siblings": ours });
-        let row = Row::new(format!("{name}, {}", clocks.name()), fields, ours.into(), 0)
-            .checked_by(Source::ClosedForm, expected.into())
-            .published((writes == PUBLISHED_WRITES).then_some(clocks.published_siblings().into()))
-            .within(0.0);
-
-        let style = if part < 2 { Style::Line } else { Style::Dashed };
-        let points = (1..).map(f64::from).zip(counts.into_iter().map(f64::from));
-        (Series::new(&row.what, part, style, points), row)
-    });
+    let parts = RUNS.len() * Clocks::ALL.len();
+    let runs = lab.in_parallel("siblings", parts, |part| measure(part, writes, lab.seed));
 
     let (series, rows) = runs.into_iter().unzip();
     let title = "siblings of the key".into();
@@ -108,6 +93,30 @@ pub fn compare(writes: Option<u32>, lab: Lab<'_>) -> Result<Comparison, String> 
         },
         ..Comparison::default()
     })
+}
+
+/// `part` numbers the combinations of a run and a kind of clocks, and also selects the colour of the series.
+fn measure(part: usize, writes: u32, seed: u64) -> (Series, Row) {
+    let run_index = part / Clocks::ALL.len();
+    let clocks = Clocks::ALL[part % Clocks::ALL.len()];
+    let (name, second) = RUNS[run_index];
+    let counts = siblings_after_each_write(writes, second, clocks, seed);
+
+    let ours = counts.last().copied().unwrap_or(0);
+    let expected = clocks.expected_siblings(writes, second);
+    let fields = json!({ "scenario": run_index + 1, "clocks": clocks.name(), "siblings": ours });
+    let row = Row::new(format!("{name}, {}", clocks.name()), fields, ours.into(), 0)
+        .checked_by(Source::ClosedForm, expected.into())
+        .published((writes == PUBLISHED_WRITES).then_some(clocks.published_siblings().into()))
+        .within(0.0);
+
+    let style = if run_index == 0 {
+        Style::Line
+    } else {
+        Style::Dashed
+    };
+    let points = (1..).map(f64::from).zip(counts.into_iter().map(f64::from));
+    (Series::new(&row.what, part, style, points), row)
 }
 
 fn siblings_after_each_write(writes: u32, second: VisitAction, clocks: Clocks, seed: u64) -> Vec<u32> {

@@ -258,40 +258,23 @@ fn describe(response: &Response<Bytes>) -> String {
 fn parse_versions(response: &Response<Bytes>) -> Result<(Answer, Vec<(WriteId, String)>), String> {
     let mut siblings = Vec::new();
     let mut tags = Vec::new();
-    for (counter, version) in (1..).zip(versions(response)?) {
+    for (position, version) in (1..).zip(versions(response)?) {
         let is_deleted = version
             .headers
             .get("x-riak-deleted")
             .is_some_and(|value| value == "true");
-        if !is_deleted && let Some(write) = write_id(&version.value) {
-            tags.push((write, tag(&version.headers)));
+        if is_deleted {
+            siblings.push(synthetic_version(Value::Tombstone, position));
+            continue;
         }
 
+        let tag = tag(&version.headers);
         let mut hasher = DefaultHasher::new();
-        (tag(&version.headers), &version.value).hash(&mut hasher);
-        let (boot, sequence) = if is_deleted {
-            (1, counter)
-        } else {
-            (0, hasher.finish())
-        };
-        let actor = Actor {
-            node: NodeId(0),
-            store: StoreId(0),
-            boot,
-            sequence,
-        };
-        siblings.push(Version {
-            dot: Dot { actor, counter: 1 },
-            past: VersionVector::EMPTY,
-            request: RequestId(0),
-            written_at: WallTime(0),
-            value: if is_deleted {
-                Value::Tombstone
-            } else {
-                Value::Data(version.value)
-            },
-            expiry: Expiry::NEVER,
-        });
+        (&tag, &version.value).hash(&mut hasher);
+        if let Some(write) = write_id(&version.value) {
+            tags.push((write, tag));
+        }
+        siblings.push(synthetic_version(Value::Data(version.value), hasher.finish()));
     }
 
     let seen = match response.headers().get(VCLOCK) {
@@ -305,6 +288,25 @@ fn parse_versions(response: &Response<Bytes>) -> Result<(Answer, Vec<(WriteId, S
         by: Vec::new(),
     };
     Ok((answer, tags))
+}
+
+/// Wraps `value` in placeholder metadata. Each `identity` gets its own actor, so the versions are concurrent.
+fn synthetic_version(value: Value, identity: u64) -> Version {
+    let actor = Actor {
+        node: NodeId(0),
+        store: StoreId(0),
+        // Keeps the identities of tombstones apart from those of values.
+        boot: matches!(value, Value::Tombstone).into(),
+        sequence: identity,
+    };
+    Version {
+        dot: Dot { actor, counter: 1 },
+        past: VersionVector::EMPTY,
+        request: RequestId(0),
+        written_at: WallTime(0),
+        value,
+        expiry: Expiry::NEVER,
+    }
 }
 
 fn tag(headers: &HeaderMap) -> String {

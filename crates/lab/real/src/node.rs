@@ -108,7 +108,21 @@ impl Node {
             .create(true)
             .open(self.log())
             .map_err(failed)?;
+        let out = log.try_clone().map_err(failed)?;
 
+        let mut command = self.serve_command(binary);
+        command
+            .stdin(Stdio::null())
+            .stdout(out)
+            .stderr(log)
+            .kill_on_drop(true);
+        self.child = Some(command.spawn().map_err(failed)?);
+        self.starts += 1;
+        self.is_paused = false;
+        Ok(())
+    }
+
+    fn serve_command(&self, binary: &Path) -> Command {
         let mut command = match &self.namespace {
             Some(namespace) => {
                 let mut command = Command::new("ip");
@@ -129,17 +143,7 @@ impl Node {
                 .env("FAKETIME_DONT_FAKE_MONOTONIC", "1")
                 .env("DONT_FAKE_MONOTONIC", "1");
         }
-
-        let out = log.try_clone().map_err(failed)?;
         command
-            .stdin(Stdio::null())
-            .stdout(out)
-            .stderr(log)
-            .kill_on_drop(true);
-        self.child = Some(command.spawn().map_err(failed)?);
-        self.starts += 1;
-        self.is_paused = false;
-        Ok(())
     }
 
     pub fn is_running(&self) -> bool {

@@ -258,7 +258,7 @@ impl Report {
         parts.join(", ")
     }
 
-    fn write_clients(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+    fn write_requests(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         for (name, requests) in [("gets", &self.gets), ("puts", &self.puts)] {
             let Requests {
                 attempted, succeeded, ..
@@ -271,7 +271,10 @@ impl Report {
             }
             writeln!(f)?;
         }
+        Ok(())
+    }
 
+    fn write_clients(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         let count = |counter: Counter| self.counters.get(&counter.name()).unwrap_or(&0);
         let clients = &self.clients;
         let missed = count(Counter::MissedVisits);
@@ -302,6 +305,25 @@ impl Report {
                 "staleness     {stale} gets were stale, {writes} broke read-your-writes, {reads} broke \
                  monotonic reads"
             )?;
+        }
+        Ok(())
+    }
+
+    fn write_faults(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        let faults: Vec<_> = self
+            .faults
+            .iter()
+            .map(|(name, times)| with_count(name, *times))
+            .collect();
+        let faults = if faults.is_empty() {
+            "none".to_owned()
+        } else {
+            faults.join(", ")
+        };
+        writeln!(f, "faults        {faults}")?;
+
+        for (name, SkippedFaults { times, why }) in &self.left_out {
+            writeln!(f, "left out      {}: {why}", with_count(name, *times))?;
         }
         Ok(())
     }
@@ -412,6 +434,10 @@ fn seconds(ms: u64) -> String {
     format!("{}.{} s", ms / 1_000, ms % 1_000 / 100)
 }
 
+fn with_count(name: &str, count: u64) -> String {
+    format!("{count} {}", name.replace('_', " "))
+}
+
 impl fmt::Display for Report {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         let verdict = if self.is_green() { "green" } else { "red" };
@@ -431,29 +457,16 @@ impl fmt::Display for Report {
             "did not settle"
         };
         writeln!(f, "lasted        {duration}, then {end} in {settle_time}")?;
-        self.write_clients(f)?;
 
-        let counted = |name: &str, times: &u64| format!("{times} {}", name.replace('_', " "));
-        let faults: Vec<_> = self
-            .faults
-            .iter()
-            .map(|(name, times)| counted(name, times))
-            .collect();
-        let faults = if faults.is_empty() {
-            "none".to_owned()
-        } else {
-            faults.join(", ")
-        };
-        writeln!(f, "faults        {faults}")?;
-        for (name, SkippedFaults { times, why }) in &self.left_out {
-            writeln!(f, "left out      {}: {why}", counted(name, times))?;
-        }
+        self.write_requests(f)?;
+        self.write_clients(f)?;
+        self.write_faults(f)?;
         for (key, why) in &self.ignored {
             writeln!(f, "ignored       {key}: {why}")?;
         }
 
         let counters = self.counters.iter().filter(|(_, count)| **count > 0);
-        let counters: Vec<_> = counters.map(|(name, count)| counted(name, count)).collect();
+        let counters: Vec<_> = counters.map(|(name, count)| with_count(name, *count)).collect();
         writeln!(f, "counters      {}", counters.join(", "))?;
         if self.verdict.explained > 0 {
             let explained = self.verdict.explained;

@@ -27,7 +27,7 @@ struct Section {
 }
 
 /// The partly supported sections. A new key is reported as ignored until it is listed here.
-const PLAYED: [Section; 5] = [
+const PARTLY_SUPPORTED: [Section; 5] = [
     Section {
         name: "cluster",
         keys: "defaults nodes spares partitions n old_ring zones weights homes r w read_policy hedge_after \
@@ -67,7 +67,15 @@ pub fn check(scenario: &Scenario) -> Result<(), PlayError> {
         let what = format!("{nodes} with spares; allowed on real nodes: at most {NODES_MAX}");
         return unplayable("cluster.nodes", &what);
     }
+    check_features(scenario)?;
 
+    if let Err(why) = Settings::new(settings::of(scenario, any_addresses).swap_remove(0)) {
+        return unplayable("cluster", &format!("real nodes reject these settings: {why}"));
+    }
+    places::check(scenario)
+}
+
+fn check_features(scenario: &Scenario) -> Result<(), PlayError> {
     if scenario.has_leader() {
         return unplayable(
             "cluster.replication",
@@ -101,11 +109,7 @@ pub fn check(scenario: &Scenario) -> Result<(), PlayError> {
             "only the simulator can run a custom policy",
         );
     }
-
-    if let Err(why) = Settings::new(settings::of(scenario, any_addresses).swap_remove(0)) {
-        return unplayable("cluster", &format!("real nodes reject these settings: {why}"));
-    }
-    places::check(scenario)
+    Ok(())
 }
 
 fn unplayable(key: &'static str, what: &str) -> Result<(), PlayError> {
@@ -122,11 +126,10 @@ pub fn any_addresses(node: u32) -> (SocketAddr, SocketAddr) {
         .into()
 }
 
-/// Returns the keys that differ from their defaults, but have no effect.
-pub fn ignored_keys(scenario: &Scenario) -> Ignored {
+fn unsupported_section_keys(scenario: &Scenario) -> Ignored {
     let file: toml::Table = scenario.to_file().parse().expect("a scenario is written as TOML");
     let mut ignored = Ignored::new();
-    for Section { name, keys, why } in PLAYED {
+    for Section { name, keys, why } in PARTLY_SUPPORTED {
         let Some(toml::Value::Table(table)) = file.get(name) else {
             continue;
         };
@@ -136,6 +139,12 @@ pub fn ignored_keys(scenario: &Scenario) -> Ignored {
             }
         }
     }
+    ignored
+}
+
+/// Returns the keys that differ from their defaults, but have no effect.
+pub fn ignored_keys(scenario: &Scenario) -> Ignored {
+    let mut ignored = unsupported_section_keys(scenario);
 
     let mut ignore = |key: &str, why| ignored.insert(key.to_owned(), why);
     if !scenario.rest.is_zero() {

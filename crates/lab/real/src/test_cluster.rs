@@ -70,14 +70,19 @@ impl TestCluster {
             _process_group: process_group,
         };
 
+        test_cluster.start_founders(founders as usize, options).await?;
+        Ok(test_cluster)
+    }
+
+    async fn start_founders(&mut self, founders: usize, options: &Options) -> Result<(), PlayError> {
         let first_binary = options.before.as_ref().unwrap_or(&options.binary);
-        for node in test_cluster.nodes.iter_mut().take(founders as usize) {
+        for node in self.nodes.iter_mut().take(founders) {
             node.start(first_binary)?;
         }
-        for number in 0..founders as usize {
-            test_cluster.wait_until_serves(number).await?;
+        for number in 0..founders {
+            self.wait_until_serves(number).await?;
         }
-        Ok(test_cluster)
+        Ok(())
     }
 
     async fn wait_until_serves(&mut self, number: usize) -> Result<(), PlayError> {

@@ -19,13 +19,29 @@ pub fn encode(codec: &Codec, request: &Request, out: &mut BytesMut) {
 }
 
 fn write_head(codec: &Codec, request: &Request, out: &mut BytesMut) -> std::fmt::Result {
-    let text = |bytes: &Bytes| String::from_utf8_lossy(bytes).into_owned();
     let method = match request {
         Request::Head { .. } => "HEAD",
         Request::Put { .. } => "PUT",
         _ => "GET",
     };
     write!(out, "{method} ")?;
+    write_target(codec, request, out)?;
+    write!(out, " HTTP/1.1\r\nHost: {}\r\n", codec.host)?;
+
+    if let Request::Put { value, context, .. } = request {
+        write!(
+            out,
+            "Content-Type: application/octet-stream\r\nContent-Length: {}\r\n",
+            value.len()
+        )?;
+        if let Some(context) = context {
+            write!(out, "X-Riak-Vclock: {}\r\n", String::from_utf8_lossy(context))?;
+        }
+    }
+    write!(out, "\r\n")
+}
+
+fn write_target(codec: &Codec, request: &Request, out: &mut BytesMut) -> std::fmt::Result {
     if let Some(bucket_type) = &codec.bucket_type
         && *request != Request::Ping
     {
@@ -37,21 +53,19 @@ fn write_head(codec: &Codec, request: &Request, out: &mut BytesMut) -> std::fmt:
     match request {
         Request::Ping => write!(out, "/ping")?,
         Request::Get { key } | Request::Head { key } => {
-            write!(out, "/buckets/{bucket}/keys/{}?timeout={timeout}", text(key))?;
+            let key = String::from_utf8_lossy(key);
+            write!(out, "/buckets/{bucket}/keys/{key}?timeout={timeout}")?;
         }
         Request::Put {
             key, wants_context, ..
         } => {
             // The API cannot return the context without the body.
             let returned = if *wants_context { "&returnbody=true" } else { "" };
-            write!(
-                out,
-                "/buckets/{bucket}/keys/{}?timeout={timeout}{returned}",
-                text(key)
-            )?;
+            let key = String::from_utf8_lossy(key);
+            write!(out, "/buckets/{bucket}/keys/{key}?timeout={timeout}{returned}")?;
         }
         Request::Scan { from, count } => {
-            let from = text(from);
+            let from = String::from_utf8_lossy(from);
             let to = String::from_utf8_lossy(KEYS_END);
             write!(
                 out,
@@ -59,19 +73,7 @@ fn write_head(codec: &Codec, request: &Request, out: &mut BytesMut) -> std::fmt:
             )?;
         }
     }
-
-    write!(out, " HTTP/1.1\r\nHost: {}\r\n", codec.host)?;
-    if let Request::Put { value, context, .. } = request {
-        write!(
-            out,
-            "Content-Type: application/octet-stream\r\nContent-Length: {}\r\n",
-            value.len()
-        )?;
-        if let Some(context) = context {
-            write!(out, "X-Riak-Vclock: {}\r\n", text(context))?;
-        }
-    }
-    write!(out, "\r\n")
+    Ok(())
 }
 
 /// Takes the response to `request` from `incoming`. Returns `None` if it is not complete yet.
@@ -85,27 +87,18 @@ pub fn decode(request: &Request, incoming: &mut BytesMut) -> Result<Option<Respo
         return Ok(None);
     };
 
-    let field = |name: &str| {
-        head.headers
-            .iter()
-            .find(|header| header.name.eq_ignore_ascii_case(name))
-            .map(|header| header.value)
-    };
     let status = head.code.unwrap_or(0);
     let rest = &incoming[head_bytes..];
     let body_bytes = if matches!(request, Request::Head { .. }) || matches!(status, 204 | 304) {
         Some(0)
-    } else if field("transfer-encoding").is_some_and(|value| value.eq_ignore_ascii_case(b"chunked")) {
-        chunks_end(rest)?
     } else {
-        let length = field("content-length").ok_or("response has no Content-Length")?;
-        Some(parse_length(length).ok_or("response has an invalid Content-Length")?)
+        body_length(head.headers, rest)?
     };
     let Some(body) = body_bytes.and_then(|bytes| rest.get(..bytes)) else {
         return Ok(None);
     };
 
-    let context = field("x-riak-vclock").map(Bytes::copy_from_slice);
+    let context = header_value(head.headers, "x-riak-vclock").map(Bytes::copy_from_slice);
     let response = match status {
         200 | 204 | 300 => Response::Done {
             context,
@@ -116,6 +109,25 @@ pub fn decode(request: &Request, incoming: &mut BytesMut) -> Result<Option<Respo
     };
     incoming.advance(head_bytes + body.len());
     Ok(Some(response))
+}
+
+fn header_value<'a>(headers: &[httparse::Header<'a>], name: &str) -> Option<&'a [u8]> {
+    headers
+        .iter()
+        .find(|header| header.name.eq_ignore_ascii_case(name))
+        .map(|header| header.value)
+}
+
+/// Returns `None` if the body is chunked, and its end is not yet among the `received` bytes.
+fn body_length(headers: &[httparse::Header<'_>], received: &[u8]) -> Result<Option<usize>, String> {
+    let encoding = header_value(headers, "transfer-encoding");
+    if encoding.is_some_and(|value| value.eq_ignore_ascii_case(b"chunked")) {
+        return chunks_end(received);
+    }
+
+    let text = header_value(headers, "content-length").ok_or("response has no Content-Length")?;
+    let length = parse_length(text).ok_or("response has an invalid Content-Length")?;
+    Ok(Some(length))
 }
 
 fn parse_length(value: &[u8]) -> Option<usize> {

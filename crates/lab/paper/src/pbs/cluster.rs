@@ -79,62 +79,40 @@ impl Cluster {
             cluster.process_outputs(index, &no_delays);
         }
 
-        // Give the nodes ten seconds to start.
-        for _ in 0..100 {
-            cluster.now_ns += 100_000_000;
-            for node in 0..founders.len() {
-                cluster.schedule(0, node, Input::Timeout);
-            }
-            while cluster.next_answer(&no_delays).is_some() {}
-        }
-        assert!(
-            cluster.nodes.iter().all(|node| node.status().serves()),
-            "the nodes have started"
-        );
+        cluster.run_startup(&no_delays);
 
         // Write the key once, because a get that finds nothing would also ask the writer.
         cluster.trial(&no_delays);
         cluster
     }
 
+    /// Gives the nodes ten seconds to start.
+    fn run_startup(&mut self, delays: &[Delays]) {
+        for _ in 0..100 {
+            self.now_ns += 100_000_000;
+            for node in 0..self.nodes.len() {
+                self.schedule(0, node, Input::Timeout);
+            }
+            while self.next_answer(delays).is_some() {}
+        }
+        assert!(
+            self.nodes.iter().all(|node| node.status().serves()),
+            "the nodes have started"
+        );
+    }
+
     /// Writes the key and reads it immediately. Also reads at each time at which a read would first see the
     /// write on one more replica. All reads use the same delays.
     pub fn trial(&mut self, delays: &[Delays]) -> Outcome {
-        let Model { n, r, w, .. } = self.model;
-        let writer = usize::from(n);
-        let reader = usize::from(n) + 1;
-
         let began_ns = self.now_ns;
-        let options = WriteOptions {
-            w: Quorum::Count(w + 1),
-            ..WriteOptions::default()
-        };
-        let put = ClientOp::Put {
-            context: self.context.clone(),
-            value: Value::Data(Bytes::from_static(b"value")),
-            options,
-        };
-        self.request(0, writer, put);
-        let (_, written) = self.next_answer(delays).expect("the put completes");
+        let written = self.put(delays);
         let acknowledged_ns = self.now_ns;
-        let write_ns = self.now_ns - began_ns;
-        let first_get = self.calls + 1;
-        self.context = written.context();
+        let write_ns = acknowledged_ns - began_ns;
 
-        let mut times = vec![0];
-        times.extend(
-            delays
-                .iter()
-                .map(|delay| delay.write.saturating_sub(write_ns + delay.read))
-                .filter(|ns| *ns > 0),
-        );
-        for after_ns in &times {
-            let options = ReadOptions {
-                r: Quorum::Count(r),
-                n: Some(n),
-                ..ReadOptions::default()
-            };
-            self.request(*after_ns, reader, ClientOp::Get(options));
+        let first_get = self.calls + 1;
+        let times = read_times_ns(delays, write_ns);
+        for &after_ns in &times {
+            self.schedule_get(after_ns);
         }
 
         let mut outcome = Outcome {
@@ -156,6 +134,34 @@ impl Cluster {
             "the last read sees the write on all replicas"
         );
         outcome
+    }
+
+    fn put(&mut self, delays: &[Delays]) -> Answer {
+        let writer = usize::from(self.model.n);
+        let options = WriteOptions {
+            w: Quorum::Count(self.model.w + 1),
+            ..WriteOptions::default()
+        };
+        let put = ClientOp::Put {
+            context: self.context.clone(),
+            value: Value::Data(Bytes::from_static(b"value")),
+            options,
+        };
+        self.request(0, writer, put);
+
+        let (_, written) = self.next_answer(delays).expect("the put completes");
+        self.context = written.context();
+        written
+    }
+
+    fn schedule_get(&mut self, after_ns: u64) {
+        let reader = usize::from(self.model.n) + 1;
+        let options = ReadOptions {
+            r: Quorum::Count(self.model.r),
+            n: Some(self.model.n),
+            ..ReadOptions::default()
+        };
+        self.request(after_ns, reader, ClientOp::Get(options));
     }
 
     fn now(&self) -> Now {
@@ -260,6 +266,16 @@ impl Cluster {
             _ => {}
         }
     }
+}
+
+/// Returns when to start reads, counted from the acknowledgement: at once, and whenever a read would reach a
+/// replica together with the write.
+fn read_times_ns(delays: &[Delays], write_ns: u64) -> Vec<u64> {
+    let later = delays
+        .iter()
+        .map(|delay| delay.write.saturating_sub(write_ns + delay.read))
+        .filter(|ns| *ns > 0);
+    std::iter::once(0).chain(later).collect()
 }
 
 fn delay(delays: &[Delays], from: usize, to: usize, message: &Message) -> u64 {

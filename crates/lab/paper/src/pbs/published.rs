@@ -1,6 +1,6 @@
 //! A comparison with the published numbers: table 4, and the probabilities in the paper's text.
 
-use cartwheel_plot::Style;
+use cartwheel_plot::{Series, Style};
 use cartwheel_sim::scenario::PublishedLatencies::{self, LnkdDisk, LnkdSsd, Wan, Ymmr};
 
 use super::trials::Trials;
@@ -140,10 +140,7 @@ fn cases() -> Vec<Case> {
 
 /// Runs every model for which the paper has numbers, and compares the results.
 pub fn compare_all(trials: usize, lab: Lab<'_>) -> Result<Comparison, String> {
-    let mut latencies = Vec::new();
-    let mut visibility = Vec::new();
-    let mut probabilities = Vec::new();
-    let mut curves = Vec::new();
+    let mut results = Results::default();
     let cases = cases();
     for (index, &Case { model, table }) in cases.iter().enumerate() {
         model.check(trials)?;
@@ -151,62 +148,88 @@ pub fn compare_all(trials: usize, lab: Lab<'_>) -> Result<Comparison, String> {
         let seed = lab.draws(&[index]).bits();
         let experiment = Experiment::run(model, trials, &step, Lab { seed, ..lab });
 
-        if let Some((set, [read, write, visible])) = table {
-            let [read_tolerance, write_tolerance, time_tolerance] = tolerances(set, model.r, model.w);
-            let [read_error, write_error, time_error] = experiment.core.p999_errors_ms();
-            let read_row = experiment.row("read", 2, Trials::read_p999_ms);
-            let write_row = experiment.row("write", 2, Trials::write_p999_ms);
-            latencies.push(latency(read_row, read, read_tolerance, read_error));
-            latencies.push(latency(write_row, write, write_tolerance, write_error));
-
-            let (visible, _) = printed(visible);
-            visibility.extend(experiment.visibility(visible, time_tolerance, time_error));
+        if let Some((set, row)) = table {
+            results.add_table_row(&experiment, set, row);
         }
-
         if (model.r, model.w) == (1, 1) {
-            probabilities.extend(experiment.probabilities());
+            results.probabilities.extend(experiment.probabilities());
             if table.is_some() {
-                let name = model.latencies.name();
-                let curve = Experiment::curve(&experiment.core, &name, curves.len(), Style::Line);
-                curves.push(curve);
+                results.add_curve(&experiment);
             }
         }
     }
+    Ok(results.into_comparison(trials))
+}
 
-    for rows in [&mut latencies, &mut visibility, &mut probabilities] {
-        let why = "the tolerance assumes a million trials, and this run has fewer";
-        *rows = rows
-            .drain(..)
-            .map(|row| row.explained(trials < super::TRIALS, why))
-            .collect();
+#[derive(Default)]
+struct Results {
+    latencies: Vec<Row>,
+    visibility: Vec<Row>,
+    probabilities: Vec<Row>,
+    curves: Vec<Series>,
+}
+
+impl Results {
+    fn add_table_row(&mut self, experiment: &Experiment, set: PublishedLatencies, published: [&str; 3]) {
+        let Model { r, w, .. } = experiment.model;
+        let [read, write, visible] = published;
+        let [read_tolerance, write_tolerance, time_tolerance] = tolerances(set, r, w);
+        let [read_error, write_error, time_error] = experiment.core.p999_errors_ms();
+
+        let read_row = experiment.row("read", 2, Trials::read_p999_ms);
+        let write_row = experiment.row("write", 2, Trials::write_p999_ms);
+        self.latencies.extend([
+            latency(read_row, read, read_tolerance, read_error),
+            latency(write_row, write, write_tolerance, write_error),
+        ]);
+
+        let (visible, _) = printed(visible);
+        self.visibility
+            .extend(experiment.visibility(visible, time_tolerance, time_error));
     }
 
-    let rounding =
-        "The tolerances are fixed fractions for a million trials, plus half of the last printed digit.";
-    Ok(Comparison {
-        name: "pbs",
-        source: format!("{SOURCE}, table 4 and section 5"),
-        sections: vec![
-            Section {
-                key: "latencies",
-                heading: "latency in ms, 99.9th percentile, N = 3",
-                rows: latencies,
-            },
-            Section {
-                key: "visibility",
-                heading: "time in ms until 99.9 % of the reads are consistent",
-                rows: visibility,
-            },
-            Section {
-                key: "probabilities",
-                heading: "probability of a consistent read",
-                rows: probabilities,
-            },
-        ],
-        notes: NOTES.into_iter().chain([rounding]).collect(),
-        figure: figure("PBS: N = 3, R = W = 1, on Cartwheel's core".into(), curves),
-        ..Comparison::default()
-    })
+    fn add_curve(&mut self, experiment: &Experiment) {
+        let name = experiment.model.latencies.name();
+        let colour = self.curves.len();
+        self.curves
+            .push(Experiment::curve(&experiment.core, &name, colour, Style::Line));
+    }
+
+    fn into_comparison(self, trials: usize) -> Comparison {
+        let rounding =
+            "The tolerances are fixed fractions for a million trials, plus half of the last printed digit.";
+        Comparison {
+            name: "pbs",
+            source: format!("{SOURCE}, table 4 and section 5"),
+            sections: vec![
+                Section {
+                    key: "latencies",
+                    heading: "latency in ms, 99.9th percentile, N = 3",
+                    rows: excuse_short_run(self.latencies, trials),
+                },
+                Section {
+                    key: "visibility",
+                    heading: "time in ms until 99.9 % of the reads are consistent",
+                    rows: excuse_short_run(self.visibility, trials),
+                },
+                Section {
+                    key: "probabilities",
+                    heading: "probability of a consistent read",
+                    rows: excuse_short_run(self.probabilities, trials),
+                },
+            ],
+            notes: NOTES.into_iter().chain([rounding]).collect(),
+            figure: figure("PBS: N = 3, R = W = 1, on Cartwheel's core".into(), self.curves),
+            ..Comparison::default()
+        }
+    }
+}
+
+fn excuse_short_run(rows: Vec<Row>, trials: usize) -> Vec<Row> {
+    let why = "the tolerance assumes a million trials, and this run has fewer";
+    rows.into_iter()
+        .map(|row| row.explained(trials < super::TRIALS, why))
+        .collect()
 }
 
 fn latency(row: Row, published: &str, tolerance: f64, error: f64) -> Row {

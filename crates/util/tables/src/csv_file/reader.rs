@@ -193,18 +193,7 @@ impl Reader {
                 return Ok(false);
             }
 
-            // A record's position includes the empty lines before it, so count back from its end instead.
-            let inner_line_feeds = bytes.as_slice().iter().filter(|byte| **byte == b'\n').count();
-            self.line = self.csv.position().line() - inner_line_feeds as u64;
-            if self.csv.get_ref().is_exhausted {
-                let limit = self.csv.get_ref().row_bytes_max;
-                return Err(format!(
-                    "a quote is not closed, or the row has more than {limit} bytes"
-                ));
-            }
-            // The parser has also passed the line feed that ends a complete record.
-            self.line -= 1;
-
+            self.locate_record(&bytes)?;
             let end = self.bytes_read();
             self.has_stray_quote = self.csv.get_mut().quotes.take_strays_before(end);
 
@@ -221,6 +210,23 @@ impl Reader {
                 return Ok(true);
             }
         }
+    }
+
+    /// Sets `line` for the record that was just read, even if it then fails because the record is incomplete.
+    fn locate_record(&mut self, record: &ByteRecord) -> Result<(), String> {
+        // A record's position includes the empty lines before it, so count back from its end instead.
+        let inner_line_feeds = record.as_slice().iter().filter(|byte| **byte == b'\n').count();
+        self.line = self.csv.position().line() - inner_line_feeds as u64;
+        if self.csv.get_ref().is_exhausted {
+            let limit = self.csv.get_ref().row_bytes_max;
+            return Err(format!(
+                "a quote is not closed, or the row has more than {limit} bytes"
+            ));
+        }
+
+        // The parser has also passed the line feed that ends a complete record.
+        self.line -= 1;
+        Ok(())
     }
 }
 
