@@ -25,7 +25,6 @@ use crate::error::{Error, Fate};
 use crate::node::{Lease, Node};
 use crate::simulation::random_bytes;
 
-/// How often the delay between attempts doubles at most.
 const BACKOFF_DOUBLINGS_MAX: u32 = 8;
 
 /// Encodes a retry, given the number of earlier attempts that are in doubt.
@@ -37,7 +36,6 @@ fn encode(message: &impl CodedMessage) -> Bytes {
     frame.freeze()
 }
 
-/// An encoded request, and the rules for retrying it.
 pub(crate) struct Call {
     frame: Bytes,
     /// `None` if all attempts are identical.
@@ -66,7 +64,6 @@ impl Call {
         self.encode_retry = Some(Box::new(move |in_doubt| encode(&message(in_doubt))));
     }
 
-    /// Returns the frame to send after `in_doubt` attempts that may have been applied.
     fn frame(&self, in_doubt: u32) -> Bytes {
         match &self.encode_retry {
             Some(encode_retry) if in_doubt > 0 => encode_retry(in_doubt),
@@ -93,7 +90,6 @@ impl Call {
     }
 }
 
-/// A failed attempt: the error for the caller, and its classification for the retry policy.
 type Failure = (Error, FailureKind);
 
 impl ClientInner {

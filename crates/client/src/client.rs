@@ -19,7 +19,6 @@ use crate::node::{Lease, Node};
 use crate::request_id::RequestId;
 use crate::{escapes, simulation};
 
-/// The shortest interval between two checks for idle connections.
 const IDLE_CHECK_INTERVAL_MIN: Duration = Duration::from_millis(10);
 
 /// A pool of connections to the nodes of one cluster. Cloning it is cheap, because all clones share the
@@ -172,7 +171,6 @@ impl Client {
         }
     }
 
-    /// Returns the shared deadline if there is one, and otherwise a new one.
     pub(crate) fn deadline(&self, timeout: Option<Duration>) -> Deadline {
         self.deadline
             .unwrap_or_else(|| Deadline::after(timeout.unwrap_or(self.inner.limits.timeout)))

@@ -141,7 +141,6 @@ impl Connection {
         std::mem::replace(&mut self.stream, Box::new(tokio::io::empty()))
     }
 
-    /// Upgrades the connection to TLS, and logs in.
     async fn authenticate(
         mut self,
         address: &str,

@@ -66,7 +66,6 @@ pub struct DataType<K: Kind> {
     last_value: Option<K::Value>,
     context: Option<Bytes>,
     homes: Option<u32>,
-    /// Whether a call to [`fetch`](Self::fetch) has succeeded.
     is_fetched: bool,
     pending: K::Ops,
     pending_id: Option<RequestId>,

@@ -39,7 +39,6 @@ pub struct Listing<T> {
     timeout: Duration,
 }
 
-/// The state of a listing between two messages of its response.
 struct Progress<F> {
     client: Client,
     call: Call,

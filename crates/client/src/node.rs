@@ -129,7 +129,6 @@ impl Node {
         None
     }
 
-    /// Closes the connections that have reached the idle timeout.
     pub fn close_idle(&self) {
         let now = Instant::now();
         self.state()
@@ -206,7 +205,6 @@ impl Node {
         state.idle.clear();
     }
 
-    /// Returns the number of connections in the pool.
     pub fn idle(&self) -> usize {
         self.state().idle.len()
     }

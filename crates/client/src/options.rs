@@ -56,7 +56,6 @@ macro_rules! setters {
     };
 }
 
-/// Implements `IntoFuture` for a request, so that awaiting it calls its `send`.
 macro_rules! awaited {
     ($request:ty => $output:ty) => {
         impl std::future::IntoFuture for $request {

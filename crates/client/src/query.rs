@@ -185,7 +185,6 @@ impl Query {
     }
 }
 
-/// The page that a paged listing reads next.
 enum NextPage {
     First,
     After(Continuation),

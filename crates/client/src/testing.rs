@@ -189,7 +189,6 @@ impl TestClusterBuilder {
     }
 }
 
-/// The addresses on which one node listens.
 struct Addresses {
     http: SocketAddr,
     pb: SocketAddr,

@@ -162,7 +162,6 @@ impl Bucket {
         matches!(self.has_ttl().await, Ok(false))
     }
 
-    /// Prints a warning, at most once per process.
     fn warn_of_dropped_metadata(&self) {
         static WARNING: Once = Once::new();
         WARNING.call_once(|| {

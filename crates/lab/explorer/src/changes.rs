@@ -153,7 +153,6 @@ pub fn apply(original: &Scenario, changes: &[Change]) -> Result<Changed, Error> 
     })
 }
 
-/// A scenario that is being changed.
 struct Editor<'a> {
     original: &'a Scenario,
     scenario: Scenario,
@@ -232,7 +231,6 @@ impl Editor<'_> {
         Ok(at)
     }
 
-    /// Builds a fault from its start and duration, and describes it.
     fn new_fault(
         &self,
         at_us: u64,

@@ -111,12 +111,10 @@ impl Connection {
         Ok(self.unanswered.pop_front().map(|sent| (sent, response)))
     }
 
-    /// Returns when the oldest unanswered request was sent.
     pub fn waiting_since(&self) -> Option<Duration> {
         self.unanswered.front().map(|sent| sent.at)
     }
 
-    /// Closes the connection, and returns its unanswered requests.
     pub fn close(mut self, registry: &Registry) -> VecDeque<SentRequest> {
         // The connection is dropped in any case, so an error does not matter.
         _ = registry.deregister(&mut self.stream);

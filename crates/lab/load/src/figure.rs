@@ -48,7 +48,6 @@ pub(crate) fn draw(tallies: &[(&str, &Tally)]) -> Figure {
     }
 }
 
-/// Returns a line for each cluster.
 fn lines(tallies: &[(&str, &Tally)], points: fn(&Tally) -> Vec<(f64, f64)>) -> Vec<Series> {
     tallies
         .iter()

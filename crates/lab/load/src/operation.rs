@@ -55,7 +55,6 @@ impl<'a> RequestGenerator<'a> {
         matches!(self.work, Work::Load { .. })
     }
 
-    /// Chooses the next operation, and returns it with its first request.
     pub fn begin_operation(&mut self, due: Duration) -> (Operation, Request) {
         let kind = match &self.work {
             Work::Load { .. } => Kind::Insert,
@@ -108,7 +107,6 @@ impl<'a> RequestGenerator<'a> {
         }
     }
 
-    /// Records that an operation has completed or failed.
     pub fn finish(&self, operation: &Operation) {
         if operation.kind == Kind::Insert {
             self.records.finish_insert(operation.record);

@@ -5,7 +5,6 @@ use crate::schedule::Loop;
 use crate::values::Sizes;
 use crate::workload::Workload;
 
-/// The settings of a run.
 #[derive(Clone, Debug)]
 pub struct Plan {
     pub workload: Workload,

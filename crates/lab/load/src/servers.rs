@@ -98,7 +98,6 @@ mod system {
             .collect()
     }
 
-    /// Returns whether a socket that is `bound` to one address accepts connections to `wanted`.
     fn accepts(bound: SocketAddr, wanted: SocketAddr) -> bool {
         let ip = bound.ip().to_canonical();
         bound.port() == wanted.port() && (ip == wanted.ip().to_canonical() || ip.is_unspecified())

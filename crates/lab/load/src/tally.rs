@@ -46,7 +46,6 @@ pub(crate) struct Tally {
     pub missing: u64,
     pub siblings: u64,
     pub slices: Vec<Slice>,
-    /// The duration of each slice.
     pub slice: Duration,
     /// Operations that end after the last slice are counted in that slice.
     slices_max: usize,
@@ -108,7 +107,6 @@ impl Tally {
         self.last = self.last.max(other.last);
     }
 
-    /// Adds the results of a later period.
     pub fn append(&mut self, later: &Self) {
         self.add_counts(later);
         self.slices.extend(later.slices.iter().cloned());

@@ -48,7 +48,6 @@ impl FromStr for Sizes {
     }
 }
 
-/// Parses a size or a range of sizes, and its optional weight.
 fn parse_part(part: &str) -> Option<(RangeInclusive<usize>, f64)> {
     let (size, weight) = part.split_once(':').unwrap_or((part, "1"));
     let (from, to) = size.split_once("..=").unwrap_or((size, size));

@@ -24,7 +24,6 @@ const GRACE_PERIOD: Duration = Duration::from_millis(500);
 const EVENTS_MAX: usize = 1_024;
 const BUFFER_BYTES: usize = 64 << 10;
 
-/// What all threads share.
 pub(crate) struct WorkerContext<'a> {
     pub schedule: &'a Schedule,
     pub codec: &'a Codec,
@@ -44,7 +43,6 @@ impl WorkerContext<'_> {
 struct Client {
     /// Unique across all threads.
     id: usize,
-    /// The number of requests planned so far.
     planned: u64,
     /// The index of the client's node. Advances to the next node if this one is unreachable.
     node: usize,
@@ -53,7 +51,6 @@ struct Client {
 }
 
 impl Client {
-    /// Returns when the oldest unanswered request was sent.
     fn waiting_since(&self) -> Option<Duration> {
         self.connection.as_ref()?.waiting_since()
     }

@@ -129,7 +129,6 @@ pub fn compare(parameters: Parameters, lab: Lab<'_>) -> Result<Comparison, Strin
     })
 }
 
-/// Measures one point of the figure.
 fn measure(parameters: Parameters, strategy: Strategy, tokens: u32, lab: Lab<'_>) -> Row {
     let number = strategy.number();
     let mut draws = lab.draws(&[number, tokens as usize]);

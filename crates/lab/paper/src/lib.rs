@@ -49,7 +49,6 @@ impl Lab<'_> {
     }
 }
 
-/// Checks that the `value` of a command-line option is from 1 to `max`.
 fn check_limit(option: &str, value: u32, max: u32) -> Result<(), String> {
     if !(1..=max).contains(&value) {
         return Err(format!("{option}: {value}; allowed: 1 to {max}"));

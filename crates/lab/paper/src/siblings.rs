@@ -21,7 +21,6 @@ const RUNS: [(&str, VisitAction); 2] = [
     ("both clients read", VisitAction::Update),
 ];
 
-/// How the nodes tell versions apart.
 #[derive(Clone, Copy, PartialEq, Eq)]
 enum Clocks {
     VersionVectors,
@@ -45,7 +44,6 @@ impl Clocks {
         }
     }
 
-    /// Returns the number of siblings that `writes` must leave, if the second client's action is `second`.
     fn expected_siblings(self, writes: u32, second: VisitAction) -> u32 {
         let is_last_blind = second == VisitAction::AddBlindly && writes.is_multiple_of(2);
         match self {

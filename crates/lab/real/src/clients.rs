@@ -22,7 +22,6 @@ use crate::places::Places;
 const RESPONSE_TIME: Duration = Duration::from_millis(100);
 /// How late Tokio's timers can fire, which is longer than a request takes.
 const TIMER_ERROR: Duration = Duration::from_millis(2);
-/// The most unexpected responses that a report lists.
 const UNEXPECTED_MAX: usize = 20;
 
 #[derive(Clone)]

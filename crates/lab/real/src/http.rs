@@ -51,7 +51,6 @@ impl Outcome {
         }
     }
 
-    /// Returns the outcome of a request that never left the client.
     fn not_sent() -> Self {
         Self {
             may_have_arrived: false,
@@ -59,7 +58,6 @@ impl Outcome {
         }
     }
 
-    /// Returns the outcome of a request that may have arrived, but has no usable response.
     fn unanswered() -> Self {
         Self {
             result: None,

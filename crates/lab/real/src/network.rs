@@ -325,7 +325,6 @@ fn set_neighbours(links: &[Link], hardware: impl Fn(Link) -> [u8; 6]) -> io::Res
     Ok(())
 }
 
-/// Runs `commands` as one batch of `ip`, optionally inside a namespace.
 fn ip(namespace: Option<&str>, commands: &str) -> io::Result<()> {
     let mut ip = Command::new("ip");
     if let Some(namespace) = namespace {

@@ -61,7 +61,6 @@ impl FaultLog {
     }
 }
 
-/// How a run ended, and what the checkers found.
 pub(crate) struct Ending {
     pub duration: Duration,
     pub settle_time: Duration,

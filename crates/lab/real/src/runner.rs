@@ -465,7 +465,6 @@ impl<'a> Runner<'a> {
         }
     }
 
-    /// Adds a fault to `links`, and schedules its end.
     fn disrupt(
         &mut self,
         links: Vec<Link>,

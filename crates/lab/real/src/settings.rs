@@ -83,7 +83,6 @@ pub fn write(config: &ConfigFile, path: &Path) -> io::Result<()> {
     fs::write(path, settings.to_string())
 }
 
-/// Returns whether all of the run's binaries accept `config`.
 fn is_accepted(config: &ConfigFile, options: &Options) -> io::Result<bool> {
     let path = options.dir.join("trial.toml");
     fs::create_dir_all(&options.dir)?;

@@ -17,7 +17,6 @@ pub const UNCHECKED: &str = "only the simulator checks it";
 /// The keys that had no effect, each with the reason.
 pub type Ignored = BTreeMap<String, &'static str>;
 
-/// A partly supported section of a scenario.
 struct Section {
     name: &'static str,
     /// The supported keys, separated by spaces.

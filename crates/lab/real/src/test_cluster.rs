@@ -149,7 +149,6 @@ fn has_wrong_clocks(scenario: &Scenario) -> bool {
         || scenario.fault.iter().any(jumps)
 }
 
-/// Draws the initial offset of a node's clock, up to `offset_max` in either direction.
 fn clock_offset_ms(scenario: &Scenario, seed: u64, number: u32) -> i64 {
     let mut draws = Streams::new(seed).stream(Component::Clock { node: number - 1 });
     let offset_max_us = scenario.clock.offset_max.ns() / 1_000;

@@ -105,7 +105,6 @@ pub fn load_all(directory: &Path) -> Result<Vec<Scenario>, String> {
     files.iter().map(|file| load(file)).collect()
 }
 
-/// Loads the built-in scenarios in the folder `name`.
 pub fn load_folder(name: &Path) -> Result<Vec<Scenario>, String> {
     let scenarios = BUILT_IN
         .iter()

@@ -33,12 +33,10 @@ impl Fate {
         }
     }
 
-    /// Returns `Live` if it is certain that the write took effect, and `Either` otherwise.
     pub(crate) fn live_if(is_certain: bool) -> Self {
         if is_certain { Self::Live } else { Self::Either }
     }
 
-    /// Returns `Either` if the write may have survived, and `Gone` otherwise.
     fn gone_unless(may_survive: bool) -> Self {
         if may_survive { Self::Either } else { Self::Gone }
     }
@@ -368,7 +366,6 @@ impl History {
             && self.is_retry_remembered(retry, &self.writes_not_before(retry))
     }
 
-    /// Returns whether some change was applied on top of write `id`.
     fn is_built_on(&self, id: Id) -> bool {
         self.writes
             .iter()
@@ -397,7 +394,6 @@ impl History {
         displacing.count() >= self.names_remembered
     }
 
-    /// Returns whether write `id` was applied on top of one of `attempts` that is numbered.
     fn follows_numbered(&self, id: Id, attempts: [Id; 2]) -> bool {
         attempts
             .iter()

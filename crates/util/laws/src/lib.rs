@@ -6,7 +6,6 @@ use quickcheck::{Gen, QuickCheck};
 /// quickcheck's default.
 const SIZE: usize = 100;
 
-/// Returns a seeded generator of values up to `size`.
 pub fn generator(size: usize) -> Gen {
     let seed = match std::env::var("CARTWHEEL_LAW_SEED") {
         Ok(seed) => seed.parse().expect("CARTWHEEL_LAW_SEED must be a number"),
@@ -15,7 +14,6 @@ pub fn generator(size: usize) -> Gen {
     Gen::from_size_and_seed(size, seed)
 }
 
-/// Returns a test runner with a seeded generator.
 #[expect(clippy::disallowed_methods, reason = "the generator is replaced immediately")]
 pub fn checker() -> QuickCheck {
     QuickCheck::new().rng(generator(SIZE))

@@ -23,7 +23,6 @@ const FONT_SIZE_MIN: u32 = 8;
 const LINE_HEIGHT: i32 = 22;
 /// The width of a wide letter. Text cannot be measured, because the viewer chooses the font.
 const LETTER_WIDTH: i32 = 9;
-/// The width of the sample of a series in the legend.
 const SAMPLE_WIDTH: i32 = 26;
 /// The distance from the start of a legend entry to its name.
 const LEGEND_NAME_OFFSET: i32 = 32;

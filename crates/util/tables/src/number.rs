@@ -72,7 +72,6 @@ impl Notation {
         }
     }
 
-    /// Reads a cell as a number in this notation.
     pub fn read(self, value: Value<'_>) -> Result<Decimal, NumberError> {
         match value {
             Value::Int(digits) => Ok(Decimal { digits, exponent: 0 }),
@@ -112,7 +111,6 @@ impl Notation {
 }
 
 impl Decimal {
-    /// Parses a number whose decimal mark is `mark`.
     fn parse(text: &str, mark: char) -> Option<Self> {
         let (text, exponent) = match text.split_once(['e', 'E']) {
             Some((text, exponent)) => (text, i32::from(exponent.parse::<i16>().ok()?)),

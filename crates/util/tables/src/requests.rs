@@ -196,7 +196,6 @@ impl Parser {
         })
     }
 
-    /// Parses the current row.
     fn row(&mut self) -> Result<Row, String> {
         let time_ns = self.time_ns();
         let Self { rows, header, .. } = &*self;

@@ -19,7 +19,6 @@ pub enum Mistake {
     Value { path: String, message: String },
 }
 
-/// Parses and deserializes a document.
 pub fn parse<T: DeserializeOwned>(text: &str) -> Result<T, Mistake> {
     deserialize(document(text)?)
 }

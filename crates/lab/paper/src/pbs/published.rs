@@ -265,7 +265,6 @@ fn probability(row: Row, published: &str) -> Row {
 }
 
 impl Experiment {
-    /// Returns a row for each probability that was published for the model's latencies.
     fn probabilities(&self) -> Vec<Row> {
         PROBABILITIES
             .iter()

@@ -193,7 +193,6 @@ impl Trials {
     }
 }
 
-/// Returns the probability that a Poisson variable with this `mean` is at most `max`.
 fn poisson_at_most(max: u32, mean: f64) -> f64 {
     let mut term = libm::exp(-mean);
     let mut sum = 0.0;

@@ -44,7 +44,6 @@ impl Quotes {
         }
     }
 
-    /// Forgets the stray text before `offset`, and returns whether there was any.
     pub fn take_strays_before(&mut self, offset: u64) -> bool {
         self.strays.extract_if(.., |stray| *stray < offset).count() > 0
     }

@@ -168,7 +168,6 @@ impl Reader {
         self.csv.position().byte()
     }
 
-    /// Returns whether the current row has fewer cells than the header.
     pub fn is_short(&self) -> bool {
         self.fields().count() < self.names.len()
     }

@@ -11,7 +11,6 @@ const ROW_BYTES_MAX: usize = 4 << 20;
 
 const CHUNK_BYTES: u64 = 8 << 10;
 
-/// The UTF-16 code units that begin a surrogate pair.
 const HIGH_SURROGATES: Range<u16> = 0xd800..0xdc00;
 
 /// Decodes a UTF-16 code unit.

@@ -12,10 +12,8 @@ use crate::frame::Kind;
 /// Kept small, because a batch keeps its values' pages in memory and copies the values that it converts.
 const BATCH_ROWS: usize = 64;
 const DAY_NS: i128 = 86_400_000_000_000;
-/// The positions of the hyphens in the text of a UUID.
 const UUID_HYPHENS: [usize; 4] = [8, 13, 18, 23];
 
-/// How the stored values of a column are interpreted.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Meaning {
     /// All values of the column are null.

@@ -80,7 +80,6 @@ fn schema_elements(file: &mut File) -> Option<u64> {
     }
 }
 
-/// Decodes a varint, and returns it with the remaining bytes.
 fn varint(bytes: &[u8]) -> Option<(u64, &[u8])> {
     let last = bytes
         .iter()

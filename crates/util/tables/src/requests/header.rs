@@ -96,7 +96,6 @@ pub struct Column {
     pub unit: Option<i128>,
 }
 
-/// How a column's name matches a [`Role`].
 struct NameMatch {
     /// Whether it is the role's first name.
     is_preferred: bool,

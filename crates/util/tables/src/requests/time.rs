@@ -55,7 +55,6 @@ enum Format {
     DateWithoutOffset,
 }
 
-/// The interpretation of a file's times.
 pub struct Clock {
     format: Format,
     /// The name of the unit of bare numbers.
