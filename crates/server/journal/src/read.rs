@@ -97,19 +97,16 @@ pub fn replay(files: &impl Files, mut take: impl FnMut(u64, &[u8])) -> Result<Re
         }
     }
 
-    let newest = present
-        .last()
-        .copied()
-        .max(span.map(|span| span.newest))
-        .unwrap_or(0);
+    let newest_present = present.last().copied().unwrap_or(0);
+    let (oldest, newest) = match span {
+        Some(span) => (span.oldest, span.newest.max(newest_present)),
+        None => (present.first().copied().unwrap_or(1), newest_present),
+    };
     let mut replayed = Replay {
         next: headers.first().map_or(1, |(_, header)| header.first),
         last: None,
         newest,
-        oldest: span
-            .map(|span| span.oldest)
-            .or(present.first().copied())
-            .unwrap_or(newest + 1),
+        oldest,
         bytes: 0,
         known_losses: headers
             .iter()

@@ -145,18 +145,7 @@ async fn serve_requests(
         if client.permit.state() != ConnectionState::Pending {
             client.permit.set_state(ConnectionState::Busy);
         }
-        async move {
-            let asks_for_id = request.headers().contains_key(recipient::HEADER);
-            let (response, state) = client.api.handle_request(request, &client).await;
-            let mut response = response.into_http(&client.permit, state);
-            if asks_for_id {
-                response
-                    .headers_mut()
-                    .insert(recipient::HEADER, recipient::id_of(&client.api.node));
-            }
-            let response = header_names::spell(response);
-            Ok::<http::Response<ResponseBody>, Infallible>(response)
-        }
+        async move { Ok::<_, Infallible>(serve_request(request, &client).await) }
     });
 
     let connection = http1::Builder::new()
@@ -188,6 +177,22 @@ async fn serve_requests(
     // An idle connection may still have to send its last response.
     connection.as_mut().graceful_shutdown();
     Some(connection.await)
+}
+
+async fn serve_request(
+    request: Request<Incoming>,
+    client: &ClientConnection,
+) -> http::Response<ResponseBody> {
+    let asks_for_id = request.headers().contains_key(recipient::HEADER);
+    let (response, state) = client.api.handle_request(request, client).await;
+
+    let mut response = response.into_http(&client.permit, state);
+    if asks_for_id {
+        response
+            .headers_mut()
+            .insert(recipient::HEADER, recipient::id_of(&client.api.node));
+    }
+    header_names::spell(response)
 }
 
 impl ClientApi {

@@ -95,22 +95,8 @@ impl Stream {
         }
         let small_end = out.len();
 
-        // Small messages alone can fill a link, and must not starve the others.
-        let chunk_bytes = self.in_flight.as_ref().map_or(BATCH_BYTES, InFlight::chunk_bytes);
-        let bulk_bytes = chunk_bytes.max((small_end - start) / TURNS as usize);
-        while queue.has_bulk() && out.len() - small_end < bulk_bytes {
-            let lane = match self.open_frame {
-                Some(lane) => lane,
-                None => self.next_lane(queue),
-            };
-            if self.put_chunk(now, queue, lane, out) {
-                on_sent(queue.finish_first(lane));
-                // Without chunks, small messages can only be sent between frames.
-                if self.in_flight.is_none() {
-                    break;
-                }
-            }
-        }
+        let small_bytes = small_end - start;
+        self.put_bulk(now, queue, small_bytes, out, on_sent);
 
         if !queue.has_bulk() {
             self.unreported_since = None;
@@ -126,6 +112,36 @@ impl Stream {
             frame::put(out, Kind::Probe, |_| {});
             in_flight.on_sent(now, 0);
             self.probe_at = now + PROBE_INTERVAL;
+        }
+    }
+
+    /// Appends the bulk's share of a write that already has `small_bytes` of small messages.
+    fn put_bulk(
+        &mut self,
+        now: Instant,
+        queue: &mut Queue,
+        small_bytes: usize,
+        out: &mut BytesMut,
+        on_sent: &mut impl FnMut(MessageId),
+    ) {
+        // Small messages alone can fill a link, and must not starve the others.
+        let chunk_bytes = self.in_flight.as_ref().map_or(BATCH_BYTES, InFlight::chunk_bytes);
+        let bulk_bytes = chunk_bytes.max(small_bytes / TURNS as usize);
+
+        let start = out.len();
+        while queue.has_bulk() && out.len() - start < bulk_bytes {
+            let lane = match self.open_frame {
+                Some(lane) => lane,
+                None => self.next_lane(queue),
+            };
+            let is_finished = self.put_chunk(now, queue, lane, out);
+            if is_finished {
+                on_sent(queue.finish_first(lane));
+                // Without chunks, small messages can only be sent between frames.
+                if self.in_flight.is_none() {
+                    break;
+                }
+            }
         }
     }
 

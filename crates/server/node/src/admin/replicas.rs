@@ -149,15 +149,9 @@ pub(crate) fn compare(
     }
 
     let mut merged = Siblings::default();
-    let mut versions: BTreeMap<Dot, &Version> = BTreeMap::new();
     for record in records.values().flatten() {
         merged = merged.merge(&record.siblings, place.policy);
-        for version in record.siblings.versions() {
-            versions.insert(version.dot, version);
-        }
     }
-    let mut versions: Vec<&Version> = versions.into_values().collect();
-    versions.sort_by_key(|version| version.written_at);
 
     let mut others = Vec::new();
     for (node, record) in &records {
@@ -174,7 +168,7 @@ pub(crate) fn compare(
     let replicas: Vec<ReplicaReport> = place.homes.iter().chain(others).map(report).collect();
 
     let (homes_agree, verdict) = verdict(&replicas);
-    let versions = versions
+    let versions = distinct_versions_by_time(records.values().flatten())
         .into_iter()
         .map(|version| VersionReport::of(version, &merged, names))
         .collect();
@@ -186,6 +180,17 @@ pub(crate) fn compare(
         replicas,
         versions,
     }
+}
+
+fn distinct_versions_by_time<'a>(records: impl Iterator<Item = &'a Record>) -> Vec<&'a Version> {
+    let mut by_dot: BTreeMap<Dot, &Version> = BTreeMap::new();
+    for version in records.flat_map(|record| record.siblings.versions()) {
+        by_dot.insert(version.dot, version);
+    }
+
+    let mut versions: Vec<&Version> = by_dot.into_values().collect();
+    versions.sort_by_key(|version| version.written_at);
+    versions
 }
 
 /// Returns whether the homes agree, and a summary for the operator.

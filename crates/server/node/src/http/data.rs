@@ -73,11 +73,7 @@ impl ClientConnection {
                 let mut outcomes = self.import(request).await?;
                 // A caller that does not ask for `Expired` may not understand it.
                 if head.uri.query() != Some("expired=true") {
-                    for outcome in &mut outcomes {
-                        if *outcome == ImportOutcome::Expired {
-                            *outcome = ImportOutcome::Deleted;
-                        }
-                    }
+                    report_expired_as_deleted(&mut outcomes);
                 }
                 Ok(json(&outcomes)?)
             }
@@ -158,28 +154,7 @@ impl ClientConnection {
         check_name_lengths(request)?;
 
         let prefix = request.prefix.clone().map_or_else(Vec::new, |prefix| prefix.0);
-        let query = match bucket_of(request) {
-            Some(bucket) => Query::Keys {
-                bucket,
-                span: Span {
-                    from: prefix.clone().into(),
-                    to: None,
-                },
-            },
-            None => Query::Buckets {
-                bucket_type: request.bucket_type.0.clone().into(),
-            },
-        };
-        let after = request.after.clone().map(|after| Entry {
-            term: Vec::new().into(),
-            key: after.0.into(),
-        });
-        let listing = Listing {
-            query,
-            after,
-            limit: Some(KEYS_PER_REQUEST_MAX as u32),
-            timeout: None,
-        };
+        let listing = page_listing(request, &prefix);
 
         let failed = |error| -> RequestFailure {
             match error {
@@ -323,6 +298,39 @@ impl ClientConnection {
             answers.push(answer);
         }
         Ok(answers)
+    }
+}
+
+fn report_expired_as_deleted(outcomes: &mut [ImportOutcome]) {
+    for outcome in outcomes {
+        if *outcome == ImportOutcome::Expired {
+            *outcome = ImportOutcome::Deleted;
+        }
+    }
+}
+
+fn page_listing(request: &PageRequest, prefix: &[u8]) -> Listing {
+    let query = match bucket_of(request) {
+        Some(bucket) => Query::Keys {
+            bucket,
+            span: Span {
+                from: prefix.to_vec().into(),
+                to: None,
+            },
+        },
+        None => Query::Buckets {
+            bucket_type: request.bucket_type.0.clone().into(),
+        },
+    };
+    let after = request.after.clone().map(|after| Entry {
+        term: Vec::new().into(),
+        key: after.0.into(),
+    });
+    Listing {
+        query,
+        after,
+        limit: Some(KEYS_PER_REQUEST_MAX as u32),
+        timeout: None,
     }
 }
 

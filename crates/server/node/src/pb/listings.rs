@@ -90,31 +90,37 @@ pub(super) async fn index(
     let filter = index.term_filter()?;
     let listing = index.listing.clone();
     let query = &index.listing.query;
-    let failed = |error| listing_refusal(query, &error);
-    let mut parts = ListingParts::begin(&client.api, reauthorization, listing, filter)
-        .await
-        .map_err(failed)?;
+    let parts = ListingParts::begin(&client.api, reauthorization, listing, filter).await;
+    let mut parts = parts.map_err(|error| listing_refusal(query, &error))?;
 
-    if !index.is_streamed && !index.has_bodies {
-        let all = collect(&mut parts, query).await?;
-        let continuation = index.continuation(all.len(), all.last());
-        let response = RpbIndexResp {
-            continuation,
-            ..index.found(&all)
-        };
-        return Ok(out.send(&response).await?);
+    if index.is_streamed || index.has_bodies {
+        return stream_index(client, &mut parts, &index, out).await;
     }
 
+    let entries = collect(&mut parts, query).await?;
+    let response = RpbIndexResp {
+        continuation: index.continuation(entries.len(), entries.last()),
+        ..index.found(&entries)
+    };
+    Ok(out.send(&response).await?)
+}
+
+async fn stream_index(
+    client: &ClientConnection,
+    parts: &mut ListingParts,
+    index: &Index,
+    out: &mut ResponseWriter<'_>,
+) -> Result<(), RequestFailure> {
     let mut count = 0;
     let mut last = None;
     while let Some(part) = parts.next().await? {
-        let entries = part.map_err(failed)?;
+        let entries = part.map_err(|error| listing_refusal(&index.listing.query, &error))?;
         count += entries.len();
         if let Some(entry) = entries.last() {
             last = Some(entry.clone());
         }
         if index.has_bodies {
-            send_bodies(client, &mut parts, &index, &entries, out).await?;
+            send_bodies(client, parts, index, &entries, out).await?;
         } else if !entries.is_empty() {
             out.send(&index.found(&entries)).await?;
         }

@@ -193,27 +193,7 @@ async fn read_messages(
     let mut acknowledgement = BytesMut::new();
 
     loop {
-        while let Some(Received {
-            message,
-            encoding,
-            priority,
-            ..
-        }) = receiver.next_message()?
-        {
-            match message {
-                Ok(message) if !callee.accepts(&message) => {}
-                Ok(message) => inputs.push(PeerInput::Message {
-                    from,
-                    message,
-                    bytes: encoding,
-                    priority,
-                }),
-                // The protocol tolerates lost messages.
-                Err(error) => {
-                    tracing::warn!(node = %from, %error, "skipped a message that this release cannot decode");
-                }
-            }
-        }
+        decode_messages(&mut receiver, from, callee, &mut inputs)?;
         let report = receiver.report(clock.monotonic(tokio::time::Instant::now()));
         if let Some(report) = report
             && callee.accepts(&report)
@@ -246,6 +226,39 @@ async fn read_messages(
             return Ok("closed");
         }
     }
+}
+
+fn decode_messages(
+    receiver: &mut Receiver,
+    from: NodeId,
+    callee: Callee,
+    inputs: &mut Vec<PeerInput>,
+) -> Result<(), FrameError> {
+    while let Some(Received {
+        message,
+        encoding,
+        priority,
+        ..
+    }) = receiver.next_message()?
+    {
+        match message {
+            Ok(message) => {
+                if callee.accepts(&message) {
+                    inputs.push(PeerInput::Message {
+                        from,
+                        message,
+                        bytes: encoding,
+                        priority,
+                    });
+                }
+            }
+            // The protocol tolerates lost messages.
+            Err(error) => {
+                tracing::warn!(node = %from, %error, "skipped a message that this release cannot decode");
+            }
+        }
+    }
+    Ok(())
 }
 
 #[cfg(test)]

@@ -70,8 +70,8 @@ pub fn render(owner: &Owner, effective: &OwnerProps) -> Map<String, Value> {
         riak_defaults,
     } = effective;
     let is_untyped = owner.bucket_type() == Key::DEFAULT_TYPE;
-    let mut all: Map<String, Value> = Map::new();
-    let mut add = |name: &str, value: Value| _ = all.insert(name.to_owned(), value);
+    let mut rendered: Map<String, Value> = Map::new();
+    let mut add = |name: &str, value: Value| _ = rendered.insert(name.to_owned(), value);
 
     // Defaults come first, so that the properties that were set overwrite them.
     for (name, value) in fixed_props().into_iter().chain(stored_defaults()) {
@@ -88,26 +88,35 @@ pub fn render(owner: &Owner, effective: &OwnerProps) -> Map<String, Value> {
     let dvv_enabled = stored_switch(props, "dvv_enabled").unwrap_or(dvv_default);
     add("dvv_enabled", json!(dvv_enabled));
 
-    // Only durable writes count towards W, so the default of DW is W.
-    let dw = if effective_props.dw == Quorum::Count(0) {
-        effective_props.w
-    } else {
-        effective_props.dw
-    };
-    let EffectiveProps { r, w, pr, pw, .. } = *effective_props;
-    for (name, quorum) in [("r", r), ("w", w), ("pr", pr), ("pw", pw), ("dw", dw)] {
-        add(name, quorum::to_json(quorum));
-    }
-    add("n_val", json!(effective_props.n));
-    add("node_confirms", json!(effective_props.node_confirms));
-    add("notfound_ok", json!(effective_props.notfound_ok));
-    add("basic_quorum", json!(effective_props.basic_quorum));
+    add_replication_props(effective_props, &mut add);
 
     let policy = effective_props.policy;
     let allow_mult = props.allow_mult.unwrap_or(policy != Policy::OneValue);
     add("allow_mult", json!(allow_mult));
     add("last_write_wins", json!(policy == Policy::LastWriteWins));
 
+    add_optional_props(props, &mut add);
+    if let Owner::Bucket(bucket) = owner {
+        add("name", json!(String::from_utf8_lossy(&bucket.name)));
+    }
+    rendered
+}
+
+fn add_replication_props(props: &EffectiveProps, mut add: impl FnMut(&str, Value)) {
+    let EffectiveProps { r, w, pr, pw, .. } = *props;
+    // Only durable writes count towards W, so the default of DW is W.
+    let dw = if props.dw == Quorum::Count(0) { w } else { props.dw };
+    for (name, quorum) in [("r", r), ("w", w), ("pr", pr), ("pw", pw), ("dw", dw)] {
+        add(name, quorum::to_json(quorum));
+    }
+
+    add("n_val", json!(props.n));
+    add("node_confirms", json!(props.node_confirms));
+    add("notfound_ok", json!(props.notfound_ok));
+    add("basic_quorum", json!(props.basic_quorum));
+}
+
+fn add_optional_props(props: &Props, mut add: impl FnMut(&str, Value)) {
     if let Some(datatype) = props.datatype {
         add("datatype", json!(datatype.name()));
     }
@@ -126,8 +135,4 @@ pub fn render(owner: &Owner, effective: &OwnerProps) -> Map<String, Value> {
         let name = String::from_utf8_lossy(name);
         add(&name, stored_value(props, &name).unwrap_or(Value::Null));
     }
-    if let Owner::Bucket(bucket) = owner {
-        add("name", json!(String::from_utf8_lossy(&bucket.name)));
-    }
-    all
 }

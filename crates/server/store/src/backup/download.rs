@@ -118,7 +118,7 @@ impl Download {
     pub fn add(
         &mut self,
         tokens: &Tokens,
-        mut fetch: impl FnMut(&[u8]) -> Result<Bytes, String>,
+        fetch: impl FnMut(&[u8]) -> Result<Bytes, String>,
     ) -> Result<(), DownloadError> {
         // A resumed backup may have this range already.
         let last_added = self.builder.last_key(Keyspace::Records);
@@ -126,33 +126,18 @@ impl Download {
             return Ok(());
         }
 
-        let mut last = Slice::default();
-        let mut has_more = true;
-        let mut page = Vec::new().into_iter();
-        let fence = self.cluster.fence;
-        let mut next_record = || {
-            while page.len() == 0 && has_more {
-                let next = Page::decode(&fetch(&last).map_err(DownloadError::Source)?).ok_or_else(damaged)?;
-                has_more = next.has_more;
-                page = next.entries.into_iter();
-            }
-
-            let Some((key, record)) = page.next() else {
-                return Ok(None);
-            };
-            if key[..] <= last[..] || !tokens.contains(&token_of(&key)) {
-                return Err(damaged());
-            }
-
-            // The table's index keeps some keys, which must not keep their pages in memory.
-            last = Slice::from(&key[..]);
-            let record = without_later_stamp(&key, &record, fence).unwrap_or(record);
-            Ok(Some(Entry::new(last.clone(), FIRST_SEQUENCE, record.into())))
+        let mut reader = RangeReader {
+            fetch,
+            tokens,
+            page: Vec::new().into_iter(),
+            has_more: true,
+            last_key: Slice::default(),
         };
+        let fence = self.cluster.fence;
 
         // The builder can only pass on an `EngineError`, so the real cause is kept here.
         let mut failure = None;
-        let records = iter::from_fn(|| match next_record() {
+        let records = iter::from_fn(|| match reader.next_record(fence) {
             Ok(record) => record.map(Ok),
             Err(error) => {
                 failure = Some(error);
@@ -177,6 +162,42 @@ impl Download {
         remove_directory(&self.to)?;
         rename(parent_of(&self.to), &self.partial, &self.to)?;
         Ok(verified)
+    }
+}
+
+/// Fetches the records within `tokens` page by page, and rejects any that is out of order or out of range.
+struct RangeReader<'a, F> {
+    fetch: F,
+    tokens: &'a Tokens,
+    page: std::vec::IntoIter<(Bytes, Bytes)>,
+    has_more: bool,
+    last_key: Slice,
+}
+
+impl<F: FnMut(&[u8]) -> Result<Bytes, String>> RangeReader<'_, F> {
+    fn next_record(&mut self, fence: u64) -> Result<Option<Entry<Slice>>, DownloadError> {
+        while self.page.len() == 0 && self.has_more {
+            let encoded = (self.fetch)(&self.last_key).map_err(DownloadError::Source)?;
+            let next = Page::decode(&encoded).ok_or_else(damaged)?;
+            self.has_more = next.has_more;
+            self.page = next.entries.into_iter();
+        }
+
+        let Some((key, record)) = self.page.next() else {
+            return Ok(None);
+        };
+        if key[..] <= self.last_key[..] || !self.tokens.contains(&token_of(&key)) {
+            return Err(damaged());
+        }
+
+        // The table's index keeps some keys, which must not keep their pages in memory.
+        self.last_key = Slice::from(&key[..]);
+        let record = without_later_stamp(&key, &record, fence).unwrap_or(record);
+        Ok(Some(Entry::new(
+            self.last_key.clone(),
+            FIRST_SEQUENCE,
+            record.into(),
+        )))
     }
 }
 

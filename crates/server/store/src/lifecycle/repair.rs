@@ -149,20 +149,24 @@ fn repair(
     if engine.db.repairs == 0 {
         engine.count_damage(1);
     }
-    let share: f64 = gaps
-        .tokens
-        .iter()
-        .map(|range| (range.end() - range.start()) as f64 / u64::MAX as f64)
-        .sum();
     tracing::warn!(
         dir = %dir.display(),
         store = store.0,
-        percent_of_keys = format!("{:.2}", 100.0 * share.min(1.0)),
+        percent_of_keys = format!("{:.2}", percent_of_keys(&gaps)),
         uncovered,
         "the data directory lost data; it continues as a new store, and compares the affected keys \
          with the other replicas"
     );
     Ok(store)
+}
+
+fn percent_of_keys(gaps: &Gaps) -> f64 {
+    let share: f64 = gaps
+        .tokens
+        .iter()
+        .map(|range| (range.end() - range.start()) as f64 / u64::MAX as f64)
+        .sum();
+    100.0 * share.min(1.0)
 }
 
 /// Compares the engine of `store` with the files next to it, and returns the first sign of a loss.

@@ -35,18 +35,8 @@ impl Tree {
     ) -> Result<Option<MergedStep>, EngineError> {
         // The other half is for a concurrent flush, and for tables that turn out larger than their inputs.
         let bytes_max = STEP_TABLES_MAX.saturating_mul(table_bytes).min(free_bytes / 2);
-        let step = loop {
-            let Some(step) = merge.next_step(&self.runs(), bytes_max) else {
-                return Ok(None);
-            };
-            let fits = step.bytes() <= bytes_max && step.memory_bytes() <= MEMORY_BYTES_MAX;
-            if fits {
-                break step;
-            }
-            let has_shrunk = merge.omit_flush();
-            if !has_shrunk {
-                break step;
-            }
+        let Some(step) = self.plan_step(&mut merge, bytes_max) else {
+            return Ok(None);
         };
         if step.bytes() > free_bytes {
             return Err(EngineError::NoRoom);
@@ -88,6 +78,22 @@ impl Tree {
             None => None,
         };
         Ok(Some(MergedStep { replaced, rest }))
+    }
+
+    /// Omits flushes from `merge` until its next step fits. If no more can be omitted, the step is returned
+    /// although it is too large.
+    fn plan_step(&self, merge: &mut Merge, bytes_max: u64) -> Option<Step> {
+        loop {
+            let step = merge.next_step(&self.runs(), bytes_max)?;
+            let fits = step.bytes() <= bytes_max && step.memory_bytes() <= MEMORY_BYTES_MAX;
+            if fits {
+                return Some(step);
+            }
+            let has_shrunk = merge.omit_flush();
+            if !has_shrunk {
+                return Some(step);
+            }
+        }
     }
 }
 

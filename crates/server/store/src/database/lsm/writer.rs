@@ -48,6 +48,30 @@ impl BlockSizes {
     }
 }
 
+/// The size, in bytes, that an unfinished table is expected to have on disk.
+#[derive(Default)]
+struct SizeEstimate {
+    entries: u64,
+    index: u64,
+    /// What compression had saved when the file was last measured.
+    saved: u64,
+}
+
+impl SizeEstimate {
+    fn add_entry(&mut self, key_bytes: usize, value_bytes: usize) {
+        self.entries += (key_bytes + value_bytes) as u64;
+        self.index += table::index_bytes(key_bytes, value_bytes) as u64;
+    }
+
+    fn calibrate(&mut self, file_bytes: u64) {
+        self.saved = self.entries.saturating_sub(file_bytes + BUFFER_BYTES);
+    }
+
+    fn bytes(&self) -> u64 {
+        self.entries - self.saved + self.index
+    }
+}
+
 /// Tables that are not in the tree's list yet. Dropping this deletes them, since the disk may be full.
 pub struct NewTables<'a> {
     pub(super) tree: &'a Tree,
@@ -99,10 +123,7 @@ impl<'a> NewTables<'a> {
         let mut writer = self.purpose.writer(&path, number)?;
         let file = File::open(&path)?;
 
-        let mut entry_bytes = 0;
-        let mut index_bytes = 0;
-        // What compression had saved when the file was last measured.
-        let mut saved_bytes = 0;
+        let mut estimate = SizeEstimate::default();
         let mut sizes = BlockSizes::default();
         while let Some(entry) = entries.next() {
             self.tree.caches.slack.check_not_closing()?;
@@ -128,12 +149,11 @@ impl<'a> NewTables<'a> {
             }
             writer.write(version)?;
 
-            entry_bytes += (key_bytes + value_bytes) as u64;
-            index_bytes += table::index_bytes(key_bytes, value_bytes) as u64;
+            estimate.add_entry(key_bytes, value_bytes);
             // Only the file shows how well the entries compress, so it is measured when it seems full.
-            if entry_bytes - saved_bytes + index_bytes >= self.table_bytes {
-                saved_bytes = entry_bytes.saturating_sub(file.metadata()?.len() + BUFFER_BYTES);
-                if entry_bytes - saved_bytes + index_bytes >= self.table_bytes {
+            if estimate.bytes() >= self.table_bytes {
+                estimate.calibrate(file.metadata()?.len());
+                if estimate.bytes() >= self.table_bytes {
                     break;
                 }
             }
@@ -142,15 +162,18 @@ impl<'a> NewTables<'a> {
         let (_, checksum) = writer.finish()?.expect("the table has an entry");
         let cache = self.tree.caches.cache.clone();
         let descriptors = Some(self.tree.caches.files.clone());
+        let global_seqno = 0;
+        let pin_filter = false;
+        let pin_index = false;
         Ok(Table::recover(
             path,
             checksum,
-            0,
+            global_seqno,
             self.tree.id,
             cache,
             descriptors,
-            false,
-            false,
+            pin_filter,
+            pin_index,
         )?)
     }
 }
