@@ -45,7 +45,6 @@ pub struct BootStart {
     pub digest: u32,
 }
 
-/// A decoded entry.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct RecordedInput {
     pub now: Now,
@@ -57,7 +56,6 @@ pub struct RecordedInput {
     pub digest: Option<u32>,
 }
 
-/// The header of a segment.
 #[derive(Clone, Debug)]
 pub struct Head {
     pub origin: Origin,

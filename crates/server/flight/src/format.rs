@@ -27,7 +27,6 @@ const UNCOMPRESSED_FRAMES: u8 = 15;
 /// Smaller frames are always compressed: that is cheap, and their ratio says little about later frames.
 const LARGE_FRAME_BYTES: usize = 16 << 10;
 
-/// Encodes `plain` as a single frame.
 pub fn frame(plain: &[u8]) -> Vec<u8> {
     FrameEncoder::default().frame(plain).to_vec()
 }

@@ -56,7 +56,6 @@ pub(crate) struct Ring {
     limits: Limits,
     /// The segments, oldest first.
     segments: VecDeque<SegmentFile>,
-    /// The number of the next segment.
     next: u64,
 }
 

@@ -8,7 +8,6 @@ use thiserror::Error;
 
 use crate::format::{PAGE_BYTES, padded};
 
-/// The failure of a file operation.
 #[derive(Clone, Debug, PartialEq, Eq, Error)]
 pub enum FileError {
     /// The disk is full. The operation may have been partly applied.

@@ -63,7 +63,6 @@ enum State {
     Failed,
 }
 
-/// What a new segment starts with.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 enum SegmentStart {
     Empty,

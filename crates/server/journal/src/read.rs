@@ -26,7 +26,6 @@ impl DamageReport {
         !self.damaged.is_empty() || !self.lost_segments.is_empty()
     }
 
-    /// Returns this report without the losses that are in `known`.
     pub(crate) fn without(mut self, known: &Self) -> Self {
         self.lost_segments
             .retain(|lost| !known.lost_segments.contains(lost));
@@ -59,7 +58,6 @@ impl fmt::Display for DamageReport {
     }
 }
 
-/// What [`replay`] has learned about a journal.
 pub struct Replay {
     /// All damage, including the known losses.
     pub report: DamageReport,

@@ -29,7 +29,6 @@ type FileId = u64;
 /// A file name, shared between states and changes.
 type Name = Arc<str>;
 
-/// The names and contents of all files.
 #[derive(Clone, Debug, Default)]
 struct State {
     contents: BTreeMap<FileId, Content>,
@@ -137,7 +136,6 @@ impl Directory {
         self.bytes_max = bytes;
     }
 
-    /// Returns the total size of all files.
     pub fn bytes(&self) -> usize {
         self.visible.names.iter().map(|(_, file)| self.len(*file)).sum()
     }

@@ -320,7 +320,6 @@ impl ConfigFile {
         self.own_entry().is_some()
     }
 
-    /// Returns this node's entry in the list of members.
     fn own_entry(&self) -> Option<&Member> {
         self.members.iter().find(|member| member.name == self.node)
     }

@@ -133,7 +133,6 @@ fn normalize_name(field: &[u8]) -> Bytes {
     field.to_ascii_lowercase().into()
 }
 
-/// Returns the first index entry of `content` that is too long to be stored for `key`.
 pub fn find_too_long<'a>(content: &'a Content, key: &Key) -> Option<&'a Pair> {
     let fits =
         |pair: &&Pair| encode_entry(pair).is_none_or(|(field, term)| index_key_fits(key, &field, &term));

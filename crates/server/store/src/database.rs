@@ -536,7 +536,6 @@ impl DatabaseState {
     }
 }
 
-/// Calls `of` for each keyspace in order, and stops at the first error.
 fn try_each<T>(mut of: impl FnMut(Keyspace) -> Result<T, EngineError>) -> Result<[T; 5], EngineError> {
     let [records, hints, tombstones, index, meta] = KEYSPACES;
     Ok([of(records)?, of(hints)?, of(tombstones)?, of(index)?, of(meta)?])

@@ -300,7 +300,6 @@ impl Engine {
         self.was_repaired_as(store) && !names_store(saved, store)
     }
 
-    /// Returns whether the engine got the ID `store` in a repair.
     pub fn was_repaired_as(&self, store: StoreId) -> bool {
         self.meta_number(REPAIRED)
             .is_ok_and(|repaired| repaired == store.0)
@@ -544,7 +543,6 @@ impl Engine {
             .ok_or(StorageError::Failed)
     }
 
-    /// Lets a test change the entries of one keyspace.
     pub fn tamper(&self, keyspace: &str, change: impl FnOnce(&mut BTreeMap<Vec<u8>, Vec<u8>>)) {
         let keyspace = KEYSPACES
             .into_iter()

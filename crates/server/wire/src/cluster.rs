@@ -18,7 +18,6 @@ pub fn encode_cluster(cluster: &Cluster) -> Result<Vec<u8>, DecodeError> {
     Ok(bytes)
 }
 
-/// Decodes the output of [`encode_cluster`].
 pub fn decode_cluster(bytes: &[u8]) -> Result<Cluster, DecodeError> {
     check_limit("bytes of a cluster state", bytes.len(), CLUSTER_BYTES_MAX)?;
     proto::Cluster::decode(bytes)?.try_into()

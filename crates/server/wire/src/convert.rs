@@ -52,7 +52,6 @@ fn decode_all<P, T: TryFrom<P, Error = DecodeError>>(items: Vec<P>) -> Result<Ve
     items.into_iter().map(T::try_from).collect()
 }
 
-/// Returns the items of `list`, or an error that names `what` if there were too many.
 pub fn checked_items<P, const MAX: usize>(what: &'static str, list: BoundedList<P, MAX>) -> Result<Vec<P>> {
     if list.overflow {
         Err(DecodeError::TooMany { what, max: MAX })

@@ -26,7 +26,6 @@ use crate::proto::{self, large_value};
 /// The first byte of a delta. No protobuf message or stored record starts with it.
 const MARK: u8 = 0;
 
-/// Returns whether `bytes` is a delta rather than an ordinary encoding.
 pub fn is_delta(bytes: &[u8]) -> bool {
     bytes.first() == Some(&MARK)
 }
@@ -53,7 +52,6 @@ fn values(state: &Siblings, is_selected: Selector) -> impl Iterator<Item = (Dot,
         })
 }
 
-/// Returns a copy of `state` in which each version has the value that `value_of` returns for it, if any.
 fn with_values(state: &Siblings, value_of: impl Fn(&Version) -> Option<Value>) -> Siblings {
     let replace = |version: &Version| Version {
         value: value_of(version).unwrap_or_else(|| version.value.clone()),

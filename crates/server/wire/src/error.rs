@@ -1,7 +1,6 @@
 use cartwheel_core::version::Dot;
 use thiserror::Error;
 
-/// The reason why bytes could not be decoded.
 #[derive(Clone, Debug, PartialEq, Eq, Error)]
 pub enum DecodeError {
     /// The bytes are not a protobuf message, or a known field has the wrong type.

@@ -72,7 +72,6 @@ fn put_change(out: &mut SplitMessage, change: &Change) {
     }
 }
 
-/// Whether siblings were read from the store, or are the result of an update.
 #[derive(Clone, Copy, PartialEq, Eq)]
 enum Source {
     Store,
@@ -165,7 +164,6 @@ pub fn encode_boot(boot: &Boot) -> Vec<u8> {
     proto::Boot::from(boot).encode_to_vec()
 }
 
-/// Decodes the output of [`encode_boot`].
 pub fn decode_boot(bytes: Bytes) -> Result<Boot, DecodeError> {
     proto::Boot::decode(bytes)?.try_into()
 }

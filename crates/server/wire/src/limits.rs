@@ -77,7 +77,6 @@ pub const OPS_IN_TRANSIT_MAX: usize = 4_096;
 /// The maximum size of a member or zone name, in bytes.
 pub const NAME_BYTES_MAX: usize = 255;
 
-/// The maximum size of a member's address, in bytes.
 pub const ADDRESS_BYTES_MAX: usize = 1_024;
 
 /// The maximum number of stores that a member has ever had.

@@ -81,7 +81,6 @@ impl PowerCut {
     }
 }
 
-/// Returns the changes whose indexes satisfy `survives`.
 fn select(changes: &[Change], survives: impl Fn(usize) -> bool) -> Vec<Change> {
     changes
         .iter()
@@ -112,7 +111,6 @@ fn zero(bytes: &mut [u8], from: usize, count: usize) {
     bytes[from..to].fill(0);
 }
 
-/// Returns all changes, with `damage` applied to the bytes of the last write.
 fn with_last_write(changes: &[Change], damage: impl FnOnce(&mut Vec<u8>)) -> Vec<Change> {
     let mut left = changes.to_vec();
     let last = left.iter_mut().rev().find_map(|change| match change {

@@ -48,7 +48,6 @@ pub(super) struct Stream {
     reported_frames: u64,
 }
 
-/// The result of [`Stream::encode_first`].
 #[derive(Default)]
 struct Encoded {
     /// The tail of the message, which was not appended. Empty unless the message is chunked.

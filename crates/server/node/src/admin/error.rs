@@ -39,17 +39,14 @@ impl AdminError {
 pub enum AdminErrorKind {
     /// The request is malformed, or has a value that is out of range.
     Invalid,
-    /// A bucket property is invalid.
     InvalidProps,
     /// The default bucket type cannot be changed.
     DefaultType,
     /// The page or the bucket type does not exist.
     NotFound,
-    /// The cluster does not know the named node.
     UnknownNode,
     /// The bucket type has not been created.
     Undefined,
-    /// The page does not support the HTTP method.
     MethodNotAllowed,
     /// The request is meant for another node.
     Misdirected,
@@ -89,7 +86,6 @@ pub enum AdminErrorKind {
     NotAMember,
     /// The node has too many requests.
     Overloaded,
-    /// The node is shutting down.
     Stopping,
     /// The server task did not respond in time, but may still apply the change.
     Timeout,

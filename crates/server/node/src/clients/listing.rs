@@ -98,7 +98,6 @@ impl ListingParts {
         Ok(Some(entries))
     }
 
-    /// Applies the filter and the limit to a part.
     fn select(&mut self, mut entries: Vec<Entry>) -> Vec<Entry> {
         if let Some(filter) = &self.filter {
             entries.retain(|entry| filter.admits(entry));

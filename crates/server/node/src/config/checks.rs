@@ -214,7 +214,6 @@ impl ConfigFile {
         check_if_set("past_entries_max", self.past_entries_max, 1..=PAST_ENTRIES_LIMIT)
     }
 
-    /// Checks that the memory for all request bodies has room for the largest one.
     fn check_bodies(&self) -> Result<(), ConfigError> {
         if self.bodies_bytes_max < self.body_bytes_max {
             return Err(ConfigError::BodiesBytes {
@@ -271,7 +270,6 @@ fn check_range(
     Err(ConfigError::OutOfRange { key, value, min, max })
 }
 
-/// Checks the range of a setting that the file may omit.
 fn check_if_set(
     key: &'static str,
     value: Option<impl Into<u64>>,

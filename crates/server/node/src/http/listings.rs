@@ -103,7 +103,6 @@ fn too_long() -> RequestFailure {
     .into()
 }
 
-/// Streams a listing of keys or buckets, with a chunk for each part.
 async fn send_list(
     list: ListRequest,
     props: Option<OwnerProps>,

@@ -15,7 +15,6 @@ pub(super) fn id_of(node: &str) -> HeaderValue {
     NodeId::from_name(node).0.into()
 }
 
-/// Refuses a request that is meant for a node other than `node`.
 pub(super) fn check(headers: &HeaderMap, node: &str) -> Result<(), RequestFailure> {
     match headers.get(HEADER) {
         Some(wanted) if wanted != "*" && *wanted != id_of(node) => {

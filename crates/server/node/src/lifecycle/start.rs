@@ -100,7 +100,6 @@ impl StartError {
     }
 }
 
-/// A started node: the addresses that it has bound, and its tasks.
 pub struct RunningNode {
     pub http: SocketAddr,
     pub https: Option<SocketAddr>,

@@ -59,7 +59,6 @@ impl Requests {
         }
     }
 
-    /// Adds the counts and percentiles of requests to `stats`.
     fn add_stats(&mut self, now: Instant, stats: &mut Map<String, Value>) {
         let gets = self.gets.summarize(now, "node_get_fsm_time", stats);
         stats.insert("node_gets".into(), json!(gets));

@@ -79,7 +79,6 @@ pub(crate) enum InquiryError {
     TimedOut,
     #[error(transparent)]
     Connection(#[from] HandshakeError),
-    /// The error that the node reported.
     #[error("{0}")]
     Remote(String),
     #[error("it is stopping")]

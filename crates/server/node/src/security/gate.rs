@@ -516,7 +516,6 @@ fn required_hash<'a>(
     }
 }
 
-/// Returns the name and the password in an `Authorization` header of the Basic scheme.
 fn parse_basic(header: &[u8]) -> Option<(String, String)> {
     let text = std::str::from_utf8(header).ok()?;
     let (scheme, credentials) = text.split_once(' ')?;

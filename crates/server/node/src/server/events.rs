@@ -13,7 +13,6 @@ use tokio::time::Instant;
 
 use crate::error::REJOIN_ADVICE;
 
-/// The maximum number of nodes from other clusters that are logged.
 const FOREIGN_NODES_MAX: usize = 1_024;
 
 /// The logger for the core's events. Per-request events are only logged at the `debug` and `trace` levels.

@@ -57,7 +57,6 @@ impl Server {
         }
     }
 
-    /// Explains to an operator why the node is held back.
     fn explain(&self, why: NotReadyReason) -> String {
         match why {
             NotReadyReason::Occupied { peer } => format!(
@@ -76,7 +75,6 @@ impl Server {
         }
     }
 
-    /// Describes which peers a starting node is waiting for.
     fn awaited_peers(&self) -> String {
         let members = &self.node.status().cluster().members;
         let silent = members

@@ -25,7 +25,6 @@ impl Server {
         }
     }
 
-    /// Reports on all bucket types, starting with the default one.
     pub(super) fn type_reports(&self) -> Vec<TypeReport> {
         let types = &self.node.status().cluster().types;
         let created = types

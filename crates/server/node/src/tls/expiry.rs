@@ -97,7 +97,6 @@ impl Expiry {
         Ok(expiry)
     }
 
-    /// Adds the certificates in `file`: the first with `first_role`, and all others with `later_role`.
     fn add_file(
         &mut self,
         file: &FileContent,

@@ -46,7 +46,6 @@ impl BucketProps {
         })
     }
 
-    /// Parses the body of a request that sets properties.
     pub fn props(&self, body: &[u8]) -> Result<Props, Refusal> {
         let body: Value = serde_json::from_slice(body).map_err(|_| Refusal::PropsForm)?;
         let Some(Value::Object(values)) = body.get("props") else {

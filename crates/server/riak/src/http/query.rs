@@ -164,7 +164,6 @@ impl<'a> Query<'a> {
         }
     }
 
-    /// Parses the timeout. Zero means the default timeout.
     pub fn timeout_unless_zero(&self) -> Result<Option<Duration>, Refusal> {
         if self.text("timeout") == Some("0") {
             Ok(None)

@@ -115,7 +115,6 @@ pub(super) fn not_found(answer: &Answer, format: ContextFormat) -> Response {
     response
 }
 
-/// Creates the response for a request that the API rejects.
 pub fn refused(refusal: &Refusal) -> Response {
     let status = refusal.status();
     let response = match refusal {
@@ -174,7 +173,6 @@ pub(super) fn no_type(key: &Key) -> Response {
     ))
 }
 
-/// Creates the response for an error from the core.
 pub fn failed(error: &ClientError) -> Response {
     ErrorCode::from(error).add_to(error_response(error))
 }

@@ -54,7 +54,6 @@ pub fn put_request<M: CodedMessage>(out: &mut BytesMut, message: &M) {
     _ = options.encode(out);
 }
 
-/// Writes a frame that has a code but no message.
 pub fn put_bare(out: &mut BytesMut, code: u8) {
     put_head(out, code, 0);
 }

@@ -8,7 +8,6 @@ use super::refusal::Refusal;
 use crate::content::Content;
 use crate::vtag;
 
-/// How much of each version a response contains.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum Extent {
     Whole,

@@ -175,7 +175,6 @@ async fn effective_props(node: &impl Node, bucket: &Bucket) -> Result<Option<Eff
     Ok(props?.map(|props| props.effective_props))
 }
 
-/// Returns the number of earlier attempts, which only counts if the client also sends a request ID.
 fn earlier_attempts(request_id: Option<&Bytes>, attempt: u32) -> u32 {
     if request_id.is_some() { attempt } else { 0 }
 }

@@ -42,7 +42,6 @@ struct Flags {
     is_dot_all: bool,
 }
 
-/// How often an item may repeat.
 struct Quantifier {
     min: u32,
     max: Option<u32>,
@@ -57,7 +56,6 @@ struct Parser<'a> {
 }
 
 impl Parser<'_> {
-    /// Consumes `prefix` if it comes next. Returns whether it did.
     fn eat(&mut self, prefix: &str) -> bool {
         let Some(rest) = self.rest.strip_prefix(prefix.as_bytes()) else {
             return false;
@@ -244,7 +242,6 @@ impl Parser<'_> {
         }
     }
 
-    /// Parses an item that matches a single byte.
     fn one_byte(&mut self) -> Parsed<ByteSet> {
         if !self.is_quoting && self.quantifier()?.is_some() {
             return Err("a quantifier has nothing to repeat");
@@ -408,7 +405,6 @@ impl ByteSet {
         (0..=u8::MAX).filter(|byte| self.has(*byte)).collect()
     }
 
-    /// Returns the set's byte if it has exactly one.
     fn only(&self) -> Option<u8> {
         <[u8; 1]>::try_from(self.bytes()).ok().map(|[byte]| byte)
     }

@@ -104,7 +104,6 @@ struct State {
     next_batch_at: Option<Instant>,
     /// Whether the next flush is waiting for disk space. Until it is retried, the journal holds everything.
     flush_lacks_room: bool,
-    /// Whether the next merge is waiting for disk space.
     merge_lacks_room: bool,
     /// Whether a table could not be written, read or registered.
     has_failed: bool,
@@ -127,7 +126,6 @@ impl State {
         self.merges_are_due || self.is_merging
     }
 
-    /// Returns whether a requested compaction has yet to finish, and can run.
     fn will_compact(&self) -> bool {
         self.compactions.requested > self.compactions.ended && !self.has_failed
     }

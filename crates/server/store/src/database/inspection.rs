@@ -9,7 +9,6 @@ use crate::system::sync::lock;
 
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct DiskUsage {
-    /// The size of the disk.
     pub disk_bytes: u64,
     /// The free space that the store may use.
     pub free_bytes: u64,
@@ -34,7 +33,6 @@ pub struct DiskUsage {
     pub compaction_succeeded: u64,
 }
 
-/// The name and size of a table's file.
 #[derive(Clone, Copy, Debug)]
 pub struct TableFile {
     pub keyspace: Keyspace,
@@ -86,7 +84,6 @@ impl Database {
         self.shared.empty_journal()
     }
 
-    /// Returns the current tables of all keyspaces.
     pub fn tables(&self) -> Vec<TableFile> {
         let mut tables = Vec::new();
         for keyspace in KEYSPACES {

@@ -43,7 +43,6 @@ impl DirectoryLock {
         Ok(())
     }
 
-    /// Locks `dir`, waiting up to `timeout` if it is already locked.
     pub fn acquire_within(dir: &Path, timeout: Duration) -> Result<Self, OpenError> {
         let path = dir.join(LOCK_FILE);
         let end = Instant::now() + timeout;

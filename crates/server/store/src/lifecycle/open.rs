@@ -215,7 +215,6 @@ pub fn take_over(dir: &Path, identity: &Identity) -> Result<(DirectoryLock, Opti
     Ok((lock, store))
 }
 
-/// Returns the error for an engine whose hint totals could not be read.
 fn unreadable_hints(engine: &Engine) -> OpenError {
     if engine.is_damaged() {
         OpenError::Blocks {

@@ -249,7 +249,6 @@ fn apply_allowed(
     completions
 }
 
-/// Returns the ticket of the last update that has neither failed nor been refused.
 fn last_successful(completions: &[StorageCompletion]) -> Option<Ticket> {
     completions.iter().rev().find_map(|completion| match completion {
         StorageCompletion::Applied {

@@ -77,7 +77,6 @@ macro_rules! input_with {
     };
 }
 
-/// The writing end of a delta stream.
 #[derive(Clone, Debug)]
 pub struct DeltaWriter {
     /// An actor belongs to one key and is never removed from a clock, so any actor in a value's clock
@@ -296,7 +295,6 @@ impl DeltaWriter {
     }
 }
 
-/// The reading end of a delta stream.
 #[derive(Clone, Debug)]
 pub struct DeltaReader {
     slots: LargeCache<u64, Arc<DataType>>,
@@ -332,7 +330,6 @@ impl DeltaReader {
         Ok(message)
     }
 
-    /// Like [`decode_message`](Self::decode_message), for an input.
     pub fn decode_input(&mut self, bytes: Bytes) -> Result<Input, DecodeError> {
         if !is_delta(&bytes) {
             return decode_input(bytes);

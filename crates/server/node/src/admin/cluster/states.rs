@@ -25,12 +25,10 @@ pub enum MemberState {
 }
 
 impl MemberState {
-    /// Returns whether the node has joined, and has not left yet.
     pub fn is_active(&self) -> bool {
         matches!(self, Self::Member | Self::Leaving)
     }
 
-    /// Returns whether the node has left or was removed.
     pub fn is_gone(&self) -> bool {
         matches!(self, Self::Left | Self::Removed)
     }
@@ -86,7 +84,6 @@ impl fmt::Display for RingPhase {
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "snake_case")]
 pub enum Liveness {
-    /// The member is the reporting node.
     #[serde(rename = "self")]
     Reporter,
     Alive,
@@ -101,7 +98,6 @@ pub enum Liveness {
 }
 
 impl Liveness {
-    /// Returns whether the member is seen as alive, or is the reporting node.
     pub fn is_alive(&self) -> bool {
         matches!(self, Self::Reporter | Self::Alive)
     }

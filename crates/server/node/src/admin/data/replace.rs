@@ -74,7 +74,6 @@ pub enum ReplaceOutcome {
 /// One key of a request.
 pub(crate) struct Replacement<'a> {
     pub request: &'a ReplaceRequest,
-    /// The key's versions in the file.
     pub file: &'a Siblings,
     /// The response to a get of the key.
     pub held: &'a Answer,
@@ -207,7 +206,6 @@ impl Replacement<'_> {
     ) -> Result<Vec<ClientOp>, String> {
         let context = self.held.context();
 
-        // A data type is changed by an operation.
         if let [version] = wanted
             && let Value::DataType(value) = &version.value
         {

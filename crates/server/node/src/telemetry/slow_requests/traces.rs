@@ -183,7 +183,6 @@ impl Traces {
         );
     }
 
-    /// Adds `wait` to the trace of the request that it belongs to, if any.
     fn add(&mut self, key: &Key, wait: Wait) {
         let Some(call) = self.owner_of(key, wait.id) else {
             return;
