@@ -47,6 +47,18 @@ pub struct MergedBackup {
 }
 
 impl Replica {
+    fn open(path: PathBuf, scratch: &mut Vec<TempDir>) -> Result<Self> {
+        let new_folder = &mut || Ok(scratch.push_mut(tempfile::tempdir()?).path().join("engine"));
+        let entries = Store::read_backup(&path, new_folder).map_err(|error| unreadable(&path, &error))?;
+        let mut replica = Self {
+            path,
+            entries: Box::new(entries),
+            next: None,
+        };
+        replica.advance()?;
+        Ok(replica)
+    }
+
     /// Returns the current entry, and moves to the next one.
     fn advance(&mut self) -> Result<Option<Entry>> {
         let next = self
@@ -74,6 +86,18 @@ pub fn check_paths(backup: &Path, output: &Path) -> Result<()> {
         );
     }
     Ok(())
+}
+
+fn default_props(cluster: &Cluster, manifest: Option<&Manifest>) -> EffectiveProps {
+    // The properties do not depend on the node, so any ID will do.
+    let mut defaults = EffectiveProps {
+        n: cluster.n,
+        ..Config::new(NodeId(0), cluster.ring.clone()).effective_props()
+    };
+    if manifest.is_some_and(|manifest| manifest.riak_defaults) {
+        defaults.policy = Policy::OneValue;
+    }
+    defaults
 }
 
 impl MergedBackup {
@@ -109,27 +133,12 @@ impl MergedBackup {
                 );
             }
             state.merge(&cluster);
-
-            let new_folder = &mut || Ok(scratch.push_mut(tempfile::tempdir()?).path().join("engine"));
-            let entries = Store::read_backup(&path, new_folder).map_err(|error| unreadable(&path, &error))?;
-            let mut replica = Replica {
-                path,
-                entries: Box::new(entries),
-                next: None,
-            };
-            replica.advance()?;
-            replicas.push(replica);
+            replicas.push(Replica::open(path, &mut scratch)?);
         }
 
         let (cluster_name, cluster) = merged.context("no backup was given")?;
-        let mut defaults = EffectiveProps {
-            n: cluster.n,
-            ..Config::new(NodeId(0), cluster.ring.clone()).effective_props()
-        };
         let manifest = Manifest::read(&dirs[0])?;
-        if manifest.as_ref().is_some_and(|manifest| manifest.riak_defaults) {
-            defaults.policy = Policy::OneValue;
-        }
+        let defaults = default_props(&cluster, manifest.as_ref());
 
         let now = WallTime(now_ms() * 1_000);
         Ok(Self {

@@ -39,12 +39,8 @@ pub fn replay(query: &super::replay::Args, trace: Option<Trace<'_>>) -> Result<E
     let until = query.until.map(to_offset_ns).transpose()?;
     let since = query.since.map(to_offset_ns).transpose()?;
 
-    // A later time would show nodes as down that were still running when their recordings ended.
     let ends_ns = recordings.ends_ns();
-    if until.is_some_and(|until| until > ends_ns) {
-        let end = summary::seconds(ends_ns);
-        bail!("--until: the recordings end at {end}; choose that time or an earlier one");
-    }
+    check_until(until, ends_ns)?;
 
     let writes_files = query.report.is_some() || trace.is_some();
     let from_ns = since.unwrap_or(until.unwrap_or(ends_ns).saturating_sub(SHOWN_NS_DEFAULT));
@@ -69,14 +65,7 @@ pub fn replay(query: &super::replay::Args, trace: Option<Trace<'_>>) -> Result<E
         query.node.as_deref(),
         &history,
     )?;
-    if query.json {
-        print_line(&recordings.with_node_names(&to_json(&situation)));
-    } else {
-        print_line(&recordings.with_node_names(&summary::summary(&recordings, &boots)));
-        if query.until.is_some() || query.key.is_some() || query.node.is_some() {
-            print_line(&recordings.with_node_names(&format!("\n{situation}")));
-        }
-    }
+    print_outcome(query, &recordings, &boots, &situation);
 
     if let Some(mut merger) = merger {
         merger.add_names(&recordings.names);
@@ -94,6 +83,33 @@ pub fn replay(query: &super::replay::Args, trace: Option<Trace<'_>>) -> Result<E
         }
     }
     Ok(success_if(!boots.iter().any(ReplayedBoot::differs)))
+}
+
+/// A time after the end would show nodes as down that were still running when their recordings ended.
+fn check_until(until_ns: Option<u64>, ends_ns: u64) -> Result<()> {
+    if until_ns.is_some_and(|until_ns| until_ns > ends_ns) {
+        let end = summary::seconds(ends_ns);
+        bail!("--until: the recordings end at {end}; choose that time or an earlier one");
+    }
+    Ok(())
+}
+
+fn print_outcome(
+    query: &super::replay::Args,
+    recordings: &Recordings,
+    boots: &[ReplayedBoot],
+    situation: &Situation,
+) {
+    if query.json {
+        print_line(&recordings.with_node_names(&to_json(situation)));
+        return;
+    }
+
+    print_line(&recordings.with_node_names(&summary::summary(recordings, boots)));
+    let asks_for_situation = query.until.is_some() || query.key.is_some() || query.node.is_some();
+    if asks_for_situation {
+        print_line(&recordings.with_node_names(&format!("\n{situation}")));
+    }
 }
 
 /// Finds the recordings in `directories`, and prints a note about each that cannot be read.
@@ -127,7 +143,7 @@ fn replay_boots(
     history: &mut History<'_>,
     mut merger: Option<&mut TraceMerger>,
 ) -> Replayed {
-    let mut all = Replayed::default();
+    let mut result = Replayed::default();
     for boot in &recordings.boots {
         if until_ns.is_some_and(|until_ns| until_ns < boot.begins_ns) {
             continue;
@@ -135,7 +151,7 @@ fn replay_boots(
 
         let node = boot.boot.origin.node;
         let until = until_ns.and_then(|until_ns| boot.to_boot_clock(until_ns));
-        let recorded_keys = all
+        let recorded_keys = result
             .recorded_keys
             .entry(node)
             .or_insert_with(|| keys.iter().cloned().map(RecordedKey::new).collect());
@@ -148,15 +164,16 @@ fn replay_boots(
         );
 
         match core {
-            Some(core) => all.cores.insert(node, core),
-            None => all.cores.remove(&node),
+            Some(core) => result.cores.insert(node, core),
+            None => result.cores.remove(&node),
         };
-        all.boots.push(replayed);
+        result.boots.push(replayed);
     }
 
-    all.boots
+    result
+        .boots
         .sort_by_cached_key(|replayed| (replayed.boot.origin.name.clone(), replayed.begins_ns));
-    all
+    result
 }
 
 /// Returns the keys that the argument could refer to. `carts/cart-1` is a bucket and a key, optionally

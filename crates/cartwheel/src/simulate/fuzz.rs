@@ -126,13 +126,7 @@ pub fn run(args: &Args) -> CommandResult {
 
     let scenario = args.settings.load_any(args.scenario.path())?;
     args.check(scenario.as_ref())?;
-    let mut corpus = match &args.corpus {
-        Some(dir) => Some(load_corpus(dir).map_err(Error::msg)?),
-        None => None,
-    };
-    for mistake in corpus.iter().flat_map(Corpus::skipped) {
-        print_progress(&format!("skipped       a damaged corpus file: {mistake}"));
-    }
+    let mut corpus = args.corpus.as_deref().map(open_corpus).transpose()?;
 
     watch::catch_signals()?;
     warn_if_slow();
@@ -162,12 +156,7 @@ pub fn run(args: &Args) -> CommandResult {
     if args.json {
         print_line(&findings.to_json());
     } else if args.digests {
-        for (exemption, uses) in &campaign.judgement.exemptions {
-            print_progress(&format!("exemption     {uses} {}", exemption.name()));
-        }
-        for (reason, cases) in &campaign.judgement.skipped {
-            print_progress(&format!("skipped       {cases} {}", reason.name()));
-        }
+        print_exempt_and_skipped(&campaign);
     }
     args.annotate(&github::annotations(&findings));
     written?;
@@ -180,6 +169,23 @@ pub fn run(args: &Args) -> CommandResult {
     Ok(success_if(
         campaign.failures.is_empty() && !campaign.has_checked_nothing(),
     ))
+}
+
+fn open_corpus(dir: &Path) -> Result<Corpus> {
+    let corpus = load_corpus(dir).map_err(Error::msg)?;
+    for mistake in corpus.skipped() {
+        print_progress(&format!("skipped       a damaged corpus file: {mistake}"));
+    }
+    Ok(corpus)
+}
+
+fn print_exempt_and_skipped(campaign: &Campaign) {
+    for (exemption, uses) in &campaign.judgement.exemptions {
+        print_progress(&format!("exemption     {uses} {}", exemption.name()));
+    }
+    for (reason, cases) in &campaign.judgement.skipped {
+        print_progress(&format!("skipped       {cases} {}", reason.name()));
+    }
 }
 
 impl Args {
@@ -298,17 +304,7 @@ fn triage_and_write(
     if !args.prints_data() {
         summary::print_result(args, findings);
     }
-    for index in 0..findings.groups.len() {
-        if watch::signal().is_none() && (index == 0 || triage.has_time()) {
-            let groups_left = findings.groups.len() - index;
-            let group = &mut findings.groups[index];
-            let failure = &mut findings.failures[group.members[0]];
-            written = written.and(triage.examine(group, failure, groups_left));
-        }
-        if !args.prints_data() {
-            summary::print_group(findings, index);
-        }
-    }
+    written = written.and(examine_groups(args, &mut triage, findings));
 
     if !args.prints_data() {
         summary::print_totals(args, findings);
@@ -320,6 +316,23 @@ fn triage_and_write(
         written = written.and(junit::write(path, findings));
     }
     saved_corpus.transpose().and(written)
+}
+
+/// The first group is examined even if no time is left. An error does not stop the later groups.
+fn examine_groups(args: &Args, triage: &mut Triage<'_>, findings: &mut Findings<'_>) -> Result<()> {
+    let mut written = Ok(());
+    for index in 0..findings.groups.len() {
+        if watch::signal().is_none() && (index == 0 || triage.has_time()) {
+            let groups_left = findings.groups.len() - index;
+            let group = &mut findings.groups[index];
+            let failure = &mut findings.failures[group.members[0]];
+            written = written.and(triage.examine(group, failure, groups_left));
+        }
+        if !args.prints_data() {
+            summary::print_group(findings, index);
+        }
+    }
+    written
 }
 
 fn write_mutants(args: &Args, campaign: &Campaign) -> Result<()> {

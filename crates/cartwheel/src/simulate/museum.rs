@@ -4,7 +4,7 @@ use std::collections::BTreeSet;
 use std::path::{Path, PathBuf};
 use std::time::{Duration, Instant};
 
-use anyhow::{Error, bail};
+use anyhow::{Error, Result, bail};
 use cartwheel_sim::internal::Scenario;
 use cartwheel_sim::museum::{PlantedBugResult, SearchResult, find_bug};
 use cartwheel_sim::scenario::PlantedBug;
@@ -82,16 +82,25 @@ pub fn run(args: &Args) -> CommandResult {
     if let Some(path) = &args.plot
         && let Some(&scenario) = wanted.first()
     {
-        let seed = scenario.seed.unwrap_or(1);
-        let without = scenario.clone().with_bug(None).run(seed);
-        let with = scenario.clone().with_bug(args.flaw).run(seed);
-        timeline::write(
-            path,
-            scenario,
-            &[("without the bug", &without), ("with the bug", &with)],
-        )?;
+        plot_with_and_without_bug(path, scenario, args.flaw)?;
     }
 
+    let rows = search_and_print(args, results);
+    Ok(success_if(rows.iter().all(|row| row.is_as_expected)))
+}
+
+fn plot_with_and_without_bug(path: &Path, scenario: &Scenario, bug: Option<PlantedBug>) -> Result<()> {
+    let seed = scenario.seed.unwrap_or(1);
+    let without = scenario.clone().with_bug(None).run(seed);
+    let with = scenario.clone().with_bug(bug).run(seed);
+    timeline::write(
+        path,
+        scenario,
+        &[("without the bug", &without), ("with the bug", &with)],
+    )
+}
+
+fn search_and_print(args: &Args, results: Vec<TimedResult>) -> Vec<Row> {
     let widths = widths(&results);
     if !args.json {
         print_row(widths, &HEADER.map(str::to_owned));
@@ -110,7 +119,7 @@ pub fn run(args: &Args) -> CommandResult {
     } else {
         print_median(&rows);
     }
-    Ok(success_if(rows.iter().all(|row| row.is_as_expected)))
+    rows
 }
 
 /// Returns whether `--flaw` is absent, or names the bug that `scenario` demonstrates.

@@ -241,11 +241,7 @@ fn text(comparison: &Comparison) -> String {
     }
 
     text.push('\n');
-    let outside: Vec<&Row> = comparison
-        .rows()
-        .filter(|row| row.is_within == Some(false))
-        .collect();
-    for row in &outside {
+    for row in comparison.rows().filter(|row| row.is_within == Some(false)) {
         let why = row.why.unwrap_or("the reason is not known");
         _ = writeln!(text, "outside       {}: {why}", row.what);
     }
@@ -253,9 +249,13 @@ fn text(comparison: &Comparison) -> String {
         _ = writeln!(text, "note          {note}");
     }
 
+    format!("{text}result        {}", tolerance_verdict(comparison))
+}
+
+fn tolerance_verdict(comparison: &Comparison) -> String {
     let judged = Vec::from_iter(comparison.rows().filter(|row| row.is_within.is_some()));
     if judged.is_empty() {
-        return text + "result        nothing was published for these parameters";
+        return "nothing was published for these parameters".to_owned();
     }
     let by_check = if judged.iter().any(|row| row.published.is_none()) {
         "; where none is published, the check is used"
@@ -263,8 +263,8 @@ fn text(comparison: &Comparison) -> String {
         ""
     };
     let total = judged.len();
-    let within = total - outside.len();
-    format!("{text}result        {within} of {total} numbers are within their tolerance{by_check}")
+    let within = judged.iter().filter(|row| row.is_within == Some(true)).count();
+    format!("{within} of {total} numbers are within their tolerance{by_check}")
 }
 
 fn cells(row: &Row) -> Vec<String> {

@@ -2,7 +2,7 @@
 
 mod comparison;
 
-use std::path::PathBuf;
+use std::path::{Path, PathBuf};
 use std::sync::{Arc, Mutex, PoisonError};
 
 use anyhow::{Result, anyhow, bail};
@@ -76,32 +76,14 @@ pub fn run(args: &Args) -> CommandResult {
         .seeds
         .as_ref()
         .map_or(args.times, |seeds| seeds.end - seeds.start);
-    for (option, path) in [("--operations", &args.operations), ("--history", &args.history)] {
-        if path.is_some() && (times > 1 || paths.len() > 1) {
-            bail!("{option} requires a single run; specify one scenario, without --times");
-        }
-    }
-    protect_scenario(&paths[0], args.operations.iter().chain(&args.history))?;
-    if let Some(path) = &args.history {
-        history::check(path)?;
-    }
+    check_outputs(args, &paths, times)?;
 
     let mut scenarios = Vec::new();
     for path in &paths {
         scenarios.push(with_duration(args.settings.load(path)?, args.duration));
     }
 
-    let network = if args.loopback {
-        NetworkKind::Loopback
-    } else {
-        NetworkKind::detect()
-    };
-    if network == NetworkKind::Loopback && !args.loopback {
-        print_progress(
-            &"SKIPPED: cannot create network namespaces (this needs root, and `ip` from iproute2): \
-                 links are not cut",
-        );
-    }
+    let network = choose_network(args);
     warn_if_slow();
 
     let mut all_green = true;
@@ -112,6 +94,34 @@ pub fn run(args: &Args) -> CommandResult {
         }
     }
     Ok(success_if(all_green))
+}
+
+fn check_outputs(args: &Args, scenarios: &[PathBuf], times: u64) -> Result<()> {
+    for (option, path) in [("--operations", &args.operations), ("--history", &args.history)] {
+        if path.is_some() && (times > 1 || scenarios.len() > 1) {
+            bail!("{option} requires a single run; specify one scenario, without --times");
+        }
+    }
+    protect_scenario(&scenarios[0], args.operations.iter().chain(&args.history))?;
+    if let Some(path) = &args.history {
+        history::check(path)?;
+    }
+    Ok(())
+}
+
+fn choose_network(args: &Args) -> NetworkKind {
+    if args.loopback {
+        return NetworkKind::Loopback;
+    }
+
+    let network = NetworkKind::detect();
+    if network == NetworkKind::Loopback {
+        print_progress(
+            &"SKIPPED: cannot create network namespaces (this needs root, and `ip` from iproute2): \
+              links are not cut",
+        );
+    }
+    network
 }
 
 fn with_duration(mut scenario: Scenario, duration: Option<std::time::Duration>) -> Scenario {
@@ -147,16 +157,7 @@ fn play_once(args: &Args, scenario: &Scenario, seed: u64, network: NetworkKind) 
     let table = Arc::new(Mutex::new(table));
 
     let (dir, temporary) = run_directory(args, scenario, seed)?;
-    let this =
-        std::env::current_exe().map_err(|error| anyhow!("cannot find the path of this binary: {error}"))?;
-    let binary = args.binary.clone().unwrap_or(this);
-    let options = Options {
-        dir: dir.clone(),
-        binary,
-        before: args.upgrade_from.clone(),
-        network,
-        keeps_transcript: args.history.is_some(),
-    };
+    let options = play_options(args, &dir, network)?;
     print_progress(&format!(
         "{}, seed {seed}: nodes are in {}",
         scenario.name,
@@ -177,29 +178,17 @@ fn play_once(args: &Args, scenario: &Scenario, seed: u64, network: NetworkKind) 
         Arc::new(on_operation),
     );
 
-    let green = played.as_ref().is_ok_and(Report::is_green);
-    let has_begun = !matches!(
-        played,
-        Err(PlayError::Unplayable { .. } | PlayError::Machine { .. })
-    );
-    if !green
-        && has_begun
+    if needs_investigation(&played)
         && let Some(temporary) = temporary
     {
-        // Keep the directory, because the user needs the logs and data to find the cause.
         let kept = temporary.keep();
         print_progress(&format!("logs and data are kept in {}", kept.display()));
     }
 
     let mut report = played.map_err(|error| anyhow!("{}: {error}", scenario.name))?;
+    let is_green = report.is_green();
     let transcript = report.transcript.take();
-    if args.compare {
-        print_report(&Comparison::new(report, scenario.run(seed)), args.json);
-    } else if args.json {
-        print_report(&report, true);
-    } else {
-        super::rows::print_rows(report.to_string().lines().map(str::to_owned));
-    }
+    print_outcome(args, scenario, seed, report);
 
     if let Some(table) = table.lock().unwrap_or_else(PoisonError::into_inner).take() {
         table.finish()?;
@@ -207,5 +196,36 @@ fn play_once(args: &Args, scenario: &Scenario, seed: u64, network: NetworkKind) 
     if let Some((path, transcript)) = args.history.as_ref().zip(transcript) {
         history::write(path, &transcript)?;
     }
-    Ok(green)
+    Ok(is_green)
+}
+
+fn play_options(args: &Args, dir: &Path, network: NetworkKind) -> Result<Options> {
+    let own_binary =
+        std::env::current_exe().map_err(|error| anyhow!("cannot find the path of this binary: {error}"))?;
+    Ok(Options {
+        dir: dir.to_owned(),
+        binary: args.binary.clone().unwrap_or(own_binary),
+        before: args.upgrade_from.clone(),
+        network,
+        keeps_transcript: args.history.is_some(),
+    })
+}
+
+/// Returns whether a run began and failed, so that the user needs its logs and data to find the cause.
+fn needs_investigation(played: &Result<Report, PlayError>) -> bool {
+    match played {
+        Ok(report) => !report.is_green(),
+        Err(PlayError::Unplayable { .. } | PlayError::Machine { .. }) => false,
+        Err(_) => true,
+    }
+}
+
+fn print_outcome(args: &Args, scenario: &Scenario, seed: u64, report: Report) {
+    if args.compare {
+        print_report(&Comparison::new(report, scenario.run(seed)), args.json);
+    } else if args.json {
+        print_report(&report, true);
+    } else {
+        super::rows::print_rows(report.to_string().lines().map(str::to_owned));
+    }
 }

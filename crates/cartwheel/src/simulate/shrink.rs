@@ -71,18 +71,7 @@ pub fn run(args: &Args) -> CommandResult {
 
     warn_if_slow();
     let Some(shrunk) = shrink_within(&scenario, seed, args.budget) else {
-        let finding = if scenario.run(seed).expectations_hold {
-            "does not fail"
-        } else {
-            "only falls short of an expected minimum"
-        };
-        print_row(
-            "result",
-            format!(
-                "seed {seed} of {} {finding}: there is nothing to shrink",
-                scenario.name
-            ),
-        );
+        print_nothing_to_shrink(&scenario, seed);
         return Ok(ExitCode::FAILURE);
     };
 
@@ -97,6 +86,19 @@ pub fn run(args: &Args) -> CommandResult {
         print_rows(text::details(report));
     }
     Ok(ExitCode::SUCCESS)
+}
+
+fn print_nothing_to_shrink(scenario: &Scenario, seed: u64) {
+    let name = &scenario.name;
+    let finding = if scenario.run(seed).expectations_hold {
+        "does not fail"
+    } else {
+        "only falls short of an expected minimum"
+    };
+    print_row(
+        "result",
+        format!("seed {seed} of {name} {finding}: there is nothing to shrink"),
+    );
 }
 
 pub struct Shrunk {
@@ -158,36 +160,13 @@ impl ShrunkFile {
 
 /// Writes the shrunk scenario to `path`, under a header that describes its failure.
 pub fn write(seed: u64, shrunk: &Shrunk, path: &Path) -> Result<ShrunkFile> {
-    let ShrunkRun {
-        scenario,
-        report,
-        failure,
-        ..
-    } = &shrunk.run;
-    let mut scenario = scenario.clone();
+    let report = &shrunk.run.report;
+    let scenario = renamed_scenario(&shrunk.run, seed, path);
     let arguments = shell_path(path) + &flaw_option(scenario.bug());
     let replay = format!("cartwheel sim run {arguments}");
     let explore = format!("cartwheel explore {arguments}");
 
-    let mut about_failure = format!("{}.\n", failure.summary(report));
-    if let Some(flaw) = scenario.bug()
-        && scenario.clone().with_bug(None).run(report.seed).expectations_hold
-    {
-        about_failure += &format!("Only with the planted bug {flaw}: without it, this scenario passes.\n");
-    }
-
-    let name = match path.file_stem() {
-        Some(stem) => stem.to_string_lossy().into_owned(),
-        None => scenario.name.clone(),
-    };
-    let symptom = match failure {
-        Failure::Symptom(symptom) if symptom.judge(report).is_none() => symptom.to_string(),
-        _ => failure.check(report),
-    };
-    let about = format!("Shrunk from seed {seed} of {}: {symptom}.", scenario.name);
-    scenario.name = name.replace(char::is_control, " ");
-    scenario.about = about;
-
+    let about_failure = describe_failure(&shrunk.run);
     let text = saved_runs::header(&about_failure, report, Some(&replay)) + &scenario.to_file();
     files::write(path, &text)?;
     let differs = rerun::check(path, &text, &scenario, report);
@@ -200,6 +179,33 @@ pub fn write(seed: u64, shrunk: &Shrunk, path: &Path) -> Result<ShrunkFile> {
         summary,
         explore,
     })
+}
+
+fn renamed_scenario(run: &ShrunkRun, seed: u64, path: &Path) -> Scenario {
+    let name = match path.file_stem() {
+        Some(stem) => stem.to_string_lossy().into_owned(),
+        None => run.scenario.name.clone(),
+    };
+    let symptom = match &run.failure {
+        Failure::Symptom(symptom) if symptom.judge(&run.report).is_none() => symptom.to_string(),
+        failure => failure.check(&run.report),
+    };
+
+    let mut scenario = run.scenario.clone();
+    scenario.name = name.replace(char::is_control, " ");
+    scenario.about = format!("Shrunk from seed {seed} of {}: {symptom}.", run.scenario.name);
+    scenario
+}
+
+fn describe_failure(run: &ShrunkRun) -> String {
+    let mut text = format!("{}.\n", run.failure.summary(&run.report));
+    if let Some(flaw) = run.scenario.bug() {
+        let without_bug = run.scenario.clone().with_bug(None).run(run.report.seed);
+        if without_bug.expectations_hold {
+            text += &format!("Only with the planted bug {flaw}: without it, this scenario passes.\n");
+        }
+    }
+    text
 }
 
 fn summary(seed: u64, shrunk: &Shrunk) -> String {

@@ -76,6 +76,7 @@ async fn wait_for_verdict(client: &Client, args: Args) -> Result<Verdict> {
         let mut obstacles: Vec<String> = check.obstacles(&member).iter().map(ToString::to_string).collect();
         obstacles.extend(health_obstacles(&survey, &check, &member));
 
+        // `--give-up-after` counts only an unbroken period in which another member is down.
         let mut gives_up = false;
         if let Some(seconds) = args.give_up_after
             && is_another_down(client, &survey, &check, &member).await

@@ -113,11 +113,7 @@ async fn run(
             Err(error) => {
                 if bar.is_hidden() && !is_silence_reported {
                     is_silence_reported = true;
-                    print_progress(&error);
-                    print_progress(&format!(
-                        "waiting up to {} minutes for the node, which may be repairing its store",
-                        SILENCE_MAX.as_secs() / 60
-                    ));
+                    print_silence(&error);
                 }
                 bar.set_message("the node is not responding; it may be repairing its store");
                 continue;
@@ -149,6 +145,14 @@ async fn run(
             });
         }
     }
+}
+
+fn print_silence(error: &anyhow::Error) {
+    let minutes = SILENCE_MAX.as_secs() / 60;
+    print_progress(error);
+    print_progress(&format!(
+        "waiting up to {minutes} minutes for the node, which may be repairing its store"
+    ));
 }
 
 async fn status(client: &Client) -> Result<Report> {

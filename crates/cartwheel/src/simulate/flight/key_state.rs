@@ -34,21 +34,35 @@ enum PendingOp {
     Update(Update),
 }
 
+pub struct ChosenKey<'a> {
+    pub key: &'a Key,
+    pub nodes: BTreeMap<NodeId, &'a RecordedKey>,
+}
+
+/// The signs that a key exists, from the weakest to the strongest.
+#[derive(PartialEq, Eq, PartialOrd, Ord)]
+enum Evidence {
+    Unseen,
+    SeenEmpty,
+    HasVersions,
+}
+
 /// Returns whichever of `keys` the recordings contain, with its state on each node. Falls back to the last
 /// key, which has a bucket type. Returns `None` if `keys` is empty.
 pub fn choose<'a>(
     keys: &'a [Key],
     recorded: &'a BTreeMap<NodeId, Vec<RecordedKey>>,
-) -> Option<(&'a Key, BTreeMap<NodeId, &'a RecordedKey>)> {
-    // If a key has no version, the recordings contain only requests for it.
-    let has_versions = |index: usize| {
-        let siblings = recorded.values().filter_map(|keys| keys[index].siblings.as_ref());
-        siblings.map(|siblings| !siblings.is_empty()).max()
-    };
-    let index = (0..keys.len()).max_by_key(|index| has_versions(*index))?;
+) -> Option<ChosenKey<'a>> {
+    let index = (0..keys.len()).max_by_key(|&index| {
+        let evidence = recorded.values().map(|states| states[index].evidence());
+        evidence.max().unwrap_or(Evidence::Unseen)
+    })?;
 
-    let states = recorded.iter().map(|(node, keys)| (*node, &keys[index]));
-    Some((&keys[index], states.collect()))
+    let nodes = recorded.iter().map(|(node, states)| (*node, &states[index]));
+    Some(ChosenKey {
+        key: &keys[index],
+        nodes: nodes.collect(),
+    })
 }
 
 impl RecordedKey {
@@ -62,6 +76,14 @@ impl RecordedKey {
             last_dot: None,
             hinted_homes: BTreeSet::new(),
             pending: BTreeMap::new(),
+        }
+    }
+
+    fn evidence(&self) -> Evidence {
+        match &self.siblings {
+            None => Evidence::Unseen,
+            Some(siblings) if siblings.is_empty() => Evidence::SeenEmpty,
+            Some(_) => Evidence::HasVersions,
         }
     }
 
@@ -220,7 +242,7 @@ mod tests {
                 ..RecordedKey::new(key.clone())
             });
             let recorded = BTreeMap::from([(NodeId(1), Vec::from(keys_of_node))]);
-            let (key, nodes) = choose(&keys, &recorded).expect("a key");
+            let ChosenKey { key, nodes } = choose(&keys, &recorded).expect("a key");
             assert_eq!(nodes[&NodeId(1)].key, *key);
             keys.iter().position(|other| other == key)
         };

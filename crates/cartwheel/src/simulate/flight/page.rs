@@ -10,7 +10,7 @@ use crate::common::output::counted;
 
 pub(super) fn head(
     recordings: &Recordings,
-    all: &[ReplayedBoot],
+    boots: &[ReplayedBoot],
     merged: &MergedTrace,
     history: Vec<(String, Vec<String>)>,
     since: Option<u64>,
@@ -21,34 +21,21 @@ pub(super) fn head(
     let names = nodes.join(" ");
 
     let begins = format_wall_time(recordings.base_us);
-    let until = until.map_or_else(|| "the end".to_owned(), seconds);
-    let since = match since {
-        Some(since) => seconds(since),
-        None => format!("the last {} before it", seconds(SHOWN_NS_DEFAULT)),
-    };
+    let period = shown_period(since, until);
     let facts = format!(
-        "time 0 is {begins} · {} · shown: from {since} to {until} · {} events",
-        counted(all.len(), "boot"),
+        "time 0 is {begins} · {} · shown: {period} · {} events",
+        counted(boots.len(), "boot"),
         merged.recording.steps()
     );
 
-    let notes = all.iter().flat_map(|replayed| replayed.outcome.notes.clone());
+    let notes = boots.iter().flat_map(|replayed| replayed.outcome.notes.clone());
     let findings = [
-        ("Outputs differ", differences(recordings, all)),
+        ("Outputs differ", differences(recordings, boots)),
         ("What is missing", notes.collect()),
         ("Clocks", clocks(&nodes, merged)),
         ("Not shown", omissions(merged)),
     ];
     let findings = findings.into_iter().filter(|(_, lines)| !lines.is_empty());
-
-    let counters = nodes.iter().flat_map(|name| {
-        let boots = || all.iter().filter(|replayed| replayed.boot.origin.name == *name);
-        let executed = boots().map(|replayed| replayed.outcome.executed).sum();
-        [
-            (format!("inputs of {name}"), executed),
-            (format!("boots of {name}"), boots().count() as u64),
-        ]
-    });
 
     PageHead {
         title: format!("Flight of {names}"),
@@ -56,21 +43,39 @@ pub(super) fn head(
                 shown as the nodes received and answered them."
             .into(),
         facts,
-        verdict: verdict(all).into(),
-        summary: totals(all.iter()),
+        verdict: verdict(boots).into(),
+        summary: totals(boots.iter()),
         findings: findings
             .map(|(title, lines)| (title.to_owned(), lines))
             .chain(history)
             .collect(),
-        counters: counters.collect(),
+        counters: nodes.iter().flat_map(|name| node_counters(name, boots)).collect(),
         ..PageHead::default()
     }
 }
 
-fn verdict(all: &[ReplayedBoot]) -> &'static str {
-    if all.iter().any(ReplayedBoot::differs) {
+fn shown_period(since_ns: Option<u64>, until_ns: Option<u64>) -> String {
+    let until = until_ns.map_or_else(|| "the end".to_owned(), seconds);
+    let since = match since_ns {
+        Some(since_ns) => seconds(since_ns),
+        None => format!("the last {} before it", seconds(SHOWN_NS_DEFAULT)),
+    };
+    format!("from {since} to {until}")
+}
+
+fn node_counters(name: &str, boots: &[ReplayedBoot]) -> [(String, u64); 2] {
+    let own = boots.iter().filter(|replayed| replayed.boot.origin.name == name);
+    let executed = own.clone().map(|replayed| replayed.outcome.executed).sum();
+    [
+        (format!("inputs of {name}"), executed),
+        (format!("boots of {name}"), own.count() as u64),
+    ]
+}
+
+fn verdict(boots: &[ReplayedBoot]) -> &'static str {
+    if boots.iter().any(ReplayedBoot::differs) {
         "red"
-    } else if all.iter().any(ReplayedBoot::is_checked) {
+    } else if boots.iter().any(ReplayedBoot::is_checked) {
         "green"
     } else {
         "not checked"
@@ -78,9 +83,9 @@ fn verdict(all: &[ReplayedBoot]) -> &'static str {
 }
 
 /// Describes the first input of each boot whose outputs differ from the recording.
-fn differences(recordings: &Recordings, all: &[ReplayedBoot]) -> Vec<String> {
+fn differences(recordings: &Recordings, boots: &[ReplayedBoot]) -> Vec<String> {
     let mut lines = Vec::new();
-    for replayed in all {
+    for replayed in boots {
         let Some(difference) = &replayed.outcome.difference else {
             continue;
         };

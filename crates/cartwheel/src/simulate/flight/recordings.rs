@@ -9,7 +9,9 @@ use cartwheel_core::id::NodeId;
 use cartwheel_core::internal::{Input, Message, Node};
 use cartwheel_core::message::MembershipMessage;
 use cartwheel_core::time::{Instant, Now};
-use cartwheel_flight::{BootRecording, Item, Outcome, RecordingSet, Segment, Summary, re_execute};
+use cartwheel_flight::{
+    BootRecording, Item, Outcome, RecordingSet, ReplayStep, Segment, Summary, re_execute,
+};
 use cartwheel_sim::trace::{TraceFilter, TraceMerger};
 
 use super::history::History;
@@ -81,18 +83,17 @@ impl PlacedBoot {
         }
 
         let mut ends_ns = begins_ns;
-        let mut sampled_ns = None;
+        let mut hints = HintSampler {
+            node,
+            sampled_ns: None,
+        };
         let mut inputs_end_ns = 0;
         let mut has_summaries = false;
         let (outcome, core) = re_execute(boot, until, &mut |step| {
             let at_ns = self.at_ns(step.now);
             ends_ns = at_ns;
-            if step.input.is_some() || step.node.is_some() {
+            if is_fully_recorded(&step) {
                 inputs_end_ns = at_ns;
-            } else {
-                for key in &mut *recorded_keys {
-                    key.forget();
-                }
             }
             for summary in step.summaries {
                 history.add(at_ns, &origin.name, summary);
@@ -104,12 +105,7 @@ impl PlacedBoot {
             let input = step.input.and_then(Input::traced);
             let input = input.filter(|input| !(shows_summaries && matches!(**input, Input::Client(_))));
             for key in &mut *recorded_keys {
-                if let Some(input) = &input {
-                    key.on_input(input);
-                }
-                for output in step.outputs {
-                    key.on_output(output);
-                }
+                update_key(key, &step, input.as_deref());
             }
             if let Some(input) = &input {
                 add_names(names, input);
@@ -118,20 +114,12 @@ impl PlacedBoot {
             if let Some(merger) = merger.as_deref_mut()
                 && merger.may_show(at_ns, MARGIN_NS)
             {
-                if let Some(input) = &input {
-                    merger.push_input(at_ns, node, input);
-                }
-                for output in step.outputs {
-                    merger.push_output(at_ns, node, output);
-                }
+                trace_step(merger, at_ns, node, &step, input.as_deref());
                 if shows_summaries {
                     trace_summaries(merger, at_ns, node, step.summaries);
                 }
-                if let Some(core) = step.node
-                    && sampled_ns.is_none_or(|sampled| at_ns >= sampled + SAMPLE_INTERVAL_NS)
-                {
-                    sampled_ns = Some(at_ns);
-                    merger.add_hints(at_ns, node, hinted_keys(core));
+                if let Some(core) = step.node {
+                    hints.sample_if_due(merger, at_ns, core);
                 }
             }
             ControlFlow::Continue(())
@@ -168,6 +156,55 @@ impl PlacedBoot {
         }
         merger.add_unrecorded(node, inputs_end_ns..ends_ns);
         merger.add_end(ends_ns, node, "its recording ends".into());
+    }
+}
+
+struct HintSampler {
+    node: NodeId,
+    sampled_ns: Option<u64>,
+}
+
+impl HintSampler {
+    fn sample_if_due(&mut self, merger: &mut TraceMerger, at_ns: u64, core: &Node) {
+        if self
+            .sampled_ns
+            .is_none_or(|sampled_ns| at_ns >= sampled_ns + SAMPLE_INTERVAL_NS)
+        {
+            self.sampled_ns = Some(at_ns);
+            merger.add_hints(at_ns, self.node, hinted_keys(core));
+        }
+    }
+}
+
+fn is_fully_recorded(step: &ReplayStep<'_>) -> bool {
+    step.input.is_some() || step.node.is_some()
+}
+
+fn update_key(key: &mut RecordedKey, step: &ReplayStep<'_>, shown_input: Option<&Input>) {
+    // The missing input may have changed the key.
+    if !is_fully_recorded(step) {
+        key.forget();
+    }
+    if let Some(input) = shown_input {
+        key.on_input(input);
+    }
+    for output in step.outputs {
+        key.on_output(output);
+    }
+}
+
+fn trace_step(
+    merger: &mut TraceMerger,
+    at_ns: u64,
+    node: NodeId,
+    step: &ReplayStep<'_>,
+    shown_input: Option<&Input>,
+) {
+    if let Some(input) = shown_input {
+        merger.push_input(at_ns, node, input);
+    }
+    for output in step.outputs {
+        merger.push_output(at_ns, node, output);
     }
 }
 

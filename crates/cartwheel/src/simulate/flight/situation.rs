@@ -13,7 +13,7 @@ use cartwheel_sim::replay::{HomeHints, KeyPlace, NodeState, RecordState, Version
 use cartwheel_sim::trace::{data_type_in_words, text_of};
 use serde::Serialize;
 
-use super::key_state::RecordedKey;
+use super::key_state::{ChosenKey, RecordedKey};
 use super::recordings::{Recordings, ReplayedBoot};
 use super::summary::seconds;
 use super::time_arg::format_wall_time;
@@ -54,41 +54,9 @@ struct BootSummary {
     notes: Vec<String>,
 }
 
-impl Situation {
-    pub fn new(
-        recordings: &Recordings,
-        all: &[ReplayedBoot],
-        cores: &BTreeMap<NodeId, Node>,
-        asked_key: Option<&(&Key, BTreeMap<NodeId, &RecordedKey>)>,
-        at_ns: u64,
-        asked_node: Option<&str>,
-        history: &[(String, Vec<String>)],
-    ) -> Result<Self> {
-        let recorded = recordings.recorded_nodes();
-        if let Some(node) = asked_node
-            && !recorded.values().any(|name| name == node)
-        {
-            let names: Vec<&str> = recorded.values().map(String::as_str).collect();
-            bail!(
-                "--node {node}: no such node; expected one of {}",
-                names.join(", ")
-            );
-        }
-
-        let key = asked_key.and_then(|(key, _)| locate_key(key, cores.values()));
-        let mut nodes: Vec<NodeSituation> = recorded
-            .iter()
-            .filter(|(_, name)| asked_node.is_none_or(|node| node == *name))
-            .filter_map(|(node, name)| {
-                let boot = all.iter().rfind(|replayed| replayed.boot.origin.node == *node)?;
-                let recorded_key = asked_key.and_then(|(_, nodes)| nodes.get(node).copied());
-                let record = key.as_ref().zip(recorded_key);
-                Some(node_situation(name, boot, cores.get(node), record, at_ns))
-            })
-            .collect();
-        nodes.sort_by(|one, other| one.state.node.cmp(&other.state.node));
-
-        let boots = all.iter().map(|replayed| BootSummary {
+impl From<&ReplayedBoot> for BootSummary {
+    fn from(replayed: &ReplayedBoot) -> Self {
+        Self {
             node: replayed.boot.origin.name.clone(),
             boot: replayed.boot.origin.boot,
             begins_ns: replayed.begins_ns,
@@ -97,17 +65,62 @@ impl Situation {
             inputs_executed: replayed.outcome.executed,
             outputs_equal: replayed.is_checked().then(|| !replayed.differs()),
             notes: replayed.outcome.notes.clone(),
-        });
-        let at = format_wall_time(recordings.base_us + at_ns / 1_000);
+        }
+    }
+}
+
+impl Situation {
+    pub fn new(
+        recordings: &Recordings,
+        boots: &[ReplayedBoot],
+        cores: &BTreeMap<NodeId, Node>,
+        asked_key: Option<&ChosenKey<'_>>,
+        at_ns: u64,
+        asked_node: Option<&str>,
+        history: &[(String, Vec<String>)],
+    ) -> Result<Self> {
+        let place = asked_key.and_then(|asked| locate_key(asked.key, cores.values()));
+
+        let mut nodes = Vec::new();
+        for (node, name) in selected_nodes(recordings, asked_node)? {
+            let Some(last_boot) = boots.iter().rfind(|replayed| replayed.boot.origin.node == node) else {
+                continue;
+            };
+            let recorded_key = asked_key.and_then(|asked| asked.nodes.get(&node).copied());
+            let record = place
+                .as_ref()
+                .zip(recorded_key)
+                .and_then(|(place, recorded_key)| record_state(last_boot, place, recorded_key));
+            nodes.push(node_situation(&name, last_boot, cores.get(&node), record, at_ns));
+        }
+        nodes.sort_by(|one, other| one.state.node.cmp(&other.state.node));
+
         Ok(Self {
             at_ns,
-            at,
-            key,
+            at: format_wall_time(recordings.base_us + at_ns / 1_000),
+            key: place,
             nodes,
-            boots: boots.collect(),
+            boots: boots.iter().map(BootSummary::from).collect(),
             history: history.to_vec(),
         })
     }
+}
+
+fn selected_nodes(recordings: &Recordings, asked_node: Option<&str>) -> Result<BTreeMap<NodeId, String>> {
+    let mut nodes = recordings.recorded_nodes();
+    let Some(asked) = asked_node else {
+        return Ok(nodes);
+    };
+
+    if !nodes.values().any(|name| name == asked) {
+        let names: Vec<&str> = nodes.values().map(String::as_str).collect();
+        bail!(
+            "--node {asked}: no such node; expected one of {}",
+            names.join(", ")
+        );
+    }
+    nodes.retain(|_, name| name.as_str() == asked);
+    Ok(nodes)
 }
 
 /// Finds a key's homes and fallbacks according to the latest ring on any node. Returns `None` if no node
@@ -133,7 +146,7 @@ fn node_situation(
     name: &str,
     replayed: &ReplayedBoot,
     core: Option<&Node>,
-    record: Option<(&KeyPlace, &RecordedKey)>,
+    record: Option<RecordState>,
     at_ns: u64,
 ) -> NodeSituation {
     /// A node is considered down if its recording ended this long ago. A running node's recording has no such
@@ -149,18 +162,18 @@ fn node_situation(
         bytes: total.bytes,
     });
 
-    let record_state = record.and_then(|(place, recorded_key)| record_state(replayed, place, recorded_key));
-    let unknown = match core {
-        _ if !is_up => None,
-        None => Some("its view of the cluster, because its recording could not be re-executed up to here"),
-        Some(_) if replayed.outcome.difference.is_some() => {
-            Some("whether the recorded node had this state: this release executes the inputs differently")
-        }
-        Some(_) => None,
+    let unknown = if !is_up {
+        None
+    } else if core.is_none() {
+        Some("its view of the cluster, because its recording could not be re-executed up to here")
+    } else if replayed.outcome.difference.is_some() {
+        Some("whether the recorded node had this state: this release executes the inputs differently")
+    } else {
+        None
     };
 
     NodeSituation {
-        key_was_seen: record_state.is_some(),
+        key_was_seen: record.is_some(),
         unknown,
         state: NodeState {
             node: name.to_owned(),
@@ -172,7 +185,7 @@ fn node_situation(
                 replayed.ends_ns
             },
             boot: replayed.boot.origin.boot,
-            record: record_state,
+            record,
             hints: hints.collect(),
             view: running_core.map(|core| View::of_status(core.status())),
         },
@@ -211,6 +224,7 @@ fn version_state(version: &Version) -> VersionState {
         Value::Data(bytes) => text_of(bytes).unwrap_or_else(|| format!("{} bytes", bytes.len())),
     };
     VersionState {
+        // Only the simulator names its writes (`w3`), so a plain word takes the place of the name.
         write: Some("version".into()),
         dot: version.dot.to_string(),
         past: version.past.entries().iter().map(ToString::to_string).collect(),

@@ -2,6 +2,8 @@
 
 use std::collections::BTreeMap;
 
+use cartwheel_flight::Difference;
+
 use super::recordings::{Recordings, ReplayedBoot};
 use super::time_arg::format_wall_time;
 use crate::common::output::counted;
@@ -99,28 +101,8 @@ fn describe_boot(lines: &mut Vec<String>, replayed: &ReplayedBoot) {
     }
 
     if let Some(difference) = &outcome.difference {
-        let index = difference
-            .index
-            .map_or_else(|| "its start".to_owned(), |index| format!("input {index}"));
-        let at = seconds(begins_ns + difference.now.monotonic.since(boot.since.monotonic).as_nanos() as u64);
-        add_detail(&format!(
-            "the first difference is at {index}, {at}: {}",
-            truncate(&difference.input)
-        ));
-
-        let count = difference.outputs.len();
-        let outputs = if count == 0 {
-            "nothing".into()
-        } else {
-            counted(count, "output")
-        };
-        add_detail(&format!(
-            "only a digest of the original outputs is recorded, and it differs; the replay produces {outputs}"
-        ));
-        for output in difference.outputs.iter().take(OUTPUTS_LISTED_MAX) {
-            add_detail(&format!("  {}", truncate(output)));
-        }
-        add_detail(AFTER_DIFFERENCE);
+        let elapsed = difference.now.monotonic.since(boot.since.monotonic);
+        describe_difference(difference, begins_ns + elapsed.as_nanos() as u64, &mut add_detail);
     }
 
     if let Some(index) = outcome.panicked {
@@ -131,6 +113,28 @@ fn describe_boot(lines: &mut Vec<String>, replayed: &ReplayedBoot) {
         };
         add_detail(&format!("input {index}: {what}"));
     }
+}
+
+fn describe_difference(difference: &Difference, at_ns: u64, add_detail: &mut impl FnMut(&str)) {
+    let place = match difference.index {
+        Some(index) => format!("input {index}"),
+        None => "its start".to_owned(),
+    };
+    let at = seconds(at_ns);
+    let input = truncate(&difference.input);
+    add_detail(&format!("the first difference is at {place}, {at}: {input}"));
+
+    let outputs = match difference.outputs.len() {
+        0 => "nothing".to_owned(),
+        count => counted(count, "output"),
+    };
+    add_detail(&format!(
+        "only a digest of the original outputs is recorded, and it differs; the replay produces {outputs}"
+    ));
+    for output in difference.outputs.iter().take(OUTPUTS_LISTED_MAX) {
+        add_detail(&format!("  {}", truncate(output)));
+    }
+    add_detail(AFTER_DIFFERENCE);
 }
 
 fn truncate(text: &str) -> String {

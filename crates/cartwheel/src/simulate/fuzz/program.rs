@@ -86,6 +86,31 @@ pub fn run(args: &Args) -> CommandResult {
     Ok(success_if(result.is_ok()))
 }
 
+struct Application {
+    /// The command without its directories, so that the name does not depend on the working directory.
+    name: String,
+    /// The words of the command that are existing paths.
+    sources: Vec<PathBuf>,
+}
+
+impl Application {
+    fn of(command: &[OsString]) -> Self {
+        let mut words = Vec::new();
+        let mut sources = Vec::new();
+        for word in command.iter().map(Path::new) {
+            // `.` and `..` have a name only once they are resolved.
+            let source = word.canonicalize().ok();
+            let file_name = word.file_name().or(source.as_deref().and_then(Path::file_name));
+            words.push(file_name.unwrap_or_default().to_string_lossy().into_owned());
+            sources.extend(source);
+        }
+        Self {
+            name: words.join(" "),
+            sources,
+        }
+    }
+}
+
 fn settings(args: &Args) -> Result<Settings> {
     let path = args.scenario.path().unwrap_or(Path::new(DEFAULT_SCENARIO));
     let text = if path == DEFAULT_SCENARIO && !path.is_file() {
@@ -99,17 +124,7 @@ fn settings(args: &Args) -> Result<Settings> {
         Some(args.settings.apply(path, &text)?.to_string())
     };
 
-    // The name must not depend on the working directory.
-    let mut words = Vec::new();
-    let mut sources = Vec::new();
-    for word in args.program.command.iter().map(Path::new) {
-        let source = word.canonicalize().ok();
-        let file_name = word.file_name().or(source.as_deref().and_then(Path::file_name));
-        words.push(file_name.unwrap_or_default().to_string_lossy().into_owned());
-        sources.extend(source);
-    }
-    let name = words.join(" ");
-
+    let Application { name, sources } = Application::of(&args.program.command);
     let options = format!(
         "{} {}",
         args.program.crashes,

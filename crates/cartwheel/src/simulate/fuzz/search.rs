@@ -9,6 +9,7 @@ use cartwheel_sim::internal::fuzz::{Campaign, FailurePolicy, Fuzzer, Shard};
 use cartwheel_sim::internal::text::row;
 use cartwheel_sim::internal::triage::FailureKind;
 use cartwheel_sim::internal::{Counter, Scenario};
+use indicatif::ProgressBar;
 
 use super::Args;
 use crate::common::output::{print_progress, progress_bar};
@@ -23,21 +24,14 @@ pub fn search(
 ) -> Campaign {
     let shard = args.shard.unwrap_or(Shard::WHOLE);
     let seeds = shard.seeds(args.seeds());
-    let bar = if args.is_endless() {
-        progress_bar(None, "{spinner} {pos} seeds, {msg}, {elapsed}")
-    } else {
-        progress_bar(
-            Some(shard.count(&args.seeds())),
-            "{bar:30} {pos}/{len} seeds, {msg}, {eta} left",
-        )
-    };
+    let bar = seeds_bar(args, shard);
 
     let on_failure = if args.keep_going {
         FailurePolicy::KeepGoing
     } else {
         FailurePolicy::Stop
     };
-    let end = args.budget.and_then(|budget| Instant::now().checked_add(budget));
+    let deadline = args.budget.and_then(|budget| Instant::now().checked_add(budget));
     let fuzzer = Fuzzer::new(threads(args.threads), on_failure);
     let new_scenario = |seed| args.scenario_of_seed(scenario, seed);
     let digests = Mutex::new(OrderedLines::new(seeds.clone()));
@@ -52,10 +46,7 @@ pub fn search(
             } else {
                 args.replay_command(None, seed)
             };
-            let kind = FailureKind::of_check(&report);
-            bar.suspend(|| {
-                print_progress(&row("found", format!("seed {seed} ({}): {replay}", kind.check())));
-            });
+            bar.suspend(|| print_found(&report, seed, &replay));
         }
         Some(report)
     };
@@ -74,7 +65,7 @@ pub fn search(
         }
         bar.inc(1);
         bar.set_message(progress(&campaign, bar.elapsed()));
-        end.is_none_or(|end| Instant::now() < end)
+        deadline.is_none_or(|deadline| Instant::now() < deadline)
     };
 
     watch.during(&bar, || match corpus {
@@ -86,6 +77,19 @@ pub fn search(
         digests.finish();
     }
     fuzzer.finish()
+}
+
+fn seeds_bar(args: &Args, shard: Shard) -> ProgressBar {
+    if args.is_endless() {
+        return progress_bar(None, "{spinner} {pos} seeds, {msg}, {elapsed}");
+    }
+    let total = shard.count(&args.seeds());
+    progress_bar(Some(total), "{bar:30} {pos}/{len} seeds, {msg}, {eta} left")
+}
+
+fn print_found(report: &Report, seed: u64, replay: &str) {
+    let kind = FailureKind::of_check(report);
+    print_progress(&row("found", format!("seed {seed} ({}): {replay}", kind.check())));
 }
 
 fn progress(campaign: &Campaign, took: Duration) -> String {

@@ -15,28 +15,34 @@ use crate::simulate::watch;
 /// How many missed faults are listed without `--details`.
 const MISSED_MAX: usize = 2;
 
-pub fn print_result(args: &Args, findings: &Findings<'_>) {
+fn headline(args: &Args, findings: &Findings<'_>) -> String {
+    if let Some(reason) = findings.nothing_checked() {
+        return reason.into();
+    }
+
     let name = match args.scenario.path() {
         Some(path) => format!("{}{}", path.display(), args.settings.options()),
         None => args.swarm.name().into(),
     };
     let seeds = plural(findings.campaign.seeds, "seed", "seeds");
-    let result = match (&findings.failures[..], findings.nothing_checked()) {
-        (_, Some(reason)) => reason.into(),
-        ([], _) => format!("no failure in {seeds} of {name}"),
-        ([failure], _) => {
+    match &findings.failures[..] {
+        [] => format!("no failure in {seeds} of {name}"),
+        [failure] => {
             format!(
                 "seed {} of {name} fails ({})",
                 failure.report.seed,
                 findings.groups[0].kind.check()
             )
         }
-        (failures, _) => {
+        failures => {
             let groups = plural(findings.groups.len() as u64, "group", "groups");
             format!("{} of {seeds} of {name} fail, in {groups}", failures.len())
         }
-    };
-    print_row("result", result);
+    }
+}
+
+pub fn print_result(args: &Args, findings: &Findings<'_>) {
+    print_row("result", headline(args, findings));
 
     if let Some(first) = findings.failures.first()
         && first.report.measurements.settle_needed_us.is_some()

@@ -10,6 +10,7 @@ use std::time::{Duration, Instant};
 use anyhow::Result;
 use cartwheel_sim::Report;
 use cartwheel_sim::internal::Scenario;
+use cartwheel_sim::internal::cause::Cause;
 use cartwheel_sim::internal::fuzz::Campaign;
 use cartwheel_sim::internal::parallel;
 use cartwheel_sim::internal::triage::FailureKind;
@@ -84,32 +85,24 @@ impl<'a> Triage<'a> {
         let name = files::name_of_run(&report.scenario, report.seed);
 
         let began = Instant::now();
-        let share = self.shrink_left / groups_left;
-        let small = if share.is_zero() {
+        let shrink_share = self.shrink_left / groups_left;
+        let shrunk = if shrink_share.is_zero() {
             None
         } else {
-            shrink_within(&scenario, report.seed, share)
+            shrink_within(&scenario, report.seed, shrink_share)
         };
         let path = self.args.failures.join(format!("{name}.toml"));
-        let written = match &small {
-            Some(small) => shrink::write(report.seed, small, &path).map(Some),
+        let written = match &shrunk {
+            Some(shrunk) => shrink::write(report.seed, shrunk, &path).map(Some),
             None => Ok(None),
         };
         self.shrink_left = self.shrink_left.saturating_sub(began.elapsed());
 
         let began = Instant::now();
-        let share = self.triage_left / groups_left;
-        failure.why = match &small {
-            Some(small) => self
-                .args
-                .why
-                .explain_within(&small.run.scenario, &small.run.report, share / 2),
-            // The only thing to explain would be a loss that the scenario expects.
-            None if cartwheel_sim::shrink::Failure::of(report).is_none() => None,
-            None => self.args.why.explain_within(&scenario, report, share / 2),
-        };
-        let time = share.saturating_sub(began.elapsed());
-        group.recurrence = self.recurrence(&scenario, report.seed, &group.kind, time);
+        let triage_share = self.triage_left / groups_left;
+        failure.why = self.explain(&scenario, report, shrunk.as_ref(), triage_share / 2);
+        let time_left = triage_share.saturating_sub(began.elapsed());
+        group.recurrence = self.recurrence(&scenario, report.seed, &group.kind, time_left);
         let retest = self.retest(&scenario, report, group.recurrence);
         self.triage_left = self.triage_left.saturating_sub(began.elapsed());
 
@@ -117,6 +110,24 @@ impl<'a> Triage<'a> {
         failure.shrunk = written?;
         group.retest = Some(retest?);
         Ok(())
+    }
+
+    fn explain(
+        &self,
+        scenario: &Scenario,
+        report: &Report,
+        shrunk: Option<&shrink::Shrunk>,
+        budget: Duration,
+    ) -> Option<Cause> {
+        let why = self.args.why;
+        if let Some(shrunk) = shrunk {
+            why.explain_within(&shrunk.run.scenario, &shrunk.run.report, budget)
+        } else if cartwheel_sim::shrink::Failure::of(report).is_some() {
+            why.explain_within(scenario, report, budget)
+        } else {
+            // The only thing to explain would be a loss that the scenario expects.
+            None
+        }
     }
 
     fn scenario_of(&self, seed: u64) -> Scenario {

@@ -48,8 +48,27 @@ macro_rules! measured {
     };
 }
 
-/// Returns all measures, in the order of their columns.
+/// Returns all measures, in the order of their columns. Newer columns come last, so that existing ones keep
+/// their positions, which is why related measures can be far apart.
 pub fn measures() -> Vec<Measure> {
+    let mut all = basic_measures();
+    add_check_measures(&mut all);
+    add_measurements(&mut all);
+    add_remaining_promises(&mut all);
+    all.extend(
+        measured! { throughput_per_s: Float, get_mean_us: Int, put_mean_us: Int, ring_change_us: Int },
+    );
+    all.extend([
+        Measure::new(SETTLE_NEEDED, Kind::Int, |report| {
+            report.measurements.settle_needed_us.into()
+        }),
+        // Only the plan knows the command.
+        Measure::new(REPLAY, Kind::Text, |_| Cell::Null),
+    ]);
+    all
+}
+
+fn basic_measures() -> Vec<Measure> {
     let mut all = vec![
         Measure::new("verdict", Kind::Text, |report| report.verdict.as_str().into()),
         Measure::new("as_expected", Kind::Bool, |report| {
@@ -80,7 +99,10 @@ pub fn measures() -> Vec<Measure> {
         Measure::count("unfinished", |report| report.unfinished.len() as u64),
     ]);
     all.extend(Counter::ALL.iter().copied().map(counter_measure));
+    all
+}
 
+fn add_check_measures(all: &mut Vec<Measure>) {
     all.extend(
         Promise::ALL
             .iter()
@@ -92,7 +114,7 @@ pub fn measures() -> Vec<Measure> {
         report.trace_digest.as_str().into()
     }));
     all.extend([Promise::Merged, Promise::NoUndo, Promise::Expires].map(promise_measure));
-    add_judgement_measures(&mut all);
+    add_judgement_measures(all);
     all.push(Measure::new(MISSED_FAULTS, Kind::Text, |report| {
         match &report.missed_faults[..] {
             [] => Cell::Null,
@@ -102,24 +124,14 @@ pub fn measures() -> Vec<Measure> {
     all.push(Measure::new("build", Kind::Text, |report| {
         report.build.as_str().into()
     }));
+}
 
-    add_measurements(&mut all);
+fn add_remaining_promises(all: &mut Vec<Measure>) {
     for measure in Promise::ALL.iter().copied().map(promise_measure) {
         if all.iter().all(|other| other.column.name != measure.column.name) {
             all.push(measure);
         }
     }
-    all.extend(
-        measured! { throughput_per_s: Float, get_mean_us: Int, put_mean_us: Int, ring_change_us: Int },
-    );
-    all.extend([
-        Measure::new(SETTLE_NEEDED, Kind::Int, |report| {
-            report.measurements.settle_needed_us.into()
-        }),
-        // Only the plan knows the command.
-        Measure::new(REPLAY, Kind::Text, |_| Cell::Null),
-    ]);
-    all
 }
 
 fn counter_measure(counter: Counter) -> Measure {
@@ -185,7 +197,6 @@ fn add_measurements(all: &mut Vec<Measure>) {
         |report| report.first_attempt_availability().into(),
     ));
 
-    // Newer columns come last, so that existing ones keep their positions.
     all.extend(
         Traffic::ALL
             .iter()

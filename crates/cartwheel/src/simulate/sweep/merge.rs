@@ -64,13 +64,24 @@ fn warn_of_several_builds(frame: &Frame) {
 fn merge(inputs: &[Input]) -> Result<Frame> {
     check_column_names(inputs)?;
     let metadata = common_metadata(inputs)?;
-    let model = inputs
+    let columns = merged_columns(inputs)?;
+    let rows = rows_by_run(inputs, &columns)?;
+    Ok(Frame {
+        columns,
+        rows,
+        metadata,
+    })
+}
+
+fn merged_columns(inputs: &[Input]) -> Result<Vec<Column>> {
+    // A table without metadata may have been saved by another program, with its columns in another order.
+    let reference = inputs
         .iter()
         .find(|input| !input.metadata.is_empty())
         .or(inputs.first())
         .context("no input tables")?;
-    if model.position(RUN).is_none() {
-        bail!("{}: no integer column `{RUN}`", model.path.display());
+    if reference.position(RUN).is_none() {
+        bail!("{}: no integer column `{RUN}`", reference.path.display());
     }
 
     let measures: Vec<Column> = measures().into_iter().map(|measure| measure.column).collect();
@@ -78,12 +89,18 @@ fn merge(inputs: &[Input]) -> Result<Frame> {
         Some(measure) => measure.clone(),
         None => Column::new(name, kind_of_setting(name, inputs)),
     };
-    let columns: Vec<Column> = usual_order(model, &measures).into_iter().map(column).collect();
+    Ok(usual_order(reference, &measures)
+        .into_iter()
+        .map(column)
+        .collect())
+}
 
+/// The first of `columns` must be the run. Fails if a run occurs twice.
+fn rows_by_run(inputs: &[Input], columns: &[Column]) -> Result<Vec<Vec<Cell>>> {
     let mut rows: BTreeMap<i64, (&Path, Vec<Cell>)> = BTreeMap::new();
     for input in inputs {
         let path = &input.path;
-        for (row, (place, _)) in input.typed_rows(&columns)?.into_iter().zip(&input.rows) {
+        for (row, (place, _)) in input.typed_rows(columns)?.into_iter().zip(&input.rows) {
             let run = row[0]
                 .as_i64()
                 .with_context(|| format!("{}: a row without `{RUN}`", place.within(path)))?;
@@ -92,12 +109,7 @@ fn merge(inputs: &[Input]) -> Result<Frame> {
             }
         }
     }
-
-    Ok(Frame {
-        columns,
-        rows: rows.into_values().map(|(_, row)| row).collect(),
-        metadata,
-    })
+    Ok(rows.into_values().map(|(_, row)| row).collect())
 }
 
 /// Checks that all tables have the same columns, each of them once.
@@ -132,7 +144,6 @@ enum Role {
     Run,
     Setting,
     Seed,
-    /// The measure with this index.
     Measure(usize),
     /// An unknown column after those of the sweep.
     Appended,
@@ -141,23 +152,37 @@ enum Role {
 /// Returns the column names in a sweep's order: run, settings, seed, measures. Unknown columns count as
 /// settings, unless they were appended after the seed in a table that starts with the run.
 fn usual_order<'a>(input: &'a Input, measures: &[Column]) -> Vec<&'a String> {
-    let measure = |name: &String| measures.iter().position(|measure| measure.name == *name);
-    let first_measure = input.names.iter().position(|name| measure(name).is_some());
-    let added_from = if input.position(RUN) == Some(0) {
-        first_measure.max(input.position("seed"))
-    } else {
-        None
-    };
-
+    let trailing = names_after_settings(input, measures);
     let mut names: Vec<&String> = input.names.iter().collect();
-    names.sort_by_cached_key(|name| match measure(name) {
-        Some(index) => Role::Measure(index),
-        None if *name == RUN => Role::Run,
-        None if *name == "seed" => Role::Seed,
-        None if added_from.is_some() && input.position(name) > added_from => Role::Appended,
-        None => Role::Setting,
+    names.sort_by_cached_key(|&name| {
+        if let Some(index) = measures.iter().position(|measure| measure.name == *name) {
+            Role::Measure(index)
+        } else if name == RUN {
+            Role::Run
+        } else if name == "seed" {
+            Role::Seed
+        } else if trailing.contains(name) {
+            Role::Appended
+        } else {
+            Role::Setting
+        }
     });
     names
+}
+
+/// Returns the names after the seed or the first measure, whichever comes later.
+fn names_after_settings<'a>(input: &'a Input, measures: &[Column]) -> &'a [String] {
+    // A table that does not start with the run has been reordered, so its positions mean nothing.
+    if input.position(RUN) != Some(0) {
+        return &[];
+    }
+
+    let is_measure = |name: &String| measures.iter().any(|measure| measure.name == *name);
+    let boundaries = [input.position("seed"), input.names.iter().position(is_measure)];
+    match boundaries.into_iter().flatten().max() {
+        Some(boundary) => &input.names[boundary + 1..],
+        None => &[],
+    }
 }
 
 /// Returns the metadata shared by the tables, ignoring those that have none. Fails if they belong to
@@ -195,25 +220,35 @@ fn first_difference(one: &Metadata, other: &Metadata) -> Option<String> {
 /// Returns the type that the sweep wrote, if a table still has its metadata. Otherwise returns the narrowest
 /// type that fits all values, preferring types declared by Parquet tables.
 fn kind_of_setting(name: &str, inputs: &[Input]) -> Kind {
+    const NARROWEST_FIRST: [Kind; 4] = [Kind::Bool, Kind::Int, Kind::Float, Kind::Text];
+
     if [RUN, "seed"].contains(&name) {
         return Kind::Int;
     }
 
-    let written = inputs
-        .iter()
-        .filter(|input| !input.metadata.is_empty())
-        .filter_map(|input| input.kind(name));
-    let narrow_first = [Kind::Bool, Kind::Int, Kind::Float, Kind::Text].into_iter();
-    let declared = narrow_first
-        .clone()
-        .filter(|kind| inputs.iter().any(|input| input.kind(name) == Some(*kind)));
-    let has_decimals = inputs.iter().any(|input| input.has_decimals(name));
+    let fits = |kind: Kind| inputs.iter().all(|input| input.fits(name, kind));
+    for input in inputs {
+        if !input.metadata.is_empty()
+            && let Some(written) = input.kind(name)
+            && fits(written)
+        {
+            return written;
+        }
+    }
 
-    let mut kinds = written
-        .chain(declared)
-        .chain(narrow_first.filter(|kind| *kind != Kind::Int || !has_decimals));
-    kinds
-        .find(|kind| inputs.iter().all(|input| input.fits(name, *kind)))
+    for kind in NARROWEST_FIRST {
+        let is_declared = inputs.iter().any(|input| input.kind(name) == Some(kind));
+        if is_declared && fits(kind) {
+            return kind;
+        }
+    }
+
+    // `2.0` fits an integer, but a sweep writes it only in a column of floats.
+    let has_decimals = inputs.iter().any(|input| input.has_decimals(name));
+    NARROWEST_FIRST
+        .into_iter()
+        .filter(|&kind| kind != Kind::Int || !has_decimals)
+        .find(|&kind| fits(kind))
         .unwrap_or(Kind::Text)
 }
 

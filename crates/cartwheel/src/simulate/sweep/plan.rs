@@ -4,7 +4,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::ops::Range;
 use std::path::{Path, PathBuf};
 
-use anyhow::{Context, Result, bail};
+use anyhow::{Result, bail};
 use cartwheel_sim::internal::Scenario;
 
 use super::SweepArgs;
@@ -20,29 +20,32 @@ use crate::simulate::watch::Watch;
 
 const COMBINATIONS_MAX: usize = 100_000;
 
+const DOWN_MAX: &str = "nemesis.down_max";
+const LOSSES_MAX: &str = "nemesis.losses_max";
 /// The settings that determine the fault budget. A sweep that varies one of them does not share the budget.
-const BUDGET_KEYS: [&str; 4] = [
-    "nemesis.down_max",
-    "nemesis.losses_max",
-    "nemesis.budget",
-    "nemesis",
-];
+const BUDGET_KEYS: [&str; 4] = [DOWN_MAX, LOSSES_MAX, "nemesis.budget", "nemesis"];
 /// The column with the file name, when several files are swept.
 const SCENARIO: &str = "scenario";
 
 /// All runs of a sweep: every combination of values with every seed. The first setting varies slowest.
 /// Multiple files count as the last setting.
 pub struct Plan {
-    scenarios: Vec<Scenario>,
-    /// For each scenario, the options of `sim run` that make it from its file.
-    selectors: Vec<String>,
+    variants: Vec<Variant>,
     paths: Vec<PathBuf>,
-    settings: Vec<Vec<Cell>>,
     seeds: Range<u64>,
     measures: Vec<Measure>,
     pub runs: u64,
     pub columns: Vec<Column>,
     pub metadata: Metadata,
+}
+
+/// One file with one combination of values.
+struct Variant {
+    scenario: Scenario,
+    /// The options of `sim run` that make the scenario from its file.
+    options: String,
+    /// The cells between the run and the seed.
+    settings: Vec<Cell>,
 }
 
 impl Plan {
@@ -60,44 +63,19 @@ impl Plan {
             .iter()
             .map(|path| File::read(path))
             .collect::<Result<Vec<_>, _>>()?;
-        let names = names(paths)?;
-        let cells: Vec<Vec<Cell>> = varied.iter().map(VariedSetting::cells).collect();
-
-        let mut scenarios = Vec::new();
-        let mut settings = Vec::new();
-        let mut selectors = Vec::new();
-        for mut combination in combinations(&args.vary)? {
-            // Each `--with` follows the first `--vary`.
-            combination.resize(varied.len(), combination.first().copied().unwrap_or(0));
-            let mut chosen = args.settings.clone();
-            for (vary, index) in varied.iter().zip(&combination) {
-                chosen.set.push(vary.single(*index));
-            }
-
-            for (index, file) in files.iter_mut().enumerate() {
-                scenarios.push(file.requests.attach(chosen.parse(file.path, &file.text)?)?);
-                selectors.push(chosen.options());
-                let values = cells
-                    .iter()
-                    .zip(&combination)
-                    .map(|(cells, index)| cells[*index].clone());
-                let name = names.get(index).map(|name| name.as_str().into());
-                settings.push(values.chain(name).collect());
-            }
-        }
+        let file_labels = file_labels(paths)?;
+        let mut variants = load_variants(args, varied, &mut files, &file_labels)?;
         if !varied.iter().any(|vary| BUDGET_KEYS.contains(&&*vary.path())) {
-            share_budget(&mut scenarios, &mut selectors);
+            share_budget(&mut variants);
         }
 
-        let runs = (scenarios.len() as u64).saturating_mul(seeds.end - seeds.start);
+        let runs = (variants.len() as u64).saturating_mul(seeds.end - seeds.start);
         let metadata = metadata(&files, args, runs);
         let measures = measures();
-        let columns = columns(varied, !names.is_empty(), &measures);
+        let columns = columns(varied, !file_labels.is_empty(), &measures);
         Ok(Self {
-            scenarios,
+            variants,
             paths: paths.to_vec(),
-            selectors,
-            settings,
             seeds,
             measures,
             runs,
@@ -109,7 +87,7 @@ impl Plan {
     /// Returns the number of values of each setting.
     pub fn dimensions(&self, varied: &[VariedSetting]) -> Vec<usize> {
         let mut dimensions: Vec<usize> = varied.iter().map(|setting| setting.values.len()).collect();
-        let files = self.scenarios.len() / dimensions.iter().product::<usize>();
+        let files = self.variants.len() / dimensions.iter().product::<usize>();
         if files > 1 {
             dimensions.push(files);
         }
@@ -125,7 +103,9 @@ impl Plan {
         let seeds = self.runs_per_combination();
         let combination = (run / seeds) as usize;
         let seed = self.seeds.start + run % seeds;
-        let scenario = &self.scenarios[combination];
+        let Variant {
+            scenario, settings, ..
+        } = &self.variants[combination];
         let name = format!("run {run} (seed {seed})");
         let mut report = samples.collect(run, scenario, |on_operation| {
             watch.run_observed(&name, scenario, seed, on_operation)
@@ -134,7 +114,7 @@ impl Plan {
 
         let mut row = Vec::with_capacity(self.columns.len());
         row.push(count(run));
-        row.extend(self.settings[combination].iter().cloned());
+        row.extend(settings.iter().cloned());
         row.push(count(seed));
         row.extend(self.measures.iter().map(|measure| {
             match &*measure.column.name {
@@ -155,9 +135,39 @@ impl Plan {
         let path = shell_path(shown(&self.paths[combination % self.paths.len()]));
         format!(
             "cartwheel sim run {path}{} --seed {seed}",
-            self.selectors[combination]
+            self.variants[combination].options
         )
     }
+}
+
+fn load_variants(
+    args: &SweepArgs,
+    varied: &[VariedSetting],
+    files: &mut [File<'_>],
+    file_labels: &[String],
+) -> Result<Vec<Variant>> {
+    let cells: Vec<Vec<Cell>> = varied.iter().map(VariedSetting::cells).collect();
+    let mut variants = Vec::new();
+    for mut combination in combinations(&args.vary)? {
+        // Each `--with` follows the first `--vary`.
+        combination.resize(varied.len(), combination.first().copied().unwrap_or(0));
+        let mut chosen = args.settings.clone();
+        let mut values = Vec::new();
+        for (setting, &choice) in combination.iter().enumerate() {
+            chosen.set.push(varied[setting].single(choice));
+            values.push(cells[setting][choice].clone());
+        }
+
+        for (index, file) in files.iter_mut().enumerate() {
+            let label = file_labels.get(index).map(|label| Cell::from(label.as_str()));
+            variants.push(Variant {
+                scenario: file.requests.attach(chosen.parse(file.path, &file.text)?)?,
+                options: chosen.options(),
+                settings: values.iter().cloned().chain(label).collect(),
+            });
+        }
+    }
+    Ok(variants)
 }
 
 /// Checks that the varied settings do not conflict. `followers` are those among them that `--with` gave.
@@ -192,32 +202,26 @@ fn check_varied(varied: &[VariedSetting], followers: &[VariedSetting]) -> Result
 
 /// Gives clusters of one size the largest of their fault budgets, which depend on W. Otherwise a setting
 /// would look better for getting fewer faults.
-fn share_budget(scenarios: &mut [Scenario], selectors: &mut [String]) {
-    let mut largest: BTreeMap<u32, [u32; 2]> = BTreeMap::new();
-    for scenario in scenarios.iter().filter(|scenario| scenario.nemesis.is_some()) {
-        let [down, losses] = scenario.nemesis_limits();
-        let [down_max, losses_max] = largest.entry(scenario.cluster.nodes).or_default();
-        *down_max = down.max(*down_max);
-        *losses_max = losses.max(*losses_max);
-    }
-
+fn share_budget(variants: &mut [Variant]) {
+    let largest = largest_limits_by_size(variants);
     let mut options = BTreeSet::new();
-    for (scenario, selector) in scenarios.iter_mut().zip(selectors) {
-        let own = scenario.nemesis_limits();
-        let Some(nemesis) = &mut scenario.nemesis else {
+    for variant in variants {
+        let [own_down, own_losses] = variant.scenario.nemesis_limits();
+        let Some(nemesis) = &mut variant.scenario.nemesis else {
             continue;
         };
-        let limits = largest[&scenario.cluster.nodes];
-        // These are in the order of `nemesis_limits` and of `BUDGET_KEYS`.
-        let keys = [&mut nemesis.down_max, &mut nemesis.losses_max];
-        for (index, key) in keys.into_iter().enumerate() {
-            if key.is_none() && own[index] < limits[index] {
-                *key = Some(limits[index]);
-                let option = format!(" --set {}={}", BUDGET_KEYS[index], limits[index]);
-                *selector += &option;
+        let [shared_down, shared_losses] = largest[&variant.scenario.cluster.nodes];
+
+        let mut raise_unless_set = |key: &str, setting: &mut Option<u32>, own: u32, shared: u32| {
+            if setting.is_none() && own < shared {
+                *setting = Some(shared);
+                let option = format!(" --set {key}={shared}");
+                variant.options += &option;
                 options.insert(option);
             }
-        }
+        };
+        raise_unless_set(DOWN_MAX, &mut nemesis.down_max, own_down, shared_down);
+        raise_unless_set(LOSSES_MAX, &mut nemesis.losses_max, own_losses, shared_losses);
     }
 
     if !options.is_empty() {
@@ -227,6 +231,19 @@ fn share_budget(scenarios: &mut [Scenario], selectors: &mut [String]) {
             String::from_iter(options)
         ));
     }
+}
+
+fn largest_limits_by_size(variants: &[Variant]) -> BTreeMap<u32, [u32; 2]> {
+    let mut largest: BTreeMap<u32, [u32; 2]> = BTreeMap::new();
+    for Variant { scenario, .. } in variants {
+        if scenario.nemesis.is_some() {
+            let [down, losses] = scenario.nemesis_limits();
+            let [down_max, losses_max] = largest.entry(scenario.cluster.nodes).or_default();
+            *down_max = down.max(*down_max);
+            *losses_max = losses.max(*losses_max);
+        }
+    }
+    largest
 }
 
 struct File<'a> {
@@ -251,22 +268,30 @@ impl<'a> File<'a> {
 }
 
 /// Returns the values of the [`SCENARIO`] column, or nothing for a single file.
-fn names(paths: &[PathBuf]) -> Result<Vec<String>> {
+fn file_labels(paths: &[PathBuf]) -> Result<Vec<String>> {
     if paths.len() == 1 {
         return Ok(Vec::new());
     }
-    let stems = paths.iter().map(|path| {
-        path.file_stem()
-            .unwrap_or_default()
-            .to_string_lossy()
-            .into_owned()
-    });
-    let whole = paths.iter().map(|path| path.display().to_string());
-    let are_distinct = |names: &Vec<String>| BTreeSet::from_iter(names).len() == names.len();
-    [stems.collect::<Vec<String>>(), whole.collect()]
-        .into_iter()
-        .find(are_distinct)
-        .context("a scenario occurs twice")
+    let are_distinct = |labels: &[String]| BTreeSet::from_iter(labels).len() == labels.len();
+
+    let stems: Vec<String> = paths
+        .iter()
+        .map(|path| {
+            path.file_stem()
+                .unwrap_or_default()
+                .to_string_lossy()
+                .into_owned()
+        })
+        .collect();
+    if are_distinct(&stems) {
+        return Ok(stems);
+    }
+
+    let whole_paths: Vec<String> = paths.iter().map(|path| path.display().to_string()).collect();
+    if !are_distinct(&whole_paths) {
+        bail!("a scenario occurs twice");
+    }
+    Ok(whole_paths)
 }
 
 fn columns(varied: &[VariedSetting], has_several_files: bool, measures: &[Measure]) -> Vec<Column> {

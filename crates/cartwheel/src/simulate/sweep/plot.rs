@@ -42,7 +42,24 @@ enum Axis {
     Y,
 }
 
+#[derive(Clone, Copy, PartialEq, Eq)]
+enum PlotKind {
+    Means,
+    Distributions,
+    OverTime,
+}
+
 impl PlotArgs {
+    fn kind(&self) -> PlotKind {
+        if self.over_time {
+            PlotKind::OverTime
+        } else if self.cdf.is_empty() {
+            PlotKind::Means
+        } else {
+            PlotKind::Distributions
+        }
+    }
+
     /// Validates the options before any runs. `dimensions` holds the number of values of each setting.
     pub fn check(&self, columns: &[Column], dimensions: &[usize]) -> Result<()> {
         let Some(path) = &self.plot else { return Ok(()) };
@@ -51,7 +68,7 @@ impl PlotArgs {
                 .map_err(|why| anyhow!("{why}; for requests: get_latency_us, put_latency_us, behind_us"))?;
         }
 
-        if self.over_time || !self.cdf.is_empty() {
+        if matches!(self.kind(), PlotKind::Distributions | PlotKind::OverTime) {
             let lines: usize = dimensions.iter().product();
             if lines > COLOURS {
                 bail!("--plot: each of the {lines} combinations needs a line; the limit is {COLOURS}");
@@ -80,6 +97,8 @@ impl PlotArgs {
         if self.over_time {
             bail!("--over-time: {PROBLEM}");
         }
+
+        // The columns do not tell the dimensions. One setting with one value passes the limit on lines.
         self.check(columns, &[1])
     }
 
@@ -95,26 +114,29 @@ impl PlotArgs {
         title: &str,
     ) -> Result<()> {
         let Some(path) = &self.plot else { return Ok(()) };
-        let needs_setting = !self.over_time && self.cdf.is_empty();
-        let combinations = Combinations::of(frame).filter(|all| !needs_setting || !all.settings.is_empty());
-        let combinations = combinations.context("--plot: the table has no runs with a varied setting")?;
+        let kind = self.kind();
+        let combinations = Combinations::of(frame)
+            .filter(|combinations| kind != PlotKind::Means || !combinations.settings.is_empty())
+            .context("--plot: the table has no runs with a varied setting")?;
 
-        let mut figure = Figure {
-            title: title.to_owned(),
-            panels: Vec::new(),
+        let mut figure = match kind {
+            PlotKind::Means => Figure {
+                title: title.to_owned(),
+                panels: quantities
+                    .iter()
+                    .map(|quantity| self.means(&combinations, quantity))
+                    .collect::<Result<_>>()?,
+            },
+            PlotKind::Distributions => Figure {
+                title: title.to_owned(),
+                panels: self
+                    .cdf
+                    .iter()
+                    .map(|name| self.distributions(&combinations, name, samples))
+                    .collect::<Result<_>>()?,
+            },
+            PlotKind::OverTime => over_time(&combinations, samples, title),
         };
-        if self.over_time {
-            figure = over_time(&combinations, samples, title);
-        } else if self.cdf.is_empty() {
-            for quantity in quantities {
-                figure.panels.push(self.means(&combinations, quantity)?);
-            }
-        }
-        for name in &self.cdf {
-            figure
-                .panels
-                .push(self.distributions(&combinations, name, samples)?);
-        }
 
         for panel in &mut figure.panels {
             drop_points_off_scale(panel);
@@ -134,14 +156,15 @@ impl PlotArgs {
     fn means(&self, combinations: &Combinations<'_>, quantity: &Quantity<'_>) -> Result<Panel> {
         let HorizontalAxis {
             label: x_label,
-            scale: x,
+            scale: x_scale,
             places,
         } = combinations.horizontal_axis();
-        let has_names = matches!(x, Scale::Names(_));
+        let has_names = matches!(x_scale, Scale::Names(_));
         if has_names && self.log.contains(&Axis::X) {
             bail!("--log x: the values of \"{x_label}\" are not all numbers; omit this option");
         }
 
+        // NaN leaves a gap in the plot, and `f64::max` ignores it.
         let unknown = Estimate {
             mean: f64::NAN,
             margin: None,
@@ -152,31 +175,23 @@ impl PlotArgs {
             .map(|runs| quantity.estimate(runs).unwrap_or(unknown))
             .collect();
         let y_label = quantity.label(estimates.iter().map(|estimate| estimate.mean).fold(0.0, f64::max));
+        let points = places.into_iter().zip(estimates).map(|(x, estimate)| Point {
+            x,
+            y: estimate.mean * y_label.factor,
+            margin: estimate.margin.unwrap_or(0.0) * y_label.factor,
+        });
 
         // A line would suggest that there are values between the names.
         let style = if has_names { Style::Dots } else { Style::Line };
-        let mut names = Vec::new();
-        let mut series = Vec::new();
         let other_settings = combinations.settings.clone().skip(1);
         let legend = combinations.legend(other_settings.filter(|index| !combinations.follows_first(*index)));
-        for ((name, x), Estimate { mean, margin }) in legend.iter().zip(places).zip(estimates) {
-            let line = index_in(&mut names, name);
-            if line == series.len() {
-                series.push(Series::new(name, line, style, []));
-            }
-            let [y, margin] = [mean, margin.unwrap_or(0.0)].map(|value| value * y_label.factor);
-            series[line].points.push(Point { x, y, margin });
-        }
-        for line in &mut series {
-            line.points.sort_by(|one, other| one.x.total_cmp(&other.x));
-        }
 
         Ok(Panel {
             title: y_label.to_string(),
             x_label: x_label.to_string(),
-            x: self.scale(Axis::X, Scale::Logarithmic, x),
+            x: self.scale(Axis::X, Scale::Logarithmic, x_scale),
             y: self.scale(Axis::Y, Scale::Logarithmic, Scale::Linear),
-            series,
+            series: group_into_series(&legend, points, style),
         })
     }
 
@@ -186,35 +201,22 @@ impl PlotArgs {
         let mut distributions = Vec::new();
         for runs in &combinations.runs {
             distributions.push(match of_requests {
-                Some(quantity) => samples.distribution(combinations.number_of(&runs[0]), quantity.name),
+                Some(quantity) => samples.distribution(combinations.run_number(&runs[0]), quantity.name),
                 None => distribution(&Quantity::find("--cdf", name, &combinations.frame.columns)?, runs),
             });
         }
 
         let values = distributions.iter().flatten().map(|(value, _)| *value);
         let label = Label::of_quantity(name, values.fold(0.0, f64::max));
-        let y = self.scale(Axis::Y, Scale::Nines, Scale::Linear);
-        let height = |share: f64| {
-            if matches!(y, Scale::Nines) {
-                -(1.0 - share).log10()
-            } else {
-                100.0 * share
-            }
-        };
+        let y_scale = self.scale(Axis::Y, Scale::Nines, Scale::Linear);
 
         let mut series = Vec::new();
         let legend = combinations.legend(combinations.settings.clone());
-        for (name, counts) in legend.iter().zip(distributions) {
-            let total: u64 = counts.iter().map(|(_, count)| count).sum();
-            let mut below = 0;
-            let mut steps = Vec::new();
-            for (value, count) in counts {
-                let x = value * label.factor;
-                steps.push((x, height(below as f64 / total as f64)));
-                below += count;
-                steps.push((x, height(below as f64 / total as f64)));
-            }
-            series.push(Series::new(name, series.len(), Style::Line, steps));
+        for (colour, (settings, counts)) in legend.iter().zip(distributions).enumerate() {
+            let steps = cdf_steps(&counts)
+                .into_iter()
+                .map(|(value, share)| (value * label.factor, height_of_share(share, &y_scale)));
+            series.push(Series::new(settings, colour, Style::Line, steps));
         }
 
         let cases = if of_requests.is_some() {
@@ -222,14 +224,59 @@ impl PlotArgs {
         } else {
             "runs"
         };
-        let unit = if matches!(y, Scale::Nines) { "" } else { " (%)" };
+        let unit = if matches!(y_scale, Scale::Nines) {
+            ""
+        } else {
+            " (%)"
+        };
         Ok(Panel {
             title: format!("{cases} with at most this value{unit}"),
             x_label: label.to_string(),
             x: self.scale(Axis::X, Scale::Logarithmic, Scale::Linear),
-            y,
+            y: y_scale,
             series,
         })
+    }
+}
+
+/// `legend` has an entry for each point. Points with equal entries form a series, in the order of x.
+fn group_into_series(legend: &[String], points: impl Iterator<Item = Point>, style: Style) -> Vec<Series> {
+    let mut names = Vec::new();
+    let mut groups = Vec::new();
+    for (name, point) in legend.iter().zip(points) {
+        let index = index_in(&mut names, name);
+        if index == groups.len() {
+            groups.push(Series::new(name, index, style, []));
+        }
+        groups[index].points.push(point);
+    }
+
+    for series in &mut groups {
+        series.points.sort_by(|one, other| one.x.total_cmp(&other.x));
+    }
+    groups
+}
+
+/// Turns ascending values with their counts into a staircase: each value appears with the share of the
+/// samples before it, and again with its own samples included.
+fn cdf_steps(counts: &[(f64, u64)]) -> Vec<(f64, f64)> {
+    let total: u64 = counts.iter().map(|(_, count)| count).sum();
+    let mut cumulative = 0_u64;
+    let mut steps = Vec::new();
+    for &(value, count) in counts {
+        steps.push((value, cumulative as f64 / total as f64));
+        cumulative += count;
+        steps.push((value, cumulative as f64 / total as f64));
+    }
+    steps
+}
+
+/// A share of 0.99 is 2 nines, or 99 percent.
+fn height_of_share(share: f64, scale: &Scale) -> f64 {
+    if matches!(scale, Scale::Nines) {
+        -(1.0 - share).log10()
+    } else {
+        100.0 * share
     }
 }
 
@@ -246,10 +293,9 @@ impl Combinations<'_> {
         self.runs.iter().map(|runs| &runs[0][index]).collect()
     }
 
-    fn number_of(&self, run: &[Cell]) -> u64 {
-        run[self.settings.start - 1]
-            .as_i64()
-            .map_or(0, i64::cast_unsigned)
+    fn run_number(&self, run: &[Cell]) -> u64 {
+        let run_column = self.settings.start - 1;
+        run[run_column].as_i64().map_or(0, i64::cast_unsigned)
     }
 
     /// Describes the values that each combination has in these columns, such as `hint interval: 200 ms`.
@@ -267,13 +313,12 @@ impl Combinations<'_> {
 
     /// Returns whether a setting varies, but only together with the first one.
     fn follows_first(&self, column: usize) -> bool {
-        let changes = |pair: &[&[Vec<Cell>]], column: usize| pair[0][0][column] != pair[1][0][column];
-        let mut steps = self
-            .runs
-            .windows(2)
-            .filter(|pair| changes(pair, column))
+        let own = self.values(column);
+        let first = self.values(self.settings.start);
+        let mut changes = (1..own.len())
+            .filter(|&index| own[index] != own[index - 1])
             .peekable();
-        steps.peek().is_some() && steps.all(|pair| changes(pair, self.settings.start))
+        changes.peek().is_some() && changes.all(|index| first[index] != first[index - 1])
     }
 
     /// Returns the axis for the first setting, which is numeric if all its values are numbers.
@@ -335,6 +380,7 @@ fn drop_points_off_scale(panel: &mut Panel) {
     let mut has_dropped = false;
     for point in panel.series.iter_mut().flat_map(|series| &mut series.points) {
         if (is_x_log && point.x <= 0.0) || (is_y_log && point.y <= 0.0) {
+            // NaN leaves a gap, whereas removing the point would join its neighbours.
             *point = Point {
                 x: f64::NAN,
                 y: f64::NAN,

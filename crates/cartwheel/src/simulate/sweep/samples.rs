@@ -58,6 +58,20 @@ pub struct FirstRun {
     pub report: Report,
 }
 
+impl FirstRun {
+    fn new(number: u64, duration: Span, mut report: Report) -> Self {
+        // Next to a longer run, the time after the clients stopped would look like an outage.
+        report
+            .timeline
+            .retain(|entry| entry.from_ms * 1_000_000 < duration.ns());
+        Self {
+            number,
+            duration,
+            report,
+        }
+    }
+}
+
 impl Samples {
     /// Creates a collector for the quantities in `names`, ignoring any that are not [`REQUEST_QUANTITIES`].
     pub fn new(names: &[String], keeps_first_runs: bool, runs_per_combination: u64) -> Self {
@@ -104,16 +118,7 @@ impl Samples {
 
         let earlier = collected.first_runs.get(&combination);
         if self.keeps_first_runs && earlier.is_none_or(|first| run < first.number) {
-            // Next to a longer run, the time after the clients stopped would look like an outage.
-            let mut report = report.clone();
-            report
-                .timeline
-                .retain(|entry| entry.from_ms * 1_000_000 < scenario.duration.ns());
-            let first = FirstRun {
-                number: run,
-                duration: scenario.duration,
-                report,
-            };
+            let first = FirstRun::new(run, scenario.duration, report.clone());
             collected.first_runs.insert(combination, first);
         }
         Some(report)
