@@ -138,7 +138,7 @@ async fn export(client: Option<&Client>, args: &Args, file: Writer) -> Result<Ex
     }
 
     // Plain files have no lines for bucket types.
-    let types = if export.file.format == Format::Export {
+    let types_written = if export.file.format == Format::Export {
         types
     } else {
         0
@@ -147,11 +147,21 @@ async fn export(client: Option<&Client>, args: &Args, file: Writer) -> Result<Ex
     Ok(Exported {
         keys,
         buckets: export.buckets.len(),
-        types,
+        types: types_written,
         bytes,
         warnings,
         backup: export.backup,
     })
+}
+
+fn check_backup_has_type(scope: &Scope, props: &[PropsLine]) -> Result<()> {
+    if let Some(name) = &scope.bucket_type
+        && name.0 != Key::DEFAULT_TYPE
+        && props.iter().all(|line| line.bucket_type != *name)
+    {
+        bail!("the backup has no bucket type {name}");
+    }
+    Ok(())
 }
 
 struct Export {
@@ -216,12 +226,7 @@ impl Export {
                 bucket: None,
             },
         };
-        if let Some(name) = &scope.bucket_type
-            && name.0 != Key::DEFAULT_TYPE
-            && props.iter().all(|line| line.bucket_type != *name)
-        {
-            bail!("the backup has no bucket type {name}");
-        }
+        check_backup_has_type(&scope, &props)?;
 
         self.backup = backup.copied();
         self.times.copied_until_ms = self

@@ -182,12 +182,16 @@ pub async fn run(client: &Client, args: &Args, input: Input, json: bool) -> Resu
             ExitCode::FAILURE
         }
     };
+    print_outcome(&summary, json);
+    Ok(status)
+}
 
+fn print_outcome(summary: &Summary, json: bool) {
     for warning in &summary.warnings {
         warn(warning);
     }
     if json {
-        print_line(&to_json(&summary));
+        print_line(&to_json(summary));
     } else if summary.error.is_none() || summary.keys() + summary.props_set > 0 {
         print_line(&summary.text());
     }
@@ -205,7 +209,6 @@ pub async fn run(client: &Client, args: &Args, input: Input, json: bool) -> Resu
         };
         report_bad_input(&format!("{why}{advice}"));
     }
-    Ok(status)
 }
 
 async fn import(

@@ -117,9 +117,9 @@ impl Route {
             return Ok(response);
         }
 
-        let first = self.current.load(Ordering::Relaxed);
+        let start = self.current.load(Ordering::Relaxed);
         let mut failures = Vec::new();
-        for index in (first..self.addresses.len()).chain(0..first) {
+        for index in (start..self.addresses.len()).chain(0..start) {
             match self.send_to(&client.at(&self.addresses[index]), call).await {
                 Ok((connection, response)) => {
                     self.current.store(index, Ordering::Relaxed);

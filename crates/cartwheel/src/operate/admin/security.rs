@@ -180,21 +180,7 @@ fn warnings(report: &SecurityReport, without_https: &[&str]) -> Vec<String> {
 fn show(command: Command, report: &SecurityReport) -> Result<ExitCode> {
     let SecurityReport { users, groups, .. } = report;
     match command {
-        Command::Status => {
-            let status = if report.enabled_here {
-                "Enabled"
-            } else {
-                "Disabled"
-            };
-            print_line(&status);
-            if report.enabled != report.enabled_here {
-                let cluster = if report.enabled { "on" } else { "off" };
-                print_progress(&format!(
-                    "this applies only to the queried node: the security file in its configuration has \
-                     priority over the setting of the cluster, which is {cluster}"
-                ));
-            }
-        }
+        Command::Status => print_status(report),
         Command::PrintUsers => print_line(&user_table(users)),
         Command::PrintUser(GranteeArgs { name, .. }) => match &with_name(users, &name)[..] {
             [] => return print_refusal(&format!("User not recognized: {name}")),
@@ -216,6 +202,22 @@ fn show(command: Command, report: &SecurityReport) -> Result<ExitCode> {
         _ => {}
     }
     Ok(ExitCode::SUCCESS)
+}
+
+fn print_status(report: &SecurityReport) {
+    let status = if report.enabled_here {
+        "Enabled"
+    } else {
+        "Disabled"
+    };
+    print_line(&status);
+    if report.enabled != report.enabled_here {
+        let cluster = if report.enabled { "on" } else { "off" };
+        print_progress(&format!(
+            "this applies only to the queried node: the security file in its configuration has \
+             priority over the setting of the cluster, which is {cluster}"
+        ));
+    }
 }
 
 fn with_name(roles: &[RoleReport], name: &str) -> Vec<RoleReport> {
@@ -285,7 +287,7 @@ fn grants(report: &SecurityReport, name: &str) -> String {
 
     let mut inherited_table = Grid::new(&[("group", 20), ("type", 10), ("bucket", 10), ("grants", 40)]);
     let mut own_table = Grid::new(&[("type", 10), ("bucket", 10), ("grants", 40)]);
-    let mut all: BTreeMap<(&str, &str), BTreeSet<String>> = BTreeMap::new();
+    let mut by_bucket: BTreeMap<(&str, &str), BTreeSet<String>> = BTreeMap::new();
     let mut notes = String::new();
     for grant in &report.grants {
         let bucket_type = grant.bucket_type.as_deref().unwrap_or("ANY");
@@ -299,7 +301,8 @@ fn grants(report: &SecurityReport, name: &str) -> String {
             continue;
         }
 
-        all.entry((bucket_type, bucket))
+        by_bucket
+            .entry((bucket_type, bucket))
             .or_default()
             .extend(grant.permissions.iter().cloned());
         for mistake in &grant.mistakes {
@@ -308,7 +311,7 @@ fn grants(report: &SecurityReport, name: &str) -> String {
     }
 
     let mut cumulative = Grid::new(&[("type", 10), ("bucket", 10), ("grants", 40)]);
-    for ((bucket_type, bucket), permissions) in all {
+    for ((bucket_type, bucket), permissions) in by_bucket {
         cumulative.row(&[cell(bucket_type), cell(bucket), permissions.into_iter().collect()]);
     }
     format!(

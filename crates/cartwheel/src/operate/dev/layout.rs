@@ -22,20 +22,7 @@ const NODES_MAX: u16 = 64;
 pub fn prepare(dir: &Path, nodes: Option<u16>, http_port: Option<u16>, with_tls: bool) -> Result<Vec<Node>> {
     let existing = count_nodes(dir);
     let with_tls = with_tls || tls::has_tls(dir);
-    if let Some(nodes) = nodes
-        && existing != 0
-        && existing != nodes
-    {
-        let advice = "omit --nodes, add nodes with `cartwheel dev add`, or use another directory";
-        let existing = counted(existing.into(), "node");
-        return Err(refusal(dir, &format!("holds {existing}, not {nodes}; {advice}")));
-    }
-
-    let count = if existing == 0 {
-        nodes.unwrap_or(NODES_DEFAULT)
-    } else {
-        existing
-    };
+    let count = cluster_size(dir, existing, nodes)?;
     let http_port = match http_port {
         Some(port) => port,
         None if existing == 0 => HTTP_PORT_DEFAULT,
@@ -60,6 +47,23 @@ pub fn prepare(dir: &Path, nodes: Option<u16>, http_port: Option<u16>, with_tls:
         node.write_config(config)?;
     }
     Ok(nodes)
+}
+
+fn cluster_size(dir: &Path, existing: u16, requested: Option<u16>) -> Result<u16> {
+    if existing == 0 {
+        return Ok(requested.unwrap_or(NODES_DEFAULT));
+    }
+    if let Some(requested) = requested
+        && requested != existing
+    {
+        let advice = "omit --nodes, add nodes with `cartwheel dev add`, or use another directory";
+        let existing = counted(existing.into(), "node");
+        return Err(refusal(
+            dir,
+            &format!("holds {existing}, not {requested}; {advice}"),
+        ));
+    }
+    Ok(existing)
 }
 
 fn check_can_start(dir: &Path, nodes: &[Node]) -> Result<()> {

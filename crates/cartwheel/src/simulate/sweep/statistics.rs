@@ -33,6 +33,18 @@ fn student(freedom: usize) -> f64 {
 }
 
 /// Writes the margin to two significant digits and the mean to the same precision. The `+` flag adds a sign.
+/// Returns the decimals that show two significant digits of the margin. If that is 0, they show four of the
+/// mean, unless it is whole.
+fn decimals_for(mean: f64, margin: f64) -> usize {
+    const DECIMALS_MAX: f64 = 9.0;
+
+    let precision = if margin > 0.0 { margin } else { mean.abs() / 100.0 };
+    if precision == 0.0 || (margin == 0.0 && mean.fract() == 0.0) {
+        return 0;
+    }
+    (1.0 - precision.log10().floor()).clamp(0.0, DECIMALS_MAX) as usize
+}
+
 impl fmt::Display for Estimate {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         // Rounding errors can give equal values a tiny margin.
@@ -44,16 +56,7 @@ impl fmt::Display for Estimate {
             }
         });
 
-        let last_place = margin
-            .filter(|margin| *margin > 0.0)
-            .unwrap_or(self.mean.abs() / 100.0);
-        let is_whole = last_place == 0.0 || (margin.unwrap_or(0.0) == 0.0 && self.mean.fract() == 0.0);
-        let decimals = if is_whole {
-            0
-        } else {
-            (1.0 - last_place.log10().floor()).clamp(0.0, 9.0) as usize
-        };
-
+        let decimals = decimals_for(self.mean, margin.unwrap_or(0.0));
         if f.sign_plus() {
             write!(f, "{:+.decimals$}", self.mean)?;
         } else {

@@ -297,22 +297,28 @@ fn steps(path: &str) -> Result<Vec<Step>, String> {
     }
 
     match &steps[..] {
-        [Step::Key(key)] if key == "seed" => {
-            Err("seed cannot be varied; use --seeds (or --seed for a single run)".into())
-        }
-        [Step::Key(key)] => match sections_with(key)[..] {
-            ["", ..] => Ok(steps),
-            [section] | [section @ "cluster", ..] => {
-                Ok(vec![Step::Key(section.into()), Step::Key(key.clone())])
-            }
-            [] => Ok(vec![Step::Key("cluster".into()), Step::Key(key.clone())]),
-            ref sections => Err(format!(
-                "several sections have it; use {}.{key}",
-                sections.join(&format!(".{key} or "))
-            )),
-        },
+        [Step::Key(key)] => resolve_bare_name(key),
         _ => Ok(steps),
     }
+}
+
+/// A name that occurs in several places means the one at the top level, or else the one in `cluster`.
+fn resolve_bare_name(key: &str) -> Result<Vec<Step>, String> {
+    const TOP_LEVEL: &str = "";
+
+    if key == "seed" {
+        return Err("seed cannot be varied; use --seeds (or --seed for a single run)".into());
+    }
+    let section = match sections_with(key)[..] {
+        [TOP_LEVEL, ..] => return Ok(vec![Step::Key(key.into())]),
+        [] | ["cluster", ..] => "cluster",
+        [section] => section,
+        ref sections => {
+            let choices = sections.join(&format!(".{key} or "));
+            return Err(format!("several sections have it; use {choices}.{key}"));
+        }
+    };
+    Ok(vec![Step::Key(section.into()), Step::Key(key.into())])
 }
 
 /// Parses an exclusive (`A..B`) or inclusive (`A..=B`) range, as in Rust.

@@ -65,25 +65,7 @@ impl Attempt {
     /// Continues the attempt in `dir`. The error says why that is impossible or unsafe.
     pub fn resume(dir: &Path, mut manifest: Manifest, sources: &Sources) -> Result<Self> {
         let fresh = sources.manifest();
-        if manifest.state() != State::Unfinished {
-            bail!("it lacks {}", manifest.missing().join(", "));
-        }
-        if !is_recent(manifest.began_ms) {
-            bail!("it began {}", age(manifest.began_ms));
-        }
-        if manifest.identity != fresh.identity {
-            bail!("the cluster was still forming");
-        }
-        if manifest.lost_partitions != fresh.lost_partitions {
-            bail!("data has been lost or recovered since");
-        }
-        let has_new_member = fresh
-            .members
-            .keys()
-            .any(|name| !manifest.members.contains_key(name));
-        if manifest.ring != fresh.ring || has_new_member {
-            bail!("the ring has changed");
-        }
+        check_can_resume(&manifest, &fresh)?;
 
         let mut downloads = BTreeMap::new();
         for (name, member) in &mut manifest.members {
@@ -241,6 +223,29 @@ impl Attempt {
             }
         }
     }
+}
+
+fn check_can_resume(earlier: &Manifest, fresh: &Manifest) -> Result<()> {
+    if earlier.state() != State::Unfinished {
+        bail!("it lacks {}", earlier.missing().join(", "));
+    }
+    if !is_recent(earlier.began_ms) {
+        bail!("it began {}", age(earlier.began_ms));
+    }
+    if earlier.identity != fresh.identity {
+        bail!("the cluster was still forming");
+    }
+    if earlier.lost_partitions != fresh.lost_partitions {
+        bail!("data has been lost or recovered since");
+    }
+    let has_new_member = fresh
+        .members
+        .keys()
+        .any(|name| !earlier.members.contains_key(name));
+    if earlier.ring != fresh.ring || has_new_member {
+        bail!("the ring has changed");
+    }
+    Ok(())
 }
 
 /// Returns the unfinished download of a member, unless it is down or has restarted.

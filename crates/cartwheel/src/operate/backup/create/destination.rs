@@ -35,20 +35,7 @@ impl Destination {
         if keep.is_some() && is_backup {
             bail!("{path} is a backup; with --keep, name the folder that contains the backups");
         }
-
-        // Pruning the outer backup would delete the inner one.
-        let parent = std::path::absolute(dir)?
-            .ancestors()
-            .skip(1)
-            .find_map(|outer| outer.canonicalize().ok());
-        for outer in parent.unwrap_or_default().ancestors() {
-            if matches!(Manifest::read(outer), Ok(Some(_))) {
-                bail!(
-                    "{path} is inside the backup {}; name a folder beside it",
-                    outer.display()
-                );
-            }
-        }
+        check_is_outside_backups(dir)?;
 
         if dir.exists() && !is_backup {
             let is_empty = is_unused(dir).map_err(|error| cannot_write(dir, &error))?;
@@ -119,23 +106,45 @@ impl Destination {
             return Ok(fresh);
         };
 
-        let dir = self.dir.display();
-        let has_other_identity = earlier.identity.is_some() && earlier.identity != fresh.manifest.identity;
-        if earlier.cluster != fresh.manifest.cluster || has_other_identity {
-            bail!("{dir} is a backup of another cluster; name a new folder");
-        }
-        if earlier.state() == State::Usable {
-            let kind = earlier.complete_or_usable();
-            bail!("{dir} is already a {kind} backup; name a new folder");
-        }
-        if earlier.state() == State::Damaged {
-            bail!(
-                "{dir} is a backup that has lost files, which today's data cannot replace; name a new folder"
-            );
-        }
-
+        check_may_replace(&self.dir, &earlier, &fresh.manifest)?;
         if earlier.state() == State::Insufficient {
             check_improves_on(&self.dir, sources)?;
+        }
+
+        /// Pruning the outer backup would delete the inner one.
+        fn check_is_outside_backups(dir: &Path) -> Result<()> {
+            let path = dir.display();
+            let existing_ancestor = std::path::absolute(dir)?
+                .ancestors()
+                .skip(1)
+                .find_map(|outer| outer.canonicalize().ok());
+            for outer in existing_ancestor.unwrap_or_default().ancestors() {
+                if matches!(Manifest::read(outer), Ok(Some(_))) {
+                    bail!(
+                        "{path} is inside the backup {}; name a folder beside it",
+                        outer.display()
+                    );
+                }
+            }
+            Ok(())
+        }
+
+        fn check_may_replace(dir: &Path, earlier: &Manifest, fresh: &Manifest) -> Result<()> {
+            let dir = dir.display();
+            let has_other_identity = earlier.identity.is_some() && earlier.identity != fresh.identity;
+            if earlier.cluster != fresh.cluster || has_other_identity {
+                bail!("{dir} is a backup of another cluster; name a new folder");
+            }
+            if earlier.state() == State::Usable {
+                let kind = earlier.complete_or_usable();
+                bail!("{dir} is already a {kind} backup; name a new folder");
+            }
+            if earlier.state() == State::Damaged {
+                bail!(
+                    "{dir} is a backup that has lost files, which today's data cannot replace; name a new folder"
+                );
+            }
+            Ok(())
         }
         if let Some(attempt) = resume(&self.dir, earlier.clone(), sources, meter) {
             return Ok(attempt);
