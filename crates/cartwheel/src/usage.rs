@@ -59,7 +59,6 @@ fn intended_command(error: &Error) -> Option<String> {
     }
 }
 
-/// Returns the first command that has the subcommand `name`.
 fn group_with_subcommand(name: &str) -> Option<&'static str> {
     let root = crate::Cli::command();
     ["sim", "cluster", "config", "admin", "backup"]

@@ -45,7 +45,6 @@ const RESPONSE_BYTES_MAX: usize = 1 << 30;
 const PAGE_TIMEOUT: Duration = Duration::from_mins(5);
 /// Delays between retries of a page request, in seconds.
 const PAGE_PAUSES: [u64; 3] = [1, 2, 4];
-/// The delay between retries while a node opens its store.
 const OPENING_PAUSE: Duration = Duration::from_millis(200);
 const OPENING_ATTEMPTS_MAX: u32 = 150;
 
@@ -306,7 +305,6 @@ impl Client {
         }
     }
 
-    /// Decodes the JSON of a successful response, and turns any other response into an error.
     pub fn decode<T: DeserializeOwned>(&self, response: &Response<Bytes>) -> Result<T> {
         if !response.status().is_success() {
             return Err(self.failure(response));

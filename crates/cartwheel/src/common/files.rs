@@ -67,7 +67,6 @@ impl NewFile {
         })
     }
 
-    /// Flushes the file, and moves it to its path.
     pub fn finish(mut self) -> io::Result<()> {
         self.out.flush()?;
         let Some(temporary) = self.temporary else {
@@ -188,7 +187,6 @@ pub fn write(path: &Path, text: &str) -> Result<()> {
     fill(path, Readers::Anyone, |out| out.write_all(text.as_bytes()))
 }
 
-/// Creates a [`NewFile`] with the contents that `write` produces.
 pub fn fill(
     path: &Path,
     readers: Readers,

@@ -69,7 +69,6 @@ pub fn print_report(report: &(impl Display + Serialize), json: bool) {
     }
 }
 
-/// Prints `result` as JSON, or as the text that `show` returns.
 pub fn print_result<T: Serialize>(
     json: bool,
     result: &T,
@@ -91,7 +90,6 @@ pub fn success_if(has_succeeded: bool) -> ExitCode {
     }
 }
 
-/// Prints an error, and returns the exit status [`BAD_INPUT`].
 pub fn report_bad_input(message: &impl Display) -> ExitCode {
     print_progress(&format_args!("cartwheel: {message}"));
     ExitCode::from(BAD_INPUT)
@@ -103,7 +101,6 @@ pub fn print_refusal(why: &str) -> Result<ExitCode> {
     Ok(ExitCode::FAILURE)
 }
 
-/// Prints an error, and returns the exit status 1.
 pub fn report_failure(message: &impl Display) -> ExitCode {
     report_bad_input(message);
     ExitCode::FAILURE
@@ -141,7 +138,6 @@ pub fn quoted(word: impl AsRef<OsStr>) -> String {
         .into_owned()
 }
 
-/// Prints a line to standard error.
 pub fn print_progress(message: &impl Display) {
     let _ignored = writeln!(io::stderr().lock(), "{}", as_text(message));
 }

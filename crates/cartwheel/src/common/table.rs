@@ -54,7 +54,6 @@ impl Table {
         parts.join("\n\n")
     }
 
-    /// Returns a table of the first `keys` columns and the given other `columns`.
     fn part(&self, keys: usize, columns: Range<usize>) -> Self {
         let rows = self
             .rows
@@ -82,7 +81,6 @@ impl Table {
     }
 }
 
-/// The width and alignment of a column.
 #[derive(Clone, Copy)]
 struct Layout {
     width: usize,

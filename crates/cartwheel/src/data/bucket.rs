@@ -83,7 +83,6 @@ impl BucketArgs {
 }
 
 impl Args {
-    /// Fails if a deletion needs confirmation, but there is no terminal to ask on.
     pub fn check_can_confirm(&self) -> Result<()> {
         if let Command::Delete { target, yes: false } = &self.command
             && !io::stdin().is_terminal()

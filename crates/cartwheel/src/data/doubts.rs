@@ -33,7 +33,6 @@ pub async fn doubts_about_listings(client: &Client) -> Vec<String> {
     }
 }
 
-/// Describes the hints that have yet to reach a running replica.
 fn pending_hints(nodes: &[NodeSurvey]) -> Vec<String> {
     let mut pending = Vec::new();
     for NodeSurvey { name, report, .. } in nodes {

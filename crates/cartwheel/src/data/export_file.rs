@@ -102,7 +102,6 @@ impl Writer {
         self.temporary.is_some()
     }
 
-    /// Writes what precedes the keys.
     pub fn begin(
         &mut self,
         cluster: &str,

@@ -59,7 +59,6 @@ impl Replica {
         Ok(replica)
     }
 
-    /// Returns the current entry, and moves to the next one.
     fn advance(&mut self) -> Result<Option<Entry>> {
         let next = self
             .entries

@@ -416,7 +416,6 @@ impl Import<'_> {
         Ok(())
     }
 
-    /// Prints a key with its outcome, or saves it for the JSON summary.
     fn list(&mut self, listed: ListedKey) {
         if self.json {
             self.summary.replacing.get_or_insert_default().keys.push(listed);

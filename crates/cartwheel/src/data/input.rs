@@ -141,7 +141,6 @@ impl Input {
     }
 }
 
-/// Guesses the format of a file from its name and its first line.
 fn guess_format(path: &Path, start: &[u8], is_plain: bool) -> Format {
     // Without these characters, ASCII text is recognizable in UTF-16 too.
     let text = String::from_utf8_lossy(start).replace(['\0', char::REPLACEMENT_CHARACTER], "");
@@ -196,7 +195,6 @@ fn problem_with_start(start: &[u8], format: Format) -> Option<&'static str> {
     }
 }
 
-/// Removes a byte order mark and surrounding whitespace.
 fn trimmed(line: &[u8]) -> &[u8] {
     line.strip_prefix("\u{feff}".as_bytes())
         .unwrap_or(line)

@@ -218,7 +218,6 @@ impl Bucket {
         format!("bucket {} of type {}", self.name, self.bucket_type)
     }
 
-    /// Returns the message that the bucket has no keys.
     pub fn no_keys(&self) -> String {
         format!(
             "there is no bucket {self} with keys; `{}` lists the buckets of a --type",
@@ -282,7 +281,6 @@ fn unescape(mut text: &str) -> Option<Vec<u8>> {
     Some(bytes)
 }
 
-/// Removes `count` hexadecimal digits from the start of `text`, and returns their value.
 fn take_hex(text: &mut &str, count: usize) -> Option<u32> {
     let (digits, rest) = text.split_at_checked(count)?;
     *text = rest;

@@ -35,7 +35,6 @@ pub struct Target {
     name: UserBytes,
 }
 
-/// The result of reading a key.
 pub struct Object {
     /// A deleted key can have one too.
     pub vclock: Option<String>,
@@ -66,7 +65,6 @@ pub fn quorum(text: &str) -> Result<String, &'static str> {
     Ok(text.to_owned())
 }
 
-/// Returns the query string that sets the quorum `name`, if one is given.
 pub fn query(name: &str, quorum: Option<&str>) -> String {
     quorum
         .map(|quorum| format!("?{name}={quorum}"))
@@ -81,7 +79,6 @@ impl KeyArgs {
         }
     }
 
-    /// Resolves the names of the bucket and the key.
     pub async fn find(&self, client: &Client) -> Target {
         let bucket = self.names.find_bucket(client, &self.bucket).await;
         let found = self.find_in(client, &bucket).await;

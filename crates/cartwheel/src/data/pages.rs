@@ -16,7 +16,6 @@ pub struct Pages<'a> {
 }
 
 impl<'a> Pages<'a> {
-    /// Starts paging through `/cartwheel/data/{what}`.
     pub fn new(client: &'a Client, what: &str, request: PageRequest) -> Self {
         Self {
             client,

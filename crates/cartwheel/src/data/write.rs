@@ -102,7 +102,6 @@ fn index_entry(text: &str) -> Result<(String, String), &'static str> {
 }
 
 impl PutArgs {
-    /// Returns the value from the command line, or reads it from its file.
     pub fn value(&self) -> Result<Bytes> {
         let Some(path) = &self.file else {
             return Ok(Bytes::copy_from_slice(
@@ -134,7 +133,6 @@ impl PutArgs {
         }
     }
 
-    /// Returns the headers for the index entries and the metadata.
     fn custom_headers(&self) -> Vec<(String, &str)> {
         let mut headers = Vec::new();
         for (name, term) in &self.index {

@@ -180,7 +180,6 @@ impl Share {
 }
 
 impl Command {
-    /// Returns whether the command is about the node that receives it, rather than the cluster.
     fn is_about_one_node(&self) -> bool {
         match self {
             Self::Ready | Self::Scrub | Self::Compact => true,

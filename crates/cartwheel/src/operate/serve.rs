@@ -198,7 +198,6 @@ async fn on_run_error(
     }
 }
 
-/// Rebuilds the store if `error` says that it is damaged. Returns any other error unchanged.
 async fn rebuild_if_damaged(error: StartError, node: &str, settings: &Settings) -> Result<(), StartError> {
     if !matches!(error, StartError::Damaged) {
         return Err(error);
@@ -253,7 +252,6 @@ fn quarantine_data(settings: &Settings, seen: u64, number: u64) -> Result<()> {
     Ok(())
 }
 
-/// Returns the environment variables that are valid Unicode.
 pub fn environment() -> impl Iterator<Item = (String, String)> {
     std::env::vars_os()
         .filter_map(|(name, value)| Some((name.into_string().ok()?, value.into_string().ok()?)))

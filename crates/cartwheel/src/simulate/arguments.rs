@@ -32,7 +32,6 @@ impl SwarmArgs {
         }
     }
 
-    /// Returns the name of the swarm in reports.
     pub fn name(&self) -> &'static str {
         if self.data_types {
             "the swarm of data types"

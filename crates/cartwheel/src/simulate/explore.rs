@@ -73,7 +73,6 @@ pub fn run(args: Args) -> CommandResult {
     server::serve(listener, explorer, page.into(), args.save)
 }
 
-/// Runs the scenario, prints its verdict, and returns an explorer for the run.
 fn simulate(scenario: &Scenario, seed: u64) -> Result<Explorer> {
     let report = with_progress(scenario, |now_ns| {
         let mut observers = Observers::default();

@@ -112,7 +112,6 @@ fn print_outcome(
     }
 }
 
-/// Finds the recordings in `directories`, and prints a note about each that cannot be read.
 fn load(directories: &[PathBuf]) -> Result<Recordings> {
     let found = find(directories)?;
     for line in &found.unreadable {
@@ -124,7 +123,6 @@ fn load(directories: &[PathBuf]) -> Result<Recordings> {
     Ok(Recordings::new(found))
 }
 
-/// The result of replaying all recordings.
 #[derive(Default)]
 struct Replayed {
     /// The boots, ordered by node name and start.
@@ -135,7 +133,6 @@ struct Replayed {
     recorded_keys: BTreeMap<NodeId, Vec<RecordedKey>>,
 }
 
-/// Replays all boots up to `until_ns`, skipping those that started later.
 fn replay_boots(
     recordings: &mut Recordings,
     keys: &[Key],

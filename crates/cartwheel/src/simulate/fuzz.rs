@@ -189,7 +189,6 @@ fn print_exempt_and_skipped(campaign: &Campaign) {
 }
 
 impl Args {
-    /// Checks that the options suit the scenario, and that the report can be written.
     fn check(&self, scenario: Option<&Scenario>) -> Result<()> {
         if let Some(scenario) = scenario {
             if self.flaw.is_some() {

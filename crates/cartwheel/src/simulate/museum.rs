@@ -122,7 +122,6 @@ fn search_and_print(args: &Args, results: Vec<TimedResult>) -> Vec<Row> {
     rows
 }
 
-/// Returns whether `--flaw` is absent, or names the bug that `scenario` demonstrates.
 fn is_wanted(args: &Args, scenario: &Scenario) -> bool {
     let flaw = scenario.museum.as_ref().map(|museum| &museum.flaw);
     args.flaw.is_none_or(|only| flaw == Some(&only.to_string()))
@@ -130,7 +129,6 @@ fn is_wanted(args: &Args, scenario: &Scenario) -> bool {
 
 type TimedResult = (PlantedBugResult, Duration);
 
-/// Searches the swarm for the bug, unless `--no-fuzz` is set, and returns the bug's row.
 fn row(args: &Args, (result, took): TimedResult) -> Row {
     let began = Instant::now();
     let found = if args.no_fuzz { None } else { search(args, &result) };

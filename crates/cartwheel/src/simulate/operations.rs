@@ -10,7 +10,6 @@ use super::data_file::TableFile;
 use super::data_file::frame::{Cell, Column, Kind, count};
 use crate::common::output::print_progress;
 
-/// A column's name, its type, and the function that computes its cell.
 type Field = (&'static str, Kind, fn(&OperationRow<'_>) -> Cell);
 
 const FIELDS: [Field; 18] = [

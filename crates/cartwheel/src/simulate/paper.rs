@@ -153,7 +153,6 @@ pub fn run(args: &Args) -> CommandResult {
 }
 
 impl Args {
-    /// Returns the file for the plot of the paper `name`, if a plot was requested.
     fn plot_file(&self, name: &str) -> Option<PathBuf> {
         let path = self.plot.as_ref()?;
         match self.paper {

@@ -132,7 +132,6 @@ fn with_duration(mut scenario: Scenario, duration: Option<std::time::Duration>) 
     scenario
 }
 
-/// Returns the directory for a run's nodes, and its guard if it is temporary.
 fn run_directory(args: &Args, scenario: &Scenario, seed: u64) -> Result<(PathBuf, Option<TempDir>)> {
     let has_several_runs =
         args.times > 1 || args.seeds.is_some() || args.scenarios.len() + args.scenario.len() > 1;

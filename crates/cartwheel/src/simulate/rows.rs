@@ -46,7 +46,6 @@ pub fn print_explanation(report: &Report, cause: Option<&Cause>) {
     }
 }
 
-/// Returns the width to wrap text at.
 pub fn columns() -> usize {
     match console::Term::stdout().size_checked() {
         Some((_, columns)) => usize::from(columns).clamp(COLUMNS_MIN, COLUMNS_MAX),

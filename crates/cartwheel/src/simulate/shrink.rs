@@ -158,7 +158,6 @@ impl ShrunkFile {
     }
 }
 
-/// Writes the shrunk scenario to `path`, under a header that describes its failure.
 pub fn write(seed: u64, shrunk: &Shrunk, path: &Path) -> Result<ShrunkFile> {
     let report = &shrunk.run.report;
     let scenario = renamed_scenario(&shrunk.run, seed, path);

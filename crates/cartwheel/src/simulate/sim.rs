@@ -127,7 +127,6 @@ pub struct OutputArgs {
 }
 
 impl OutputArgs {
-    /// Returns the files to write.
     fn paths(&self) -> impl Iterator<Item = &PathBuf> {
         [
             &self.report,
@@ -140,7 +139,6 @@ impl OutputArgs {
         .flatten()
     }
 
-    /// Checks that the options suit the scenario, and that the plot and the report can be written.
     fn check(&self, scenario: &Scenario) -> Result<()> {
         if self.flaw.is_some() {
             refuse_leader(scenario, "--flaw")?;

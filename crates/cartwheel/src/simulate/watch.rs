@@ -45,7 +45,6 @@ pub fn exit_by_signal() {
     }
 }
 
-/// The runs in progress, by name.
 #[derive(Default)]
 pub struct Watch {
     running: Mutex<BTreeMap<String, Running>>,

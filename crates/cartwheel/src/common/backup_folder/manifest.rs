@@ -77,7 +77,6 @@ pub enum State {
     Usable,
 }
 
-/// Returns whether an attempt that began at `began_ms` is recent enough to be resumed.
 pub fn is_recent(began_ms: u64) -> bool {
     now_ms()
         .checked_sub(began_ms)

@@ -11,7 +11,6 @@ use http::{Method, Response};
 
 use super::Client;
 
-/// How much of an error response is quoted.
 const QUOTED_BYTES_MAX: usize = 1_000;
 
 /// The error for a request that received no complete response.
@@ -35,7 +34,6 @@ impl fmt::Display for NoResponse {
 impl std::error::Error for NoResponse {}
 
 impl Client {
-    /// Returns the error for a request that has not reached the node.
     pub(super) fn unsent(&self, why: &str) -> NoResponse {
         let advice = if self.is_discovered {
             "check that the node is running"
@@ -67,7 +65,6 @@ impl Client {
         anyhow!("{self}: {quoted}")
     }
 
-    /// Formats an error response from the admin API.
     pub(super) fn failure(&self, response: &Response<Bytes>) -> anyhow::Error {
         if let Ok(refused) = serde_json::from_slice::<AdminError>(response.body()) {
             return anyhow!("{self}: {}", refused.message);
@@ -101,7 +98,6 @@ pub(super) fn may_fail_over(method: &Method, result: &Result<Response<Bytes>, No
     }
 }
 
-/// Returns whether the node has refused a request because its store is not open.
 pub(super) fn has_no_store(response: &Response<Bytes>) -> bool {
     !response.status().is_success()
         && matches!(

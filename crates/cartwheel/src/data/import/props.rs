@@ -88,7 +88,6 @@ async fn set_bucket_props(
     }
 }
 
-/// Creates a bucket type, and activates it if it is active in the file.
 async fn create_type(client: &Client, line: &PropsLine) -> Result<Result<(), String>> {
     let Ok(name) = String::from_utf8(line.bucket_type.0.clone()) else {
         return Ok(Err("the name is not UTF-8".to_owned()));

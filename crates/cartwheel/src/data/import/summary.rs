@@ -195,7 +195,6 @@ impl Summary {
         }
     }
 
-    /// Returns the number of the file's keys that have been counted.
     pub fn keys(&self) -> usize {
         let replacing = self.replacing.as_ref().map_or(0, |replacing| {
             replacing.replaced + replacing.earlier + replacing.later + replacing.failed

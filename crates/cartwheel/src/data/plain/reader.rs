@@ -26,7 +26,6 @@ pub struct Columns {
     pub value_column: Option<String>,
 }
 
-/// The bucket that a row names.
 #[derive(Clone, PartialEq, Eq)]
 struct StatedBucket {
     bucket_type: Option<Vec<u8>>,
@@ -196,7 +195,6 @@ impl Reader {
         })
     }
 
-    /// Returns the data type that the type of `bucket` has in the cluster.
     fn datatype_of(&self, bucket: &Bucket) -> Option<&str> {
         let line = self
             .props
@@ -229,7 +227,6 @@ impl Reader {
     }
 }
 
-/// Opens `input` as CSV, and checks its header.
 fn open_csv(input: &mut Input, key_column: &str) -> Result<csv_file::Reader> {
     let is_key = |name: &str| name.eq_ignore_ascii_case(key_column);
     let mut csv = input.reopen(|path| csv_file::Reader::open(path, is_key).map_err(Error::msg))?;

@@ -106,7 +106,6 @@ impl Record {
             .with_context(|| format!("`{name}` is missing or null"))
     }
 
-    /// Returns the text of a cell, unless it is empty or null.
     pub fn text(&self, name: &str) -> Option<&str> {
         self.get(name)
             .filter(|cell| !cell.text.is_empty() && !cell.is_null())

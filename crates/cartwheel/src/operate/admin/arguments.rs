@@ -3,7 +3,6 @@
 use anyhow::{Result, anyhow, bail};
 use cartwheel_node::{Grant, Role, hash_password};
 
-/// Parses a comma-separated list.
 pub fn list(text: &str) -> Vec<String> {
     text.split(',')
         .filter(|name| !name.is_empty())

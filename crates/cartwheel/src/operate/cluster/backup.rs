@@ -105,7 +105,6 @@ pub async fn back_up_all(client: &Client, name: &str, json: bool) -> Result<Exit
     check_complete(&all, name)
 }
 
-/// Reports members that have made no new backup, and returns the exit status.
 fn check_complete(all: &[NodeBackup], name: &str) -> Result<ExitCode> {
     if all.iter().all(|result| result.kept) {
         bail!("the backup {name} already exists; choose another name");

@@ -200,7 +200,6 @@ async fn is_another_down(client: &Client, survey: &Survey, check: &StopCheck, st
     silent > survey.unidentified
 }
 
-/// Returns whether anything responds at the address that `node` has announced.
 async fn responds(client: &Client, node: &NodeSurvey) -> bool {
     match client.other_node(node.http.as_deref().unwrap_or_default()) {
         Ok(other) => other.send_empty(Method::GET, "/health").await.is_ok(),

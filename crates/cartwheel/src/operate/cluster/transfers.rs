@@ -152,7 +152,6 @@ fn waits_for(survey: &Survey, nodes: &[NodeTransfers]) -> Vec<String> {
         .collect()
 }
 
-/// Describes the first thing that `member` has yet to do, if any.
 fn next_step(member: &MemberReport, nodes: &[NodeTransfers], ring: &RingReport) -> Option<String> {
     let name = &member.name;
     let node = nodes.iter().find(|node| node.node == member.name)?;

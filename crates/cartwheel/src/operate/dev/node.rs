@@ -22,7 +22,6 @@ struct Ports {
 }
 
 impl Ports {
-    /// Returns the ports of the node at `index`, or `None` if one would be out of range.
     fn new(index: u16, first_http: u16) -> Option<Self> {
         let http = first_http.checked_add(index.checked_mul(PORT_STEP)?)?;
         Some(Self {

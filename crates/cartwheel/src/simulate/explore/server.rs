@@ -58,7 +58,6 @@ impl Server {
     }
 }
 
-/// An error response.
 struct Refusal {
     status: StatusCode,
     message: String,
@@ -190,7 +189,6 @@ async fn route(server: Arc<Server>, request: Request<Incoming>) -> Result<(&'sta
     }
 }
 
-/// Returns whether a request's host is the loopback interface, and its origin (if any) is that host.
 fn is_local_and_same_origin(headers: &HeaderMap) -> bool {
     let header = |name| headers.get(name).map(|value| value.to_str().unwrap_or("?"));
     let Some(host) = header(HOST) else { return false };

@@ -27,7 +27,6 @@ struct List {
     lines: BTreeMap<(u128, usize), String>,
 }
 
-/// The list that a summary belongs in, and its rank there.
 struct Placement {
     title: &'static str,
     rank: u128,
@@ -80,7 +79,6 @@ impl<'a> History<'a> {
         );
     }
 
-    /// Chooses the list for a summary. Returns `None` if no list shows it.
     fn place(&self, at_ns: u64, summary: &Summary) -> Option<Placement> {
         let latest = |title| Placement {
             title,

@@ -25,7 +25,6 @@ pub struct RecordedKey {
     pub last_dot: Option<Dot>,
     /// The homes for which this node stores a hint.
     pub hinted_homes: BTreeSet<NodeId>,
-    /// The operations that the store has not completed.
     pending: BTreeMap<Ticket, PendingOp>,
 }
 

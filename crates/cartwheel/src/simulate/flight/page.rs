@@ -82,7 +82,6 @@ fn verdict(boots: &[ReplayedBoot]) -> &'static str {
     }
 }
 
-/// Describes the first input of each boot whose outputs differ from the recording.
 fn differences(recordings: &Recordings, boots: &[ReplayedBoot]) -> Vec<String> {
     let mut lines = Vec::new();
     for replayed in boots {
@@ -113,7 +112,6 @@ fn omissions(merged: &MergedTrace) -> Vec<String> {
     }
 }
 
-/// Describes the corrections to the nodes' clocks.
 fn clocks(nodes: &[String], merged: &MergedTrace) -> Vec<String> {
     if merged.is_contradictory {
         return vec!["some messages are shown as received before they were sent: clocks have jumped".into()];

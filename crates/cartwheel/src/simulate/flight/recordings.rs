@@ -27,7 +27,6 @@ const STEPS_MAX: usize = 200_000;
 /// it.
 const MARGIN_NS: u64 = 10_000_000_000;
 
-/// The shortest time between two samples of a node's hints.
 const SAMPLE_INTERVAL_NS: u64 = 50_000_000;
 
 /// All recordings that were found, on a common time axis.
@@ -148,7 +147,6 @@ impl PlacedBoot {
         merger.add_start(self.begins_ns, origin.node, text);
     }
 
-    /// Adds the end of the boot to the trace, and the periods for which it has no inputs.
     fn trace_end(&self, merger: &mut TraceMerger, inputs_end_ns: u64, ends_ns: u64) {
         let node = self.boot.origin.node;
         if self.boot.birth.is_none() {
@@ -309,7 +307,6 @@ impl Recordings {
         }
     }
 
-    /// Returns the end of the last recording.
     pub fn ends_ns(&self) -> u64 {
         self.boots.iter().map(|boot| boot.ends_ns).max().unwrap_or(0)
     }
@@ -335,7 +332,6 @@ impl Recordings {
             .collect()
     }
 
-    /// Replaces the node IDs in `text` with names.
     pub fn with_node_names(&self, text: &str) -> String {
         self.names.iter().fold(text.to_owned(), |text, (node, name)| {
             text.replace(&node.to_string(), name)

@@ -93,7 +93,6 @@ impl Outline {
         Some(outline)
     }
 
-    /// Adds all the settings within `value`.
     fn add(&mut self, path: &str, key: &str, value: &Value) {
         if let Value::Table(table) = value {
             for (key, value) in table {

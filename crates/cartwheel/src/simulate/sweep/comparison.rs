@@ -183,7 +183,6 @@ impl<'a> Quantity<'a> {
     }
 }
 
-/// Returns the position of the numeric column `name`, or an error that suggests the closest one.
 fn numeric_position(option: &str, name: &str, columns: &[Column]) -> Result<usize> {
     let is_numeric = |column: &Column| column.kind != Kind::Text;
     if let Some(index) = columns

@@ -265,7 +265,6 @@ impl Unit {
     }
 }
 
-/// Returns the words and the unit for a column name.
 fn translate(name: &str) -> (String, Unit) {
     if let Some((index, rest)) = name.strip_prefix("fault_").and_then(|rest| rest.split_once('_'))
         && let Ok(index) = index.parse::<u16>()
@@ -286,7 +285,6 @@ fn translate(name: &str) -> (String, Unit) {
     (name.replace('_', " "), Count)
 }
 
-/// Translates `name` by one of the [`RULES`]. Returns `None` if its pattern does not match.
 fn apply_rule(name: &str, pattern: &str, words: &str, unit: Unit) -> Option<(String, Unit)> {
     let Some((prefix, suffix)) = pattern.split_once('*') else {
         return (pattern == name).then(|| (words.to_owned(), unit));

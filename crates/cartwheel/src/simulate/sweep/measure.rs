@@ -18,7 +18,6 @@ pub const REPLAY: &str = "replay";
 
 pub const SETTLE_NEEDED: &str = "settle_needed_us";
 
-/// A column, and the function that computes its cell.
 pub struct Measure {
     pub column: Column,
     evaluate: Box<dyn Fn(&Report) -> Cell + Sync>,
@@ -148,7 +147,6 @@ fn counter_measure(counter: Counter) -> Measure {
     })
 }
 
-/// Adds the cases and violations of each guarantee, and the uses of each exemption.
 fn add_judgement_measures(all: &mut Vec<Measure>) {
     for guarantee in Guarantee::ALL {
         let name = to_snake_case(&guarantee);

@@ -202,7 +202,6 @@ fn common_metadata(inputs: &[Input]) -> Result<Metadata> {
     Ok(first.metadata.clone())
 }
 
-/// Describes the first entry that both have with different values.
 fn first_difference(one: &Metadata, other: &Metadata) -> Option<String> {
     for (name, here) in one {
         let Some((_, there)) = other.iter().find(|(key, there)| key == name && there != here) else {

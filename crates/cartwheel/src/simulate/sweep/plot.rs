@@ -195,7 +195,6 @@ impl PlotArgs {
         })
     }
 
-    /// Plots the cumulative distribution of the quantity `name` for each combination.
     fn distributions(&self, combinations: &Combinations<'_>, name: &str, samples: &Samples) -> Result<Panel> {
         let of_requests = REQUEST_QUANTITIES.iter().find(|quantity| quantity.name == name);
         let mut distributions = Vec::new();
@@ -349,7 +348,6 @@ impl Combinations<'_> {
     }
 }
 
-/// Plots the first run of each combination over time.
 fn over_time(combinations: &Combinations<'_>, samples: &Samples, title: &str) -> Figure {
     let first_runs = samples.first_runs();
     let names = combinations.legend(combinations.settings.clone());

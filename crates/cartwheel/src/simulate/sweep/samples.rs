@@ -53,7 +53,6 @@ struct Collected {
 #[derive(Clone)]
 pub struct FirstRun {
     number: u64,
-    /// The `duration` of its scenario.
     pub duration: Span,
     pub report: Report,
 }
@@ -134,7 +133,6 @@ impl Samples {
             .collect()
     }
 
-    /// Returns the first run of each combination.
     pub fn first_runs(&self) -> Vec<FirstRun> {
         self.collected().first_runs.values().cloned().collect()
     }

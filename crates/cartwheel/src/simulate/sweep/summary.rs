@@ -65,19 +65,16 @@ fn summarize(frame: &Frame, rows: &[Vec<Cell>]) -> Option<[String; 8]> {
     ])
 }
 
-/// Returns the numbers that `rows` have in a column, or `None` if there is no such column.
 fn numbers(frame: &Frame, rows: &[Vec<Cell>], name: &str) -> Option<Vec<f64>> {
     let column = frame.position(name)?;
     Some(rows.iter().filter_map(|row| row[column].as_f64()).collect())
 }
 
-/// Returns the sum of a column, or `None` if no run has a value.
 fn sum(frame: &Frame, rows: &[Vec<Cell>], name: &str) -> Option<f64> {
     let numbers = numbers(frame, rows, name).filter(|numbers| !numbers.is_empty())?;
     Some(numbers.iter().sum())
 }
 
-/// Returns the mean of a column over the runs that have a value.
 fn mean(frame: &Frame, rows: &[Vec<Cell>], name: &str) -> Option<f64> {
     let numbers = numbers(frame, rows, name).filter(|numbers| !numbers.is_empty())?;
     Some(numbers.iter().sum::<f64>() / numbers.len() as f64)

@@ -12,7 +12,6 @@ use crate::simulate::data_file::frame::{Cell, Column, Kind, count};
 
 const RANGE_MAX: i64 = 100_000;
 
-/// A setting of a scenario, and the values that it takes.
 #[derive(Clone, Debug, PartialEq)]
 pub struct VariedSetting {
     path: Vec<Step>,
@@ -29,7 +28,6 @@ enum Step {
     Index(usize),
 }
 
-/// Whether a list may contain a value more than once.
 #[derive(Clone, Copy, PartialEq, Eq)]
 enum Duplicates {
     Allow,
@@ -208,7 +206,6 @@ impl VariedSetting {
     }
 }
 
-/// Returns a cell for each value, which shows its name if it has one.
 fn named_cells(kind: Kind, names: &[Option<String>], values: &[Value]) -> Vec<Cell> {
     let cells = names.iter().zip(values).map(|(name, value)| match name {
         Some(name) => name.as_str().into(),

@@ -57,7 +57,6 @@ impl Destination {
         })
     }
 
-    /// Returns a recent attempt if it can be resumed, and otherwise a new one.
     pub fn open(&mut self, sources: &Sources, meter: &Meter) -> Result<Attempt> {
         if self.lock.is_none() {
             self.lock = Some(create_and_lock(&self.dir)?);

@@ -82,7 +82,6 @@ impl Progress {
         [fetched, left, rate, time]
     }
 
-    /// Describes what is left to fetch, if anything.
     pub fn sentence(self) -> Option<String> {
         if self.bytes_left == Some(0) {
             return None;

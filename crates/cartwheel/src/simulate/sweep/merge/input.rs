@@ -143,7 +143,6 @@ impl Input {
     }
 }
 
-/// Returns a cell of the current row, typed as in the file.
 fn read_cell(file: &Rows, column: usize) -> Cell {
     match file.value(column) {
         Value::Null => Cell::Null,
