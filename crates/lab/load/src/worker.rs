@@ -264,7 +264,7 @@ impl<'a> Worker<'a> {
         match received {
             Ok(StreamState::Open) => self.flush(client),
             Ok(StreamState::ClosedByNode) => {
-                self.fail_connection(client, "connection lost: closed by the node")
+                self.fail_connection(client, "connection lost: closed by the node");
             }
             Err(error) if error.kind() == io::ErrorKind::NotConnected => {}
             Err(error) => self.fail_connection(client, &format!("connection lost: {error}")),
