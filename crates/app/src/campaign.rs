@@ -34,7 +34,7 @@ pub use self::summary::Summary;
 use self::verdict::Kind;
 use crate::hostile;
 use crate::program::{CHECK, SETUP, Subject};
-use crate::run::{Outcome, Variation, run};
+use crate::run::{InvalidSend, Outcome, Variation, run};
 use crate::story::Story;
 
 /// The environment variable that selects a shrunk file or a seed to run instead of the test's seeds.
@@ -356,7 +356,7 @@ impl<'a> Campaign<'a> {
         }
 
         first.story.place = match first.invalid {
-            Some((_, ticket)) => self.place_of(scenario, seed, ticket),
+            Some(InvalidSend { ticket, .. }) => self.place_of(scenario, seed, ticket),
             None => None,
         };
         Ok(first)

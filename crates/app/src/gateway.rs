@@ -484,15 +484,15 @@ impl<'a> Gateway<'a> {
                     continue;
                 }
                 // The node is down, so the client gets a connection error or no reply.
-                Question::Props(_) => _ = self.round_trip_ns(cluster, ticket),
+                Question::Props(_) => _ = self.try_round_trip(cluster, ticket),
                 Question::List(listing) => {
                     served.listing = Some((listing.clone(), cluster.now_ns()));
-                    self.round_trip_ns(cluster, ticket)?;
+                    self.try_round_trip(cluster, ticket)?;
                     story.begin_listing(cluster.now_ns(), Route { ticket, client, node }, &listing.query);
                     cluster.list(ticket, node, listing);
                 }
                 Question::Change(op) => {
-                    self.round_trip_ns(cluster, ticket)?;
+                    self.try_round_trip(cluster, ticket)?;
                     cluster.change(ticket, node, op);
                 }
             }
@@ -545,15 +545,17 @@ impl<'a> Gateway<'a> {
         }
 
         let client = served.client;
-        let ns = self.round_trip_ns(cluster, ticket)?;
+        let ns = self.try_round_trip(cluster, ticket)?;
         self.traffic.entry(client).or_default().contacts += 1;
         self.reply_after(cluster, ticket, ns, reply);
         None
     }
 
-    /// Returns `None` if the request cannot reach its node. The client then gets a connection error, or no
-    /// reply at all.
-    fn round_trip_ns(&mut self, cluster: &mut Cluster<'_, '_>, ticket: Ticket) -> Option<u64> {
+    /// Returns the round-trip time of a request in nanoseconds, or `None` if it cannot reach its node.
+    ///
+    /// If the connection is refused, this also ends the request and schedules its error reply. If the link is
+    /// cut, the client gets no reply at all.
+    fn try_round_trip(&mut self, cluster: &mut Cluster<'_, '_>, ticket: Ticket) -> Option<u64> {
         let served = self.requests.get_mut(&ticket)?;
         match cluster.link(served.client, served.node) {
             Link::Open(ns) => return Some(ns),

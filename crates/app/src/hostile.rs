@@ -92,7 +92,8 @@ pub fn scenario(seed: u64, names: &[String], setup_ns: u64, settings: &Table) ->
         visits: Vec::new(),
     };
 
-    let twice_setup_us = setup_ns / 500;
+    // Leave the setup twice its measured duration before the first visits and faults.
+    let twice_setup_us = setup_ns / (1_000 / 2);
     let start = twice_setup_us.next_multiple_of(SECOND).max(CALM_US_MIN);
     generator.burst(start);
     let end = generator.outages_with_bursts(start);

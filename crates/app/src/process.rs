@@ -135,6 +135,7 @@ pub fn serve(on_error: fn(&str) -> !) {
         on_error: None,
         has_quit: AtomicBool::new(false),
     };
+    // A worker whose pipes cannot be opened is left out. The other processes run its share of the seeds.
     let workers = workers
         .into_iter()
         .flat_map(Pipes::inherited)

@@ -197,7 +197,8 @@ pub enum Ending {
 /// A failed assertion, a panic or an exception.
 #[derive(Clone, Debug, PartialEq, Eq, Deserialize)]
 pub struct Mistake {
-    /// The file and line. Two failures at the same location count as the same failure.
+    /// Where it happened: a file and line if known, or else a description such as "the protocol". Two
+    /// failures with the same place count as the same failure.
     pub place: String,
     pub message: String,
 }

@@ -1,4 +1,12 @@
-//! A single run of an application: creates its bucket types, then runs its setup, visits and check.
+//! A single run of an application, which goes through these phases:
+//!
+//! 1. It creates the application's bucket types, and waits for the nodes to learn of them.
+//! 2. It runs the setup, if there is one, and waits again, because the setup may have changed properties.
+//! 3. The clients perform their visits, while the simulator injects faults.
+//! 4. Background tasks that outlast the visits are suspended, so that the replicas can converge.
+//! 5. It runs the check, if there is one, and lets the background tasks continue.
+//!
+//! After the first failure, the application gets no further input.
 
 use std::collections::BTreeMap;
 
@@ -29,6 +37,9 @@ const POLL_NS: u64 = 10_000_000;
 /// the types exist.
 const PREPARATION_NS_MAX: u64 = 3 * SECOND_NS;
 const VISIT_NS_MAX: u64 = 600 * SECOND_NS;
+/// Caps a request's timeout, which the application chooses. It is well above the time limit of a visit, so
+/// a visit reaches that limit before it can notice the cap.
+const TIMEOUT_NS_MAX: u64 = 2 * VISIT_NS_MAX;
 /// How long background tasks keep running after the last visit, and after the check. A task that writes
 /// forever would keep the replicas from converging.
 const BACKGROUND_NS_MAX: u64 = 10 * SECOND_NS;
@@ -45,14 +56,25 @@ pub struct Outcome {
     pub report: Report,
     /// The scenario, expanded into the run's explicit visits and faults.
     pub expanded: Scenario,
-    /// The first failure, and the visit in which it occurred.
-    pub mistake: Option<(String, Mistake)>,
-    /// The visit's name and the request, if that failure is an invalid request.
-    pub invalid: Option<(String, Ticket)>,
+    /// The first failure of the application.
+    pub mistake: Option<Blame>,
+    /// The request to blame, if that failure is an invalid request.
+    pub invalid: Option<InvalidSend>,
     /// When the setup completed.
     pub setup_ns: Option<u64>,
     pub tallies: BTreeMap<String, Tally>,
     pub story: Story,
+}
+
+pub struct Blame {
+    /// What failed, as the report calls it: a visit such as `add #2`, or something else, such as `teardown`.
+    pub who: String,
+    pub mistake: Mistake,
+}
+
+pub struct InvalidSend {
+    pub visit_name: String,
+    pub ticket: Ticket,
 }
 
 /// Totals for all visits with the same name.
@@ -101,15 +123,16 @@ struct Run<'a> {
     latest_tasks: BTreeMap<usize, Task>,
     last_end_ns: u64,
     setup_ns: Option<u64>,
-    /// Inputs for paused background tasks, buffered until the check starts.
-    held: Option<Vec<AppInput>>,
-    /// The last request of the setup or the check, if it was invalid.
-    may_be_caught: Option<InvalidRequest>,
+    /// `Some` while background tasks are suspended. Their inputs wait here until the check starts.
+    held_inputs: Option<Vec<AppInput>>,
+    /// The last request of the setup or the check, if it was invalid. Test code may send one on purpose, so
+    /// it fails the run only if the task ends with an error before it sends another.
+    unjudged_invalid: Option<InvalidRequest>,
     is_watching: bool,
     /// How often the run has skipped ahead to the check's next timer.
     skips: u32,
-    invalid: Option<(String, Ticket)>,
-    mistake: Option<(String, Mistake)>,
+    invalid: Option<InvalidSend>,
+    mistake: Option<Blame>,
     tallies: BTreeMap<String, Tally>,
 }
 
@@ -152,8 +175,8 @@ pub fn run(
         latest_tasks: BTreeMap::new(),
         last_end_ns: 0,
         setup_ns: None,
-        held: None,
-        may_be_caught: None,
+        held_inputs: None,
+        unjudged_invalid: None,
         is_watching: false,
         skips: 0,
         invalid: None,
@@ -246,11 +269,11 @@ impl Application for Run<'_> {
             AppInput::Visit(visit) => self.begin_visit(cluster, visit),
             AppInput::Converged if self.definition.has_check && !self.has_setup_failed() => {
                 self.begin(cluster, Task::setup_or_check(CHECK));
-                for input in self.held.take().unwrap_or_default() {
+                for input in self.held_inputs.take().unwrap_or_default() {
                     self.handle(cluster, input);
                 }
             }
-            input => match &mut self.held {
+            input => match &mut self.held_inputs {
                 Some(held) => held.push(input),
                 None => self.pass_to_gateway(cluster, input),
             },
@@ -281,7 +304,7 @@ impl Run<'_> {
     fn pass_to_gateway(&mut self, cluster: &mut Cluster<'_, '_>, input: AppInput) {
         let reply = self.gateway.handle(cluster, &mut self.story, input);
         for (client, met) in std::mem::take(&mut self.gateway.met) {
-            self.count_met(client, met);
+            self.count_client_error(client, met);
         }
         self.check_requests(cluster);
 
@@ -308,11 +331,11 @@ impl Run<'_> {
 
         let serving =
             (0..self.founders).find(|node| cluster.status(*node).is_some_and(|status| status.serves()));
-        let types_exist = self
+        let types_exist_somewhere = self
             .types
             .iter()
             .all(|(name, _)| cluster.has_type(name.as_bytes()));
-        let wait_ns_max = if types_exist {
+        let wait_ns_max = if types_exist_somewhere {
             PREPARATION_NS_MAX
         } else {
             VISIT_NS_MAX
@@ -320,12 +343,12 @@ impl Run<'_> {
         let is_late = cluster.now_ns() >= since_ns + wait_ns_max;
 
         let next = serving.and_then(|node| Some((node, self.next_change(&cluster.status(node)?)?)));
-        let has_types = serving.is_some() && next.is_none();
+        let serving_node_has_types = serving.is_some() && next.is_none();
         if let Some((node, op)) = next {
             cluster.change(PREPARATION, node, op);
         }
 
-        let may_start = is_late || (has_types && cluster.is_ready());
+        let may_start = is_late || (serving_node_has_types && cluster.is_ready());
         if !may_start {
             cluster.wake(PREPARATION, POLL_NS);
             return false;
@@ -393,13 +416,19 @@ impl Run<'_> {
 
         let are_visits_over = self.waiting.is_none() && self.tasks.is_empty() && !cluster.may_begin_visits();
         if are_visits_over && cluster.now_ns() > self.last_end_ns + BACKGROUND_NS_MAX {
-            self.held.get_or_insert_default();
+            self.suspend_background_tasks();
         }
 
         self.is_watching = self.has_work();
         if self.is_watching {
             let after_ns = self.skip_sleep(cluster).unwrap_or(SECOND_NS);
             cluster.wake(WATCH, after_ns);
+        }
+    }
+
+    fn suspend_background_tasks(&mut self) {
+        if self.held_inputs.is_none() {
+            self.held_inputs = Some(Vec::new());
         }
     }
 
@@ -420,11 +449,12 @@ impl Run<'_> {
         // The next call must come before the nodes resume, so that it can extend their pause.
         let skipped_ns = wake_ns.saturating_sub(now_ns) + 1;
         cluster.pause_until(now_ns + skipped_ns + 1);
+        // The skipped time does not count towards the check's time limit.
         *began_ns += skipped_ns;
         Some(skipped_ns)
     }
 
-    fn count_met(&mut self, client: usize, met: Met) {
+    fn count_client_error(&mut self, client: usize, met: Met) {
         if let Some(task) = self.latest_tasks.get(&client) {
             let tally = self.tallies.entry(task.name.clone()).or_default();
             *tally.met.entry(met).or_default() += 1;
@@ -432,7 +462,7 @@ impl Run<'_> {
     }
 
     fn has_work(&self) -> bool {
-        !self.tasks.is_empty() || self.held.is_none() && !self.gateway.is_idle()
+        !self.tasks.is_empty() || self.held_inputs.is_none() && !self.gateway.is_idle()
     }
 
     fn count_traffic(&mut self, client: usize) {
@@ -452,14 +482,18 @@ impl Run<'_> {
         if let Some((task, _)) = self.tasks.get(&request.client)
             && [SETUP, CHECK].contains(&&*task.name)
         {
-            self.may_be_caught = Some(request);
+            self.unjudged_invalid = Some(request);
         } else {
-            self.fail_by(cluster, request);
+            self.fail_for_invalid_request(cluster, request);
         }
     }
 
     /// Fails the run because of an invalid request, unless the test allows those.
-    fn fail_by(&mut self, cluster: &Cluster<'_, '_>, InvalidRequest { ticket, client, why }: InvalidRequest) {
+    fn fail_for_invalid_request(
+        &mut self,
+        cluster: &Cluster<'_, '_>,
+        InvalidRequest { ticket, client, why }: InvalidRequest,
+    ) {
         if let Some(task) = self.latest_tasks.get(&client)
             && !self.definition.allows_invalid_requests
             && self.mistake.is_none()
@@ -467,20 +501,21 @@ impl Run<'_> {
             self.story.note(cluster.now_ns(), client, || {
                 "FAILS with an invalid request".into()
             });
-            self.invalid = Some((task.name.clone(), ticket));
+            self.invalid = Some(InvalidSend {
+                visit_name: task.name.clone(),
+                ticket,
+            });
             self.fail(task.label(), "an invalid request", one_line(&why));
         }
     }
 
     /// Records a failure, unless there is an earlier one.
     fn fail(&mut self, who: String, place: &str, message: String) {
-        self.mistake.get_or_insert((
-            who,
-            Mistake {
-                place: place.into(),
-                message,
-            },
-        ));
+        let mistake = Mistake {
+            place: place.into(),
+            message,
+        };
+        self.mistake.get_or_insert(Blame { who, mistake });
     }
 
     /// Passes `event` to the application, and carries out its actions.
@@ -494,13 +529,13 @@ impl Run<'_> {
                     request,
                     timeout_ns,
                 } => {
-                    self.may_be_caught = None;
+                    self.unjudged_invalid = None;
                     self.gateway.send(
                         cluster,
                         &mut self.story,
                         Route { ticket, client, node },
                         request,
-                        timeout_ns.map(|ns| ns.min(2 * VISIT_NS_MAX)),
+                        timeout_ns.map(|ns| ns.min(TIMEOUT_NS_MAX)),
                     );
                     self.check_requests(cluster);
                 }
@@ -510,7 +545,7 @@ impl Run<'_> {
                     self.story
                         .note(cluster.now_ns(), client, || format!("notes: {text}"));
                 }
-                Action::Met { client, met } => self.count_met(client, met),
+                Action::Met { client, met } => self.count_client_error(client, met),
                 Action::Place(place) => self.story.place = Some(place),
                 Action::Fail(Mistake { place, message }) => {
                     self.story.note_failed_task(cluster.now_ns());
@@ -537,10 +572,10 @@ impl Run<'_> {
         self.gateway.pauses.remove(&client);
 
         // Test code that ends with the error of its invalid request did not expect it.
-        if let Some(request) = self.may_be_caught.take()
+        if let Some(request) = self.unjudged_invalid.take()
             && matches!(ending, Ending::Error(_))
         {
-            self.fail_by(cluster, request);
+            self.fail_for_invalid_request(cluster, request);
         }
 
         let tally = self.tallies.entry(task.name.clone()).or_default();

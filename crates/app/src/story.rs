@@ -300,7 +300,7 @@ impl Story {
 
         let mut own = self.lines.clone();
         let of_setup = own.iter().take_while(|line| line.who == SETUP).count();
-        // Keep the end of a failed setup.
+        // Shorten a long setup, unless the story ends with it: then its last lines show what went wrong.
         if of_setup > SETUP_LINES_MAX + 1 && of_setup < own.len() {
             own[SETUP_LINES_MAX].text = format!("({} more lines)", of_setup - SETUP_LINES_MAX);
             own.drain(SETUP_LINES_MAX + 1..of_setup);

@@ -10,7 +10,7 @@ use cartwheel_sim::internal::{Observers, Scenario, saved_runs};
 
 use super::verdict::{Kind, cause, whose_fault};
 use super::{Campaign, Failure, REPLAY, saved, why};
-use crate::run::Outcome;
+use crate::run::{Blame, Outcome};
 use crate::story::Story;
 
 /// The environment variable with the path for a failure's page.
@@ -189,7 +189,7 @@ impl Campaign<'_> {
                 observers.on_recording = Some(on_recording);
                 self.run_observed(scenario, report.seed, observers);
             });
-        } else if let Some((who, mistake)) = &outcome.mistake {
+        } else if let Some(Blame { who, mistake }) = &outcome.mistake {
             let place = outcome.story.place.as_ref().unwrap_or(&mistake.place);
             cause.say(format!("{who} fails at {place}"));
 

@@ -46,7 +46,9 @@ impl Owner {
         Some(format!("{test} ({application})").trim_start().into())
     }
 
-    /// Returns this owner with the test name in `text`, if that has the same path from another directory.
+    /// Returns this owner under the test name that `text` records, if both name the same test. A name
+    /// includes the file's path, which depends on the working directory: `tests/cart.py` may also be
+    /// `cart.py`.
     fn as_named_in(&self, text: &str) -> Option<Self> {
         let test = field(text, TEST)?;
         let [own, other] = [&self.test, test].map(|name| Path::new(name.trim_start_matches("../")));

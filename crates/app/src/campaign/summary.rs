@@ -237,7 +237,7 @@ impl Summary {
 
     /// Writes what can hurt in production, although the test has passed.
     fn write_risks(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        /// More than a few clients leave behind if they all merge what they read.
+        /// A few clients that all merge what they read leave fewer siblings than this.
         const MANY_SIBLINGS: u64 = 25;
 
         if let count @ 2.. = self.siblings_max {

@@ -5,7 +5,7 @@ use cartwheel_sim::internal::shrink::Symptom;
 use cartwheel_sim::report::{Exemption, Guarantee, Report};
 
 use crate::program::Definition;
-use crate::run::Outcome;
+use crate::run::{Blame, Outcome};
 
 /// The invariants whose oracles support arbitrary requests. The other oracles assume the built-in workloads.
 pub const PROMISES: [(Promise, &str); 3] = [
@@ -37,7 +37,7 @@ impl Kind {
             }
             Some(symptom) => Some(Self::Store(symptom)),
             None => {
-                let (_, mistake) = outcome.mistake.as_ref()?;
+                let Blame { mistake, .. } = outcome.mistake.as_ref()?;
                 Some(Self::Application(mistake.place.clone()))
             }
         }
@@ -54,6 +54,8 @@ fn may_lose_writes(report: &Report) -> bool {
     report.judgement.is_green() && (keeps_one_value(report) || !report.judgement.exemptions.is_empty())
 }
 
+/// Returns the first sign that the store failed, if any. A write that a single-value bucket discarded does
+/// not count if the test accepts such losses, unless a fault also destroyed data.
 fn symptom(outcome: &Outcome) -> Option<Symptom> {
     let report = &outcome.report;
     let is_destroyed = [Exemption::LastCopyDestroyed, Exemption::RolledBack]
@@ -83,13 +85,14 @@ pub fn cause(outcome: &Outcome) -> String {
     if let Some(symptom) = symptom(outcome) {
         lines.push(format!("{}.", symptom.cause(&outcome.report)));
     }
-    if let Some((name, _)) = &outcome.invalid {
+    if let Some(invalid) = &outcome.invalid {
+        let name = &invalid.visit_name;
         lines.push(format!(
             "The test has not checked `{name}`, because it sends an invalid request. If that is \
              intended, use `allow_invalid_requests`."
         ));
     }
-    if let Some((who, mistake)) = &outcome.mistake {
+    if let Some(Blame { who, mistake }) = &outcome.mistake {
         let place = outcome.story.place.as_ref().unwrap_or(&mistake.place);
         lines.push(format!("{who} fails at {place}: {}", mistake.message));
     }

@@ -344,7 +344,7 @@ impl<'a> Inquiry<'a> {
     /// Looks for a read whose result in a sequential run makes the failure disappear. `circumstances` are the
     /// explanations that have already been found.
     fn compare_with_serial_run(&self, circumstances: &[String]) -> Vec<String> {
-        let place = |outcome: &Outcome| outcome.mistake.as_ref().map(|(_, mistake)| mistake.place.clone());
+        let place = |outcome: &Outcome| outcome.mistake.as_ref().map(|blame| blame.mistake.place.clone());
         let order = "the visits run sequentially on one client, without faults";
 
         let mut sentences = Vec::new();
@@ -378,7 +378,9 @@ impl<'a> Inquiry<'a> {
     fn other_result(&self, index: usize, serial: &Outcome) -> Option<Vec<String>> {
         let read = &self.accesses[index];
         let answer = read.answer()?;
-        let other = *answers_like(read, &serial.story.accesses).get(self.earlier_answers(index).len())?;
+        // If this is the visit's second read of the key, compare it with the second one in the serial run.
+        let position = self.earlier_answers(index).len();
+        let other = *answers_like(read, &serial.story.accesses).get(position)?;
         if !self.passes_with(index, other.siblings.clone()) {
             return None;
         }

@@ -103,8 +103,9 @@ impl Drop for Child {
     fn drop(&mut self) {
         // The program may want to write a coverage report.
         self.await_exit();
+        // `wait` first closes the guard's input, which makes it kill the process group.
         _ = self.guard.wait();
-        // It may have left the group.
+        // The program may have left the group.
         _ = self.program.kill();
         _ = self.program.wait();
     }

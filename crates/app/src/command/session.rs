@@ -220,6 +220,7 @@ async fn accept(listener: &TcpListener, child: &mut Child, options: &Options) ->
     let limit = options.patience.saturating_mul(START_FACTOR);
     let began = Instant::now();
     let how = loop {
+        // Check before accepting, so as not to miss a program that connects and then exits at once.
         let status = child.status();
         if let Ok(Ok((stream, _))) = timeout(ACCEPT_POLL, listener.accept()).await {
             return Ok(stream);

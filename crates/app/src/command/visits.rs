@@ -235,6 +235,7 @@ impl<'a> Visits<'a> {
                     return Ok(actions);
                 }
                 None => {
+                    // A visit that keeps retrying while it is cut off cannot crash, so it carries on.
                     if self.draw_crash(&mut visit) && self.cut_off(&mut visit)? {
                         break Ending::Crashed;
                     }
@@ -354,7 +355,8 @@ fn is_failure(reply: &Reply) -> bool {
     }
 }
 
-/// Describes a response that lacks the values which the story shows for its read.
+/// Returns a note if the response omits the values that the node read. The story shows those values, so it
+/// would otherwise suggest that the program had received them.
 fn withheld(reply: &Reply) -> Option<&'static str> {
     let Reply::Http(response) = reply else { return None };
     let content_type = response

@@ -63,7 +63,9 @@ impl Acknowledged {
             .unwrap_or_default()
     }
 
-    /// Returns whether a listing shows an old state of a key whose only version was certain when it began.
+    /// Returns whether a listing is out of date for a recently written key. Only keys that have been
+    /// [settled](Writes::is_settled) since the listing began count, because others have no single right
+    /// state.
     pub fn contradicts(&self, listing: &Listing, began_ns: u64, entries: &[Entry]) -> bool {
         let settled = self.0.iter().filter(|(_, writes)| writes.is_settled(began_ns));
         let mut recent = Vec::from_iter(settled);

@@ -35,6 +35,7 @@ const TICK: Ticket = 1 << 60;
 
 /// Returns the action that fires the timers due at `due_ns`.
 pub fn tick(now_ns: u64, due_ns: u64) -> Action {
+    // The cap keeps the time clear of the `TICK` bit, even after rounding up.
     let due_ns = due_ns.min(TICK / 2).next_multiple_of(TICK_NS);
     Action::Sleep(TICK | due_ns, due_ns - now_ns)
 }

@@ -81,6 +81,7 @@ impl Visit {
     /// Use this for state that is per process in production, such as a cache or a lock. A crash discards the
     /// instance, and the setup and the check get fresh ones.
     pub fn per_client<T: Send + Sync + 'static>(&self, new: impl FnOnce() -> T) -> Arc<T> {
+        // The lock is not held while `new` runs, because it may call `per_client` itself.
         let known = self.instances.lock().get(&TypeId::of::<T>()).cloned();
         let instance = known
             .and_then(|known| known.downcast().ok())
@@ -95,6 +96,7 @@ impl Visit {
     pub async fn sleep(&self, duration: Duration) {
         let [now_ns, ns] =
             [self.now(), duration].map(|span| u64::try_from(span.as_nanos()).unwrap_or(u64::MAX));
+        // Ask for a tick at the deadline, because the executor's own ticks could come later.
         self.outbox.push(tick(now_ns, now_ns.saturating_add(ns)));
         tokio::time::sleep(duration).await;
     }

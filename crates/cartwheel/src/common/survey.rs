@@ -18,8 +18,8 @@ const STATUS_TIMEOUT: Duration = Duration::from_secs(5);
 pub struct Survey {
     pub cluster: ClusterReport,
     pub nodes: Vec<NodeSurvey>,
-    /// The number of given, unannounced addresses at which a node runs that cannot say who it is, as while it
-    /// opens its store.
+    /// The number of `--node` addresses that responded with 503 instead of naming their node, as happens
+    /// while a node opens its store. Addresses that a member announces do not count.
     #[serde(skip)]
     pub unidentified: usize,
 }
@@ -109,7 +109,7 @@ async fn status_of(node: &Client, member: &str) -> Result<Report> {
     Ok(report)
 }
 
-/// Where the addresses that the user gave have just led.
+/// The results of asking each `--node` address which node is behind it.
 #[derive(Default)]
 struct GivenAddresses {
     identified: Vec<(Client, Introduction)>,

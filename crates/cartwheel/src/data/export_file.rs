@@ -121,23 +121,23 @@ impl Writer {
             header["backup"] = json!(backup);
         }
 
-        self.write(&header)?;
+        self.write_export_line(&header)?;
         for line in props {
-            self.write(line)?;
+            self.write_export_line(line)?;
         }
         Ok(())
     }
 
     pub fn write_key(&mut self, line: &KeyLine) -> Result<()> {
         if self.format == Format::Export {
-            return self.write(line);
+            return self.write_export_line(line);
         }
         let (key, state) = line.decode()?;
         self.write_bytes(&plain::lines(&key, &state, self.format)?)
     }
 
-    /// Writes a line that plain files do not have.
-    fn write(&mut self, line: &impl Serialize) -> Result<()> {
+    /// Does nothing if the file has a plain format.
+    fn write_export_line(&mut self, line: &impl Serialize) -> Result<()> {
         if self.format != Format::Export {
             return Ok(());
         }
@@ -154,7 +154,7 @@ impl Writer {
 
     /// Writes the trailer, makes the file durable, and returns its size.
     pub fn finish(mut self, keys: u64, times: &Times) -> Result<u64> {
-        self.write(&json!({ "exported_keys": keys, "times": times }))?;
+        self.write_export_line(&json!({ "exported_keys": keys, "times": times }))?;
         self.persist().map_err(|error| cannot_write(&self.path, &error))?;
         Ok(self.bytes)
     }

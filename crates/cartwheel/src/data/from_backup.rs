@@ -59,6 +59,7 @@ impl Replica {
         Ok(replica)
     }
 
+    /// Returns the entry in `next`, and reads the following one into its place.
     fn advance(&mut self) -> Result<Option<Entry>> {
         let next = self
             .entries

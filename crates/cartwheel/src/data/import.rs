@@ -161,8 +161,10 @@ struct Import<'a> {
     batch: Vec<(u64, KeyLine)>,
     batch_bytes: usize,
     hasher: RandomState,
-    /// The hashes of the keys in the batch. A rollback keeps those of the whole file, and its `buckets`.
+    /// The hashes of the keys in the batch. A rollback keeps those of the whole file, so that it can later
+    /// list the keys that only the cluster has.
     seen: HashSet<u64>,
+    /// The buckets of the file's keys. Empty unless this is a rollback.
     buckets: BTreeSet<Bucket>,
     /// The number of keys whose values in the file were written in the window of a rollback.
     bad_values: usize,
@@ -401,7 +403,8 @@ impl Import<'_> {
     }
 
     fn count_replaced(&mut self, line: &KeyLine, mut outcome: ReplaceOutcome) -> Result<()> {
-        // Such a value may derive from a bad one, even though the file has it too.
+        // A value written after the window may have been computed from a bad one in the window. So list its
+        // key for the user, even if the file has the same value.
         if outcome == ReplaceOutcome::Unchanged && self.period_in_file(line)? == Some(Period::Later) {
             outcome = ReplaceOutcome::Later;
         }

@@ -84,8 +84,8 @@ impl NameArgs {
         self.choose(vec![name.clone(), unescaped(name)])
     }
 
-    /// Like [`Self::meanings`], for a key prefix. A prefix can have doubled backslashes because of an
-    /// unprintable byte later in the key.
+    /// Like [`Self::meanings`], for a key prefix. Even a fully printable prefix is unescaped, because it may
+    /// have been copied from a key that was printed with escapes for the sake of a later byte.
     pub fn prefixes(&self, prefix: &UserBytes) -> Vec<UserBytes> {
         let printed = str::from_utf8(&prefix.0).ok().and_then(unescape).map(UserBytes);
         self.choose([prefix.clone()].into_iter().chain(printed).collect())
@@ -146,8 +146,8 @@ async fn index_of_intended<T>(
     meanings: &[T],
     presence: impl AsyncFn(&T) -> Result<Presence>,
 ) -> Result<usize> {
-    // The literal interpretation is checked last, because a query for an unknown type returns without
-    // running a listing.
+    // Check the literal name only if another interpretation exists. That usually saves a listing, because a
+    // node rejects a query for an unknown bucket type without running one.
     for (index, printed) in meanings.iter().enumerate().skip(1) {
         if presence(printed).await? == Presence::Present {
             let is_free = matches!(presence(&meanings[0]).await?, Presence::Absent | Presence::NoType);

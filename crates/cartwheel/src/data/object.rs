@@ -36,7 +36,7 @@ pub struct Target {
 }
 
 pub struct Object {
-    /// A deleted key can have one too.
+    /// The causal context. A deleted key can have one too.
     pub vclock: Option<String>,
     pub versions: Vec<Version>,
     /// The number of primary replicas that responded, if the node reports it.

@@ -139,8 +139,9 @@ impl Row {
         format!("{{{}}}\n", fields.join(","))
     }
 
-    /// Returns whether the value is embedded as JSON. A string always stands for its own text, and `null` for
-    /// a missing value.
+    /// Returns whether the value is embedded in its line as JSON, rather than quoted as a string. A JSON
+    /// string or `null` is not embedded: an import would read `"a"` as the text `a`, and `null` as a missing
+    /// value.
     fn has_json_value(&self) -> bool {
         if self.datatype.is_some() {
             return true;
@@ -159,7 +160,7 @@ impl Row {
         !is_string_or_null && serde_json::from_str::<serde_json::Value>(text).is_ok()
     }
 
-    /// Wraps the value in a version. Its dot only tells it from its siblings, and is never stored.
+    /// Wraps the value in a version. The dot is made up to keep the siblings distinct, and is never stored.
     fn into_version(self, sibling: u64) -> Result<Version> {
         let dot = Dot {
             actor: Actor {

@@ -70,7 +70,7 @@ fn keep(text: &str) -> Result<NonZeroUsize, &'static str> {
         .map_err(|_| "expected 1 or more; the last usable backup is never deleted")
 }
 
-/// A folder's catalog, or a node that leads to that of the cluster.
+/// Where the backups are: in a local folder, or on the members of the cluster that the client reaches.
 enum Location {
     Folder(Catalog),
     Nodes(Client),

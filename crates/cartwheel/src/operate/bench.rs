@@ -235,7 +235,8 @@ fn show_event(bar: &ProgressBar, last_tenth: &Cell<u32>, event: Event) {
         Event::Note(note) => bar.suspend(|| print_progress(&note)),
         Event::Progress { text, share } if bar.is_hidden() => {
             let tenth = (share * 10.0) as u32;
-            if last_tenth.replace(tenth) != tenth {
+            if tenth != last_tenth.get() {
+                last_tenth.set(tenth);
                 print_progress(&text);
             }
         }

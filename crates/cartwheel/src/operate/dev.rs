@@ -98,7 +98,8 @@ fn add(data: &Path) -> CommandResult {
 }
 
 async fn run_cluster(args: &Args, nodes: &[Node]) -> CommandResult {
-    let stop = stop().map_err(|error| anyhow!("cannot install the signal handlers: {error}"))?;
+    let stop =
+        install_signal_handlers().map_err(|error| anyhow!("cannot install the signal handlers: {error}"))?;
     let mut stop = std::pin::pin!(stop);
 
     let mut cluster = Cluster {
@@ -141,7 +142,8 @@ fn print_ready(nodes: &[Node], data: &Path) {
     ));
 }
 
-fn stop() -> std::io::Result<impl Future<Output = ()>> {
+/// Returns a future that completes when the cluster should stop.
+fn install_signal_handlers() -> std::io::Result<impl Future<Output = ()>> {
     let signal = stop_signal()?;
     let hangup = terminal_closed()?;
     Ok(async move {

@@ -114,7 +114,7 @@ enum Next {
 /// Runs the node until it is told to stop, and restarts it after the failures that it can recover from.
 async fn serve(mut settings: Settings, stop_with_input: bool) -> ExitCode {
     // Install the signal handlers first, so that no signal is missed while the store opens.
-    let stop = match stop(stop_with_input) {
+    let stop = match install_signal_handlers(stop_with_input) {
         Ok(stop) => stop,
         Err(error) => return report_bad_input(&format!("cannot install the signal handlers: {error}")),
     };
@@ -257,7 +257,8 @@ pub fn environment() -> impl Iterator<Item = (String, String)> {
         .filter_map(|(name, value)| Some((name.into_string().ok()?, value.into_string().ok()?)))
 }
 
-fn stop(with_input: bool) -> std::io::Result<impl Future<Output = ()>> {
+/// Returns a future that completes when the node should stop.
+fn install_signal_handlers(with_input: bool) -> std::io::Result<impl Future<Output = ()>> {
     ignore_hangups()?;
     survive_file_size_limit()?;
 

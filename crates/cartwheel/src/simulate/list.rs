@@ -65,6 +65,7 @@ fn short_list(entries: &[[String; 3]], columns: usize) -> Table {
         .map(|scenario| scenario.name.len())
         .max()
         .unwrap_or(0);
+    // The table puts two spaces between its columns.
     let room = columns.saturating_sub(name_width + 2).max(10);
 
     let mut table = Table::new(["scenario", "about"]);

@@ -72,7 +72,10 @@ pub fn run(args: &Args) -> CommandResult {
     for scenario in &wanted {
         let began = Instant::now();
         if let Some(result) = scenario.show_planted_bug() {
-            results.push((result, began.elapsed()));
+            results.push(TimedResult {
+                result,
+                took: began.elapsed(),
+            });
         }
     }
     if results.is_empty() {
@@ -127,9 +130,12 @@ fn is_wanted(args: &Args, scenario: &Scenario) -> bool {
     args.flaw.is_none_or(|only| flaw == Some(&only.to_string()))
 }
 
-type TimedResult = (PlantedBugResult, Duration);
+struct TimedResult {
+    result: PlantedBugResult,
+    took: Duration,
+}
 
-fn row(args: &Args, (result, took): TimedResult) -> Row {
+fn row(args: &Args, TimedResult { result, took }: TimedResult) -> Row {
     let began = Instant::now();
     let found = if args.no_fuzz { None } else { search(args, &result) };
     let is_as_expected = result.is_as_expected() && (args.no_fuzz || found.is_some());
@@ -185,7 +191,7 @@ const HEADER: [&str; 7] = [
 fn widths(results: &[TimedResult]) -> [usize; 7] {
     let mut widths = HEADER.map(str::len);
     let [flaw, oracle, _, red_with, ..] = &mut widths;
-    for (result, _) in results {
+    for TimedResult { result, .. } in results {
         *flaw = result.flaw.len().max(*flaw);
         *oracle = join(&result.oracles, ", ").len().max(*oracle);
         *red_with = join(&result.red_with, " ").len().max(*red_with);

@@ -114,6 +114,7 @@ fn latency_sets() -> impl TypedValueParser<Value = PublishedLatencies> {
 }
 
 pub fn run(args: &Args) -> CommandResult {
+    // With `all`, the plots share a directory, so one of them stands in for the rest in this early check.
     if let Some(path) = args.plot_file("fig8") {
         files::check_plot(&path)?;
     }

@@ -150,7 +150,7 @@ impl<'a> Inquiry<'a> {
             ));
         } else if let Some(replacing) = replacing {
             finding.say(wrote);
-            self.explain_replacement(wanted, replacing, &mut finding)?;
+            finding = self.explain_replacement(wanted, replacing, finding)?;
         } else if wanted.has_ttl() {
             finding.say(format!(
                 "{wrote}. No write replaced it, but it had a time to live"
@@ -167,9 +167,9 @@ impl<'a> Inquiry<'a> {
         Some(finding)
     }
 
-    /// Explains how `new` came to replace `old`. Returns `None` if the new value only added to the old one.
-    /// Such a key is intact, even if a check passes with less data.
-    fn explain_replacement(&self, old: &Write<'a>, new: &Write<'a>, finding: &mut Finding) -> Option<()> {
+    /// Adds to `finding` how `new` came to replace `old`. Discards the finding if the new value only added to
+    /// the old one. Such a key is intact, even if a check passes with less data.
+    fn explain_replacement(&self, old: &Write<'a>, new: &Write<'a>, mut finding: Finding) -> Option<Finding> {
         let reads = self.earlier_answers(new.index);
         let wrote = new.first.in_words();
         match reads[..] {
@@ -195,7 +195,7 @@ impl<'a> Inquiry<'a> {
                 finding.is_ordinary = true;
             }
         }
-        Some(())
+        Some(finding)
     }
 
     /// Describes two concurrent writes whose values are siblings in `read`, including `first` if possible.

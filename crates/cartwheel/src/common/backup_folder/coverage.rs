@@ -57,6 +57,7 @@ impl Redundancy {
 
     /// Returns whether a backup without `absent` members has every write that a majority has acknowledged.
     pub fn tolerates(&self, absent: usize) -> bool {
+        // At worst, each absent or dead member had one of a write's `majority` copies. One copy must remain.
         absent == 0 || absent + self.dead_homes < self.majority
     }
 

@@ -19,8 +19,8 @@ use crate::common::output::{counted, shell_path};
 pub const MANIFEST: &str = "backup.json";
 pub const FORMAT: u32 = 1;
 
-/// How long after its beginning an attempt can be resumed. A night's retries fall within it, and the next
-/// night does not.
+/// How long after it began an unfinished backup can be resumed. With nightly backups, a retry in the same
+/// night continues the attempt, whereas the next night's run starts afresh.
 const RESUME_WINDOW: Duration = Duration::from_hours(12);
 
 #[derive(Clone, Serialize, Deserialize)]

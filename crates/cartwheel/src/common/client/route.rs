@@ -162,7 +162,9 @@ impl Route {
         };
         self.check_is_member(&found.cluster)?;
 
-        // Without an ID, nothing would show where a second connection to a load balancer leads.
+        // If the connection is closing, the request needs a new one, which a load balancer may pass to
+        // another member. So reconnect only if the node's ID would reveal that, or the member announced this
+        // address.
         if found.closes_connection && (found.id.is_some() || node.is_discovered) {
             connection = node.open().await.map_err(|failure| not_reached(failure.why))?;
         }

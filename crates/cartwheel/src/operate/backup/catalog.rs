@@ -93,7 +93,8 @@ impl Backup {
         }
     }
 
-    /// Counts the part that `member` has. The nodes take their snapshots in no order, so all are needed.
+    /// Counts the part that `member` has. Unlike `backup create`, `cluster backup` does not copy the members
+    /// in the order in which records move between them, so its backup is usable only with every part.
     fn add_part(&mut self, member: &str, part: &NodeBackup) {
         self.began_ms = self.began_ms.min(part.began_ms);
         self.bytes += part.bytes;
@@ -214,7 +215,8 @@ impl Catalog {
         }
     }
 
-    /// Verifies the newest usable folder of each cluster that would lose values with the `obsolete` ones.
+    /// Verifies the newest usable backup of each cluster for which `obsolete` has a backup with readable
+    /// values.
     pub fn verify_successors(&self, obsolete: &[&Backup]) -> Result<()> {
         let with_values = obsolete.iter().filter(|backup| backup.has_values);
         let newest = with_values.filter_map(|backup| successors(&self.backups, backup).next());
@@ -242,7 +244,8 @@ impl Catalog {
         };
 
         let _bar = spinner("verifying the newest backup");
-        // No member may delete its part of the last good backup because another's successor is damaged.
+        // First have every member verify its part of `keep`, without deleting anything. Otherwise one member
+        // could delete its part of the last good backup before another finds that `keep` is damaged.
         self.prune_on_nodes(keep, &[])
             .await
             .map_err(|why| unverified(&why))?;

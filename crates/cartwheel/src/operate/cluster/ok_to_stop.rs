@@ -61,7 +61,7 @@ pub async fn run(client: &Client, args: Args, json: bool) -> Result<ExitCode> {
 async fn wait_for_verdict(client: &Client, args: Args) -> Result<Verdict> {
     let mut last_printed = Vec::new();
     let mut first_node = None;
-    let mut all_ran_at = Instant::now();
+    let mut all_last_up_at = Instant::now();
     loop {
         let survey = survey(&client.patient()).await?;
         let first_node = first_node.get_or_insert_with(|| survey.cluster.node.clone());
@@ -81,9 +81,9 @@ async fn wait_for_verdict(client: &Client, args: Args) -> Result<Verdict> {
         if let Some(seconds) = args.give_up_after
             && is_another_down(client, &survey, &check, &member).await
         {
-            gives_up = all_ran_at.elapsed().as_secs() >= seconds;
+            gives_up = all_last_up_at.elapsed().as_secs() >= seconds;
         } else {
-            all_ran_at = Instant::now();
+            all_last_up_at = Instant::now();
         }
 
         if obstacles.is_empty() && check.has_too_few_homes(&member) && !args.allow_few_homes {
@@ -175,7 +175,7 @@ fn health_obstacles(survey: &Survey, check: &StopCheck, stopping: &str) -> Vec<S
             }
         }
 
-        // A running member can owe its quorum to the one that stops.
+        // If two remaining members cannot reach each other, each may need the stopping one for its quorum.
         for peer in &report.suspected {
             if remains(name) && remains(peer) && check.members[peer].is_ok() {
                 obstacles.push(format!("{name} gets no answer from {peer}"));

@@ -21,14 +21,14 @@ pub async fn scrub(client: &Client, json: bool) -> Result<ExitCode> {
         "{bar:30} {bytes} of {total_bytes} checked ({elapsed})\n{msg}",
     );
     let Pass {
-        node, before, now, ..
+        node, before, after, ..
     } = run(client, "/cartwheel/scrub", &bar, |disk| disk.scrubs).await?;
 
-    let damaged = now.damaged_files.saturating_sub(before.damaged_files) as usize;
-    let checked = HumanBytes(now.scrub_bytes_read);
-    print_result(json, &now, |_| match damaged {
-        0 if now.damaged_files > 0 => {
-            let repaired = counted(now.damaged_files as usize, "damaged file");
+    let damaged = after.damaged_files.saturating_sub(before.damaged_files) as usize;
+    let checked = HumanBytes(after.scrub_bytes_read);
+    print_result(json, &after, |_| match damaged {
+        0 if after.damaged_files > 0 => {
+            let repaired = counted(after.damaged_files as usize, "damaged file");
             format!("{node} checked {checked} and found no new damage; it repaired {repaired} earlier")
         }
         0 => format!("{node} checked {checked} and found no damage"),
@@ -49,30 +49,31 @@ pub async fn compact(client: &Client, json: bool) -> Result<ExitCode> {
         node,
         number,
         before,
-        now,
+        after,
     } = run(client, "/cartwheel/compact", &bar, |disk| disk.compactions).await?;
 
-    let has_failed = match now.last_successful_compaction {
+    let has_failed = match after.last_successful_compaction {
         Some(successful) => successful < number,
         // Earlier releases only show that nothing has changed.
         None => {
             before.deleted_bytes > 0
-                && now.deleted_bytes >= before.deleted_bytes
-                && now.merges == before.merges
+                && after.deleted_bytes >= before.deleted_bytes
+                && after.merges == before.merges
         }
     };
     if has_failed {
         bail!(
             "{node} could not compact its store completely, with {} free; its log has the cause. If it lacks \
              space, free some and try again",
-            HumanBytes(now.free_bytes)
+            HumanBytes(after.free_bytes)
         );
     }
 
     // The files also include replaced tables that a reader still holds, and the output of the next merge.
-    let [before, after] = [before, now].map(|disk| HumanBytes(disk.data_bytes.unwrap_or(disk.store_bytes)));
-    print_result(json, &now, |_| {
-        format!("compacted the store of {node} from {before} to {after}, without its journal")
+    let [old_size, new_size] =
+        [before, after].map(|disk| HumanBytes(disk.data_bytes.unwrap_or(disk.store_bytes)));
+    print_result(json, &after, |_| {
+        format!("compacted the store of {node} from {old_size} to {new_size}, without its journal")
     })
 }
 
@@ -81,7 +82,7 @@ struct Pass {
     node: String,
     number: u64,
     before: DiskReport,
-    now: DiskReport,
+    after: DiskReport,
 }
 
 /// Runs the pass, and restarts it if the store is reopened.
@@ -141,7 +142,7 @@ async fn run(
                 node: about.node,
                 number: round.number,
                 before,
-                now: disk,
+                after: disk,
             });
         }
     }

@@ -76,7 +76,8 @@ fn check_can_start(dir: &Path, nodes: &[Node]) -> Result<()> {
         return Err(refusal(dir, &why));
     }
 
-    // The node would refuse by itself, but by then those that await their restore would have started empty.
+    // A node with an unfinished restore refuses to start anyway. Check before starting any, because the nodes
+    // that have not been restored yet would meanwhile start with empty data directories.
     for node in nodes.iter().filter(|node| node.config.exists()) {
         Store::check_no_unfinished_restore(&load(&node.config)?.data)?;
     }

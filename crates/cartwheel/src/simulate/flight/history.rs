@@ -36,7 +36,7 @@ struct Placement {
 impl<'a> History<'a> {
     /// Creates a history of `keys` on `node`. If either is absent, it covers all.
     pub fn new(keys: &'a [Key], node: Option<&'a str>, since_ns: u64) -> Self {
-        // A key without summaries gets an empty list rather than no answer.
+        // If a key was asked for, its list is shown even if it stays empty.
         let lists = keys.iter().map(|_| (KEY_TITLE, List::default())).collect();
         Self {
             keys,
@@ -61,6 +61,7 @@ impl<'a> History<'a> {
 
         let List { total, lines } = self.lists.entry(title).or_default();
         *total += 1;
+        // A full list drops its lowest-ranked line for the new one, unless the new one ranks even lower.
         if lines.len() == lines_max {
             let Some(lowest) = lines.first_entry().filter(|lowest| lowest.key().0 <= rank) else {
                 return;
@@ -89,6 +90,7 @@ impl<'a> History<'a> {
             None => Some(latest("Latest membership events")),
             Some(key) if self.keys.contains(key) => Some(latest(KEY_TITLE)),
             _ if !self.keys.is_empty() || !summary.is_request() => None,
+            // A request's text is its error.
             _ if !summary.text.is_empty() => Some(latest("Latest failed requests")),
             _ => Some(Placement {
                 title: "Slowest successful requests",

@@ -89,11 +89,15 @@ impl RecordedKey {
     /// Prepares for the next boot. The pending operations will never complete, and a new store contains
     /// nothing yet.
     pub fn on_start(&mut self, store: StoreId) {
-        if self.store.replace(store) != Some(store) {
+        let previous_store = self.store.replace(store);
+        if previous_store != Some(store) {
             self.forget();
         }
         self.pending.clear();
-        self.is_doubtful |= self.unsynced.take().is_some();
+
+        // An update that was never synced may or may not have survived the restart.
+        self.is_doubtful |= self.unsynced.is_some();
+        self.unsynced = None;
     }
 
     /// Forgets the key's state, which may have changed unseen.

@@ -99,7 +99,8 @@ impl PlacedBoot {
             }
             has_summaries |= !step.summaries.is_empty();
 
-            // Without re-execution, only a request's summary has its result.
+            // If the node is not re-executed, there are no outputs to show how a client request ended. Its
+            // summary has the result, so show that in place of the request's input.
             let shows_summaries = has_summaries && step.node.is_none();
             let input = step.input.and_then(Input::traced);
             let input = input.filter(|input| !(shows_summaries && matches!(**input, Input::Client(_))));

@@ -58,7 +58,7 @@ pub fn run(args: &Args) -> CommandResult {
 
     let options = Options {
         command: program.command.clone(),
-        // Copies of a program may get in each other's way, so parallel runs are a choice.
+        // Copies of a program may interfere with each other, so only one runs unless the user asks for more.
         processes: args.threads.map_or(1, usize::from),
         crashes: program.crashes,
         allows_invalid_requests: program.allow_invalid_requests,

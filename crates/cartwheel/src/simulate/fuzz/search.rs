@@ -39,7 +39,7 @@ pub fn search(
     let run = |scenario: &Scenario, seed| {
         let report = watch.run(&format!("seed {seed}"), scenario, seed)?;
         if !report.expectations_hold {
-            // A mutant's file is only written at the end.
+            // A mutant has no replay command yet, because its file is written only after the search.
             let is_mutant = *scenario != new_scenario(seed);
             let replay = if is_mutant {
                 "a mutant".into()
@@ -59,7 +59,7 @@ pub fn search(
             bar.suspend(|| digests.add(report.seed, format!("{} {}", report.seed, report.trace_digest)));
         }
         let mut campaign = fuzzer.campaign();
-        // In the swarm, each seed has different faults.
+        // Missed faults can be added up only if all seeds run the same scenario.
         if scenario.is_some() && args.corpus.is_none() {
             campaign.add_missed_faults(report);
         }

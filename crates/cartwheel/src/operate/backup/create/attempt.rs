@@ -82,6 +82,7 @@ impl Attempt {
         manifest.unfinished = true;
         manifest.redundancy = manifest.redundancy.or(fresh.redundancy);
 
+        // Starting afresh is better than an unusable result, but only if enough members are available now.
         let late = manifest.names(|member| member.late);
         if !manifest.tolerates(late.len()) && sources.suffice() {
             bail!("it has missed {}", late.join(", "));
@@ -100,7 +101,7 @@ impl Attempt {
         finder: &mut Finder,
         meter: &Meter,
     ) -> Result<(), Interruption> {
-        // Who is late must be on disk before the others get ahead.
+        // Record the late members before copying the others, so that they still count as late after a crash.
         self.manifest.write(&self.dir)?;
         self.start_downloads(sources)?;
 
@@ -149,6 +150,7 @@ impl Attempt {
                 bytes: size_of_tree(&folder),
             };
             self.manifest.members.entry(name).or_default().copied = Some(copied);
+            // The last member is recorded below, in the same write that marks the backup as finished.
             if !self.downloads.is_empty() {
                 self.manifest.write(&self.dir)?;
             }

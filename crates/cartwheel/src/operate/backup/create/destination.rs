@@ -74,11 +74,12 @@ impl Destination {
         let mut catalog = self.catalog(&current.manifest)?;
         catalog.backups.retain(|backup| backup.path != current.dir);
 
-        // A finished backup has just been verified, and takes one of the places.
+        // `current` counts towards `keep` only once it is usable. By then it has been verified.
         let is_finished = current.manifest.state() == State::Usable;
         let mut places = keep.get() - usize::from(is_finished);
 
-        // While the cluster reports a loss, the last backup that has the lost keys takes another.
+        // While the cluster reports lost data, the last backup from before the loss may have the only copies.
+        // It is never deleted, but counts towards `keep`.
         if current.manifest.lost_partitions > 0
             && let Some(index) = retention::last_before_loss(&catalog.backups)
         {
@@ -110,41 +111,6 @@ impl Destination {
             check_improves_on(&self.dir, sources)?;
         }
 
-        /// Pruning the outer backup would delete the inner one.
-        fn check_is_outside_backups(dir: &Path) -> Result<()> {
-            let path = dir.display();
-            let existing_ancestor = std::path::absolute(dir)?
-                .ancestors()
-                .skip(1)
-                .find_map(|outer| outer.canonicalize().ok());
-            for outer in existing_ancestor.unwrap_or_default().ancestors() {
-                if matches!(Manifest::read(outer), Ok(Some(_))) {
-                    bail!(
-                        "{path} is inside the backup {}; name a folder beside it",
-                        outer.display()
-                    );
-                }
-            }
-            Ok(())
-        }
-
-        fn check_may_replace(dir: &Path, earlier: &Manifest, fresh: &Manifest) -> Result<()> {
-            let dir = dir.display();
-            let has_other_identity = earlier.identity.is_some() && earlier.identity != fresh.identity;
-            if earlier.cluster != fresh.cluster || has_other_identity {
-                bail!("{dir} is a backup of another cluster; name a new folder");
-            }
-            if earlier.state() == State::Usable {
-                let kind = earlier.complete_or_usable();
-                bail!("{dir} is already a {kind} backup; name a new folder");
-            }
-            if earlier.state() == State::Damaged {
-                bail!(
-                    "{dir} is a backup that has lost files, which today's data cannot replace; name a new folder"
-                );
-            }
-            Ok(())
-        }
         if let Some(attempt) = resume(&self.dir, earlier.clone(), sources, meter) {
             return Ok(attempt);
         }
@@ -245,6 +211,40 @@ impl Destination {
         }
         path
     }
+}
+
+/// Pruning the outer backup would delete the inner one.
+fn check_is_outside_backups(dir: &Path) -> Result<()> {
+    let path = dir.display();
+    let existing_ancestor = std::path::absolute(dir)?
+        .ancestors()
+        .skip(1)
+        .find_map(|outer| outer.canonicalize().ok());
+    for outer in existing_ancestor.unwrap_or_default().ancestors() {
+        if matches!(Manifest::read(outer), Ok(Some(_))) {
+            bail!(
+                "{path} is inside the backup {}; name a folder beside it",
+                outer.display()
+            );
+        }
+    }
+    Ok(())
+}
+
+fn check_may_replace(dir: &Path, earlier: &Manifest, fresh: &Manifest) -> Result<()> {
+    let dir = dir.display();
+    let has_other_identity = earlier.identity.is_some() && earlier.identity != fresh.identity;
+    if earlier.cluster != fresh.cluster || has_other_identity {
+        bail!("{dir} is a backup of another cluster; name a new folder");
+    }
+    if earlier.state() == State::Usable {
+        let kind = earlier.complete_or_usable();
+        bail!("{dir} is already a {kind} backup; name a new folder");
+    }
+    if earlier.state() == State::Damaged {
+        bail!("{dir} is a backup that has lost files, which today's data cannot replace; name a new folder");
+    }
+    Ok(())
 }
 
 /// Resumes the attempt in `dir` if that is possible, and tells the user either way.

@@ -64,11 +64,12 @@ impl Source {
 
     /// Returns whether this member, `name`, is in the same boot as when it saved the state `earlier`.
     ///
-    /// Pages name only the number of their boot, which a node uses again after it is restored from a backup.
+    /// A page request identifies the boot only by its number, which a node reuses after it is restored from a
+    /// backup. So this compares the member's boots as the cluster state records them.
     pub fn has_run_since(&self, name: &str, earlier: &Cluster) -> bool {
         let node = NodeId::from_name(name);
-        let [then, now] = [earlier, &self.cluster].map(|state| state.members.get(&node));
-        then.map(|member| &member.boots) == now.map(|member| &member.boots)
+        let [before, after] = [earlier, &self.cluster].map(|state| state.members.get(&node));
+        before.map(|member| &member.boots) == after.map(|member| &member.boots)
     }
 
     /// Fetches a page. A lost connection is retried, because a failure costs the partition's earlier pages.
@@ -196,7 +197,8 @@ impl<'a> Finder<'a> {
         loop {
             match self.look() {
                 Ok(sources) => {
-                    // The time without any network says nothing about the members that are still absent.
+                    // Count from the first response: until then, this machine's own network may have been
+                    // down.
                     let waited = first_response.get_or_insert_with(Instant::now).elapsed();
                     if waited >= sources.patience() {
                         return Ok(sources);

@@ -147,7 +147,8 @@ impl Rates {
 
     fn note_count(&mut self, node: &str, count: Option<u64>, now: Instant) {
         let samples = self.samples.entry(node.to_owned()).or_default();
-        // The count resets to 0 when the node restarts.
+        // Besides old samples, drop those above the current count, which restarts from 0 with the node. An
+        // unknown count drops them all, because `None` is less than any `Some`.
         samples.retain(|(at, earlier)| now - *at <= WINDOW && Some(*earlier) <= count);
         if let Some(count) = count {
             samples.push_back((now, count));
