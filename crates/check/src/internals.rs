@@ -38,25 +38,24 @@ pub struct Peaks(
 );
 
 impl Peaks {
-    /// The length of a slice.
-    const STEP_NS: u64 = 1 << 24;
+    const SLICE_NS: u64 = 1 << 24;
 
     /// Records a duration in every slice that it overlaps.
     pub fn note(&mut self, began_ns: u64, takes_ns: u64) {
-        let steps = began_ns / Self::STEP_NS..=began_ns.saturating_add(takes_ns) / Self::STEP_NS;
+        let slices = began_ns / Self::SLICE_NS..=began_ns.saturating_add(takes_ns) / Self::SLICE_NS;
 
         // Slices are sorted, and a duration is recorded when it starts or ends, so its slices are near the
         // end.
         let first = self
             .0
             .iter()
-            .rposition(|(step, _)| step < steps.start())
+            .rposition(|(slice, _)| slice < slices.start())
             .map_or(0, |index| index + 1);
 
-        for (index, step) in (first..).zip(steps) {
+        for (index, slice) in (first..).zip(slices) {
             match self.0.get_mut(index) {
-                Some((known, peak)) if *known == step => *peak = takes_ns.max(*peak),
-                _ => self.0.insert(index, (step, takes_ns)),
+                Some((known, peak)) if *known == slice => *peak = takes_ns.max(*peak),
+                _ => self.0.insert(index, (slice, takes_ns)),
             }
         }
     }
@@ -68,10 +67,10 @@ impl Peaks {
 
     /// Returns the longest duration in the slices that `attempt` overlaps, or 0 if none was recorded.
     pub(crate) fn during(&self, attempt: &Attempt) -> u64 {
-        let last_step = attempt.ended_ns / Self::STEP_NS;
+        let last_slice = attempt.ended_ns / Self::SLICE_NS;
         self.0[self.position(attempt.began_ns)..]
             .iter()
-            .take_while(|(step, _)| *step <= last_step)
+            .take_while(|(slice, _)| *slice <= last_slice)
             .map(|(_, peak)| *peak)
             .max()
             .unwrap_or(0)
@@ -79,7 +78,8 @@ impl Peaks {
 
     /// Returns the index of the first slice that ends after `at_ns`.
     fn position(&self, at_ns: u64) -> usize {
-        self.0.partition_point(|(step, _)| *step < at_ns / Self::STEP_NS)
+        self.0
+            .partition_point(|(slice, _)| *slice < at_ns / Self::SLICE_NS)
     }
 }
 
@@ -145,7 +145,7 @@ mod tests {
 
     #[test]
     fn durations_are_recorded_in_every_slice_regardless_of_order() {
-        const STEP: u64 = Peaks::STEP_NS;
+        const STEP: u64 = Peaks::SLICE_NS;
         let mut peaks = Peaks::default();
         for (began_ns, takes_ns) in [
             (9 * STEP, 5),

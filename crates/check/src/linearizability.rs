@@ -152,6 +152,7 @@ impl Block {
                     newer,
                     proof: None,
                 },
+                // A value was observed before the write that it comes from, or builds on, had begun.
                 _ => Anomaly::Unwritten(newer),
             });
         }
@@ -234,9 +235,11 @@ fn clusters(history: &[Operation]) -> Result<BTreeMap<Value, Cluster>, Anomaly> 
                 if was_visited {
                     continue;
                 }
-                if let Some(rival) = clusters.entry(expected).or_default().successor.replace(index) {
+                let replaced = clusters.entry(expected).or_default();
+                if let Some(rival) = replaced.successor {
                     return Err(Anomaly::ReplacedTwice(rival, index));
                 }
+                replaced.successor = Some(index);
                 expected
             }
         };
@@ -286,6 +289,7 @@ fn check_order(blocks: &[Block]) -> Result<(), Anomaly> {
         if let Some(&other) = latest[..predecessors].last()
             && block.must_precede(other)
         {
+            // Either block could be called the stale one. Blame the operation that started last.
             let (new, old) = if block.last_begin < other.last_begin {
                 (block, other)
             } else {

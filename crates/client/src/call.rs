@@ -55,8 +55,10 @@ impl Call {
         }
     }
 
-    /// Numbers the attempts. No other put or delete may use the same ID, because a numbered attempt would
-    /// supersede it.
+    /// Makes each retry carry the number of earlier attempts that may have been applied, so that it can
+    /// supersede them. `message` builds the request for a given number.
+    ///
+    /// No other put or delete may use the same ID, because a retry would supersede that write too.
     pub fn number_attempts<M: CodedMessage>(&mut self, message: impl Fn(u32) -> M + Send + Sync + 'static) {
         if self.retry == RetryPolicy::Named {
             self.retry = RetryPolicy::Numbered;
@@ -128,6 +130,7 @@ impl ClientInner {
             if is_silence(&error) {
                 silences += 1;
             }
+            // This also increments `in_doubt` if the attempt may have been applied.
             let next = call.retry.after(kind, &mut in_doubt);
             let must_stay = next == NextAttempt::SameNode;
             pinned_node = must_stay.then_some(index);

@@ -200,7 +200,9 @@ impl Connection {
     pub async fn exchange(&mut self, request: &[u8], timeouts: Timeouts) -> io::Result<Frame> {
         let began = Instant::now();
         match self.send(request, timeouts).await {
-            // The slower the link, the longer the tail of the request stays in its buffers.
+            // The end of the request may still be in the socket's buffer, and the node cannot respond before
+            // it arrives. On a slow link that would look like silence, so extend the limit by the time spent
+            // sending.
             Ok(()) => {
                 let silence = timeouts
                     .silence

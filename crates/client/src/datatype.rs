@@ -70,8 +70,8 @@ pub struct DataType<K: Kind> {
     pending: K::Ops,
     pending_id: Option<RequestId>,
     sends_context: bool,
-    /// The last ID that the program set, and the context of that update. With a newer context, a retry would
-    /// also remove what was added in between.
+    /// The last ID that the program set, and the context that was sent with it. If the program uses the ID
+    /// again, the same context is sent, because a newer one would also remove what was added in between.
     last_named: Option<(RequestId, Option<Bytes>)>,
     /// An update that was sent but not confirmed. The next [`store`](Self::store) first resends it with the
     /// same ID.
@@ -359,7 +359,10 @@ impl<K: Kind> DataType<K> {
         let message = self.update_request(client, op, context);
         let pending = std::mem::take(&mut self.pending);
         let id = self.pending_id.take();
-        // Set this before sending, because the caller may drop this future before the response arrives.
+
+        // Prepare the resend before sending, because the caller may drop this future before the response
+        // arrives. The resend follows an attempt that may have been applied, so its attempts are numbered
+        // from 1.
         let resend = DtUpdateReq {
             attempt: message.request_id.is_some().then_some(1),
             ..message.clone()

@@ -102,8 +102,8 @@ impl Delete {
             self.message.vclock = match self.read_context().await {
                 Ok(None) => return Ok(()),
                 Ok(context) => context,
-                // The node will not return the key, for example because the user may only delete. It can
-                // still read the key itself.
+                // The node will not return the key, for example because the user may only delete. Send the
+                // delete without a context, so that the node reads the key itself.
                 Err(Error::Denied(_) | Error::Failed { .. }) => None,
                 Err(error) => return Err(error),
             };

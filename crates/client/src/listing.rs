@@ -43,7 +43,7 @@ struct Progress<F> {
     client: Client,
     call: Call,
     /// Splits a message into its items and whether it is the last one.
-    part: F,
+    split: F,
     /// The connection on which the response arrives, or `None` before the request is sent.
     lease: Option<Lease>,
 }
@@ -59,18 +59,18 @@ impl<T: Send + Sync + 'static> Listing<T> {
         }
     }
 
-    /// Creates a listing from the response to `call`. The response consists of messages of type `A`. `part`
+    /// Creates a listing from the response to `call`. The response consists of messages of type `A`. `split`
     /// returns the items of a message, and whether it is the last one.
     pub(crate) fn from_call<A: CodedMessage + Default + 'static>(
         client: Client,
         call: Call,
-        part: impl Fn(A) -> (Vec<T>, bool) + Send + Sync + 'static,
+        split: impl Fn(A) -> (Vec<T>, bool) + Send + Sync + 'static,
     ) -> Self {
         let timeout = call.timeout.unwrap_or(client.inner.limits.timeout);
         let start = Progress {
             client,
             call,
-            part,
+            split,
             lease: None,
         };
 
@@ -92,7 +92,7 @@ impl<T: Send + Sync + 'static> Listing<T> {
                 Some(lease) => next_message(lease, timeouts).await?,
             };
 
-            let (items, is_last) = (progress.part)(message);
+            let (items, is_last) = (progress.split)(message);
             if is_last {
                 lease.release();
                 return Ok(Some((items, None)));
@@ -171,8 +171,8 @@ impl Bucket {
             timeout: node_timeout_ms(&self.client),
         };
         let call = Call::new(&message, RetryPolicy::Read, None);
-        let part = |response: RpbListKeysResp| (response.keys, response.done == Some(true));
-        Listing::from_call(self.client.clone(), call, part)
+        let split = |response: RpbListKeysResp| (response.keys, response.done == Some(true));
+        Listing::from_call(self.client.clone(), call, split)
     }
 }
 
@@ -187,7 +187,7 @@ impl BucketType {
             timeout: node_timeout_ms(&self.client),
         };
         let call = Call::new(&message, RetryPolicy::Read, None);
-        let part = |response: RpbListBucketsResp| (response.buckets, response.done == Some(true));
-        Listing::from_call(self.client.clone(), call, part)
+        let split = |response: RpbListBucketsResp| (response.buckets, response.done == Some(true));
+        Listing::from_call(self.client.clone(), call, split)
     }
 }

@@ -137,7 +137,8 @@ impl Put {
             let result = self.clone().write().await;
             let is_still_deleted = match &result {
                 Err(Error::Condition(UnmetCondition::NotFound)) => self.is_still_deleted().await?,
-                // Possibly the same rejection, after an attempt without a response.
+                // A failed condition is reported like this if an earlier attempt may have been applied.
+                // See `Error::with_unknown_fate`.
                 Err(Error::Failed {
                     fate: Fate::Unknown, ..
                 }) => {

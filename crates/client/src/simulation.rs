@@ -54,7 +54,8 @@ thread_local! {
 
 /// Sets this thread's world. With `None`, clients use the real world again.
 pub fn set_world(world: Option<Rc<dyn World>>) {
-    STAND_INS.take();
+    // The stand-ins are connected to the previous world.
+    drop(STAND_INS.take());
     WORLD.set(world);
 }
 

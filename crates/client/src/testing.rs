@@ -334,6 +334,7 @@ impl TestCluster {
             _ = node.await;
         }
 
+        // The nodes restart in a new directory, so the old one can be deleted in the background.
         let old = self.data_dir();
         self.wipe_count += 1;
         drop(tokio::task::spawn_blocking(move || std::fs::remove_dir_all(old)));

@@ -220,7 +220,8 @@ fn with_metadata_of(old: &Object, Content(own): &Content) -> Content {
         }
     }
 
-    // The new value stands for all siblings, so it must last as long as any of them.
+    // The new value stands for all siblings, so it must last as long as any of them. If one of them never
+    // expires, `collect` yields `None`, and the new value inherits no expiry.
     let expiries: Option<Vec<u64>> = old.values().map(|sibling| sibling.0.expires_at).collect();
     kept.expires_at = own.expires_at.or(expiries.into_iter().flatten().max());
     Content(kept)

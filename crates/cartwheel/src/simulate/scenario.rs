@@ -104,11 +104,11 @@ fn scan(path: &Path) -> Result<RequestFile, String> {
     let is_scanned = AtomicBool::new(false);
     RequestFile::scan(path.display().to_string(), move || {
         let requests = Requests::open(&path)?;
-        // Only the first pass over the file prints progress and warnings.
-        Ok(if is_scanned.swap(true, Ordering::Relaxed) {
-            Box::new(requests.map(|request| request.map(to_listed)))
-        } else {
+        let is_first_pass = !is_scanned.swap(true, Ordering::Relaxed);
+        Ok(if is_first_pass {
             Box::new(with_diagnostics(&path, requests).map(|request| request.map(to_listed)))
+        } else {
+            Box::new(requests.map(|request| request.map(to_listed)))
         })
     })
 }

@@ -93,7 +93,8 @@ impl Settings {
         match self.parse_changed(path, text) {
             Ok(scenario) if scenario.app_visit.is_empty() => Ok(scenario),
             other => {
-                // Prefer an error in the file itself, which has a line number.
+                // Prefer an error in the file itself, which has a line number. This also rejects a file with
+                // the visits of an application, which only its own test can run.
                 scenario::parse(path, text).map_err(Error::msg)?;
                 other
             }

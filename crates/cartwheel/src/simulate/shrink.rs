@@ -115,14 +115,15 @@ pub fn shrink_within(scenario: &Scenario, seed: u64, budget: Duration) -> Option
     let began = Instant::now();
     let catching = Once::new();
     let is_cut_short = Cell::new(false);
-    let run = scenario.shrink_failure(seed, &|| {
+    let may_continue = || {
         // There is nothing to write until the first run finishes, so until then a signal may kill the
         // process.
         catching.call_once(|| _ = watch::catch_signals());
         bar.inc(1);
         is_cut_short.set(began.elapsed() >= budget || watch::signal().is_some());
         !is_cut_short.get()
-    });
+    };
+    let run = scenario.shrink_failure(seed, &may_continue);
     bar.finish_and_clear();
 
     if let Some(signal) = watch::signal() {

@@ -261,9 +261,11 @@ fn print_json(scenario: &Scenario, report: &Report, output: &OutputArgs) -> Opti
 fn print_text(scenario: &Scenario, report: &Report, replay: &str, output: &OutputArgs) -> Option<Cause> {
     // Finding the cause can take seconds, so print the verdict first.
     print_rows(text::verdict(report));
-    let is_explained = report.measurements.settle_needed_us.is_some();
+
+    // A run that only needed more time to settle has no other cause to look for.
+    let only_lacked_time = report.measurements.settle_needed_us.is_some();
     let mut cause = None;
-    if !is_explained {
+    if !only_lacked_time {
         cause = output.why.explain(scenario, report);
         print_explanation(report, cause.as_ref());
     }
@@ -295,6 +297,8 @@ fn intended_flaw(scenario: &Scenario) -> Option<String> {
 
 /// Runs the scenario while writing the requested files. After a write error, that file is skipped but the run
 /// continues, because it cannot be stopped.
+///
+/// Returns the last part of the recording. With `--report`, that is the whole recording.
 fn run_and_write(
     scenario: &Scenario,
     seed: u64,

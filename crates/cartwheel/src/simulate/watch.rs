@@ -145,7 +145,10 @@ impl<I: Iterator<Item = u64>> OrderedLines<I> {
 
     pub fn add(&mut self, number: u64, line: String) {
         self.early.insert(number, line);
-        while let Some(line) = self.numbers.peek().and_then(|next| self.early.remove(next)) {
+        while let Some(next) = self.numbers.peek() {
+            let Some(line) = self.early.remove(next) else {
+                break;
+            };
             self.numbers.next();
             print_line(&line);
         }

@@ -247,8 +247,11 @@ impl<'a> Case<'a> {
             .touches(Part::Link(from, to), self.attempt.began_ns, self.attempt.ended_ns)
     }
 
-    /// Returns whether `from` can reach `to` and must be aware of that. An earlier fault counts only while
-    /// the suspicion it caused lasts, or if it hit an earlier attempt.
+    /// Returns whether `from` can reach `to`, and can be expected to know that.
+    ///
+    /// A node may still avoid a peer for `recovery_ns` after a fault has ended. A simulator knows whether
+    /// `from` really suspected `to`. If it did not, such a recent fault matters only if it overlapped an
+    /// earlier attempt of the same request, whose work this attempt may have joined.
     fn relies_on(&self, from: u32, to: u32) -> bool {
         let recently_ns = self.attempt.began_ns.saturating_sub(self.run.delays.recovery_ns);
         let may_suspect = self.run.internals.is_none() || self.suspects(from, to);
@@ -391,8 +394,8 @@ impl<'a> Case<'a> {
         round_trips * (2 * message_times.during(self.attempt) + disk_times.during(self.attempt))
     }
 
-    /// Counts the unusable nodes that `from` may wait for. All those it knows to be unreachable count as a
-    /// single try.
+    /// Counts the unusable nodes that `from` may wait for. All those that it knows to be unreachable count as
+    /// a single try with [`Internals`], and as none without.
     fn tries(&self, from: u32) -> u64 {
         let Failure { members, homes, .. } = self.failure;
         let unusable_members = members

@@ -46,6 +46,8 @@ impl Increments {
         increments
     }
 
+    /// Checks that `sum` consists of all acknowledged increments and any subset of the others. For example,
+    /// with an acknowledged 5 and increments of 1 and 3 with unknown outcome, 5, 6, 8 and 9 are correct.
     fn judge_sum(&self, checker: &Checker<'_>, key: &KeyHistory, sum: i128) -> SumVerdict {
         let surplus = sum - self.acked.iter().sum::<i128>();
         let optional = [&self.unknown[..], &self.undone].concat();

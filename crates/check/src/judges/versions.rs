@@ -163,9 +163,10 @@ impl<'a> Lineage<'a> {
             .collect()
     }
 
-    /// Records what `read` proves even if it is stale.
+    /// Records what `read` proves even if it is stale: that it has a version that nobody wrote, a write under
+    /// a second tag, or a version next to one that superseded it.
     fn examine(&mut self, checker: &mut Checker<'_>, read: &'a Read) {
-        let mut oldest_replaced = None;
+        let mut oldest_candidate = None;
         for &(id, tag) in versions(read) {
             let Some(index) = index_of(self.key, id) else {
                 self.report_unwritten(checker, read, id);
@@ -178,12 +179,12 @@ impl<'a> Lineage<'a> {
             }
 
             let may_be_replaced = self.has_child[index] && self.reappearances[index].is_none();
-            if may_be_replaced && oldest_replaced.is_none_or(|oldest| index < oldest) {
-                oldest_replaced = Some(index);
+            if may_be_replaced && oldest_candidate.is_none_or(|oldest| index < oldest) {
+                oldest_candidate = Some(index);
             }
         }
 
-        if let Some(oldest) = oldest_replaced
+        if let Some(oldest) = oldest_candidate
             && versions(read).len() > 1
         {
             self.note_superseded_siblings(read, oldest);
@@ -502,6 +503,7 @@ impl<'a> Lineage<'a> {
                     let sentence = || self.describe_loss(index, read);
                     let facts = self.key.violation(Lost).write(write.id).node(read.node);
                     checker.report(Guarantee::Kept, facts.clone(), sentence);
+                    // A read without any version has lost the whole key, not one of several siblings.
                     if must_be_sibling && !versions(read).is_empty() {
                         checker.report(Guarantee::AllShown, facts, sentence);
                     }

@@ -54,11 +54,11 @@ const DECISIONS_PER_WINDOW: u32 = 60;
 /// A record counts once more for every full multiple of this size.
 const RECORD_BYTES: u64 = 4_096;
 
-/// The records of cleanup that a delete or an expiring write earns. A tombstone takes several scans and
-/// rounds.
+/// The credit, in records, that a delete or an expiring write earns for its cleanup. It is more than one,
+/// because removing a tombstone takes several scans and rounds of messages.
 const CLEANUP_PER_WRITE: usize = 32;
 
-/// Limits the burst of cleanup that follows a long retention.
+/// Credit piles up while tombstones are retained. This cap limits the burst of cleanup once they are due.
 const CLEANUP_CREDIT_MAX: usize = 1 << 20;
 
 /// Returns the extra cost, in records, of a record with `bytes` of values.
@@ -182,7 +182,9 @@ impl Background {
             return self.admit(now, 1, most);
         };
 
-        // Each step waits for a round trip, so smaller ones could not reach the rate.
+        // Each step waits for a round trip, so small steps to a distant peer could not reach the rate. A step
+        // therefore covers what the rate allows in two round trips: 200 records, at 1,000 a second and 100
+        // ms.
         let least = distance
             .saturating_mul(rate)
             .saturating_mul(2)
@@ -313,7 +315,8 @@ impl Control {
         };
 
         let next = next_rate(self.rate, self.summary, self.limits);
-        // Less work than the floor allows would continue at any rate.
+        // Lower the rate only if background work could be the cause of the latency. If there was no more of
+        // it than the lowest rate allows, no rate would have slowed it down.
         let work = core::mem::take(&mut self.work);
         let has_work = work > self.interval.saturating_mul(self.limits.floor).as_secs();
         self.rate = if has_work { next } else { next.max(self.rate) };

@@ -98,6 +98,9 @@ impl Clocks {
         let known = times.len();
         let has_majority = known > members / 2;
         let half = if has_majority { members / 2 } else { known / 2 };
+
+        // A majority is `half + 1` clocks. Reads use the latest time that so many have reached, and writes
+        // the earliest that so many have not passed. With four clocks at 1, 2, 3 and 4, these are 2 and 3.
         let (_, low, _) = times.select_nth_unstable_by_key(known - 1 - half, |time| time.earlier);
         let for_reads = low.earlier;
         let (_, high, _) = times.select_nth_unstable_by_key(half, |time| time.later);
@@ -188,6 +191,10 @@ impl ClockReading {
                 .saturating_add(micros(then, now.monotonic))
                 .saturating_add(slept_us)
         };
-        WallTime(now.wall.0.max(since(arrived)).min(since(self.asked.monotonic)))
+
+        // The peer read its clock at some point between the question and the arrival of the answer.
+        let earliest = since(arrived);
+        let latest = since(self.asked.monotonic);
+        WallTime(now.wall.0.max(earliest).min(latest))
     }
 }

@@ -538,9 +538,10 @@ impl Cx<'_> {
         self.env.pending_storage.in_flight() < self.env.config.storage_inflight_max as usize
     }
 
-    /// Returns whether this node may accept another write of any size. If its disk is slower than those of
-    /// the other homes, no client waits for it, so without a limit the queued writes would exhaust the
-    /// memory.
+    /// Returns whether this node may accept another write of any size.
+    ///
+    /// Quorums do not wait for the home with the slowest disk, so clients can send writes faster than it
+    /// stores them. Without this limit, its queue would exhaust the memory.
     pub fn storage_has_room_for_values(&self) -> bool {
         self.storage_has_room() && self.env.pending_storage.value_bytes() < WAITING_VALUE_BYTES_MAX
     }
@@ -587,7 +588,7 @@ impl Cx<'_> {
         self.env.deadlines.disarm(at, timer);
     }
 
-    /// Moves `timer` from the time `armed` to `at`.
+    /// Arms `timer` for `at` instead of the time in `armed`, if there is one, and stores `at` in `armed`.
     pub fn rearm(&mut self, armed: &mut Option<Instant>, at: Instant, timer: Timer) {
         if let Some(before) = armed.replace(at) {
             self.disarm(before, timer);

@@ -82,6 +82,7 @@ impl Deadlines {
             return;
         }
 
+        // While `others` has any timers, new ones go there too, so that no timer can be in both collections.
         if self.few.len() < FEW_MAX && self.others.is_empty() {
             self.few.insert(index.map_or(0, |index| index + 1), (at, timer));
             self.routines[timer.counter()] += 1;

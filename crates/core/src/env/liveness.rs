@@ -72,6 +72,7 @@ impl Liveness {
     /// Returns whether `node` is suspected, and has since had time to answer a ping. A suspicion alone can be
     /// due to a few slow replies.
     pub fn ignores_pings(&self, node: NodeId) -> bool {
+        // The second ping is sent a whole probe interval after the first.
         self.peers.get(node).is_some_and(|peer| peer.pings >= 2)
     }
 
@@ -206,7 +207,8 @@ impl Liveness {
         let Some(peer) = self.peers.get_mut(node) else {
             return false;
         };
-        !core::mem::replace(&mut peer.is_suspected, true)
+        let was_suspected = core::mem::replace(&mut peer.is_suspected, true);
+        !was_suspected
     }
 }
 

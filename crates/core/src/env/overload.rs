@@ -99,8 +99,8 @@ impl Cx<'_> {
             .any(|queue| !queue.admits(self.time(), Work::Extra))
     }
 
-    /// Returns whether this node may cause one piece of [extra work](Work::Extra), and charges the budget for
-    /// it.
+    /// Returns whether this node may cause one piece of [extra work](Work::Extra). The budget applies, and is
+    /// charged, only while the node [is busy](Self::is_busy).
     pub fn try_spend_retry_budget(&mut self) -> bool {
         if !self.is_busy() {
             return true;

@@ -243,7 +243,8 @@ impl PendingStorage {
 
     /// Returns whether an update of `key` may not be durable yet. A crash might then restore the older state.
     pub fn is_updating(&self, key: &Key) -> bool {
-        // Ignore these two: they add no version, and their timers can stay in phase with the reaper's.
+        // Stamping a tombstone and expiring a value add no version, so they do not count. If they did, a
+        // timer that always fires together with the reaper's could keep the key from ever being reaped.
         let mut adding = self
             .waiting
             .values()
@@ -304,8 +305,8 @@ impl PendingStorage {
         self.waiting.len() + self.unsynced.len()
     }
 
-    /// Returns whether only periodic scans are pending. They change nothing, and their timers can coincide
-    /// with any other timer every time.
+    /// Returns whether only periodic scans are pending. They change nothing. A caller that waited for them
+    /// too might never find the store idle, because its timer may always fire together with theirs.
     pub fn has_only_routine_scans(&self) -> bool {
         self.waiters()
             .all(|waiter| matches!(waiter, Waiter::ReapScan | Waiter::ExpiryScan))

@@ -6,9 +6,13 @@
 //!
 //! A data type must not be changed on a copy that has missed a delete. A read of a majority of the homes
 //! finds every delete that a majority has stored. Any other delete is acknowledged only after a
-//! [delay](delete_delay), during which its coordinator reports it, or cannot report at all. Either raises a
-//! *doubt* on this node, which lasts until no member has writes for it. Reports age by whichever clock is
-//! faster, because the monotonic one stops while a machine is suspended.
+//! [delay](delete_delay), which is longer than a report stays valid. So before that acknowledgement, this
+//! node either gets a report that mentions the delete, or its last report from the delete's coordinator
+//! becomes too old. In both cases it has a *doubt*, and no longer relies on a majority. The doubt lasts until
+//! every member has reported that it has no writes for this node.
+//!
+//! A report's age is measured by both clocks, and the greater one counts, because the monotonic clock stops
+//! while a machine is suspended.
 //!
 //! Reports also measure [how slow a peer is](speed).
 
@@ -183,8 +187,8 @@ impl Reports {
             put_time,
         });
 
-        // Only questions that are asked later can end the doubt about an open delete. A gap between two
-        // reports may have hidden a delete too.
+        // Only a question that is asked after this report can end the doubt about an open delete, hence the
+        // extra nanosecond. If the previous report had become too old, a delete may have gone unreported.
         if has_open_delete {
             reports.doubted_at = Some(now + Duration::from_nanos(1));
         } else if had_gap {

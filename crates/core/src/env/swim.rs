@@ -450,7 +450,9 @@ impl Swim {
         let mut has_own_news = false;
         news.retain(|news| {
             if *news.id() == me {
-                !core::mem::replace(&mut has_own_news, true)
+                let is_first = !has_own_news;
+                has_own_news = true;
+                is_first
             } else {
                 // Most updates are old, and `foca` would search all members for each.
                 self.known_member(news.id().node)

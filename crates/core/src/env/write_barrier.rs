@@ -1,4 +1,9 @@
 //! Decides which replica writes are too old to be accepted.
+//!
+//! A write can be delayed until its value has been deleted, and the tombstone reaped (removed). Storing it
+//! then would bring the value back. So the cluster has a counter, the *fence*, which is raised before
+//! tombstones are reaped, and each replica write carries the fence that its sender knew. For example, after a
+//! round has reaped a key under fence 8, a write of that key with fence 7 is rejected.
 
 use alloc::collections::VecDeque;
 use alloc::vec::Vec;
@@ -9,8 +14,8 @@ use crate::model::membership::Cluster;
 use crate::model::ring::Token;
 use crate::model::time::Instant;
 
-/// The number of rounds that a node remembers per member. The floor only affects writes that are delayed by
-/// at least eight round trips.
+/// The number of reaping rounds that a node remembers per member. A round's fence applies to all keys once
+/// the round is forgotten, but with this many, that affects only writes delayed by eight round trips or more.
 const ROUNDS_PER_MEMBER: usize = 8 * crate::model::limits::ROUNDS_MAX;
 
 /// The lowest fence with which this node accepts a write of each key.

@@ -93,6 +93,8 @@ pub enum Outcome {
 impl Target {
     /// Returns the homes to ask first. If not all of them reply, a majority will do.
     pub fn homes_to_read(&self) -> Homes {
+        // With a fence of 0, the cluster has never reaped, so there is no partly reaped tombstone to look
+        // for.
         if self.fence == 0 || self.has_suspected_home {
             Homes::Majority
         } else {
@@ -146,6 +148,7 @@ impl Target {
             .expired(self.now)
             .visible(self.policy);
         let total = merged.versions().len();
+        // A key that is already beyond the limit, here or in the export, is rejected only if it would grow.
         if total > SIBLINGS_MAX.max(count).max(held.siblings.versions().len()) {
             return (Outcome::TooManySiblings(total), None);
         }
@@ -170,7 +173,7 @@ impl Target {
             return (Outcome::Outdated, Some(state));
         }
 
-        // A failed import may have left fewer than W copies.
+        // Write the state anyway, because an earlier import may have failed and left fewer than W copies.
         if merged.is_same_set(&held.siblings) {
             return (Outcome::Unchanged, Some(state));
         }

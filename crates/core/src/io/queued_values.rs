@@ -32,8 +32,10 @@ struct Versions {
 /// One entry's share of [`QueuedValues`].
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Charge {
+    /// The bytes that belong to this entry alone: its ordinary values, and the deltas of its large ones.
     bytes: u64,
     large: Vec<Family>,
+    /// The full size of its large values, which it may share with other entries.
     large_bytes: u64,
 }
 

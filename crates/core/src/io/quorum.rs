@@ -72,8 +72,10 @@ impl Needs {
         }
     }
 
-    /// Returns whether any set of nodes that meets these needs also meets `other`. If `other` has a lower N,
-    /// it counts the last homes as fallbacks.
+    /// Returns whether any set of nodes that meets these needs also meets `other`.
+    ///
+    /// If `other` has a lower N, it counts the last homes as fallbacks, and those may be the ones that
+    /// replied. For example, PW = 2 with N = 3 guarantees only one of the first two homes: PW = 1 with N = 2.
     pub(crate) fn implies(self, other: Self) -> bool {
         let remaining_homes = self.homes_min().saturating_sub(self.n.saturating_sub(other.n));
         self.total >= other.total && remaining_homes >= other.homes_min() && (other.sloppy || !self.sloppy)
@@ -197,8 +199,10 @@ pub(crate) struct Shortfall {
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 struct SetTally {
     by: Vec<NodeId>,
+    /// How many of the nodes in `by` voted as homes.
     homes: u8,
-    /// While N is being raised, one set has fewer homes than the put.
+    /// The number of homes in this set, which caps the votes that it needs. While N is being raised, one of
+    /// the sets is smaller than the put's N.
     n: Option<u8>,
 }
 

@@ -60,8 +60,15 @@ fn meaning_of_zero(column: &str, cell: &Cell) -> Option<&'static str> {
 struct Outline {
     /// The kinds of its parts, such as `crash + partition`. Empty if they have no kinds.
     kind: String,
-    /// The path and a description, such as `lasts 2s`, of each setting within it.
-    settings: Vec<(String, String)>,
+    settings: Vec<Setting>,
+}
+
+#[derive(PartialEq)]
+struct Setting {
+    /// Such as `0.crash.lasts`.
+    path: String,
+    /// Such as `lasts 2s`.
+    words: String,
 }
 
 impl Outline {
@@ -107,23 +114,27 @@ impl Outline {
         } else {
             format!("{} {value}", key.replace('_', " "))
         };
-        self.settings.push((path.to_owned(), words));
+        self.settings.push(Setting {
+            path: path.to_owned(),
+            words,
+        });
     }
 
     /// Returns a name made of the kind and the settings that distinguish it from others of that kind.
     fn name_among<'a>(&self, all: impl Iterator<Item = &'a Self> + Clone) -> String {
         let alike = all.filter(|other| other.kind == self.kind);
         let is_distinguishing =
-            |setting: &&(String, String)| alike.clone().any(|other| !other.settings.contains(setting));
+            |setting: &&Setting| alike.clone().any(|other| !other.settings.contains(setting));
         let mut settings: Vec<&str> = self
             .settings
             .iter()
             .filter(is_distinguishing)
-            .map(|(_, words)| words.as_str())
+            .map(|setting| setting.words.as_str())
             .collect();
 
+        // Without a kind, the name would be empty. A lone setting is shown too, as in `fixed 5ms`.
         if settings.is_empty() && (self.kind.is_empty() || self.settings.len() == 1) {
-            settings.extend(self.settings.iter().map(|(_, words)| words.as_str()));
+            settings.extend(self.settings.iter().map(|setting| setting.words.as_str()));
         }
         format!("{} {}", self.kind, settings.join(", ")).trim().to_owned()
     }

@@ -171,9 +171,9 @@ impl<'a> Quantity<'a> {
         Estimate::of(runs.iter().filter_map(|run| self.value(run)))
     }
 
-    /// Estimates the difference between `runs` and `others`, paired by their values in the column `seed`.
-    fn difference(&self, runs: &[Vec<Cell>], others: &[Vec<Cell>], seed: usize) -> Option<Estimate> {
-        let by_seed = |run: &Vec<Cell>| Some((run[seed].as_i64()?, self.value(run)?));
+    /// Estimates the difference between `runs` and `others`, pairing the runs that have the same seed.
+    fn difference(&self, runs: &[Vec<Cell>], others: &[Vec<Cell>], seed_column: usize) -> Option<Estimate> {
+        let by_seed = |run: &Vec<Cell>| Some((run[seed_column].as_i64()?, self.value(run)?));
         let others: BTreeMap<i64, f64> = others.iter().filter_map(by_seed).collect();
         Estimate::of(
             runs.iter()
@@ -206,7 +206,9 @@ impl<'a> Combinations<'a> {
     /// the seed are missing or out of order.
     pub fn of(frame: &'a Frame) -> Option<Self> {
         let settings = frame.position(RUN)? + 1..frame.position("seed")?;
+        // Returns early unless there is a row, and `settings` is a valid range of its cells.
         frame.rows.first()?.get(settings.clone())?;
+
         let runs = frame
             .rows
             .chunk_by(|one, other| one[settings.clone()] == other[settings.clone()])

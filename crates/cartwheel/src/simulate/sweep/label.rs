@@ -180,6 +180,8 @@ impl Label {
         }
     }
 
+    /// Labels a ratio either as a rate, such as `kB per request`, or as a multiple of the divisor, such as
+    /// `% of successful gets`. Two counts form a rate if their ratio exceeds 1 and the divisor is not a mean.
     fn of_ratio(column: &str, divisor: &str, largest: f64) -> Self {
         let (words, unit) = translate(column);
         let divides_by_mean = divisor.split('_').any(|word| word == "mean");
@@ -265,6 +267,8 @@ impl Unit {
     }
 }
 
+/// Returns the words and the unit for a column name. For example, `get_p99_us` matches `*_us` and then
+/// `*_p99`, which gives "99th percentile of gets" in microseconds.
 fn translate(name: &str) -> (String, Unit) {
     if let Some((index, rest)) = name.strip_prefix("fault_").and_then(|rest| rest.split_once('_'))
         && let Ok(index) = index.parse::<u16>()

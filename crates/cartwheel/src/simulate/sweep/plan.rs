@@ -101,11 +101,11 @@ impl Plan {
     /// Simulates run number `run` and returns its row, or `None` if the sweep was stopped.
     pub fn run(&self, run: u64, watch: &Watch, samples: &Samples) -> Option<Vec<Cell>> {
         let seeds = self.runs_per_combination();
-        let combination = (run / seeds) as usize;
+        let variant = (run / seeds) as usize;
         let seed = self.seeds.start + run % seeds;
         let Variant {
             scenario, settings, ..
-        } = &self.variants[combination];
+        } = &self.variants[variant];
         let name = format!("run {run} (seed {seed})");
         let mut report = samples.collect(run, scenario, |on_operation| {
             watch.run_observed(&name, scenario, seed, on_operation)
@@ -128,14 +128,15 @@ impl Plan {
         Some(row)
     }
 
-    /// Returns the command that repeats `run`, with the path of its file as `shown`.
+    /// Returns the command that repeats `run`. `shown` picks the part of the scenario's path to print.
     pub fn replay_command(&self, run: u64, shown: fn(&Path) -> &Path) -> String {
-        let combination = (run / self.runs_per_combination()) as usize;
+        let variant = (run / self.runs_per_combination()) as usize;
         let seed = self.seeds.start + run % self.runs_per_combination();
-        let path = shell_path(shown(&self.paths[combination % self.paths.len()]));
+        // The file varies fastest, so consecutive variants cycle through the paths.
+        let path = shell_path(shown(&self.paths[variant % self.paths.len()]));
         format!(
             "cartwheel sim run {path}{} --seed {seed}",
-            self.variants[combination].options
+            self.variants[variant].options
         )
     }
 }

@@ -98,7 +98,7 @@ impl PlotArgs {
             bail!("--over-time: {PROBLEM}");
         }
 
-        // The columns do not tell the dimensions. One setting with one value passes the limit on lines.
+        // The number of lines is not known here, so pass dimensions that are always within the limit.
         self.check(columns, &[1])
     }
 
@@ -243,7 +243,7 @@ fn group_into_series(legend: &[String], points: impl Iterator<Item = Point>, sty
     let mut names = Vec::new();
     let mut groups = Vec::new();
     for (name, point) in legend.iter().zip(points) {
-        let index = index_in(&mut names, name);
+        let index = find_or_push(&mut names, name);
         if index == groups.len() {
             groups.push(Series::new(name, index, style, []));
         }
@@ -338,7 +338,7 @@ impl Combinations<'_> {
         let mut names = Vec::new();
         let mut places = Vec::new();
         for name in categories::names(column, &values) {
-            places.push(index_in(&mut names, name) as f64);
+            places.push(find_or_push(&mut names, name) as f64);
         }
         HorizontalAxis {
             label: Label::without_unit(column),
@@ -396,7 +396,7 @@ fn drop_points_off_scale(panel: &mut Panel) {
 }
 
 /// Returns the index of `item`, appending it if it is new.
-fn index_in<T: PartialEq>(items: &mut Vec<T>, item: T) -> usize {
+fn find_or_push<T: PartialEq>(items: &mut Vec<T>, item: T) -> usize {
     if let Some(index) = items.iter().position(|other| *other == item) {
         return index;
     }

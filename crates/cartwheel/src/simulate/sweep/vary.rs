@@ -318,7 +318,8 @@ fn resolve_bare_name(key: &str) -> Result<Vec<Step>, String> {
     Ok(vec![Step::Key(section.into()), Step::Key(key.into())])
 }
 
-/// Parses an exclusive (`A..B`) or inclusive (`A..=B`) range, as in Rust.
+/// Parses an exclusive (`A..B`) or inclusive (`A..=B`) range, as in Rust. Returns `None` if the text does not
+/// have this form, and an error if the range is empty or too long.
 fn range(text: &str) -> Result<Option<Vec<Value>>, String> {
     let Some((from, to)) = text.split_once("..") else {
         return Ok(None);

@@ -14,6 +14,7 @@ const LINEAR_BITS: u32 = 3;
 /// The highest power of two with its own buckets. The last bucket also counts all latencies of 2^31 us (36
 /// minutes) or more.
 const EXPONENT_MAX: u32 = 30;
+/// One group of buckets for each exponent in `LINEAR_BITS..=EXPONENT_MAX`, and one for smaller latencies.
 const BUCKETS: usize = ((EXPONENT_MAX - LINEAR_BITS + 2) as usize) * LINEAR as usize;
 
 type Counts = Box<[u32; BUCKETS]>;
@@ -93,7 +94,8 @@ impl Latencies {
         let mut above = 0;
         let (powers, _) = self.total.as_chunks::<{ LINEAR as usize }>();
         for (power, counts) in powers.iter().enumerate().rev() {
-            if counts.iter().fold(0, |all, count| all | count) == 0 {
+            let is_empty = counts.iter().fold(0, |all, count| all | count) == 0;
+            if is_empty {
                 continue;
             }
             for (within, count) in counts.iter().enumerate().rev() {

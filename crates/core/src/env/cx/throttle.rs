@@ -95,7 +95,8 @@ impl Cx<'_> {
     /// Returns how many more updates expiry or reaping may give to the store, beside those that are `running`.
     pub fn room_for_cleanup(&self, running: usize) -> usize {
         let updates = &self.env.pending_storage.updates;
-        // A busy store has no room, but must not take deletes faster than it reaps them.
+        // A busy store never has room for background work, so it would accept deletes faster than it reaps
+        // them. Cleanup may therefore keep `share` updates running, however long the queue is.
         let share = if self.env.background.has_cleanup_credit() {
             updates.capacity_for_background().max(1)
         } else {

@@ -10,6 +10,9 @@ use core::time::Duration;
 use super::Work;
 use crate::model::time::Instant;
 
+/// The limit for [`Work::New`] in a queue that was recently empty, in sixteenths of the longest wait.
+const FRESH_SIXTEENTHS: u32 = 12;
+
 #[derive(Debug, Default)]
 pub(crate) struct StoreQueue {
     /// With `None`, the queue admits everything.
@@ -31,6 +34,7 @@ impl StoreQueue {
     pub fn new(wait_max: Option<Duration>) -> Self {
         Self {
             wait_max,
+            // That speed counts as only eight measurements, so that real ones soon outweigh it.
             busy_time: wait_max.unwrap_or_default() / 64,
             completions: 8,
             ..Self::default()
@@ -96,14 +100,16 @@ impl StoreQueue {
         usize::try_from(length_max).unwrap_or(usize::MAX)
     }
 
-    /// Returns whether the expected wait is short enough for `work`. Always admits a few requests, however
-    /// slow the store is, and also a burst that a single batch might absorb.
+    /// Returns whether the expected wait is short enough for `work`. Always admits a few requests, and also a
+    /// burst that a single batch might absorb.
     #[inline]
     pub fn admits(&self, now: Instant, work: Work) -> bool {
         let Some(wait_max) = self.wait_max else {
             return true;
         };
         let length = self.arrivals.len();
+        // The number of sixteenths also serves as the queue length that is always admitted, however slow the
+        // store is.
         if length <= work.sixteenths() as usize {
             return true;
         }
@@ -111,7 +117,12 @@ impl StoreQueue {
         // A queue that was empty a moment ago may hold just one batch of background work, which must not get
         // a client's request rejected.
         let is_fresh = work == Work::New && now.since(self.empty_at) < wait_max;
-        let limit = wait_max / 16 * if is_fresh { 12 } else { work.sixteenths() };
+        let sixteenths = if is_fresh {
+            FRESH_SIXTEENTHS
+        } else {
+            work.sixteenths()
+        };
+        let limit = wait_max / 16 * sixteenths;
 
         let is_burst = now.since(self.arrivals[0]) < limit / 2;
         if is_burst {

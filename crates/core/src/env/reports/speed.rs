@@ -87,6 +87,8 @@ impl Cx<'_> {
                 .saturating_add(2 * self.round_trip_to(node));
         }
 
+        // This node's own put waits for its store and for other replicas, for which the median peer stands
+        // in.
         let mut round_trips: Vec<Duration> =
             self.active_peers().map(|peer| self.round_trip_to(peer)).collect();
         round_trips.sort_unstable();
@@ -110,6 +112,7 @@ impl Cx<'_> {
             .min()
             .unwrap_or_default();
         let limit = fastest + NOTABLE_DELAY.max(fastest / 4);
+        // All nodes within the limit get the same key, so the stable sort keeps their order.
         nodes.sort_by_key(|node| self.put_time_at(*node).max(limit));
     }
 }

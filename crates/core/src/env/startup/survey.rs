@@ -292,6 +292,7 @@ impl Startup {
             since: now,
         };
         if let Some(last) = self.survey.answers.get(&from) {
+            // An answer that merely repeats the last one keeps its `since`.
             let is_same_boot = boot.is_none() || boot == last.boot;
             let is_recent = now.since(last.at) <= env.config.gossip_interval;
             if last.data == data && is_same_boot && is_recent {
@@ -375,11 +376,13 @@ impl Startup {
         let cluster = &env.cluster;
         let others = cluster.members.roster().active.len() - usize::from(cluster.is_active(me));
 
+        // This node counts too, both among those that know the boot and in the total.
         let is_majority = |peers: usize| 2 * (peers + 1) > others + 1;
         let active = self
             .confirmed_by
             .iter()
             .filter(|node| **node != me && cluster.is_active(**node));
+        // The first test only avoids the cost of counting.
         is_majority(self.confirmed_by.len()) && is_majority(active.count())
     }
 

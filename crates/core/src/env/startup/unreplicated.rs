@@ -25,12 +25,12 @@ const INHERITED_DOTS_MAX: usize = 1 << 14;
 pub(super) struct UnreplicatedWrites {
     pub boots: Option<UnreplicatedBoots>,
     imports: Imports,
-    /// The versions that this boot has imported last.
+    /// The dots of the versions that this boot has imported, since the list last overflowed.
     imported_dots: Vec<Dot>,
-    /// The imports whose dots are not among those.
+    /// The imports that `imported_dots` does not cover: those of earlier boots, or from before an overflow.
     pub earlier_imports: Imports,
-    /// The first versions that this boot has received from nodes that are not their homes, and so keep no
-    /// copy.
+    /// The dots of versions that this boot has received from nodes that are not their homes, and so keep no
+    /// copy. Only the first [`INHERITED_DOTS_MAX`] are kept.
     inherited_dots: Vec<Dot>,
     /// Whether the saved cluster state must contain `boots`.
     must_be_saved: bool,
@@ -176,6 +176,7 @@ impl UnreplicatedWrites {
         }
 
         let before = self.to_save();
+        // Both flags describe all recorded writes, so they start as `true`, and any write can clear them.
         let boots = self.boots.get_or_insert(UnreplicatedBoots {
             first: boot,
             were_heard: true,
@@ -227,8 +228,9 @@ impl UnreplicatedWrites {
             self.must_be_saved = false;
         }
 
-        // A majority is not enough for this: a write that was made in isolation may have no hint, if the node
-        // had no room for one, or crashed before storing it.
+        // This needs every member's answer, not just a majority's. Once it is set, a rescue may send only the
+        // records with hints. But a write that was made in isolation may have no hint, if the node had no
+        // room for one, or crashed before storing it.
         if let Some(boots) = &mut self.boots {
             boots.were_heard = true;
         }

@@ -27,6 +27,8 @@ const IDENTITY_BYTES: usize = 20;
 const MEMBER_BYTES: usize = IDENTITY_BYTES + 3;
 /// The header ends with the target.
 const HEADER_BYTES: usize = 2 + IDENTITY_BYTES + 2 + IDENTITY_BYTES;
+/// A header with both `probe` and `about`.
+const HEADER_BYTES_MAX: usize = HEADER_BYTES + 1 + IDENTITY_BYTES;
 
 mod kind {
     pub const PING: u8 = 0;
@@ -91,8 +93,8 @@ impl Packet {
     }
 
     pub fn encode(&self) -> Result<Vec<u8>, CodecError> {
-        let mut bytes =
-            Vec::with_capacity(HEADER_BYTES + 3 + IDENTITY_BYTES + self.news.len() * MEMBER_BYTES);
+        let news_bytes = size_of::<u16>() + self.news.len() * MEMBER_BYTES;
+        let mut bytes = Vec::with_capacity(HEADER_BYTES_MAX + news_bytes);
         SwimCodec.encode_header(&self.header, &mut bytes)?;
 
         if carries_news(&self.header.message) {
@@ -134,7 +136,7 @@ impl Codec<Identity> for SwimCodec {
             // A broadcast carries application data. Cartwheel sends none.
             Broadcast => return Err(CodecError),
         };
-        if buf.remaining_mut() < HEADER_BYTES + 1 + IDENTITY_BYTES {
+        if buf.remaining_mut() < HEADER_BYTES_MAX {
             return Err(CodecError);
         }
 

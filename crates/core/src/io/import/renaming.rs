@@ -64,7 +64,8 @@ impl Renaming {
             other => other.clone(),
         };
 
-        // A tombstone also deletes the earlier attempts of a request, whatever their dots.
+        // The request gets a new ID too, because a tombstone also deletes the earlier attempts of a request,
+        // whatever their dots.
         let request = RequestId(version.request.0.wrapping_add(u128::from(self.0) << 96));
         Version {
             dot: self.dot(version.dot),

@@ -181,6 +181,7 @@ impl Exchange {
         self.purpose != Purpose::Compare
     }
 
+    /// Returns whether the repair step still has at least as many operations open as it has keys.
     fn is_repair_stuck(&self) -> bool {
         let repairs = &self.repairs;
         let unfinished = repairs.reads.len() + repairs.writes.len() + repairs.merges_in_flight;
@@ -343,7 +344,7 @@ impl Exchanges {
     }
 
     /// Returns whether another fetch may start. The longer the running exchanges wait for the nearest of
-    /// their peers, the more can overlap.
+    /// their peers, the more can overlap: one for every 5 ms of round trip, so four if it takes 20 ms.
     fn has_room_for_fetch(&self, cx: &Cx) -> bool {
         let nearest = self
             .running
@@ -367,7 +368,8 @@ impl Exchanges {
         );
 
         let op = cx.next_op();
-        // A record that was handed off before this node became its home would compare equal, then vanish.
+        // The store may be about to delete a record that was handed off before this node became its home.
+        // That record would compare equal and then vanish, so this exchange cannot complete a fetch.
         let is_incomplete = cx
             .env
             .pending_storage
@@ -503,6 +505,7 @@ impl Exchanges {
             bytes: 0,
         };
         let doublings = self.slow_repairs.get(&(exchange.partition, peer)).unwrap_or(&0);
+        // The first timeout and its extensions add up to 2^doublings request timeouts.
         exchange.extensions = (1 << doublings) - 1;
 
         for key in exchange.repairs.keys_left.drain(..batch) {
@@ -728,7 +731,8 @@ impl Exchanges {
     fn finish(&mut self, cx: &mut Cx, op: OpId) {
         if let Some(exchange) = self.running.get_mut(&op) {
             // A record that compared equal may come from a put that is not yet synced, and could still be
-            // lost in a crash.
+            // lost in a crash. So a fetch first queues an update that changes nothing, and waits until that
+            // is durable, and with it all earlier ones. `on_merged` then leads back here.
             if exchange.is_fetch() && !exchange.has_awaited_sync {
                 exchange.has_awaited_sync = true;
                 if !cx.has(Flaw::FetchCountsUnsynced)

@@ -74,6 +74,7 @@ impl CopyChecks {
         }
 
         let mut pending: Vec<NodeId> = list.homes().iter().copied().filter(|home| *home != me).collect();
+        // A delete may have reached only a minority of the homes. A fallback may then have it.
         if !Reports::majority_suffices(cx)
             && let Some(&fallback) = list
                 .fallbacks()
@@ -133,7 +134,8 @@ impl CopyChecks {
         let index = check.pending.iter().position(|node| *node == from)?;
         check.pending.swap_remove(index);
 
-        // Later replies of a busy key would always be ahead of the second read.
+        // Ignore dots that arrive after the second read of the local copy has begun. For a busy key, they
+        // would always include writes that this read has not seen, and the check would never succeed.
         if let Some(dots) = dots
             && !check.has_read_again
         {
@@ -164,7 +166,8 @@ impl CopyChecks {
     fn advance(&mut self, cx: &mut Cx, op: OpId) -> Option<CheckedCopy> {
         let check = self.0.get_mut(&op).filter(|check| check.copy.is_some())?;
 
-        // In doubt, any homes can have missed a delete under a sloppy quorum.
+        // Under a sloppy quorum, even a majority of the homes can have missed a delete. Unless the reports
+        // rule that out, wait for every replica that can be expected to reply.
         let has_enough = check.has_read_again || (check.homes_missing == 0 && Reports::majority_suffices(cx));
         if !has_enough && check.pending.iter().any(|node| cx.replies_in_time(*node)) {
             return None;

@@ -140,6 +140,7 @@ impl ForwardedPuts {
     pub fn start_elsewhere_first(&mut self, cx: &mut Cx, caller: Caller, put: PutRequest) -> ReturnedPut {
         let mut candidates = candidates(cx, &put);
         candidates.retain(|node| *node != cx.me() && !cx.env.is_unavailable(*node));
+        // Candidates are taken from the end, so this node comes last.
         candidates.insert(0, cx.me());
 
         let put = PutRequest {
@@ -303,9 +304,12 @@ impl ForwardedPuts {
                 None
             }
             Err(error) if is_coordinator => {
+                // Turn the coordinator back into a node with an open offer, so that its error counts as
+                // declining it.
                 forward.coordinator = None;
                 forward.undecided.push(from);
-                // A node may proceed only once, so it gets no second offer.
+                // A node may proceed only once. Listing it here keeps `ask_again_last` from giving it a
+                // second offer.
                 forward.lagging.push(from);
                 self.on_declined(cx, from, op, error)
             }
@@ -409,7 +413,7 @@ impl ForwardedPuts {
     fn try_next(&mut self, cx: &mut Cx, op: OpId) -> ReturnedPut {
         let forward = self.running.get_mut(&op)?;
 
-        // This node would reject the put, so the remaining candidates come first.
+        // If it is this node's turn, but it would reject the put, let the following candidate go first.
         if let [.., next, last] = &mut forward.candidates[..]
             && *last == cx.me()
             && !cx.env.is_unavailable(*next)

@@ -193,10 +193,11 @@ impl Gets {
         if get.caller.is_some() && has_quorum && !get.awaits_more_replies(cx, op) {
             get.report_siblings(cx);
 
-            // The update will send its state to all homes, so they need no repair.
             let is_over = get.is_read_before_update();
             checked = get.respond(cx, Ok(get.response()));
             if is_over {
+                // The update will send its state to all homes. Clearing the result leaves nothing to repair
+                // them with.
                 get.merged = Siblings::default();
                 self.finish(cx, op);
                 return checked;
@@ -211,6 +212,7 @@ impl Gets {
             return checked;
         }
 
+        // This returns early as long as the get has to keep waiting.
         let result = get.continue_without_quorum(cx, op)?;
         let checked = get.respond(cx, result);
         self.finish(cx, op);

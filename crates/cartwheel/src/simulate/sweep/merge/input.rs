@@ -15,7 +15,7 @@ const DIGEST: &str = "trace_digest";
 pub struct Input {
     pub path: PathBuf,
     pub names: Vec<String>,
-    /// The declared column types. CSV columns and all-null columns have none.
+    /// The declared column types. CSV columns have none, nor do all-null columns of a table without metadata.
     kinds: Vec<Option<Kind>>,
     pub metadata: Metadata,
     notation: Notation,
@@ -180,6 +180,7 @@ fn intact_digest(cell: Cell) -> Result<Cell, String> {
     };
 
     let is_hex = digest.len() == 32 && digest.bytes().all(|byte| byte.is_ascii_hexdigit());
+    // Keeping 15 of the 32 digits leaves 17 zeros.
     let is_rounded =
         digest.bytes().all(|byte| byte.is_ascii_digit()) && digest.ends_with("00000000000000000");
     if is_hex && !is_rounded {
