@@ -43,8 +43,8 @@ impl Sweeper {
         let stamped_by = WallTime(now.0.saturating_sub(retention.as_micros() as u64));
 
         let room = cx.room_for_cleanup(0);
-        // One page is in progress at a time, so with a backlog it must hold more than the writes of one
-        // commit.
+        // Only one page is in progress at a time. To work off a backlog, a page must therefore expire more
+        // records than clients write during one commit of the store.
         let batches = if self.has_more { PAGE_BATCHES_MAX } else { 1 };
         let limit = room.clamp(1, (batches * cx.env.config.reap_limits.batch_max) as usize) as u32;
 

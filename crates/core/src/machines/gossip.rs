@@ -222,23 +222,23 @@ impl Gossip {
 
         cx.env.cluster_digest = changed.digest();
         let before = core::mem::replace(&mut cx.env.cluster, Arc::new(changed));
-        let now = Arc::clone(&cx.env.cluster);
-        self.on_changed(cx, &before, &now);
+        let after = Arc::clone(&cx.env.cluster);
+        self.on_changed(cx, &before, &after);
 
         self.revision += 1;
         self.has_news = true;
         self.gossip_soon(cx);
 
         // The tombstones cannot be deleted until the fence of their reaping is on disk.
-        if now.reaping_fence() > before.reaping_fence() && cx.startup.is_serving() {
+        if after.reaping_fence() > before.reaping_fence() && cx.startup.is_serving() {
             self.save(cx);
         }
     }
 
-    /// Tells the driver and the rest of the node what differs between the states `before` and `now`.
-    fn on_changed(&mut self, cx: &mut Cx, before: &Cluster, now: &Cluster) {
+    /// Tells the driver and the rest of the node what differs between the states `before` and `after`.
+    fn on_changed(&mut self, cx: &mut Cx, before: &Cluster, after: &Cluster) {
         let me = cx.me();
-        for (node, known, member) in now.members.changed_since(&before.members) {
+        for (node, known, member) in after.members.changed_since(&before.members) {
             if node != me && known.is_none_or(|known| known.contact.value != member.contact.value) {
                 cx.out.push(Output::Contact {
                     node,
@@ -251,36 +251,36 @@ impl Gossip {
         }
 
         let mut has_status_changed = false;
-        for (node, status) in now.statuses_changed_since(before) {
+        for (node, status) in after.statuses_changed_since(before) {
             cx.event(Event::MemberChanged { node, status });
             has_status_changed = true;
         }
-        for bucket in now.newly_last_write_wins(before) {
+        for bucket in after.newly_last_write_wins(before) {
             cx.event(Event::LastWriteWins { bucket });
         }
-        if !now.has_same_driver_metadata(before) {
+        if !after.has_same_driver_metadata(before) {
             cx.event(Event::MetadataChanged);
         }
 
         if has_status_changed {
             cx.env.members_changed = true;
-            cx.startup.on_members_changed(now);
-            cx.env.liveness.set_peers(me, now.remaining_nodes());
+            cx.startup.on_members_changed(after);
+            cx.env.liveness.set_peers(me, after.remaining_nodes());
         }
-        if now.ring.phase() == Some(Phase::Copying) && now.replica_counts() != before.replica_counts() {
+        if after.ring.phase() == Some(Phase::Copying) && after.replica_counts() != before.replica_counts() {
             cx.env.replica_counts_changed = true;
         }
 
-        if before.ring.version() != now.ring.version() {
-            if now.ring.epoch() == before.ring.epoch() {
+        if before.ring.version() != after.ring.version() {
+            if after.ring.epoch() == before.ring.epoch() {
                 cx.event(Event::RingSuperseded {
                     lost: before.ring.version(),
-                    by: now.ring.version(),
+                    by: after.ring.version(),
                 });
             }
             cx.event(Event::RingChanged {
-                version: now.ring.version(),
-                phase: now.ring.phase(),
+                version: after.ring.version(),
+                phase: after.ring.phase(),
             });
         }
     }
@@ -309,8 +309,11 @@ impl Gossip {
         self.saved.reaping_fence >= env.cluster.reaping_fence()
     }
 
-    /// Adopts the fence of a request, unless this disk may be stale. The request may predate a rollback of its
-    /// sender, whose current state then lacks the reapings that the fence would hide.
+    /// Adopts the fence that a peer's request carries, unless this node's disk may be stale.
+    ///
+    /// A stale disk is recognized by a fence that is lower than that of a reaping, so raising the fence could
+    /// hide it. Comparing states with the sender is not enough: it may have been rolled back since it sent
+    /// the request, and no longer know of those reapings.
     pub fn adopt_fence_of_request(&mut self, cx: &mut Cx, from: NodeId, fence: u64) {
         if fence <= cx.env.cluster.fence {
             return;
@@ -496,7 +499,7 @@ impl Gossip {
         let is_awaited = !ready && cx.startup.is_serving();
         let is_news =
             (differs || is_lost) && *cx.env.cluster != *theirs && !cx.has(Flaw::MetadataTiePrefersLocal);
-        let shares_news = is_news && (is_lost || self.may_answer_state(cx, from));
+        let shares_news = is_news && (is_lost || self.try_spend_answer(cx, from));
         if shares_news || is_awaited {
             send_state(cx, from);
         }
@@ -514,7 +517,7 @@ impl Gossip {
 
     /// Allows one answer per peer and interval. While the state changes faster than a round trip, every
     /// answer is outdated on arrival and would be answered in turn, until the link is saturated.
-    fn may_answer_state(&mut self, cx: &Cx, from: NodeId) -> bool {
+    fn try_spend_answer(&mut self, cx: &Cx, from: NodeId) -> bool {
         if cx.time().since(self.answered_since) >= cx.env.config.gossip_interval {
             self.answered_since = cx.time();
             self.answered.clear();

@@ -380,9 +380,10 @@ impl HintDelivery {
                 cx.env.hint_totals.remove(home, change.siblings.value_bytes());
                 cx.event(Event::HintDelivered { home, key });
             }
-            // The home has all that the hint stood for. Later writes have reached it directly, or will get a
-            // hint of their own.
+            // The record has changed, but its hint has not been stored again since the scan. So the home has
+            // every write that the hint stood for, and later ones reach it directly or get their own hint.
             Some(_) if cx.env.renewed_hints.is_unchanged(home, &key, ticket) => {
+                // A redirect to no node deletes the hint whatever the state of the record.
                 let update = Update::Redirect { home, to: Vec::new() };
                 cx.env.may_lack_hints |= !cx.is_home(&key);
                 cx.apply(key, update, Waiter::HintRelease { home });

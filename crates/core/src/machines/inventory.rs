@@ -20,11 +20,11 @@ use crate::model::ring::{Partition, RingEpoch};
 #[derive(Debug)]
 pub(crate) struct InventoryKeeper {
     copies: Copies,
-    /// Saves repeating the last update, because most events change neither of its inputs.
+    /// The inputs of the last update. Most events change neither, and the update is then skipped.
     updated_for: Option<UpdateInputs>,
     /// The peers that know which store this node runs on.
     informed: BTreeSet<NodeId>,
-    /// The last question of each other peer.
+    /// The last anti-entropy question of each peer that is not `informed`. See [`Self::admit`].
     held_questions: BTreeMap<NodeId, AntiEntropyMessage>,
 }
 
@@ -78,7 +78,9 @@ impl InventoryKeeper {
 
     fn update(&mut self, cluster: &Cluster, me: NodeId, fetched: Vec<Partition>) {
         if self.copies == Copies::FirstDisk {
-            // Founding members on new disks can take themselves for a new cluster, until they meet the rest.
+            // Founding members on replaced disks can take themselves for a new cluster until they meet
+            // the rest. So wait until the cluster state shows which is the case: a node that has had another
+            // store has no complete copies, while a real first disk has all that the ring gives it.
             if cluster.store_count(me) > 1 {
                 self.copies = Copies::Of(BTreeSet::new());
             } else if cluster.id().is_some() || cluster.ring.epoch() > RingEpoch::FIRST {
@@ -98,7 +100,8 @@ impl InventoryKeeper {
         let inventory = cx.env.cluster.new_inventory(me, self.copies.clone());
         gossip.change(cx, |cluster| {
             cluster.set_inventory(me, &inventory);
-            // An acceptance is used up, or it would hide the next loss.
+            // An operator's acceptance of incomplete copies is now part of this node's own list. If the
+            // operator's entry stayed, it would also hide the next loss of data.
             cluster.remove_inventory(Author::Operator, me);
         });
     }

@@ -186,7 +186,9 @@ impl Reaper {
         let scan_at = self.backlog_until.min(self.scanned_at + reap_after * 2);
         if cx.time() >= scan_at {
             self.scanned_at = cx.time();
-            self.scan.get_or_insert(Cursor { after: None });
+            if self.scan.is_none() {
+                self.scan = Some(Cursor { after: None });
+            }
         }
         self.proceed(cx);
     }
@@ -245,16 +247,17 @@ impl Reaper {
         let after = self.scan.take().and_then(|cursor| cursor.after);
 
         let limits = cx.env.config.reap_limits;
-        let room = if cx.time() < self.backlog_until {
-            limits.candidates_max - self.known.len() as u32
+        let limit = if cx.time() < self.backlog_until {
+            let room = limits.candidates_max - self.known.len() as u32;
+            room.clamp(limits.batch_max, PAGE_BATCHES_MAX * limits.batch_max)
         } else {
-            0
+            limits.batch_max
         };
-        let limit = room.clamp(limits.batch_max, PAGE_BATCHES_MAX * limits.batch_max);
         cx.storage(StorageOp::ScanTombstones { after, limit }, Waiter::ReapScan);
     }
 
-    /// Returns whether another round should start. Only full ones run beside others.
+    /// Returns whether another round should start. While one is running, that takes a full batch of due
+    /// tombstones.
     fn has_due_round(&self, cx: &Cx) -> bool {
         let is_due = |candidate: &Candidate| candidate.due <= cx.time();
         if self.rounds.is_empty() {
@@ -432,7 +435,11 @@ impl Reaper {
         let Some(round) = self.rounds.get_mut(&op) else {
             return;
         };
-        if fence < round.fence || !round.unanswered.remove(&from) {
+        if fence < round.fence {
+            return;
+        }
+        let is_first_reply = round.unanswered.remove(&from);
+        if !is_first_reply {
             return;
         }
 

@@ -301,9 +301,11 @@ fn has_single_home(cx: &Cx, order: &RescueOrder, key: &Key) -> bool {
         && (order.cluster.n_val_of(key) == Some(1) || cx.env.cluster.n_val_of(key) == Some(1))
 }
 
-/// Returns the versions whose dots satisfy `is_new`. If another node has written on top of one,
-/// returns all versions, because a state must stay [closed](Siblings). That node has received the full state
-/// anyway.
+/// Returns the versions whose dots satisfy `is_new`.
+///
+/// If another version has such a dot in its causal history, this returns all versions, because a state must
+/// stay [closed](Siblings). That spreads no stale version: the node that wrote on top of the new one had
+/// already received the full state.
 fn new_versions(siblings: &Siblings, is_new: impl Fn(&Dot) -> bool + Copy) -> Siblings {
     let (new, others): (Vec<&Version>, Vec<&Version>) = siblings
         .versions()

@@ -75,6 +75,7 @@ impl TreeNode {
 
 impl Leaf {
     pub fn of(token: Token, partitions: u32) -> Self {
+        // The top bits of a token select its partition, and the next 16 its leaf.
         let within = token.0 << partitions.trailing_zeros();
         Self((within >> 48) as u16)
     }
@@ -82,14 +83,15 @@ impl Leaf {
     /// Returns the first and the last token of this leaf in `partition`, in a ring with `partitions`
     /// partitions.
     pub fn tokens(self, partition: Partition, partitions: u32) -> (Token, Token) {
-        let bits = partitions.trailing_zeros();
-        let first = if bits == 0 {
+        let partition_bits = partitions.trailing_zeros();
+        let partition_start = if partition_bits == 0 {
             0
         } else {
-            u64::from(partition.0) << (64 - bits)
+            u64::from(partition.0) << (64 - partition_bits)
         };
-        let first = first | (u64::from(self.0) << 48) >> bits;
-        let width = (1_u64 << 48) >> bits;
+        let leaf_offset = (u64::from(self.0) << 48) >> partition_bits;
+        let first = partition_start | leaf_offset;
+        let width = (1_u64 << 48) >> partition_bits;
         (Token(first), Token(first + (width - 1)))
     }
 }

@@ -103,9 +103,11 @@ impl Machines {
             ReportMessage::Ask { op } => {
                 Reports::on_ask(cx, from, op, self.puts.has_open_delete(from), self.lags(cx));
             }
-            // Only release 0.1.2 sends this. It does not delay deletes for long enough, so the doubt stays.
+            // Only release 0.1.2 sends this. It does not delay its deletes for long enough, so this node must
+            // assume that it has missed one.
             ReportMessage::Grant { op } => {
-                Reports::on_report(cx, from, op, true, Lags::new(), Duration::ZERO);
+                let has_open_delete = true;
+                Reports::on_report(cx, from, op, has_open_delete, Lags::new(), Duration::ZERO);
             }
             ReportMessage::Report {
                 op,
@@ -136,6 +138,7 @@ impl Machines {
             None => Some(message),
         };
         let Some(message) = admitted else {
+            // The question is held back until the peer's cluster state shows that it knows this node's store.
             self.gossip.swap_states(cx, from);
             return;
         };

@@ -111,12 +111,12 @@ impl Machines {
     pub(super) fn read_for_put(
         &mut self,
         cx: &mut Cx,
-        put: ConditionalPut,
+        waiting: ConditionalPut,
         expires_at: Instant,
     ) -> Result<(), ClientError> {
-        let key = put.put.key.clone();
+        let key = waiting.put.key.clone();
         // While N is being raised, a get has fewer homes than a put.
-        let n = put.put.needs.n.min(cx.props_of_get(&key).n);
+        let n = waiting.put.needs.n.min(cx.props_of_get(&key).n);
         let options = ReadOptions {
             n: Some(n),
             ..ReadOptions::default()
@@ -125,7 +125,7 @@ impl Machines {
 
         self.gets.admit(cx, &key, needs.needs)?;
         self.gets
-            .start(cx, GetCaller::Put(Box::new(put)), key, needs, expires_at);
+            .start(cx, GetCaller::Put(Box::new(waiting)), key, needs, expires_at);
         Ok(())
     }
 
@@ -148,8 +148,9 @@ impl Machines {
                 self.change_after_read(cx, caller, put, read);
             }
             (ReadPurpose::Refused, Err(error)) => self.fail_unread_change(cx, caller, &put, error),
-            // This node was cut off, so its copy is stale, and the homes are about to be reachable again.
-            // Over a one-way link it always seems so, and further reads would leave no time to write.
+            // The read failed while this node was cut off. Its copy is probably stale and the homes are about
+            // to be reachable again, so repeat the read. But only once: over a one-way link,
+            // the node always seems to have just reconnected, and the reads would leave no time to write.
             (ReadPurpose::CatchUp { began_at }, Err(_))
                 if cx.was_cut_off_since(began_at) && !put.has_repeated_read =>
             {

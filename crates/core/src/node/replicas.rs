@@ -70,8 +70,9 @@ impl Machines {
             ReplicaMessage::Confirm { op, key, digest } => {
                 ReplicaServer::on_confirm(cx, from, op, key, digest);
             }
-            // The peer's reply would make this node's value look current, although it may have been deleted
-            // and reaped.
+            // A get ignores a peer until the two have compared cluster states, and then asks it again. This
+            // node's disk may be stale, with a value that has since been deleted and reaped. The peer's reply
+            // would complete a quorum that returns that value.
             ReplicaMessage::ReadReply { op, result: Ok(_) } | ReplicaMessage::DigestReply { op, .. }
                 if !self.gossip.ensure_compared_with(cx, from) && self.gets.contains(op) => {}
             ReplicaMessage::ReadReply { op, result } => self.on_read_reply(cx, from, op, result),

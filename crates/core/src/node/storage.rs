@@ -57,25 +57,25 @@ impl Machines {
                 self.gossip.on_store_damaged(cx, may_hold_reaped);
             }
             StorageCompletion::SyncFailed => self.on_sync_failed(cx),
-            request => {
-                if let StorageCompletion::Read { result, .. } = &request {
+            other => {
+                if let StorageCompletion::Read { result, .. } = &other {
                     cx.env
                         .pending_storage
                         .reads
                         .on_completion(cx.now.monotonic, result);
                 }
-                let waiter = request
+                let waiter = other
                     .ticket()
                     .and_then(|ticket| cx.env.pending_storage.complete(ticket));
-                self.on_completed(cx, waiter, request);
+                self.on_completed(cx, waiter, other);
             }
         }
     }
 
     /// Handles the result of any request other than an update.
-    fn on_completed(&mut self, cx: &mut Cx, waiter: Option<Waiter>, request: StorageCompletion) {
+    fn on_completed(&mut self, cx: &mut Cx, waiter: Option<Waiter>, completion: StorageCompletion) {
         use StorageCompletion::{Found, Hints, LeafKeys, Names, Occupied, Page, Read, Saved, TreeHashes};
-        match (request, waiter) {
+        match (completion, waiter) {
             (Read { result, .. }, Some(Waiter::Get { op, began })) => {
                 let Some(key) = self.gets.key_of(op) else { return };
                 self.rebuild_if_damaged(cx, &key, &result);
@@ -234,7 +234,8 @@ impl Machines {
             }
             (Ok(result), Waiter::Expiry) => self.sweeper.on_applied(cx, result.is_ok()),
             (Ok(Ok(change)), Waiter::Put(op)) => {
-                // Such a put can store its copy here without a hint, and then only a handoff removes it.
+                // A put from before an increase of N was cancelled can still take this node for a home. It
+                // then stores its copy here without a hint, and only a handoff removes that.
                 if self.puts.has_more_homes_than(op, cx.n()) && !cx.is_home(&key) {
                     self.schedule_handoff(cx, &key);
                 }

@@ -104,7 +104,8 @@ impl Request {
     }
 }
 
-/// Returns whether a visit can be added. It would replace a random workload.
+/// Returns whether a reader can add requests. A scenario that lists no visits has a random workload, which
+/// the first listed visit would replace.
 fn takes_requests(scenario: &Scenario) -> bool {
     !scenario.visit.is_empty()
 }

@@ -171,8 +171,9 @@ impl Explorer {
     fn listed(&self) -> &Scenario {
         self.listed.get_or_init(|| {
             let mut listed = self.scenario.with_listed_faults(self.report.seed);
-            // Minimums are chosen for the original faults. Those that the run missed stay, because they are
-            // the failure that is being explored.
+            // The scenario's expected minimums (of counters and availability) were chosen for its original
+            // faults, so a changed run need not reach them. Keep only those that the original run missed,
+            // because they are the failure that is being explored.
             let expect = &mut listed.expect;
             expect
                 .happened

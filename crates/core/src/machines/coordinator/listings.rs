@@ -85,7 +85,7 @@ struct HomeCounts {
     least: u8,
     /// The current number of homes, which for a list of buckets is that of their type. The homes after the
     /// first `least` may lack keys, so they only help out for those that are unavailable or behind.
-    now: u8,
+    current: u8,
 }
 
 #[derive(Debug)]
@@ -265,6 +265,7 @@ impl Listings {
 
         match pending.attempt {
             Attempt::First => pending.retry(cx, *node, *n),
+            // Silence is treated like overload: the node may answer if it is asked again later.
             Attempt::Second => self.reassign(cx, op, &Refusal::Overloaded),
             Attempt::Paused => self.replace_stream(cx, op),
         }
@@ -484,7 +485,7 @@ impl ActiveListing {
         partitions: &[Partition],
         after: Option<&Entry>,
     ) -> Result<Vec<Stream>, ListingError> {
-        let HomeCounts { least, now } = self.homes;
+        let HomeCounts { least, current } = self.homes;
         let mut of_first_homes = Vec::new();
         let mut of_any_home = Vec::new();
         for &partition in partitions {
@@ -496,7 +497,7 @@ impl ActiveListing {
             // A first home that is behind may still have the only copy of old keys, so both homes are read.
             if first_lag > assumed_lag(cx)
                 && self
-                    .least_lag(cx, partition, now)
+                    .least_lag(cx, partition, current)
                     .is_some_and(|lag| lag < first_lag)
             {
                 of_any_home.push(partition);
@@ -504,7 +505,7 @@ impl ActiveListing {
         }
 
         let mut streams = Vec::new();
-        for (n, partitions) in [(least, of_first_homes), (now, of_any_home)] {
+        for (n, partitions) in [(least, of_first_homes), (current, of_any_home)] {
             let plan = plan(&partitions, cx.me(), |partition| {
                 let least_lag = self.least_lag(cx, partition, n);
                 self.available_homes(cx, partition, n)
@@ -567,13 +568,13 @@ impl HomeCounts {
         let cluster = &cx.env.cluster;
         let defaults = cx.env.config.effective_props();
         let of_bucket = |bucket: &Bucket| {
-            let now = cluster
+            let current = cluster
                 .effective_props_of(bucket, &defaults)
                 .n
                 .min(cluster.homes_per_get());
             Self {
-                least: *cluster.home_counts_of_bucket(bucket, now).start(),
-                now,
+                least: *cluster.home_counts_of_bucket(bucket, current).start(),
+                current,
             }
         };
 
@@ -582,7 +583,7 @@ impl HomeCounts {
             Query::Buckets { bucket_type } => {
                 // One bucket with few homes must not make the listing depend on every node. If the first home
                 // of its keys is unavailable, the result may lack that bucket.
-                let now = cluster
+                let current = cluster
                     .effective_props_of_type(bucket_type, &defaults)
                     .n
                     .min(cluster.homes_per_get());
@@ -599,8 +600,8 @@ impl HomeCounts {
                     .map(|bucket| of_bucket(bucket).least)
                     .min();
                 Self {
-                    least: least.unwrap_or(now),
-                    now,
+                    least: least.unwrap_or(current),
+                    current,
                 }
             }
         }

@@ -19,8 +19,10 @@ use crate::model::time::Instant;
 pub(crate) struct Offers {
     by_ticket: BTreeMap<OpId, Offer>,
     value_bytes: u64,
-    /// The identities of the latest puts that were allowed to proceed. They depend on the values, so no
-    /// message may contain them, or a recording with redacted values could not be replayed.
+    /// The latest puts that were allowed to proceed, by ticket.
+    ///
+    /// Messages refer to such a put by its ticket, never by its identity. The identity depends on the value,
+    /// so a recording whose values are redacted could not be replayed if a message contained it.
     executed: BTreeMap<OpId, ExecutedOffer>,
 }
 

@@ -120,6 +120,8 @@ impl RequestMemory {
         self.drop_old_answers();
     }
 
+    /// Drops the oldest responses until only the latest [`PUTS_MIN`] puts can have one, and they fit in
+    /// [`ANSWERS_BYTES_MAX`]. The dots are kept.
     fn drop_old_answers(&mut self) {
         while self.without_answer + PUTS_MIN < self.ended.len()
             || (self.answers_bytes > ANSWERS_BYTES_MAX && self.without_answer < self.ended.len())

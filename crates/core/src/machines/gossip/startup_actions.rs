@@ -128,8 +128,9 @@ impl Gossip {
         let known = Arc::clone(cx.startup.latest_cluster(cx.env));
         cx.startup.note_state(cx.env, from, theirs);
 
-        // A former member may run on a copy of the same age. Members do not contact it, and after a quarantine
-        // this node would take it for a home, and fetch deleted keys from it.
+        // Tell former members that they are gone. One of them may be running on a snapshot as old as
+        // this node's, and the current members no longer contact it. Once this node has set its own disk
+        // aside, it would take that member for a home, and fetch deleted keys from it.
         let latest = Arc::clone(cx.startup.latest_cluster(cx.env));
         for node in known.active().filter(|node| latest.is_gone(*node)) {
             if node != cx.me() {

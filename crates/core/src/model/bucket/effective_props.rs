@@ -184,6 +184,7 @@ impl Cluster {
         let was_replaced = |register: Option<&Register<Props>>, name| {
             register.is_some_and(|register| register.count > 1 || self.had_competing_homes(bucket_type, name))
         };
+        // The empty bucket name stands for the type itself.
         if was_replaced(of_type, &b""[..]) || was_replaced(own, name) {
             return 1..=self.homes_per_get();
         }

@@ -367,6 +367,7 @@ impl Cluster {
         let n_of_type = self
             .props_of_type(&bucket.bucket_type)
             .and_then(|of_type| of_type.n_val);
+        // Both limits apply, because the type's `n_val` can exceed N after an increase of N was cancelled.
         after.check(n_of_type.unwrap_or(self.homes_per_key()))?;
         after.check(self.homes_per_key())?;
         if after == before {

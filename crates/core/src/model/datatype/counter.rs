@@ -72,13 +72,13 @@ impl Counter {
                 .saturating_sub_unsigned(count.decrements)
         });
 
-        let requests = self.duplicates(|_| true);
-        for pair in requests.windows(2) {
-            let [(request, ..), (again, _, amount)] = pair else {
-                continue;
-            };
-            if request == again {
-                value -= i128::from(*amount);
+        // Entries for the same request are adjacent, and all but the first are subtracted.
+        let entries = self.duplicates(|_| true);
+        for pair in entries.windows(2) {
+            if let [previous, entry] = pair
+                && previous.request == entry.request
+            {
+                value -= i128::from(entry.amount);
             }
         }
         value
@@ -180,10 +180,11 @@ impl Counter {
         }
     }
 
-    /// Returns the selected actors' entries for the requests that are remembered more than once, and a few
-    /// others, sorted by request and then by actor.
+    /// Returns the selected actors' entries for the requests that are remembered more than once, sorted by
+    /// request and then by actor. The result may also have some requests that are remembered only once.
     fn duplicates(&self, is_selected: impl Fn(Actor) -> bool) -> Vec<CountedRequest> {
         // Duplicates are rare, and counting hashes in a table is much cheaper than sorting them all.
+        // With 16 slots for each entry, few unrelated requests share a slot.
         let total: usize = self.0.values().map(|count| count.recent.len()).sum();
         let mask = (16 * total).next_power_of_two() - 1;
         let mut hits = alloc::vec![0_u8; mask + 1];
@@ -198,20 +199,28 @@ impl Counter {
                 .recent
                 .iter()
                 .filter(|recent| hits[recent.request as usize & mask] > 1);
-            found.extend(repeated.map(|recent| (recent.request, actor, recent.amount)));
+            found.extend(repeated.map(|recent| CountedRequest {
+                request: recent.request,
+                actor,
+                amount: recent.amount,
+            }));
         }
         found.sort_unstable();
         found
     }
 }
 
-/// The hash of a request, the actor that counted it, and the amount.
-type CountedRequest = (u64, Actor, i64);
+#[derive(PartialEq, Eq, PartialOrd, Ord)]
+struct CountedRequest {
+    request: u64,
+    actor: Actor,
+    amount: i64,
+}
 
 /// Returns the entries for `request`, lowest actor first.
 fn entries_of(requests: &[CountedRequest], request: u64) -> &[CountedRequest] {
-    let from = requests.partition_point(|(other, ..)| *other < request);
-    let to = requests.partition_point(|(other, ..)| *other <= request);
+    let from = requests.partition_point(|entry| entry.request < request);
+    let to = requests.partition_point(|entry| entry.request <= request);
     &requests[from..to]
 }
 
@@ -219,7 +228,7 @@ fn entries_of(requests: &[CountedRequest], request: u64) -> &[CountedRequest] {
 fn is_open(requests: &[CountedRequest], actor: Actor, request: u64) -> bool {
     entries_of(requests, request)
         .iter()
-        .any(|(_, other, amount)| *other != actor && *amount != 0)
+        .any(|entry| entry.actor != actor && entry.amount != 0)
 }
 
 impl Count {
@@ -254,7 +263,7 @@ impl Count {
         for recent in &mut self.recent {
             let is_theirs = entries_of(others, recent.request)
                 .first()
-                .is_some_and(|(_, first, _)| *first < actor);
+                .is_some_and(|lowest| lowest.actor < actor);
             if is_theirs {
                 let size = u128::from(recent.amount.unsigned_abs());
                 let sum = if recent.amount < 0 {
@@ -271,30 +280,43 @@ impl Count {
     /// Forgets all but the latest `max` requests. Keeps those whose first attempt may be on an unreachable
     /// node, and those that are open, meaning that one of two actors still has to subtract them.
     fn forget(&mut self, max: usize, edit: &Edit<'_>, is_open: impl Fn(u64) -> bool) {
-        let old = |count: &Self| count.recent.len().saturating_sub(max);
-        // Older releases cannot read longer counts, and none arise while such nodes are members.
-        let is_long = self.recent.len() > 2 * REQUESTS_MAX + 1;
-        let room = match edit.limits.kept_names {
-            // What an earlier phase of the outage has kept stays.
-            Some(KeptIds::UpTo(kept)) => {
-                let is_added = self
-                    .recent
-                    .last()
-                    .is_some_and(|last| last.request == request_hash(edit.request));
-                kept.max(self.recent.len() - usize::from(is_added))
-            }
-            _ if is_long => KEPT_REQUESTS_MAX,
-            _ => 2 * REQUESTS_MAX,
-        };
-        if !matches!(edit.limits.kept_names, Some(KeptIds::UpTo(_))) {
+        let capacity = self.capacity(edit);
+
+        let is_out_of_contact = matches!(edit.limits.kept_names, Some(KeptIds::UpTo(_)));
+        if !is_out_of_contact {
             let is_retry = |request| edit.retries.iter().any(|attempt| attempt.request.0 == request);
             let may_go = |recent: &mut RecentRequest| !is_open(recent.request) && !is_retry(recent.request);
-            self.recent.extract_if(..old(self), may_go).for_each(drop);
+            let latest_start = self.recent.len().saturating_sub(max);
+            self.recent.extract_if(..latest_start, may_go).for_each(drop);
         }
-        // The oldest requests matter most, because a node stops counting once it notices that it is cut off.
-        let excess = self.recent.len().saturating_sub(room);
-        let end = old(self);
-        self.recent.drain(end - excess..end);
+
+        // If there are still too many, drop those just before the latest `max`. The oldest are the likeliest
+        // to have been counted twice, because a node stops counting once it notices that it is cut off.
+        let excess = self.recent.len().saturating_sub(capacity);
+        let latest_start = self.recent.len().saturating_sub(max);
+        self.recent.drain(latest_start - excess..latest_start);
+    }
+
+    /// Returns the most requests that this count may remember after `edit`, including those that it has a
+    /// reason to keep.
+    fn capacity(&self, edit: &Edit<'_>) -> usize {
+        if let Some(KeptIds::UpTo(limit)) = edit.limits.kept_names {
+            // The limit can fall during an outage. The count then keeps the length that it had before `edit`.
+            let is_added = self
+                .recent
+                .last()
+                .is_some_and(|last| last.request == request_hash(edit.request));
+            return limit.max(self.recent.len() - usize::from(is_added));
+        }
+
+        // Older releases cannot read more than `2 * REQUESTS_MAX` requests. A count that is longer even
+        // without the request of `edit` proves that no such node is a member.
+        let is_long = self.recent.len() > 2 * REQUESTS_MAX + 1;
+        if is_long {
+            KEPT_REQUESTS_MAX
+        } else {
+            2 * REQUESTS_MAX
+        }
     }
 
     /// Returns this count without the requests that another copy of it has forgotten.

@@ -48,6 +48,7 @@ impl FromIterator<Dot> for DotSet {
 
 impl DotStore for DotSet {
     fn merge(&self, clock: &VersionVector, other: &Self, other_clock: &VersionVector) -> Self {
+        // A dot stays unless the other copy has removed it, that is, has seen it and no longer has it.
         let stays = |dot: &Dot, others: &Self, seen: &VersionVector| {
             others.0.binary_search(dot).is_ok() || !seen.contains(*dot)
         };

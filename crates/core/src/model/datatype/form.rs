@@ -74,6 +74,8 @@ impl Form {
         }
     }
 
+    /// Switches to the representation that the size of the state calls for. Must follow every change, because
+    /// a small state never compares equal to a large one.
     pub fn adapt(&mut self) {
         match self {
             Self::Small(State::Counter(_) | State::Hll(_)) => {}

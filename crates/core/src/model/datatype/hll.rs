@@ -39,6 +39,7 @@ impl Hll {
     /// invalid.
     pub fn from_registers(registers: Vec<u8>) -> Option<Self> {
         let precision = u8::try_from(registers.len().checked_ilog2()?).ok()?;
+        // The highest rank is that of a hash whose remaining `64 - precision` bits are all zero.
         let fits = registers.len() == 1 << precision
             && (PRECISION_MIN..=PRECISION_MAX).contains(&precision)
             && registers.iter().all(|&rank| rank <= 65 - precision);

@@ -49,19 +49,30 @@ impl MergedValue {
             }
         }
 
-        if !result.staying.is_empty()
-            && let Some(mut value) = result.value.take()
-        {
-            Arc::make_mut(&mut value).apply_siblings(&result.arrivals());
-            result.value = Some(value);
-        }
-
-        if let Some(value) = &result.value
-            && let Some(readable) = value.without_included_counts(&result.deleted)
-        {
-            result.with_all_counts = result.value.replace(Arc::new(readable));
-        }
+        result.apply_staying_siblings();
+        result.hide_included_counts();
         result
+    }
+
+    /// Removes the content that the sibling deletes and plain values had seen. This must follow all merges,
+    /// because any of the merged versions may still have that content.
+    fn apply_staying_siblings(&mut self) {
+        if !self.staying.is_empty()
+            && let Some(mut value) = self.value.take()
+        {
+            Arc::make_mut(&mut value).apply_siblings(&self.arrivals());
+            self.value = Some(value);
+        }
+    }
+
+    /// After an import, a counter can have two copies of one actor's count under different names. Clients
+    /// must read only the later one, so the full value moves to `with_all_counts` for the next change.
+    fn hide_included_counts(&mut self) {
+        if let Some(value) = &self.value
+            && let Some(readable) = value.without_included_counts(&self.deleted)
+        {
+            self.with_all_counts = self.value.replace(Arc::new(readable));
+        }
     }
 
     fn mark_replaced(&mut self, version: &Version) {
@@ -116,11 +127,17 @@ impl MergedValue {
         value
     }
 
-    /// Returns the dot for the content written by the version `dot`. Adding it to the clock also covers all
-    /// earlier dots of its actor, so none of those may belong to expired content.
+    /// Returns the dot for the content that the version `dot` writes. That is `dot` itself, unless earlier
+    /// content of its actor has expired.
+    ///
+    /// Suppose that the version `L:1` added an element and has expired here, while another home has renewed
+    /// it. The version `L:2` starts from an empty set. A clock with `L:2` would cover `L:1` too, so a merge
+    /// would take the renewed element for removed. The new content therefore gets the dot `G:2`, where `G`
+    /// is a new actor, called a *generation* of the lane `L`. The version `L:3` continues with `G:3`.
     fn content_dot(&self, clock: &VersionVector, dot: Dot) -> Dot {
         let lane = dot.actor;
         let previous = self.replaced.counter(lane);
+        // Nothing has expired if the lane's previous version is part of this value, or was deleted.
         if previous <= clock.counter(lane).max(self.deleted.counter(lane)) {
             return dot;
         }
@@ -146,6 +163,9 @@ impl MergedValue {
 
     /// Returns the causal history of a version that supersedes the merged and the expired versions, as far as
     /// that is possible without covering the others.
+    ///
+    /// The entry of a lane implies those of its generations. They are left out, or each expiry could make
+    /// the history longer.
     pub(crate) fn past(&self) -> VersionVector {
         let entries = self
             .replaced

@@ -286,7 +286,8 @@ impl Cluster {
 
     /// Returns the state to save, which has `notes` in place of any earlier ones.
     pub(crate) fn with_rescue_notes(mut self: Arc<Self>, notes: RescueNotes) -> Arc<Self> {
-        // An earlier release that is started on such a disk gossips the entries.
+        // The state may already have such entries, even another node's: an earlier release that is started
+        // on a disk with notes does not know that they are local, and gossips them.
         self.take_rescue_notes();
 
         if notes.imports != Imports::default() {

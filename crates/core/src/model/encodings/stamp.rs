@@ -9,7 +9,7 @@ use crate::model::version::{Actor, Dot, Expiry, Policy, Siblings, Value, Version
 
 /// No member has this ID.
 const NO_NODE: NodeId = NodeId(0);
-/// The counter of a stamp's dot is this number, minus the start of the retention if that is known.
+/// The counter of a stamp's dot is `COUNTER - (since + 1)`, or `COUNTER` itself if `since` is unknown.
 const COUNTER: u64 = Dot::COUNTER_MAX;
 /// Neither a time nor the counter of a real dot gets this large.
 const SINCE_MAX: u64 = COUNTER / 2;

@@ -42,7 +42,8 @@ impl Cluster {
         };
         restored.record_restore();
 
-        // A backup has the node's data, whichever other stores the cluster comes to know.
+        // An inventory of `FirstDisk` turns into "no complete copies" if the cluster learns of another store
+        // of this node. But the backup does have the node's data. Without an inventory, that is presumed.
         if self.listed_copies(node) == Copies::FirstDisk {
             restored.remove_inventory(Author::Member, node);
         }

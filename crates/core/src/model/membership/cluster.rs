@@ -172,6 +172,7 @@ impl Cluster {
     /// Returns the nodes whose status differs from that in `before`, which is an earlier state.
     pub(crate) fn statuses_changed_since(&self, before: &Self) -> BTreeMap<NodeId, MemberStatus> {
         let with_new_entry = self.members.changed_since(&before.members).map(|(node, ..)| node);
+        // Cancelling a leave changes a member's status without changing its entry.
         let candidates = with_new_entry.chain(self.members.roster().leaving.iter().copied());
         let statuses = candidates.filter_map(|node| Some((node, self.status(node)?)));
         statuses

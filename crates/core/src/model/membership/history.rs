@@ -30,8 +30,10 @@ impl Cluster {
         }
     }
 
-    /// A sole member may be running on a snapshot from before the others joined. If it claimed that all had
-    /// saved its fences, they would take their own disks for stale.
+    /// Returns whether this node may record a fence as saved by all members, which takes at least two.
+    ///
+    /// A node that seems to be the only member may be running on a snapshot from before the others joined.
+    /// They have not saved its fences, and would take their own disks for stale if it claimed that they had.
     fn are_fences_shared(&self) -> bool {
         self.active().nth(1).is_some()
     }
@@ -50,6 +52,7 @@ impl Cluster {
 
     /// Returns whether a disk with `fence` may contain a value whose tombstone was reaped.
     pub(crate) fn has_reaped_since(&self, fence: u64) -> bool {
+        // A reaping fence of 0 means that nothing has ever been reaped.
         self.reaping_fence() >= fence.max(1)
     }
 

@@ -24,9 +24,11 @@ pub(crate) enum Copies {
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) struct Inventory {
     pub copies: Copies,
-    /// The number of stores that the member had run on. One more voids the list.
+    /// The number of stores that the member had run on. If it has since started on another one, the list
+    /// describes a disk that it no longer uses.
     pub stores: u64,
-    /// The epoch of the ring. A member that confirms a later one runs a release without inventories.
+    /// The epoch of the ring when the list was published. A member that confirms a later ring without
+    /// updating its list must be running a release without inventories, so the list is then ignored.
     pub epoch: RingEpoch,
 }
 

@@ -133,9 +133,10 @@ impl Members {
         }
 
         if has_new_status || !added.is_empty() {
-            added.extend(self.roster.statuses.nodes());
-            added.sort();
-            let statuses = added
+            let mut nodes = added;
+            nodes.extend(self.roster.statuses.nodes());
+            nodes.sort();
+            let statuses = nodes
                 .into_iter()
                 .zip(entries.iter().map(|entry| entry.member.status));
             self.roster = Arc::new(Roster::new(statuses.collect()));
@@ -167,6 +168,7 @@ impl Members {
             return;
         }
 
+        // If this table contributes neither a newer entry nor a node of its own, share all of `other`.
         let equals_other = !self_has_more && self.len() + added <= other.len();
         if equals_other {
             *self = other.clone();

@@ -154,9 +154,9 @@ impl Cluster {
             return Err(PlanError::Changed);
         }
 
-        let mut left = self.staged.value.clone();
-        left.retain(|node, _| !plan.changes.contains_key(node));
-        changed.staged.set(by, left);
+        let mut still_staged = self.staged.value.clone();
+        still_staged.retain(|node, _| !plan.changes.contains_key(node));
+        changed.staged.set(by, still_staged);
         if changed.staged_n().is_none() {
             changed.unstage_n(by);
         }

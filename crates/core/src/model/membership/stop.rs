@@ -88,6 +88,7 @@ impl StopCheck {
 
     /// Returns whether some keys would lose the majority of their homes. Waiting does not change that.
     pub fn has_too_few_homes(&self, stopping: &str) -> bool {
+        // Three is the fewest homes of which a majority remains when one stops.
         self.homes_min < 3 && self.members.contains_key(stopping)
     }
 }

@@ -322,8 +322,12 @@ fn has_data_type(state: &Siblings) -> bool {
     state.versions().iter().any(Version::is_data_type)
 }
 
-/// Returns whether `write` must avoid the lane of `version`. Expired values must not pile up behind a live
-/// value, because no write could replace them there.
+/// Returns whether `write` must avoid the lane of `version`: that has expired, or will live more than twice
+/// as long as `write`.
+///
+/// A causal history that covers a dot also covers the earlier dots of its lane. So if short-lived values
+/// followed a long-lived one in the same lane, no write could replace their tombstones without replacing
+/// that value too, and they would pile up.
 fn blocks_lane(version: &Version, write: &Write) -> bool {
     let time_left = |expiry: Expiry| expiry.0.0.saturating_sub(write.written_at.0);
     version.has_expired() || time_left(version.expiry) / 2 > time_left(write.expiry)

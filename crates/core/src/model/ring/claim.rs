@@ -304,6 +304,7 @@ impl<'a> Assignment<'a> {
 
                 let best = (0..homes.len()).max_by_key(|&slot| (wanted[homes[slot]], Reverse(slot)));
                 let best = best.expect("a partition has a home");
+                // A swap changes this difference by 2 * N, so it only narrows one that exceeds N.
                 if wanted[homes[best]] - wanted[homes[0]] > n {
                     wanted[homes[best]] -= n;
                     wanted[homes[0]] += n;

@@ -60,6 +60,7 @@ pub(crate) fn with_newest_retries(past: VersionVector, entries_max: usize, limit
     let free = capacity.saturating_sub(past.actor_entries().len());
     let room = (free / 2).max(RETRIES_MIN).min(limits.retries_max);
 
+    // Attempt entries sort before all others, oldest first.
     match past.attempt_entries().len().saturating_sub(room) {
         0 => past,
         excess => past.entries()[excess..].iter().copied().collect(),

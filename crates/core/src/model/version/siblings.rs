@@ -394,7 +394,9 @@ impl Siblings {
             return self.clone();
         }
 
-        // Two versions can replace each other if one has won by timestamp against a context without a time.
+        // Each state has replaced all versions of the other. Suppose that B overwrote A, but has the earlier
+        // timestamp because its client's context had no time. On some node, A can then win against B and
+        // add B to its own history. The key must not become empty, so the timestamps decide.
         if kept + added == 0 {
             return self.merge_last_write_wins(other);
         }
@@ -426,8 +428,11 @@ impl Siblings {
         Self(Arc::from(versions))
     }
 
-    /// Adds the causal history of each replaced one of `versions` to its successor. A version that has won by
-    /// timestamp has more in its history than its readers have seen, and those writes must not reappear.
+    /// For each of `versions` that has been replaced, adds its causal history to the version that replaced
+    /// it.
+    ///
+    /// Suppose that a client reads A and overwrites it with C, while on another node A wins by timestamp
+    /// against B. Only the history of that copy of A shows that B has lost, so without it B would reappear.
     fn with_pasts_of<'a>(mut self, versions: impl Iterator<Item = &'a Version>) -> Self {
         for replaced in versions.filter(|version| version.past.entries().len() < LONG_PAST_ENTRIES) {
             let is_successor = |version: &Version| version.past.contains(replaced.dot);

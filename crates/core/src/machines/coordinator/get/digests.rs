@@ -233,6 +233,7 @@ fn states_to_request(nodes: &[ExpectedReply]) -> Vec<usize> {
         let ExpectedReply::DigestOnly(missing) = *node else {
             continue;
         };
+        // A node that has sent no digest may have any state, including the missing one.
         let may_send = |node: &ExpectedReply| match node {
             ExpectedReply::State(digest) => digest.is_none_or(|digest| digest == missing),
             ExpectedReply::DigestOnly(_) | ExpectedReply::Nothing => false,

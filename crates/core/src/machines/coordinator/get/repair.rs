@@ -46,8 +46,8 @@ impl Get {
             return;
         }
 
-        let has_changed = self.merged.versions().len() < versions_before;
-        let outdated = self.outdated_homes(cx, has_changed);
+        let has_dropped_values = self.merged.versions().len() < versions_before;
+        let outdated = self.outdated_homes(cx, has_dropped_values);
         if outdated.is_empty() {
             return;
         }
@@ -66,10 +66,11 @@ impl Get {
         }
     }
 
-    /// If the repair itself `has_changed` the state, the partition's other homes need the change too.
-    fn outdated_homes(&self, cx: &Cx, has_changed: bool) -> Vec<NodeId> {
+    /// Returns the homes that replied with a state other than the merged one. If the repair has dropped
+    /// values that a tombstone hides, this includes the partition's other homes, which must drop them too.
+    fn outdated_homes(&self, cx: &Cx, has_dropped_values: bool) -> Vec<NodeId> {
         let is_outdated = |read: &&ReplicaRead| {
-            (read.role == Role::Home || (has_changed && self.other_homes.contains(read.node)))
+            (read.role == Role::Home || (has_dropped_values && self.other_homes.contains(read.node)))
                 && read.state().is_some_and(|state| self.is_behind(cx, state))
         };
         self.reads

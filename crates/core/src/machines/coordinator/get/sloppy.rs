@@ -75,8 +75,10 @@ impl Get {
         self.is_urgent(cx) && (!is_reconnecting || self.had_replies_before_rejoining(cx))
     }
 
-    /// Returns whether the get has R replies without the nodes that were merely the first to reconnect. With
-    /// R = 1, the client has asked for an answer even from a node that is cut off.
+    /// Returns whether R replies had arrived before this node got its connections back. Later replies may
+    /// only show which nodes were the first to reconnect, so the homes deserve more time.
+    ///
+    /// Always `true` with R = 1, where the client has asked for an answer even from a node that is cut off.
     fn had_replies_before_rejoining(&self, cx: &Cx) -> bool {
         let r = usize::from(self.tally.needs().total);
         let times = self.reads.iter().filter_map(|read| read.state_received_at);

@@ -109,6 +109,7 @@ impl Gets {
     /// Keeps a get that has responded alive while more replies are likely. Otherwise a distant home, which
     /// always replies late, would never be repaired.
     fn wait_for_repair(&mut self, cx: &mut Cx, op: OpId) {
+        // Waiting for distant homes is optional, so it may use only a small share of the limit on requests.
         let has_room = self.running.len() < cx.env.config.requests_max as usize / 8;
         let Some(get) = self.running.get_mut(&op) else {
             return;
@@ -116,9 +117,9 @@ impl Gets {
 
         let expects_reply = get.reads.iter().any(|read| {
             let late_at = self.late_at.get(&read.node);
-            let is_distant = late_at
-                .is_some_and(|at| cx.time().since(*at) < 4 * cx.env.config.request_timeout)
-                && !cx.env.liveness.ignores_pings(read.node);
+            let was_recently_late =
+                late_at.is_some_and(|at| cx.time().since(*at) < 4 * cx.env.config.request_timeout);
+            let is_distant = was_recently_late && !cx.env.liveness.ignores_pings(read.node);
             read.may_reply(cx) || (has_room && read.is_pending() && is_distant)
         });
         if cx.time() < get.timing.expires_at && expects_reply {

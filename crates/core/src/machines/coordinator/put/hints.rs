@@ -20,7 +20,8 @@ use crate::model::ring::PREFERENCE_LIST_MAX;
 impl Put {
     /// Finds a replacement for `node`, which has not stored the write.
     pub fn replace_node(&mut self, cx: &mut Cx, op: OpId, node: NodeId) {
-        // In a large cluster, the preference list omits some members.
+        // In a large cluster, the preference list omits some members, so its fallbacks can run out while
+        // others are available. Then, or after many have failed, prefer the most recently heard members.
         let has_run_out = cx.env.cluster.members.len() > PREFERENCE_LIST_MAX
             && self.request.needs.sloppy
             && !self.slots.has_fallback(|node| cx.env.is_unavailable(node));

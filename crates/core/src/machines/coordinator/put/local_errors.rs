@@ -32,7 +32,8 @@ impl Puts {
             return Vec::new();
         }
 
-        // A retry without a number stays with the node that knows its dot, unless that node's disk hangs.
+        // This is a retry whose client does not number its attempts. Another coordinator might not know the
+        // dot of the earlier attempt and issue a second one, so the put moves only if this node's disk hangs.
         if put.earlier_dot.is_some()
             && !put.local_write.is_cancel_requested
             && put.request.write.attempt() == 0

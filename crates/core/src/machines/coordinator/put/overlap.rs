@@ -38,8 +38,10 @@ pub(super) fn deletes_data_type(cx: &Cx, write: &Write, key: &Key, policy: Polic
 }
 
 impl Put {
-    /// Returns whether this put must not respond yet, although W is met. It lets a caller time out only
-    /// if a cut has kept this node from meeting W, so that the homes have had no chance to reply.
+    /// Returns whether this put must not respond yet, although W is met.
+    ///
+    /// The wait normally ends before any caller would time out. The exception is a put that met W late
+    /// because this node was cut off: the homes have had no chance to reply, so it waits even then.
     pub(super) fn awaits_homes(&mut self, cx: &mut Cx, op: OpId) -> bool {
         if !self.awaits_majority(cx, op) {
             return false;
@@ -125,7 +127,8 @@ impl Put {
             .count()
     }
 
-    /// Returns how many more homes should have the write.
+    /// Returns how many more homes should have the write: W of them in all, but no more than a majority. The
+    /// delete of a data type needs a majority whatever its W.
     fn homes_missing(&self) -> usize {
         if self.deletes_data_type {
             return self.slots.homes_missing_for_majority();

@@ -129,8 +129,10 @@ impl PutRequest {
         Ok(answer)
     }
 
-    /// Fails a put that this node has not applied. `error` is the reason, but the caller is told that the
-    /// outcome is open exactly if the put may have been applied elsewhere, or earlier.
+    /// Fails a put that this node has not applied.
+    ///
+    /// Callers read a timeout or an unmet quorum as "the write may have happened", and other errors as "it
+    /// has not". So `error` is replaced or marked as a refusal if it would contradict `may_be_applied`.
     pub fn refuse(&self, cx: &mut Cx, caller: Caller, error: ClientError) {
         let leaves_outcome_open = matches!(
             error,
@@ -256,8 +258,8 @@ fn request_ids_to_keep(cx: &Cx, write: &Write, hint_home: Option<NodeId>) -> Opt
         return Some(KeptIds::UpTo(KEPT_REQUESTS_MAX));
     }
 
-    // A process that has ended counts nothing more. So the IDs just before and after its end are enough, beside
-    // the latest ones.
+    // A peer that refuses connections has no running process, and so counts no more requests. Three runs of
+    // `REQUESTS_MAX` IDs are then enough: those just before it stopped, those just after, and the latest.
     let needed_for = |peer| {
         if cx.env.liveness.refuses_connections(peer) {
             3 * REQUESTS_MAX

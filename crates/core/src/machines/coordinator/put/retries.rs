@@ -48,7 +48,9 @@ impl Puts {
             });
         }
 
-        // Only the store can supersede the attempts that went to other nodes in between.
+        // If this node saw attempt 0 and now gets attempt 2, another coordinator may have applied attempt 1.
+        // Only a new update of the store can supersede that write, so such a retry neither joins the running
+        // put nor reuses its response.
         let attempt = request.write.attempt();
         match status {
             RequestStatus::Running(op) => {

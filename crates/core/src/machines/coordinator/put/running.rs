@@ -197,7 +197,8 @@ impl Put {
         })
     }
 
-    /// Returns whether this node has the only copy, and has yet to save the note that it has such writes.
+    /// Returns whether this node has the only copy, and has not yet recorded on disk that it holds such
+    /// writes. That note makes it send them to its peers before it ever discards the disk as stale.
     pub fn awaits_rescue_note(&self, cx: &Cx) -> bool {
         self.tally.by() == [cx.me()] && cx.startup.holds_back_unreplicated_writes()
     }

@@ -314,7 +314,9 @@ impl Slots {
         for slot in self.slots.iter_mut().filter(|slot| slot.home == home) {
             slot.node = fallback.unwrap_or(me);
             slot.omits_hint = false;
-            slot.has_replied &= fallback.is_none();
+            if fallback.is_some() {
+                slot.has_replied = false;
+            }
         }
 
         if let Some(node) = fallback {

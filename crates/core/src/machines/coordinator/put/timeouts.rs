@@ -50,6 +50,8 @@ impl Backoff {
     }
 
     fn double(&mut self, cx: &Cx) {
+        // The pause stops growing at the request timeout. If a large state made it longer than that from the
+        // start, it does not shrink.
         self.pause = self
             .pause
             .max((2 * self.pause).min(cx.env.config.request_timeout));
@@ -163,7 +165,8 @@ impl Put {
     }
 
     fn replace_silent_nodes(&mut self, cx: &mut Cx, op: OpId) {
-        // A large state is not resent in time, so this is the only chance to ask a leaving member.
+        // Leaving members normally become fallbacks when the state is resent. The pause before that grows
+        // with the size of the state, so add them now if a caller would time out first.
         if self
             .callers
             .iter()
@@ -247,8 +250,9 @@ impl Put {
     /// Returns the nodes to avoid, if the put must restart so that a fallback can stand in for a different
     /// home.
     ///
-    /// Within one put it cannot, because its reply does not say which hint it stored. Unless enough nodes
-    /// have replied, this happens only once, or slow nodes might never count.
+    /// A fallback cannot change slots without a restart, because its reply does not say which hint it stored.
+    /// But a restart also discards the replies that are on their way, so slow nodes might never count if it
+    /// were repeated. It happens only once, unless the nodes that have replied are enough for W.
     fn nodes_to_restart_without(&self, cx: &Cx) -> Option<Vec<NodeId>> {
         if cx.time() < self.resend.due_at {
             return None;

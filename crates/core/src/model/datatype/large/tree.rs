@@ -98,6 +98,8 @@ impl Tree {
 
     /// Returns the parts that have a dot in `seen`.
     pub fn parts_with_dots<'a>(&'a self, seen: &'a VersionVector) -> impl Iterator<Item = &'a Part> {
+        // If `seen` contains a dot, it also contains all earlier ones of that actor. So a subtree has a dot
+        // in `seen` exactly if one of its earliest dots is.
         walk(alloc::vec![self.0.as_slice().iter()], |child| {
             let mut has_dot = false;
             child.visit_earliest(&mut |dot| has_dot |= seen.contains(dot));

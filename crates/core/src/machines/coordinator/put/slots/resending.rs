@@ -100,8 +100,11 @@ impl Slots {
         lacks_vote && !self.has_fallback(&suspected) && self.nodes_asked.iter().any(is_misplaced)
     }
 
-    /// Returns the nodes that have not replied, if those that have would give `total` votes when each had its
-    /// own slot.
+    /// Returns the silent nodes, if a restart without them would bring the put to `total` votes.
+    ///
+    /// Suppose that the homes are A, B and C, and W = 3. The fallback D has stored the write for B, which
+    /// then replied after all, while C is silent. Three nodes have the write, but B and D share one vote.
+    /// After a restart without C, D can vote in the slot of C.
     pub fn nodes_to_do_without(&self, total: u8) -> Option<Vec<NodeId>> {
         let voters = self.slots.iter().filter(|slot| slot.voter.is_some()).count();
         let spares = self
@@ -109,7 +112,8 @@ impl Slots {
             .iter()
             .filter(|asked| self.is_spare(asked.node, asked.home))
             .count();
-        let spares_would_help = (voters + 1..=voters + spares).contains(&usize::from(total));
+        let needed = usize::from(total);
+        let spares_would_help = voters < needed && needed <= voters + spares;
         if !self.are_settled() || !spares_would_help {
             return None;
         }
