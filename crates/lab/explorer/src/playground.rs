@@ -163,6 +163,7 @@ impl Playground {
 
     /// Returns the explorer for `setup`, and runs the scenario unless it is the current one.
     fn explorer(&mut self, setup: Setup, on_progress: OnProgress<'_>) -> Result<&Explorer, RequestError> {
+        // A run with another setup is dropped here, before the new one starts.
         let current = match self.current.take().filter(|(known, _)| *known == setup) {
             Some(current) => current,
             None => {

@@ -24,6 +24,8 @@ use crate::worker::{Worker, WorkerContext};
 use crate::workload::Kind;
 
 const PROGRESS_INTERVAL: Duration = Duration::from_secs(1);
+/// Results over time are counted in slices: `SLICES_MAX` for each phase, unless they would be shorter than
+/// this.
 const SLICE_MIN: Duration = Duration::from_millis(100);
 const SLICES_MAX: u32 = 100;
 

@@ -6,6 +6,7 @@ use std::str::FromStr;
 use rand::{Rng, RngExt};
 use rand_distr::{Distribution, Zipf};
 
+/// The default exponent, as in YCSB.
 const EXPONENT: f64 = 0.99;
 
 #[derive(Clone, Copy, Debug, PartialEq)]

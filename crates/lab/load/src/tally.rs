@@ -46,6 +46,7 @@ pub(crate) struct Tally {
     pub missing: u64,
     pub siblings: u64,
     pub slices: Vec<Slice>,
+    /// The length of each slice.
     pub slice: Duration,
     /// Operations that end after the last slice are counted in that slice.
     slices_max: usize,
@@ -107,6 +108,7 @@ impl Tally {
         self.last = self.last.max(other.last);
     }
 
+    /// Adds the results of a later period, whose slices follow these.
     pub fn append(&mut self, later: &Self) {
         self.add_counts(later);
         self.slices.extend(later.slices.iter().cloned());

@@ -43,7 +43,8 @@ impl WorkerContext<'_> {
 struct Client {
     /// Unique across all threads.
     id: usize,
-    planned: u64,
+    /// The zero-based number of the next request to plan. In an open loop, it determines the due time.
+    next_request: u64,
     /// The index of the client's node. Advances to the next node if this one is unreachable.
     node: usize,
     connection: Option<Connection>,
@@ -206,9 +207,9 @@ impl<'a> Worker<'a> {
 
     /// Plans the next request of a client that has a free pipeline slot.
     fn plan_request(&mut self, client: usize, now: Duration) {
-        let Client { id, planned, .. } = &mut self.clients[client];
-        if let Some(due) = self.context.schedule.due(*id as u64, *planned, now) {
-            *planned += 1;
+        let Client { id, next_request, .. } = &mut self.clients[client];
+        if let Some(due) = self.context.schedule.due(*id as u64, *next_request, now) {
+            *next_request += 1;
             self.planned.push(Reverse((due, client)));
         }
     }
@@ -266,6 +267,7 @@ impl<'a> Worker<'a> {
             Ok(StreamState::ClosedByNode) => {
                 self.fail_connection(client, "connection lost: closed by the node");
             }
+            // The connection is still being established.
             Err(error) if error.kind() == io::ErrorKind::NotConnected => {}
             Err(error) => self.fail_connection(client, &format!("connection lost: {error}")),
         }
@@ -338,11 +340,13 @@ impl<'a> Worker<'a> {
         }
     }
 
+    /// Closes the client's connection, and returns its unanswered requests.
     fn close(&mut self, client: usize) -> VecDeque<SentRequest> {
-        // Planned requests that were not sent keep their numbers, and so their due times.
+        // Take back the requests that were planned but not sent. They are planned again with the same numbers
+        // after reconnecting, so in an open loop their latency includes the time without a connection.
         let before = self.planned.len();
-        self.planned.retain(|Reverse((_, planned))| *planned != client);
-        self.clients[client].planned -= (before - self.planned.len()) as u64;
+        self.planned.retain(|Reverse((_, owner))| *owner != client);
+        self.clients[client].next_request -= (before - self.planned.len()) as u64;
 
         self.clients[client].reconnect_at = self.context.now() + RECONNECT_DELAY;
         match self.clients[client].connection.take() {

@@ -190,7 +190,8 @@ fn shares(strategy: Strategy, tokens: usize, partitions: u32, draws: &mut Draws)
         return gaps.iter().map(|gap| gap / circle).collect();
     }
 
-    // A partition goes to the first token after its end.
+    // A partition goes to the first token after its end. `position` is measured in partitions, so a token
+    // gets one partition for each whole number in the gap before it.
     let mut position = draws.unit();
     let mut shares = Vec::with_capacity(tokens);
     for gap in gaps {
@@ -225,6 +226,8 @@ fn loads(owners: &[usize], shares: &[f64], nodes: usize, n: usize) -> Vec<f64> {
 /// Measures Cartwheel's own ring. Its partition count must be a power of two, so this uses the one nearest to
 /// S times T.
 fn measure_own_ring(Parameters { nodes, n, .. }: Parameters, tokens: u32) -> Row {
+    // Rounding up from just above two thirds of a number gives its nearest power of two: 95 gives 64, and 96
+    // gives 128.
     let partitions = (nodes * tokens * 2 / 3 + 1)
         .next_power_of_two()
         .clamp(Ring::PARTITIONS_MIN, Ring::PARTITIONS_MAX);

@@ -57,7 +57,7 @@ struct Run {
     published: Counts,
     /// The range of loss rates that counts as reproducing the result.
     accepted: RangeInclusive<f64>,
-    /// Applies only if one side's adds failed or, with a lock, if only one side's adds were lost.
+    /// The explanation to show if our loss rate is outside `accepted`, and [`Run::explains`] confirms it.
     why_fewer_are_lost: &'static str,
 }
 
@@ -197,6 +197,7 @@ impl Run {
     /// Returns how many clients race. During the partition, only those on one side can read.
     fn racing_clients(&self, clients: u32) -> u32 {
         if self.is_partitioned {
+            // The clients take turns over the nodes, and the partition cuts the first two nodes off.
             (0..clients).filter(|client| client % NODES >= 2).count() as u32
         } else {
             clients
@@ -205,6 +206,7 @@ impl Run {
 
     /// Returns whether `why_fewer_are_lost` applies to these results.
     fn explains(&self, counts: Counts) -> bool {
+        // Each side has two or three of the five clients, and so about 40 % or 60 % of the adds.
         let is_one_side_lost = (0.35..=0.6).contains(&counts.loss_rate());
         let is_one_side_refused = counts.acked < 0.7 * f64::from(ADDS);
         if self.has_lock {

@@ -14,7 +14,7 @@ use tokio::time::{Instant, sleep_until};
 use tokio_tun::Tun;
 
 use crate::link_faults::{Link, LinkFault, LinkFaults};
-use crate::network::{DETOUR_HARDWARE, NET, hardware};
+use crate::network::{DETOUR_MAC, NET, mac_address};
 
 /// The size of the two MAC addresses that start an Ethernet frame.
 const ADDRESSES_BYTES: usize = 12;
@@ -63,6 +63,7 @@ fn link_of(frame: &[u8], net: [u8; 3]) -> Option<Link> {
         return None;
     }
 
+    // Nodes are numbered from 0, and the last bytes of their addresses from 1.
     let node = |address: &[u8]| u32::from(address[3]).checked_sub(1);
     Some((node(source)?, node(destination)?))
 }
@@ -131,10 +132,10 @@ impl DelayedFrames {
     }
 }
 
-/// Addresses a frame to its real receiver. The source address becomes [`DETOUR_HARDWARE`], so that the bridge
+/// Addresses a frame to its real receiver. The source address becomes [`DETOUR_MAC`], so that the bridge
 /// does not learn the sender's address on this device.
 fn readdress(frame: &[u8], to: u32) -> Vec<u8> {
-    [&hardware(to), &DETOUR_HARDWARE, &frame[ADDRESSES_BYTES..]].concat()
+    [&mac_address(to), &DETOUR_MAC, &frame[ADDRESSES_BYTES..]].concat()
 }
 
 #[cfg(test)]

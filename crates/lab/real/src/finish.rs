@@ -123,6 +123,9 @@ fn check_copies(history: &History, copies: Option<&Copies>, explanations: &Expla
 /// The number of keys that each node has repaired.
 type Repairs = BTreeMap<String, u64>;
 
+/// The Merkle root of one partition on each node that stores it, or `None` while the node builds its tree.
+type RootsByNode = BTreeMap<String, Option<String>>;
+
 /// Returns each node's count of repaired keys if the nodes report no remaining work and all homes store the
 /// same data. Otherwise the error describes the remaining work.
 async fn check_settled(test_cluster: &TestCluster, operator: &Operator) -> Result<Repairs, String> {
@@ -134,7 +137,7 @@ async fn check_settled(test_cluster: &TestCluster, operator: &Operator) -> Resul
     };
 
     let mut repairs = Repairs::new();
-    let mut roots_by_partition: BTreeMap<u32, BTreeMap<String, Option<String>>> = BTreeMap::new();
+    let mut roots_by_partition: BTreeMap<u32, RootsByNode> = BTreeMap::new();
     for node in test_cluster.nodes.iter().filter(|node| node.is_running()) {
         let failed = |error: std::io::Error| format!("{}: {error}", node.name);
         let status: Status = http::get_json(node.http, "/cartwheel/status")
@@ -162,26 +165,26 @@ async fn check_settled(test_cluster: &TestCluster, operator: &Operator) -> Resul
 fn remaining_work(status: &Status, name: &str, cluster: &ClusterReport) -> Option<&'static str> {
     let member = cluster.members.iter().find(|member| member.name == name);
     let is_member = member.is_some_and(|member| member.status == MemberState::Member);
-    let keys: u64 = status.hints.iter().map(|hint| hint.keys).sum();
+    let hinted_keys: u64 = status.hints.iter().map(|hint| hint.keys).sum();
 
-    let conditions = [
-        ("is not serving", status.serves || !is_member),
-        ("membership or ring is still changing", status.membership_idle),
-        ("has hints to deliver", status.hints_idle && keys == 0),
-        ("is still running anti-entropy", status.anti_entropy_idle),
-        ("has data to fetch", status.fetches == 0 && status.recovering == 0),
-        ("is handing off records", status.handoff_open == 0),
-        ("suspects others", status.suspected.is_empty()),
-        ("considers others down", status.down.is_empty()),
+    let work = [
+        ("is not serving", is_member && !status.serves),
+        ("membership or ring is still changing", !status.membership_idle),
+        ("has hints to deliver", !status.hints_idle || hinted_keys != 0),
+        ("is still running anti-entropy", !status.anti_entropy_idle),
+        ("has data to fetch", status.fetches != 0 || status.recovering != 0),
+        ("is handing off records", status.handoff_open != 0),
+        ("suspects others", !status.suspected.is_empty()),
+        ("considers others down", !status.down.is_empty()),
     ];
-    let (what, _) = conditions.into_iter().find(|(_, holds)| !holds)?;
+    let (what, _) = work.into_iter().find(|(_, applies)| *applies)?;
     Some(what)
 }
 
 /// Checks that all homes of each partition store the same data, and that no other node stores any of it.
 fn check_homes(
     cluster: &ClusterReport,
-    roots_by_partition: &BTreeMap<u32, BTreeMap<String, Option<String>>>,
+    roots_by_partition: &BTreeMap<u32, RootsByNode>,
 ) -> Result<(), String> {
     for (partition, roots_by_node) in roots_by_partition {
         let homes = cluster.ring.homes.get(*partition as usize);

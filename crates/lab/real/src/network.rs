@@ -24,10 +24,10 @@ const PEER_PORT: u16 = 8099;
 /// Where to look for free loopback ports. This is below the ephemeral port range.
 const PORTS: std::ops::Range<u16> = 14_000..18_000;
 /// Packets to this MAC address are lost, which cuts a link.
-const UNUSED_HARDWARE: [u8; 6] = [0x02, 0x77, 0xff, 0xff, 0xff, 0xff];
+const UNUSED_MAC: [u8; 6] = [0x02, 0x77, 0xff, 0xff, 0xff, 0xff];
 /// The MAC address for packets that are routed through this process. It is reachable through the TAP device,
 /// which itself has the bridge's address.
-pub const DETOUR_HARDWARE: [u8; 6] = [0x02, 0x77, 0xfe, 0, 0, 0];
+pub const DETOUR_MAC: [u8; 6] = [0x02, 0x77, 0xfe, 0, 0, 0];
 /// The first three bytes of the nodes' IP addresses.
 pub const NET: [u8; 3] = [10, 77, 0];
 
@@ -163,7 +163,7 @@ impl Network {
 
     pub fn clear_faults(&mut self) -> io::Result<()> {
         let links = self.faults.clear();
-        set_neighbours(&links, |(_, to)| hardware(to))
+        set_neighbours(&links, |(_, to)| mac_address(to))
     }
 
     /// Changes the faults of `links`, and updates their senders' neighbour tables where necessary.
@@ -185,11 +185,11 @@ impl Network {
         let (_, receiver) = link;
         let faults = self.faults.of(link);
         if faults.is_empty() {
-            hardware(receiver)
+            mac_address(receiver)
         } else if faults.contains(&LinkFault::Cut) {
-            UNUSED_HARDWARE
+            UNUSED_MAC
         } else {
-            DETOUR_HARDWARE
+            DETOUR_MAC
         }
     }
 
@@ -217,11 +217,11 @@ impl Network {
         for (node, name) in nodes() {
             let mut end = format!(
                 "link set lo up\nlink set eth0 address {}\naddr add {}/24 dev eth0\nlink set eth0 up\n",
-                format_hardware(hardware(node)),
+                format_mac(mac_address(node)),
                 address(node)
             );
             for other in (0..self.nodes).filter(|other| *other != node) {
-                end += &neighbour(other, hardware(other));
+                end += &neighbour(other, mac_address(other));
             }
             ip(Some(&name), &end)?;
         }
@@ -297,27 +297,27 @@ fn ip_address(last: u8) -> Ipv4Addr {
 }
 
 /// Returns a node's MAC address.
-pub fn hardware(node: u32) -> [u8; 6] {
+pub fn mac_address(node: u32) -> [u8; 6] {
     [0x02, 0x77, 0, 0, 0, node as u8 + 1]
 }
 
-fn format_hardware(hardware: [u8; 6]) -> String {
-    hardware.map(|byte| format!("{byte:02x}")).join(":")
+fn format_mac(mac_address: [u8; 6]) -> String {
+    mac_address.map(|byte| format!("{byte:02x}")).join(":")
 }
 
 /// Returns the `ip` command that maps a node's IP address to a MAC address.
-fn neighbour(node: u32, hardware: [u8; 6]) -> String {
+fn neighbour(node: u32, mac_address: [u8; 6]) -> String {
     format!(
         "neigh replace {} lladdr {} dev eth0 nud permanent\n",
         address(node),
-        format_hardware(hardware)
+        format_mac(mac_address)
     )
 }
 
-fn set_neighbours(links: &[Link], hardware: impl Fn(Link) -> [u8; 6]) -> io::Result<()> {
+fn set_neighbours(links: &[Link], mac_address: impl Fn(Link) -> [u8; 6]) -> io::Result<()> {
     let mut by_sender: BTreeMap<u32, String> = BTreeMap::new();
     for link @ (from, to) in links {
-        *by_sender.entry(*from).or_default() += &neighbour(*to, hardware(*link));
+        *by_sender.entry(*from).or_default() += &neighbour(*to, mac_address(*link));
     }
     for (from, commands) in by_sender {
         ip(Some(&node_namespace(from)), &commands)?;
@@ -354,7 +354,8 @@ fn ip(namespace: Option<&str>, commands: &str) -> io::Result<()> {
 /// Finds a range with two free ports for each node, and returns its first port.
 fn free_ports(nodes: u32) -> Result<u16, PlayError> {
     let count = 2 * nodes as u16;
-    // Concurrent runs should start searching at different ports.
+    // Concurrent runs should start searching at different ports, so the process ID picks one of 97 starting
+    // points, 40 ports apart, which all lie within `PORTS`.
     let start = (std::process::id() % 97) as u16 * 40;
     for first in (PORTS.start + start..PORTS.end - count).step_by(usize::from(count)) {
         if (first..first + count).all(|port| TcpListener::bind((Ipv4Addr::LOCALHOST, port)).is_ok()) {

@@ -21,8 +21,8 @@ pub struct OutageLog {
 }
 
 impl OutageLog {
-    /// Records a fault that was injected during `injection` and ends at `end_ns`. Link faults and repeated
-    /// faults are recorded through their parts instead.
+    /// Records a fault that was injected during `injection` and ends at `end_ns`. Ignores link faults, which
+    /// go to [`Self::on_link_fault`], and repeated faults, whose occurrences are recorded one by one.
     pub fn on_fault(&mut self, fault: &Fault, injection: &RangeInclusive<u64>, end_ns: u64) {
         let began_ns = *injection.start();
         let injected_ns = *injection.end();
@@ -144,9 +144,11 @@ fn part_of((from, to): &Link) -> Part {
     Part::Link(from + 1, to + 1)
 }
 
-/// Removes overload exemptions that lack evidence. A node's queues are not visible from outside, so an
-/// overload rejection counts only if, within one timeout of it, some write took as long as an overloaded
-/// queue would make it wait: a fortieth of the timeout.
+/// Removes the overload exemption from each failed write for which there is no evidence of overload.
+///
+/// A node may reject a write because it is overloaded, but its queues are not visible from outside. Slow
+/// writes are, and an overloaded queue makes a write wait for a fortieth of the timeout. With a timeout of
+/// 4 s, a rejection is therefore believed only if some write within 4 s of it took at least 100 ms.
 pub fn drop_unproven_overloads(keys: &mut [KeyHistory]) {
     let attempts = keys
         .iter()
@@ -165,8 +167,9 @@ pub fn drop_unproven_overloads(keys: &mut [KeyHistory]) {
         let at_ns = attempt.began_ns;
         let timeout_ns = failure.timeout_ns;
         let proves = |&(from_ns, until_ns): &(u64, u64)| {
-            until_ns >= from_ns + timeout_ns / 40
-                && at_ns.clamp(from_ns, until_ns).abs_diff(at_ns) <= timeout_ns
+            let is_slow = until_ns >= from_ns + timeout_ns / 40;
+            let nearest_ns = at_ns.max(from_ns).min(until_ns);
+            is_slow && nearest_ns.abs_diff(at_ns) <= timeout_ns
         };
         if failure.limit == Some(Exemption::Overloaded) && !waits.iter().any(proves) {
             failure.limit = None;
@@ -178,7 +181,9 @@ pub fn delays(scenario: &Scenario) -> Delays {
     let cluster = &scenario.cluster;
     Delays {
         write_ns: WRITE_NS,
+        // A node may be tried first as the coordinator, and then as a replica.
         try_ns: 2 * cluster.replica_timeout.ns(),
+        // Each node probes one peer per period, and a suspicion takes several periods to be confirmed.
         detection_ns: u64::from(cluster.nodes + cluster.spares + 10) * cluster.swim_interval.ns(),
         recovery_ns: RECOVERY_NS,
     }

@@ -103,7 +103,7 @@ impl Places {
             return Some(exchange.await);
         }
 
-        // A client shares the links of its neighbour.
+        // A client has no links of its own to cut. It is cut off from `node` whenever the node next to it is.
         let neighbour = self.sites.neighbour(client);
         let [there, back] = self.sites.round_trip(client, node).map(fixed);
         let end = Instant::now() + time_limit;

@@ -16,8 +16,10 @@ use crate::support::{Ignored, UNCHECKED};
 
 #[derive(Debug, Default)]
 pub struct FaultLog {
-    faults: BTreeMap<&'static str, u64>,
-    left_out: BTreeMap<&'static str, SkippedFaults>,
+    injected: BTreeMap<&'static str, u64>,
+    /// Faults that this run was unable to inject, for example because they need root.
+    skipped: BTreeMap<&'static str, SkippedFaults>,
+    /// Faults that found no running node or no link to affect.
     missed: BTreeMap<&'static str, u64>,
     pub unexpected_exits: Vec<String>,
 }
@@ -30,7 +32,7 @@ pub struct SkippedFaults {
 
 impl FaultLog {
     pub fn record_injected(&mut self, name: &'static str) {
-        *self.faults.entry(name).or_default() += 1;
+        *self.injected.entry(name).or_default() += 1;
     }
 
     pub fn record_missed(&mut self, name: &'static str) {
@@ -38,7 +40,7 @@ impl FaultLog {
     }
 
     pub fn record_skipped(&mut self, name: &'static str, why: &'static str) {
-        self.left_out
+        self.skipped
             .entry(name)
             .or_insert(SkippedFaults { times: 0, why })
             .times += 1;
@@ -182,8 +184,8 @@ impl Report {
             nodes: scenario.cluster.nodes,
             lasted_ms: ms(ending.duration),
             rested_ms: ms(ending.settle_time),
-            faults: fault_log.faults.clone(),
-            left_out: fault_log.left_out.clone(),
+            faults: fault_log.injected.clone(),
+            left_out: fault_log.skipped.clone(),
             ignored,
             gets,
             puts,
@@ -387,8 +389,8 @@ fn find_unmet(
             .map(|(_, fault)| *fault);
         let count = match fault {
             // Do not expect a fault that was skipped. The report already lists it.
-            Some(fault) if fault_log.left_out.contains_key(fault) => continue,
-            Some(fault) => fault_log.faults.get(fault).or(Some(&0)),
+            Some(fault) if fault_log.skipped.contains_key(fault) => continue,
+            Some(fault) => fault_log.injected.get(fault).or(Some(&0)),
             None => counters.get(&name),
         };
 

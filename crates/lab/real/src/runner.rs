@@ -23,6 +23,8 @@ const OPERATOR_INTERVAL_NS: u64 = 500_000_000;
 /// How long a fault waits for the counters of the node that it is about to stop.
 const LAST_READING_MAX: Duration = Duration::from_millis(20);
 
+/// A scheduled step of the run. `node` is an index, and `starts` is how often that node had started when the
+/// action was scheduled.
 #[derive(Debug)]
 enum Action {
     InjectFault(Box<Fault>),
@@ -133,7 +135,7 @@ impl<'a> Runner<'a> {
         let cluster = &mut self.test_cluster;
         match action {
             Action::InjectFault(fault) => self.inject(&fault).await?,
-            // The node has restarted since, or a later fault lasts longer.
+            // The action is obsolete if the node has restarted since, or a later fault keeps it away longer.
             Action::Start { node, starts } | Action::Resume { node, starts }
                 if cluster.nodes[node].starts != starts || cluster.nodes[node].back_at_ns > self.now_ns => {}
             Action::Start { node, .. } if cluster.is_in_use[node] => cluster.start_node(node)?,

@@ -119,7 +119,8 @@ fn names(scenario: &Scenario) -> Vec<String> {
     }
 }
 
-/// Returns a name whose ID falls in the range reserved for `number`.
+/// Returns a name whose ID sorts in the position of `number`. The IDs are divided into [`NODES_MAX`] equal
+/// ranges. For node 2, this tries `n2-0`, `n2-1` and so on, until the hash falls in the second range.
 fn ordered_name(number: u32) -> String {
     let width = u64::MAX / u64::from(NODES_MAX) + 1;
     let fits = |name: &String| NodeId::from_name(name).0 / width + 1 == u64::from(number);
@@ -181,6 +182,7 @@ fn with_cluster(scenario: &Scenario, file: ConfigFile) -> ConfigFile {
         swim_interval_ms: Some(ms(cluster.swim_interval)),
         handoff_interval_ms: (!scenario.has_real_defaults()).then(|| ms(cluster.hint_interval)),
         reap_after_ms: Some(ms(cluster.reap_after)),
+        // TOML's integers are signed.
         hint_bytes_max: Some(cluster.hint_bytes_max.min(u64::MAX >> 1)),
         siblings_bytes_max: cluster.siblings_bytes_max,
         past_entries_max: Some(cluster.past_entries_max),

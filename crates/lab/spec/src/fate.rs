@@ -238,6 +238,9 @@ impl History {
     }
 
     /// Raises the last changes in `base` to `fate`, unless they had already expired at `times`.
+    ///
+    /// If one had expired but a concurrent one had not, it is raised at most to `Either`, because a node may
+    /// have merged the two.
     fn renew(&self, base: &Seen, times: &Times, fate: Fate, fates: &mut [Fate]) {
         let last = self.last_changes(base);
         let is_one_alive = last
@@ -297,11 +300,15 @@ impl History {
         }
     }
 
-    /// **An attempt of a change may be withdrawn** if some write has its numbered retry and everything that
-    /// the attempt was applied to.
+    /// **An attempt of a change may be withdrawn** if some write includes its numbered retry and everything
+    /// that the attempt was applied to, but not the attempt itself.
     ///
-    /// It then renews and removes nothing, and wins against no other assignment. The same goes for a retry
-    /// that finds an earlier attempt, because it only needs to record its number.
+    /// For example, an add times out on one node, and its retry is applied to the same value on another. The
+    /// first attempt then contributes nothing that the retry lacks.
+    ///
+    /// A withdrawn attempt extends no time to live, removes nothing, and wins against no other assignment.
+    /// The same goes for a retry that is applied on top of an earlier attempt, because it only needs to
+    /// record its number. Returns the writes of both kinds.
     pub(crate) fn withdrawable(&self) -> Seen {
         let mut found = Seen::with_capacity(self.writes.len());
         for retry in self.ids() {

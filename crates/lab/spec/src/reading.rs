@@ -209,6 +209,8 @@ impl Field<'_> {
             }
         }
 
+        // A request's amount is required if the request must be counted, and optional if it may be. Each
+        // retry that the counter may have failed to recognise can add the amount once more.
         let requests = self.history.requests(increments.keys().copied());
         let mut required = 0;
         let mut optional = Vec::new();

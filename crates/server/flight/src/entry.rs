@@ -141,8 +141,8 @@ const DIGEST_KEY: u8 = (3 << 3) | 5;
 const INPUT_TAG: u32 = 4;
 const SUMMARIES_KEY: u8 = (5 << 3) | 2;
 
-/// The size of a time that is filled in later, as a zero-padded varint.
-const TIME_BYTES: usize = 10;
+/// The size of a time that is filled in later: its protobuf key, and a varint padded to its maximum length.
+const TIME_FIELD_BYTES: usize = 1 + 10;
 
 impl Head {
     pub fn encode(&self) -> Vec<u8> {
@@ -218,7 +218,7 @@ pub struct Entries {
     /// The length prefix of the last entry.
     last_entry: LengthSlot,
     /// The offset of the first entry's times.
-    times: usize,
+    first_times_at: usize,
     /// The number of the first input.
     pub(crate) first: u64,
     pub(crate) count: u64,
@@ -252,7 +252,7 @@ impl Entries {
             began: Now::default(),
             last: Now::default(),
             last_entry: LengthSlot::default(),
-            times: 0,
+            first_times_at: 0,
             first,
             count: 0,
             needs_bases: false,
@@ -284,8 +284,8 @@ impl Entries {
             // These times are relative to the segment header. The segment is not known yet, so `write` fills
             // them in.
             self.began = now;
-            self.times = bytes.len();
-            bytes.extend([0; 2 * (1 + TIME_BYTES)]);
+            self.first_times_at = bytes.len();
+            bytes.extend([0; 2 * TIME_FIELD_BYTES]);
         } else if now != self.last {
             let monotonic_ns = now.monotonic.0.wrapping_sub(self.last.monotonic.0);
             let wall_us = now.wall.0.wrapping_sub(self.last.wall.0).cast_signed();
@@ -339,8 +339,8 @@ impl Entries {
         if self.count > 0 {
             let monotonic_ns = self.began.monotonic.0.wrapping_sub(since.monotonic.0);
             let wall_us = self.began.wall.0.wrapping_sub(since.wall.0).cast_signed();
-            let times = &mut self.message.bytes[self.times..self.times + 2 * (1 + TIME_BYTES)];
-            let (monotonic, wall) = times.split_at_mut(1 + TIME_BYTES);
+            let times = &mut self.message.bytes[self.first_times_at..][..2 * TIME_FIELD_BYTES];
+            let (monotonic, wall) = times.split_at_mut(TIME_FIELD_BYTES);
             monotonic[0] = MONOTONIC_KEY;
             write_padded_varint(&mut monotonic[1..], monotonic_ns);
             wall[0] = WALL_KEY;

@@ -3,6 +3,10 @@
 //! Inputs are encoded into a batch, which is queued for the writer thread. If the queue is full, the batch is
 //! dropped. A boot that has lost a batch or its first segment cannot be replayed, so from then on only
 //! summaries are recorded.
+//!
+//! Some inputs are recorded as a *delta*: their difference from something recorded earlier, the *base*. Each
+//! segment must be readable on its own, so the writer cannot start a new one between a base and its deltas.
+//! The recorder therefore forgets its bases from time to time.
 
 use std::io;
 use std::path::Path;
@@ -209,6 +213,7 @@ impl Recorder {
         let written = self.gauges.written.load(Ordering::Relaxed);
         let bytes_per_second = written.checked_div(elapsed)?;
 
+        // The writer deletes old segments in advance, to make room for a whole new one.
         let used = segment_bytes(self.limits) + if self.records_inputs { written } else { 0 };
         self.limits
             .bytes_max
@@ -235,7 +240,8 @@ impl Recorder {
         if batch.needs_bases {
             self.dependent_bytes += batch.bytes() as u64;
         }
-        // Forgotten bases must be written again, so a small segment may grow until that cost is amortized.
+        // Bases are normally forgotten after half a segment. They must then be written again, so large ones
+        // are kept until twice their size has been recorded, or a quarter of the whole recording's limit.
         let bytes_max = (2 * self.deltas.bases_bytes()).min(self.limits.bytes_max / 4);
         if self.dependent_bytes >= bytes_max.max(segment_bytes(self.limits) / 2) {
             self.forget_bases();
@@ -305,6 +311,7 @@ impl Recorder {
 impl Drop for Recorder {
     fn drop(&mut self) {
         _ = self.flush();
+        // Closing the queue makes the writer thread exit once it has written the remaining batches.
         self.queue = None;
         if let Some(writer) = self.writer.take() {
             _ = writer.join();

@@ -186,9 +186,9 @@ impl Replay<'_> {
         let handled = if has_differed {
             catch_expected_panic(handle)
         } else {
-            catch_unwind(handle).ok()
+            catch_unwind(handle)
         };
-        if handled.is_some() {
+        if handled.is_ok() {
             self.outcome.executed += 1;
             self.compare(Some(index), *now, Some(input), *digest);
             return;
@@ -254,8 +254,8 @@ thread_local! {
     static IS_PANIC_EXPECTED: Cell<bool> = const { Cell::new(false) };
 }
 
-/// Runs `execute`. If it panics, suppresses the panic message and returns `None`.
-fn catch_expected_panic(execute: impl FnOnce() + panic::UnwindSafe) -> Option<()> {
+/// Like [`catch_unwind`], but also suppresses the panic message.
+fn catch_expected_panic(execute: impl FnOnce() + panic::UnwindSafe) -> std::thread::Result<()> {
     static HOOK: Once = Once::new();
     HOOK.call_once(|| {
         let print = panic::take_hook();
@@ -269,5 +269,5 @@ fn catch_expected_panic(execute: impl FnOnce() + panic::UnwindSafe) -> Option<()
     IS_PANIC_EXPECTED.set(true);
     let result = catch_unwind(execute);
     IS_PANIC_EXPECTED.set(false);
-    result.ok()
+    result
 }

@@ -190,6 +190,7 @@ fn shrink_if_deleted(file: &fs::File) -> io::Result<()> {
     for step in (1..metadata.len().div_ceil(FREE_STEP_BYTES)).rev() {
         let began = Instant::now();
         file.set_len(step * FREE_STEP_BYTES)?;
+        // Leave the disk to the store for at least half of the time.
         thread::sleep(began.elapsed());
     }
     Ok(())

@@ -120,7 +120,8 @@ impl Writer {
         self.ring.keep_free(self.gauges.free_min.load(Ordering::Relaxed));
         let Some(began) = batch.began() else { return Ok(()) };
 
-        // Batches that depend on this one's bases can fill half a segment.
+        // The next batches may contain deltas from this one, and must then go into the same segment. They
+        // can fill half a segment before the recorder forgets its bases, so leave room for them.
         let reserved = if batch.leaves_bases {
             self.segment_bytes / 2
         } else {

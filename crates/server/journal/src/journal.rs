@@ -108,6 +108,7 @@ impl<F: Files> Journal<F> {
             report.lost_segments.push(1);
         }
         let newest = newest.max(1);
+        // The checkpoint proves that the journal once had more batches than could be replayed.
         if next <= checkpoint {
             report.damaged.push((next, checkpoint));
         }

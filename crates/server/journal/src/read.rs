@@ -138,6 +138,8 @@ impl Replay {
         let mut at = FRAMES_BEGIN;
         let mut last = None;
         for (begin, frame_header) in frame_headers(bytes, header.salt) {
+            // After a failed write or a restart, the journal writes its last batch again at the start of a
+            // new segment. Only that copy counts.
             let is_superseded = end.is_some_and(|end| frame_header.sequence >= end);
             let is_already_passed = begin < at || frame_header.sequence < self.next;
             if is_superseded || is_already_passed {

@@ -124,8 +124,8 @@ impl Lane {
     /// The only lane whose messages bypass chunking.
     pub const SMALL: Self = Self(0);
     const BACKGROUND: u8 = 8;
-    /// Deltas of a set have to wait for its full value, so they get separate lanes and do not wait for plain
-    /// values as well.
+    /// A delta of a set must queue behind the message that carries the set's full value. Such messages get
+    /// their own lanes, so that the delta does not also have to wait for large plain values.
     const DELTAS: u8 = 4;
     const CLASS: u8 = 3;
 

@@ -330,7 +330,8 @@ impl Sender {
             return false;
         }
 
-        // The peer may just be slow, so double the timeout for the next connection.
+        // The peer may just be slow. The timeout is four round trips, so recording half of it as a round trip
+        // doubles it for the next connection, up to `SILENCE_MAX`.
         self.note_round_trip(now, self.silence_max(now) / 2);
         true
     }
@@ -360,7 +361,7 @@ impl Sender {
         }
     }
 
-    /// Reports the round-trip time to the core whenever it changes by a factor of about two.
+    /// Reports the round-trip time to the core if it has halved, or grown by half, since the last report.
     fn report_round_trip(&mut self, now: Instant) {
         let mut recent = self.recent_round_trip(now);
         if recent < NOTABLE_ROUND_TRIP {

@@ -241,6 +241,7 @@ impl Settings {
         environment: impl IntoIterator<Item = (String, String)>,
     ) -> Result<Self, SettingsError> {
         let fail = |mut error| {
+            // Move the line number out of the inner error, so that the message does not show it twice.
             let line = match &mut error {
                 ConfigError::Toml(error) | ConfigError::Unquoted { error, .. } => error.line.take(),
                 _ => None,

@@ -128,7 +128,7 @@ fn cases() -> Vec<Case> {
         }
     }
 
-    // The earlier probabilities belong to models that are also in the table.
+    // `PROBABILITIES` starts with the latencies of table 4, whose cases were added above.
     for &(latencies, _) in &PROBABILITIES[TABLE_4.len()..] {
         cases.push(Case {
             model: model(latencies, 1, 1),
@@ -286,6 +286,7 @@ impl Experiment {
         let exact = self.row("t, true quantile", 2, |trials| trials.visible_ms(0.999));
         let check = exact.check.unwrap_or(0.0);
         let difference = exact.ours - check;
+        // A tolerance bounds ours minus the published time, so `high` gives its lower end.
         [
             estimated.with_tolerance([median - high, median - low]),
             by_chance(exact.within(check * tolerance), difference, error),

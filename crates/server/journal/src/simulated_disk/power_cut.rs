@@ -32,18 +32,20 @@ impl PowerCut {
     /// Picks a random power cut for `unsynced` changes. `draw` must return a random number below its
     /// argument.
     pub fn draw(unsynced: usize, mut draw: impl FnMut(usize) -> usize) -> Self {
+        const SECTORS_PER_PAGE: usize = PAGE_BYTES / SECTOR;
+
         let kind = draw(13);
-        let place = draw(unsynced.max(1));
-        let piece = draw(24);
+        let change = draw(unsynced.max(1));
+        let sector = draw(3 * SECTORS_PER_PAGE);
         match kind {
             0 => Self::All,
             1 => Self::Nothing,
-            2 => Self::First(place),
-            3 => Self::AllBut(place),
-            4 => Self::Only(place),
-            5 => Self::ZeroPage(piece / 8),
-            6 => Self::Torn(piece),
-            7 => Self::StartZeroed(piece),
+            2 => Self::First(change),
+            3 => Self::AllBut(change),
+            4 => Self::Only(change),
+            5 => Self::ZeroPage(sector / SECTORS_PER_PAGE),
+            6 => Self::Torn(sector),
+            7 => Self::StartZeroed(sector),
             8 => Self::SizesOnly,
             9 => Self::NamesOnly,
             10 => Self::ContentsOnly,

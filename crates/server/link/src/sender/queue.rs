@@ -191,7 +191,8 @@ impl Queue {
 
         let candidates = Lane::all().filter_map(|lane| Some((lane, self.oldest_unsent(lane)?)));
         let (lane, _) = candidates.max_by_key(|(lane, entry)| {
-            // Without the size, a few large values would evict the messages of many small requests.
+            // With too many bytes queued, drop from the largest size class, so that a few large values do
+            // not evict many small requests. Among equals, background messages go first, and then the oldest.
             let size = match cause {
                 DropCause::TooManyBytes => Some((lane.class(), value_bytes(&entry.message) > 0)),
                 _ => None,

@@ -277,8 +277,9 @@ impl Stream {
         Some(encoded)
     }
 
-    /// Tells both cores which of their requests are waiting. Call this after sending part of a large message,
-    /// if more remains.
+    /// Tells this node's core and the peer's which of their requests are waiting for a queued bulk message,
+    /// so that they can tell a slow transfer from a failed node. Call this after sending part of a large
+    /// message, if more remains.
     fn report(&mut self, now: Instant, queue: &mut Queue, out: &mut BytesMut) {
         let is_first = self.unreported_since.is_none();
         let since = self.unreported_since.get_or_insert(now);
@@ -299,7 +300,8 @@ impl Stream {
             }
         }
 
-        // Bytes that only the socket has taken prove nothing about the peer.
+        // The local core takes a report as a message from the peer. The socket accepts bytes even if the peer
+        // is dead, so require a new acknowledgement, if the protocol version has them.
         let mut has_progress = true;
         if let Some(in_flight) = &self.in_flight {
             has_progress = self.reported_frames < in_flight.acknowledged;

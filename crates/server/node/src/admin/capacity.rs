@@ -235,8 +235,8 @@ impl SpaceReport {
 impl DiskSpace {
     fn of(report: &DiskReport) -> Option<Self> {
         let data_bytes = report.data_bytes?;
-        // Deleted bytes are counted before compression. A store that is more than a quarter deleted values is
-        // compacted within a minute.
+        // `deleted_bytes` is counted before compression, so it can overstate what compaction will free. Cap
+        // it at a quarter, because a store with more deleted values than that is compacted within a minute.
         let deleted_bytes = report.deleted_bytes.min(data_bytes / 4);
         Some(Self {
             data_bytes: data_bytes - deleted_bytes,

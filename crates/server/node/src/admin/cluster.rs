@@ -399,7 +399,8 @@ impl PlanReport {
             copies: fetches.values().sum(),
             abandoned: cluster.abandoned_partitions(plan),
             n: plan.raised_n().map(|[_, after]| after),
-            // After a commit, the change in progress is this plan's own change.
+            // This report is also built after a commit. The ring change in progress is then the one that
+            // this plan started, which does not count as a restart.
             restarts: cluster.is_restarted_by(&plan.changes)
                 && plan.ring.next_homes() != cluster.ring.next_homes(),
             space: SpaceReport::unmeasured(cluster, plan),

@@ -43,12 +43,14 @@ impl ConfigFile {
         let lists = &self.first_homes;
         let partitions = self.partitions as usize;
         let founders: BTreeSet<&String> = self.members.iter().map(|member| &member.name).collect();
+        // Either every list names only a partition's owner, or every list names all N of its homes.
         let length = if lists.iter().all(|list| list.len() == 1) {
             1
         } else {
             usize::from(self.n)
         };
 
+        // An unknown or repeated name makes the number of founders in a list less than its length.
         let is_valid = |list: &&Vec<String>| {
             list.len() == length && founders.iter().filter(|name| list.contains(name)).count() == length
         };

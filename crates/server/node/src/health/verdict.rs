@@ -250,6 +250,7 @@ fn clock_off(peers: &[PeerFacts]) -> Outcome {
 
     let differing = clocks.iter().filter(|(_, clock)| differs(*clock));
     let differences: Vec<String> = differing.map(|(name, clock)| difference(name, *clock)).collect();
+    // `clocks` excludes this node's own, which breaks a tie among the peers in its favour.
     if 2 * differences.len() <= clocks.len() {
         return Outcome::Passed;
     }

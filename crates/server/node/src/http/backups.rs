@@ -64,6 +64,7 @@ impl ClientApi {
                 json(&BackupReport { path, records, bytes })
             }
             Ok(Err(error @ BackupError::Name { .. })) => Err(AdminError::invalid(error.to_string())),
+            // With `keep=true`, the caller accepts an existing backup of this node under that name.
             Ok(Err(BackupError::Exists { is_own: true, .. })) if query == Some("keep=true") => json(&()),
             Ok(Err(error @ BackupError::Exists { .. })) => {
                 Err(AdminError::new(AdminErrorKind::Exists, error.to_string()))

@@ -82,16 +82,20 @@ impl BodyLimits {
             return false;
         }
 
-        let read = async {
+        let reaches_end = async {
             let mut left = DISCARD_BYTES_MAX;
             while let Some(frame) = body.incoming.frame().await {
-                let length = frame.ok()?.into_data().map_or(0, |data| data.len());
-                left = left.checked_sub(length)?;
+                let Ok(frame) = frame else { return false };
+                let length = frame.into_data().map_or(0, |data| data.len());
+                if length > left {
+                    return false;
+                }
+                left -= length;
             }
-            Some(())
+            true
         };
         let time_max = DISCARD_TIMEOUT.min(self.timeout);
-        matches!(timeout(time_max, read).await, Ok(Some(())))
+        timeout(time_max, reaches_end).await.unwrap_or(false)
     }
 
     /// Reads a body, reserving memory as bytes arrive, so a client that announces a large body but sends

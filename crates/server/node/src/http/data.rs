@@ -64,7 +64,8 @@ impl ClientConnection {
         let bodies = &self.api.bodies;
         match path {
             "import" => {
-                // An import writes versions under other actors' dots.
+                // An import stores versions with the dots in the file, as if other nodes had written them, so
+                // the permission to write is not enough.
                 principal.authorize(&Access::to(Action::Administer))?;
                 let (request, _memory): (ImportRequest, _) =
                     parse_up_to(bodies, head, body, LINE_BYTES_MAX).await?;
@@ -335,7 +336,8 @@ fn page_listing(request: &PageRequest, prefix: &[u8]) -> Listing {
 }
 
 /// Returns how many keys to read next for a page that is not full yet. Value sizes are unknown until they are
-/// read, so batches start small and ramp up.
+/// read, so each batch at most quadruples the number of keys read so far: the batches have 1, 3, 12 and then
+/// 48 keys if the values are small.
 fn next_batch_size(keys_read: usize, bytes_read: u64) -> usize {
     // Assume that the remaining values have the average size of those so far.
     let keys_that_fit = ((PAGE_BYTES_MAX - bytes_read) * keys_read as u64 / bytes_read.max(1)) as usize;

@@ -168,6 +168,7 @@ async fn answer_once(mut stream: TcpStream, pages: Pages) {
         .keep_alive(false);
 
     _ = server.serve_connection(TokioIo::new(&mut stream), service).await;
+    // Closing a socket with unread input resets the connection, and the client could lose the response.
     _ = tokio::time::timeout(REQUEST_TIMEOUT, discard(&mut stream, REQUEST_TIMEOUT)).await;
 }
 

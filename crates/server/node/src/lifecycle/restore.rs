@@ -113,8 +113,9 @@ pub fn restore(settings: &Settings, backup: &Path, target: RestoreTarget) -> Res
     Ok(Store::restore(backup, &file.data, &identity, change)?)
 }
 
-/// Prepares a node that the `backup` of `cluster` lacks to start empty with the restored ones. Fails if it has
-/// data, with which it would take them for stale copies.
+/// Prepares a node to start empty in a restored `cluster`, for when `backup` has no data from this node.
+///
+/// Fails if the node still has data, because it would then mistake the restored nodes for stale copies.
 pub fn restore_as_empty(
     settings: &Settings,
     backup: &Path,

@@ -105,7 +105,7 @@ pub struct RunningNode {
     pub https: Option<SocketAddr>,
     pub pb: Option<SocketAddr>,
     pub peer: SocketAddr,
-    stop: watch::Sender<bool>,
+    clients_stop: watch::Sender<bool>,
     server_stop: watch::Sender<bool>,
     server: JoinHandle<Result<StoreHandle, RunError>>,
     clients: JoinHandle<()>,
@@ -132,7 +132,7 @@ async fn bind_and_open(settings: Settings) -> Result<RunningNode, StartError> {
     let pauses = PauseDetector::new(settings.core.request_timeout);
 
     let (tls, gate) = open_security(&settings)?;
-    let mut watchers = watch(&tls, &gate);
+    let mut watchers = watch_files(&tls, &gate);
 
     let (completion_sender, completions) = mpsc::unbounded_channel();
     let opening = open_in_background(settings.clone(), completion_sender);
@@ -143,7 +143,7 @@ async fn bind_and_open(settings: Settings) -> Result<RunningNode, StartError> {
     let (peer_inputs, messages) = mpsc::channel(MESSAGES_MAX);
     let peers = Peers::of(&settings, Arc::clone(&credentials), peer_inputs.clone());
     let (node_requests, requests) = mpsc::channel(NODE_REQUESTS_MAX);
-    let (stop, stop_signal) = StopSignal::channel();
+    let (clients_stop, clients_signal) = StopSignal::channel();
     let (server_stop, server_signal) = StopSignal::channel();
 
     let file = &settings.file;
@@ -186,9 +186,9 @@ async fn bind_and_open(settings: Settings) -> Result<RunningNode, StartError> {
         pb: pb_address,
         peer: peer.local_addr().unwrap_or(file.peer),
         server: tokio::spawn(server.run(inputs)),
-        clients: tokio::spawn(serve(ports, api, stop_signal)),
+        clients: tokio::spawn(serve(ports, api, clients_signal)),
         listener: tokio::spawn(listener::run(peer, inbox)),
-        stop,
+        clients_stop,
         server_stop,
         _watchers: watchers,
     })
@@ -267,7 +267,7 @@ fn client_ports(
 }
 
 /// Starts the tasks that reload certificates and users when their files change.
-fn watch(tls: &Certificates, gate: &Gate) -> JoinSet<()> {
+fn watch_files(tls: &Certificates, gate: &Gate) -> JoinSet<()> {
     let mut watchers = JoinSet::new();
     watchers.spawn(tls.peers.clone().watch());
     watchers.spawn(tls.clients.clone().watch());
@@ -558,7 +558,7 @@ impl RunningNode {
         }
 
         tracing::info!("stopping");
-        self.stop.send_replace(true);
+        self.clients_stop.send_replace(true);
         if timeout(CLIENTS_TIMEOUT, &mut self.clients).await.is_err() {
             tracing::warn!("clients are still connected; disconnecting them");
             self.clients.abort();

@@ -109,7 +109,7 @@ impl Window {
     fn advance(&mut self, now: Instant) {
         while now.duration_since(self.began) >= STEP {
             if now.duration_since(self.began) >= STEP * STEPS as u32 {
-                // All recorded values are older than a minute.
+                // Even the newest step has left the window.
                 *self = Self {
                     total: self.total,
                     steps: vec![histogram()],

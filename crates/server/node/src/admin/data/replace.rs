@@ -178,8 +178,9 @@ impl Replacement<'_> {
             };
         }
 
-        // The wanted values may come from a run that was interrupted between two siblings, so their times
-        // only count if the key has no other version.
+        // Restoring several siblings takes several puts, so an interrupted rollback can leave wanted values
+        // that are dated after the window. They must not make the next run skip the key as `Later`, so their
+        // times only count if the key has no other version.
         let last_unwanted = versions
             .iter()
             .filter(|version| !contains(wanted, version))
@@ -244,7 +245,8 @@ impl Replacement<'_> {
             value: version.value.clone(),
             options: self.options(version, held),
         };
-        // The context comes last, so that an interruption leaves the key within the window.
+        // Only the last put carries the context that replaces the bad versions. If the puts are interrupted,
+        // those versions remain, so the next run still finds the key within the window and finishes the job.
         let mut puts: Vec<_> = others
             .iter()
             .map(|version| put(version, Context::default()))

@@ -89,11 +89,14 @@ impl ClientConnection {
     }
 }
 
-/// Derives the ID of a write from its cause. If a failed write is repeated before it becomes visible, it then
-/// neither makes a sibling nor corrects a counter twice.
+/// Derives the ID of a write from the key, the file's line, and the state that it replaces.
+///
+/// A write that timed out may still take effect. If the caller retries before it becomes visible, the retry
+/// reads the same state and so gets the same ID. It then neither makes a sibling nor changes a counter twice.
 fn request_id(request: &ReplaceRequest, line: &Incoming, held: &Answer, round: usize) -> RequestId {
     let mut hasher = Xxh3Default::new();
-    // Only the empty state can recur.
+    // Every write has a new dot, so a key never returns to an earlier state, except that it is empty again
+    // once its tombstone is reaped. The nonce keeps a new request for such a key from looking like a retry.
     let nonce = held.siblings.is_empty().then_some(request.nonce);
     (&line.key, &line.state, held.siblings.digest(), round, nonce).hash(&mut hasher);
     RequestId(hasher.digest128())
