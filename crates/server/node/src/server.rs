@@ -70,7 +70,8 @@ use crate::util::stop::StopSignal;
 
 /// The maximum number of inputs taken from one channel before the others get a turn.
 const BATCH_MAX: usize = 256;
-/// The most inputs per round that a node serving a single client receives.
+/// A node that serves a single client receives at most this many inputs per round. After a larger round, the
+/// task counts as busy, and yields once so that more inputs queue up for the next.
 const QUIET_ROUND_MAX: usize = 2;
 /// The capacity of the channel for peer messages. When it is full, the tasks that read from peers wait.
 pub(crate) const MESSAGES_MAX: usize = 4096;

@@ -32,6 +32,7 @@ impl ClientApi {
         let mut contents = BTreeMap::new();
         let mut inquiries = JoinSet::new();
         for (node, peer) in directory.members.iter().cloned() {
+            // This entry remains unless the result of an inquiry replaces it below.
             contents.insert(node, Err(InquiryError::UnknownAddress));
             let Some(peer) = peer else { continue };
             let credentials = Arc::clone(&directory.credentials);

@@ -114,7 +114,8 @@ fn after_attempts(mut op: ClientOp, request: RequestId, earlier: u32) -> ClientO
 
     match &mut op {
         ClientOp::Put { context, .. } => *context = std::mem::take(context).with_attempt(request, earlier),
-        // The core would mistake an empty context with an attempt number for no context.
+        // An update with an empty context stays unmarked. The attempt is carried in the context, and if that
+        // has nothing else, the core assumes that the client sent no context at all.
         ClientOp::Update { context, .. } if context.as_ref().is_none_or(|context| !context.0.is_empty()) => {
             *context = Some(context.take().unwrap_or_default().with_attempt(request, earlier));
         }
@@ -229,6 +230,7 @@ async fn read_for_delete(node: &impl Node, read: Step) -> Result<Answer, Failure
         op: ClientOp::Get(options),
         ..read
     };
+    // If the retry fails too, the client gets the original error.
     retry.without_sloppy_read().run(node).await.or(result)
 }
 

@@ -482,7 +482,8 @@ impl Database {
         self.shared.replaced_bytes.fetch_add(bytes, Ordering::Relaxed);
     }
 
-    /// Looks for a record without reading the disk. Returns `None` if only the tables can tell.
+    /// Looks for a record without reading the disk. Returns `Some(None)` if there is certainly no record, and
+    /// `None` if only the tables can tell.
     pub fn record_in_memory(&self, key: &[u8]) -> Option<Option<StoredValue>> {
         if self.token_filter.excludes(key) {
             return Some(None);

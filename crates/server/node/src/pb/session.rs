@@ -27,7 +27,7 @@ use crate::tls::{Proof, Stream, Transport};
 use crate::util::connection_limiter::{ConnectionState, EVICTED};
 
 const FAILED_LOGINS_MAX: u8 = 3;
-/// Riak's client IDs are four bytes long.
+/// A generous limit, since Riak's own client IDs are four bytes long.
 const CLIENT_ID_BYTES_MAX: usize = 1_024;
 /// The timeout for shutting down the write side. With TLS, that sends a message, which the client has to
 /// read.
@@ -70,7 +70,7 @@ impl<'a> Session<'a> {
             let next = match self.next_frame(&mut incoming, &mut stream).await {
                 Ok(received) => {
                     // Until the client has logged in, the connection stays pending and evictable.
-                    if self.state_between_requests() == ConnectionState::Idle {
+                    if self.is_admitted() {
                         self.client.permit.set_state(ConnectionState::Busy);
                     }
                     let next = self.serve(received, &mut stream).await;
@@ -184,7 +184,7 @@ impl<'a> Session<'a> {
 
     async fn respond(&mut self, frame: &Frame, out: &mut ResponseWriter<'_>) -> io::Result<NextAction> {
         self.wants_error_codes = self.wants_error_codes || frame.asks_for_error_codes();
-        let next = match self.answer(frame, out).await {
+        let next = match self.handle_frame(frame, out).await {
             Ok(next) => next,
             Err(failure) => self.report_failure(failure, out).await?,
         };
@@ -244,7 +244,7 @@ impl<'a> Session<'a> {
     }
 
     /// Handles the messages that concern the session itself, and passes all others to [`dispatch`].
-    async fn answer(
+    async fn handle_frame(
         &mut self,
         frame: &Frame,
         out: &mut ResponseWriter<'_>,
@@ -253,7 +253,7 @@ impl<'a> Session<'a> {
         let principal = if !api.gate.is_on() {
             Principal::Anybody
         } else if origin.proof == Proof::NoTls {
-            return Ok(self.answer_before_tls(frame, out)?);
+            return Ok(self.handle_before_tls(frame, out)?);
         } else if let Some(user) = &mut self.user {
             api.gate
                 .principal(origin, user)
@@ -293,7 +293,7 @@ impl<'a> Session<'a> {
         Ok(NextAction::Request)
     }
 
-    fn answer_before_tls(&self, frame: &Frame, out: &mut ResponseWriter<'_>) -> Result<NextAction, Refusal> {
+    fn handle_before_tls(&self, frame: &Frame, out: &mut ResponseWriter<'_>) -> Result<NextAction, Refusal> {
         if frame.code != code::START_TLS {
             return Err(Refusal::TlsRequired);
         }

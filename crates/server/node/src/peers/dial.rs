@@ -32,7 +32,8 @@ pub(crate) async fn connect(
     credentials: &Credentials,
     intent: Intent,
 ) -> Result<(Connection, u32), HandshakeError> {
-    // An inquiry has no time for a slow name server.
+    // An inquiry would time out while waiting for a slow name server, so it reuses the resolved address of
+    // the open link.
     let linked = *lock(&peer.link_address);
     if let Some(address) = linked
         && intent == Intent::Inquiry
@@ -41,15 +42,15 @@ pub(crate) async fn connect(
         return connect_to(&address.into(), peer, credentials, intent).await;
     }
 
-    let reported = peer.address();
-    let last_call = peer.address_of_last_call(&reported);
-    let error = match connect_to_first(&reported, last_call, peer, credentials, intent).await {
+    let advertised = peer.address();
+    let last_call = peer.address_of_last_call(&advertised);
+    let error = match connect_to_first(&advertised, last_call, peer, credentials, intent).await {
         Ok(connection) => return Ok(connection),
         Err(error) => error,
     };
 
     match &peer.configured {
-        Some(configured) if *configured != reported => connect_to(configured, peer, credentials, intent)
+        Some(configured) if *configured != advertised => connect_to(configured, peer, credentials, intent)
             .await
             .map_err(|_| error),
         _ => Err(error),

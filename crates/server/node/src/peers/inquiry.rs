@@ -22,7 +22,7 @@ use crate::peers::dial::{self, Connection};
 use crate::peers::frame::{self, FrameError};
 use crate::peers::handshake::{Credentials, HandshakeError, Intent};
 use crate::peers::outgoing::Peer;
-use crate::runtime::{self};
+use crate::runtime;
 
 /// How long a node may take before it is considered unresponsive.
 pub(crate) const INQUIRY_TIMEOUT: Duration = Duration::from_secs(3);
@@ -30,8 +30,8 @@ pub(crate) const INQUIRY_TIMEOUT: Duration = Duration::from_secs(3);
 const QUESTION_BYTES_MAX: usize = 64 << 10;
 pub(crate) const REPLY_BYTES_MAX: usize = 64 << 20;
 
-/// The request of an inquiry. Every reply includes the clock. The default question asks for the settings
-/// that must agree, which earlier releases leave out.
+/// The request of an inquiry. Every reply includes the clock. A question with neither field set asks for the
+/// settings that must be the same on all nodes. Earlier releases reply to it without them.
 #[derive(Clone, PartialEq, Eq, Message)]
 pub(crate) struct Question {
     #[prost(bool, tag = "1")]

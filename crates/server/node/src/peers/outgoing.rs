@@ -163,12 +163,12 @@ impl Peer {
 
     /// Returns the address that the peer last connected from, if it advertises a host name. DNS can keep
     /// returning a restarted container's old address for a while.
-    pub(super) fn address_of_last_call(&self, reported: &Endpoint) -> Option<Endpoint> {
+    pub(super) fn address_of_last_call(&self, advertised: &Endpoint) -> Option<Endpoint> {
         let ip = (*lock(&self.last_call_from))?;
-        if reported.ip().is_some() {
+        if advertised.ip().is_some() {
             return None;
         }
-        Some(SocketAddr::new(ip, reported.port()).into())
+        Some(SocketAddr::new(ip, advertised.port()).into())
     }
 
     /// Cuts the reconnect backoff short. Call this when the peer has connected to this node or responded

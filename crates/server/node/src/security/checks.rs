@@ -50,7 +50,8 @@ impl PasswordChecks {
         }
     }
 
-    /// Returns `None` if the queue is full. Checks with the same `code` have the same result.
+    /// Queues a check, or returns `None` if the queue is full or `address` has used up its share. `code` is
+    /// the HMAC of the credentials, so checks with the same code have the same result.
     pub fn enqueue(&self, address: IpAddr, code: &[u8]) -> Option<QueuedCheck> {
         let mut queue = lock(&self.queue);
         if let Some((_, result)) = queue.get(code) {

@@ -225,7 +225,8 @@ impl Draft {
         Ok(check_new_name(kind, name, &Policy::default())?)
     }
 
-    /// Deletes a user or a group with its sources and grants, and removes it from all groups.
+    /// Deletes a user or a group with its sources and grants. A group is also removed from its members' lists
+    /// of groups.
     fn delete_role(&mut self, role_entry: &Entry) -> Result<(), CommandError> {
         self.check_exists(role_entry)?;
         self.changes.push((role_entry.name(), None));
@@ -233,21 +234,22 @@ impl Draft {
             return Ok(());
         };
 
-        let mut members = Vec::new();
+        let mut other_roles = Vec::new();
         for entry in self.before.keys() {
             match entry {
                 Entry::Source(grantee, _) | Entry::Grant(grantee, ..) if grantee == role => {
                     self.changes.push((entry.name(), None));
                 }
-                Entry::User(_) | Entry::Group(_) if entry != role_entry => members.push(entry.clone()),
+                Entry::User(_) | Entry::Group(_) if entry != role_entry => other_roles.push(entry.clone()),
                 _ => {}
             }
         }
 
-        for member in members {
-            let mut value = self.value_of(&member);
-            if value.groups.remove(role) {
-                self.set(&member, &value);
+        for other in other_roles {
+            let mut value = self.value_of(&other);
+            let was_member = value.groups.remove(role);
+            if was_member {
+                self.set(&other, &value);
             }
         }
         Ok(())

@@ -344,7 +344,8 @@ impl Policy {
     fn can_log_in(&self, user: &str) -> bool {
         let has_password = self.users.get(user).is_some_and(|user| user.password.is_some());
 
-        // The set of matching sources only changes at these addresses.
+        // The set of matching sources only changes at the first address of a network and just past its last
+        // one, so trying those addresses is as good as trying all.
         let mut borders = self.sources.iter().flat_map(|source| match source.network {
             IpNet::V4(network) => [network.network(), network.broadcast().saturating_add(1)].map(IpAddr::V4),
             IpNet::V6(network) => [network.network(), network.broadcast().saturating_add(1)].map(IpAddr::V6),
@@ -392,14 +393,14 @@ impl Policy {
                 && source.network.contains(&address)
         });
 
-        let strictest = matching.max_by_key(|source| {
+        let most_specific = matching.max_by_key(|source| {
             (
                 source.grantee == same_user,
                 source.network.prefix_len(),
                 source.method,
             )
         });
-        strictest.map(|source| source.method)
+        most_specific.map(|source| source.method)
     }
 
     /// Returns the user, all their direct and indirect groups, and `All`.

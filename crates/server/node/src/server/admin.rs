@@ -75,7 +75,8 @@ impl Server {
                     .map_err(|error| AdminError::invalid(error.to_string()))?;
                 (AdminOp::SetMetadata { changes }, None)
             }
-            // Let the core report why a node that is not serving cannot do these.
+            // A node that is not serving cannot do these. Ask the core for the plan instead, which changes
+            // nothing, so that the operator gets the core's reason for refusing.
             OperatorOp::Commit(_) | OperatorOp::Cancel(_) | OperatorOp::AcceptLoss(_) if !status.serves() => {
                 (AdminOp::Plan, None)
             }

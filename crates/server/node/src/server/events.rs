@@ -37,7 +37,7 @@ impl LargeKeys {
     const FORGOTTEN_AFTER: Duration = Duration::from_secs(24 * 60 * 60);
 
     /// Remembers `key`, and returns whether it was not known yet.
-    fn is_new(&mut self, key: &Key, now: Instant) -> bool {
+    fn insert(&mut self, key: &Key, now: Instant) -> bool {
         if now - self.since >= Self::FORGOTTEN_AFTER || self.tokens.len() >= Self::TOKENS_MAX {
             *self = Self {
                 tokens: BTreeSet::new(),
@@ -123,7 +123,7 @@ impl EventLog {
     }
 
     fn log_large_siblings(&mut self, key: &Key, bytes: u64) {
-        if self.large_keys.is_new(key, Instant::now()) {
+        if self.large_keys.insert(key, Instant::now()) {
             tracing::warn!(
                 %key,
                 bytes,
@@ -204,8 +204,8 @@ mod tests {
             since: now,
         };
         let [cart, other] = [b"cart", b"kart"].map(|key| Key::new(b"carts", key));
-        assert!(large_keys.is_new(&cart, now) && large_keys.is_new(&other, now));
-        assert!(!large_keys.is_new(&cart, now + Duration::from_secs(3_600)));
-        assert!(large_keys.is_new(&cart, now + LargeKeys::FORGOTTEN_AFTER));
+        assert!(large_keys.insert(&cart, now) && large_keys.insert(&other, now));
+        assert!(!large_keys.insert(&cart, now + Duration::from_secs(3_600)));
+        assert!(large_keys.insert(&cart, now + LargeKeys::FORGOTTEN_AFTER));
     }
 }

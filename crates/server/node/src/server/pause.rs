@@ -57,8 +57,9 @@ impl PauseDetector {
         self.note_running(now);
 
         let waited = now.duration_since(received_at);
-        // Timeouts have millisecond resolution. Only a request without a timeout gets extra time for a large
-        // value, so an ordinary wait must not set one.
+        // The time spent in the queue is deducted from the timeout, in which anything under a millisecond is
+        // negligible. If the client set no timeout, only a wait as long as a pause is deducted: deducting
+        // sets a timeout, and a request that has one gets no extra time for a large value.
         let deducted_wait_min = if step.timeout.is_some() {
             Duration::from_millis(1)
         } else {
@@ -66,7 +67,10 @@ impl PauseDetector {
         };
         if waited >= deducted_wait_min.min(self.request_timeout) {
             let timeout = step.timeout.unwrap_or(self.request_timeout);
-            step.timeout = Some(timeout.checked_sub(waited)?);
+            if waited > timeout {
+                return None;
+            }
+            step.timeout = Some(timeout.saturating_sub(waited));
         }
 
         let is_harmless = matches!(step.op, ClientOp::Get(_)) && !step.is_get_for_write;

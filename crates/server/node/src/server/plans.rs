@@ -11,7 +11,8 @@ use crate::config::addresses::{Addresses, can_raise_n};
 use crate::server::error::RunError;
 
 impl Server {
-    /// Compares the membership with this node's configuration.
+    /// Stops the server if this node is gone from the cluster and may rejoin under a new name. Also warns,
+    /// once, if the cluster has several members but the configuration lists only this node.
     pub(super) fn check_members(&mut self) {
         let status = self.node.status();
         let cluster = status.cluster();

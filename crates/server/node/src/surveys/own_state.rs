@@ -91,7 +91,7 @@ impl ClientApi {
 
     /// Returns `None` if the disk hangs, so that the rest of the status can still be shown.
     pub async fn disk_report(&self) -> Option<DiskReport> {
-        // Every request would leave one more thread blocked on the disk.
+        // Do not touch a disk that is known to hang, or every request would leave one more thread blocked.
         if self.health.report().state(Check::DiskHung) == CheckState::Failed {
             return None;
         }

@@ -32,6 +32,9 @@ impl MemoryReport {
 }
 
 /// Returns the memory limit files of the process's cgroups and all their ancestors, for cgroup v1 and v2.
+///
+/// `groups` is the text of `/proc/self/cgroup`, whose lines look like `ID:CONTROLLERS:/PATH`. The line for
+/// v2 names no controller.
 fn limit_files(groups: &str) -> impl Iterator<Item = PathBuf> {
     let groups = groups
         .lines()

@@ -42,13 +42,13 @@ impl Configs {
         let no_verifier = |error: VerifierBuilderError| ca.invalid(TlsFileError::Verifier(error));
         let verifier = WebPkiClientVerifier::builder_with_provider(Arc::clone(&roots), provider());
         let verifier = verifier.build().map_err(no_verifier)?;
-        let calling = WebPkiServerVerifier::builder_with_provider(Arc::clone(&roots), provider());
+        let server_verifier = WebPkiServerVerifier::builder_with_provider(Arc::clone(&roots), provider());
         let own_certificate = OwnCertificate {
             node: node.to_owned(),
             path: certificate.path.clone(),
             chain: chain(certificate)?,
-            called: Arc::clone(&verifier),
-            calling: calling.build().map_err(no_verifier)?,
+            client_verifier: Arc::clone(&verifier),
+            server_verifier: server_verifier.build().map_err(no_verifier)?,
         };
 
         let unusable = |error: rustls::Error| mismatch(certificate, own_key, error);
@@ -131,9 +131,9 @@ pub(super) struct OwnCertificate {
     pub path: PathBuf,
     pub chain: Vec<CertificateDer<'static>>,
     /// Verifies the certificate the way peers do when this node connects to them.
-    pub called: Arc<dyn ClientCertVerifier>,
+    pub client_verifier: Arc<dyn ClientCertVerifier>,
     /// Verifies the certificate the way peers do when they connect to this node.
-    pub calling: Arc<WebPkiServerVerifier>,
+    pub server_verifier: Arc<WebPkiServerVerifier>,
 }
 
 impl OwnCertificate {
@@ -156,9 +156,14 @@ impl OwnCertificate {
         let name = ServerName::try_from(self.node.as_str());
         let now = UnixTime::now();
 
-        self.called.verify_client_cert(own, intermediates, now)?;
-        self.calling
-            .verify_server_cert(own, intermediates, &name.map_err(|_| wrong_name())?, &[], now)?;
+        self.client_verifier.verify_client_cert(own, intermediates, now)?;
+        self.server_verifier.verify_server_cert(
+            own,
+            intermediates,
+            &name.map_err(|_| wrong_name())?,
+            &[],
+            now,
+        )?;
 
         // The peer handshake does not accept wildcard names.
         if Proof::of(Some(&self.chain)).proves_name(&self.node) {

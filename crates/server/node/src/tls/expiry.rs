@@ -134,7 +134,8 @@ impl Expiry {
         Ok(())
     }
 
-    /// Only the node's own certificate counts, because the other side may have another path to its CA.
+    /// Returns an error if the node's own certificate is outside its validity period. The rest of the chain
+    /// is ignored, because the other side may be able to verify the certificate through another chain.
     pub fn problem(&self) -> Option<FileError<TlsFileError>> {
         let own = self.0.first()?;
         Some(FileError::invalid(&own.file, own.problem()?))

@@ -64,7 +64,7 @@ fn decode_context(context: &OperationJson) -> Result<Option<Context>, OpError> {
         .map_err(|error| OpError::Context(error.to_string()))
 }
 
-fn invalid<T>(kind: &'static str, op: &OperationJson) -> Result<T, OpError> {
+fn invalid_op<T>(kind: &'static str, op: &OperationJson) -> Result<T, OpError> {
     Err(OpError::Operation {
         kind,
         op: op.to_string(),
@@ -82,13 +82,13 @@ fn counter(op: &OperationJson) -> Result<i64, OpError> {
     };
     match amount {
         Some(amount) => Ok(amount),
-        None => invalid("counter", op),
+        None => invalid_op("counter", op),
     }
 }
 
 fn set(kind: &'static str, op: &OperationJson) -> Result<SetOp, OpError> {
     let Some(fields) = op.fields() else {
-        return invalid(kind, op);
+        return invalid_op(kind, op);
     };
 
     let mut set_op = SetOp::default();
@@ -103,10 +103,10 @@ fn set(kind: &'static str, op: &OperationJson) -> Result<SetOp, OpError> {
                 set_op.removes.extend(removes);
                 (&mut set_op.adds, Some(adds))
             }
-            _ => return invalid(kind, op),
+            _ => return invalid_op(kind, op),
         };
         let Some(elements) = elements else {
-            return invalid(kind, op);
+            return invalid_op(kind, op);
         };
         into.extend(elements);
     }
@@ -121,14 +121,14 @@ fn adds(kind: &'static str, op: &OperationJson) -> Result<Vec<Bytes>, OpError> {
     let fields = op.fields().unwrap_or_default();
     let has_remove_all = fields.iter().any(|(verb, _)| verb == "remove_all");
     if !removes.is_empty() || has_remove_all {
-        return invalid(kind, op);
+        return invalid_op(kind, op);
     }
     Ok(adds)
 }
 
 fn map(op: &OperationJson) -> Result<MapOp, OpError> {
     let Some(fields) = op.fields() else {
-        return invalid("map", op);
+        return invalid_op("map", op);
     };
 
     let mut map_op = MapOp::default();
@@ -137,7 +137,7 @@ fn map(op: &OperationJson) -> Result<MapOp, OpError> {
             ("remove", _) => {
                 let names = string(what).or_else(|| strings(what));
                 let Some(names) = names else {
-                    return invalid("map", op);
+                    return invalid_op("map", op);
                 };
                 for name in &names {
                     map_op.removes.push(field(name)?);
@@ -149,7 +149,7 @@ fn map(op: &OperationJson) -> Result<MapOp, OpError> {
                     map_op.updates.push((name, field_op(kind, change)?));
                 }
             }
-            _ => return invalid("map", op),
+            _ => return invalid_op("map", op),
         }
     }
     Ok(map_op)
@@ -163,7 +163,7 @@ fn field_op(kind: FieldKind, op: &OperationJson) -> Result<FieldOp, OpError> {
         FieldKind::Flag => match op.plain().and_then(Value::as_str) {
             Some("enable") => FieldOp::Flag(FlagOp::Enable),
             Some("disable") => FieldOp::Flag(FlagOp::Disable),
-            _ => return invalid("flag", op),
+            _ => return invalid_op("flag", op),
         },
         FieldKind::Register => {
             let value = match op.fields() {
@@ -171,7 +171,7 @@ fn field_op(kind: FieldKind, op: &OperationJson) -> Result<FieldOp, OpError> {
                 _ => op,
             };
             let Some(text) = value.plain().and_then(Value::as_str) else {
-                return invalid("register", op);
+                return invalid_op("register", op);
             };
             FieldOp::Register(Bytes::from(text.to_owned()))
         }

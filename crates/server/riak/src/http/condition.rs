@@ -67,7 +67,8 @@ fn date(headers: &HeaderMap, name: &HeaderName) -> Option<SystemTime> {
         return Some(date);
     }
 
-    // Any date before 1970 precedes every write. The rest of it is validated in a leap year.
+    // Any date before 1970 precedes every write, so its exact value does not matter. To validate the rest of
+    // the text, parse it with the year 1972, which as a leap year also allows 29 February.
     let year = text
         .split(' ')
         .find(|word| word.len() == 4 && word.parse().is_ok_and(|year: u16| year < 1970))?;
@@ -86,6 +87,7 @@ fn parse_ignoring_weekday(text: &str) -> Option<SystemTime> {
         "Sunday",
     ];
 
+    // Try every weekday, abbreviated if the client's is, until one fits the date.
     let (day, rest) = text.split_at(text.find([',', ' '])?);
     WEEKDAYS.iter().find_map(|name| {
         let name = if day.len() == 3 { &name[..3] } else { name };
@@ -159,17 +161,17 @@ impl Preconditions {
                 .zip(self.unmodified_since)
                 .is_some_and(|(modified, since)| modified > since),
         };
-        let is_known = match &self.none_match {
+        let client_has_it = match &self.none_match {
             Some(tags) => exists && tags.match_weakly(etag),
             None => modified
                 .zip(self.modified_since)
                 .is_some_and(|(modified, since)| modified <= since),
         };
 
-        if has_changed || (is_known && !self.is_read) {
+        if has_changed || (client_has_it && !self.is_read) {
             return Some(StatusCode::PRECONDITION_FAILED);
         }
-        is_known.then_some(StatusCode::NOT_MODIFIED)
+        client_has_it.then_some(StatusCode::NOT_MODIFIED)
     }
 
     fn response(&self, resource: Resource<'_>) -> Option<Response> {

@@ -45,7 +45,7 @@ pub struct DataType {
     pub(crate) attempt: u32,
     preconditions: Preconditions,
     /// The options for the read that checks an update's preconditions.
-    check: Option<ReadOptions>,
+    precondition_read: Option<ReadOptions>,
     context_format: ContextFormat,
 }
 
@@ -105,7 +105,7 @@ impl DataType {
         } else {
             Preconditions::for_read(head.headers)
         };
-        let check = if is_change && !preconditions.is_empty() {
+        let precondition_read = if is_change && !preconditions.is_empty() {
             Some(head.query.read_options()?)
         } else {
             None
@@ -125,13 +125,13 @@ impl DataType {
             timeout,
             attempt: if is_change { attempt(head.headers)? } else { 0 },
             preconditions,
-            check,
+            precondition_read,
         })
     }
 
     /// Returns the read that is needed to check an update's preconditions, if it has any.
     pub(crate) fn read_op(&self) -> Option<ClientOp> {
-        self.check.map(ClientOp::Get)
+        self.precondition_read.map(ClientOp::Get)
     }
 
     /// Returns the final response if a precondition does not hold, or if the read failed. If an earlier

@@ -119,14 +119,14 @@ impl Get {
         {
             return Ok(response);
         }
-        let Some(form) = siblings::form_of_read(&self.accept) else {
+        let Some(media_type) = siblings::media_type_of_read(&self.accept) else {
             return Ok(response::refused(&Refusal::NotAcceptable));
         };
 
         let bucket_and_form = (self.key.bucket(), self.form);
         let vclock = fields::vclock(answer, self.context_format);
         Ok(siblings::render(
-            form,
+            media_type,
             answer,
             &vclock,
             &rendered,

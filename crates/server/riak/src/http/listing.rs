@@ -63,8 +63,8 @@ impl ListRequest {
         };
 
         let timeout = head.query.text("timeout").map(|text| match text.parse::<i64>() {
-            // A timeout that has already expired (zero or less) leads to the same response as one that
-            // expires later.
+            // A timeout of zero or less is not rejected here. The listing starts with no time left, so the
+            // client gets the same response as for any other timeout.
             Ok(millis) => Ok(Duration::from_millis(u64::try_from(millis).unwrap_or(0))),
             Err(_) => Err(Refusal::Timeout(text.to_owned())),
         });

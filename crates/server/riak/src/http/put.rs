@@ -78,6 +78,7 @@ impl Put {
             }
         }
 
+        // The request's ID is not known yet, so a generated key is represented by that of ID 0.
         match index::find_too_long(&self.content, &self.key(RequestId(0))?) {
             Some(entry) => Err(Refusal::IndexTooLong(
                 String::from_utf8_lossy(&entry.key).into_owned(),
@@ -151,10 +152,10 @@ impl Put {
                     .iter()
                     .map(RenderedVersion::new)
                     .collect::<Result<Vec<_>, _>>()?;
-                let form = siblings::form_of_write(&self.accept);
+                let media_type = siblings::media_type_of_write(&self.accept);
                 let vclock = fields::vclock(answer, self.context_format);
                 siblings::render(
-                    form,
+                    media_type,
                     answer,
                     &vclock,
                     &versions,

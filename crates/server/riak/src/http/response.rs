@@ -1,4 +1,4 @@
-//! Creates responses without an object.
+//! Helpers for building responses, and the responses for errors and missing keys.
 
 use std::fmt::{Display, Write};
 

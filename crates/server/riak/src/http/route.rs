@@ -114,6 +114,7 @@ impl Route {
         match rest {
             [] => Ok(Self::Bucket(path)),
             [key] => Ok(Self::Object(path, name(key)?)),
+            // Each step of a link walk has the form `BUCKET,TAG,KEEP`.
             [_, steps @ ..] if steps.iter().all(|step| step.split(',').count() == 3) => {
                 Err(Refusal::LinkWalk)
             }

@@ -19,18 +19,18 @@ const TAG_LIST: &str = "text/plain";
 const MULTIPART: &str = "multipart/mixed";
 
 /// Chooses the format for the response to a read. Returns `None` if the client accepts neither format.
-pub(super) fn form_of_read(accept: &AcceptHeader) -> Option<&'static str> {
+pub(super) fn media_type_of_read(accept: &AcceptHeader) -> Option<&'static str> {
     accept.choose(&[TAG_LIST, MULTIPART])
 }
 
 /// Chooses the format for the response to a write. Never fails, because the write has been applied: after an
 /// error, the client would write again.
-pub(super) fn form_of_write(accept: &AcceptHeader) -> &'static str {
+pub(super) fn media_type_of_write(accept: &AcceptHeader) -> &'static str {
     accept.choose(&[MULTIPART, TAG_LIST]).unwrap_or(TAG_LIST)
 }
 
 pub(super) fn render(
-    form: &str,
+    media_type: &str,
     answer: &Answer,
     vclock: &str,
     versions: &[RenderedVersion],
@@ -38,7 +38,7 @@ pub(super) fn render(
     vary: &str,
 ) -> Response {
     let siblings = &answer.siblings;
-    let mut response = if form == TAG_LIST {
+    let mut response = if media_type == TAG_LIST {
         list(versions)
     } else {
         parts(siblings, versions, bucket_and_form)

@@ -41,7 +41,8 @@ pub fn put<M: CodedMessage>(out: &mut BytesMut, message: &M) {
     _ = message.encode(out);
 }
 
-/// Writes a request that asks for error codes.
+/// Writes a request that asks for error codes. The option is appended to the encoded message, where a
+/// protobuf decoder reads it as one more field.
 pub fn put_request<M: CodedMessage>(out: &mut BytesMut, message: &M) {
     let options = RpbRequestOptions {
         return_error_codes: Some(true),

@@ -13,7 +13,7 @@ use super::{Failure, Node, Reply, Step, read, read_for_delete, update};
 use crate::http::{BucketProps, DataType, Delete, Get, PropsVerb, Put, Refusal, Response, refused};
 use crate::props::Owner;
 
-fn boxed(refusal: &Refusal) -> Box<Response> {
+fn boxed_response(refusal: &Refusal) -> Box<Response> {
     Box::new(refused(refusal))
 }
 
@@ -64,7 +64,7 @@ pub async fn get(node: &impl Node, id: RequestId, get: &Get) -> Response {
 }
 
 pub async fn put(node: &impl Node, id: RequestId, put: &Put, body: Bytes) -> Result<Response, Box<Response>> {
-    let key = put.key(id).map_err(|refusal| boxed(&refusal))?;
+    let key = put.key(id).map_err(|refusal| boxed_response(&refusal))?;
     let mut op = put.op(body);
 
     if let Some(read) = put.read_op() {
@@ -121,20 +121,25 @@ pub async fn data_type<B: AsRef<Bytes>>(
 ) -> Result<Response, Box<Response>> {
     let props = node.props(&Owner::Bucket(call.bucket())).await;
     let props = props.map_err(|why| Box::new(DataType::failed(&why)))?;
-    let admitted = call.check_bucket(props.as_ref().map(|props| &props.effective_props))?;
-    let Some(key) = call.key(id).map_err(|refusal| boxed(&refusal))? else {
-        return Ok(call.not_found(&admitted));
+    let bucket_data_type = call.check_bucket(props.as_ref().map(|props| &props.effective_props))?;
+    let Some(key) = call.key(id).map_err(|refusal| boxed_response(&refusal))? else {
+        return Ok(call.not_found(&bucket_data_type));
     };
 
     let body = if call.is_change() {
-        Some(body.await.map_err(|refusal| boxed(&refusal))?)
+        Some(body.await.map_err(|refusal| boxed_response(&refusal))?)
     } else {
         None
     };
-    let op = call.op(&admitted, body.as_ref().map_or(&Bytes::new(), AsRef::as_ref))?;
+    let op = call.op(
+        &bucket_data_type,
+        body.as_ref().map_or(&Bytes::new(), AsRef::as_ref),
+    )?;
     if !call.is_change() {
         let result = read(node, Step::new(id, &key, op, call.timeout), call.fill).await;
-        return Ok(with_homes(result, |result| call.render(&admitted, &key, result)));
+        return Ok(with_homes(result, |result| {
+            call.render(&bucket_data_type, &key, result)
+        }));
     }
 
     if let Some(read) = call.read_op() {
@@ -147,7 +152,7 @@ pub async fn data_type<B: AsRef<Bytes>>(
 
     let op = super::after_attempts(op, id, call.attempt);
     let written = Outcome::of(update(node, id, &key, op, call.timeout, call.shows_value()).await);
-    Ok(written.mark(call.render(&admitted, &key, &written.result)))
+    Ok(written.mark(call.render(&bucket_data_type, &key, &written.result)))
 }
 
 /// Shows, sets or resets properties. Awaits `new_props` only to set them, and on success passes the response

@@ -99,7 +99,7 @@ impl Parser<'_> {
     /// Parses up to the end of the pattern or of the group.
     fn alternatives(&mut self, depth: usize) -> Parsed<String> {
         let mut text = String::new();
-        let mut has_ended = false;
+        let mut is_after_end_anchor = false;
         while let Some(&next) = self.rest.first()
             && (self.is_quoting || next != b')')
         {
@@ -109,13 +109,13 @@ impl Parser<'_> {
                 self.is_quoting = true;
             } else if !self.is_quoting && self.eat("|") {
                 text.push('|');
-                has_ended = false;
+                is_after_end_anchor = false;
             } else {
                 let item = self.repeated(depth)?;
-                if has_ended && item != END {
+                if is_after_end_anchor && item != END {
                     return Err(AFTER_END);
                 }
-                has_ended |= item.contains(END);
+                is_after_end_anchor |= item.contains(END);
                 text += &item;
             }
         }
@@ -224,6 +224,7 @@ impl Parser<'_> {
                 match self.byte()? {
                     b'i' => self.flags.ignores_case = is_on,
                     b's' => self.flags.is_dot_all = is_on,
+                    // This flag swaps greedy and lazy quantifiers, which match the same terms.
                     b'U' => {}
                     b'-' if is_on => is_on = false,
                     b':' => break,
@@ -277,7 +278,7 @@ impl Parser<'_> {
 
         let is_negated = self.eat("^");
         let mut set = ByteSet::of(|_| false);
-        // A leading `]` is a literal.
+        // The first member is read before looking for the end, because a leading `]` is a literal.
         loop {
             let mut member = self.member()?;
             if !self.rest.starts_with(b"-]") && self.eat("-") {

@@ -94,12 +94,13 @@ pub fn prune(dir: &Path, mut backups: Vec<StoredBackup>, kept: &str, names: &[St
     for backup in backups {
         let mut path = dir.join(&backup.name);
         if backup.is_finished {
-            // An interruption must leave neither what looks like a finished backup, nor unknown files.
+            // Rename it first, so that a half-deleted backup does not look finished.
             let partial = with_suffix(&path, PARTIAL);
             remove_directory(&partial)?;
             fs::rename(&path, &partial)?;
             path = partial;
         }
+        // The engine goes first, because a backup is only recognized while it has its identity file.
         remove_directory(&crate::engine::directory(&path))?;
         remove_directory(&path)?;
     }
@@ -132,7 +133,7 @@ impl Engine {
 
     pub fn record_backup(&self, scope: BackupScope, began: SystemTime) -> Result<(), OpenError> {
         let seconds = |time: SystemTime| time.duration_since(UNIX_EPOCH).unwrap_or_default().as_secs();
-        // A time in the future comes from a wrong clock.
+        // The recorded time only moves forward, unless it lies in the future and so came from a wrong clock.
         let last = self
             .last_backup(scope)
             .filter(|last| *last <= seconds(SystemTime::now()));

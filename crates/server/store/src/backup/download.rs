@@ -190,7 +190,8 @@ impl<F: FnMut(&[u8]) -> Result<Bytes, String>> RangeReader<'_, F> {
             return Err(damaged());
         }
 
-        // The table's index keeps some keys, which must not keep their pages in memory.
+        // Copy the key. The table's index holds on to some keys, and a slice would keep its entire page in
+        // memory.
         self.last_key = Slice::from(&key[..]);
         let record = without_later_stamp(&key, &record, fence).unwrap_or(record);
         Ok(Some(Entry::new(

@@ -106,6 +106,7 @@ impl Engine {
         }
 
         let mut range = token_range(Token(*tokens.start()), Token(*tokens.end()));
+        // For the first page, `after` is empty, and must not move the start of the range backwards.
         if after[..] >= tokens.start().to_be_bytes()[..] {
             range.0 = Bound::Excluded(after);
         }

@@ -22,7 +22,8 @@ use crate::lifecycle::upgrade::upgrade;
 use crate::system::file_system::{copy_file, move_entries, sync_directory};
 use crate::system::permissions::create_private_directory;
 
-/// Why a restore failed. If it had begun to copy, the node does not start empty afterwards.
+/// Why a restore failed. A restore that fails after it has begun to copy leaves its staging directory behind,
+/// which keeps the node from starting with an empty store.
 #[derive(Debug, Error)]
 pub enum RestoreError {
     #[error("{}: not a backup: it has no identity file", path.display())]
@@ -56,18 +57,18 @@ impl RestoreError {
 }
 
 impl Store {
-    /// Lets a node that the backup of its cluster lacks start empty. Fails if `dir` has data, and clears
-    /// the remains of an interrupted restore.
+    /// Prepares `dir` for a node that has no data in its cluster's backup, and so has to start with an empty
+    /// store. Deletes what an interrupted restore has left, which would prevent that start. Fails if `dir`
+    /// contains any other data.
     pub fn restore_as_empty(dir: &Path) -> Result<(), RestoreError> {
-        let moved = moved_entries(&staging::inside(dir), dir)?;
+        let leftovers = check_only_leftovers(dir, None)?;
 
         let partial = staging::path(dir);
         let failed = |source| RestoreError::Io {
             path: partial.clone(),
             source,
         };
-        move_entries(dir, &partial, &moved).map_err(failed)?;
-        staging::reset(&partial, dir).map_err(failed)?;
+        undo_interrupted_restore(dir, &partial, &leftovers).map_err(failed)?;
         fs::remove_dir(&partial).map_err(failed)
     }
 
@@ -90,15 +91,14 @@ impl Store {
                 path: backup.to_owned(),
             });
         }
-        let moved = moved_entries(backup, dir)?;
+        let leftovers = check_only_leftovers(dir, Some(backup))?;
 
         let partial = staging::path(dir);
         let failed = |source| RestoreError::Io {
             path: partial.clone(),
             source,
         };
-        move_entries(dir, &partial, &moved).map_err(failed)?;
-        staging::reset(&partial, dir).map_err(failed)?;
+        undo_interrupted_restore(dir, &partial, &leftovers).map_err(failed)?;
 
         if let Err(error) = prepare_copy(backup, &partial, (&owner, store), identity, change) {
             // This only frees the space, so the first error matters more.
@@ -151,24 +151,32 @@ fn is_staged(backup: &Path, dir: &Path) -> bool {
         .any(|place| backup.starts_with(place))
 }
 
-/// Returns the entries that an interrupted restore has moved to `dir`. Fails if `dir` contains anything else.
-fn moved_entries(backup: &Path, dir: &Path) -> Result<Vec<OsString>, RestoreError> {
+/// Checks that `dir` contains nothing but the entries that an interrupted restore has moved there, and
+/// returns their names. Besides the usual files of a backup, those can be any entries of `backup`.
+fn check_only_leftovers(dir: &Path, backup: Option<&Path>) -> Result<Vec<OsString>, RestoreError> {
     let mut names = data_files(dir).unwrap_or_default();
     names.retain(|name| name != staging::PARTIAL);
     if !names.is_empty() && DirectoryLock::check_unused(dir).is_err() {
         return Err(RestoreError::InUse { path: dir.to_owned() });
     }
 
-    // The identity file is moved last.
+    // A restore moves the identity file last, so an unfinished move leaves it in the staging directory. An
+    // entry that is still there too has not been moved, so its namesake in `dir` came from elsewhere.
     let partial = staging::inside(dir);
     let was_moving = Identity::path(&partial).exists();
     for name in &names {
-        let is_of_backup = is_backup_entry(name) || backup.join(name).exists();
+        let is_of_backup = is_backup_entry(name) || backup.is_some_and(|backup| backup.join(name).exists());
         if !was_moving || !is_of_backup || partial.join(name).exists() {
             return Err(RestoreError::Occupied { path: dir.to_owned() });
         }
     }
     Ok(names)
+}
+
+/// Moves `leftovers` from `dir` back to the staging directory `partial`, and then empties or creates that.
+fn undo_interrupted_restore(dir: &Path, partial: &Path, leftovers: &[OsString]) -> io::Result<()> {
+    move_entries(dir, partial, leftovers)?;
+    staging::reset(partial, dir)
 }
 
 /// Copies `backup` to `partial`, verifies the copy, and adapts it to `identity`.

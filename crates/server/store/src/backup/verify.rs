@@ -92,12 +92,15 @@ fn count_records(
     verified: &mut VerifiedBackup,
     progress: impl Fn(u64),
 ) -> Result<(), EngineError> {
-    let records = verified.records.insert(0);
+    let mut records = 0;
     for entry in Database::checked_records(path)? {
         let Entry { key, value, .. } = entry?;
-        verified.damaged_records += u64::from(decode_with_checksum(&key, &value.into()).is_err());
-        *records += 1;
-        progress(*records);
+        if decode_with_checksum(&key, &value.into()).is_err() {
+            verified.damaged_records += 1;
+        }
+        records += 1;
+        progress(records);
     }
+    verified.records = Some(records);
     Ok(())
 }

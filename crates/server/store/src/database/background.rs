@@ -71,8 +71,9 @@ impl Limits {
         u64::from(self.merged_flushes) * self.memory_bytes.max(self.table_bytes)
     }
 
-    /// Returns whether the writer has filled a quarter of the next generation during a flush, or all of it
-    /// during a merge.
+    /// Returns whether flushes or merges are falling behind the writer. Flushes are behind if more than one
+    /// generation is frozen, or if one is and the writer has already filled a quarter of the next. Merges are
+    /// behind if there are more unmerged flushes than it takes to start a merge.
     fn is_backlog(&self, frozen: usize, active_bytes: u64, runs: usize) -> bool {
         let is_flush_late = frozen > 1 || (frozen == 1 && active_bytes > self.memory_bytes / 4);
         is_flush_late || runs > usize::from(self.merged_flushes)
@@ -247,13 +248,13 @@ impl DatabaseState {
     /// Returns the number of bytes still to be written for data that the store already has. Data in memory
     /// counts twice: a flush writes it to new tables, and the next merge rewrites them.
     pub fn pending_bytes(&self) -> u64 {
-        let flushed: u64 = self
+        let unflushed: u64 = self
             .view()
             .generations
             .iter()
             .map(|generation| generation.read().table_bytes())
             .sum();
-        2 * flushed + self.tasks.merge_bytes.load(Ordering::Relaxed)
+        2 * unflushed + self.tasks.merge_bytes.load(Ordering::Relaxed)
     }
 
     /// Estimates how large the data can grow before the store rejects updates, given `bytes` for all its
@@ -270,7 +271,8 @@ impl DatabaseState {
             .merge_bytes
             .load(Ordering::Relaxed)
             .max(STEP_TABLES_MAX * table_bytes);
-        // Recent writes need space in the journal. In a small store, no such part is larger than the data.
+        // Subtract the space for the journal and for a merge. On a small disk, their limits could leave
+        // nothing, although neither gets larger than the data itself, so the estimate has a floor.
         bytes.saturating_sub(memory_bytes + merge_bytes).max(bytes / 5)
     }
 
@@ -503,7 +505,8 @@ impl DatabaseState {
         let frozen = self.view().generations[1..].last().cloned();
         let last = frozen.as_ref().map_or(0, |oldest| oldest.read().sequence);
         if let Some(oldest) = frozen {
-            // A start rebuilds a removal log that does not cover all batches in the tables.
+            // The removal log must cover these batches before the tables have them. Otherwise the next start
+            // would find it incomplete, and rebuild it.
             self.removals.secure(last, 0)?;
             if !self.disk_space.has_free(oldest.read().table_bytes()) {
                 return Err(EngineError::NoRoom);

@@ -150,6 +150,7 @@ impl Batch {
         let in_index = |Change { key, value, .. }: &Change| {
             index_bytes(key.len(), value.as_ref().map_or(0, |value| value.len()))
         };
+        // The changes are written to all three places, but only the two sets of tables have an index.
         (3 * self.bytes + 2 * self.changes.iter().map(in_index).sum::<usize>()) as u64
     }
 

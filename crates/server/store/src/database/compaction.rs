@@ -34,30 +34,33 @@ const RESTING_SHARE: u64 = 12;
 
 /// Detects when writes have almost stopped.
 pub struct Activity {
-    /// When the bytes written last grew by more than a trickle, and their number then.
-    last_growth: (Instant, u64),
+    /// When the writes last added up to [`TRICKLE_BYTES`].
+    busy_at: Instant,
+    /// The total number of bytes written as of `busy_at`.
+    written_bytes: u64,
     is_at_rest: bool,
 }
 
 impl Activity {
     pub fn new(now: Instant) -> Self {
         Self {
-            last_growth: (now, 0),
+            busy_at: now,
+            written_bytes: 0,
             is_at_rest: false,
         }
     }
 
-    /// Returns `true` once for each rest.
+    /// Returns `true` if the store has just come to rest, and then not again until it has been busy.
     pub fn has_come_to_rest(&mut self, now: Instant, written_bytes: u64) -> bool {
-        let (since, bytes) = self.last_growth;
-        if written_bytes >= bytes + TRICKLE_BYTES {
+        if written_bytes >= self.written_bytes + TRICKLE_BYTES {
             *self = Self {
-                last_growth: (now, written_bytes),
+                busy_at: now,
+                written_bytes,
                 is_at_rest: false,
             };
             return false;
         }
-        if self.is_at_rest || now - since < QUIET {
+        if self.is_at_rest || now - self.busy_at < QUIET {
             return false;
         }
 
@@ -138,7 +141,8 @@ impl DatabaseState {
         size_of_files(&self.path).saturating_sub(self.removals.header().file_bytes)
     }
 
-    /// Frees what the journal and unmerged writes hold, which only further writes would free otherwise.
+    /// Empties the journal and requests a compaction, each only if it would free enough space. Flushes and
+    /// merges are driven by writes, so a store at rest would otherwise keep that space.
     pub fn reclaim_at_rest(&self) {
         let worthwhile = FREED_BYTES_MIN.max(self.store_bytes() / RESTING_SHARE);
         if self.journal_bytes() >= FREED_BYTES_MIN.max(worthwhile / 4)
@@ -147,8 +151,9 @@ impl DatabaseState {
             tracing::debug!(%error, "the journal stays");
         }
 
-        // Merges may have dropped most replaced records. One that is hidden by less than an eighth of its
-        // size counts as freed.
+        // `replaced_bytes` is too high if merges have already dropped replaced records, so it is capped. Each
+        // one that remains is hidden by a record in an upper level with at least an eighth of its size,
+        // because a record that has shrunk by more than that is counted in `freed_bytes`.
         let hidden_max = 8 * self.trees.iter().map(Tree::upper_bytes).sum::<u64>();
         let replaced = self.replaced_bytes.load(Ordering::Relaxed).min(hidden_max);
         if replaced + self.removals.freed_bytes.load(Ordering::Relaxed) >= worthwhile {
@@ -173,7 +178,8 @@ impl DatabaseState {
         let replaced = self.replaced_bytes.load(Ordering::Relaxed);
         let before = self.store_bytes();
 
-        // A part that lacks space may find it in the next attempt, if the others go ahead.
+        // If the journal or a tree lacks space, carry on with the other trees. The space that they free may
+        // let the next attempt succeed.
         let mut result = self.empty_journal();
         for tree in &self.trees {
             match self.compact_tree(tree) {

@@ -128,6 +128,7 @@ impl DiskSpace {
 
 impl AllowedUpdates {
     fn with(spare_bytes: u64, reserve: u64) -> Self {
+        // Removals may use half of the reserve. Deletes stop a quarter of that half earlier: 1/2 + 1/8 = 5/8.
         if spare_bytes >= reserve {
             Self::Everything
         } else if spare_bytes >= reserve / 8 * 5 {

@@ -35,8 +35,8 @@ pub fn exists(path: &Path) -> bool {
 /// Damaged tables are copied as they are.
 pub fn convert(from: &Path, to: &Path) -> Result<bool, EngineError> {
     fs::create_dir_all(to)?;
-    let files = Caches::default();
-    let numbers = numbers(&files, from, &to.join("names"))?;
+    let caches = Caches::default();
+    let numbers = numbers(&caches, from, &to.join("names"))?;
 
     let mut in_tables = [None; KEYSPACES.len()];
     for keyspace in KEYSPACES {
@@ -44,11 +44,11 @@ pub fn convert(from: &Path, to: &Path) -> Result<bool, EngineError> {
         match numbers.iter().find(|(_, of)| **of == keyspace) {
             Some((number, _)) => link_tree(&tree(from, *number), &path)?,
             // Older releases lacked these indexes, so they are built from the records.
-            None if matches!(keyspace, Keyspace::Tombstones | Keyspace::Index) => drop(files.create(&path)?),
+            None if matches!(keyspace, Keyspace::Tombstones | Keyspace::Index) => drop(caches.create(&path)?),
             // Opening the new database reports that the keyspace is missing.
             None => continue,
         }
-        match files.open(&path) {
+        match caches.open(&path) {
             Ok(tree) => in_tables[keyspace as usize] = tree.last_sequence(),
             Err(error) if error.is_damage() => tracing::error!(%error, "a list of tables is unusable"),
             Err(error) => return Err(error),
@@ -64,7 +64,7 @@ pub fn convert(from: &Path, to: &Path) -> Result<bool, EngineError> {
         if recent.is_cleared[keyspace as usize] {
             let path = to.join(keyspace.name());
             fs::remove_dir_all(&path)?;
-            drop(files.create(&path)?);
+            drop(caches.create(&path)?);
         }
     }
 
@@ -90,9 +90,9 @@ fn tree(database: &Path, number: u64) -> PathBuf {
 }
 
 /// Returns the number of each keyspace in the old database. `scratch` is the path of a temporary copy.
-fn numbers(files: &Caches, from: &Path, scratch: &Path) -> Result<BTreeMap<u64, Keyspace>, EngineError> {
+fn numbers(caches: &Caches, from: &Path, scratch: &Path) -> Result<BTreeMap<u64, Keyspace>, EngineError> {
     link_tree(&tree(from, 0), scratch)?;
-    let names = read_names(files, scratch);
+    let names = read_names(caches, scratch);
     fs::remove_dir_all(scratch)?;
     let names = match names {
         Err(error) if error.is_damage() => {
@@ -115,8 +115,8 @@ fn numbers(files: &Caches, from: &Path, scratch: &Path) -> Result<BTreeMap<u64, 
 }
 
 /// Returns the entries of keyspace 0 that hold a name. Their keys are `n` and the number of a keyspace.
-fn read_names(files: &Caches, path: &Path) -> Result<Vec<(Slice, Slice)>, EngineError> {
-    let tree = files.open(path)?;
+fn read_names(caches: &Caches, path: &Path) -> Result<Vec<(Slice, Slice)>, EngineError> {
+    let tree = caches.open(path)?;
     let keys = (Bound::Included(b"n".to_vec()), Bound::Excluded(b"o".to_vec()));
 
     let mut names = Vec::new();

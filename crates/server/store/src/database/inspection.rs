@@ -57,6 +57,7 @@ impl Database {
         DiskUsage {
             disk_bytes: shared.disk_space.disk_bytes(),
             free_bytes,
+            // `free_min` is twice the threshold below which updates are rejected.
             needed_bytes: self.free_min() / 2 + shared.disk_space.rejected_bytes(),
             store_bytes,
             data_bytes: shared.store_bytes(),

@@ -64,7 +64,9 @@ impl Database {
 
         recent_removals.retain(|removal| removal.sequence > through);
         removals.add(recent_removals);
-        removals.note_synced(journal.last_sequence() - u64::from(!journal.is_durable()));
+        // The last batch may still be unsynced, if there was no space to begin the journal.
+        let unsynced_batches = u64::from(!journal.is_durable());
+        removals.note_synced(journal.last_sequence() - unsynced_batches);
 
         let mut database = Self::start(path, trees, opening.caches.slack, journal, recent, removals)?;
         database.repairs = opening.repairs;
@@ -268,7 +270,8 @@ pub fn read_journal(path: &Path, in_tables: [u64; KEYSPACES.len()]) -> Result<Re
 
         if sequence > in_tables[Keyspace::Records as usize] {
             for links in batch.take_links() {
-                has_lost_base |= !recent.write().apply_links(sequence, links, None);
+                let is_applied = recent.write().apply_links(sequence, links, None);
+                has_lost_base |= !is_applied;
             }
         }
         removals.extend(batch.removals(sequence));

@@ -233,8 +233,11 @@ impl Removals {
             > (2 * self.bytes_after_pruning.load(Ordering::Relaxed)).max(PRUNED_BYTES_MIN)
     }
 
-    /// Rewrites the file. `entries` maps the current entries to their replacements. Afterwards, neither the
-    /// entries nor the header refer to a batch after `last`. Must not be called concurrently.
+    /// Rewrites the file. `entries` maps the current entries to their replacements. Must not be called
+    /// concurrently.
+    ///
+    /// Afterwards, the header covers no batch after `last`. Removals from later batches are moved back to
+    /// `last + 1`, where they still shadow every version up to `last`.
     pub fn rewrite<I: Iterator<Item = Result<Removal, EngineError>>>(
         &self,
         last: u64,

@@ -152,6 +152,7 @@ impl Iterator for Writes {
 
         match &write {
             Ok((key, _)) => {
+                // Skip the writes to the same key in older sources, which this one supersedes.
                 for older in &mut self.sources[newest + 1..] {
                     older.next_if(|next| next.as_ref().is_ok_and(|(other, _)| other == key));
                 }

@@ -184,6 +184,7 @@ impl Sweep<'_> {
         };
 
         let value = value.map(StoredValue::into_full);
+        // A removed entry is treated as one that has always been expired.
         let expiry = value.as_deref().map_or(Expiry(WallTime(0)), self.filter.expiry);
         if expiry.is_due(self.filter.now) {
             self.ignore(&key, expiry.0);

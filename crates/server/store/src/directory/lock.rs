@@ -1,3 +1,5 @@
+//! The lock that keeps two processes from using the same data directory.
+
 use std::fs::{self, File, TryLockError};
 use std::io;
 use std::os::unix::fs::MetadataExt;

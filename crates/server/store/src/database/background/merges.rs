@@ -31,7 +31,8 @@ impl DatabaseState {
                 .disk_space
                 .has_free(self.disk_space.reserve() / 2 + self.pending_bytes());
 
-        // The first compaction may find tables that are too large for this disk.
+        // On a full disk, the first compaction runs even if there seems to be nothing to free, because it
+        // also divides the tables that are too large to be merged on this disk.
         schedule.is_due(now, freed_bytes, self.store_bytes())
             || (is_full && (schedule.is_first() || self.may_free_some_space()))
             || (self.is_room_scarce() && self.may_free_much_space())
@@ -91,6 +92,7 @@ impl DatabaseState {
             self.tasks.change(|state| {
                 state.compactions.ended = state.compactions.begun;
                 state.is_merging = false;
+                // Go on until a round finds nothing to merge. A round that has failed is retried.
                 state.merges_are_due |= !matches!(merged, Ok(false));
                 let what = "tables cannot be merged";
                 state.has_failed |= self.note_outcome(&merged, &mut state.merge_lacks_room, what);
@@ -162,7 +164,7 @@ impl DatabaseState {
         self.tasks.merges.fetch_add(1, Ordering::Relaxed);
         self.publish_tables(|_| ());
         self.update_merge_bytes();
-        // The writer may be waiting for this merge.
+        // Wake the writer, which may be waiting for this merge.
         self.tasks.change(|_| ());
 
         step.replaced.free(&self.slack);

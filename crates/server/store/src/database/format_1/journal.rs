@@ -74,7 +74,10 @@ pub fn read(bytes: &[u8], last: &mut Option<u64>, mut take: impl FnMut(u64, Vec<
         };
         rest = reader.0;
         // Invalid bytes that a valid batch follows are damage, not a torn write.
-        found.is_damaged |= std::mem::take(&mut found.is_torn);
+        if found.is_torn {
+            found.is_torn = false;
+            found.is_damaged = true;
+        }
 
         let sequence = match *last {
             Some(last) if !(last + 1..=last + STEP_MAX).contains(&sequence) => {

@@ -57,8 +57,10 @@ impl Tree {
         if is_settled { Ok(()) } else { self.rewrite_list() }
     }
 
-    /// Applies `change` to the runs, once a list of the result is durable. Empties `new_tables`, the files
-    /// that the change adds, unless they are safe to delete.
+    /// Applies `change` to the runs, once a list of the result is durable.
+    ///
+    /// `new_tables` are the files that the change adds, and the caller deletes those that are left in it. It
+    /// is emptied on success, and also after a failure that may have put the new list into effect.
     pub(super) fn change_list<T>(
         &self,
         new_tables: &mut Vec<PathBuf>,
@@ -170,6 +172,7 @@ pub struct ListedTable {
 pub fn read(path: &Path) -> Result<Vec<ListedTable>, EngineError> {
     let (current, number) = current(path)?;
     let list = fs::read(list_path(path, number)).unwrap_or_default();
+    // In `current`, the checksum follows the list's number.
     let is_intact = fs::read(&current)?.get(8..24) == Some(&xxh3_128(&list).to_le_bytes());
     if is_intact && let Some(tables) = parse(&list) {
         return Ok(tables);
@@ -183,6 +186,7 @@ pub fn read(path: &Path) -> Result<Vec<ListedTable>, EngineError> {
 /// length (2) and name. The `tables` section holds the levels, their runs and their tables, each sequence
 /// prefixed with its count.
 fn parse(list: &[u8]) -> Option<Vec<ListedTable>> {
+    // A table has its number (8 bytes), a checksum kind (1), the checksum (16) and a sequence offset (8).
     const TABLE_BYTES: usize = 33;
 
     let name = list.windows(8).rposition(|bytes| bytes == b"\x06\0tables")?;

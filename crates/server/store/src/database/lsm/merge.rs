@@ -71,6 +71,7 @@ impl Tree {
 
         let rest = match step.cut {
             Some(cut) => {
+                // Flushes that this step has emptied are no longer among the runs.
                 merge.runs.end -= merged_flushes;
                 merge.first = cut.max(merge.first);
                 Some(merge)

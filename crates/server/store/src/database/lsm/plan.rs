@@ -23,8 +23,8 @@ const LEVEL_RATIO: u64 = 8;
 /// A new top level starts once each merge of flushes would rewrite this many times their size.
 const TOP_RATIO: u64 = 2;
 
-/// The highest urgency of a lower level. One from an earlier release can be far too large, and must not hold
-/// up the flushes, and thus the writes, until it has shrunk.
+/// The cap on the urgency of a level below the top one. An earlier release can leave such a level far too
+/// large. Without a cap, it would take priority until it had shrunk, and hold up flushes and thus writes.
 const LOWER_PERCENT_MAX: u64 = 120;
 /// A step reads at most this many tables of the usual size.
 pub const STEP_TABLES_MAX: u64 = 50;
@@ -120,7 +120,7 @@ impl Merge {
         let drops_removals = self.runs.start == 0 && tables.iter().any(|table| table.tombstone_count() > 0);
         let is_move = selected[0].is_empty() && are_disjoint(&tables) && !drops_removals;
 
-        // A cut before the end of every table could advance by as little as one key.
+        // The cut must lie beyond the end of at least one table, or a step could advance by only one key.
         let first_end = tables.iter().map(last_key).min()?;
         let cut = if is_move {
             None

@@ -73,7 +73,8 @@ impl Runs {
     pub fn from_listed(levels: Vec<Vec<Run>>) -> Self {
         let mut runs = Vec::new();
         for (index, level) in levels.into_iter().rev().enumerate() {
-            // If a level has several runs, they displace the newer ones, which keeps the order.
+            // The list may have several runs in one level, but here a level is a single run. The extra runs
+            // take the next positions and push all newer runs up, which keeps them in order of age.
             runs.extend(level.into_iter().rev());
             runs.resize(runs.len().max(index + 1), Run::default());
         }

@@ -103,6 +103,8 @@ fn within_key_limit((from, to): KeyRange) -> KeyRange {
         }
         bound => bound,
     };
+    // No key lies between a truncated bound and the original. The truncated one sorts first, so it is outside
+    // the range at the start, and inside it at the end.
     (cut(from, Bound::Excluded), cut(to, Bound::Included))
 }
 
