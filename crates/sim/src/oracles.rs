@@ -310,7 +310,8 @@ impl Oracle {
             self.settled_ring.on_ring_changed(status.cluster());
         }
 
-        // Cancels come first, because the overlap oracle would take the collision for an excused one.
+        // The order matters. Once the overlap oracle has seen two rival rings, the run counts as contested
+        // and cancels are no longer checked, even if it was a wrong cancel that produced the second ring.
         let findings = &mut self.findings;
         if !self.overlap.is_contested() {
             self.cancels.on_ring_changed(snapshot, node, findings);

@@ -295,7 +295,8 @@ impl Engine {
         self.db.write(batch).map_err(OpenError::engine(self.path()))
     }
 
-    /// Returns whether `store` got its ID from a repair that the core has not acknowledged yet.
+    /// Returns whether `store` got its ID from a repair that the core has not acknowledged yet. The core
+    /// acknowledges a repair by saving a cluster state that lists the new ID.
     pub fn is_repair_open(&self, store: StoreId, saved: &Cluster) -> bool {
         self.was_repaired_as(store) && !names_store(saved, store)
     }
@@ -379,6 +380,7 @@ impl Engine {
 
     /// Returns the number of commits that a power cut cannot undo. Must not be called during a commit.
     pub fn durable_commits(&self) -> u64 {
+        // Each commit is synced before the next is made, so only the last one can be at risk.
         self.commits().saturating_sub(u64::from(!self.db.is_durable()))
     }
 
@@ -509,7 +511,7 @@ impl Engine {
     fn unindex_hints(&self, batch: &mut Batch, disk_key: &[u8]) -> Result<(), EngineError> {
         for entry in self.db.snapshot().iter(Keyspace::Hints) {
             let (hint, _) = entry?;
-            if hint.get(8..) == Some(disk_key) {
+            if hint.get(size_of::<NodeId>()..) == Some(disk_key) {
                 batch.remove(Keyspace::Hints, hint);
             }
         }
@@ -543,6 +545,7 @@ impl Engine {
             .ok_or(StorageError::Failed)
     }
 
+    /// Lets a test edit the raw entries of one keyspace, without updating the others.
     pub fn tamper(&self, keyspace: &str, change: impl FnOnce(&mut BTreeMap<Vec<u8>, Vec<u8>>)) {
         let keyspace = KEYSPACES
             .into_iter()

@@ -9,7 +9,7 @@ use thiserror::Error;
 
 pub use self::engine::EngineError;
 
-/// Why a store could not be opened. In every case, the data directory is unchanged.
+/// Why a store could not be opened.
 #[derive(Debug, Error)]
 pub enum OpenError {
     #[error("the {what} name {name:?} is empty, too long, or has control characters or surrounding spaces")]

@@ -112,6 +112,7 @@ impl OpenedStore {
         wake: impl Fn() + Send + Sync + 'static,
     ) -> (StoreHandle, Vec<Worker>) {
         let (mut handle, states) = StoreHandle::create(self, partitions, Arc::new(completions));
+        // Without threads, one worker for each queue is enough.
         let workers: Vec<Worker> = states
             .into_iter()
             .filter_map(|mut pool| pool.pop())
@@ -290,7 +291,7 @@ impl StoreHandle {
 
     /// Closes the queues, and waits until the workers have drained them.
     fn join(&mut self) -> Result<(), CloseError> {
-        self.queues = None;
+        drop(self.queues.take());
         self.engine.scrub.close();
         self.engine.db.stop_background_work();
         for worker in &self.stepped {

@@ -118,7 +118,8 @@ fn put_delta(out: &mut impl BufMut, rest: Bytes, values: Vec<proto::LargeValue>)
 /// Splits a delta into the two parts that [`put_delta`] was given.
 fn decode_delta(bytes: &Bytes) -> Result<(Bytes, Vec<proto::LargeValue>), DecodeError> {
     check_limit("bytes of a message", bytes.len(), MESSAGE_BYTES_MAX)?;
-    let proto::Delta { rest, values } = proto::Delta::decode(bytes.slice(bytes.len().min(1)..))?;
+    let after_mark = bytes.slice(bytes.len().min(1)..);
+    let proto::Delta { rest, values } = proto::Delta::decode(after_mark)?;
     let values = checked_items("large values", present("delta.values", values)?)?;
     Ok((rest, values))
 }

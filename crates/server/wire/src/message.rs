@@ -62,6 +62,7 @@ pub fn put_message_head(out: &mut BytesMut, message: &Message) -> Bytes {
     // Protobuf merges repeated occurrences of a message, so this value completes the message that was written
     // without it.
     fields.extend(field_header(tag, data.len()));
+    // Each enclosing message's header is prepended, innermost first, since its length includes the others.
     for tag in path.iter().rev() {
         fields.splice(..0, field_header(*tag, fields.len() + data.len()));
     }

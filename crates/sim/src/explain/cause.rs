@@ -5,6 +5,10 @@
 //! fault that blocked it. A rule states only what the recording shows, and knows nothing about planted bugs.
 //! If it does not find the event it is looking for, the chain ends with the last events of the key.
 //!
+//! Throughout the submodules, a function that adds sentences returns `Option<()>`, so that it can use `?` on
+//! each search of the recording. `Some(())` means that its explanation is complete. `None` means that it does
+//! not apply or could not finish; any sentences that it has added by then remain.
+//!
 //! The last sentence comes from additional runs: [`Suspects`] removes faults and counts the seeds that still
 //! fail.
 
@@ -373,7 +377,9 @@ impl Cause {
         self.note(fault.name());
 
         let fault = fault.clone().struck_at(Span::from_ns(event.at_ns));
-        suspects::name(self.faults.push_mut(fault))
+        let name = suspects::name(&fault);
+        self.faults.push(fault);
+        name
     }
 
     /// Blames each of `faults`, and returns their descriptions as an English list.

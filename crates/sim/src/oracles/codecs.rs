@@ -58,7 +58,7 @@ impl Default for CodecOracle {
 impl CodecOracle {
     pub fn on_message(&mut self, origin: Origin, message: &Message, findings: &mut Findings) {
         let (kind, ..) = classify(message);
-        if is_sample(&mut self.messages[usize::from(kind)]) {
+        if count_and_sample(&mut self.messages[usize::from(kind)]) {
             let mut bytes = BytesMut::new();
             let end = wire::put_message_head(&mut bytes, message);
             bytes.extend_from_slice(&end);
@@ -75,7 +75,7 @@ impl CodecOracle {
         findings: &mut Findings,
     ) {
         // A store rejects a record that exceeds the limits of the format.
-        if is_sample(&mut self.records)
+        if count_and_sample(&mut self.records)
             && let Some(record) = record()
             && let Ok(bytes) = wire::encode_record(record)
         {
@@ -85,7 +85,7 @@ impl CodecOracle {
     }
 
     pub fn on_cluster(&mut self, origin: Origin, cluster: &Cluster, findings: &mut Findings) {
-        if is_sample(&mut self.clusters) {
+        if count_and_sample(&mut self.clusters) {
             let decoded = wire::encode_cluster(cluster).and_then(|bytes| wire::decode_cluster(&bytes));
             check(origin, "the cluster state", cluster, decoded, findings);
         }
@@ -94,7 +94,7 @@ impl CodecOracle {
     /// Checks both context formats, because few contexts in a run are long enough for a real node to pack
     /// them.
     pub fn on_context(&mut self, origin: Origin, context: &Context, findings: &mut Findings) {
-        if is_sample(&mut self.contexts) {
+        if count_and_sample(&mut self.contexts) {
             for bytes in [
                 wire::encode_context(context),
                 wire::encode_packed_context(context),
@@ -107,7 +107,7 @@ impl CodecOracle {
 }
 
 /// Counts an item, and returns whether to check it.
-fn is_sample(count: &mut u32) -> bool {
+fn count_and_sample(count: &mut u32) -> bool {
     let is_sample = count.is_multiple_of(SAMPLE_INTERVAL);
     *count = count.wrapping_add(1);
     is_sample

@@ -105,8 +105,10 @@ impl Oracle {
         }
     }
 
-    /// Returns whether `node` has reason to think that it holds the last copy of a write. A member that
-    /// crashed before its first save cannot tell that from a loss, so it counts until it has fetched its
+    /// Returns whether `node` has reason to think that it holds the last copy of a write.
+    ///
+    /// One such reason is that another member is recovering. A member that crashed before it first saved its
+    /// state cannot tell that from having lost its disk, so it also counts, until it has fetched its
     /// partitions.
     pub(super) fn is_disk_needed(&self, snapshot: &ClusterSnapshot<'_>, node: NodeId) -> bool {
         self.settled_ring.n() == 1

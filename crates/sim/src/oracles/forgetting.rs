@@ -21,7 +21,7 @@ impl Oracle {
 
         for (key, floor) in obsolete.floors.iter().map(|(key, floor)| (&keys[*key], *floor)) {
             self.regular_reads.forget_before(key, floor);
-            self.overlap.forget_before(key, floor);
+            self.overlap.forget_writes_before(key, floor);
             self.handoff.forget_before(key, floor);
             if let Some(spent) = self.known.losses.spent.get_mut(key) {
                 spent.forget_before(floor);
@@ -40,7 +40,7 @@ impl Oracle {
 
         self.dots.forget(&is_old);
         self.quorums.forget(&is_old);
-        self.overlap.forget(&is_old);
+        self.overlap.forget_puts(&is_old);
         self.once_per_request
             .forget(&is_old, |request| truth.of_request(request).is_some());
 

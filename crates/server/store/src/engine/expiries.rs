@@ -39,7 +39,7 @@ pub fn record_of_entry(entry: &[u8]) -> Option<&[u8]> {
 
 impl Engine {
     /// Returns the first page of [due](Record::is_due) records: expired values, then tombstones whose
-    /// retention has ended.
+    /// retention has ended, which are those that have been retained since `stamped_by` or earlier.
     pub fn scan_expired(
         &self,
         now: WallTime,
@@ -49,12 +49,15 @@ impl Engine {
         self.check_not_fenced()?;
 
         let position = |time: u64| [PREFIX, &time.to_be_bytes()].concat();
-        let ranges = [(0, now.0.min(WAITING - 1)), (WAITING, WAITING | stamped_by.0)];
-        let entries = ranges.into_iter().flat_map(|(first, last)| {
-            let range = (Bound::Included(position(first)), end_of_prefix(&position(last)));
-            let (_, entries) = self.db.sweep(Keyspace::Index, range);
-            entries
-        });
+        let expired_values = (0, now.0.min(WAITING - 1));
+        let due_tombstones = (WAITING, WAITING | stamped_by.0);
+        let entries = [expired_values, due_tombstones]
+            .into_iter()
+            .flat_map(|(first, last)| {
+                let range = (Bound::Included(position(first)), end_of_prefix(&position(last)));
+                let (_, entries) = self.db.sweep(Keyspace::Index, range);
+                entries
+            });
 
         let entries = read_ahead(self, entries, |entry| {
             let (entry, _) = entry.as_ref().ok()?;

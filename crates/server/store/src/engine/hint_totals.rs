@@ -22,6 +22,7 @@ pub const TOTALS: &str = "owed";
 type Totals = BTreeMap<NodeId, HintTotal>;
 
 impl Engine {
+    /// Returns the stored totals. If they are missing, counts all hints and saves the result.
     pub fn hint_totals(&self) -> Result<Vec<(NodeId, HintTotal)>, StorageError> {
         if let Some(stored) = self.stored_totals().map_err(|error| self.read_failed(&error))? {
             return Ok(stored.into_iter().collect());
@@ -49,6 +50,7 @@ impl Engine {
             return Ok(());
         }
         let Some(mut totals) = self.stored_totals()? else {
+            // There is nothing to adjust. The next start recounts the hints, including these.
             return Ok(());
         };
 

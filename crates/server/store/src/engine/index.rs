@@ -186,6 +186,7 @@ impl Engine {
     fn build_index(&self) -> Result<(), EngineError> {
         let marker = self.db.get(Keyspace::Meta, MARKER.as_bytes())?;
         let exact = self.indexing.marker(self.commits());
+        // A marker's first byte is the format. If the rest differs, the index is stale whatever its format.
         let format = marker
             .filter(|marker| marker.get(1..) == exact.get(1..))
             .map(|marker| marker[0]);
@@ -266,7 +267,7 @@ impl Engine {
             }
             page.add(1, entry, self.is_covered(scan, &key));
         }
-        Ok(page.finish())
+        Ok(page.into_last_page())
     }
 
     /// Lists buckets, reading each one's keys only until it finds one that the scan covers.
@@ -301,7 +302,7 @@ impl Engine {
             page.add(scanned, entry, is_covered);
             from = end_of_bucket(bucket_type, key.bucket());
         }
-        Ok(page.finish())
+        Ok(page.into_last_page())
     }
 
     /// Returns the number of entries read, and whether the bucket of `key` has a key that the scan covers.
@@ -362,8 +363,9 @@ impl PageBuilder {
         self.page.entries.len() >= self.limit || self.bytes >= PAGE_BYTES_MAX || self.scanned >= SCANNED_MAX
     }
 
-    fn add(&mut self, count: usize, entry: Entry, is_covered: bool) {
-        self.scanned += count;
+    /// Moves the page's end to `entry`, which took `scanned` reads to find, and lists it if it `is_covered`.
+    fn add(&mut self, scanned: usize, entry: Entry, is_covered: bool) {
+        self.scanned += scanned;
         self.page.next = Some(entry.clone());
         if is_covered {
             self.bytes += entry.bytes();
@@ -371,7 +373,7 @@ impl PageBuilder {
         }
     }
 
-    fn finish(self) -> EntryPage {
+    fn into_last_page(self) -> EntryPage {
         EntryPage {
             next: None,
             ..self.page

@@ -1,5 +1,9 @@
 //! A cache of decoded records that were recently read or overwritten. A hit needs neither a database lookup
 //! nor a checksum.
+//!
+//! A slow read can return a record that a commit has replaced in the meantime, and that record must not be
+//! cached. To notice this without remembering every changed key, the cache divides the keys into stripes by
+//! their tokens, and remembers the last commit that changed each stripe.
 
 use std::sync::Mutex;
 
@@ -16,6 +20,8 @@ use crate::system::sync::lock;
 
 /// The cache's capacity. Approximate, because record sizes are estimated.
 const BYTES_MAX: u64 = 48 << 20;
+/// How many records the cache is sized for, at 2 KiB each.
+const EXPECTED_RECORDS: u64 = BYTES_MAX / 2_048;
 /// The separate capacity for records with large sets and maps, not counting the largest of them.
 const LARGE_BYTES_MAX: u64 = 96 << 20;
 /// The approximate size of a record without its versions: its key, and its entry in the cache.
@@ -66,7 +72,7 @@ impl Weighter<Key, Record> for Weight {
 
 impl Default for RecentRecords {
     fn default() -> Self {
-        let records = Cache::with_weighter(usize::try_from(BYTES_MAX >> 11).unwrap_or(0), BYTES_MAX, Weight);
+        let records = Cache::with_weighter(usize::try_from(EXPECTED_RECORDS).unwrap_or(0), BYTES_MAX, Weight);
         Self(Mutex::new(State {
             records,
             large_records: LargeCache::new(LARGE_BYTES_MAX),

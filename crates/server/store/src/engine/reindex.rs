@@ -2,6 +2,7 @@
 
 use std::collections::BTreeSet;
 
+use cartwheel_core::id::NodeId;
 use cartwheel_core::ring::Token;
 use xxhash_rust::xxh3::xxh3_128;
 
@@ -92,7 +93,7 @@ impl Engine {
 /// Returns the token of the record that an entry of an index refers to, or `None` if the entry is malformed.
 fn token_of_entry(keyspace: Keyspace, entry: &[u8]) -> Option<u64> {
     match keyspace {
-        Keyspace::Hints => entry.get(8..).map(token_of),
+        Keyspace::Hints => entry.get(size_of::<NodeId>()..).map(token_of),
         Keyspace::Index => match record_of_entry(entry) {
             Some(disk_key) => Some(token_of(disk_key)),
             None => decode_index_entry(entry).map(|(key, _)| key.token().0),

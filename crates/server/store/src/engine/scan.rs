@@ -50,7 +50,7 @@ impl Engine {
         };
 
         let mut keys = Vec::new();
-        let mut previous: Option<(Token, Peekable<Writes>)> = None;
+        let mut previous = None;
         for (first, last) in yielding(tokens) {
             // A seek reads a block from every table. A node that fetches a partition requests its non-empty
             // leaves in order, so the previous leaf's scan is usually already at the right record. The scan
@@ -76,7 +76,10 @@ impl Engine {
                     return Err(StorageError::Failed);
                 }
             }
-            previous = Some((last, records));
+            previous = Some(PausedScan {
+                read_until: last,
+                records,
+            });
         }
         Ok(keys)
     }
@@ -297,10 +300,18 @@ impl Engine {
     }
 }
 
-/// Returns the `previous` scan if it is already where a seek to `first` would lead. It comes with the token
-/// through which it has been read.
-fn continue_scan(previous: Option<(Token, Peekable<Writes>)>, first: Token) -> Option<Peekable<Writes>> {
-    let (read_until, mut records) = previous?;
+/// A scan that has returned all records up to and including the token `read_until`.
+struct PausedScan {
+    read_until: Token,
+    records: Peekable<Writes>,
+}
+
+/// Returns the `previous` scan if it is already where a seek to `first` would lead.
+fn continue_scan(previous: Option<PausedScan>, first: Token) -> Option<Peekable<Writes>> {
+    let PausedScan {
+        read_until,
+        mut records,
+    } = previous?;
     if read_until >= first {
         return None;
     }

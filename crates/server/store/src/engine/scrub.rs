@@ -113,7 +113,7 @@ impl Scrub {
     }
 
     /// Waits for `time`. Returns `false` if the wait was interrupted by a request or by the store closing.
-    fn pause(&self, time: Duration) -> bool {
+    fn wait(&self, time: Duration) -> bool {
         let keep_going = |state: &mut State| !state.is_requested && !state.is_closing;
         let waited = self
             .changed
@@ -163,7 +163,8 @@ pub fn run(engine: &Engine, boot: &BootFile, completions: &Completions) {
             return;
         }
         if !state.is_requested && !remaining.is_zero() {
-            engine.scrub.pause(remaining.min(FIRST_PAUSE));
+            // Neither new settings nor a fenced store end a wait, so it is cut short to check for them.
+            engine.scrub.wait(remaining.min(FIRST_PAUSE));
             continue;
         }
 
@@ -240,7 +241,7 @@ fn check_tables(engine: &Engine, tables: Vec<TableFile>, state: &State) -> Optio
 
         let checked = engine.db.check_table(keyspace, number, |bytes| {
             scrub.change(|state| state.progress.bytes_read += bytes);
-            keep_going = scrub.pause(state.pause_after_step(bytes, step_began.elapsed()));
+            keep_going = scrub.wait(state.pause_after_step(bytes, step_began.elapsed()));
             step_began = Instant::now();
             keep_going
         });

@@ -1,5 +1,6 @@
-//! Incremental building of the [Merkle trees](crate::engine::trees) from the stored records, a few records at a time
-//! so that the worker can serve requests in between. The builder also fills the database's token filter.
+//! Incremental building of the [Merkle trees](crate::engine::trees) from the stored records, a few records at
+//! a time so that the worker can serve requests in between. The builder also fills the database's token
+//! filter.
 
 use std::time::{Duration, Instant};
 
@@ -81,6 +82,7 @@ impl TreeBuilder {
         if let Some((key, record)) = decode_stored(&disk_key, encoded) {
             let is_discarded = !trees.add(&key, &record.siblings);
             if is_discarded {
+                // `current` stays empty, so this tree is started again later, from a new snapshot.
                 return Ok(true);
             }
         }

@@ -54,8 +54,7 @@ pub struct OpenedStore {
 }
 
 impl Store {
-    /// Opens the data directory `dir` for `identity`, creating it if it is missing or empty. On error,
-    /// nothing else has changed.
+    /// Opens the data directory `dir` for `identity`, creating it if it is missing or empty.
     ///
     /// A directory that has lost data (its engine, its boot file, or durable commits) gets a new store ID,
     /// and a warning is logged. On start, the store tells the core which partitions are affected.
@@ -149,8 +148,8 @@ impl Store {
         }
 
         let mut names = data_files(dir)?;
-        // Without the engine but with the identity file, what remains is treated as a store that has lost its
-        // data.
+        // The engine moves first and the identity file last. If a crash interrupts this, the next start finds
+        // an identity file without an engine, and treats that as a store that has lost its data.
         names.sort_by_key(|name| (name != "engine", name == "identity"));
         let aside = file_system::first_free(|number| dir.join(format!("{OLD_PREFIX}{number}")));
         create_durably(&aside)?;
@@ -204,7 +203,7 @@ pub fn take_over(dir: &Path, identity: &Identity) -> Result<(DirectoryLock, Opti
     let lock = DirectoryLock::acquire(dir)?;
     rebuild::complete_interrupted(dir)?;
 
-    // The engine also contains the identity of its owner.
+    // A damaged identity file is no obstacle: the engine also names its owner, which the repair checks.
     let known = unless_damaged(Identity::read(dir))?;
     if let Some((found, _)) = &known {
         identity.check_owner(found, &Identity::path(dir))?;

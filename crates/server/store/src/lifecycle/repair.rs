@@ -66,24 +66,29 @@ pub fn check_and_repair(
 
     let recorded = Gaps::read(engine.path());
     let has_new_gaps = recorded.as_ref().is_some_and(|gaps| !gaps.is_repaired);
-    let loss = match owner {
-        Ok((_, store)) if has_new_gaps && is_half_repaired(engine, store, witnesses) => None,
-        Ok((_, store)) => {
-            // Recorded gaps do not rule out a second, larger loss.
-            let loss = find_loss(engine, store, witnesses);
-            if loss.is_none() && !has_new_gaps {
-                if witnesses.store.is_none() {
-                    engine.count_damage(1);
-                    identity.write(dir, store)?;
-                }
-                return Ok(store);
-            }
-            loss
-        }
+    let store = match owner {
+        Ok((_, store)) => Some(store),
         // The damage has hit the engine's own ID and commit count, so there is nothing to compare.
-        Err(_) if has_new_gaps => witnesses.boot.is_none().then_some(Loss::MissingBootFile),
+        Err(_) if has_new_gaps => None,
         Err(error) => return Err(error),
     };
+    let loss = match store {
+        // The files disagree about the store ID only because a crash has interrupted the repair.
+        Some(store) if has_new_gaps && is_half_repaired(engine, store, witnesses) => None,
+        // Recorded gaps do not rule out a second, larger loss.
+        Some(store) => find_loss(engine, store, witnesses),
+        None => witnesses.boot.is_none().then_some(Loss::MissingBootFile),
+    };
+
+    // A store that has lost nothing keeps its ID. At most, its identity file has to be rewritten.
+    let is_intact = loss.is_none() && !has_new_gaps;
+    if is_intact && let Some(store) = store {
+        if witnesses.store.is_none() {
+            engine.count_damage(1);
+            identity.write(dir, store)?;
+        }
+        return Ok(store);
+    }
 
     let mut gaps = recorded.unwrap_or_default();
     gaps.is_repaired = false;
@@ -111,10 +116,10 @@ fn repair(
     let failed = || OpenError::engine(engine.path());
 
     // A removal log that is older than the cluster state may lack keys that have been reaped.
-    let is_covered = witnesses
+    let is_log_complete = witnesses
         .cluster
         .is_some_and(|cluster| engine.db.removals_cover(cluster.fence));
-    gaps.may_hold_reaped |= !is_covered;
+    gaps.may_hold_reaped |= !is_log_complete;
     gaps.write(engine.path()).map_err(failed())?;
 
     let store = StoreId(getrandom::u64()?);
@@ -122,7 +127,7 @@ fn repair(
     // repair.
     let is_first_start = witnesses.boot.is_none() && witnesses.cluster.is_none() && engine.commits() == 0;
     engine.set_owner(identity, store, !is_first_start)?;
-    let uncovered = engine.remove_uncovered(&gaps.tokens).map_err(failed())?;
+    let reappeared = engine.remove_uncovered(&gaps.tokens).map_err(failed())?;
     engine.rebuild_indexes(&gaps.tokens).map_err(failed())?;
     engine.db.acknowledge_losses().map_err(failed())?;
 
@@ -153,7 +158,7 @@ fn repair(
         dir = %dir.display(),
         store = store.0,
         percent_of_keys = format!("{:.2}", percent_of_keys(&gaps)),
-        uncovered,
+        uncovered = reappeared,
         "the data directory lost data; it continues as a new store, and compares the affected keys \
          with the other replicas"
     );

@@ -3,7 +3,7 @@
 //! A read takes microseconds if the operating system has cached it, and a channel that wakes a thread for
 //! each would cost more than the reads. So only one thread wakes at a time, and wakes the next if work is
 //! left. On a slow disk, that soon reaches all threads. The thread that went idle last wakes first, so that
-//! few stay warm.
+//! under a light load the same few threads do all the work.
 
 use std::collections::VecDeque;
 use std::sync::mpsc::TryRecvError;
@@ -62,7 +62,10 @@ impl<T> Queue<T> {
     pub fn pop(&self) -> Option<T> {
         let mut state = lock(&self.0);
         while state.items.is_empty() && !state.is_closed {
-            let id = state.idle.push_mut(thread::current()).id();
+            let current = thread::current();
+            let id = current.id();
+            state.idle.push(current);
+            // `park` can return although no one has woken this thread.
             while state.waking != Some(id) && !state.is_closed {
                 drop(state);
                 thread::park();

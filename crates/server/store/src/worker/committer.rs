@@ -155,7 +155,8 @@ impl Committer {
         let mut bytes = 0;
 
         while updates.len() < BATCH_UPDATES_MAX && bytes < BATCH_BYTES_MAX as u64 {
-            // On a slow disk, each latecomer would delay the batch by a read.
+            // Updates that arrive in the meantime join this batch, unless the disk is slow enough to need
+            // read-ahead. There, reading the record of each one would delay the whole batch.
             if self.pending.is_empty() && !self.read_ahead.is_on() {
                 self.pending.extend(queue.try_iter().flatten());
             }
@@ -170,10 +171,12 @@ impl Committer {
             self.read_ahead
                 .before_record(&self.engine, |index| Some(self.pending.get(index)?.key.clone()));
             if !self.cancellations.take(queued.ticket) {
+                // The update was cancelled, and has already been reported as failed.
                 continue;
             }
 
             applied.push(queued.apply(batch));
+            // If only a delta of a large value is written, the size of the whole value does not count.
             bytes += match queued.update.value_bytes() {
                 SMALL_BYTES_MAX.. if batch.has_delta(&queued.key) => 0,
                 value_bytes => value_bytes,

@@ -34,6 +34,8 @@ impl BitWriter {
     /// Writes `number` in a variant of the exponential Golomb code: one 0 for each bit by which it is wider
     /// than `usual`, then a 1, then the number itself. That takes `usual` bits or, for a wider number, all
     /// but its highest bit.
+    ///
+    /// With a usual width of 2, for example, 3 is written as `1 11`, and 5 (binary 101) as `01 10`.
     pub fn variable(&mut self, number: u64, usual: u32) {
         let excess = width_of(number).saturating_sub(usual);
         self.fixed(0, excess);

@@ -19,8 +19,9 @@ use super::bits::{BitReader, BitWriter, width_of};
 use crate::error::DecodeError;
 use crate::proto;
 
-/// A sequence has 48 random bits anyway. This makes every entry take more than six bytes, so a short context
-/// cannot decode to much memory.
+/// The smallest usual widths of an entry's boot, sequence and counter. The minimum for the sequence makes
+/// every entry take more than six bytes, so that a short context cannot decode to much memory. It wastes
+/// little, because a sequence has 48 random bits anyway.
 const WIDTHS_MIN: [u32; 3] = [0, 47, 0];
 const WIDTH_BITS: u32 = 6;
 const USUAL_COUNT_WIDTH: u32 = 4;

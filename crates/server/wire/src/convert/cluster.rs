@@ -67,7 +67,8 @@ impl TryFrom<proto::Cluster> for Cluster {
         let ring = Ring::with_founding_n(&ring, n);
         let metadata: Metadata = decode_list("metadata entries", metadata.unwrap_or_default(), decode_entry)?;
 
-        // Properties may have been set under a higher N that has since been reverted.
+        // This entry exists if N has ever been changed. Properties may then have been set under a higher N
+        // that has since been reverted, so they cannot be checked against any particular N.
         let n_max = if metadata.contains_key(&b"cluster-n"[..]) {
             u8::MAX
         } else {

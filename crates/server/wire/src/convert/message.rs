@@ -313,7 +313,7 @@ impl TryFrom<proto::Replica> for ReplicaMessage {
                 Self::Confirm { op, key, digest }
             }
             Body::WriteReply(proto::WriteReply { result }) => match choice("write_reply.result", result)? {
-                // Boots count from 1, so this reply has no mark.
+                // A success without a mark is encoded with a mark of all zeros. Real boots count from 1.
                 write_reply::Result::Held(mark) if mark.boot == 0 => Self::WriteReply { op, result: Ok(()) },
                 write_reply::Result::Held(mark) => Self::Held {
                     op,

@@ -15,8 +15,9 @@ use crate::proto::{self, version};
 impl proto::Record {
     /// Returns all fields of `record` that follow its siblings.
     pub(crate) fn without_siblings(record: &Record) -> Self {
-        // The stamp takes the place of the last dot, where an earlier release reads it. Its time and the
-        // displaced dot have fields of their own.
+        // Earlier releases expect a tombstone's stamp in the field `last_dot`, encoded as a dot. If there is
+        // a stamp, the real last dot therefore moves to `dot_beside_stamp`. The stamp's time is stored
+        // separately, in `stamped_at`.
         let mut stamp = record.stamp;
         let stamped_at = match &mut stamp {
             Some(stamp) => stamp.since.take(),

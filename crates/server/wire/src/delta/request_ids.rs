@@ -1,12 +1,17 @@
 //! Deltas of the request IDs that counters remember. They make up nearly all of a busy counter, and an
 //! increment adds only one.
+//!
+//! The IDs in all counts of the base are read as one list. The leading IDs of a new count that are also in
+//! that list are replaced by *runs*. A run is three numbers: the index of the count, how many IDs of the list
+//! to skip after the previous run, and how many to copy. If the base has `a b c` and count 0 now has `b c d`,
+//! the delta has the run `[0, 1, 2]` and the ID `d`.
 
 use cartwheel_core::datatype::{Count, DataType, FieldValue, Kind, Map, RecentRequest, State};
 
 use crate::error::DecodeError;
 use crate::proto;
 
-/// A smaller value is not worth a slot.
+/// For a smaller value, it is not worth keeping a base at both ends of a stream.
 const VALUE_BYTES_MIN: u64 = 192;
 
 /// The encoded size of a request ID and its amount.
@@ -69,16 +74,24 @@ fn with_state(value: &DataType, state: State) -> DataType {
     DataType::from_parts(value.clock().clone(), state, value.deferred().clone())
 }
 
-/// Like [`encode`], unless `value` is large and its difference from `base` is smaller.
+/// Like [`encode`], but returns `None` for a large value unless the result is less than half the size of its
+/// ordinary difference from `base`.
 pub(super) fn encode_if_smaller(value: &DataType, base: &DataType) -> Option<(proto::SharedIds, u64)> {
     if !value.is_large() {
         return Some(encode(value, base));
     }
-    let differing = (value.kind() == Kind::Map).then(|| value.differing_bytes(base))?;
-    // The attempt visits the whole map, so it must stay in proportion to the change.
-    (differing * 16 >= value.value_bytes())
-        .then(|| encode(value, base))
-        .filter(|(_, bytes)| 2 * bytes < differing)
+    if value.kind() != Kind::Map {
+        return None;
+    }
+
+    // Encoding visits the whole map, which costs too much if only a small part of it has changed.
+    let differing = value.differing_bytes(base);
+    if differing * 16 < value.value_bytes() {
+        return None;
+    }
+
+    let (encoded, bytes) = encode(value, base);
+    (2 * bytes < differing).then_some((encoded, bytes))
 }
 
 /// Encodes `value` without the IDs that `base` has. Also returns the estimated size of the result.
@@ -86,6 +99,7 @@ fn encode(value: &DataType, base: &DataType) -> (proto::SharedIds, u64) {
     let known = ids_of(base);
     let mut state = value.to_state().into_owned();
     let mut runs = Vec::new();
+
     // Runs never go backwards, so that a reader copies each ID at most once.
     let mut rest = &known[..];
     let mut shared_total = 0;
@@ -106,6 +120,7 @@ fn encode(value: &DataType, base: &DataType) -> (proto::SharedIds, u64) {
         count.recent.drain(..shared);
         shared_total += shared as u64;
     }
+
     let encoded = proto::SharedIds {
         rest: Some((&with_state(value, state)).into()),
         base_checksum: checksum(&known),
@@ -122,6 +137,7 @@ pub(super) fn decode(encoded: proto::SharedIds, base: &DataType) -> Result<DataT
     if checksum(&known) != encoded.base_checksum {
         return Err(DecodeError::NoBase);
     }
+
     let value: DataType = super::required("shared_ids.rest", encoded.rest)?;
     let mut state = value.to_state().into_owned();
     let mut runs = encoded
@@ -131,6 +147,7 @@ pub(super) fn decode(encoded: proto::SharedIds, base: &DataType) -> Result<DataT
         .iter()
         .map(|run: &[u32; 3]| run.map(|number| number as usize))
         .peekable();
+
     let mut rest = &known[..];
     for (index, count) in counts(&mut state).into_iter().enumerate() {
         let mut ids = Vec::new();

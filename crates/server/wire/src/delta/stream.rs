@@ -82,6 +82,7 @@ pub struct DeltaWriter {
     /// An actor belongs to one key and is never removed from a clock, so any actor in a value's clock
     /// identifies its slot.
     slots: LargeCache<Actor, (u64, Arc<DataType>)>,
+    /// Incremented before each use, so the first slot is 1.
     next_slot: u64,
     shares_ids: bool,
     /// The slots that the reader has yet to be told to free.
@@ -286,11 +287,13 @@ impl DeltaWriter {
         self.evicted
             .extend(evicted.into_iter().map(|(_, (slot, _))| slot));
 
+        // A slot that a delta in flight still fills stays in `evicted`, and is freed by a later delta.
+        let free_slots = self.evicted.extract_if(.., |slot| !is_busy(*slot)).collect();
         proto::LargeValue {
             dot: Some((&dot).into()),
             form: Some(difference.unwrap_or_else(|| large_value::Form::Whole(value.as_ref().into()))),
             slot,
-            free_slots: self.evicted.extract_if(.., |slot| !is_busy(*slot)).collect(),
+            free_slots,
         }
     }
 }

@@ -17,8 +17,8 @@ use crate::trace::recording::Arrival;
 use crate::trace::{Lane, MessageKind};
 use crate::util::words::seconds;
 
-/// How far a timestamp is set after the latest version that the client has read, if the node's clock is not
-/// already later.
+/// If a node's clock is not later than the latest version that the client has read, the new write's timestamp
+/// is that version's plus this much.
 const AFTER_CONTEXT_US: u64 = 2;
 
 #[derive(Clone, Copy)]
@@ -74,6 +74,8 @@ pub fn wrong_order(trail: &Trail, kept: Stamp, lost: Stamp, cause: &mut Cause) -
     let late = stamping(trail, lost)?;
     let origin = origin(trail, kept)?;
 
+    // The order is reversed if the first clock leads by at least the real time between the two writes. A
+    // coarse clock can also lose the order, if what is left of that time is less than one tick.
     let skew_us = origin.clock.lead_us - late.clock.lead_us;
     let gap_us = (late.event.at_ns.saturating_sub(origin.event.at_ns) / 1_000) as i64;
     let is_skewed = skew_us > 0 && skew_us >= gap_us;
@@ -195,8 +197,8 @@ fn decisive_jumps<'a>(
     skew_us: i64,
     gap_us: i64,
 ) -> Vec<&'a Event> {
-    let mut ahead = jumps(trail, early.event.lane, early.event);
-    let mut behind = jumps(trail, late.event.lane, late.event);
+    let mut ahead = jumps_in_effect(trail, early.event.lane, early.event);
+    let mut behind = jumps_in_effect(trail, late.event.lane, late.event);
     if early.event.lane == late.event.lane {
         // Both timestamps come from one clock, so only the jumps between them matter.
         ahead.clear();
@@ -240,7 +242,7 @@ fn all_jumps<'a>(trail: &'a Trail, node: Lane, now: &Event) -> Vec<Jump<'a>> {
 }
 
 /// Like [`all_jumps`], but omits leading jumps that cancel each other out.
-fn jumps<'a>(trail: &'a Trail, node: Lane, now: &Event) -> Vec<Jump<'a>> {
+fn jumps_in_effect<'a>(trail: &'a Trail, node: Lane, now: &Event) -> Vec<Jump<'a>> {
     let mut jumps = all_jumps(trail, node, now);
     let undone =
         (0..=jumps.len()).rfind(|count| jumps[..*count].iter().map(|jump| jump.by_us).sum::<i64>() == 0);
@@ -273,7 +275,11 @@ pub fn wrong_expiry(trail: &Trail, violation: &Violation, cause: &mut Cause) -> 
         ),
     );
 
-    let mut jumps = [jumps(trail, first, stamped.event), jumps(trail, node, now)].concat();
+    let mut jumps = [
+        jumps_in_effect(trail, first, stamped.event),
+        jumps_in_effect(trail, node, now),
+    ]
+    .concat();
     jumps.sort_by_key(|jump| jump.event.index);
     jumps.dedup_by_key(|jump| jump.event.index);
     let last = jumps.last()?.event;

@@ -71,7 +71,8 @@ impl<'a> Subject<'a> {
     }
 
     pub fn of_entry(trail: &'a Trail, number: u8) -> Option<Self> {
-        // The higher bit is set instead if a counter has counted the entry twice.
+        // An entry has two bits, and either shows its presence: a counter that has counted the entry twice
+        // has the higher one set instead of the lower.
         let entry = 0b11 * entries::entry(number);
         let (coordination, _) = trail
             .stores()

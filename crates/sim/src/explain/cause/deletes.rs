@@ -71,12 +71,13 @@ fn resurrected(trail: &Trail, violation: &Violation, cause: &mut Cause) -> Optio
         return blame_restore(fault, holder, write, reaping, cause);
     }
 
+    // The remaining explanation is a late message, which the node stored when it had no record of the key.
     if !change.before.is_empty() || !is_stored {
         return None;
     }
     let (_, message) = source?;
-    let (own, _) = reapings.iter().rfind(|(step, _)| step.lane == node)?;
-    accepted_late(trail, event, message, own, cause)
+    let (own_reaping, _) = reapings.iter().rfind(|(step, _)| step.lane == node)?;
+    accepted_late(trail, event, message, own_reaping, cause)
 }
 
 fn blame_restore(
@@ -118,6 +119,7 @@ fn restoring_fault<'a>(trail: &'a Trail, holder: Lane, write: WriteId, now: &Eve
 
 /// Explains a version that is back because the write that replaced it was lost.
 fn outlived(trail: &Trail, violation: &Violation, cause: &mut Cause) -> Option<()> {
+    // This rule is only for violations that were found in the final state, which have no time.
     if violation.at_ns.is_some() {
         return None;
     }

@@ -85,8 +85,8 @@ pub fn reused_dot(trail: &Trail, dot: Dot, subject: &str, cause: &mut Cause) -> 
     Some(())
 }
 
-/// Looks for a gap between two of the node's updates, during which its record disappeared or changed without
-/// an update.
+/// Explains how a node forgot its counter between its updates `first` and `second`. Looks for two consecutive
+/// updates where the earlier one `left` no record, or a different one than the later one `found`.
 fn forgotten_count(trail: &Trail, first: &Event, second: &Event, cause: &mut Cause) -> Option<()> {
     let node = first.lane;
     let earlier = trail

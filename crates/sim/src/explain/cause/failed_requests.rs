@@ -20,6 +20,7 @@ const ATTEMPTS_MAX: usize = 3;
 
 /// Describes the attempts of a failed request, and then the settings that made it fail.
 pub fn failed(trail: &Trail, violation: &Violation, cause: &mut Cause) -> Option<()> {
+    // Violations number clients from 1, and lanes from 0.
     let is_of_client = |event: &&Event| {
         violation
             .client
@@ -32,6 +33,7 @@ pub fn failed(trail: &Trail, violation: &Violation, cause: &mut Cause) -> Option
     let is_attempt = |event: &&Event| {
         event.lane == end.lane && event.what == StepKind::Send && event.request == end.request
     };
+    // The latest attempt comes first.
     let mut attempts: Vec<&Event> = trail.before(end).filter(is_attempt).collect();
 
     // A checker's violation is about one attempt, whereas availability counts whole requests.

@@ -114,7 +114,7 @@ fn describe_holders(trail: &Trail, subject: &Subject<'_>, holders: &[Lane], end:
     )
 }
 
-/// `last` is the event that removed the last of `copies`.
+/// Explains why the write had no copies besides `copies`. `last` is the event that removed the last of them.
 fn why_no_more_copies<'a>(
     trail: &'a Trail,
     subject: &Subject<'a>,

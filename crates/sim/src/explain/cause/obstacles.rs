@@ -253,6 +253,7 @@ pub fn of_write<'a>(
         obstacles.push(Obstacle::new(Kind::HintRefused, refusal, None));
     }
 
+    // A later obstacle matters only if the first one no longer explains why the write is missing at `end`.
     let is_over = first.fault.is_none_or(|fault| !fault.lasts_at(end.at_ns))
         && !matches!(first.kind, Kind::InFlight | Kind::Busy);
     if is_over
@@ -403,7 +404,7 @@ fn stops_node(fault: &Fault, node: Lane) -> bool {
 
 /// Like [`hits`], but excludes the joining node of a `replace`.
 fn targets_existing(fault: &Fault, node: Lane) -> bool {
-    hits(fault, node) && !matches!(fault, Fault::Replace { with, .. } if Lane::Node(with - 1) == node)
+    hits(fault, node) && !matches!(fault, Fault::Replace { with, .. } if lane(*with) == node)
 }
 
 /// Returns the fault that, at `now`, drops messages on a link whose ends satisfy `is_wanted`.
@@ -454,7 +455,8 @@ fn added_delay_ns(trail: &Trail, fault: &Fault, sent: &Event, took_ns: u64) -> u
     let receiver = receiver + 1;
     let is_on_link = |from: &[u32], to: &[u32]| from.contains(&sender) && to.contains(&receiver);
 
-    // A connection delays bytes rather than messages, so only an upper estimate is known.
+    // With simulated connections, bytes are delayed rather than messages, and a message's own delay is not
+    // known. Its whole time in flight then serves as an upper estimate.
     match fault {
         Fault::SlowNode { node, factor, .. } if [sender, receiver].contains(node) => {
             took_ns - took_ns / u64::from(*factor)
@@ -465,6 +467,7 @@ fn added_delay_ns(trail: &Trail, fault: &Fault, sent: &Event, took_ns: u64) -> u
             } else {
                 sent.holdup().late_ns
             };
+            // The delay is exponentially distributed with the mean `by`, so it hardly ever exceeds this.
             late_ns.min(by.ns().saturating_mul(10))
         }
         Fault::NarrowLink { from, to, .. } if is_on_link(from, to) => {

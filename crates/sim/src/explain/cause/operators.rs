@@ -11,7 +11,7 @@ use crate::trace::Lane;
 use crate::trace::recording::StepKind;
 
 /// Explains the refusal of the last operator request after `faults_end`. Adds nothing if that request was not
-/// refused.
+/// refused. Like all rules, returns `None` if it does not apply or cannot finish its explanation.
 pub fn refusal(trail: &Trail, faults_end: &Event, cause: &mut Cause) -> Option<()> {
     let reply = trail
         .after(faults_end)
@@ -51,7 +51,7 @@ fn describe_command(command: &AdminOp) -> String {
     }
 }
 
-/// A fault is blamed only if no other can have led to `command`.
+/// Returns the fault that made the operator send `command`, or `None` unless exactly one can have done so.
 fn only_fault_behind<'a>(trail: &'a Trail, command: &AdminOp) -> Option<&'a Event> {
     let mut faults = trail
         .events
@@ -63,6 +63,8 @@ fn only_fault_behind<'a>(trail: &'a Trail, command: &AdminOp) -> Option<&'a Even
     }
 }
 
+/// Explains why the node that sent `reply` does not know the node `unknown`: that node was destroyed, could
+/// not be reached while the faults lasted, or was never started.
 fn why_unknown(
     trail: &Trail,
     unknown: Lane,
@@ -70,17 +72,21 @@ fn why_unknown(
     faults_end: &Event,
     cause: &mut Cause,
 ) -> Option<()> {
-    let last = trail.before(faults_end).next()?;
+    let before_faults_end = trail.before(faults_end).next()?;
     let has_started = trail
         .events
         .iter()
         .any(|event| event.lane == unknown && event.what == StepKind::Up);
-    if let Some(end) = trail.fault(.., |fault| destroys(fault) && hits(fault, unknown))
+
+    if let Some(destruction) = trail.fault(.., |fault| destroys(fault) && hits(fault, unknown))
         && trail.down_at(reply, unknown).is_some()
     {
-        let name = cause.blame(end);
-        cause.tell(end, format!("{unknown} had ceased to exist due to {name}"));
-    } else if let Some(obstacle) = obstacles::between_nodes(trail, (reply.lane, unknown), last) {
+        let name = cause.blame(destruction);
+        cause.tell(
+            destruction,
+            format!("{unknown} had ceased to exist due to {name}"),
+        );
+    } else if let Some(obstacle) = obstacles::between_nodes(trail, (reply.lane, unknown), before_faults_end) {
         let predicate = obstacle.predicate(cause);
         cause.tell(
             obstacle.event,

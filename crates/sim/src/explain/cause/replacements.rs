@@ -101,6 +101,8 @@ fn by_vector_clock(
         return concurrency(trail, drop, cause);
     }
 
+    // The recording shows whether the client's context covered the old write, but not why the vector clock
+    // was wrong, so from here on the chain stays incomplete.
     let put = trail.put(new)?;
     let node = coordinator.lane;
     let at = coordinator.at();

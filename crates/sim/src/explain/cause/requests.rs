@@ -199,6 +199,7 @@ pub fn read_quorum(trail: &Trail, answer: &Event, cause: &mut Cause) -> Option<(
         format!("It counted {nodes} as its quorum (the R nodes that must answer a read), {word} {contents}"),
     );
 
+    // The replies explain the answer only if one of them was an error.
     let failure = failure?;
     let peer = failure.peer()?;
     if failure.error().is_some_and(Error::is_of_storage)

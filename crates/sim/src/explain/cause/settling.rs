@@ -137,7 +137,8 @@ pub fn hint_left(trail: &Trail, violation: &Violation, cause: &mut Cause) -> Opt
     }
 }
 
-/// Counts the attempts since the node's `restart`, or since the hint was `stored` if there was none.
+/// Says how often the node has tried to deliver its hint to `home` since its `restart`, or since the hint was
+/// `stored` if it has not restarted.
 fn tell_deliveries(
     trail: &Trail,
     stored: &Event,

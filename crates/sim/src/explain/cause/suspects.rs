@@ -172,6 +172,8 @@ impl Suspects<'_> {
         let (mut order, others): (Vec<usize>, Vec<usize>) = (0..faults.len())
             .rev()
             .partition(|index| is_named(&faults[*index], named));
+        // With too few runs to give the scenario and each suspect half of `SEEDS_MAX`, the search keeps to
+        // the faults in the chain, if any, spends a third of the runs on them, and settles for one suspect.
         let is_budget_tight = runs < (SUSPECTS_MAX as u64 + 1) * SEEDS_MAX / 2 && self.effort.seeds.is_none();
         if order.is_empty() || !is_budget_tight {
             order.extend(others);
@@ -200,6 +202,7 @@ impl Suspects<'_> {
     /// Looks for two different sets of faults, each of which is enough to make this seed fail.
     fn redundant_faults(&self, runs: u64) -> Option<String> {
         let all = &self.scenario.fault;
+        // Each call of `sufficient_part` costs up to one run per fault, and at least two calls are needed.
         if 3 * all.len() as u64 > runs.min(2 * SEEDS_MAX) {
             return None;
         }

@@ -167,6 +167,7 @@ impl Trail {
         let is_match = |event: &Event| event.at_ns == fault.at().ns() && event.fault() == Some(fault);
         let index = self.events.iter().position(is_match)?;
 
+        // Without its fields, the event no longer counts as a fault, and all events keep their indexes.
         let fields = std::mem::take(&mut self.events[index].fields);
         let told = tell(self);
         if told.is_none() {

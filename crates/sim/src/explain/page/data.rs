@@ -65,7 +65,7 @@ impl<T: Clone + Eq + Hash> Table<T> {
         }
     }
 
-    fn number(&mut self, item: T) -> i64 {
+    fn intern(&mut self, item: T) -> i64 {
         *self.numbers.entry(item).or_insert_with_key(|item| {
             self.items.push(item.clone());
             self.items.len() as i64 - 1
@@ -98,7 +98,7 @@ fn us(ns: u64) -> i64 {
 }
 
 /// Returns the difference between `value` and `last`, and updates `last`.
-fn delta(last: &mut i64, value: i64) -> i64 {
+fn next_delta(last: &mut i64, value: i64) -> i64 {
     value - std::mem::replace(last, value)
 }
 
@@ -116,7 +116,7 @@ pub fn json(recording: &Recording) -> String {
     let key_sets = key_sets
         .items
         .iter()
-        .map(|set| set.iter().map(|key| keys.number(key)).collect())
+        .map(|set| set.iter().map(|key| keys.intern(key)).collect())
         .collect();
 
     let events = Events {
@@ -173,15 +173,15 @@ fn message_columns<'a>(
             .request
             .and_then(|request| requests.get(&request).copied());
         // The lowest three bits hold the purpose.
-        let kind = kinds.number(message.kind.name()) * 8 + message.purpose as i64;
+        let kind = kinds.intern(message.kind.name()) * 8 + message.purpose as i64;
 
         columns.push([
             lane_number(recording, message.from),
             lane_number(recording, message.to),
             kind,
-            key_sets.number(&message.keys),
-            texts.number(text),
-            delta(&mut sent, us(message.sent_ns)),
+            key_sets.intern(&message.keys),
+            texts.intern(text),
+            next_delta(&mut sent, us(message.sent_ns)),
             took,
             fate,
             request.unwrap_or(MISSING),
@@ -194,10 +194,10 @@ fn request_columns<'a>(recording: &'a Recording, key_sets: &mut Table<&'a [Key]>
     let mut columns = Columns::new(["keys", "began", "took", "ok"]);
     let mut began = 0;
     for trace in &recording.requests {
-        let keys = key_sets.number(std::slice::from_ref(&trace.key));
+        let keys = key_sets.intern(std::slice::from_ref(&trace.key));
         let took = us(trace.ended_ns().unwrap_or(recording.end_ns)) - us(trace.began_ns);
         let ok = trace.has_succeeded().map_or(MISSING, i64::from);
-        columns.push([keys, delta(&mut began, us(trace.began_ns)), took, ok]);
+        columns.push([keys, next_delta(&mut began, us(trace.began_ns)), took, ok]);
     }
     columns
 }
@@ -219,19 +219,19 @@ fn note_columns<'a>(
     for step in notes {
         let siblings = step.held.map_or(MISSING, |held| held.siblings.into());
         let holds = match holds(step) {
-            Some(text) => texts.number(text.into()),
+            Some(text) => texts.intern(text.into()),
             None => MISSING,
         };
         let clocks = if shows_clocks && let Some(text) = clocks.after(step) {
-            texts.number(text.into())
+            texts.intern(text.into())
         } else {
             MISSING
         };
 
-        let text = texts.number((&step.text).into());
-        let keys = key_sets.number(&step.keys);
+        let text = texts.intern((&step.text).into());
+        let keys = key_sets.intern(&step.keys);
         let lane = lane_number(recording, step.lane);
-        let at = delta(&mut last_at, us(step.at_ns));
+        let at = next_delta(&mut last_at, us(step.at_ns));
         columns.push([at, lane, keys, text, siblings, holds, clocks]);
     }
     columns
@@ -254,8 +254,8 @@ fn step_columns(recording: &Recording, whats: &mut Table<&'static str>) -> Colum
         }
 
         // The lowest bit says whether the step has a message.
-        let what = whats.number(step.what.name()) * 2 + i64::from(step.message.is_some());
-        columns.push([delta(&mut last_seq, seq), what, back]);
+        let what = whats.intern(step.what.name()) * 2 + i64::from(step.message.is_some());
+        columns.push([next_delta(&mut last_seq, seq), what, back]);
     }
     columns
 }

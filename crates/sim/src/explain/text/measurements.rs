@@ -70,6 +70,7 @@ fn load(report: &Report) -> Vec<String> {
 }
 
 fn mechanisms(report: &Report) -> Vec<String> {
+    // Only runs of the leader-based design count elections.
     if let Some(elections) = report.measurements.elections {
         let elections = plural(elections, "new election", "new elections");
         let conflicts = plural(report.measurements.conflicts, "retry", "retries");

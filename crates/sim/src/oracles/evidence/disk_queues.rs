@@ -126,6 +126,7 @@ impl DiskQueues {
     pub fn on_demand(&mut self, now_ns: u64, home: NodeIndex, access: Access) {
         if self.is_one_device || matches!(access, Access::Update) {
             let begins_ns = self.disks[home.position()].ideal_empty_ns.max(now_ns);
+            // The additional third allows for syncs and background work.
             let ends_ns = begins_ns + self.costs_ns[access as usize] * 4 / 3;
             self.occupy(now_ns, home, ends_ns.min(now_ns + self.timeout_ns));
         }
@@ -137,6 +138,7 @@ impl DiskQueues {
         }
     }
 
+    /// Keeps the ideal disk of `node` busy until at least `until_ns`, and records any resulting strain.
     fn occupy(&mut self, now_ns: u64, node: NodeIndex, until_ns: u64) {
         let queue = &mut self.disks[node.position()];
         let is_still_strained = queue.is_strained && queue.ideal_empty_ns >= now_ns;

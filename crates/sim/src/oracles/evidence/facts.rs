@@ -28,7 +28,8 @@ pub(crate) struct Facts {
     /// When each write was last too large for a disk.
     pub too_large: Lookup<RequestId, u64>,
     nodes: Vec<NodeFacts>,
-    /// A single access that the scenario makes longer than this counts as a disk stall.
+    /// A single access that the scenario makes longer than this counts as a stall of its disk, which excuses
+    /// the requests that need this disk for as long as it lasts. A shorter one only adds to its queue.
     hang_ns: u64,
     disk_faults: Vec<Outage>,
     suspicions: Vec<Outage>,
@@ -63,8 +64,8 @@ struct PeerFacts {
     /// Whether the peer's cluster state has arrived since the node started. Until then, the node cannot rule
     /// out that its disk is stale.
     is_compared: bool,
-    /// When the node's data last could not count at the peer, because one of them had not compared states yet
-    /// or the node was not serving.
+    /// The last time that a get at the peer could not use this node's copy. That happens if one of the two
+    /// has restarted and has not yet compared cluster states with the other, or if this node is not serving.
     withheld_ns: Option<u64>,
 }
 
@@ -119,8 +120,10 @@ impl Facts {
         self.nodes[node.position()].recovering_ns >= Some(since_ns)
     }
 
-    pub fn has_withheld(&self, since_ns: u64, node: NodeIndex, from: NodeIndex) -> bool {
-        self.nodes[node.position()].peers[from.position()].withheld_ns >= Some(since_ns)
+    /// Returns whether, at some time since `since_ns`, a get at `coordinator` could not use the copy at
+    /// `replica` because one of them was still starting or the replica was not serving.
+    pub fn has_withheld(&self, since_ns: u64, replica: NodeIndex, coordinator: NodeIndex) -> bool {
+        self.nodes[replica.position()].peers[coordinator.position()].withheld_ns >= Some(since_ns)
     }
 
     /// Records a fault. `end_ns` is when all faults end at the latest.
@@ -229,6 +232,7 @@ impl Facts {
             && snapshot.processes[node.position()].starts > 1
             && !self.peer(node, from).is_compared
         {
+            // The two nodes swap places here, because this fact is kept with the one whose copy went unused.
             self.peer(from, node).withheld_ns = Some(now_ns);
         }
 

@@ -68,8 +68,9 @@ fn without_size_limit(update: &Update) -> Update {
     }
 }
 
-/// The hint bytes that each disk has accepted for each home since it last had none. Nodes measure a hint when
-/// they store it, so current sizes would not match.
+/// For each disk and home, the total size of the hints that the disk has accepted since it last had none for
+/// that home. A node counts a hint with the size that it had when it was stored, so adding up the current
+/// sizes of the records would not give the node's total.
 #[derive(Debug, Default)]
 pub struct HintRoom(BTreeMap<(NodeIndex, NodeId), u64>);
 

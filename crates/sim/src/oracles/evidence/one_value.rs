@@ -122,7 +122,8 @@ impl OneValueBuckets {
         let kept = if is_over { SAFE_VERSIONS_MAX } else { 0 };
         versions.safe.drain(..versions.safe.len().saturating_sub(kept));
 
-        // An earlier attempt of a retried write may have been displaced.
+        // Only a write that is newer than all others can be safe. Any other may be a retry, whose earlier
+        // attempt has been displaced. While the bucket is single-valued, it also needs the latest timestamp.
         if write > versions.last_write && (is_over || Some(written_at) > versions.latest) {
             versions.safe.push_back((write, dot));
         }

@@ -62,6 +62,7 @@ impl ServiceRecord {
 
     /// Counts an attempt towards the load of the period in which it began.
     pub fn count(&mut self, began_ns: u64, result: Result<(), ()>) {
+        // A load spike is recorded as a fault once an attempt has begun at or after its start.
         if let Some((from_ns, until_ns)) = self.spike.take_if(|(from_ns, _)| *from_ns <= began_ns) {
             self.on_fault(from_ns, until_ns);
         }

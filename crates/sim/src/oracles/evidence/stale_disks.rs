@@ -16,7 +16,8 @@ pub struct StaleDisks {
     nodes: BTreeSet<NodeId>,
     /// The writes that each restored disk held when it was restored.
     restored_writes: BTreeMap<NodeId, BTreeSet<WriteId>>,
-    /// The start in which each node was first sent an import, by the state of its disk at the time.
+    /// How often each node had been started when it first received an import. Imports to a stale disk and to
+    /// a current one are tracked separately.
     first_imports: BTreeMap<(NodeId, DiskState), u32>,
 }
 

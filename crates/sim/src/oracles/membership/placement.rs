@@ -52,7 +52,8 @@ impl PlacementOracle {
             return;
         }
 
-        // Nodes that start with a saved ring report no change until they copy data for the next one.
+        // A node that starts with the first ring already saved does not report it as a change. The oracle
+        // then first sees its homes in the next version, in which they are still the current ones.
         if version.epoch.0 <= RingEpoch::FIRST.0 + 1 {
             self.first_imbalance = imbalance(&cluster.ring.homes_of_all(snapshot.n));
         }

@@ -69,6 +69,7 @@ impl RingStepOracle {
         };
         for (version, entry) in &mut self.changes {
             if let Some(mut change) = entry.take_if(|change| is_due(*version, change)) {
+                // The check needs the ground truth, which does not cover the ledger's keys.
                 change.records.retain(|record| !ledger.owns(&record.key));
                 change.check(snapshot, losses, node, findings);
             }
@@ -103,6 +104,8 @@ impl RingStepOracle {
 impl RingChange {
     /// Returns the nodes that must fetch `key` from `old`.
     fn new_homes(&self, snapshot: &ClusterSnapshot<'_>, old: NodeId, key: &Key) -> Vec<NodeId> {
+        // A bucket with a lower `n_val` uses only the first homes of a partition. A node can join those
+        // although it was already one of the N homes, so the transfers for both numbers count.
         let n_val = self
             .has_props
             .then(|| snapshot.replicas(old, key).min(snapshot.n));
@@ -146,6 +149,7 @@ impl RingChange {
                 continue;
             }
             let state = &without_forgotten(snapshot.truth, state);
+            // A state that the old home no longer has may have gone before a new home could fetch it.
             if !covers(snapshot.truth, snapshot.disk(*old).read(key), state) {
                 continue;
             }

@@ -38,7 +38,8 @@ const ACKNOWLEDGED_WITHIN_NS: u64 = 5_000_000_000;
 #[derive(Debug, Default)]
 pub struct HandoffOracle {
     acked: BTreeMap<Key, AckedWrites>,
-    /// The homes by ring version when a node last asked its store to drop a key, unless it was one of them.
+    /// For each node and key that it has asked its store to drop: the key's homes at that moment, with one
+    /// list for each ring version in use. There is no entry if the node was itself a home.
     receivers: Lookup<(NodeId, Key), Vec<Vec<NodeId>>>,
     /// The state for which each hint was last stored.
     hinted: Lookup<HintId, Siblings>,
@@ -240,6 +241,7 @@ fn find_missing_home(homes: &[Vec<NodeId>], holds: impl Fn(NodeId) -> bool) -> O
 fn find_last_copy(truth: &Truth, state: &Siblings, acked: &WriteSet, kept: &WriteSet) -> Option<WriteId> {
     truth.of_siblings(state).find(|write| {
         let known = truth.known_to([*write].into_iter());
+        // The two sets intersect if removing the acknowledged writes makes `known` smaller.
         let is_acked = known.without(acked).count() < known.without(&WriteSet::default()).count();
         is_acked && !truth.is_among(*write, kept)
     })

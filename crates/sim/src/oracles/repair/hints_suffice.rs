@@ -57,7 +57,7 @@ struct FinishedPut {
 }
 
 impl FinishedPut {
-    /// Prefers a home that has no refused hint as an excuse.
+    /// Returns a home that lacks the write, preferably one that is not excused by a refused hint.
     fn lacking_home(
         &self,
         snapshot: &ClusterSnapshot<'_>,

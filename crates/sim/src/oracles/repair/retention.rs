@@ -64,6 +64,7 @@ impl RetentionOracle {
             .processes
             .iter()
             .map(|process| process.clock.error_max_ns(snapshot.at_ns));
+        // One clock may be ahead by the largest error, and another behind by as much.
         let skew_max_ns = 2 * errors.max().unwrap_or(0);
         let age_ns = snapshot.at_ns - stored_ns;
         if age_ns + skew_max_ns < self.retention_ns {

@@ -46,7 +46,7 @@ impl LinkOracle {
         }
     }
 
-    /// Returns the turn of `message` if it is small.
+    /// If `message` is small, returns when it would be sent on a link that carried only small messages.
     pub fn on_queued(&mut self, now_ns: u64, message: &Message, priority: Priority) -> Option<Turn> {
         // The reply to a background read is background traffic too.
         if let Message::Replica(ReplicaMessage::ReadReply { op, .. }) = message

@@ -35,8 +35,8 @@ use crate::util::node_index::NodeIndex;
 use crate::util::words::{readable, seconds};
 use crate::world::cluster_snapshot::ClusterSnapshot;
 
-/// A check costs more than the listing itself, so for an application only this many listings are all checked,
-/// once during the faults and once after them. Later ones are sampled.
+/// A check costs more than the listing itself. In an application's run, the oracle therefore checks this many
+/// listings during the faults and as many after them, and beyond those only one in [`SAMPLE_EVERY`].
 const FIRST_LISTINGS: u64 = 64;
 const SAMPLE_EVERY: u64 = 11;
 
@@ -431,6 +431,7 @@ impl ActiveListing {
                 .collect(),
         };
 
+        // A full page ends at its last entry. One with fewer than `limit` entries must have all the rest.
         let last = self
             .limit
             .and_then(|limit| self.returned.get((limit as usize).saturating_sub(1)));
@@ -568,6 +569,8 @@ fn keys_of_first_homes(
 
     let mut required = BTreeSet::new();
     for key in keys {
+        // A bucket can have gained homes if its properties were written more than once: the first write may
+        // have lowered its `n_val`, and a later one raised it again.
         let may_have_gained_homes = cluster
             .props
             .iter()

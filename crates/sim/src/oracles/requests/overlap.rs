@@ -16,13 +16,14 @@
 //! data](rebuilds).
 
 mod rebuilds;
+mod rings;
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
-use cartwheel_check::{Exemption, Violation, ViolationKind, WriteId};
+use cartwheel_check::{Exemption, ViolationKind, WriteId};
 use cartwheel_core::id::{CallId, NodeId, RequestId};
-use cartwheel_core::ring::{Partition, Ring, RingVersion};
+use cartwheel_core::ring::{Ring, RingVersion};
 use cartwheel_core::{Answer, Key};
 
 use crate::oracles::Findings;
@@ -52,9 +53,10 @@ pub struct OverlapOracle {
 
 #[derive(Clone, Debug, Default)]
 struct AckedWrites {
-    /// The key's number of homes. When it changes, the oracle forgets the earlier writes.
+    /// The key's [`effective_n`]. When it changes, the oracle forgets the earlier writes.
     n: u8,
-    /// Any one of the writes, for looking up the others in the ground truth.
+    /// One of the writes, for looking up the others in the ground truth. It is the newest, because a long run
+    /// forgets old writes, and the lookup fails for a forgotten one.
     example: Option<WriteId>,
     /// The writes, indexed by how many homes acknowledged them. If a put had to reach two sets of homes, the
     /// lower number counts.
@@ -94,34 +96,18 @@ impl OverlapOracle {
         write: WriteId,
         by: &[NodeId],
     ) {
-        let Some(then) = self.puts.get(&(node, request)) else {
+        let Some(ring_at_start) = self.puts.get(&(node, request)) else {
             return;
         };
-        let Some(now) = snapshot.ring(node) else { return };
+        let Some(current_ring) = snapshot.ring(node) else {
+            return;
+        };
         let Some(place) = snapshot.truth.place(write) else {
             return;
         };
 
-        // A key with the full N keeps its writes here while N is raised. A home that is not in the smaller
-        // set cannot miss them.
-        let n = snapshot.replicas(node, key);
-        let has_all = snapshot
-            .status(node)
-            .is_some_and(|status| status.cluster().homes_per_key() == n);
-        let n = if has_all { snapshot.n } else { n };
-
-        let sets = [then, now].into_iter().flat_map(|ring| {
-            ring.write_home_sets(ring.partition(key.token()), n)
-                .zip(ring.n_of_sets())
-        });
-        let homes = sets
-            .map(|(set, size)| match count_homes(set, by) {
-                // A new home copies from the old homes, not from fallbacks.
-                0 => 0,
-                homes => homes + usize::from(n.saturating_sub(size)),
-            })
-            .min()
-            .unwrap_or(0);
+        let n = effective_n(snapshot, node, key);
+        let home_count = acknowledging_homes([ring_at_start, current_ring], key, n, by);
 
         // Copy on write: a pending get keeps the writes that were acknowledged when it started.
         let acked = Arc::make_mut(self.acked.get_or_default(key.clone()));
@@ -134,7 +120,7 @@ impl OverlapOracle {
             };
         }
         acked.example = acked.example.max(Some(write));
-        acked.by_homes[homes.min(usize::from(n))].insert(place);
+        acked.by_homes[home_count.min(usize::from(n))].insert(place);
     }
 
     pub fn on_get(&mut self, snapshot: &ClusterSnapshot<'_>, node: NodeId, call: CallId, key: &Key) {
@@ -165,16 +151,16 @@ impl OverlapOracle {
         let Some(answer) = answer else {
             return;
         };
-        let Some(now) = snapshot.ring(node) else {
+        let Some(current_ring) = snapshot.ring(node) else {
             return;
         };
 
-        let partition = now.partition(get.key.token());
+        let partition = current_ring.partition(get.key.token());
         let count = |ring: &Ring| count_homes(ring.read_homes(partition, get.acked.n), &answer.by);
-        let homes = count(&get.ring).min(count(now));
+        let home_count = count(&get.ring).min(count(current_ring));
         let shown = reaped_tombstones.shown_by(snapshot.truth, &get.key, &answer.siblings);
         findings.count(Promise::Overlap, 1);
-        let Some(write) = self.find_unexcused(snapshot.truth, &get, shown, homes, findings) else {
+        let Some(write) = self.find_unexcused(snapshot.truth, &get, shown, home_count, findings) else {
             return;
         };
 
@@ -184,7 +170,7 @@ impl OverlapOracle {
             let at = seconds(snapshot.at_ns);
             let by = join(&answer.by, "+");
             let key = &get.key;
-            let ring = now.version();
+            let ring = current_ring.version();
             format!(
                 "a read of {key} that began at {began} was answered by {node} at {at} on behalf of {by}, a \
                  quorum of the homes of {ring}, without {write}, which a quorum of all homes had \
@@ -200,10 +186,10 @@ impl OverlapOracle {
         truth: &Truth,
         get: &PendingGet,
         shown: WriteSet,
-        homes: usize,
+        home_count: usize,
         findings: &mut Findings,
     ) -> Option<WriteId> {
-        let mut write = get.acked.find_missing(truth, &shown, homes)?;
+        let mut write = get.acked.find_missing(truth, &shown, home_count)?;
         if self.is_contested {
             findings.exempt(Exemption::RivalRings);
             return None;
@@ -212,7 +198,7 @@ impl OverlapOracle {
         let mut accounted_for = shown;
         for (exemption, writes) in self.acked.get(&get.key).iter().flat_map(|acked| &acked.exempt) {
             accounted_for.join(writes);
-            let Some(other) = get.acked.find_missing(truth, &accounted_for, homes) else {
+            let Some(other) = get.acked.find_missing(truth, &accounted_for, home_count) else {
                 findings.exempt(*exemption);
                 return None;
             };
@@ -223,6 +209,7 @@ impl OverlapOracle {
 
     /// Called when a fault destroys `node`'s copies of the keys that satisfy `is_lost`.
     pub fn on_data_lost(&mut self, node: NodeId, is_lost: impl Fn(&Key) -> bool) {
+        // Nothing is removed. `Lookup` has no iterator, and `change_each` does not pass the keys.
         self.acked.retain(|key, acked| {
             if is_lost(key) {
                 Arc::make_mut(acked).on_copy_lost(node);
@@ -279,7 +266,8 @@ impl OverlapOracle {
         }
     }
 
-    pub fn forget_before(&mut self, key: &Key, floor: usize) {
+    /// Forgets the writes whose index among the writes to `key` is below `floor`.
+    pub fn forget_writes_before(&mut self, key: &Key, floor: usize) {
         if let Some(AckedWrites { by_homes, exempt, .. }) = self.acked.get_mut(key).map(Arc::make_mut) {
             for writes in by_homes.iter_mut().chain(exempt.values_mut()) {
                 writes.forget_before(floor);
@@ -287,75 +275,13 @@ impl OverlapOracle {
         }
     }
 
-    pub fn forget(&mut self, is_old: impl Fn(RequestId) -> bool) {
+    pub fn forget_puts(&mut self, is_old: impl Fn(RequestId) -> bool) {
         self.puts.retain(|(_, request), _| !is_old(*request));
     }
 
     pub fn on_crash(&mut self, node: NodeId) {
         self.gets.retain(|(other, _), _| *other != node);
         self.puts.retain(|(other, _), _| *other != node);
-    }
-
-    /// Compares all ring versions that are in use with each other.
-    pub fn on_ring_changed(&mut self, snapshot: &ClusterSnapshot<'_>, node: NodeId, findings: &mut Findings) {
-        let Some(ring) = snapshot.ring(node) else { return };
-        self.add_ring(ring);
-
-        let (readers, writers) = rings_in_use(snapshot);
-        for reader in &readers {
-            for writer in writers.iter().filter(|writer| *writer != reader) {
-                self.compare(snapshot, *reader, *writer, findings);
-            }
-        }
-    }
-
-    fn add_ring(&mut self, ring: &Ring) {
-        let version = ring.version();
-        let has_rival = self
-            .rings
-            .keys()
-            .any(|known| known.epoch == version.epoch && *known != version);
-        self.is_contested |= has_rival && !self.rings.contains_key(&version);
-        self.rings.insert(version, ring.clone());
-    }
-
-    /// Compares the homes that gets ask under `reader` with those that puts must reach under `writer`.
-    fn compare(
-        &mut self,
-        snapshot: &ClusterSnapshot<'_>,
-        reader: RingVersion,
-        writer: RingVersion,
-        findings: &mut Findings,
-    ) {
-        if !self.compared.insert((reader, writer)) {
-            return;
-        }
-        let Some(read) = self.rings.get(&reader) else {
-            return;
-        };
-        let Some(written) = self.rings.get(&writer) else {
-            return;
-        };
-        findings.count(Promise::Overlap, 1);
-
-        // A bucket may have fewer than N homes, and each count gives different sets, so check all of them.
-        let Some(partition) = (1..=snapshot.n).find_map(|n| find_gap(read, written, n)) else {
-            return;
-        };
-
-        if self.is_contested {
-            findings.exempt(Exemption::RivalRings);
-            return;
-        }
-        let facts = Violation::of(ViolationKind::Other).at_ns(snapshot.at_ns);
-        findings.add(Promise::Overlap, facts, || {
-            let at = seconds(snapshot.at_ns);
-            let partition = partition.0;
-            format!(
-                "at {at} gets still use {reader} and puts {writer}, whose quorums for partition {partition} \
-                 need not overlap"
-            )
-        });
     }
 }
 
@@ -367,13 +293,14 @@ impl AckedWrites {
         }
     }
 
-    /// Finds a write that is not `shown`, although its quorum must overlap that of a get from `homes` homes.
-    fn find_missing(&self, truth: &Truth, shown: &WriteSet, homes: usize) -> Option<WriteId> {
+    /// Finds a write that is not `shown`, although its quorum must overlap that of a get which `home_count`
+    /// homes have answered.
+    fn find_missing(&self, truth: &Truth, shown: &WriteSet, home_count: usize) -> Option<WriteId> {
         let mut overlapping = self
             .by_homes
             .iter()
             .enumerate()
-            .filter(|(acked, _)| acked + homes > usize::from(self.n));
+            .filter(|(ack_count, _)| ack_count + home_count > usize::from(self.n));
         let place = overlapping.find_map(|(_, writes)| writes.without(shown).next())?;
         truth.write_at(self.example?, place)
     }
@@ -395,48 +322,44 @@ fn settled_ring(process: &Process) -> Option<RingVersion> {
     is_settled.then(|| status.oldest_ring())
 }
 
-/// Returns the ring versions that serving nodes use for new gets, and those they use for puts, including
-/// in-flight ones. In-flight gets do not matter, because a get need not return a put that started after it.
-fn rings_in_use(snapshot: &ClusterSnapshot<'_>) -> (BTreeSet<RingVersion>, BTreeSet<RingVersion>) {
-    let all: Vec<_> = snapshot.statuses().filter(|status| status.serves()).collect();
-    let newest = all
-        .iter()
-        .map(|status| status.cluster())
-        .max_by_key(|cluster| cluster.ring.version());
-    let is_gone = |node| {
-        newest
-            .and_then(|newest| newest.status(node))
-            .is_some_and(|status| status.is_gone())
-    };
+/// Returns the N against which the quorums of `key` are measured.
+///
+/// If the key's bucket has fewer homes than the cluster's N, that is the bucket's number. Otherwise it is the
+/// highest N of the whole run, so that raising N does not make the oracle forget the key's earlier writes.
+fn effective_n(snapshot: &ClusterSnapshot<'_>, node: NodeId, key: &Key) -> u8 {
+    let bucket_n = snapshot.replicas(node, key);
+    let follows_cluster = snapshot
+        .status(node)
+        .is_some_and(|status| status.cluster().homes_per_key() == bucket_n);
+    if follows_cluster { snapshot.n } else { bucket_n }
+}
 
-    let mut readers = BTreeSet::new();
-    let mut writers = BTreeSet::new();
-    for status in all.iter().filter(|status| !is_gone(status.node())) {
-        let current = status.cluster().ring.version();
-        readers.insert(current);
-        writers.extend([current, status.oldest_ring()]);
-    }
-    (readers, writers)
+/// Returns how many of `n` homes count as holding a write that the nodes in `by` have acknowledged. Of all
+/// the sets of homes that the put had to reach under `rings`, the one with the lowest count decides.
+fn acknowledging_homes(rings: [&Ring; 2], key: &Key, n: u8, by: &[NodeId]) -> usize {
+    let sets = rings.into_iter().flat_map(|ring| {
+        ring.write_home_sets(ring.partition(key.token()), n)
+            .zip(ring.n_of_sets())
+    });
+    let counts = sets.map(|(set, set_n)| match count_homes(set, by) {
+        // Only fallbacks have the write, and a new home does not copy from those.
+        0 => 0,
+        // The homes that a higher N adds later will copy the write from the old homes, so they count too.
+        // If 2 of 3 homes acknowledge it and N is then raised to 5, at least 4 of the 5 hold it.
+        count => count + usize::from(n.saturating_sub(set_n)),
+    });
+    counts.min().unwrap_or(0)
 }
 
 fn count_homes(homes: &[NodeId], by: &[NodeId]) -> usize {
     by.iter().filter(|node| homes.contains(node)).count()
 }
 
-/// Finds a partition in which a get under `reader` can miss a put under `writer`.
-fn find_gap(reader: &Ring, writer: &Ring, n: u8) -> Option<Partition> {
-    (0..reader.partitions()).map(Partition).find(|partition| {
-        let read = reader.read_homes(*partition, n);
-        !writer
-            .write_home_sets(*partition, n)
-            .any(|set| set.iter().all(|home| read.contains(home)))
-    })
-}
-
 #[cfg(test)]
 mod tests {
-    use cartwheel_core::ring::RingEpoch;
+    use cartwheel_core::ring::{Partition, RingEpoch};
 
+    use super::rings::find_gap;
     use super::*;
     use crate::oracles::test_history::TestHistory;
 

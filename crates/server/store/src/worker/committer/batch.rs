@@ -38,6 +38,8 @@ impl<'a> Batch<'a> {
     ///
     /// A damaged record is left unchanged unless the update is an [`Update::Salvage`]. So is a record that
     /// the update would make too large to read back.
+    ///
+    /// The outer error is a failure of the store. The inner one means that the update itself was refused.
     pub fn apply(&mut self, key: &Key, update: &Update) -> Result<Result<Change, UpdateError>, StorageError> {
         let disk_key = encode_key(key);
         let record = match self.records.entry(disk_key.clone()) {

@@ -198,6 +198,7 @@ fn encode_result<T>(
 }
 
 fn decode_failure(ticket: Ticket, proto::Failure { kind, error }: proto::Failure) -> Result<Completion> {
+    // Unwrapped only in the arms, so that an unknown operation is reported before an unknown error.
     let error = from_code("storage error", ERRORS, error);
     Ok(match StorageOp::try_from(kind).unwrap_or_default() {
         StorageOp::Unspecified => return Err(unknown_code("request", kind)),

@@ -84,7 +84,9 @@ fn of_peer<'a>(
 ) -> Option<Obstacle<'a>> {
     let mut found = Vec::new();
     for message in sent.iter().filter(|event| event.peer() == Some(peer)) {
-        found.push(obstacles::of_message(trail, message, end)?);
+        // A message without an obstacle was answered, so the peer as a whole has none.
+        let obstacle = obstacles::of_message(trail, message, end)?;
+        found.push(obstacle);
     }
     if found.is_empty() {
         return obstacles::between_nodes(trail, (start.lane, peer), start);
@@ -253,7 +255,8 @@ fn of_contacted_node<'a>(
     None
 }
 
-/// Prefers the fault behind a restart, then a membership change, then a loss of data.
+/// Returns why `node` refused a request as a non-member: the fault behind a recent restart, or else a
+/// membership change, or else a loss of data.
 fn fault_behind_not_a_member<'a>(trail: &'a Trail, node: Lane, end: &Event) -> Option<&'a Event> {
     let restart = obstacles::fault_behind_start(trail, node, end);
     let change = trail.fault(..end.at_ns, |fault| {
