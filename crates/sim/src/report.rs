@@ -166,7 +166,7 @@ pub struct Report {
     pub hints_left: u64,
     /// A description of each piece of work that was still unfinished at the end of the run.
     pub unfinished: Vec<String>,
-    /// The number of plain writes that were acknowledged to clients. Data type updates are not included.
+    /// The number of writes that were acknowledged to clients, including data type updates.
     pub acked_writes: u64,
     /// The number of acknowledged writes that were lost.
     pub lost_writes: u64,
@@ -221,14 +221,13 @@ impl Report {
         self.expectations_hold = self.expectations.iter().all(|expectation| expectation.holds);
 
         // Stale and failed requests are violations only if they exceed the scenario's limits.
-        let within = Vec::from_iter(
-            [STALE_READS, AVAILABILITY]
-                .into_iter()
-                .filter(|name| !self.misses(name)),
-        );
-        self.judgement
-            .violations
-            .retain(|violation| !within.contains(&&*violation.check));
+        for name in [STALE_READS, AVAILABILITY] {
+            if !self.misses(name) {
+                self.judgement
+                    .violations
+                    .retain(|violation| violation.check != name);
+            }
+        }
         self
     }
 

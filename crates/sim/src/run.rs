@@ -237,7 +237,8 @@ impl<'a> Simulator<'a> {
                     break;
                 }
             }
-            if self.inform(|oracle, snapshot| oracle.inspect(snapshot)) {
+            let has_inspected = self.inform(|oracle, snapshot| oracle.inspect(snapshot));
+            if has_inspected {
                 self.after_inspection(at_ns);
             }
 
@@ -357,6 +358,7 @@ impl<'a> Simulator<'a> {
         }
     }
 
+    /// Calls `event` with the oracles and a view of the cluster as it is now.
     pub fn inform<T>(&mut self, event: impl FnOnce(&mut Oracle, &ClusterSnapshot<'_>) -> T) -> T {
         let snapshot = self
             .nodes

@@ -150,6 +150,7 @@ impl Oracle {
         let may_return = self.applied.may_return(&self.once_per_request, &self.siblings);
         let is_excused = |write| may_return(write) || self.stale_disks.may_share(node, write);
 
+        // A stale disk may already hold deleted versions, so only what it receives is checked.
         let states = if self.stale_disks.contains(node) {
             (incoming, incoming)
         } else {
@@ -210,6 +211,7 @@ impl Oracle {
             self.log_version(snapshot.at_ns, key, write, before, version);
         }
 
+        // If the update removed a record that its receivers have since lost, a fault is to blame for that.
         let receivers = match update {
             Update::Settle { home, .. } => vec![vec![*home]],
             Update::Drop { .. } if before.is_found() => snapshot.homes_by_ring(key),

@@ -218,6 +218,7 @@ impl Checkpoints {
         state: &Siblings,
     ) {
         let truth = clients.truth();
+        // Nothing has been forgotten yet, and no checkpoint needs to know which writes are still in use.
         if self.open.is_none() && self.judgement.guarantees.is_empty() {
             return;
         }
@@ -421,6 +422,8 @@ fn forget_old_outages(run: &mut Evidence<'_>, checkpoint_ns: u64) {
     run.oracle.facts.forget_before(needed_ns);
 }
 
+/// Returns whether `request` is one of the first `requests_begun[client]` requests of its client. A request
+/// ID has the client in its upper half, and that client's sequence number in the lower.
 fn has_begun(requests_begun: &[u64], request: RequestId) -> bool {
     let id = if request.is_anonymous() {
         request.0 ^ RequestId::anonymous(0).0

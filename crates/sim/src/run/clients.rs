@@ -203,7 +203,7 @@ impl Simulator<'_> {
 
     /// Passes a response to its client, if that is still waiting. `None` is a broken connection.
     pub fn on_response(&mut self, id: CallId, result: Option<Result<Answer, ClientError>>) {
-        self.record(|recorder, snapshot| recorder.record_response(snapshot, id, result.as_ref()));
+        self.record(|recorder, snapshot| recorder.record_response_arrival(snapshot, id, result.as_ref()));
         let Some(call) = self.calls.remove(id) else {
             return;
         };
@@ -344,6 +344,7 @@ impl Simulator<'_> {
         }
         self.queue.schedule(spec.every.ns(), Event::BeginListing);
 
+        // The nodes take turns, and the query changes once each node has had it.
         let number = self.calls.listings.begun();
         let nodes = u64::from(self.scenario.cluster.nodes);
         let call = self.calls.next_id();

@@ -100,6 +100,7 @@ impl Simulator<'_> {
             self.continue_rest();
         } else if self.pending_work().next().is_none() {
             self.report_drained();
+            // The `finish_` calls do work: each starts its stage, and returns `false` until a later check.
             if self.homes_agree() && self.finish_application() && self.finish_listings() {
                 self.begin_rest();
             } else if needs_reads {

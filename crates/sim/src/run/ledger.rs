@@ -267,7 +267,8 @@ impl Owner {
         let mut write = PlannedWrite::new(Intent::Write(entries::entry(number)), op);
 
         if number.is_multiple_of(2) {
-            // All owners use the same request ID for their entry with this number.
+            // All owners use the same request ID for their entry with this number. The extra shift keeps it
+            // apart from the unique IDs of `send_ledger_request`.
             write.id = Some(RequestId(u128::from(FIRST_CLIENT) << 65 | u128::from(number)));
             write.feature = Some(Feature::SharedName);
         }

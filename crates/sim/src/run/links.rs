@@ -220,6 +220,7 @@ impl Simulator<'_> {
 
         if matches!(cause, DropCause::TooManyBytes | DropCause::TooManyMessages) {
             self.meter.count(Counter::QueueOverflows);
+            // An overflow excuses lost messages only if the scenario has set its own limits for the queue.
             let keys = &self.scenario.further.network;
             if keys.peer_queue_max.or(keys.peer_queue_bytes_max).is_some() {
                 self.network.outages.hinder(link.ends, self.queue.now());
@@ -297,6 +298,7 @@ impl Simulator<'_> {
         };
 
         let round_trip_ns = there_ns + back_ns;
+        // One round trip opens the connection, and a second one carries the handshake.
         let answered_ns = (now_ns + 2 * round_trip_ns).max(self.nodes[to].downtime.paused_until_ns);
         if answered_ns > now_ns + self.network.outages.late_ns {
             self.network.outages.hinder(link.ends, answered_ns);

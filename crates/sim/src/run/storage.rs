@@ -64,7 +64,8 @@ impl Simulator<'_> {
         let process = &mut self.nodes[node];
         if let StorageOp::Read { .. } = request.op {
             process.read_took_ns = took;
-            // A real read can return what a later update, or a later read, has already overtaken.
+            // A real read may see the record as it was when the read began, even if a later update completes
+            // first. So half of the reads get their result now, and deliver it after their latency.
             if draws.one_in(2) {
                 let completion = process.disk.execute(request.ticket, request.op.clone(), false);
                 process.early_reads.push((request.ticket, completion));

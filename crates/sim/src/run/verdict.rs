@@ -167,7 +167,9 @@ impl Evidence<'_> {
             let Some(period) = self.oracle.findings.one_value.period(&keys[key]) else {
                 return true;
             };
-            dropped_ns < *period.start() || until_ns.get(&key).is_none_or(|ns| *ns < write.ended_ns)
+            let was_dropped_earlier = dropped_ns < *period.start();
+            let is_overwritten = until_ns.get(&key).is_some_and(|ns| write.ended_ns <= *ns);
+            was_dropped_earlier || !is_overwritten
         });
     }
 
@@ -242,8 +244,8 @@ impl Evidence<'_> {
         judge_service(&self.observations(), log)
     }
 
-    /// Marks `history` as single-valued if its bucket was. `key` is a valid index only if `history` has plain
-    /// values.
+    /// Marks `history` as single-valued if its bucket was. The kind is checked first, because `key` is an
+    /// index into the clients' keys only for a history of plain values.
     fn with_kind(&self, key: usize, mut history: KeyHistory) -> KeyHistory {
         if history.kind == KeyKind::Siblings
             && let Some(period) = self.oracle.findings.one_value.period(&self.clients.keys()[key])

@@ -620,6 +620,7 @@ impl Fault {
     /// Returns the nodes that the fault lists, numbered from 1 and possibly with duplicates. Empty for a
     /// fault that hits all nodes.
     pub fn nodes(&self) -> Vec<u32> {
+        // Renumbering a copy visits every node, which saves a second match over all kinds of fault.
         let node_list = RefCell::new(Vec::new());
         self.clone().retain_nodes(|node| {
             node_list.borrow_mut().push(node);

@@ -112,8 +112,12 @@ impl Scenario {
     /// `workload.file` fails if it is run without them.
     pub fn set_requests(&mut self, requests: RequestFile) -> Result<(), String> {
         let keys = requests.key_count();
-        let listed = self.visit.iter().map(|visit| visit.cart + 1).max();
-        self.workload.keys = listed.map_or(keys, |listed| keys.min(self.workload.keys).max(listed));
+        let keys_of_visits = self.visit.iter().map(|visit| visit.cart + 1).max();
+        self.workload.keys = match keys_of_visits {
+            // A scenario with listed visits may have fewer keys than the file, but needs those of its visits.
+            Some(needed) => keys.min(self.workload.keys).max(needed),
+            None => keys,
+        };
         self.further.workload.requests = Some(requests);
         self.check().map_err(|(key, message)| format!("{key}: {message}"))
     }

@@ -219,8 +219,8 @@ impl QuorumOracle {
             .responses
             .get_or_insert_with(put.request, || Vec::with_capacity(1));
 
-        // Nodes may have changed roles since an earlier response, but there must still be enough of them for
-        // a retry.
+        // A repeated response is not checked again, since its nodes may have changed roles in the meantime.
+        // The exception is a retry that needs more nodes than the response lists.
         let is_enough = by.len() >= put.needs.total.max(put.needs.homes);
         if is_enough && earlier.iter().any(|(other, nodes)| *other == dot && nodes == by) {
             return false;

@@ -61,7 +61,7 @@ impl ChangeLog {
             may_be_void,
         });
 
-        // Nodes may or may not take different updates with one ID for retries of each other.
+        // If different updates share a request ID, a node may treat one as a retry of another, or apply both.
         let op = self.writes[index].op();
         if same_id.iter().any(|other| self.writes[*other].op() != op) {
             for other in same_id {

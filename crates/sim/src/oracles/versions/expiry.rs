@@ -37,7 +37,8 @@ const SECOND_NS: u64 = 1_000_000_000;
 
 #[derive(Debug, Default)]
 pub struct ExpiryOracle {
-    /// `None` as long as nothing can expire, in which case the oracle checks nothing.
+    /// The time to live of the scenario's bucket, in seconds. `None` disables the oracle, because nothing can
+    /// expire. An application run sets this to `Some(0)` when the first time to live is requested.
     bucket_ttl: Option<u32>,
     /// Present only in application runs.
     requested_ttls: Option<RequestedTtls>,
@@ -91,9 +92,10 @@ impl fmt::Display for TrackedWrite {
 #[derive(Debug, Default)]
 struct Lifetime {
     /// The write's time to live lies between this and `longest_ttl_ns`. Both are 0 if it must never expire.
-    ttl_ns: u64,
+    shortest_ttl_ns: u64,
     longest_ttl_ns: u64,
-    /// Whether the request set no time to live, so that its bucket's applies.
+    /// Whether an application's request set no time to live, so that its bucket's is looked up when the write
+    /// is stored.
     follows_bucket: bool,
     /// Whether a data type update was already counted as expired.
     has_ended: bool,
@@ -110,14 +112,14 @@ impl Lifetime {
     fn allow(&mut self, ttl: u32) {
         let ns = u64::from(ttl) * SECOND_NS;
         self.must_expire &= ns > 0;
-        if ns > 0 && (self.ttl_ns == 0 || ns < self.ttl_ns) {
-            self.ttl_ns = ns;
+        if ns > 0 && (self.shortest_ttl_ns == 0 || ns < self.shortest_ttl_ns) {
+            self.shortest_ttl_ns = ns;
         }
         self.longest_ttl_ns = self.longest_ttl_ns.max(ns);
     }
 
     fn describe(&self, error_ns: u64) -> String {
-        let [began, ttl, error] = [self.began_ns, self.ttl_ns, error_ns].map(seconds);
+        let [began, ttl, error] = [self.began_ns, self.shortest_ttl_ns, error_ns].map(seconds);
         format!("it arrived at {began} with {ttl} to live, and the clocks explain an error of {error}")
     }
 }
@@ -240,7 +242,7 @@ impl ExpiryOracle {
         };
         self.note_changes(status.node(), outputs, passed);
 
-        // A node that reports it is not starting requests needs no allowance for any.
+        // A node's clock error affects writes and listings only while the node can start them.
         let is_serving = status.serves() || process.takes_part(at_ns);
         let is_hurried = self
             .hurried_until_ns
@@ -316,8 +318,8 @@ impl ExpiryOracle {
             (None, Some(bucket_ttl)) => options.ttl.or(Some(bucket_ttl)),
             (None, None) => return,
         };
-        if ttl.is_some_and(|seconds| seconds > 0) {
-            self.bucket_ttl.get_or_insert(0);
+        if ttl.is_some_and(|seconds| seconds > 0) && self.bucket_ttl.is_none() {
+            self.bucket_ttl = Some(0);
         }
 
         let Some(write) = self.tracked_write(snapshot.truth.of_request(request.request), request.request)
@@ -352,7 +354,8 @@ impl ExpiryOracle {
         let process = snapshot.process(node);
         let timeout = request.timeout.unwrap_or(process.config.request_timeout);
 
-        // Waiting for the node to start counts against the same timeout.
+        // Once it has read a majority of the clocks, a node spends at most a quarter of the timeout waiting
+        // for the others. Waiting for the node to start counts against the same timeout.
         if timeout / 4 < process.config.replica_timeout || !process.takes_part(began_ns) {
             let until_ns = self.hurried_until_ns.entry(node).or_default();
             *until_ns = (began_ns + timeout.as_nanos() as u64).max(*until_ns);
@@ -515,13 +518,17 @@ impl ExpiryOracle {
         }
 
         let at = seconds(snapshot.at_ns);
-        match self.lifetimes.get(&write).filter(|lifetime| lifetime.ttl_ns > 0) {
+        match self
+            .lifetimes
+            .get(&write)
+            .filter(|lifetime| lifetime.shortest_ttl_ns > 0)
+        {
             None => findings.add(
                 Promise::Expires,
                 found(ViolationKind::Other, node, snapshot.at_ns).write(write.put()),
                 || format!("{write} expired on {node} at {at}, but had no time to live"),
             ),
-            Some(lifetime) if snapshot.at_ns + early_ns < lifetime.began_ns + lifetime.ttl_ns => {
+            Some(lifetime) if snapshot.at_ns + early_ns < lifetime.began_ns + lifetime.shortest_ttl_ns => {
                 let facts = found(ViolationKind::WrongExpiry, node, snapshot.at_ns).write(write.put());
                 findings.add(Promise::Expires, facts, || {
                     let why = lifetime.describe(early_ns);

@@ -152,7 +152,8 @@ impl LedgerOracle {
         }
 
         let added = account.pending.present;
-        let is_latest = is_current && added.is_power_of_two() && !matches!(intent, Intent::ForeignImport(_));
+        let adds_one_entry = added.is_power_of_two();
+        let is_latest = is_current && adds_one_entry && !matches!(intent, Intent::ForeignImport(_));
         account.claims.latest = 0;
         account.pending.latest = if is_latest { added } else { 0 };
         account.seen = seen;
@@ -513,6 +514,7 @@ fn report_first(
     findings: &mut Findings,
 ) {
     if wrong != 0 {
+        // Each entry takes two bits, so that a counter can show that it was counted twice.
         let entry = (wrong.trailing_zeros() / 2) as u8;
         let facts = Violation::of(kind).key(key).entry(entry).detail(what);
         findings.add(promise, facts, || {

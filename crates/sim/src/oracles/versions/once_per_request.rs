@@ -104,8 +104,10 @@ impl Problem {
     }
 }
 
-/// Returns whether a record with the version of attempt number `held` needs another for `attempt`. Only that
-/// can supersede the attempts in between.
+/// Returns whether a record that has the version of attempt number `held` needs a new one for `attempt`.
+///
+/// For example, a node that holds attempt 1 and receives attempt 3 must write again: attempt 2 may have been
+/// applied elsewhere, and only a later attempt supersedes it.
 pub fn is_renewal(held: u64, attempt: u64) -> bool {
     held + 1 < attempt
 }

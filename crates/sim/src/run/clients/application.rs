@@ -318,7 +318,8 @@ impl Cluster<'_, '_> {
         call
     }
 
-    /// Returns, once, whether the node has said that the failed attempt with this ticket has had no effect.
+    /// Returns whether the node has said that the failed attempt with this ticket had no effect. A second
+    /// call with the same ticket returns `false`.
     #[doc(hidden)]
     pub fn take_not_applied(&mut self, ticket: Ticket) -> bool {
         self.0.host().not_applied.remove(&ticket)
@@ -465,6 +466,7 @@ impl<'a> Simulator<'a> {
             self.host().not_applied.insert(ticket);
         }
 
+        // The availability checkers judge only valid, unconditional writes whose client waited for the end.
         let failure = match &result {
             _ if call.is_get || !is_unconditional(&attempt.request.op) => None,
             Err(AttemptFailure::Error(

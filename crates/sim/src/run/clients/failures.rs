@@ -124,6 +124,7 @@ impl Simulator<'_> {
             return;
         }
 
+        // The node gives the get at most half of the put's time, to leave the rest for the write.
         let all = failure.homes.iter().map(Vec::len).max().unwrap_or(0);
         let failure = Failure {
             w: all,
@@ -152,12 +153,12 @@ impl Simulator<'_> {
         // If the bucket properties or the ring changed in the meantime, the node may have used either
         // version.
         let needs_now = needs_of(&status, key, &request.op)?;
-        let needs_then = call.needs.unwrap_or(needs_now);
-        let homes = self.possible_homes(call, key, &cluster.ring, needs_then.n);
+        let needs_on_arrival = call.needs.unwrap_or(needs_now);
+        let homes = self.possible_homes(call, key, &cluster.ring, needs_on_arrival.n);
 
         let members = self.select(|node| {
             self.counts_as_member(call, cluster, node)
-                && !self.is_drained(call, key, cluster, needs_then.n, node)
+                && !self.is_drained(call, key, cluster, needs_on_arrival.n, node)
         });
         let full_fallbacks = self.select(|node| {
             let is_home = homes.iter().flatten().any(|home| *home == node.number());
@@ -171,8 +172,8 @@ impl Simulator<'_> {
                 .timeout
                 .unwrap_or(self.scenario.cluster.request_timeout)
                 .ns(),
-            w: needs_then.total.max(needs_now.total).into(),
-            pw: homes_needed(needs_then).max(homes_needed(needs_now)).into(),
+            w: needs_on_arrival.total.max(needs_now.total).into(),
+            pw: homes_needed(needs_on_arrival).max(homes_needed(needs_now)).into(),
             members,
             offered_to: self.select(|node| self.was_asked_to_coordinate(call, key, node)),
             full_fallbacks,

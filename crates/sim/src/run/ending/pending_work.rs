@@ -155,7 +155,8 @@ fn awaits_expiry(
         return false;
     }
 
-    // A tombstone may have to wait several times.
+    // A tombstone may be retained several times over, so the run waits for it only if the retention is a
+    // small part of `settle`.
     let retention = process.config.tombstone_retention;
     let is_brief = retention.is_some_and(|retention| retention <= scenario.settle.duration() / 8);
     let awaits_retained = reaps(scenario, process) && is_brief;

@@ -58,6 +58,7 @@ impl Simulator<'_> {
         report.add_linearizability(self.scenario, &self.clients);
 
         let mut report = report.judge(verdict, self.scenario, self.clients.keys().len() as u64);
+        // Data type updates are added only now, so that they do not count as cases of `NoLostAck`.
         report.acked_writes += report.measurements.acked_changes;
         report
     }

@@ -26,7 +26,7 @@ const CONNECT_NS: u64 = 1_000_000;
 /// The delay before a rejected copy process reconnects, as the driver of a real node does.
 const RECONNECT_NS: u64 = 500_000_000;
 
-/// The minimum delay of a timer, so that something is due at each timer event.
+/// The minimum delay of a timer, so that time advances between two timer events.
 const TIMER_NS_MIN: u64 = 1_000;
 
 #[derive(Debug, Default)]

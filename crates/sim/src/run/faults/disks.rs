@@ -215,7 +215,7 @@ impl Simulator<'_> {
                 let parts = 1 << draws.below(3);
                 let tokens = share / parts;
                 let first = share * u64::from(node.index()) + tokens * draws.below(parts);
-                // The index past the end exposes nothing.
+                // One possible draw is past the end of `earlier`, and then no old records are exposed.
                 let exposed = earlier.get(draws.index(earlier.len() + 1));
                 disk.damage_tables(first..=first + tokens - 1, exposed.copied())
             }

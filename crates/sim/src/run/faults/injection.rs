@@ -193,6 +193,7 @@ impl Simulator<'_> {
         match copies.connect(self.queue.now(), &self.nodes, &self.network, of, peer) {
             Some(Admission::Accepted) => self.replace_original(of),
             Some(Admission::Rejected(reply)) => {
+                // Like a real node, the peer pings the original to find out whether it is still alive.
                 self.send(peer, of.id(), &mut Message::Liveness(LivenessMessage::Ping));
                 self.faults
                     .copy_processes
@@ -248,8 +249,8 @@ impl Simulator<'_> {
                 continue;
             }
 
-            // Unless the clocks catch up, a value written under one that was far ahead would not expire
-            // before the run ends.
+            // Set each clock forward to the latest time that any node has assumed. Otherwise a value that was
+            // written while clocks were far ahead would not expire before the run ends.
             let wall = process.clock.read(self.queue.now()).wall;
             let behind_us = self.oracle.expiry.latest_wall.0.saturating_sub(wall.0);
             process.clock.jump(behind_us as i64);

@@ -170,6 +170,7 @@ impl FaultTarget for Run<'_> {
 
     fn on_pause(&mut self, node: NodeIndex) {
         let process = &mut self.nodes[node.position()];
+        // From now on, inputs are deferred. An extended pause keeps those that already are.
         process.deferred.get_or_insert_default();
         self.queue
             .push(process.downtime.paused_until_ns, Event::Resume { node });

@@ -237,6 +237,7 @@ impl Run<'_> {
         while let Some(waiting) = self.node(to).log_messages.get_mut(&(group, from))
             && let Some((earlier, message)) = waiting.pop_front_if(|(earlier, _)| *earlier <= number)
         {
+            // An earlier message counts twice: it was sent on its own, and again as part of this one.
             if earlier < number {
                 *self.meter.bytes.entry(Traffic::Log).or_default() += message.label().bytes;
             }

@@ -35,7 +35,7 @@ pub struct Node {
     written_ns: u64,
     /// The numbered log messages in flight to this node, by group and sender, in order.
     pub log_messages: BTreeMap<(usize, NodeIndex), VecDeque<(u64, Message)>>,
-    /// The inputs that arrived while the node is paused.
+    /// The inputs that have arrived during the current pause, or `None` if the node is not paused.
     pub deferred: Option<Vec<NodeInput>>,
     pub downtime: Downtime,
     pub disk_errors: DiskErrors,
@@ -112,6 +112,7 @@ impl Run<'_> {
         process.written_ns = 0;
         process.downtime.on_start();
 
+        // An empty step sends the messages that the replicas have queued while starting.
         self.step_all(node, |_| {});
         self.schedule_input(self.round_ns(), node, NodeInput::Tick);
     }

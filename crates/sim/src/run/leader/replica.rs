@@ -181,6 +181,7 @@ impl Replica {
             self.answers.push((waiter, outcome));
         } else if reads == LeaderReads::Confirmed {
             self.note_leadership();
+            // The get must reflect every entry that may have been decided, also by an earlier leader.
             let index = self
                 .paxos
                 .get_decided_idx()
@@ -249,6 +250,7 @@ impl Replica {
         self.paxos.take_outgoing_messages(&mut messages);
         self.hold(messages);
 
+        // A message that waits for a sync also holds up the later ones to the same peer.
         let synced = self.log.synced_writes();
         let mut blocked = Vec::new();
         let may_leave = |(writes, message): &mut (u64, Paxos)| {

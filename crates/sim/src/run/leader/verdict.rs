@@ -57,6 +57,7 @@ impl Run<'_> {
                 ..self.measurements()
             },
             unfinished: self.unfinished(),
+            // Without convergence, `judge` gets no writes to check. The true count is restored below.
             acked_writes: if self.has_converged { acked_writes } else { 0 },
             lost_writes: lost.count,
             lost: lost.examples,

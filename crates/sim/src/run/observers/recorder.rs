@@ -1,5 +1,9 @@
 //! The recorder of a run. It consumes no random numbers and schedules no events, so it does not affect the
 //! run.
+//!
+//! A message has a *number*, which identifies it throughout the run, and an *index* in
+//! [`Recording::messages`]. The index changes whenever a part of the recording is handed to the observers, so
+//! the links refer to their messages by number.
 
 mod clients;
 mod disks;
@@ -36,7 +40,7 @@ const SAMPLE_INTERVAL_NS: u64 = 50_000_000;
 #[derive(Debug, Default)]
 pub(crate) struct Recorder {
     recording: Recording,
-    /// The messages in flight between nodes, in order, keyed by sender, receiver and arrival time.
+    /// The indexes of the messages in flight between nodes, in order, by sender, receiver and arrival time.
     in_flight: BTreeMap<(NodeIndex, NodeIndex, u64), VecDeque<usize>>,
     /// The indexes of the messages that are on a link, keyed by message number.
     on_links: BTreeMap<usize, usize>,
@@ -45,10 +49,11 @@ pub(crate) struct Recorder {
     requests: BTreeMap<u128, usize>,
     ops: Operations,
     sampled_ns: Option<u64>,
-    /// The number of messages so far, including duplicates.
-    messages: usize,
+    /// The number that the next message gets. A duplicate shares its original's, but still uses one up.
+    next_message_number: usize,
     copies: KnownCopies,
-    /// Whether a fault is being injected.
+    /// Whether a fault is being injected, so that changes to the disks are its doing. Set by
+    /// [`Self::record_fault`], and cleared by [`Self::record_effects`].
     is_in_fault: bool,
 }
 
@@ -158,7 +163,7 @@ impl Recorder {
 
         let trace = self.trace(snapshot, from, to, traffic, message);
         let index = self.recording.messages.len();
-        let number = self.messages;
+        let number = self.next_message_number;
         self.on_links.insert(number, index);
         self.add_messages([MessageTrace {
             outcome: MessageOutcome::UnderWay(None),
@@ -205,11 +210,11 @@ impl Recorder {
 
     /// Adds the copies of one message, which share a number.
     fn add_messages(&mut self, copies: impl IntoIterator<Item = MessageTrace>) {
-        let number = self.messages;
+        let number = self.next_message_number;
         for message in copies {
             self.recording.messages.push(message);
             self.recording.message_numbers.push(number);
-            self.messages += 1;
+            self.next_message_number += 1;
         }
     }
 
@@ -239,32 +244,29 @@ impl Recorder {
 
     /// Records that an arriving message must wait, because its receiver is paused until `until`.
     pub fn record_delay(&mut self, at: u64, from: NodeIndex, to: NodeIndex, until: u64) {
-        if let Some(message) = self.take_arrived(at, from, to) {
-            self.recording.messages[message].outcome = MessageOutcome::UnderWay(Some(until));
-            self.expect_arrival(until, from, to, message);
+        if let Some(index) = self.take_arrived(at, from, to) {
+            self.recording.messages[index].outcome = MessageOutcome::UnderWay(Some(until));
+            self.expect_arrival(until, from, to, index);
         }
     }
 
-    fn expect_arrival(&mut self, at: u64, from: NodeIndex, to: NodeIndex, message: usize) {
-        self.in_flight
-            .entry((from, to, at))
-            .or_default()
-            .push_back(message);
+    fn expect_arrival(&mut self, at: u64, from: NodeIndex, to: NodeIndex, index: usize) {
+        self.in_flight.entry((from, to, at)).or_default().push_back(index);
     }
 
     /// Removes the next message that arrives at `at`, and returns its index.
     fn take_arrived(&mut self, at: u64, from: NodeIndex, to: NodeIndex) -> Option<usize> {
         let due = (from, to, at);
         let waiting = self.in_flight.get_mut(&due)?;
-        let message = waiting.pop_front();
+        let index = waiting.pop_front();
         if waiting.is_empty() {
             self.in_flight.remove(&due);
         }
-        message
+        index
     }
 
     fn record_arrival(&mut self, at: u64, from: NodeIndex, to: NodeIndex, is_up: bool) {
-        let Some(message) = self.take_arrived(at, from, to) else {
+        let Some(index) = self.take_arrived(at, from, to) else {
             return;
         };
         let (outcome, what) = if is_up {
@@ -272,14 +274,14 @@ impl Recorder {
         } else {
             (MessageOutcome::Unheard(at), StepKind::Unheard)
         };
-        self.recording.messages[message].outcome = outcome;
-        self.message_step(at, Lane::Node(to.index()), what, message);
+        self.recording.messages[index].outcome = outcome;
+        self.message_step(at, Lane::Node(to.index()), what, index);
     }
 
     /// Records an output, except for messages to peers, which [`Self::record_send`] handles.
     pub fn record_output(&mut self, snapshot: &ClusterSnapshot<'_>, node: NodeIndex, output: &Output) {
         if let Output::Reply(reply) = output {
-            self.record_reply(snapshot, node, reply.call, &reply.result);
+            self.record_response_sent(snapshot, node, reply.call, &reply.result);
         } else if let Some((what, keys, text)) = describe::output(output) {
             let step = self.step(snapshot.at_ns, Lane::Node(node.index()), what);
             step.keys = keys;
@@ -338,6 +340,7 @@ impl Recorder {
         }
     }
 
+    /// Records a fault that is about to be applied. [`Self::record_effects`] must be called afterwards.
     pub fn record_fault(&mut self, snapshot: &ClusterSnapshot<'_>, fault: &Fault) {
         let text = describe::fault(fault);
         let lasts = fault.lasts_ns().unwrap_or(0);
@@ -379,7 +382,8 @@ impl Recorder {
     }
 
     pub fn record_stop(&mut self, snapshot: &ClusterSnapshot<'_>, node: NodeIndex) {
-        // Every other kind of stop has already reported its loss.
+        // A crash, kill or shutdown has already recorded its changes to the disk, in `record_loss`. If the
+        // disk still differs, the node has wiped it to start over.
         self.record_disk(snapshot, node, |_| Occasion::StartOver);
         self.recording.downs.push(Downtime {
             node: node.index(),

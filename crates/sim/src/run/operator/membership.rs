@@ -241,7 +241,7 @@ impl Operator {
     pub fn repeat_lost_removals(&mut self, console: &mut Console<'_>) {
         for index in 0..self.tasks.len() {
             let task = &mut self.tasks[index];
-            let was_made = task.is_done() && task.counter.is_none();
+            let was_made = task.is_done() && task.has_made_change();
             let still_lists_it = |process: &Process| {
                 process.status().is_some_and(|status| {
                     status.cluster().status(task.node.id()) == Some(MemberStatus::Member)
@@ -325,8 +325,13 @@ impl MembershipTask {
         self.step == Step::Done
     }
 
+    fn has_made_change(&self) -> bool {
+        self.counter.is_none()
+    }
+
+    /// A forced change never counts as failed, because its node has already been destroyed.
     fn has_failed(&self) -> bool {
-        matches!(self.step, Step::Abandon | Step::Done) && self.counter.is_some() && !self.change.is_forced()
+        matches!(self.step, Step::Abandon | Step::Done) && !self.has_made_change() && !self.change.is_forced()
     }
 
     fn op(&self) -> Option<AdminOp> {
@@ -356,8 +361,8 @@ impl MembershipTask {
             (Step::Commit, Err(PlanError::Status { .. } | PlanError::TooFewMembers { .. })) => Step::Clear,
             // Another operator has committed or cleared the staged changes.
             (Step::Commit, Err(PlanError::NothingToDo)) => Step::Stage,
-            // A forced change never waits for an ownership change, so it must not be staged any more: the
-            // node that committed it was lost before it could tell the others.
+            // A staged forced change would be committed even during an ownership change. So this one is no
+            // longer staged: the node that committed it was lost before it could tell the others.
             (Step::Commit, Err(PlanError::Moving)) if self.change.is_forced() => Step::Stage,
             (step, _) => step,
         };

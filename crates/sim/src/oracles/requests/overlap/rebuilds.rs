@@ -1,5 +1,7 @@
-//! Ends the `copy_lost` exemption. A home that rebuilt a record or recovered a partition has asked all other
-//! homes, so it must hold every earlier write that more homes acknowledged than have lost their copy.
+//! Decides when the writes that a lost copy has exempted from the overlap check are checked again.
+//!
+//! A home that rebuilt a record or recovered a partition has asked all other homes. If two homes acknowledged
+//! a write and only one home has lost its copy, the write survived, so the fetched state must include it.
 
 use std::sync::{Arc, LazyLock};
 
@@ -104,6 +106,7 @@ impl Oracle {
         // An in-flight get may already have asked the node.
         let has_running_get = self.overlap.gets.any(|get| get.key == *key);
         let acked = Arc::make_mut(acked);
+        // The entry stays, so that `surviving` still counts the node among those that have lost a copy.
         acked.losses.insert(node, 0);
         if !has_running_get && acked.losses.values().all(|count| *count == 0) {
             acked.end_loss_exemption(&surviving);
@@ -156,6 +159,7 @@ impl AckedWrites {
         static NONE: LazyLock<WriteSet> = LazyLock::new(WriteSet::default);
 
         let exempt = self.exempt.get(&Exemption::CopyLost).unwrap_or(&NONE);
+        // A write is certain to survive only if more homes acknowledged it than have lost their copy.
         let acknowledged = self.by_homes.iter().skip(self.losses.len() + 1);
         acknowledged
             .flat_map(|writes| writes.without(&NONE))

@@ -110,7 +110,8 @@ impl PendingGet {
     }
 }
 
-/// Returns the latest timestamp in `state`, ignoring each attempt of which `seen` has a later one.
+/// Returns the latest timestamp in `state`. A version is ignored if `seen` includes a later attempt of the
+/// same request.
 fn latest_timestamp(state: &Siblings, seen: &VersionVector) -> Option<WallTime> {
     state
         .versions()

@@ -120,7 +120,8 @@ impl HistoryBuilder {
             _ => write.base.clone(),
         };
 
-        // Under a unique name, the specification does not take the write for a retry.
+        // The specification treats writes with the same name as retries. A made-up name, counted down from
+        // the largest, lets this one count separately.
         if execution.may_count_again {
             write.name = u128::MAX - id as u128;
             write.is_certain = false;

@@ -100,7 +100,8 @@ fn leads_of(measurement: &Measurement, own: &Clock, own_us: i64, now_ns: u64) ->
     let drift_us = age_ms * (own.drift_ppb.abs() + peer_drift_ppb.abs()) / 1_000_000;
     let margin_us = drift_us + 2 * own.tick_us + 4;
 
-    // The round trip can only mask an error in the node's own clock.
+    // A reading is only accurate to within its round trip, so the node may take the peer's clock to be that
+    // much closer to its own than it is.
     let round_trip = micros(arrived_ns - asked_ns);
     let around = |lead: i64| {
         let hidden = own_us.clamp(lead - round_trip, lead + round_trip);

@@ -12,13 +12,16 @@ use crate::util::node_index::NodeIndex;
 use crate::world::clock::{Clock, EPOCH_US};
 use crate::world::cluster_snapshot::ClusterSnapshot;
 
+/// A message's kind, and its contents both as text and as structured fields.
+type Description = (MessageKind, String, Fields);
+
 /// One attempt of a request, with the indexes of its messages and of its request in the recording.
 #[derive(Clone, Copy, Debug)]
 pub(super) struct Call {
     client: u32,
     pub request_message: usize,
     pub response_message: Option<usize>,
-    pub request: usize,
+    pub request_index: usize,
     /// Whether the client has crashed or timed out.
     is_abandoned: bool,
     /// Whether a message of this call was lost.
@@ -45,18 +48,19 @@ impl Recorder {
         }
     }
 
-    /// Records a message belonging to the client request with this index. Returns the index of the message.
+    /// Records that a request or its response is sent. Returns the index of the message.
     fn send_client_message(
         &mut self,
         at: u64,
-        lanes: (Lane, Lane),
-        text: (MessageKind, String, Fields),
-        request: usize,
+        (from, to): (Lane, Lane),
+        description: Description,
+        request_index: usize,
     ) -> usize {
         let message = self.recording.messages.len();
-        let trace = self.recording.requests[request].message(at, lanes, text, MessageOutcome::UnderWay(None));
+        let outcome = MessageOutcome::UnderWay(None);
+        let trace = self.recording.requests[request_index].message(at, (from, to), description, outcome);
         self.add_messages([trace]);
-        self.message_step(at, lanes.0, StepKind::Send, message);
+        self.message_step(at, from, StepKind::Send, message);
         message
     }
 
@@ -69,23 +73,26 @@ impl Recorder {
     ) {
         let client = client as u32;
         let at = snapshot.at_ns;
-        let index = *self.requests.entry(request.request.0).or_insert_with(|| {
+
+        // A retry has the ID of its first attempt, and is added to the same trace.
+        let request_id = request.request.0;
+        let request_index = *self.requests.entry(request_id).or_insert_with(|| {
             self.recording
                 .requests
                 .push(RequestTrace::new(request, client, at));
             self.recording.requests.len() - 1
         });
-        self.recording.requests[index].begin_attempt(node.index(), at);
+        self.recording.requests[request_index].begin_attempt(node.index(), at);
 
         let lanes = (Lane::Client(client), Lane::Node(node.index()));
-        let text = describe::request(request, snapshot.truth);
-        let request_message = self.send_client_message(at, lanes, text, index);
+        let description = describe::request(request, snapshot.truth);
+        let request_message = self.send_client_message(at, lanes, description, request_index);
 
         let call = Call {
             client,
             request_message,
             response_message: None,
-            request: index,
+            request_index,
             is_abandoned: false,
             is_cut_off: false,
         };
@@ -109,7 +116,7 @@ impl Recorder {
         self.end_abandoned_call(request.call);
     }
 
-    pub(super) fn record_reply(
+    pub(super) fn record_response_sent(
         &mut self,
         snapshot: &ClusterSnapshot<'_>,
         node: NodeIndex,
@@ -120,8 +127,9 @@ impl Recorder {
         let Some(mut call) = waiting.copied() else { return };
 
         let lanes = (Lane::Node(node.index()), Lane::Client(call.client));
-        let text = describe::response(result, snapshot.truth);
-        call.response_message = Some(self.send_client_message(snapshot.at_ns, lanes, text, call.request));
+        let description = describe::response(result, snapshot.truth);
+        let message = self.send_client_message(snapshot.at_ns, lanes, description, call.request_index);
+        call.response_message = Some(message);
         self.calls.insert(id, call);
     }
 
@@ -180,7 +188,7 @@ impl Recorder {
             client,
             request_message,
             response_message,
-            request,
+            request_index,
             is_cut_off,
             ..
         } = *entry;
@@ -195,23 +203,24 @@ impl Recorder {
             self.calls.remove(&call);
         }
 
-        self.recording.requests[request].end_attempt(at, false, outcome.into());
-        self.break_request(at, client, request, text);
+        self.recording.requests[request_index].end_attempt(at, false, outcome.into());
+        self.break_request(at, client, request_index, text);
     }
 
     /// Adds the step at which a client's attempt ends without a response.
-    fn break_request(&mut self, at: u64, client: u32, request: usize, text: &str) {
-        let RequestTrace { request, key, .. } = &self.recording.requests[request];
-        let request = Some(*request);
-        let keys = vec![key.clone()];
+    fn break_request(&mut self, at: u64, client: u32, request_index: usize, text: &str) {
+        let trace = &self.recording.requests[request_index];
+        let request_id = trace.request;
+        let keys = vec![trace.key.clone()];
+
         let step = self.step(at, Lane::Client(client), StepKind::Broken);
         step.keys = keys;
-        step.request = request;
+        step.request = Some(request_id);
         step.text = text.into();
     }
 
-    /// Records a response. `result` is `None` if the connection broke.
-    pub fn record_response(
+    /// Records that a response reaches its client. `result` is `None` if the connection broke instead.
+    pub fn record_response_arrival(
         &mut self,
         snapshot: &ClusterSnapshot<'_>,
         call: CallId,
@@ -221,7 +230,7 @@ impl Recorder {
         let Some(Call {
             client,
             response_message,
-            request,
+            request_index,
             ..
         }) = waiting
         else {
@@ -234,7 +243,7 @@ impl Recorder {
             Some(Err(error)) => error.to_string(),
             None => "the connection broke".into(),
         };
-        self.recording.requests[request].end_attempt(at, matches!(result, Some(Ok(_))), outcome);
+        self.recording.requests[request_index].end_attempt(at, matches!(result, Some(Ok(_))), outcome);
 
         match response_message {
             Some(message) if result.is_some() => {
@@ -244,7 +253,7 @@ impl Recorder {
             _ => self.break_request(
                 at,
                 client,
-                request,
+                request_index,
                 "the connection broke before a response arrived",
             ),
         }
@@ -253,10 +262,12 @@ impl Recorder {
 
 fn arrival(snapshot: &ClusterSnapshot<'_>, node: NodeIndex, key: &Key) -> Arrival {
     let clock = snapshot.processes[node.position()].clock;
+    // The resolution is recorded separately, so the lead must not include the rounding to a whole tick.
+    let unrounded = Clock { tick_us: 1, ..clock };
     Arrival {
         homes: snapshot.read_homes(node.id(), key).to_vec(),
         wall: clock.read(snapshot.at_ns).wall,
-        lead_us: Clock { tick_us: 1, ..clock }.lead_us(snapshot.at_ns) - EPOCH_US,
+        lead_us: unrounded.lead_us(snapshot.at_ns) - EPOCH_US,
         tick_us: clock.tick_us as u64,
     }
 }

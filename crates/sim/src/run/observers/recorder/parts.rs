@@ -34,6 +34,8 @@ impl PendingParts {
             }
         }
 
+        // Copy these outcomes into the waiting parts. A message that is not among them is no longer on its
+        // link and was not lost, so its part need not wait for it.
         for PendingPart { recording, undecided } in &mut self.0 {
             undecided.retain(|&index| {
                 let Some(&outcome) = outcomes.get(&recording.message_number(index)) else {
@@ -121,7 +123,7 @@ impl Recorder {
             .collect();
         let open: BTreeSet<usize> = latest
             .into_values()
-            .chain(self.calls.values().map(|call| call.request))
+            .chain(self.calls.values().map(|call| call.request_index))
             .collect();
 
         for (index, request) in mem::take(&mut whole.requests).into_iter().enumerate() {
@@ -132,8 +134,9 @@ impl Recorder {
             }
         }
 
+        // A request's new index is the number of open requests before it.
         for call in self.calls.values_mut() {
-            call.request = open.range(..call.request).count();
+            call.request_index = open.range(..call.request_index).count();
         }
         self.requests = whole
             .requests
