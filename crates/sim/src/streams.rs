@@ -16,6 +16,10 @@ pub use crate::compat::former_names::Mixer;
 /// 2^53. An `f64` represents all integers up to this one exactly.
 const FRACTION_SCALE: f64 = (1_u64 << f64::MANTISSA_DIGITS) as f64;
 
+/// The byte of a seed that distinguishes the additional streams of a component. It lies after the label, and
+/// is 0 for the component's main stream.
+const SUBSTREAM_BYTE: usize = 31;
+
 /// A component with its own random stream. Nodes and clients are numbered from 0.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
 pub enum Component {
@@ -88,7 +92,7 @@ impl Streams {
     /// Returns an additional stream for the options of a swarm scenario. Subjects are numbered from 1.
     pub(crate) fn of_swarm_subject(self, subject: u8) -> Stream {
         let mut seed = self.seed(Component::Swarm);
-        seed[31] = subject;
+        seed[SUBSTREAM_BYTE] = subject;
         Stream(ChaCha8Rng::from_seed(seed))
     }
 
@@ -96,15 +100,16 @@ impl Streams {
     /// the stream for `u64::MAX`.
     pub(crate) fn of_arrival(self, client: u32, at_ns: u64) -> Stream {
         let mut seed = self.seed(Component::Client { client });
+        // These bytes are the last two words of the label, which a client does not use.
         seed[16..24].copy_from_slice(&at_ns.to_le_bytes());
-        seed[31] = 1;
+        seed[SUBSTREAM_BYTE] = 1;
         Stream(ChaCha8Rng::from_seed(seed))
     }
 
     /// Returns the stream for `cluster.shuffle_homes`.
     pub(crate) fn of_homes(self) -> Stream {
         let mut seed = self.seed(Component::Keys);
-        seed[31] = 1;
+        seed[SUBSTREAM_BYTE] = 1;
         Stream(ChaCha8Rng::from_seed(seed))
     }
 

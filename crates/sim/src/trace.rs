@@ -57,16 +57,16 @@ impl TraceDigest {
     /// Adds an input, and returns its size in bytes.
     pub(crate) fn push(&mut self, now_ns: u64, node: u32, input: &Input) -> u64 {
         if self.bytes.as_slice().len() >= HASHED_BYTES_MIN {
-            let before = self.value();
+            let digest_so_far = self.value();
             self.bytes.clear();
-            before.hash(&mut self.bytes);
+            digest_so_far.hash(&mut self.bytes);
         }
 
         now_ns.hash(&mut self.bytes);
         node.hash(&mut self.bytes);
-        let before = self.bytes.as_slice().len();
+        let input_start = self.bytes.as_slice().len();
         input.hash(&mut self.bytes);
-        (self.bytes.as_slice().len() - before) as u64
+        (self.bytes.as_slice().len() - input_start) as u64
     }
 
     /// Returns the digest of all inputs so far.

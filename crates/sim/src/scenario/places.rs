@@ -156,7 +156,8 @@ impl Scenario {
         routes
     }
 
-    /// Returns the zone of each of `count` nodes or clients.
+    /// Returns the zone of each of `count` nodes or clients. Those that no zone has `listed` are assigned
+    /// round-robin.
     pub(super) fn assign(&self, count: u32, listed: fn(&ZoneSpec) -> &Vec<u32>) -> Vec<usize> {
         let mut zones = vec![None; count as usize];
         for (zone, spec) in self.zone.iter().enumerate() {

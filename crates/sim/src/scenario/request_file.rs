@@ -103,6 +103,7 @@ impl RequestFile {
             ];
             digest = xxh3_64(words.map(u64::to_le_bytes).as_flattened());
 
+            // A new key gets the next free number, which is also its index in `sizes`.
             let number = *numbers.entry(key).or_insert(sizes.len() as u32) as usize;
             if number == COUNT_MAX as usize {
                 return Err(format!(

@@ -17,9 +17,11 @@ use super::further_keys::FURTHER_PATHS;
 
 pub(super) const WORKLOADS: [&str; 5] = ["cart", "registers", "counters", "data_types", "ycsb"];
 
-/// The keys of a workload whose values can be tables, unlike a misspelled kind of workload.
+/// The settings of a workload whose values can be tables. Apart from these and the shared keys, any table in
+/// `[workload]` is taken for the section of a kind, so that a misspelled kind is reported as one.
 const WORKLOAD_TABLES: [&str; 4] = ["think", "popularity", "requests", "restart_after"];
 
+/// The keys whose values may name nodes, as in `node = "n2"`.
 const NODE_KEYS: [&str; 10] = [
     "node",
     "nodes",

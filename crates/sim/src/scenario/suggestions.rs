@@ -14,7 +14,7 @@ const SECTIONS: [&str; 9] = [
 /// The similarity, between 0 and 1, from which a known key is suggested.
 const SIMILARITY_MIN: f64 = 0.6;
 
-/// Words of other systems, each with ours.
+/// Words that users know from other systems, each followed by the key that scenario files use for it.
 const SYNONYMS: [(&str, &str); 18] = [
     ("type", "of"),
     ("kind", "of"),
@@ -36,7 +36,10 @@ const SYNONYMS: [(&str, &str); 18] = [
     ("node", "side"),
 ];
 
-/// Returns the keys of a section, as the parser lists them for a key that it does not know.
+/// Returns the keys that a section accepts.
+///
+/// serde lists the fields of a type when it rejects an unknown one. This function therefore parses the
+/// section with the made-up key `?`, and takes the list from the error.
 fn keys_of(section: &str) -> Vec<&'static str> {
     let tables = match section {
         "" => vec![String::new()],

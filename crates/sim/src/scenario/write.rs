@@ -96,7 +96,8 @@ impl Scenario {
         if self.has_real_defaults()
             && let Some(Value::Table(cluster)) = whole.get_mut("cluster")
         {
-            // The released serialization omits this 0, which is not a real node's default.
+            // The serialized form omits this setting if it is 0. Here, an omitted setting would be read back
+            // as a real node's default, which is not 0, so it must be written.
             cluster
                 .entry("background_pause_factor")
                 .or_insert(Value::Integer(0));
@@ -107,8 +108,8 @@ impl Scenario {
         whole
     }
 
-    /// Returns the values that a file has if it contains only the required settings. `real_keys` default to
-    /// those of a real node in any case.
+    /// Returns the values that a file has if it contains only the required settings. The cluster settings in
+    /// `real_keys` get the defaults of a real node even if the scenario uses the simulator's defaults.
     pub(super) fn default_values(&self, real_keys: &[&str]) -> Table {
         let kind = self.workload.kind.name();
         let keys = self.workload.kind.keys_name();

@@ -165,7 +165,7 @@ impl Corpus {
     pub fn scenario(&self, seed: u64, fresh: Scenario) -> Scenario {
         let mut stream = Streams::new(seed).stream(Component::Mutation);
 
-        // The directory may hold the scenarios of another campaign.
+        // The directory may hold the scenarios of another campaign. They have another name, and get weight 0.
         let weights = self.kept.iter().zip(&self.weights);
         let chosen = stream
             .weighted(weights.map(|(kept, weight)| weight * u64::from(kept.scenario.name == fresh.name)));
@@ -194,7 +194,8 @@ impl Corpus {
             return fresh;
         };
 
-        // Expected events and metrics depend on the original's faults and settings.
+        // Expected events and metrics depend on the original's faults and settings, so only the limits on
+        // losses and divergence are kept. If the original had to lose writes, the mutant still may.
         let implied_max = (mutant.expect.lost_writes_min > 0).then_some(UNLIMITED_LOSSES);
         mutant.expect = ExpectSpec {
             lost_writes_max: mutant.expect.lost_writes_max.or(implied_max),

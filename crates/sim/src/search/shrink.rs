@@ -83,6 +83,7 @@ impl Scenario {
                 scenario,
                 report,
                 failure,
+                // The original scenario and its explicit version were run.
                 runs: 2,
             });
         }
@@ -247,6 +248,7 @@ impl<'a> Search<'a> {
             round(self);
             let size = Size::of(&self.best);
 
+            // Sizes are compared by nodes first, then by faults, and then by visits.
             if size < before {
                 continue;
             }

@@ -33,7 +33,8 @@ pub(super) fn write(recording: &Recording, out: &mut dyn Write) -> io::Result<()
     slices(recording, &mut events)?;
     arrows(recording, &mut events)?;
     for trace in &recording.requests {
-        if trace.has_succeeded().is_some() {
+        let is_result_known = trace.has_succeeded().is_some();
+        if is_result_known {
             request(recording, trace, &mut events)?;
         }
     }

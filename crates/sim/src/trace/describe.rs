@@ -24,6 +24,8 @@ const DEBUG_CHARS_MAX: usize = 240;
 /// Returns the name of a request: `c3.7` is the seventh request of client 3. Real clients use random IDs,
 /// which are shown in hexadecimal.
 pub(crate) fn request_name(request: RequestId) -> String {
+    // A simulated ID has the client's index in its upper half and the request's number in its lower half. The
+    // index fits in 32 bits, so the top 32 bits are 0.
     let RequestId(id) = request;
     let is_random = id >> 96 != 0;
     if is_random {
@@ -68,6 +70,7 @@ pub(crate) fn value(value: &Value, truth: &Truth) -> String {
         return datatype::text(bytes);
     }
 
+    // Zeros after the numbers are padding.
     let numbers = words.iter().map(|word| u64::from_le_bytes(*word));
     let numbers = join(numbers.take_while(|number| *number > 0), " ");
     format!("{{{numbers}}}")

@@ -350,8 +350,8 @@ impl TraceMerger {
 
         // The message counts as sent and received at the same time, so it needs no fingerprint for matching.
         let lanes = (Lane::Client(node), Lane::Node(node));
-        let text = describe::request(request, &self.truth);
-        let message = trace.message(at, lanes, text, MessageOutcome::Heard(at));
+        let contents = describe::request(request, &self.truth);
+        let message = trace.message(at, lanes, contents, MessageOutcome::Heard(at));
         self.sent.push(Observed::without_counterpart(message));
         self.requests.push(trace);
     }
@@ -368,8 +368,8 @@ impl TraceMerger {
         self.requests[index].end_attempt(at, reply.result.is_ok(), outcome);
 
         let lanes = (Lane::Node(node), Lane::Client(node));
-        let text = describe::response(&reply.result, &self.truth);
-        let message = self.requests[index].message(at, lanes, text, MessageOutcome::Heard(at));
+        let contents = describe::response(&reply.result, &self.truth);
+        let message = self.requests[index].message(at, lanes, contents, MessageOutcome::Heard(at));
         self.sent.push(Observed::without_counterpart(message));
     }
 
@@ -382,8 +382,9 @@ impl TraceMerger {
         self.correct_times(&offsets);
 
         for trace in &mut self.requests {
-            // The node may have responded after its recording ended, or the response cannot be reconstructed
-            // because the inputs were only read.
+            // A request without a recorded response need not have failed. The node may have responded after
+            // its recording ended, or its inputs were read without being replayed, which yields no outputs.
+            // Removing the attempts marks the result as unknown.
             if trace.ended_ns().is_none() {
                 trace.attempts.clear();
             }

@@ -74,6 +74,7 @@ impl Recording {
     pub(crate) fn lane_name(&self, lane: Lane) -> String {
         let name = match lane {
             Lane::Node(node) => self.names.get(node as usize).cloned(),
+            // Only real nodes have names, and all clients of a real node share the lane with its index.
             Lane::Client(node) => self
                 .names
                 .get(node as usize)
@@ -308,8 +309,8 @@ impl MessageKind {
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum MessageOutcome {
-    /// In flight, with the arrival time if that is already known. It is not for a response to a client, for
-    /// example.
+    /// In flight, with the arrival time if that is already known. For example, the arrival time of a response
+    /// to a client is not known in advance.
     UnderWay(Option<u64>),
     Lost,
     /// The message was received at this time.

@@ -230,7 +230,8 @@ impl Clients {
             };
         }
 
-        // The attempts of one write differ in their attempt numbers.
+        // A put's context carries its attempt number. Remove that before comparing the request with earlier
+        // attempts, or every retry would seem to have a different context.
         let numbered = request.op.clone();
         if let ClientOp::Put { context, .. } = &mut request.op {
             *context = context.without_attempt(request.request);
@@ -500,6 +501,7 @@ impl Clients {
             let attempt = &mut entry.attempts[index.attempt];
             attempt.ended_ns = now_ns;
             attempt.outcome = outcome;
+            // If the write has several entries, only the first one gets the failure.
             attempt.failure = failure.take().map(Box::new);
         }
 

@@ -80,6 +80,7 @@ pub(super) fn blind_change(of: TypeSpec, request: RequestId) -> Op {
     match of {
         TypeSpec::Counter => Op::Counter(amount),
         TypeSpec::Set => Op::Set(adds),
+        // `drawn % ELEMENTS` picks the element, so divide it out to pick the field independently.
         TypeSpec::Map => match drawn / ELEMENTS % 4 {
             0 => update(COUNTER, FieldOp::Counter(amount)),
             1 => update(SET, FieldOp::Set(adds)),
@@ -135,7 +136,8 @@ pub(super) fn removal(of: TypeSpec, request: RequestId, read: &Answer) -> Option
             let FieldValue::Set(set) = field_at(&value, &[SET], FieldKind::Set)? else {
                 return None;
             };
-            // The choice of this arm has used up the remainders by 2 and by 3.
+            // In this arm, `drawn` is even and no multiple of 3, so using it directly would never pick some
+            // elements. Dividing by 2 * 3 removes that bias.
             let removes = vec![nth(set.elements(), drawn / 6)?];
             update(
                 SET,
@@ -280,6 +282,7 @@ fn field_name(name: &Bytes) -> Option<&'static str> {
 }
 
 fn element(drawn: u64) -> Bytes {
+    // The top two bits are both 0 one time in four.
     let is_rare = drawn >> 62 == 0;
     let number = if is_rare {
         ELEMENTS + (drawn >> 32) % RARE_ELEMENTS

@@ -51,7 +51,7 @@ pub struct Clients {
     pub(super) keyspace: Keyspace,
     pub(super) clients: Vec<Client>,
     pub(super) spec: WorkloadSpec,
-    pub(super) keys: FurtherWorkloadKeys,
+    pub(super) settings: FurtherWorkloadKeys,
     pub(super) playback: Option<Playback>,
     pub(super) streams: Streams,
     pub(super) seed: u64,
@@ -118,7 +118,7 @@ impl Clients {
 
     /// Creates clients that remember all their visits.
     pub(crate) fn with_visits(scenario: &Scenario, streams: Streams) -> Self {
-        let keys = &scenario.further.workload;
+        let settings = &scenario.further.workload;
         let cluster = &scenario.cluster;
         let spec = &scenario.workload;
         Self {
@@ -128,7 +128,7 @@ impl Clients {
             late_ns_max: cluster.request_timeout.ns(),
             n: cluster.n,
             keeps_one_value: cluster.last_write_wins,
-            ..Self::without_cluster(spec, keys, &scenario.visit, cluster.nodes as usize, streams)
+            ..Self::without_cluster(spec, settings, &scenario.visit, cluster.nodes as usize, streams)
         }
     }
 
@@ -139,17 +139,17 @@ impl Clients {
 
     fn without_cluster(
         spec: &WorkloadSpec,
-        keys: &FurtherWorkloadKeys,
+        settings: &FurtherWorkloadKeys,
         script: &[VisitSpec],
         nodes: usize,
         streams: Streams,
     ) -> Self {
         let mut keyspace = Keyspace::new(spec, streams);
-        for (name, key) in keys.requests.iter().flat_map(|file| file.keys()) {
+        for (name, key) in settings.requests.iter().flat_map(|file| file.keys()) {
             keyspace.rename(key, name);
         }
 
-        let rate_changes = keys.rate_changes.as_deref().unwrap_or_default();
+        let rate_changes = settings.rate_changes.as_deref().unwrap_or_default();
         let arrivals = Arrivals::new(&spec.arrivals, rate_changes, spec.clients);
         let loaded = match spec.kind {
             KindSpec::Ycsb { .. } if script.is_empty() => keyspace.existing() as u32,
@@ -172,8 +172,8 @@ impl Clients {
             keyspace,
             clients: (0..spec.clients).map(client).collect(),
             spec: spec.clone(),
-            keys: keys.clone(),
-            playback: Playback::new(keys),
+            settings: settings.clone(),
+            playback: Playback::new(settings),
             streams,
             seed: streams.stream(Component::Keys).bits(),
             end_ns: u64::MAX,
@@ -205,7 +205,7 @@ impl Clients {
             app: AppWrites::default(),
             gets: Tally::default(),
             loads_left: if script.is_empty() { loaded } else { 0 },
-            measured_from_ns: keys.warmup.unwrap_or_default().ns(),
+            measured_from_ns: settings.warmup.unwrap_or_default().ns(),
             completed: 0,
             acked_changes: 0,
             puts: Tally::default(),
@@ -392,7 +392,8 @@ impl Clients {
                 match self.spec.kind {
                     KindSpec::DataTypes { of, .. } => {
                         let request = self.next_request(client);
-                        let op = changes::padded(changes::blind_change(of, request), self.keys.value_bytes);
+                        let op =
+                            changes::padded(changes::blind_change(of, request), self.settings.value_bytes);
                         self.log.begin_change(client, key, request, &op, None);
                         Action::Changing { op, context: None }
                     }
@@ -518,7 +519,10 @@ impl Clients {
         }
     }
 
-    /// A numbered attempt would supersede another write with its ID, as if that were an earlier attempt.
+    /// Makes the pending requests that share an ID send their retries without attempt numbers.
+    ///
+    /// A numbered attempt supersedes the earlier attempts with its ID. If two different writes share that ID,
+    /// a retry of one would wrongly supersede the other.
     fn stop_numbering_attempts(&mut self, shared_id: RequestId) {
         for client in &mut self.clients {
             if let Some(pending) = &mut client.pending
@@ -551,7 +555,7 @@ impl Clients {
 
     pub(super) fn next_request(&self, client: usize) -> RequestId {
         let id = (client as u128) << 64 | u128::from(self.clients[client].requests + 1);
-        if self.keys.request_ids == Some(false) {
+        if self.settings.request_ids == Some(false) {
             RequestId::anonymous(id)
         } else {
             RequestId(id)
@@ -618,6 +622,7 @@ impl Clients {
                 ..ReadOptions::default()
             }),
             Action::Writing(write) => {
+                // If `conditional_every` is 0, there is no remainder, and no write is conditional.
                 let is_conditional = write.id.0.checked_rem(self.conditional_every.into()) == Some(0);
                 ClientOp::Put {
                     context: write.seen.context.clone().with_attempt(request, attempt_number),
@@ -756,7 +761,7 @@ impl Clients {
         let attempts = pending.attempts + pending.repetitions;
         let latency_us = (now_ns / 1_000).saturating_sub((start_ns + pending.down_ns) / 1_000);
 
-        let tally = if start_ns < self.keys.warmup.unwrap_or_default().ns() {
+        let tally = if start_ns < self.settings.warmup.unwrap_or_default().ns() {
             // A request of the warm-up needs the name of its outcome, but stays out of the tallies.
             &mut Tally::default()
         } else if pending.action.is_read() {
@@ -846,7 +851,7 @@ impl Clients {
 
         let request = self.next_request(client);
         let (op, context) = changes::removal(of, request, read)?;
-        let op = changes::padded(op, self.keys.value_bytes);
+        let op = changes::padded(op, self.settings.value_bytes);
         self.log
             .begin_change(client, key, request, &op, Some((&read.siblings, read_ns)));
         Some(Action::Changing {
@@ -914,9 +919,10 @@ impl Clients {
             self.truth.mark_repeated(pending.request);
         }
 
-        // Cartwheel's own clients retry a write that may have been applied at the same node, which recognizes
-        // it. A numbered write stays only once, because its node may be cut off.
-        let stays = self.keys.routing == Some(Routing::Client)
+        // If a write may have been applied, Cartwheel's own clients retry it at the same node, which
+        // recognizes the retry. If they number their attempts, they do so only once and then move on, because
+        // that node may be cut off.
+        let stays = self.settings.routing == Some(Routing::Client)
             && is_maybe_done
             && !pending.action.is_read()
             && pending.attempt_number.unwrap_or(0) == 0;

@@ -46,6 +46,7 @@ const KINDS: [Option<Kind>; 11] = [
     Some(Kind::Set),
     None,
 ];
+/// The number of keys, at the end of [`KINDS`], that use the scenario's bucket type.
 const TYPED_KEYS: usize = 2;
 const SHARED_KEYS: usize = 3;
 
@@ -273,6 +274,7 @@ fn of_elements<'a>(elements: impl IntoIterator<Item = &'a Bytes>) -> Entries {
 fn of_fields(map: &Map) -> Entries {
     let entries = map.0.iter().map(|(field, held)| match &held.value {
         FieldValue::Set(set) => of_elements(set.elements()),
+        // A count of 2 or more sets the entry's higher bit, without spilling into the next entry.
         FieldValue::Counter(counter) => entry(field.name[0]) * counter.value().min(2) as Entries,
         FieldValue::Flag(flag) => entry(field.name[0]) * Entries::from(flag.is_on()),
         FieldValue::Register(register) => of_elements(register.value()),

@@ -59,6 +59,8 @@ impl Gaps {
 
         let service = self.keys.get_or_default(request.key);
         let waiting_since_ns = oldest.sent_ns.max(service.succeeded_ns);
+        // Earlier failures belong to this gap if this request failed too, or if some request has been waiting
+        // ever since. Otherwise nobody asked for a while, and the key may have been available.
         let from_ns = match service.failed_ns.take() {
             Some(failed) if result.is_err() || waiting_since_ns <= failed.end => failed.start,
             _ => waiting_since_ns,

@@ -339,8 +339,9 @@ impl RequestLog {
 
         let remembered: BTreeSet<WriteId> = self.changes.values().copied().collect();
         for KeyHistory { writes, .. } in &mut self.histories {
-            // The checker treats an add as unobserved if it started after the last read of a remove, so that
-            // remove must be kept.
+            // To decide whether an add can have been removed, the checker compares the add's start with the
+            // latest read on which a remove of its element was based. The remove with that read must
+            // therefore stay, even if it is obsolete.
             let needed = latest_removes(writes);
             writes.retain(|write| remembered.contains(&write.id) || needed.contains(&write.id));
             for write in writes {

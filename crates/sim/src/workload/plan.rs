@@ -235,6 +235,7 @@ impl Clients {
             // Contexts pass only to keys with higher numbers. If one came back to its own key inside another
             // context, it would legitimately supersede versions that its client never saw.
             ContextSpec::Foreign => {
+                // `extract_if` is lazy, so this removes only the read of the lowest key.
                 let lowest = state.earlier_reads.extract_if(..key, |_, _| true).next();
                 lowest.map(|(_, (other, at_ns))| (without_versions(other), at_ns))
             }

@@ -10,7 +10,7 @@ use crate::util::node_index::NodeIndex;
 /// How often ring-aware clients fetch the ring, as in section 6.4 of the Dynamo paper.
 const RING_AGE_NS_MAX: u64 = 10_000_000_000;
 
-/// By default, the backoff limit doubles five times.
+/// Without `backoff_max`, the backoff limit grows to this multiple of its first value: five doublings.
 const BACKOFF_GROWTH_MAX: u64 = 32;
 
 impl Clients {
@@ -21,7 +21,7 @@ impl Clients {
 
     /// Returns whether the clients are due to fetch the ring, and if so schedules the next fetch.
     pub(crate) fn is_ring_due(&mut self, now_ns: u64) -> bool {
-        let is_due = self.keys.routing == Some(Routing::Ring) && now_ns >= self.ring_due_ns;
+        let is_due = self.settings.routing == Some(Routing::Ring) && now_ns >= self.ring_due_ns;
         if is_due {
             self.ring_due_ns = now_ns + RING_AGE_NS_MAX;
         }
@@ -30,7 +30,7 @@ impl Clients {
 
     /// Returns the homes of `key` among the founding members, according to the clients' ring.
     fn known_homes(&self, key: usize) -> Vec<usize> {
-        let (Some(Routing::Ring), Some(ring)) = (self.keys.routing, &self.ring) else {
+        let (Some(Routing::Ring), Some(ring)) = (self.settings.routing, &self.ring) else {
             return Vec::new();
         };
 
@@ -51,7 +51,7 @@ impl Clients {
             homes.retain(|home| near.contains(home));
         }
 
-        let first = match (self.keys.routing, near) {
+        let first = match (self.settings.routing, near) {
             (Some(Routing::Sticky), _) => {
                 let own = || self.sites.neighbour(client).unwrap_or(client % self.nodes);
                 self.clients[client].last_node.unwrap_or_else(own)
@@ -61,7 +61,7 @@ impl Clients {
             (_, near) => near[pick(bits, near.len())],
         };
 
-        let Some(avoided) = &self.keys.avoided_nodes else {
+        let Some(avoided) = &self.settings.avoided_nodes else {
             return first;
         };
         let mut nodes = (0..self.nodes).map(|retry| self.node_of_retry(client, key, first, retry));
@@ -82,12 +82,12 @@ impl Clients {
 
     /// Samples the delay before retry number `retry` (from 1), using exponential backoff with full jitter.
     pub(super) fn draw_backoff_ns(&self, client: usize, retry: u32) -> u64 {
-        let Some(first_ns) = self.keys.backoff.map(Span::ns) else {
+        let Some(first_ns) = self.settings.backoff.map(Span::ns) else {
             return 0;
         };
 
         let max_ns = self
-            .keys
+            .settings
             .backoff_max
             .map_or(first_ns.saturating_mul(BACKOFF_GROWTH_MAX), Span::ns);
         let limit_ns = first_ns

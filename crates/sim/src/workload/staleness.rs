@@ -60,6 +60,8 @@ impl Clients {
             } else {
                 None
             };
+            // A returned write that was never acknowledged may have taken effect at any later time, so no
+            // other write is known to be newer.
             for write in self.truth.of_siblings(returned).chain(reaped) {
                 shown.forget_before(self.truth.place(write).unwrap_or(0));
                 newer_from_ns = newer_from_ns.max(self.truth.acknowledged_ns(write).unwrap_or(u64::MAX));

@@ -40,7 +40,7 @@ pub struct Truth {
 
 #[derive(Debug, Default)]
 struct KeyWrites {
-    /// The position of the first ID among the key's writes.
+    /// The place of the first write in `ids`. Earlier writes have been forgotten.
     first: usize,
     ids: VecDeque<WriteId>,
     acknowledged: WriteSet,
@@ -60,7 +60,7 @@ struct WriteRecord {
     request: Option<RequestId>,
     client: usize,
     /// The number of acknowledged writes to the same key when this write started.
-    follows: usize,
+    earlier_acknowledgements: usize,
     /// The index of this write among the acknowledged writes of its key, or `None` until it is acknowledged.
     acknowledged: Option<usize>,
     began_ns: u64,
@@ -126,7 +126,7 @@ impl Truth {
     pub fn set_client(&mut self, write: WriteId, client: usize) {
         if let Some(record) = self.writes.get_mut(&write) {
             record.client = client;
-            record.follows = self
+            record.earlier_acknowledgements = self
                 .writes_by_key
                 .get(&record.key)
                 .map_or(0, |of_key| of_key.acknowledgements);
@@ -151,7 +151,10 @@ impl Truth {
             return false;
         };
         let is_own = (by.client, by.key) == (write.client, write.key);
-        is_own && write.acknowledged.is_some_and(|number| number < by.follows)
+        is_own
+            && write
+                .acknowledged
+                .is_some_and(|number| number < by.earlier_acknowledgements)
     }
 
     pub fn mark_repeated(&mut self, request: RequestId) {

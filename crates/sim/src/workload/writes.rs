@@ -13,7 +13,8 @@ use crate::scenario::{KindSpec, Probability, VALUE_BYTES_MAX, VisitAction};
 const ITEMS_MAX: usize = 32;
 
 impl Clients {
-    /// Remembers the state of a key that `client` has seen, for later updates without a read.
+    /// Remembers the state of a key that `client` has seen, for later updates without a read. Only YCSB and
+    /// request files need this. With a request file, all clients share what they have seen.
     pub(super) fn remember(&mut self, client: usize, key: usize, shown: &Answer) {
         if self.playback.is_some() || matches!(self.spec.kind, KindSpec::Ycsb { .. }) {
             let seen = self.view(shown);
@@ -80,11 +81,11 @@ impl Clients {
         if let Some(size) = self.clients[client].size {
             return size;
         }
-        let Some(median) = self.keys.value_bytes else {
+        let Some(median) = self.settings.value_bytes else {
             return 0;
         };
 
-        let sigma = self.keys.value_bytes_sigma.unwrap_or(0.0);
+        let sigma = self.settings.value_bytes_sigma.unwrap_or(0.0);
         let size = self.draws_of_visit(client, 0).log_normal(median.into(), sigma);
         size.min(VALUE_BYTES_MAX.into()) as u32
     }

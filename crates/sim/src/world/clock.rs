@@ -74,6 +74,7 @@ impl Clock {
     /// Returns the first true time at which the monotonic clock reads at least `instant`.
     pub fn true_time_of(&self, instant: Instant) -> u64 {
         let local = instant.0.saturating_sub(MONOTONIC_START_NS);
+        // This inverts `local_ns`. If `local = t * (1 + d)`, the clock has gained `local * d / (1 + d)`.
         let ahead = scale(local, self.drift_ppb, PPB + self.drift_ppb);
         local
             .saturating_add_signed(-ahead)

@@ -147,9 +147,10 @@ impl Disk {
         self.boots += 1;
         let number = self.boots;
         // After a power cut, the actors of earlier boots must not issue any more dots.
-        if !std::mem::take(&mut self.stopped_cleanly) {
+        if !self.stopped_cleanly {
             self.continuous_since = number;
         }
+        self.stopped_cleanly = false;
 
         Boot {
             store: self.store,
@@ -415,8 +416,9 @@ impl Disk {
         self.removals.uncovered.remove(&update.key);
     }
 
-    /// Marks the key as uncovered if the lost `update` is in the log of removals, which is synced up to
-    /// update number `secured`.
+    /// Notes that losing `update` has exposed an older version of its key, if the next start can find that
+    /// out and remove it. It can if the update is in the log of removals, which is synced up to update number
+    /// `secured`.
     fn note_lost_removal(&mut self, update: &LoggedUpdate, secured: u64) {
         if self.has_lost_data
             && update.number <= secured

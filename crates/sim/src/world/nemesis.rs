@@ -483,6 +483,7 @@ impl Nemesis {
 
         match self.take_spare() {
             Some(with) => {
+                // `take_spare` has counted the spare as a new member, but it only takes the place of `node`.
                 self.members -= 1;
                 Ok(Fault::Replace { at, node, with })
             }

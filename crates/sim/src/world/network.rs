@@ -157,7 +157,8 @@ impl Network {
 
         // A request must tolerate messages that are late by a twentieth of its timeout.
         network.outages.late_ns = scenario.cluster.request_timeout.ns() / 20;
-        // The links of earlier releases cannot keep large messages from delaying small ones.
+        // The links of earlier releases cannot keep large messages from delaying small ones. They count as
+        // congested for the whole run, so that the checkers excuse those delays.
         if keys
             .connection_version
             .is_some_and(|version| version < cartwheel_link::CHUNKS_VERSION)
@@ -244,13 +245,13 @@ impl Network {
             return [None, None].into_iter().flatten();
         }
 
-        let (duplicate_ns, late_by) = if self.is_healed {
+        let (duplicate_ns, extra_delay_ns) = if self.is_healed {
             (None, 0)
         } else {
             (transit.duplicate_latency_ns, transit.reordering_ns + late_ns)
         };
         self.duplicated += u64::from(duplicate_ns.is_some());
-        self.delayed += u64::from(late_by > 0);
+        self.delayed += u64::from(extra_delay_ns > 0);
 
         let queued_ns = match self.bandwidth_kib((from, to)) {
             Some(kib) => self.transmit(now_ns, (from, to), bytes(), kib),
@@ -260,7 +261,7 @@ impl Network {
         let unordered_ns = transit
             .latency_ns
             .saturating_mul(slowness)
-            .saturating_add(late_by)
+            .saturating_add(extra_delay_ns)
             .saturating_add(queued_ns);
 
         // On an ordered link, a duplicate arrives together with its original.

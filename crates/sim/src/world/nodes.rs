@@ -168,16 +168,16 @@ impl Nodes {
     }
 
     pub fn homes_agree_on(&self, ring: &Ring, key: &Key) -> bool {
-        let mut homes = u8::MAX;
+        let mut homes_to_compare = u8::MAX;
         if self.repairs_only_n_val
             && let Some(status) = self.remaining().find_map(Process::status)
         {
-            homes = status.effective_props_of_key(key).n;
+            homes_to_compare = status.effective_props_of_key(key).n;
         }
 
         let mut states = self
             .home_states(ring, key)
-            .take(homes.into())
+            .take(homes_to_compare.into())
             .map(|(_, state)| state);
         states
             .next()
@@ -236,10 +236,12 @@ impl Nodes {
             return;
         };
 
-        // Suspending a machine can only delay its timeouts, so the scheduled event is still early enough.
-        if process.timer_for.replace(wanted) == Some(wanted) {
+        // An event is already scheduled for this timeout. It is early enough even if the machine has been
+        // suspended since, because that can only delay its timeouts.
+        if process.timer_for == Some(wanted) {
             return;
         }
+        process.timer_for = Some(wanted);
 
         let at = process.clock.true_time_of(wanted).max(queue.now());
         if process.timer_at.is_none_or(|scheduled| at < scheduled) {

@@ -45,8 +45,9 @@ impl Axis {
     pub fn with_ticks_at(mut self, mut values: Vec<f64>) -> Self {
         values.sort_by(f64::total_cmp);
         values.dedup();
-        let have_room =
-            values.is_sorted_by(|one, next| self.fraction(*next) - self.fraction(*one) >= TICK_GAP_MIN);
+        let have_room = values
+            .windows(2)
+            .all(|pair| self.fraction(pair[1]) - self.fraction(pair[0]) >= TICK_GAP_MIN);
         if !have_room || values.iter().any(|value| !value.is_finite()) {
             return self;
         }

@@ -184,7 +184,12 @@ impl Panel {
     fn shift(&self, index: usize) -> f64 {
         let count = self.series.len() as f64;
         match (&self.x, self.series[index].style) {
-            (Scale::Names(_), Style::Dots) => (index as f64 - (count - 1.0) / 2.0) * (0.6 / count).min(0.1),
+            (Scale::Names(_), Style::Dots) => {
+                // Categories are 1 apart. Their dots are centred on them, and take up at most 0.6 of that.
+                let spacing = (0.6 / count).min(0.1);
+                let middle = (count - 1.0) / 2.0;
+                (index as f64 - middle) * spacing
+            }
             _ => 0.0,
         }
     }

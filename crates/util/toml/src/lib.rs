@@ -26,11 +26,11 @@ pub fn parse<T: DeserializeOwned>(text: &str) -> Result<T, Mistake> {
 /// Deserializes one document into two types. `B` gets the `(section, key)` pairs in `paths`, and `A` gets
 /// everything else.
 pub fn split<A: DeserializeOwned, B: DeserializeOwned>(
-    mut first: DeTable<'_>,
+    mut document: DeTable<'_>,
     paths: &[(&str, &str)],
 ) -> Result<(A, B), ValueError> {
-    let mut second = DeTable::new();
-    for (name, section) in first.iter_mut() {
+    let mut split_off = DeTable::new();
+    for (name, section) in document.iter_mut() {
         let span = section.span();
         let DeValue::Table(values) = section.get_mut() else {
             continue;
@@ -46,13 +46,13 @@ pub fn split<A: DeserializeOwned, B: DeserializeOwned>(
             }
         }
         if !taken.is_empty() {
-            second.insert(name.clone(), Spanned::new(span, DeValue::Table(taken)));
+            split_off.insert(name.clone(), Spanned::new(span, DeValue::Table(taken)));
         }
     }
 
     Ok((
-        A::deserialize(Source(&DeValue::Table(first)))?,
-        B::deserialize(Source(&DeValue::Table(second)))?,
+        A::deserialize(Source(&DeValue::Table(document)))?,
+        B::deserialize(Source(&DeValue::Table(split_off)))?,
     ))
 }
 

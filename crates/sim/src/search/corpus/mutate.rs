@@ -95,6 +95,7 @@ fn move_fault(mutant: &mut Scenario, chosen: usize, stream: &mut Stream) {
     end_in_time(&mut mutant.fault[chosen], mutant.duration);
 }
 
+/// Multiplies the duration of a fault by a random factor between 0.25 and 3.75.
 fn change_duration(mutant: &mut Scenario, chosen: usize, stream: &mut Stream) {
     let fault = &mut mutant.fault[chosen];
     if let Some(lasts) = fault.lasts_mut() {

@@ -94,7 +94,8 @@ fn remove_pauses(search: &mut Search<'_>) {
         let mut candidate = search.best.clone();
         let visit = &mut candidate.app_visit[index];
         visit.pause_after = None;
-        if visit.pause.take().is_some() {
+        if visit.pause.is_some() {
+            visit.pause = None;
             search.try_two_seeds(&candidate);
         }
     }
@@ -115,6 +116,7 @@ fn remove_single_visits(search: &mut Search<'_>) {
         }
 
         if !search.try_two_seeds(&candidate) {
+            // The effort level serves as the seed, so each level tries different random choices.
             for visit in &mut candidate.app_visit {
                 visit.seed = search.effort;
             }

@@ -108,7 +108,8 @@ struct Renumbering {
 }
 
 impl Renumbering {
-    /// Returns the node of the smaller cluster that takes over the role of `node`.
+    /// Returns the node of the smaller cluster that takes over the role of `node`. Positions past the end of
+    /// the shorter list wrap around, so several nodes can have the same successor.
     fn successor(&self, node: u32) -> Option<u32> {
         let is_spare = node > self.members_before;
         if is_spare {
@@ -183,10 +184,11 @@ fn without_node(scenario: &Scenario, removed: u32) -> Option<Scenario> {
         return None;
     }
 
-    let rename = |node: u32| (node != removed).then_some(if node > removed { node - 1 } else { node });
-    Some(rename_nodes(candidate, rename, |node| {
-        rename(node).unwrap_or(1 + removed % nodes).min(nodes)
-    }))
+    let in_fault = |node: u32| (node != removed).then_some(if node > removed { node - 1 } else { node });
+    // Unlike a fault, a request is never dropped, so it must go to one of the remaining members.
+    let substitute = 1 + removed % nodes;
+    let in_request = |node| in_fault(node).unwrap_or(substitute).min(nodes);
+    Some(rename_nodes(candidate, in_fault, in_request))
 }
 
 #[cfg(test)]

@@ -12,7 +12,8 @@ use crate::scenario::latency::Latency;
 /// The tables whose keys are removed one by one, besides that of the workload's kind.
 const SECTIONS: [&str; 6] = ["cluster", "network", "disk", "clock", "workload", "requests"];
 
-/// The keys that define the failure, or that other steps shrink.
+/// The keys that are never removed, because they define the failure or other steps shrink them. They are
+/// grouped by where they appear: at the top level, in the cluster or the network, and in the workload.
 const KEPT: [&[&str]; 3] = [
     &[
         "name",
@@ -46,7 +47,7 @@ pub fn remove_settings(search: &mut Search<'_>) {
     candidate.workload.retries = 0;
     search.try_some_seeds(&candidate);
 
-    // Some keys can go only after those that depend on them.
+    // Some keys can be removed only after those that depend on them, so repeat until a pass removes none.
     let mut before = usize::MAX;
     loop {
         let mut keys = removable_keys(&file_of(&search.best), search.best.workload.kind.name());
@@ -69,7 +70,7 @@ pub fn remove_settings(search: &mut Search<'_>) {
 }
 
 fn file_of(scenario: &Scenario) -> Table {
-    // A table cannot hold every seed.
+    // A TOML table cannot hold a seed of 2^63 or more.
     let scenario = Scenario {
         seed: None,
         ..scenario.clone()

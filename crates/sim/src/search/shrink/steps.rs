@@ -164,8 +164,8 @@ fn end_at_failure(search: &mut Search<'_>) {
 
 /// Reduces `settle`, so that runs that never converge end sooner.
 fn shorten_settle_time(search: &mut Search<'_>) {
-    for part in [16, 4, 2] {
-        let settle = rounded(Span::from_ns(search.best.settle.ns() / part), 1_000_000_000);
+    for divisor in [16, 4, 2] {
+        let settle = rounded(Span::from_ns(search.best.settle.ns() / divisor), 1_000_000_000);
         let candidate = Scenario {
             settle,
             ..search.best.clone()
@@ -190,9 +190,9 @@ fn remove_keys(search: &mut Search<'_>) {
     let mut keys: Vec<u32> = search.best.visit.iter().map(|visit| visit.cart).collect();
     keys.sort_unstable();
     keys.dedup();
-    if let Some(key) = named_key(search).and_then(|key| keys.iter().position(|other| *other == key)) {
+    if let Some(position) = named_key(search).and_then(|key| keys.iter().position(|other| *other == key)) {
         // The first item of the list is the last one to be removed.
-        keys.swap(0, key);
+        keys.swap(0, position);
     }
 
     let part_min = smallest_part(search, keys.len());
@@ -206,7 +206,8 @@ fn remove_keys(search: &mut Search<'_>) {
 }
 
 /// Returns the size of the smallest part to remove from a list. Early rounds do not remove single items from
-/// a long list, because other steps may make the runs shorter first.
+/// a long list, because other steps may make the runs shorter first. The size starts at a 24th of the list,
+/// and halves with each effort level.
 pub(super) fn smallest_part(search: &Search<'_>, len: usize) -> usize {
     (len / 24) >> search.effort
 }
@@ -280,9 +281,9 @@ fn end_ns(fault: &Fault) -> u64 {
 /// event.
 pub(super) fn move_events_earlier(search: &mut Search<'_>) {
     const DURATION_NS_MIN: u64 = 200_000_000;
-    for (part, of) in [(1, 4), (1, 2), (3, 4)] {
+    for (numerator, denominator) in [(1, 4), (1, 2), (3, 4)] {
         if search.best.duration.ns() > DURATION_NS_MIN {
-            let candidate = move_times(&search.best, |ns| ns / of * part);
+            let candidate = move_times(&search.best, |ns| ns / denominator * numerator);
             search.try_some_seeds(&candidate);
         }
     }
@@ -344,6 +345,7 @@ fn remove_unused_clients_and_keys(search: &mut Search<'_>) {
         visit.client = renumber(visit.client);
     }
 
+    // Keys are not renumbered, so only those after the last one that a visit or a fault uses can be removed.
     let wiped = candidate.all_faults().flat_map(|fault| match fault {
         Fault::WipeKey { carts, .. } | Fault::CorruptRecord { carts, .. } => carts.clone(),
         _ => Vec::new(),

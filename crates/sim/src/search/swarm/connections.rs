@@ -96,7 +96,8 @@ pub(super) fn share_one_large_set(scenario: &mut Scenario) {
     scenario.disk.record_bytes_max = DiskSpec::default().record_bytes_max;
 }
 
-/// Removes the settings that apply only to single messages.
+/// Prepares `network` for connections, which carry byte streams. Resets the settings that apply only to
+/// messages that travel on their own.
 pub(super) fn use_streams(network: &mut NetworkSpec) {
     let NetworkSpec {
         latency,

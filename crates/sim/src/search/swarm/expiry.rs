@@ -15,7 +15,9 @@ pub(super) fn draw(stream: &mut Stream, scenario: &mut Scenario) {
     }
 
     let bucket_ttl = pick(stream, &[0, 1, 1, 4]);
-    let count = stream.between((bucket_ttl == 0).into(), 3);
+    // If the bucket has no time to live, the list for the writes must not be empty.
+    let count_min = u64::from(bucket_ttl == 0);
+    let count = stream.between(count_min, 3);
     let write_ttls = (0..count).map(|_| pick(stream, &[0, 1, 1, 2, 5])).collect();
     scenario.expiry = Some(ExpirySpec {
         bucket_ttl,

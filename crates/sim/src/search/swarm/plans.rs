@@ -37,7 +37,7 @@ pub(super) fn draw(stream: &mut Stream, scenario: &mut Scenario) {
     } = &mut drawn;
     speed_up(cluster);
 
-    let mut at = Span::from_ms(stream.between(500, duration.ns() / 2_000_000));
+    let mut at = Span::from_ms(draw_ms_in_first_half(stream, *duration));
     let joins = stream.between(1, 2) as u32;
     let first = cluster.nodes + cluster.spares + 1;
     cluster.spares += joins;
@@ -64,6 +64,12 @@ pub(super) fn draw(stream: &mut Stream, scenario: &mut Scenario) {
     }
 
     adopt_if_valid(scenario, drawn);
+}
+
+/// Returns a random time in the first half of a run, in milliseconds.
+fn draw_ms_in_first_half(stream: &mut Stream, duration: Span) -> u64 {
+    let duration_ms = duration.ns() / 1_000_000;
+    stream.between(500, duration_ms / 2)
 }
 
 /// Replaces `scenario` with `drawn`, which has additional membership changes, unless that is invalid.
@@ -100,7 +106,7 @@ pub(super) fn draw_interrupted_leave(stream: &mut Stream, scenario: &mut Scenari
     } = &mut drawn;
     speed_up(cluster);
 
-    let leaves_at_ms = stream.between(500, duration.ns() / 2_000_000);
+    let leaves_at_ms = draw_ms_in_first_half(stream, *duration);
     let node = stream.between(1, cluster.nodes.into()) as u32;
     fault.push(Fault::Leave {
         at: Span::from_ms(leaves_at_ms),
@@ -110,6 +116,7 @@ pub(super) fn draw_interrupted_leave(stream: &mut Stream, scenario: &mut Scenari
     let at = Span::from_ms(leaves_at_ms + stream.between(0, 600));
     if stream.below(2) == 0 {
         fault.push(Fault::Cancel { at, dead: Vec::new() });
+        // More than half of this range lies after the end of the run, in which case the member stays.
         let at = Span::from_ns(stream.between(at.ns(), 2 * duration.ns()));
         if at < *duration {
             fault.push(Fault::Leave { at, node });

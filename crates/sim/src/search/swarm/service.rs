@@ -86,7 +86,8 @@ fn draw_queues(stream: &mut Stream, scenario: &mut Scenario) {
         requests_per_visit = 1;
     }
 
-    // The load is a percentage of the disks' capacity, counting three accesses for each request.
+    // The load is a percentage of the disks' capacity, counting three accesses for each request. A disk
+    // manages `1000 / access_ms` accesses a second, so one percent of that is `10 / access_ms`.
     let percent = pick(stream, &[35, 45, 55, 55, 120]);
     let rate = 10 * percent * u64::from(nodes) / (3 * access_ms * requests_per_visit);
     workload.arrivals = ArrivalSpec::Open { rate: rate as f64 };

@@ -76,6 +76,7 @@ fn draw_membership_churn(stream: &mut Stream, scenario: &mut Scenario) {
     speed_up(&mut scenario.cluster);
     scenario.cluster.spares = 4;
 
+    // The weights are relative to those of the other faults, so that these cannot crowd the changes out.
     let nemesis = scenario.nemesis.get_or_insert_default();
     let others: u32 = nemesis.weights().iter().map(|(.., weight)| weight).sum();
     nemesis.join = others / 3 + 1;

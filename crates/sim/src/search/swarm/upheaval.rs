@@ -20,6 +20,7 @@ pub(super) fn draw(stream: &mut Stream, scenario: &mut Scenario) {
         return;
     }
 
+    // `draw_plain_cluster` clears these two, but they should take part.
     let listing = scenario.listing;
     let expiry = scenario.expiry.take();
     draw_plain_cluster(stream, scenario, Span::from_ms(1_000));

@@ -154,7 +154,8 @@ pub(super) fn draw_unusual_requests(stream: &mut Stream, scenario: &mut Scenario
     }
 }
 
-/// Sometimes makes checkpoints frequent. Swarm runs are so short that old writes are forgotten only then.
+/// Sometimes makes checkpoints frequent. The simulator forgets old writes at a checkpoint, and most swarm
+/// runs are shorter than the usual interval.
 pub(super) fn draw_checkpoints(stream: &mut Stream, scenario: &mut Scenario) {
     scenario.judge_every = Span::from_ms(pick(stream, &[10_000, 10_000, 10_000, 1_000]));
 }

@@ -18,7 +18,7 @@ use crate::util::words::join;
 use crate::workload::Truth;
 use crate::world::network::message_role::{Role, classify};
 
-/// The number of operations up to which none is forgotten.
+/// Old operations are forgotten only if there are more than this many operations in all.
 const OPERATIONS_KEPT: usize = 10_000;
 const OPERATION_AGE_NS_MAX: u64 = 30_000_000_000;
 

@@ -45,6 +45,7 @@ impl Observed {
     }
 }
 
+/// Both ends of one message, as indexes into the merger's `sent` and `received` lists.
 pub(super) struct Pair {
     sent: usize,
     received: usize,
@@ -199,7 +200,9 @@ impl TraceMerger {
                 .unrecorded
                 .iter()
                 .any(|(node, period)| *node == to && period.contains(&trace.sent_ns));
-            if to >= self.recorded || is_unrecorded {
+            // The recorded nodes have the first lanes.
+            let has_recording = to < self.recorded;
+            if !has_recording || is_unrecorded {
                 trace.text = with_note(&trace.text, "whether it arrived is not known");
             } else if let Some(&last_ns) = self.last_ns.get(&to)
                 && last_ns > trace.sent_ns + LOST_AFTER_NS

@@ -17,7 +17,8 @@ use crate::workload::log::text;
 #[derive(Debug)]
 pub struct ChangeHistory {
     pub history: KeyHistory,
-    /// Removes for which, if they were applied, no client knows which adds of their elements they observed.
+    /// The elements of each remove whose effect the checkers cannot predict. Either it is not known which
+    /// read the remove's context came from, or the same operation also adds the element.
     unclear_removes: BTreeMap<RequestId, Vec<String>>,
     /// The elements of those removes that may have been applied. The checkers do not get to see them.
     unclear_elements: BTreeSet<String>,

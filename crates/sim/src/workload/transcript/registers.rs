@@ -110,8 +110,9 @@ fn stale_violation(
 ) -> Violation {
     let value = |index: usize| history[index].access.value();
 
-    // Each of the two values must follow the other. Report the one written first as the older, which is what
-    // a reader expects.
+    // The anomaly is a cycle: the history shows that A is newer than B, and also that B is newer than A, so
+    // it can be told either way round. Present the value whose write started first as the older one, which is
+    // what a reader expects.
     if let Some((old, new)) = proof
         && matches!(history[new].access, Access::Read(_))
         && value(new) < value(old)

@@ -59,16 +59,19 @@ impl Truth {
             let Some(write) = self.of_version(version).and_then(|id| self.writes.get_mut(&id)) else {
                 continue;
             };
-            if let Err(place) = write.readers.binary_search(&(client as u32)) {
-                write.readers.insert(place, client as u32);
+            if let Err(index) = write.readers.binary_search(&(client as u32)) {
+                write.readers.insert(index, client as u32);
                 let of_key = self.writes_by_key.entry(write.key).or_default();
                 of_key.public.insert(write.place);
             }
         }
     }
 
-    /// Returns the writes of `key` that `state` reflects, plus each delete of which it holds nothing, with
-    /// everything that the delete had seen.
+    /// Returns the writes of `key` that `state` reflects, allowing for tombstones that have been reaped.
+    ///
+    /// A reaped delete leaves no version behind. It therefore counts as reflected, along with everything that
+    /// its client had seen, if `state` contains none of those writes. For example, if D deleted A, an empty
+    /// state reflects both, whereas a state with A does not reflect D.
     pub(crate) fn shown_with_deletes(&self, key: usize, state: &Siblings) -> WriteSet {
         let mut shown = self.known_in(state);
         let Some(of_key) = self.writes_by_key.get(&key) else {
@@ -114,12 +117,12 @@ impl Truth {
         false
     }
 
-    /// Returns the position of the oldest write of `key` that the run remembers.
+    /// Returns the place of the oldest write of `key` that the run remembers.
     pub(crate) fn first_place(&self, key: usize) -> usize {
         self.writes_by_key.get(&key).map_or(0, |of_key| of_key.first)
     }
 
-    /// Returns the position of the latest write of each key that has several.
+    /// Returns each key that has several remembered writes, with the place of its latest one.
     pub(crate) fn last_places(&self) -> impl Iterator<Item = (usize, usize)> {
         let with_several = self
             .writes_by_key

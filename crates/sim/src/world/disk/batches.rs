@@ -75,7 +75,12 @@ impl WrittenBatches {
         for (batch, was_missing) in &self.batches {
             let sequence = batch.sequence;
             // Damage to the very last batch is indistinguishable from a write torn by the power cut.
-            let is_expected = !was_missing && sequence + u64::from(self.is_damaged) <= self.synced;
+            let must_be_accounted_for = if self.is_damaged {
+                sequence < self.synced
+            } else {
+                sequence <= self.synced
+            };
+            let is_expected = !was_missing && must_be_accounted_for;
             let is_reported = batch.is_damaged_in(report) || !report.lost_segments.is_empty();
             if is_expected && !is_reported && !replayed.contains(batch) {
                 return Err(format!(

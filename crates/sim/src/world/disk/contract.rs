@@ -60,6 +60,7 @@ impl Stores {
             simulated.push(self.simulated.execute(ticket, op.clone(), false));
             self.real.submit(StorageRequest { ticket, op });
         }
+        // Step all workers until none has work left. Unlike `any`, `count` gives each a turn in every round.
         while self
             .workers
             .iter()

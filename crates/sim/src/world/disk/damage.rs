@@ -109,6 +109,8 @@ impl Disk {
             self.log.forget(&key);
             self.damaged.remove(&key);
 
+            // If the key was removed after the copy was made, the version from the copy must not come back,
+            // so `repair` has to remove it again. `None` sorts before every update number.
             let last_removal = self.removals.last.get(&key).copied();
             let last_copied_update = earlier.map(|copy| copy.log.synced());
             if last_removal > last_copied_update {

@@ -195,7 +195,8 @@ impl Log {
     pub fn begin(&mut self) -> Result<(), FileError> {
         match self.journal_mut().begin() {
             Ok(()) => {
-                if self.before_doubtful_batch.take().is_some() {
+                if self.before_doubtful_batch.is_some() {
+                    self.before_doubtful_batch = None;
                     self.synced = self.written;
                     self.batches.synced = self.journal().last_sequence();
                 }
@@ -215,7 +216,8 @@ impl Log {
             return Ok(false);
         }
 
-        // Every batch contains the last number, because the journal treats an empty frame as a seal.
+        // `recent` lacks the updates of wiped keys, so the batch could be empty, and the journal treats an
+        // empty frame as a seal. The number of the last update is therefore written even if it was wiped.
         let is_last_wiped = self
             .recent
             .back()
@@ -350,12 +352,12 @@ impl Log {
         self.opens += 1;
         let salt = self.opens.wrapping_mul(0x9e37_79b9);
 
-        let Position { batch, update } = self.in_tables;
+        let in_tables = self.in_tables;
         let mut updates = BTreeSet::new();
-        let mut before_last_batch = update;
+        let mut before_last_batch = in_tables.update;
         let mut replayed = Vec::new();
-        let (journal, damage) = Journal::open(directory, batch, salt, |sequence, payload| {
-            if sequence > batch {
+        let (journal, damage) = Journal::open(directory, in_tables.batch, salt, |sequence, payload| {
+            if sequence > in_tables.batch {
                 replayed.push(Batch {
                     sequence,
                     hash: xxh3_64(payload),
@@ -367,13 +369,13 @@ impl Log {
                 .0
                 .chunk_by(PartialEq::eq)
                 .map(|same| u64::from_le_bytes(same[0]));
-            before_last_batch = updates.last().copied().unwrap_or(update).max(update);
+            before_last_batch = in_tables.update.max(updates.last().copied().unwrap_or(0));
             updates.extend(numbers);
         })
         .expect("files in memory can be read");
         let replay = self.batches.check_replay(&replayed, &damage);
 
-        let last_update = updates.last().copied().unwrap_or(update).max(update);
+        let last_update = in_tables.update.max(updates.last().copied().unwrap_or(0));
         self.continue_after(journal, last_update);
         self.before_doubtful_batch = None;
         if !self.journal().is_durable() {

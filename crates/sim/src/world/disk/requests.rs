@@ -58,6 +58,7 @@ impl Limits {
             return false;
         }
 
+        // Encoding every record would be slow, so skip it for those that are far below the default limits.
         let is_small = self.record_bytes_max == cartwheel_wire::limits::RECORD_BYTES_MAX
             && record.siblings.value_bytes() <= SMALL_BYTES
             && versions.len() <= SIBLINGS_MAX / 16;

@@ -82,7 +82,7 @@ impl Nemesis {
         self.pick(events)
     }
 
-    /// Leaves out the faults that the budget does not admit.
+    /// Generates up to three faults, timed from the trigger. Leaves out those that the budget does not admit.
     fn draw_triggered_faults(&mut self, node: u32) -> Result<Vec<Fault>, &'static str> {
         let kinds = self.aimed_kinds();
         let mut then = Vec::new();

@@ -93,7 +93,7 @@ impl Budget {
     }
 
     /// Returns whether the data loss of `fault` is within the budget. If so, charges its nodes.
-    fn affords(&mut self, fault: &Fault) -> bool {
+    fn try_charge(&mut self, fault: &Fault) -> bool {
         let nodes: BTreeSet<u32> = fault.parts().iter().flat_map(lossy_nodes).copied().collect();
         let waits_for_healing = matches!(fault, Fault::After { event, .. } if *event == Trigger::Healed);
         if !waits_for_healing {
@@ -105,8 +105,9 @@ impl Budget {
             return true;
         }
 
-        // The time of this fault is not known in advance, so it counts against all losses that do not wait
-        // for healing.
+        // This fault strikes only after earlier losses have been repaired, so it has the whole budget to
+        // itself. Its nodes are charged all the same: its time is not known in advance, so a later loss that
+        // does not wait for healing could coincide with it.
         let is_allowed = nodes.len() <= self.lossy_nodes_max;
         if is_allowed {
             self.lossy_nodes.extend(nodes);
@@ -125,7 +126,7 @@ impl Budget {
         if fault.downtime().is_some() && !self.may_go_down(down) {
             return Err("the fault budget allowed no additional node to be down (W must stay up)");
         }
-        if !self.affords(fault) {
+        if !self.try_charge(fault) {
             return Err(NO_LOSS_LEFT);
         }
         Ok(())
@@ -135,7 +136,7 @@ impl Budget {
     pub fn covers(mut self, scenario: &Scenario) -> bool {
         self.lossy_nodes_max = self.lossy_nodes_max.min(Self::of(scenario).lossy_nodes_max);
         for fault in &scenario.fault {
-            if !self.affords(fault) {
+            if !self.try_charge(fault) {
                 return false;
             }
         }

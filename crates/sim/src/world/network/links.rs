@@ -180,7 +180,8 @@ impl Pipe {
             .min(segment.transmission_ns / PIECE_NS)
             .max(1);
         for piece in 1..=pieces {
-            let length = bytes.len() / (pieces - piece + 1) as usize;
+            let pieces_left = pieces - piece + 1;
+            let length = bytes.len() / pieces_left as usize;
             let arrival_ns = begins_ns + segment.transmission_ns * piece / pieces;
             self.segments.push_back((arrival_ns, bytes.split_to(length)));
         }

@@ -19,7 +19,6 @@ pub struct LinkOutage {
     pub until_ns: u64,
 }
 
-/// The past and ongoing outages of all links.
 #[derive(Debug, Default)]
 pub struct LinkOutages {
     /// A message that takes this much longer than usual on its link counts as faulty, even if the scenario

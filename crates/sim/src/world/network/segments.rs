@@ -98,6 +98,7 @@ impl Network {
             is_reset,
         };
         if let Some(kib) = self.bandwidth_kib(ends) {
+            // Transmitting no bytes yields just the wait for the earlier ones.
             segment.queued_ns = self.transmit(now_ns, ends, 0, kib);
             segment.transmission_ns = self.transmit(now_ns, ends, bytes, kib) - segment.queued_ns;
         }
@@ -141,7 +142,9 @@ impl Network {
         self.spec.latency.usual_ns() + distance.map_or(0, Latency::usual_ns) + self.outages.late_ns
     }
 
-    /// Gives the ideal link the values of a client's request, once for a read and once for a write.
+    /// Adds a client's request to the load of an imaginary ideal link, which has the scenario's bandwidth and
+    /// carries each request's values only twice: once for a read and once for a write. If even that link
+    /// falls behind, the clients are sending too much, and the real links are not to blame for delays.
     pub fn note_demand(&mut self, now_ns: u64, value_bytes: u64) {
         let bytes = 2 * (value_bytes + REQUEST_BYTES);
         let takes_ns = (bytes * 1_000_000_000)

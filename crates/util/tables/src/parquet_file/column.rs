@@ -184,6 +184,7 @@ impl Cursor {
     }
 
     pub fn value(&self) -> Value<'_> {
+        // Before the first row, the index wraps around and is out of range.
         match self.batch.get(self.next.wrapping_sub(1)) {
             Some(Stored::Plain(value)) => *value,
             Some(Stored::Text(text)) => Value::Text(text),

@@ -208,6 +208,7 @@ fn stopwatch(text: &str) -> Option<Time> {
 /// Parses ISO 8601 with seconds. Dates that start with the day or month are ambiguous, and missing seconds
 /// mean that a spreadsheet has dropped them.
 fn date(text: &str) -> Option<Time> {
+    // The first ten bytes are the day, as in `2024-03-01`, and one separator follows them.
     let day = text.get(..10)?;
     let time = text.get(11..)?;
     let starts_with_year = matches!(text.as_bytes()[4], b'-' | b'/');
@@ -216,7 +217,7 @@ fn date(text: &str) -> Option<Time> {
         return None;
     }
 
-    // Normalize the separators, and read a date without an offset as UTC.
+    // Normalize the separators, and read a date without an offset as UTC. `U` is for the suffix `UTC`.
     let has_offset = time.contains(['+', '-', 'Z', 'z', 'U']);
     let day = day.replace('/', "-");
     let time = time.replace(',', ".");
