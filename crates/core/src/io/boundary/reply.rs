@@ -25,7 +25,8 @@ pub enum ClientError {
     Invalid(InvalidRequest),
     /// A node has more work than it can do. The request was not applied.
     Overloaded {
-        /// The number of requests ahead of this one, if that is known, and otherwise 0.
+        /// The limit that was reached, for `Requests` and `Retries`. For `Storage` and `Offers`, this node's
+        /// storage operations in flight, or their limit. 0 for `Waited`.
         limit: u32,
         cause: Overload,
     },
