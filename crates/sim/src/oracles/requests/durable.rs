@@ -46,8 +46,8 @@ pub struct Claim<'a> {
 }
 
 impl Claim<'_> {
-    /// Returns whether the node holds the state durably, lost it to a fault, or dropped it while a home holds
-    /// it.
+    /// Returns whether the node holds the state durably or lost it to a fault. If it has dropped its copy,
+    /// the same goes for a home.
     pub fn holds(&self, snapshot: &ClusterSnapshot<'_>, losses: &Losses) -> bool {
         let Self {
             node,
@@ -62,12 +62,22 @@ impl Claim<'_> {
             return true;
         }
 
-        if losses.is_lost_since(since_ns, node, key) {
-            losses.excused.update(|count| count + 1);
+        // A node that has handed its copy over can only vouch for it as long as the home's disk is intact.
+        let heirs = if losses.is_dropped_since(since_ns, node, key) {
+            snapshot.homes(key)
+        } else {
+            &[]
+        };
+        if heirs.iter().any(|home| is_held_by(*home)) {
             return true;
         }
-        losses.is_dropped_since(since_ns, node, key)
-            && snapshot.homes(key).iter().any(|home| is_held_by(*home))
+
+        let is_lost_by = |holder: &NodeId| losses.is_lost_since(since_ns, *holder, key);
+        let is_destroyed = is_lost_by(&node) || heirs.iter().any(is_lost_by);
+        if is_destroyed {
+            losses.excused.update(|count| count + 1);
+        }
+        is_destroyed
     }
 
     pub fn is_reaped(&self, snapshot: &ClusterSnapshot<'_>, known: &NodeKnowledge) -> bool {
