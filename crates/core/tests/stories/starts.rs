@@ -2,7 +2,9 @@
 
 use cartwheel_core::id::NodeId;
 use cartwheel_core::internal::Event;
+use cartwheel_core::internal::Message;
 use cartwheel_core::membership::MemberStatus;
+use cartwheel_core::message::MembershipMessage;
 use cartwheel_core::version::{Context, Value};
 use cartwheel_core::{Key, Quorum};
 use std::time::Duration;
@@ -234,4 +236,26 @@ fn the_remaining_data_of_two_damaged_stores_is_used() {
     assert_eq!(disks, [["milk"], ["milk"], ["milk"]]);
     let shown = cluster.get(1, Quorum::All);
     assert_eq!(cluster.values(shown), ["milk"]);
+}
+
+#[test]
+fn a_member_on_a_new_disk_does_not_serve_with_a_state_from_before_its_boot() {
+    let mut cluster = TestCluster::new(3);
+    cluster.advance(LONG);
+    let delayed = MembershipMessage::State {
+        cluster: cluster.copy_disk(2).cluster,
+        ready: true,
+    };
+
+    cluster.is_delayed = |_, to, _| to == 1;
+    cluster.lose_disk(1);
+    cluster.deliver(2, 1, Message::Membership(delayed));
+    assert!(
+        cluster.status(1).cluster().id().is_some(),
+        "the state has arrived"
+    );
+    assert!(!cluster.status(1).serves());
+
+    cluster.end_delays();
+    assert!(cluster.status(1).serves());
 }

@@ -127,7 +127,9 @@ impl Startup {
         } else {
             // The ring may have changed since the cluster was bootstrapped, and any serving peer knows the
             // current one.
-            trigger.is_some_and(|data| data != PeerData::Undecided) || self.may_bootstrap(env, now)
+            let has_state =
+                trigger.is_some_and(|data| data != PeerData::Undecided) || self.may_bootstrap(env, now);
+            has_state && !self.awaits_current_state(env, now)
         };
 
         let answers = self.answers(env, now, has_heard_enough);
@@ -137,6 +139,16 @@ impl Startup {
             members: OtherMembers::Undecided,
         }
         .verdict()
+    }
+
+    /// Returns whether a member that has lost its cluster state may only have received an outdated one.
+    ///
+    /// A message that was sent to its previous process can arrive late, with a ring that the cluster has long
+    /// left behind. A state that lists this boot cannot be older than the boot.
+    fn awaits_current_state(&self, env: &Env, now: Instant) -> bool {
+        let me = env.config.node;
+        let has_run_before = env.cluster.is_active(me) && env.cluster.is_lost(me);
+        has_run_before && self.confirmed_by.is_empty() && !self.is_time_up(env, now)
     }
 
     /// Returns the verdict in [`Stage::Stale`].
