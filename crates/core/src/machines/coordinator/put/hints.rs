@@ -103,6 +103,23 @@ impl Put {
         }
     }
 
+    /// Replaces the nodes that have ignored an earlier request, if a caller has no time to wait for them again.
+    /// Forwarding and the read before an update may each have waited for the same home already.
+    pub fn replace_doubtful_nodes_if_late(&mut self, cx: &mut Cx, op: OpId) {
+        // One timeout for the node, and one for its replacement.
+        let done_at = cx.time() + 2 * cx.env.config.replica_timeout;
+        let is_late = self.callers.iter().any(|waiting| waiting.expires_at < done_at);
+        if !self.request.needs.sloppy || !is_late {
+            return;
+        }
+
+        for node in self.slots.pending_nodes(cx.me()) {
+            if cx.env.liveness.has_missed_reply(node) {
+                self.replace_node(cx, op, node);
+            }
+        }
+    }
+
     /// Resends the write without a hint to fallbacks that had no room for the hint, if W cannot be met
     /// otherwise. They hand the record off to all homes instead.
     pub fn send_without_hints(&mut self, cx: &mut Cx, op: OpId) {
