@@ -18,7 +18,7 @@ mod findings;
 mod forgetting;
 mod inputs;
 mod inspection;
-mod membership;
+pub(crate) mod membership;
 mod outputs;
 mod repair;
 mod requests;

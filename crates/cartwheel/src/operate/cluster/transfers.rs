@@ -152,6 +152,14 @@ fn waits_for(survey: &Survey, nodes: &[NodeTransfers]) -> Vec<String> {
         .collect()
 }
 
+/// Returns whether the ring keeps `name` for lack of other members, as after two concurrent leaves.
+fn is_indispensable(name: &String, nodes: &[NodeTransfers], ring: &RingReport) -> bool {
+    let remaining = nodes.iter().filter(|node| node.status == MemberState::Member);
+    ring.phase == RingPhase::Settled
+        && ring.homes.iter().any(|homes| homes.contains(name))
+        && remaining.count() < usize::from(ring.n)
+}
+
 fn next_step(member: &MemberReport, nodes: &[NodeTransfers], ring: &RingReport) -> Option<String> {
     let name = &member.name;
     let node = nodes.iter().find(|node| node.node == member.name)?;
@@ -184,6 +192,11 @@ fn next_step(member: &MemberReport, nodes: &[NodeTransfers], ring: &RingReport) 
         )
     } else if node.handoff_open > 0 {
         format!("{name} has {} to scan", counted(node.handoff_open, "partition"))
+    } else if member.status == MemberState::Leaving && is_indispensable(name, nodes, ring) {
+        format!(
+            "{name} cannot leave, because fewer than n = {} members would remain: `join` another node",
+            ring.n
+        )
     } else if member.status == MemberState::Leaving {
         format!("{name} has not left yet")
     } else if !node.is_idle {

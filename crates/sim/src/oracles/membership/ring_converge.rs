@@ -14,9 +14,9 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use cartwheel_check::{Violation, ViolationKind};
+use cartwheel_check::{Skip, Violation, ViolationKind};
 use cartwheel_core::id::{NodeId, StoreId};
-use cartwheel_core::membership::{Cluster, Members};
+use cartwheel_core::membership::{Cluster, MemberStatus, Members};
 
 use crate::oracles::Findings;
 use crate::oracles::findings::{found, number};
@@ -150,6 +150,12 @@ impl RingConvergeOracle {
 
     pub fn finish(&self, snapshot: &ClusterSnapshot<'_>, findings: &mut Findings) {
         let views = serving_nodes(snapshot);
+        for &(node, cluster) in &views {
+            if must_postpone_leave(cluster, node) {
+                findings.skip(Skip::ClusterChanged);
+            }
+        }
+
         let mut add =
             |facts, what: String| findings.add(Promise::RingConverge, facts, || format!("at the end {what}"));
 
@@ -218,12 +224,39 @@ fn serving_nodes<'a>(snapshot: &ClusterSnapshot<'a>) -> Vec<(NodeId, &'a Cluster
         .collect()
 }
 
+/// Returns whether `node` wants to leave, but must stay a home because fewer than N other members would remain.
+/// Two operators can each commit a leave without knowing of the other.
+pub(crate) fn must_postpone_leave(cluster: &Cluster, node: NodeId) -> bool {
+    let remaining = cluster
+        .active()
+        .filter(|other| cluster.status(*other) == Some(MemberStatus::Member));
+    cluster.status(node) == Some(MemberStatus::Leaving)
+        && cluster.ring.members().contains(&node)
+        && remaining.count() < usize::from(cluster.homes_per_key())
+}
+
 #[cfg(test)]
 mod tests {
-    use cartwheel_core::membership::{LastBoot, MemberStatus};
+    use cartwheel_core::membership::{Change, LastBoot};
     use cartwheel_core::ring::Ring;
 
     use super::*;
+
+    #[test]
+    fn a_leave_may_wait_only_while_too_few_members_would_remain() {
+        let members = [1, 2].map(NodeId);
+        let ring = Ring::new(&members, 8, 1).unwrap();
+        let [mut one, other] = members.map(|node| {
+            let mut cluster = Cluster::founded(&members, ring.clone(), 1, &BTreeMap::new());
+            cluster.stage(node, node, Change::Leave).unwrap();
+            cluster.commit(node, None, None).unwrap();
+            cluster
+        });
+        assert!(!must_postpone_leave(&one, members[0]));
+
+        one.merge(&other);
+        assert!(members.iter().any(|node| must_postpone_leave(&one, *node)));
+    }
 
     fn cluster(change: impl FnOnce(&mut Cluster)) -> Cluster {
         let members = [NodeId(1), NodeId(2)];

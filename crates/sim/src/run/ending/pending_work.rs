@@ -11,6 +11,7 @@ use cartwheel_core::message::{MembershipMessage, ReplicaMessage};
 use cartwheel_core::time::WallTime;
 
 use self::WorkKind::{Expiry, Other, Storage};
+use crate::oracles::membership::ring_converge::must_postpone_leave;
 use crate::scenario::file::Scenario;
 use crate::util::node_index::NodeIndex;
 use crate::util::words::{counted, seconds};
@@ -222,7 +223,8 @@ fn work_of(
     if !status.membership_idle() {
         work.push(Work::other(format!("{node} has pending membership updates")));
     }
-    if status.cluster().status(status.node()) == Some(MemberStatus::Leaving) {
+    let is_leaving = status.cluster().status(status.node()) == Some(MemberStatus::Leaving);
+    if is_leaving && !must_postpone_leave(status.cluster(), status.node()) {
         work.push(Work::other(format!("{node} has not left yet")));
     }
     work
