@@ -104,7 +104,8 @@ impl<'a> Status<'a> {
         }
     }
 
-    /// Counts the homes of `key` among `nodes`, such as those of [`Answer::by`](crate::Answer::by).
+    /// Counts the homes of `key` among `nodes`, such as those of [`Answer::by`](crate::Answer::by). A home
+    /// that is recovering from a lost disk does not count.
     pub fn homes_among(&self, key: &Key, nodes: &[NodeId]) -> u8 {
         let n = self
             .effective_props_of_key(key)
@@ -113,7 +114,7 @@ impl<'a> Status<'a> {
         let list = self.cluster().ring.preference_list(key.token(), n);
         list.homes()
             .iter()
-            .map(|home| u8::from(nodes.contains(home)))
+            .map(|home| u8::from(nodes.contains(home) && !self.cluster().is_lost(*home)))
             .sum()
     }
 

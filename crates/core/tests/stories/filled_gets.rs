@@ -164,3 +164,32 @@ fn a_remove_reports_a_missing_element_only_if_enough_homes_agree() {
         );
     }
 }
+
+#[test]
+fn a_recovering_home_completes_the_quorum_of_an_intact_one_but_not_pr() {
+    let mut cluster = TestCluster::new(3);
+    cluster.advance(LONG);
+    cluster.cut.insert(2);
+    cluster.lose_disk(3);
+    cluster.advance(LONG);
+    assert!(cluster.recovering(3) > 0);
+
+    for node in [1, 3] {
+        let sloppy = cluster.get(node, Quorum::Default);
+        let strict = cluster.get_with(
+            node,
+            ReadOptions {
+                pr: Some(Quorum::Count(2)),
+                ..ReadOptions::default()
+            },
+        );
+        cluster.advance(LONG);
+
+        let answer = cluster.reply(sloppy).unwrap().as_ref().unwrap();
+        assert_eq!(
+            cluster.status(node).homes_among(&crate::lab::key(), &answer.by),
+            1
+        );
+        assert!(cluster.reply(strict).unwrap().is_err());
+    }
+}

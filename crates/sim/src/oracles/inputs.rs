@@ -2,7 +2,7 @@
 
 use cartwheel_core::id::NodeId;
 use cartwheel_core::internal::{ForwardMessage, Input, Message, StorageCompletion};
-use cartwheel_core::message::ReplicaMessage;
+use cartwheel_core::message::{ReplicaError, ReplicaMessage};
 use cartwheel_core::{AdminOp, ClientOp, ClientRequest};
 
 use super::Oracle;
@@ -95,6 +95,10 @@ impl Oracle {
 
         let (op, reply) = match message {
             ReplicaMessage::ReadReply { op, result: Ok(held) } => (op, ReplicaReply::State(held)),
+            ReplicaMessage::ReadReply {
+                op,
+                result: Err(ReplicaError::Recovering),
+            } => (op, ReplicaReply::Recovering),
             ReplicaMessage::DigestReply { op, digest } => (op, ReplicaReply::Digest(*digest)),
             _ => return,
         };

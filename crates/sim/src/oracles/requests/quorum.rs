@@ -2,7 +2,8 @@
 //!
 //! For a put, each listed node durably holds the write or a later version at the time of the response. For a
 //! get, each was asked after the get started, and the result contains what they returned and nothing else. A
-//! fallback without the key counts only together with a home or a node that has a copy.
+//! fallback or a recovering home without the key counts only together with an intact home or a node that has
+//! a copy.
 
 mod gets;
 pub(crate) mod needs;
@@ -43,6 +44,7 @@ pub struct PendingPut {
 pub enum ReplicaReply<'a> {
     State(&'a Siblings),
     Digest(Digest),
+    Recovering,
 }
 
 #[derive(Debug, Default)]
@@ -86,6 +88,7 @@ impl QuorumOracle {
                 notfound_ok,
                 answers: Vec::new(),
                 digests: Vec::new(),
+                recovering: Vec::new(),
             };
             self.gets.insert((node, request.call), get);
         } else {
@@ -141,6 +144,7 @@ impl QuorumOracle {
             match reply {
                 ReplicaReply::State(held) => get.answers.push((from, held.clone())),
                 ReplicaReply::Digest(digest) => get.digests.push((from, digest)),
+                ReplicaReply::Recovering => get.recovering.push(from),
             }
         }
     }

@@ -5,15 +5,21 @@
 //! meaningful reply, from a home that is caught up or a node with a copy. The other homes must be
 //! unreachable, because a home that is only slow is worth waiting for.
 //!
+//! A home that has lost its disk, and has not fetched the key, is no better than such a fallback, and no
+//! worse. It counts in the same way once no fallback is left, as in a cluster of only N nodes.
+//!
 //! The get fails when no node is left that could complete its quorum.
+
+use alloc::vec::Vec;
 
 use super::replica_read::ReplicaRead;
 use super::{Get, GetCaller};
 use crate::env::cx::Cx;
 use crate::io::boundary::reply::{ClientError, Overload};
 use crate::io::boundary::{Answer, QuorumKind, WriteOptions};
+use crate::io::message::ReplicaError;
 use crate::io::quorum::{Needs, NotFoundRules, Role, Shortfall};
-use crate::model::id::OpId;
+use crate::model::id::{NodeId, OpId};
 
 /// Whether fallbacks that do not have the key may complete the quorum of a get.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -49,6 +55,10 @@ impl ReplicaRead {
     fn is_empty_fallback(&self) -> bool {
         self.role == Role::Fallback && self.is_not_found()
     }
+
+    fn is_empty_after_loss(&self, cx: &Cx) -> bool {
+        matches!(self.reply, Some(Err(ReplicaError::Recovering))) && cx.env.cluster.is_lost(self.node)
+    }
 }
 
 impl Get {
@@ -65,7 +75,7 @@ impl Get {
             Role::Fallback => read.may_reply(cx),
         };
         if self.must_settle(cx) || (self.hedging.has_sent_all() && !self.reads.iter().any(is_expected)) {
-            self.count_empty_fallbacks();
+            self.count_empty_nodes(cx);
         }
     }
 
@@ -94,7 +104,7 @@ impl Get {
 
     /// Returns whether fallbacks without the key may count, and would meet the quorum.
     fn can_read_sloppily(&self, cx: &Cx) -> bool {
-        let empty = self.reads.iter().filter(|read| read.is_empty_fallback()).count();
+        let empty = self.empty_nodes(cx).count();
         empty > 0
             && self.allows_sloppy_read(cx)
             && !self.tally.by().is_empty()
@@ -109,10 +119,21 @@ impl Get {
             && self.not_found.notfound_ok
     }
 
-    fn count_empty_fallbacks(&mut self) {
-        for read in self.reads.iter().filter(|read| read.is_empty_fallback()) {
+    /// Returns the nodes that have replied that they lack the key, but cannot know whether it exists.
+    fn empty_nodes(&self, cx: &Cx) -> impl Iterator<Item = NodeId> {
+        // A fallback that has not been asked may have a copy.
+        let is_last_resort = self.fallbacks.is_empty();
+        self.reads
+            .iter()
+            .filter(move |read| read.is_empty_fallback() || (is_last_resort && read.is_empty_after_loss(cx)))
+            .map(|read| read.node)
+    }
+
+    fn count_empty_nodes(&mut self, cx: &Cx) {
+        let nodes: Vec<NodeId> = self.empty_nodes(cx).collect();
+        for node in nodes {
             if !self.tally.is_met() {
-                self.tally.add_vote(read.node, Role::Fallback);
+                self.tally.add_vote(node, Role::Fallback);
             }
         }
     }

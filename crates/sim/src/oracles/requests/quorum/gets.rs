@@ -23,6 +23,8 @@ pub(super) struct PendingGet {
     pub answers: Vec<(NodeId, Siblings)>,
     /// The nodes that sent only a digest of their state.
     pub digests: Vec<(NodeId, Digest)>,
+    /// The nodes that replied that they cannot know whether the key exists.
+    pub recovering: Vec<NodeId>,
 }
 
 /// Describes what is wrong with the response to a get. If the bucket `keeps_one_value`, the response may
@@ -42,7 +44,13 @@ pub(super) fn find_get_problem(
         needs.total = 0;
         needs.homes = 0;
     }
-    if let Some(problem) = find_quorum_problem(needs, homes, &answer.by) {
+
+    let homes: Vec<NodeId> = homes
+        .iter()
+        .copied()
+        .filter(|home| !get.has_abstained(*home))
+        .collect();
+    if let Some(problem) = find_quorum_problem(needs, &homes, &answer.by) {
         return Some(problem);
     }
 
@@ -50,6 +58,10 @@ pub(super) fn find_get_problem(
     let has_witness = answer.by.iter().any(|by| homes.contains(by) || get.has_copy(*by));
     let counts_empty = get.notfound_ok && has_witness;
     for &by in &answer.by {
+        if counts_empty && get.has_abstained(by) {
+            continue;
+        }
+
         let mut replies = get.states_of(by).filter(|held| counts_empty || !held.is_empty());
         let is_contained = replies.any(|held| {
             let needed = losses.without_spent(truth, &get.key, held);
@@ -69,6 +81,11 @@ pub(super) fn find_get_problem(
 }
 
 impl PendingGet {
+    /// Returns whether `node` has said that it is recovering, and has sent no state besides.
+    fn has_abstained(&self, node: NodeId) -> bool {
+        self.recovering.contains(&node) && self.states_of(node).next().is_none()
+    }
+
     /// Returns whether `node` has replied with a copy of the key, or with the digest of one.
     fn has_copy(&self, node: NodeId) -> bool {
         self.answers
