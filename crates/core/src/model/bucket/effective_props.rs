@@ -170,8 +170,8 @@ impl Cluster {
 
     /// Returns the range of home counts that a bucket may have had.
     ///
-    /// Properties do not record what they replaced, so any count is possible once they have been set twice,
-    /// or if two initial settings conflicted. Before its first setting, a bucket had the home count of its
+    /// Properties do not record what they replaced, so any count is possible once a later setting has
+    /// changed `n_val`, or two have conflicted. Before its first setting, a bucket had the home count of its
     /// type or of the cluster.
     fn home_counts(
         &self,
@@ -182,7 +182,7 @@ impl Cluster {
     ) -> RangeInclusive<u8> {
         let of_type = self.types.get(bucket_type).map(|bucket_type| &bucket_type.props);
         let was_replaced = |register: Option<&Register<Props>>, name| {
-            register.is_some_and(|register| register.count > 1 || self.had_competing_homes(bucket_type, name))
+            register.is_some_and(|register| self.may_have_changed_homes(bucket_type, name, register))
         };
         // The empty bucket name stands for the type itself.
         if was_replaced(of_type, &b""[..]) || was_replaced(own, name) {

@@ -376,8 +376,15 @@ impl Cluster {
 
         self.check_bucket_count(&bucket, &before)?;
         self.check_room(&before, &after)?;
-        self.props.entry(bucket).or_default().set(by, after);
+        self.write_props(by, bucket, after);
         Ok(())
+    }
+
+    fn write_props(&mut self, by: NodeId, bucket: Bucket, props: Props) {
+        let mut register = self.props.remove(&bucket).unwrap_or_default();
+        self.record_props_change(&bucket.bucket_type, &bucket.name, &register, &props);
+        register.set(by, props);
+        self.props.insert(bucket, register);
     }
 
     /// Checks that `bucket`, whose properties are `before`, does not become one bucket too many.
@@ -401,8 +408,8 @@ impl Cluster {
     /// Removes all properties of `bucket`, so that those of its type and the defaults of the nodes apply
     /// again.
     pub fn reset_props(&mut self, by: NodeId, bucket: &Bucket) {
-        if let Some(register) = self.props.get_mut(bucket) {
-            register.set_if_different(by, Props::default());
+        if self.props_of(bucket) != Props::default() {
+            self.write_props(by, bucket.clone(), Props::default());
         }
     }
 

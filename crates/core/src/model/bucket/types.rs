@@ -132,10 +132,12 @@ impl Cluster {
             return Err(TypeError::TooMany { limit: TYPES_MAX });
         }
 
-        let created = self.types.entry(name).or_default();
-        let is_new = created.props.count == 0;
-        if is_new || created.props.value != props {
-            created.props.set(by, props);
+        if self
+            .types
+            .get(&name)
+            .is_none_or(|created| created.props.value != props)
+        {
+            self.write_type_props(by, name, props);
         }
         Ok(())
     }
@@ -169,10 +171,15 @@ impl Cluster {
         }
 
         self.check_room(&before, &after)?;
-        if let Some(active) = self.types.get_mut(name) {
-            active.props.set(by, after);
-        }
+        self.write_type_props(by, name.to_vec(), after);
         Ok(())
+    }
+
+    fn write_type_props(&mut self, by: NodeId, name: Vec<u8>, props: Props) {
+        let mut bucket_type = self.types.remove(&name).unwrap_or_default();
+        self.record_props_change(&name, &[], &bucket_type.props, &props);
+        bucket_type.props.set(by, props);
+        self.types.insert(name, bucket_type);
     }
 
     /// Checks that the cluster-wide limit on uninterpreted properties allows replacing `before` with `after`.

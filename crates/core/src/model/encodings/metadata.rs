@@ -111,6 +111,14 @@ fn competing_homes_name(bucket_type: &[u8], bucket: &[u8]) -> [u8; 16] {
     )
 }
 
+/// Shares the prefix of [`competing_homes_name`], which earlier releases already exempt from their limits.
+fn steady_homes_name(bucket_type: &[u8], bucket: &[u8]) -> [u8; 16] {
+    numbered_name(
+        COMPETING_HOMES_PREFIX,
+        !xxh3_64_with_seed(bucket, xxh3_64(bucket_type)),
+    )
+}
+
 fn id_entry(id: &Register<ClusterId>) -> Register<Option<MetadataValue>> {
     Register {
         count: id.count,
@@ -149,8 +157,8 @@ impl Cluster {
         });
     }
 
-    /// Returns whether a bucket was created twice, with different values of `n_val`. An empty `bucket` means
-    /// the bucket type.
+    /// Returns whether two versions of a bucket's properties are known to differ in `n_val`. An empty
+    /// `bucket` means the bucket type.
     pub(crate) fn had_competing_homes(&self, bucket_type: &[u8], bucket: &[u8]) -> bool {
         self.metadata
             .contains_key(&competing_homes_name(bucket_type, bucket)[..])
@@ -158,6 +166,16 @@ impl Cluster {
 
     pub(crate) fn set_competing_homes(&mut self, bucket_type: &[u8], bucket: &[u8]) {
         self.raise_count(&competing_homes_name(bucket_type, bucket), 1);
+    }
+
+    /// Returns the last version of a bucket's properties up to which `n_val` is known not to have changed.
+    pub(crate) fn steady_homes_until(&self, bucket_type: &[u8], bucket: &[u8]) -> u64 {
+        let entry = self.metadata.get(&steady_homes_name(bucket_type, bucket)[..]);
+        entry.map_or(1, |entry| entry.count)
+    }
+
+    pub(crate) fn set_steady_homes_until(&mut self, bucket_type: &[u8], bucket: &[u8], version: u64) {
+        self.raise_count(&steady_homes_name(bucket_type, bucket), version);
     }
 
     pub(crate) fn requested_n(&self, which: RequestedN) -> Option<u8> {

@@ -90,7 +90,39 @@ impl Cluster {
         self.raise_watermark(Watermark::ValidStamps, self.fence.saturating_add(1));
     }
 
-    /// Records the buckets and bucket types whose first properties have a different `n_val` in `other`. Call
+    /// Returns whether an earlier version of a bucket's properties may have had another `n_val` than `current`.
+    /// An empty `bucket` means the bucket type.
+    pub(crate) fn may_have_changed_homes(
+        &self,
+        bucket_type: &[u8],
+        bucket: &[u8],
+        current: &Register<Props>,
+    ) -> bool {
+        // Earlier releases record nothing when they change properties, which leaves a gap.
+        current.count > self.steady_homes_until(bucket_type, bucket)
+            || self.had_competing_homes(bucket_type, bucket)
+    }
+
+    /// Records whether the properties `after`, which are about to replace `before`, keep its `n_val`.
+    pub(crate) fn record_props_change(
+        &mut self,
+        bucket_type: &[u8],
+        bucket: &[u8],
+        before: &Register<Props>,
+        after: &Props,
+    ) {
+        if before.count == 0 {
+            return;
+        }
+
+        if before.value.n_val != after.n_val {
+            self.set_competing_homes(bucket_type, bucket);
+        } else if !self.may_have_changed_homes(bucket_type, bucket, before) {
+            self.set_steady_homes_until(bucket_type, bucket, before.count.saturating_add(1));
+        }
+    }
+
+    /// Records the buckets and bucket types whose properties have a different `n_val` in `other`. Call
     /// this before the two states are merged: the properties that win do not show that keys were written
     /// under those that lose.
     pub(super) fn record_competing_homes(&mut self, other: &Self) {
@@ -112,7 +144,7 @@ impl Cluster {
     }
 }
 
-/// Returns whether both registers were written only once, with different values of `n_val`.
+/// Returns whether both registers have been written, with different values of `n_val`.
 fn have_competing_homes(ours: &Register<Props>, theirs: &Register<Props>) -> bool {
-    ours.count == 1 && theirs.count == 1 && ours.value.n_val != theirs.value.n_val
+    ours.count > 0 && theirs.count > 0 && ours.value.n_val != theirs.value.n_val
 }

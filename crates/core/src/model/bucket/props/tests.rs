@@ -340,3 +340,51 @@ fn a_merge_remembers_that_two_first_settings_had_different_homes() {
     assert_eq!(b.home_counts_of_key(&key, 2), 2..=2);
     assert_eq!(merged(&a, &b).home_counts_of_key(&key, 2), 1..=3);
 }
+
+fn with_ttl(seconds: u32) -> Props {
+    Props {
+        ttl: Some(seconds),
+        ..Props::default()
+    }
+}
+
+#[test]
+fn only_a_change_of_n_val_makes_gets_allow_for_former_homes() {
+    let mut cluster = cluster();
+    for seconds in 1..=3 {
+        cluster
+            .set_props(NodeId(1), bucket(0), with_ttl(seconds))
+            .unwrap();
+    }
+    cluster.reset_props(NodeId(1), &bucket(0));
+    assert_eq!(cluster.home_counts_of_bucket(&bucket(0), 3), 3..=3);
+
+    // The change of `n_val` is undone before the other side hears of it, and then loses the merge.
+    let mut other_side = cluster.clone();
+    let one_home = Props {
+        n_val: Some(1),
+        ..Props::default()
+    };
+    other_side.set_props(NodeId(2), bucket(0), one_home).unwrap();
+    other_side.reset_props(NodeId(2), &bucket(0));
+    for seconds in 1..=3 {
+        cluster
+            .set_props(NodeId(1), bucket(0), with_ttl(seconds))
+            .unwrap();
+    }
+    cluster.merge(&other_side);
+    assert_eq!(cluster.home_counts_of_bucket(&bucket(0), 3), 1..=3);
+}
+
+#[test]
+fn a_change_that_an_earlier_release_made_may_have_been_one_of_n_val() {
+    let mut cluster = cluster();
+    cluster.set_props(NodeId(1), bucket(0), with_ttl(1)).unwrap();
+    cluster
+        .props
+        .get_mut(&bucket(0))
+        .unwrap()
+        .set(NodeId(2), with_ttl(2));
+    cluster.set_props(NodeId(1), bucket(0), with_ttl(3)).unwrap();
+    assert_eq!(cluster.home_counts_of_bucket(&bucket(0), 3), 1..=3);
+}
