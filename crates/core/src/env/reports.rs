@@ -159,6 +159,7 @@ impl Reports {
                 put_time: cx.put_time_at(cx.me()),
             };
             cx.send(from, Message::Report(report));
+            cx.measure_in_return(from);
         }
     }
 

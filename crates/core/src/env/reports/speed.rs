@@ -25,6 +25,18 @@ impl Cx<'_> {
         }
     }
 
+    /// Measures a peer that has asked for a report, if any link of this node is slow.
+    ///
+    /// A node without clients sees few replies. It would take the peers that it has not measured for instant,
+    /// and report that its puts are fast.
+    pub(super) fn measure_in_return(&mut self, node: NodeId) {
+        if self.longest_distance() >= NOTABLE_DELAY {
+            // The peer may ask back in turn. Its question arrives within a round trip, and must end the exchange.
+            let pause = interval(self) + 2 * self.round_trip_to(node);
+            Reports::ask(self, node, pause);
+        }
+    }
+
     /// Returns whether the first question to `node` is in flight.
     pub fn is_being_measured(&self, node: NodeId) -> bool {
         self.env
