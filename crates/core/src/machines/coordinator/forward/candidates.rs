@@ -9,6 +9,10 @@ use crate::machines::coordinator::PutRequest;
 use crate::model::flaw::Flaw;
 use crate::model::id::NodeId;
 use crate::model::record::WriteContent;
+use crate::model::version::Policy;
+
+/// How many actors a node adds to a key by standing in for a home that is running.
+const STAND_IN_ACTORS_MAX: usize = 2;
 
 /// Returns the nodes that may coordinate the put, in reverse order. Slow homes are asked after the other homes,
 /// and suspected nodes last.
@@ -50,6 +54,7 @@ fn turn_of_stand_in(cx: &Cx, put: &PutRequest, homes: &[NodeId]) -> Option<usize
         && put.needs.sloppy
         && matches!(put.write.value, WriteContent::Value(_))
         && cx.effective_props(&put.key).datatype.is_none()
+        && keeps_history_short(cx, put, homes)
         && !cx.is_busy();
     if !may_stand_in {
         return None;
@@ -60,6 +65,22 @@ fn turn_of_stand_in(cx: &Cx, put: &PutRequest, homes: &[NodeId]) -> Option<usize
     homes
         .iter()
         .position(|home| is_distant(cx, *home) || cx.put_time_at(*home) > time_max)
+}
+
+/// Returns whether standing in cannot add an actor to the key with every write.
+fn keeps_history_short(cx: &Cx, put: &PutRequest, homes: &[NodeId]) -> bool {
+    // A home that is down takes no handoff, so this node keeps its copy, and with it its actor.
+    if homes
+        .iter()
+        .all(|home| !is_local(cx, *home) || cx.env.is_unavailable(*home))
+    {
+        return true;
+    }
+
+    // In a bucket that keeps one value, a write also inherits actors that are not in its context.
+    let actors = put.write.context.0.actor_entries();
+    let own_actors = actors.iter().filter(|dot| dot.actor.node == cx.me()).count();
+    cx.policy(&put.key) == Policy::KeepSiblings && own_actors < STAND_IN_ACTORS_MAX
 }
 
 fn is_local(cx: &Cx, node: NodeId) -> bool {
