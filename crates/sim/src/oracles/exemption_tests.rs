@@ -14,6 +14,7 @@ use cartwheel_core::time::WallTime;
 use cartwheel_core::version::{Context, Expiry, Policy, Value, Version};
 
 use super::evidence::one_value::Missing;
+use super::requests::durable::Claim;
 use super::test_history::{TestHistory, dot, key, siblings, version};
 use super::*;
 use crate::oracles::evidence::limits::is_too_large;
@@ -400,4 +401,35 @@ fn a_member_that_has_recovered_is_no_reason_to_keep_old_data() {
     let stale = fixture.nodes[0];
     fixture.oracle.in_doubt.insert(fixture.nodes[1]);
     fixture.at(20, |oracle, now| assert!(!oracle.is_disk_needed(now, stale)));
+}
+
+#[test]
+fn a_dropped_copy_is_excused_only_if_a_home_has_since_lost_its_own() {
+    let mut fixture = Fixture::new();
+    let home = fixture.nodes[0];
+    let fallback = fixture.nodes[3];
+    let key = key();
+    let state = siblings(&[version(dot(1, 1), &[], 1)]);
+    let claim = Claim {
+        node: fallback,
+        key: &key,
+        state: &state,
+        since_ns: 2 * SECOND,
+    };
+
+    fixture.at(9, |oracle, snapshot| {
+        let losses = &mut oracle.known.losses;
+        losses.on_key_lost(SECOND, home, &key);
+        losses.on_copy_dropped(3 * SECOND, fallback, &key);
+        assert!(!claim.holds(snapshot, losses), "the loss came before the write");
+
+        losses.on_key_lost(5 * SECOND, home, &key);
+        assert!(claim.holds(snapshot, losses));
+
+        let never_stored = Claim {
+            since_ns: 4 * SECOND,
+            ..claim
+        };
+        assert!(!never_stored.holds(snapshot, losses));
+    });
 }
