@@ -397,7 +397,7 @@ impl<'a> Inquiry<'a> {
 
     /// Describes the writes that best explain why the read at `index` returned `answer`.
     fn origin_of(&self, index: usize, answer: &Answer) -> Option<String> {
-        if let Some(siblings) = self.concurrency(answer, None) {
+        if let Some(siblings) = self.describe_concurrent_writes(answer, None) {
             return Some(siblings);
         }
 

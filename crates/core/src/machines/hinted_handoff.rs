@@ -8,6 +8,9 @@
 //! 2. Send the home the state of each key.
 //! 3. Delete each hint that the home has acknowledged.
 //!
+//! Step 3 succeeds only if the record still has the acknowledged state. If the record has changed, but the
+//! hint has not been stored again since step 1, a second, unconditional deletion follows.
+//!
 //! Another pass follows if the home did not reply or returned an error, or if it missed more writes in the
 //! meantime. After a restart, every home with hints gets a pass.
 //!
@@ -75,7 +78,7 @@ enum Pass {
     Idle,
     /// The next page, which starts after the key `after`, is waiting for the background budget.
     Throttled { after: Option<Key>, limit: u32 },
-    /// The store is reading a page of at most `limit` keys, which `is_first` in its pass or not.
+    /// The store is reading a page of at most `limit` keys. `is_first` marks the first page of a pass.
     Scanning { limit: u32, is_first: bool },
     /// The page has been sent. The home has to acknowledge its keys, and the store has to update their hints.
     Delivering(Page),
@@ -192,6 +195,7 @@ impl HintDelivery {
         }
     }
 
+    /// Extends the deadline of the page for `home`, because the link reports that it is still transferring.
     pub fn on_in_transit(&mut self, cx: &Cx, home: NodeId) {
         if let Pass::Delivering(page) = &mut self.delivery_to(home).pass {
             page.expires_at = page.expires_at.max(cx.time() + cx.env.config.request_timeout);
@@ -233,13 +237,15 @@ impl HintDelivery {
     /// Sends as many `hints` as fit into a page. `limit` is the number that the scan asked for.
     fn send_page(cx: &mut Cx, home: NodeId, mut hints: Vec<(Key, Siblings)>, limit: u32) -> Page {
         let page_len = count_fitting(&hints, HINT_PAGE_BYTES_MAX);
-        let may_be_last = hints.len() < limit as usize && page_len == hints.len();
+        let hit_key_limit = hints.len() >= limit as usize;
+        let was_truncated = page_len < hints.len();
         hints.truncate(page_len);
         let bytes: u64 = hints.iter().map(|(_, siblings)| siblings.value_bytes()).sum();
         cx.background_bytes(bytes);
 
         // The store ends a page early if its values are large, so a short page need not be the last.
-        let has_more = !may_be_last || bytes >= HINT_PAGE_BYTES_MAX;
+        let hit_byte_limit = bytes >= HINT_PAGE_BYTES_MAX;
+        let has_more = hit_key_limit || was_truncated || hit_byte_limit;
         let next = if has_more {
             hints.last().map(|(key, _)| key.clone())
         } else {
@@ -247,6 +253,7 @@ impl HintDelivery {
         };
         let mut page = Page {
             sent_at: cx.time(),
+            // The deadline is long, so that a slow home can acknowledge the page. No client waits for it.
             expires_at: cx.time() + cx.env.config.request_timeout + transfer_time(bytes),
             unacknowledged: BTreeMap::new(),
             updates_in_flight: 0,
@@ -383,10 +390,7 @@ impl HintDelivery {
             // The record has changed, but its hint has not been stored again since the scan. So the home has
             // every write that the hint stood for, and later ones reach it directly or get their own hint.
             Some(_) if cx.env.renewed_hints.is_unchanged(home, &key, ticket) => {
-                // A redirect to no node deletes the hint whatever the state of the record.
-                let update = Update::Redirect { home, to: Vec::new() };
-                cx.env.may_lack_hints |= !cx.is_home(&key);
-                cx.apply(key, update, Waiter::HintRelease { home });
+                Self::request_unconditional_deletion(cx, home, key);
                 return;
             }
             // The hint stands for newer writes, or is gone: deleted by an abandoned pass, or lost with its
@@ -396,8 +400,18 @@ impl HintDelivery {
         self.delivery_to(home).finish_update(cx);
     }
 
-    /// Records that the store has deleted the delivered hint of a record that has changed.
-    pub fn on_released(&mut self, cx: &mut Cx, home: NodeId, key: Key, bytes: u64) {
+    /// Asks the store to delete the hint for `home`, whatever the state of the record.
+    fn request_unconditional_deletion(cx: &mut Cx, home: NodeId, key: Key) {
+        // The record stays, possibly without any hint, even if this node is not its home. While this
+        // node-wide flag is set, `on_write_reply` drops no records, and leaves that to ownership handoff.
+        cx.env.may_lack_hints |= !cx.is_home(&key);
+        // A redirect to no node only deletes the hint.
+        let update = Update::Redirect { home, to: Vec::new() };
+        cx.apply(key, update, Waiter::HintRelease { home });
+    }
+
+    /// Records that an [unconditional deletion](Self::request_unconditional_deletion) has become durable.
+    pub fn on_unconditional_deletion(&mut self, cx: &mut Cx, home: NodeId, key: Key, bytes: u64) {
         cx.env.hint_totals.remove(home, bytes);
         cx.event(Event::HintDelivered { home, key });
         self.delivery_to(home).finish_update(cx);
@@ -533,7 +547,8 @@ impl HomeDelivery {
         }
     }
 
-    /// Enters the state `pass`, and arms the timer that it needs.
+    /// Enters the state `pass` and cancels the timer, which it arms again only for `Delivering`.
+    /// [`Self::request_page`] enters `Throttled` directly, and sets the timer itself.
     fn set_pass(&mut self, cx: &mut Cx, pass: Pass) {
         if let Some(at) = self.timer.take() {
             cx.disarm(at, Timer::Hints(self.home));
@@ -542,7 +557,7 @@ impl HomeDelivery {
             cx.env.renewed_hints.on_pass_ended(self.home);
         }
         if let Pass::Delivering(_) = pass {
-            // The timeout is long, so that a slow home can acknowledge the page. No client waits for it.
+            // This is only the first check. `on_timer` can keep waiting until the page's `expires_at`.
             cx.rearm(
                 &mut self.timer,
                 cx.time() + cx.env.config.request_timeout,

@@ -10,25 +10,17 @@ use crate::io::message::{ReplicaError, ReplicaMessage};
 use crate::machines::replica::ReplicaServer;
 use crate::model::flaw::UNFENCED;
 use crate::model::id::{NodeId, OpId};
+use crate::model::key::Key;
 use crate::model::version::Siblings;
 
 impl Machines {
     pub(super) fn on_replica(&mut self, cx: &mut Cx, from: NodeId, message: ReplicaMessage) {
         record_load(cx, from, &message);
+        if !self.admit_replica_message(cx, from, &message) {
+            return;
+        }
 
-        let is_serving = cx.startup.is_serving();
         match message {
-            // Until this node knows that its disk is not stale, its data must not count towards a quorum, and
-            // new data could end up in quarantine. A stale disk, such as a restored snapshot, shows when the
-            // node compares cluster states with a peer, and may then be set aside.
-            ReplicaMessage::Read { op, .. } | ReplicaMessage::ReadDigest { op, .. }
-                if !is_serving || !self.gossip.ensure_compared_with(cx, from) =>
-            {
-                ReplicaServer::read_reply(cx, from, op, Err(cx.startup.reason_against_reads()));
-            }
-            ReplicaMessage::Write { op, .. } | ReplicaMessage::Confirm { op, .. } if !is_serving => {
-                ReplicaServer::write_reply(cx, from, op, Err(ReplicaError::Overloaded));
-            }
             ReplicaMessage::Read { op, key } => ReplicaServer::on_read(cx, from, op, key, None),
             ReplicaMessage::ReadDigest {
                 op,
@@ -57,26 +49,14 @@ impl Machines {
                     self.gossip.adopt_fence_of_request(cx, from, fence);
                 }
 
-                let gets_no_hint = hint_home.is_none_or(|home| home == cx.me());
-                if gets_no_hint && !cx.is_home(&key) {
-                    self.schedule_handoff(cx, &key);
-                } else if hint_home.is_none() && cx.env.config.healing.read_repair {
-                    self.recent_writes.record(cx, from, &key);
-                }
-
-                self.puts.record_remote(cx, &key, &siblings);
-                ReplicaServer::on_write(cx, from, op, key, siblings, hint_home);
+                self.on_write(cx, from, op, key, siblings, hint_home);
             }
             ReplicaMessage::Confirm { op, key, digest } => {
                 ReplicaServer::on_confirm(cx, from, op, key, digest);
             }
-            // A get ignores a peer until the two have compared cluster states, and then asks it again. This
-            // node's disk may be stale, with a value that has since been deleted and reaped. The peer's reply
-            // would complete a quorum that returns that value.
-            ReplicaMessage::ReadReply { op, result: Ok(_) } | ReplicaMessage::DigestReply { op, .. }
-                if !self.gossip.ensure_compared_with(cx, from) && self.gets.contains(op) => {}
             ReplicaMessage::ReadReply { op, result } => self.on_read_reply(cx, from, op, result),
             ReplicaMessage::DigestReply { op, digest } => {
+                // Some gets run for a put, for example to check its condition. Their result resumes that put.
                 let checked = self.gets.on_digest_reply(cx, from, op, digest);
                 self.on_put_checked(cx, checked);
             }
@@ -87,6 +67,60 @@ impl Machines {
                 self.on_write_reply(cx, from, op, Ok(()));
             }
         }
+    }
+
+    /// Returns whether `message` may be handled, and replies with an error to a request that may not. A read
+    /// or its reply can also start a comparison of cluster states with `from`.
+    fn admit_replica_message(&mut self, cx: &mut Cx, from: NodeId, message: &ReplicaMessage) -> bool {
+        let is_serving = cx.startup.is_serving();
+        match *message {
+            // Until this node knows that its disk is not stale, its data must not count towards a quorum, and
+            // new data could end up in quarantine. A stale disk, such as a restored snapshot, shows when the
+            // node compares cluster states with a peer, and may then be set aside.
+            ReplicaMessage::Read { op, .. } | ReplicaMessage::ReadDigest { op, .. } => {
+                if is_serving && self.gossip.ensure_compared_with(cx, from) {
+                    return true;
+                }
+                ReplicaServer::read_reply(cx, from, op, Err(cx.startup.reason_against_reads()));
+                false
+            }
+            ReplicaMessage::Write { op, .. } | ReplicaMessage::Confirm { op, .. } if !is_serving => {
+                ReplicaServer::write_reply(cx, from, op, Err(ReplicaError::Overloaded));
+                false
+            }
+            // A get ignores a peer until the two have compared cluster states, and then asks it again. This
+            // node's disk may be stale, with a value that has since been deleted and reaped. The peer's reply
+            // would complete a quorum that returns that value.
+            ReplicaMessage::ReadReply { op, result: Ok(_) } | ReplicaMessage::DigestReply { op, .. } => {
+                let has_compared = self.gossip.ensure_compared_with(cx, from);
+                has_compared || !self.gets.contains(op)
+            }
+            _ => true,
+        }
+    }
+
+    /// Handles a write that has passed the fence.
+    fn on_write(
+        &mut self,
+        cx: &mut Cx,
+        from: NodeId,
+        op: OpId,
+        key: Key,
+        siblings: Siblings,
+        hint_home: Option<NodeId>,
+    ) {
+        // `ReplicaServer::on_write` discards a hint for this node itself.
+        let gets_no_hint = hint_home.is_none_or(|home| home == cx.me());
+        if gets_no_hint && !cx.is_home(&key) {
+            // No hint will take this write to the homes, so ownership handoff has to.
+            self.schedule_handoff(cx, &key);
+        } else if hint_home.is_none() && cx.env.config.healing.read_repair {
+            // This node is a home, and was addressed as one. It has the key repaired if the sender fails.
+            self.recent_writes.record(cx, from, &key);
+        }
+
+        self.puts.record_remote(cx, &key, &siblings);
+        ReplicaServer::on_write(cx, from, op, key, siblings, hint_home);
     }
 
     fn on_read_reply(&mut self, cx: &mut Cx, from: NodeId, op: OpId, result: Result<Siblings, ReplicaError>) {

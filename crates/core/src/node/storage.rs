@@ -309,7 +309,7 @@ impl Machines {
 
         match waiter {
             Waiter::Put(op) => self.puts.on_durable(cx, op),
-            Waiter::HintRelease { home } => self.hints.on_released(cx, home, key, bytes),
+            Waiter::HintRelease { home } => self.hints.on_unconditional_deletion(cx, home, key, bytes),
             Waiter::PutHint { op, home } => self.puts.on_hint_stored(cx, op, home),
             Waiter::Write { from, op } | Waiter::Confirm { from, op, .. } => {
                 ReplicaServer::on_write_durable(cx, from, op);

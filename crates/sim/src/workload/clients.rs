@@ -304,8 +304,8 @@ impl Clients {
     pub fn measurements(&self) -> Measurements {
         let Sessions {
             gets,
-            read_your_writes,
-            monotonic_reads,
+            read_your_writes_violations,
+            monotonic_reads_violations,
         } = self.sessions;
         let playback = if self.scripted {
             None
@@ -320,8 +320,8 @@ impl Clients {
             get_mean_us: self.gets.mean_us(),
             put_mean_us: self.puts.mean_us(),
             acked_changes: self.acked_changes,
-            read_your_writes_violations: (gets > 0).then_some(read_your_writes),
-            monotonic_reads_violations: (gets > 0).then_some(monotonic_reads),
+            read_your_writes_violations: (gets > 0).then_some(read_your_writes_violations),
+            monotonic_reads_violations: (gets > 0).then_some(monotonic_reads_violations),
             requests_after_duration: playback
                 .and_then(|playback| Some(playback.file.as_ref()?.rows().saturating_sub(playback.played))),
             conflicts: self.conflicts,

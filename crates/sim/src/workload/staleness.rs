@@ -9,12 +9,12 @@ use crate::report::operations::{OperationRow, Staleness};
 use crate::scenario::counter::Counter;
 use crate::util::node_index::NodeIndex;
 
-/// Counts of the gets that violated a session guarantee (Terry et al., 1994).
+/// Counts of all measured gets, and of those that violated a session guarantee (Terry et al., 1994).
 #[derive(Debug, Default)]
 pub(super) struct Sessions {
     pub gets: u64,
-    pub read_your_writes: u64,
-    pub monotonic_reads: u64,
+    pub read_your_writes_violations: u64,
+    pub monotonic_reads_violations: u64,
 }
 
 impl Clients {
@@ -39,7 +39,7 @@ impl Clients {
         is_plain_get.then_some(&answer.siblings)
     }
 
-    /// Measures the staleness of a get that reflects the writes in `shown`. If the key keeps a single value,
+    /// Measures and records a get that reflects the writes in `shown`. If the key keeps a single value,
     /// only writes that started after the returned one was acknowledged count as missed.
     pub(crate) fn measure_get(
         &mut self,
@@ -54,18 +54,7 @@ impl Clients {
 
         let mut newer_from_ns = 0;
         if keeps_one_value {
-            // A get that finds nothing counts as returning the reaped tombstone.
-            let reaped = if returned.is_empty() {
-                self.truth.latest_delete_in(key, &shown)
-            } else {
-                None
-            };
-            // A returned write that was never acknowledged may have taken effect at any later time, so no
-            // other write is known to be newer.
-            for write in self.truth.of_siblings(returned).chain(reaped) {
-                shown.forget_before(self.truth.place(write).unwrap_or(0));
-                newer_from_ns = newer_from_ns.max(self.truth.acknowledged_ns(write).unwrap_or(u64::MAX));
-            }
+            newer_from_ns = self.single_value_cutoff(key, returned, &mut shown);
         }
 
         let mut staleness = Staleness::default();
@@ -85,17 +74,43 @@ impl Clients {
             }
         }
 
+        self.record_get(client, returned, &staleness);
+        staleness
+    }
+
+    /// Returns the time from which a write that starts is known to be newer than `returned`. Also makes
+    /// `shown` forget the writes that started before the returned ones.
+    fn single_value_cutoff(&self, key: usize, returned: &Siblings, shown: &mut WriteSet) -> u64 {
+        // A get that finds nothing counts as returning the reaped tombstone.
+        let reaped = if returned.is_empty() {
+            self.truth.latest_delete_in(key, shown)
+        } else {
+            None
+        };
+
+        let mut newer_from_ns = 0;
+        for write in self.truth.of_siblings(returned).chain(reaped) {
+            // Makes `unseen_writes` skip earlier writes, which cannot be newer. A floor of 0 skips nothing.
+            shown.forget_before(self.truth.place(write).unwrap_or(0));
+            // A returned write that was never acknowledged may have taken effect at any later time, so no
+            // other write is known to be newer.
+            newer_from_ns = newer_from_ns.max(self.truth.acknowledged_ns(write).unwrap_or(u64::MAX));
+        }
+        newer_from_ns
+    }
+
+    /// Records that `client` has read `returned`, and counts the get and its anomalies.
+    fn record_get(&mut self, client: usize, returned: &Siblings, staleness: &Staleness) {
         self.truth.note_reader(client, returned);
         self.sessions.gets += 1;
-        self.sessions.read_your_writes += u64::from(staleness.own_writes > 0);
-        self.sessions.monotonic_reads += u64::from(staleness.own_reads > 0);
+        self.sessions.read_your_writes_violations += u64::from(staleness.own_writes > 0);
+        self.sessions.monotonic_reads_violations += u64::from(staleness.own_reads > 0);
         if staleness.versions > 0 {
             self.count(Counter::StaleReads);
         }
         if self.truth.has_false_conflict(returned) {
             self.count(Counter::FalseConflicts);
         }
-        staleness
     }
 
     pub(crate) fn row(
@@ -116,7 +131,7 @@ impl Clients {
             request,
             ..
         } = *finished;
-        let shown = finished.answer.as_ref().map(|answer| &answer.siblings);
+        let returned = finished.answer.as_ref().map(|answer| &answer.siblings);
 
         OperationRow {
             client: client as u32 + 1,
@@ -132,10 +147,10 @@ impl Clients {
             attempts,
             outcome,
             write,
-            versions: shown.map(|shown| shown.versions().len() as u32),
-            returned: shown
+            versions: returned.map(|siblings| siblings.versions().len() as u32),
+            returned: returned
                 .iter()
-                .flat_map(|shown| self.truth.of_siblings(shown))
+                .flat_map(|siblings| self.truth.of_siblings(siblings))
                 .collect(),
             missed_write: staleness.and_then(|staleness| staleness.oldest),
             staleness,

@@ -78,20 +78,33 @@ impl<'a> Inquiry<'a> {
         let mut puts: Vec<&Write<'_>> = self.writes_of(&read.key).filter(is_earlier_put).collect();
         puts.drain(..puts.len().saturating_sub(WRITES_MAX));
 
+        if let Some((write, proof)) = self.missing_value(index, answer, &puts) {
+            return self.explain_write(read, write, &proof);
+        }
+        self.undone_write(index, answer, &puts)
+    }
+
+    /// Looks for a put whose value `answer` lacks. Returns it with the `proof` for [`Self::explain_write`].
+    fn missing_value<'w>(
+        &self,
+        index: usize,
+        answer: &Answer,
+        puts: &[&'w Write<'a>],
+    ) -> Option<(&'w Write<'a>, String)> {
         let written_at = answer.context().0.latest();
         let passes_beside = |added: &[&Write<'a>]| {
             let values = values_in(answer).chain(added.iter().filter_map(|write| write.first.value()));
-            !added.is_empty() && self.passes_with(index, as_siblings(values, written_at))
+            self.passes_with(index, as_siblings(values, written_at))
         };
         let mut missing: Vec<&Write<'_>> = puts
             .iter()
             .copied()
             .filter(|write| !shows_value_of(answer, write))
             .collect();
-        if passes_beside(&missing) {
+        if !missing.is_empty() && passes_beside(&missing) {
             // A later value may include an earlier one, so the lost value is the latest one that is still
             // needed.
-            while passes_beside(&missing[1..]) {
+            while missing.len() > 1 && passes_beside(&missing[1..]) {
                 missing.remove(0);
             }
             let more = if missing.len() == 1 {
@@ -100,35 +113,41 @@ impl<'a> Inquiry<'a> {
                 " and the later values"
             };
             let proof = format!("also returns {}{more}", text_of(missing[0]));
-            return self.finding(read, missing[0], &proof);
+            return Some((missing[0], proof));
         }
+        None
+    }
 
-        for write in puts.into_iter().rev() {
+    /// Looks for the latest put whose value the read at `index` should have returned instead of `answer`.
+    fn undone_write(&self, index: usize, answer: &Answer, puts: &[&Write<'a>]) -> Option<Finding> {
+        let read = &self.accesses[index];
+        let written_at = answer.context().0.latest();
+        for write in puts.iter().rev() {
             // A check can pass with less data even though the key is intact, so passing alone proves nothing.
             if self.is_undone(write, answer)
                 && self.passes_with(index, as_siblings(write.first.value().into_iter(), written_at))
             {
-                return self.finding(read, write, &format!("returns only {}", text_of(write)));
+                return self.explain_write(read, write, &format!("returns only {}", text_of(write)));
             }
         }
         None
     }
 
-    /// Returns whether `answer` lacks a word that `write` wrote, or has one that it removed.
+    /// Returns, as a heuristic, whether `answer` lacks a token that `write` wrote or has one that it removed.
     fn is_undone(&self, write: &Write<'a>, answer: &Answer) -> bool {
         if values_in(answer).eq(write.first.value()) {
             return false;
         }
 
-        let present: BTreeSet<String> = values_in(answer).flat_map(words).collect();
-        let written = words_of(write);
+        let present: BTreeSet<String> = values_in(answer).flat_map(tokens).collect();
+        let written = tokens_of(write);
         let replaced = self.writes_of(write.key()).filter(|old| write.replaces(old));
-        let mut removed = replaced.flat_map(words_of).filter(|word| !written.contains(word));
-        !written.is_subset(&present) || removed.any(|word| present.contains(&word))
+        let mut removed = replaced.flat_map(tokens_of).filter(|old| !written.contains(old));
+        !written.is_subset(&present) || removed.any(|token| present.contains(&token))
     }
 
     /// Explains what became of the write `wanted`. `proof` is the change to `read` that makes the run pass.
-    fn finding(&self, read: &Access, wanted: &Write<'a>, proof: &str) -> Option<Finding> {
+    fn explain_write(&self, read: &Access, wanted: &Write<'a>, proof: &str) -> Option<Finding> {
         let answer = read.answer()?;
         let wrote = wanted.first.in_words();
         let mut finding = Finding::new(&read.key, [read.in_words()]);
@@ -139,7 +158,9 @@ impl<'a> Inquiry<'a> {
         if wanted.is_among(answer) && !shows_value_of(answer, wanted) {
             finding.say(format!("{wrote}. Its time to live had ended, so it had expired"));
         } else if wanted.is_among(answer) {
-            finding.sentences.extend(self.concurrency(answer, Some(wanted)));
+            finding
+                .sentences
+                .extend(self.describe_concurrent_writes(answer, Some(wanted)));
         } else if wanted.has_unmet_condition() && !wanted.is_applied() {
             finding.say(format!(
                 "{wrote}, on a condition that did not hold. The node refused it, and stored nothing"
@@ -185,9 +206,13 @@ impl<'a> Inquiry<'a> {
                     "{wrote}, and so replaced all that it had read: {}",
                     answer_in_words(last)
                 ));
-                finding.sentences.extend(self.concurrency(last, Some(old)));
+                finding
+                    .sentences
+                    .extend(self.describe_concurrent_writes(last, Some(old)));
             }
-            _ if new.first.value() != Some(&Value::Tombstone) && words_of(old).is_subset(&words_of(new)) => {
+            _ if new.first.value() != Some(&Value::Tombstone)
+                && tokens_of(old).is_subset(&tokens_of(new)) =>
+            {
                 return None;
             }
             _ => {
@@ -198,10 +223,14 @@ impl<'a> Inquiry<'a> {
         Some(finding)
     }
 
-    /// Describes two concurrent writes whose values are siblings in `read`, including `first` if possible.
-    pub(super) fn concurrency(&self, read: &Answer, first: Option<&Write<'a>>) -> Option<String> {
+    /// Describes two concurrent writes that are siblings in `read`, including `preferred` if possible.
+    pub(super) fn describe_concurrent_writes(
+        &self,
+        read: &Answer,
+        preferred: Option<&Write<'a>>,
+    ) -> Option<String> {
         let shown = || self.writes.iter().filter(|write| write.is_among(read));
-        let one = first
+        let one = preferred
             .filter(|write| write.is_among(read))
             .or_else(|| shown().next())?;
         let other = shown().find(|other| one.is_concurrent_with(other))?;
@@ -258,12 +287,12 @@ fn text_of(write: &Write<'_>) -> String {
     write.first.value().map(value_in_words).unwrap_or_default()
 }
 
-fn words_of(write: &Write<'_>) -> BTreeSet<String> {
-    write.first.value().map(words).unwrap_or_default()
+fn tokens_of(write: &Write<'_>) -> BTreeSet<String> {
+    write.first.value().map(tokens).unwrap_or_default()
 }
 
-/// Splits a value into its alphanumeric words, so that values can be compared without knowing their format.
-fn words(value: &Value) -> BTreeSet<String> {
+/// Splits a value into its alphanumeric tokens, so that values can be compared without knowing their format.
+fn tokens(value: &Value) -> BTreeSet<String> {
     let text = match value {
         Value::Data(data) => Content::from_data(data)
             .map(|content| String::from_utf8_lossy(&content.value).into_owned())
@@ -271,7 +300,7 @@ fn words(value: &Value) -> BTreeSet<String> {
         Value::Tombstone | Value::DataType(_) => String::new(),
     };
     text.split(|letter: char| !letter.is_alphanumeric())
-        .filter(|word| !word.is_empty())
+        .filter(|token| !token.is_empty())
         .map(String::from)
         .collect()
 }

@@ -17,6 +17,9 @@ use crate::world::event_queue::{CopyEvent, Event, FaultEnd, Origin};
 use crate::world::network::{LinkFailure, Network};
 use crate::world::nodes::process::{Downtime, Process};
 
+/// The delay of a data loss that happens at once.
+const NO_DELAY_NS: u64 = 0;
+
 impl Simulator<'_> {
     pub fn inject_random_fault(&mut self) {
         if !self.queue.is_fault_phase() {
@@ -57,23 +60,27 @@ impl Simulator<'_> {
             self.oracle
                 .facts
                 .on_fault(self.queue.now(), fault, self.scenario.duration.ns());
-            self.faults.healing.note_possible_loss(self.queue.now(), fault, 0);
+            self.faults
+                .healing
+                .note_possible_loss(self.queue.now(), fault, NO_DELAY_NS);
         }
 
-        let crashes = self.meter.count_of(Counter::Crashes);
-        let key_wipes = self.meter.count_of(Counter::KeyWipes);
+        let crashes_before = self.meter.count_of(Counter::Crashes);
+        let key_wipes_before = self.meter.count_of(Counter::KeyWipes);
         self.apply_fault(origin, fault);
+        let crashes = self.meter.count_of(Counter::Crashes) - crashes_before;
+        let key_wipes = self.meter.count_of(Counter::KeyWipes) - key_wipes_before;
 
-        // One fault can crash nodes as a side effect, or wipe several keys.
-        let is_crash = matches!(fault, Fault::Crash { .. });
-        self.count_parts_of_fault(Counter::Crashes, crashes + u64::from(is_crash));
-        self.count_parts_of_fault(Counter::KeyWipes, key_wipes + 1);
+        // The crash of a `Crash` is the fault itself. Other faults crash nodes as a side effect.
+        let own_crashes = u64::from(matches!(fault, Fault::Crash { .. }));
+        self.count_parts_of_fault(Counter::Crashes, crashes.saturating_sub(own_crashes));
+        // Only `WipeKey` wipes keys, so the first wipe is always the fault itself.
+        self.count_parts_of_fault(Counter::KeyWipes, key_wipes.saturating_sub(1));
         self.record(|recorder, snapshot| recorder.record_effects(snapshot));
     }
 
-    /// Counts the excess of `counter` over `expected` as parts of a fault, rather than faults of their own.
-    fn count_parts_of_fault(&mut self, counter: Counter, expected: u64) {
-        let parts = self.meter.count_of(counter).saturating_sub(expected);
+    /// Counts `parts` of the events in `counter` as parts of a fault, rather than faults of their own.
+    fn count_parts_of_fault(&mut self, counter: Counter, parts: u64) {
         if parts > 0 {
             *self.meter.parts_of_faults.entry(counter.name()).or_default() += parts;
         }
@@ -132,7 +139,8 @@ impl Simulator<'_> {
 
     /// Injects a fault of one node's process, clock or disk.
     fn inject_node_fault(&mut self, origin: Origin, fault: &Fault) -> Strike {
-        let node = NodeIndex::from_number(fault.nodes()[0]);
+        let first = fault.nodes().first().copied();
+        let node = NodeIndex::from_number(first.expect("`apply_fault` passes on only single-node faults"));
         if !self.nodes[node].exists {
             return NO_SUCH_NODE;
         }
@@ -174,44 +182,45 @@ impl Simulator<'_> {
         }
     }
 
-    /// Handles an event of the copy process of `of`, unless that process has stopped.
-    pub fn on_copy(&mut self, of: NodeIndex, start: u32, event: &CopyEvent) {
+    /// Handles an event of a [copy process](super::copy_processes), unless it has stopped. That is a second
+    /// process with the name of `original`, which runs on a copy of its disk.
+    pub fn on_copy(&mut self, original: NodeIndex, start: u32, event: &CopyEvent) {
         let copies = &mut self.faults.copy_processes;
-        if !copies.is_running(of, start) {
+        if !copies.is_running(original, start) {
             return;
         }
 
         match *event {
-            CopyEvent::Stop => _ = copies.stop(of),
-            CopyEvent::Timer => copies.on_timer(&mut self.queue, &self.nodes, of),
-            CopyEvent::Connect { peer } => self.connect_copy(of, peer),
+            CopyEvent::Stop => _ = copies.stop(original),
+            CopyEvent::Timer => copies.on_timer(&mut self.queue, &self.nodes, original),
+            CopyEvent::Connect { peer } => self.connect_copy(original, peer),
         }
     }
 
-    fn connect_copy(&mut self, of: NodeIndex, peer: NodeIndex) {
+    fn connect_copy(&mut self, original: NodeIndex, peer: NodeIndex) {
         let copies = &mut self.faults.copy_processes;
-        match copies.connect(self.queue.now(), &self.nodes, &self.network, of, peer) {
-            Some(Admission::Accepted) => self.replace_original(of),
+        match copies.connect(self.queue.now(), &self.nodes, &self.network, original, peer) {
+            Some(Admission::Accepted) => self.replace_original(original),
             Some(Admission::Rejected(reply)) => {
                 // Like a real node, the peer pings the original to find out whether it is still alive.
-                self.send(peer, of.id(), &mut Message::Liveness(LivenessMessage::Ping));
+                self.send(peer, original.id(), &mut Message::Liveness(LivenessMessage::Ping));
                 self.faults
                     .copy_processes
-                    .on_rejection(&mut self.queue, &self.nodes, of, peer, reply);
+                    .on_rejection(&mut self.queue, &self.nodes, original, peer, reply);
             }
             None => {}
         }
     }
 
     /// Restarts the node on the disk of its copy process.
-    fn replace_original(&mut self, of: NodeIndex) {
-        if let Some(disk) = self.faults.copy_processes.stop(of)
-            && self.nodes[of].exists
+    fn replace_original(&mut self, original: NodeIndex) {
+        if let Some(disk) = self.faults.copy_processes.stop(original)
+            && self.nodes[original].exists
         {
-            self.lose_power(of);
-            self.faults.healing.note_loss(self.queue.now(), 0);
-            self.replace_disk(of, disk);
-            self.start(of);
+            self.lose_power(original);
+            self.faults.healing.note_loss(self.queue.now(), NO_DELAY_NS);
+            self.replace_disk(original, disk);
+            self.start(original);
         }
     }
 
@@ -245,15 +254,11 @@ impl Simulator<'_> {
         for process in self.nodes.iter_mut() {
             process.disk.set_lying(false);
             process.disk_errors.end(self.queue.now());
-            if self.host.is_some() {
-                continue;
-            }
+        }
 
-            // Set each clock forward to the latest time that any node has assumed. Otherwise a value that was
-            // written while clocks were far ahead would not expire before the run ends.
-            let wall = process.clock.read(self.queue.now()).wall;
-            let behind_us = self.oracle.expiry.latest_wall.0.saturating_sub(wall.0);
-            process.clock.jump(behind_us as i64);
+        // An application's values may keep expiring for days, so its run does not wait for them.
+        if self.host.is_none() {
+            self.advance_clocks_for_expiry();
         }
 
         for node in self.nodes.indexes() {
@@ -264,6 +269,16 @@ impl Simulator<'_> {
             }
         }
         self.queue.schedule_at(self.queue.now(), Event::CheckConvergence);
+    }
+
+    /// Sets each clock forward to the latest time that any node has assumed. Otherwise a value that was
+    /// written while clocks were far ahead would not expire before the run ends.
+    fn advance_clocks_for_expiry(&mut self) {
+        for process in self.nodes.iter_mut() {
+            let wall = process.clock.read(self.queue.now()).wall;
+            let behind_us = self.oracle.expiry.latest_wall.0.saturating_sub(wall.0);
+            process.clock.jump(behind_us as i64);
+        }
     }
 }
 
