@@ -65,11 +65,6 @@ impl Liveness {
         self.peers = members.filter(|member| *member != me).map(peer).collect();
     }
 
-    /// Returns whether a request to `node` has timed out since its last message.
-    pub fn has_missed_reply(&self, node: NodeId) -> bool {
-        self.peers.get(node).is_some_and(|peer| peer.missed_requests > 0)
-    }
-
     pub fn is_suspected(&self, node: NodeId) -> bool {
         self.peers.get(node).is_some_and(|peer| peer.is_suspected)
     }

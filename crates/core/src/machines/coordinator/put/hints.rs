@@ -103,18 +103,18 @@ impl Put {
         }
     }
 
-    /// Replaces the nodes that have ignored an earlier request, if a caller has no time to wait for them again.
-    /// Forwarding and the read before an update may each have waited for the same home already.
-    pub fn replace_doubtful_nodes_if_late(&mut self, cx: &mut Cx, op: OpId) {
+    /// Asks fallbacks at once if no home has taken the put, and a caller has no time to wait for the homes again.
+    /// The forward, and the read before an update, may each have waited for them already.
+    pub fn replace_homes_if_late(&mut self, cx: &mut Cx, op: OpId) {
         // One timeout for the node, and one for its replacement.
         let done_at = cx.time() + 2 * cx.env.config.replica_timeout;
         let is_late = self.callers.iter().any(|waiting| waiting.expires_at < done_at);
-        if !self.request.needs.sloppy || !is_late {
+        if !self.request.needs.sloppy || !is_late || self.slots.is_home(cx.me()) {
             return;
         }
 
         for node in self.slots.pending_nodes(cx.me()) {
-            if cx.env.liveness.has_missed_reply(node) {
+            if self.slots.is_home(node) {
                 self.replace_node(cx, op, node);
             }
         }

@@ -141,7 +141,7 @@ impl Put {
         }
 
         self.replace_unavailable_homes(cx, op);
-        self.replace_doubtful_nodes_if_late(cx, op);
+        self.replace_homes_if_late(cx, op);
         self.rearm(cx, op, cx.time() + cx.env.config.replica_timeout);
     }
 
