@@ -255,6 +255,16 @@ impl Oracle {
             by.iter().filter(still_holds).copied().collect()
         };
 
+        // A fault is assessed for the writes that are acknowledged by then, which this one was not.
+        let was_hit = !answer
+            .by
+            .iter()
+            .chain(snapshot.homes(key))
+            .all(|node| still_holds(&node));
+        if was_hit {
+            self.destroyed.on_copy_lost(key);
+        }
+
         self.regular_reads.on_put_acknowledged(snapshot, key, write, &by);
         self.overlap
             .on_put_acknowledged(snapshot, node, put.request, key, write, &by);
