@@ -83,8 +83,13 @@ impl Get {
         }
 
         let homes = voters().filter(|read| read.role == Role::Home).count();
+        let recovering = self
+            .reads
+            .iter()
+            .filter(|read| read.is_recovering() && self.tally.by().contains(&read.node))
+            .count();
         assert!(
-            voters().count() >= needs.total.into(),
+            voters().count() + recovering >= needs.total.into(),
             "a get succeeds without R replies"
         );
         assert!(
@@ -92,7 +97,7 @@ impl Get {
             "a get succeeds with too few homes"
         );
 
-        if voters().any(|read| read.role == Role::Fallback && read.is_not_found()) {
+        if recovering > 0 || voters().any(|read| read.role == Role::Fallback && read.is_not_found()) {
             assert!(
                 cx.env.config.fallbacks_fill_reads,
                 "a get ignores fallbacks_fill_reads"

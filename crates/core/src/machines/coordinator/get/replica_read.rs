@@ -45,6 +45,10 @@ impl ReplicaRead {
         self.reply.as_ref()?.as_ref().ok()
     }
 
+    pub fn is_recovering(&self) -> bool {
+        matches!(self.reply, Some(Err(ReplicaError::Recovering)))
+    }
+
     pub fn is_not_found(&self) -> bool {
         self.state().is_some_and(Siblings::is_empty)
     }

@@ -17,7 +17,6 @@ use super::{Get, GetCaller};
 use crate::env::cx::Cx;
 use crate::io::boundary::reply::{ClientError, Overload};
 use crate::io::boundary::{Answer, QuorumKind, WriteOptions};
-use crate::io::message::ReplicaError;
 use crate::io::quorum::{Needs, NotFoundRules, Role, Shortfall};
 use crate::model::id::{NodeId, OpId};
 
@@ -57,7 +56,7 @@ impl ReplicaRead {
     }
 
     fn is_empty_after_loss(&self, cx: &Cx) -> bool {
-        matches!(self.reply, Some(Err(ReplicaError::Recovering))) && cx.env.cluster.is_lost(self.node)
+        self.is_recovering() && cx.env.cluster.is_lost(self.node)
     }
 }
 
