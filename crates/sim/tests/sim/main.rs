@@ -23,6 +23,7 @@ mod scenario_files;
 mod scenarios;
 mod shiviz;
 mod shrink;
+mod slow_sites;
 mod smoke;
 mod verdict;
 mod yardstick;
