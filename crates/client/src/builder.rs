@@ -1,3 +1,4 @@
+use std::fmt;
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -24,7 +25,7 @@ pub(crate) struct Limits {
 }
 
 /// A builder for a [`Client`]. The defaults suit most programs.
-#[derive(Clone, Debug)]
+#[derive(Clone)]
 #[must_use = "a builder does nothing until `connect` or `build` is called"]
 pub struct Builder {
     limits: Limits,
@@ -50,6 +51,18 @@ impl Default for Builder {
             user: None,
             named_writes: true,
         }
+    }
+}
+
+/// Omits the password, because programs log their settings.
+impl fmt::Debug for Builder {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.debug_struct("Builder")
+            .field("limits", &self.limits)
+            .field("tls", &self.tls)
+            .field("user", &self.user.as_ref().map(|(name, _)| name))
+            .field("named_writes", &self.named_writes)
+            .finish()
     }
 }
 

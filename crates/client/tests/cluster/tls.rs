@@ -139,3 +139,10 @@ async fn users_log_in_with_a_password_or_a_certificate_and_others_are_rejected()
         "{refused}"
     );
 }
+
+#[test]
+fn a_builder_does_not_print_its_password() {
+    let printed = format!("{:?}", Client::builder().user("alice", "sesame"));
+    assert!(printed.contains("alice"), "{printed}");
+    assert!(!printed.contains("sesame"), "{printed}");
+}
