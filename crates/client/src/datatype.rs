@@ -66,18 +66,26 @@ pub struct DataType<K: Kind> {
     last_value: Option<K::Value>,
     context: Option<Bytes>,
     homes: Option<u32>,
+    /// Whether the program has called [`fetch`](Self::fetch). The handle's own reads do not count.
     is_fetched: bool,
     pending: K::Ops,
     pending_id: Option<RequestId>,
     sends_context: bool,
-    /// The last ID that the program set, and the context that was sent with it. If the program uses the ID
-    /// again, the same context is sent, because a newer one would also remove what was added in between.
-    last_named: Option<(RequestId, Option<Bytes>)>,
+    last_explicit: Option<ExplicitUpdate>,
     /// An update that was sent but not confirmed. The next [`store`](Self::store) first resends it with the
     /// same ID.
     unconfirmed: Option<(DtUpdateReq, RetryPolicy)>,
-    message: Options,
+    options: Options,
+    /// How long the client waits for a whole call.
     timeout: Option<Duration>,
+}
+
+/// An update whose ID the program has set. If the program uses the ID again, the same context is sent,
+/// because a newer one would also remove what was added in between.
+#[derive(Clone)]
+struct ExplicitUpdate {
+    id: RequestId,
+    context: Option<Bytes>,
 }
 
 /// The request options, in their wire format.
@@ -88,6 +96,7 @@ struct Options {
     w: Option<u32>,
     dw: Option<u32>,
     pw: Option<u32>,
+    /// The timeout that is sent to the node, in milliseconds.
     timeout: Option<u32>,
     ttl: Option<u32>,
 }
@@ -138,9 +147,9 @@ impl<K: Kind> DataType<K> {
             pending: K::Ops::default(),
             pending_id: None,
             sends_context: true,
-            last_named: None,
+            last_explicit: None,
             unconfirmed: None,
-            message: Options::default(),
+            options: Options::default(),
             timeout: None,
         }
     }
@@ -194,6 +203,7 @@ impl<K: Kind> DataType<K> {
     }
 
     setters! {
+        in options;
         /// Sets R: the number of replicas that must respond to a read.
         #[must_use]
         r: quorum,
@@ -239,9 +249,9 @@ impl<K: Kind> DataType<K> {
             bucket: self.bucket.name.clone(),
             bucket_type: Bytes::copy_from_slice(self.bucket.bucket_type()),
             key,
-            r: self.message.r,
-            pr: self.message.pr,
-            timeout: self.message.timeout,
+            r: self.options.r,
+            pr: self.options.pr,
+            timeout: self.options.timeout,
             return_homes: Some(true),
             fill: Some(fill.into()),
             ..DtFetchReq::default()
@@ -315,7 +325,7 @@ impl<K: Kind> DataType<K> {
         if !self.sends_context {
             return Ok(None);
         }
-        if let Some((id, context)) = &self.last_named
+        if let Some(ExplicitUpdate { id, context }) = &self.last_explicit
             && self.pending_id == Some(*id)
         {
             return Ok(context.clone());
@@ -330,7 +340,10 @@ impl<K: Kind> DataType<K> {
         }
 
         if let Some(id) = self.pending_id {
-            self.last_named = Some((id, self.context.clone()));
+            self.last_explicit = Some(ExplicitUpdate {
+                id,
+                context: self.context.clone(),
+            });
         }
         Ok(self.context.clone())
     }
@@ -339,7 +352,7 @@ impl<K: Kind> DataType<K> {
     /// had no effect.
     async fn send_pending(&mut self, client: &Client, op: DtOp) -> Result<(), Error> {
         // A node would treat 0 as an unset quorum.
-        if self.message.w == Some(0) {
+        if self.options.w == Some(0) {
             return Err(Error::Refused(
                 "w is 0, but a quorum must be at least 1".to_owned(),
             ));
@@ -381,19 +394,22 @@ impl<K: Kind> DataType<K> {
     }
 
     fn update_request(&self, client: &Client, op: DtOp, context: Option<Bytes>) -> DtUpdateReq {
+        // Programs turn `named_writes` off for Riak, and nothing else tells the client what the server is.
+        let may_be_riak = !self.bucket.client.inner.named_writes;
+
         DtUpdateReq {
             bucket: self.bucket.name.clone(),
             bucket_type: Bytes::copy_from_slice(self.bucket.bucket_type()),
             key: self.key.clone(),
             context,
             op,
-            w: self.message.w,
-            dw: self.message.dw,
-            pw: self.message.pw,
-            ttl: self.message.ttl,
+            w: self.options.w,
+            dw: self.options.dw,
+            pw: self.options.pw,
+            ttl: self.options.ttl,
             // Riak KV 3.2.3 crashes if it has to return the value of a grow-only set.
-            return_body: Some(K::SHOWN_BY_RIAK || self.bucket.client.inner.named_writes),
-            timeout: self.message.timeout,
+            return_body: Some(K::SHOWN_BY_RIAK || !may_be_riak),
+            timeout: self.options.timeout,
             request_id: client.write_id(self.pending_id),
             ..DtUpdateReq::default()
         }

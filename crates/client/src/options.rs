@@ -14,42 +14,46 @@ pub(crate) fn to_seconds(time: Duration) -> u32 {
 
 /// Defines a setter for each option of a request. The name of the option is also the name of its field in the
 /// message; the kind (`quorum`, `switch`, `count`, `seconds` or `timeout`) determines the parameter.
+/// After `in FIELD;`, the setters write to that field instead of `message`.
 macro_rules! setters {
-    ($($(#[$doc:meta])* $name:ident: $kind:tt),+ $(,)?) => {
-        $(setters!(@ $(#[$doc])* $name $kind);)+
+    (in $field:ident; $($(#[$doc:meta])* $name:ident: $kind:tt),+ $(,)?) => {
+        $(setters!(@ $field $(#[$doc])* $name $kind);)+
     };
-    (@ $(#[$doc:meta])* $name:ident quorum) => {
+    ($($(#[$doc:meta])* $name:ident: $kind:tt),+ $(,)?) => {
+        $(setters!(@ message $(#[$doc])* $name $kind);)+
+    };
+    (@ $field:ident $(#[$doc:meta])* $name:ident quorum) => {
         $(#[$doc])*
         pub fn $name(mut self, quorum: impl Into<$crate::Quorum>) -> Self {
-            self.message.$name = Some(quorum.into().code());
+            self.$field.$name = Some(quorum.into().code());
             self
         }
     };
-    (@ $(#[$doc:meta])* $name:ident switch) => {
+    (@ $field:ident $(#[$doc:meta])* $name:ident switch) => {
         $(#[$doc])*
         pub fn $name(mut self, on: bool) -> Self {
-            self.message.$name = Some(on);
+            self.$field.$name = Some(on);
             self
         }
     };
-    (@ $(#[$doc:meta])* $name:ident count) => {
+    (@ $field:ident $(#[$doc:meta])* $name:ident count) => {
         $(#[$doc])*
         pub fn $name(mut self, count: u8) -> Self {
-            self.message.$name = Some(count.into());
+            self.$field.$name = Some(count.into());
             self
         }
     };
-    (@ $(#[$doc:meta])* $name:ident seconds) => {
+    (@ $field:ident $(#[$doc:meta])* $name:ident seconds) => {
         $(#[$doc])*
         pub fn $name(mut self, time: std::time::Duration) -> Self {
-            self.message.$name = Some($crate::options::to_seconds(time));
+            self.$field.$name = Some($crate::options::to_seconds(time));
             self
         }
     };
-    (@ $(#[$doc:meta])* $name:ident timeout) => {
+    (@ $field:ident $(#[$doc:meta])* $name:ident timeout) => {
         $(#[$doc])*
         pub fn $name(mut self, timeout: std::time::Duration) -> Self {
-            self.message.$name = Some($crate::options::to_milliseconds(timeout));
+            self.$field.$name = Some($crate::options::to_milliseconds(timeout));
             self.timeout = Some(timeout);
             self
         }
