@@ -98,11 +98,11 @@ class Cluster:
         addresses = ",".join(f"{HTTP_HOST}:{8000 + node}" for node in self.members[:3])
         return {**os.environ, "CARTWHEEL_NODE": addresses}
 
-    def command(self, *words: str | Path) -> str:
+    def command(self, *words: str | Path, statuses: tuple[int, ...] = (0,)) -> str:
         done = subprocess.run(
             [self.binary, *words], env=self.environment(), capture_output=True, text=True, timeout=300, check=False
         )
-        assert done.returncode == 0, f"{words}: {done.stdout}{done.stderr}"
+        assert done.returncode in statuses, f"{words}: {done.stdout}{done.stderr}"
         return done.stdout
 
     def report(self, node: int, page: str) -> dict[str, Any]:

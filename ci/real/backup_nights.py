@@ -148,7 +148,9 @@ class Nights:
         self.cluster.command("backup", "verify", folder)
 
         found: dict[str, int] = {}
-        for line in self.cluster.command("export", "-", "--format", "jsonl", "--from-backup", folder).splitlines():
+        # The status is 3 if the backup lacks a member.
+        exported = self.cluster.command("export", "-", "--format", "jsonl", "--from-backup", folder, statuses=(0, 3))
+        for line in exported.splitlines():
             key = json.loads(line)["key"]
             found[key] = max(found.get(key, -1), latest_version(line))
         lost = [key for key, version in expected.items() if found.get(key, -1) < version]

@@ -50,6 +50,9 @@ pub enum Command {
     ///
     /// The export includes siblings, data types, indexes and properties. With --format jsonl or csv, it has
     /// only the values, in a form that other programs can read.
+    ///
+    /// Exit status: 0 on success, 1 if the export failed, 2 on bad input, 3 if the file was written but may
+    /// lack keys.
     Export(Connected<export::Args>),
     /// Import an export or plain data into a cluster, or roll keys back to a file's values.
     ///

@@ -21,6 +21,9 @@ use crate::common::duration::{date, now_ms};
 use crate::common::output::{counted, print_line, print_progress, spinner, to_json};
 use crate::common::signals::stop_signal;
 
+/// The exit status if the file was written, but may lack keys.
+const MAY_BE_INCOMPLETE: u8 = 3;
+
 #[derive(clap::Args)]
 #[group(skip)]
 pub struct Args {
@@ -99,7 +102,12 @@ pub async fn run(client: Option<&Client>, file: Writer, args: &Args, json: bool)
     } else {
         print_line(&text);
     }
-    Ok(ExitCode::SUCCESS)
+
+    if exported.warnings.is_empty() {
+        Ok(ExitCode::SUCCESS)
+    } else {
+        Ok(ExitCode::from(MAY_BE_INCOMPLETE))
+    }
 }
 
 async fn export(client: Option<&Client>, args: &Args, file: Writer) -> Result<Exported> {

@@ -53,12 +53,12 @@ fn edit_manifest(dir: &str, edit: impl FnOnce(&mut Value)) {
     fs::write(path, manifest.to_string()).unwrap();
 }
 
-fn assert_has(cluster: &Cluster, dir: &str, expected: &[String]) {
+fn assert_has(cluster: &Cluster, dir: &str, expected: &[String], export_status: i32) {
     run(&cluster.nodes[0], &["backup", "verify", dir], 0);
     let (lines, _) = run(
         &cluster.nodes[0],
         &["export", "-", "--format", "jsonl", "--from-backup", dir],
-        0,
+        export_status,
     );
     assert_eq!(sorted_lines(&lines), expected);
 }
@@ -120,7 +120,7 @@ fn a_cluster_is_restored_from_a_backup_that_was_interrupted() {
             .contains("already a complete backup")
     );
     crate::backup::assert_private(dir.as_ref());
-    assert_has(&cluster, &dir, &before);
+    assert_has(&cluster, &dir, &before, 0);
     assert!(
         cluster.nodes[3]
             .cluster_command_output(&["status"])
@@ -184,7 +184,7 @@ fn a_backup_that_lacks_a_member_is_usable_and_never_changes() {
             .1
             .contains("already a usable backup")
     );
-    assert_has(&cluster, &dir, &before);
+    assert_has(&cluster, &dir, &before, 3);
 
     cluster.nodes.iter_mut().for_each(Node::kill);
     for node in &cluster.nodes {
@@ -203,9 +203,9 @@ fn a_backup_that_lacks_a_member_is_usable_and_never_changes() {
 fn a_member_that_restarts_is_copied_late_and_two_restart_the_backup() {
     let mut cluster = filled(3);
     let before = contents(&cluster.nodes[0]);
-    for (restarted, expected) in [
-        (&[1][..], "got n2 only after an outage"),
-        (&[1, 2], "it has missed n2, n3"),
+    for (restarted, expected, export_status) in [
+        (&[1][..], "got n2 only after an outage", 3),
+        (&[1, 2], "it has missed n2, n3", 0),
     ] {
         let dir = path_in(&cluster, &restarted.len().to_string());
         interrupt_backup(&cluster, &dir);
@@ -216,7 +216,7 @@ fn a_member_that_restarts_is_copied_late_and_two_restart_the_backup() {
 
         let (_, log) = run(&cluster.nodes[0], &["backup", "create", &dir], 0);
         assert!(log.contains(expected), "{log}");
-        assert_has(&cluster, &dir, &before);
+        assert_has(&cluster, &dir, &before, export_status);
     }
 }
 
@@ -240,7 +240,7 @@ fn a_ring_change_that_begins_during_a_backup_restarts_it() {
         String::from_utf8_lossy(&output.stderr).contains("the ring has changed"),
         "{output:?}"
     );
-    assert_has(&cluster, &dir, &before);
+    assert_has(&cluster, &dir, &before, 0);
 }
 
 /// The restored nodes reach the boot numbers from which the attempt was copied.
@@ -315,7 +315,7 @@ fn a_second_run_destroys_no_value_that_can_be_read() {
             run(
                 node,
                 &["export", "-", "--format", "jsonl", "--from-backup", &n1],
-                0
+                3
             )
             .0
             .contains(value)

@@ -367,3 +367,20 @@ fn an_import_gives_new_dots_while_an_absent_home_may_have_a_tombstone() {
     assert_eq!(new["value"], "v");
     assert_ne!(new["vtag"], old["vtag"]);
 }
+
+#[test]
+fn an_export_that_may_be_incomplete_is_written_and_exits_with_3() {
+    let mut cluster = Cluster::of_three();
+    let file = path_in(&cluster, "export");
+    run(
+        &cluster.nodes[0],
+        &["put", "carts", "alice", "milk", "-w", "all"],
+        0,
+    );
+    run(&cluster.nodes[0], &["export", "-"], 0);
+
+    cluster.nodes[2].kill();
+    let (_, warning) = run(&cluster.nodes[0], &["export", &file], 3);
+    assert!(warning.contains("n3 did not report"), "{warning}");
+    assert!(fs::read_to_string(file).expect("written").contains("alice"));
+}

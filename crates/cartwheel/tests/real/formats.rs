@@ -220,7 +220,7 @@ fn a_bad_deploy_is_rolled_back_from_the_backups_of_all_releases() {
         unpack(&format!("{release}/backup.tar.gz"), cluster.dir.path());
         let file = crate::export::path_in(&cluster, "good.jsonl");
         let backup = crate::export::path_in(&cluster, "old");
-        let exported = run_json(node, &["export", &file, "--from-backup", &backup], 0);
+        let exported = run_json(node, &["export", &file, "--from-backup", &backup], 3);
         assert!(
             exported["warnings"][0]
                 .as_str()

@@ -14,12 +14,12 @@ const NUMBERED_KEYS: usize = 40;
 
 #[test]
 fn a_complete_folder_is_verified_exported_and_restored() {
-    assert_is_usable("complete", assert_has_the_common_keys);
+    assert_is_usable("complete", 0, assert_has_the_common_keys);
 }
 
 #[test]
 fn a_folder_that_lacks_one_member_of_three_is_verified_exported_and_restored() {
-    assert_is_usable("member-down", |node| {
+    assert_is_usable("member-down", 3, |node| {
         assert_has_the_common_keys(node);
         assert_eq!(values(node, "owed"), ["owed"], "written while n3 was down");
     });
@@ -46,7 +46,7 @@ fn the_folder_of_a_killed_command_is_refused() {
 }
 
 /// Verifies a folder, and applies `check` to an import of its export and to each restored member.
-fn assert_is_usable(folder: &str, check: fn(&Node)) {
+fn assert_is_usable(folder: &str, export_status: i32, check: fn(&Node)) {
     let dir = unpacked_folders();
     let backup = dir.path().join(folder);
     let file = dir.path().join("export.jsonl");
@@ -57,7 +57,7 @@ fn assert_is_usable(folder: &str, check: fn(&Node)) {
     run(
         importer,
         &["export", text(&file), "--from-backup", text(&backup)],
-        0,
+        export_status,
     );
     run(importer, &["import", text(&file)], 0);
     check(importer);
