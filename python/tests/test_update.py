@@ -1,8 +1,10 @@
 """Tests that reads and updates lose nothing silently."""
 
+import time
+
 import pytest
 
-from cartwheel import Content
+from cartwheel import Client, Content
 
 pytestmark = pytest.mark.filterwarnings("error::UserWarning")
 
@@ -14,7 +16,14 @@ def test_an_update_keeps_the_metadata_of_all_siblings_on_request(client):
     client.update_json("kept", "k", lambda _: Content.json(3, indexes={"n_int": 3}), keep_metadata=True, w="all")
     [content] = client.get("kept", "k").contents
     assert (sorted(content.indexes["user_bin"]), content.indexes["n_int"]) == (["ann", "bob"], [3])
-    assert content.meta == {"schema": "2"} and abs((content.expires - latest).total_seconds()) < 60
+    assert content.meta == {"schema": "2"} and content.expires == latest
+
+
+def test_a_busy_key_expires(client: Client) -> None:
+    client.put("kept", "busy", 1, ttl=1, w="all")
+    deadline = time.monotonic() + 10
+    while client.update_json("kept", "busy", len, keep_metadata=True):
+        assert time.monotonic() < deadline
 
 
 def test_an_update_warns_before_it_drops_anything_unasked(client):

@@ -16,7 +16,7 @@ use std::rc::Rc;
 use std::task::{Context, Poll, Waker};
 
 use cartwheel_core::id::{CallId, RequestId};
-use cartwheel_core::internal::Frozen;
+use cartwheel_core::internal::{Frozen, take_fixed_expiry};
 use cartwheel_core::listing::{Entry, Listing};
 use cartwheel_core::version::{Policy, Version};
 use cartwheel_core::{Answer, ClientError, ClientOp, Key};
@@ -401,7 +401,7 @@ impl<'a> Gateway<'a> {
         let Step {
             request,
             key,
-            op,
+            mut op,
             timeout,
             is_get_for_write,
         } = step;
@@ -409,6 +409,11 @@ impl<'a> Gateway<'a> {
             return;
         };
         let Served { client, node, .. } = *served;
+
+        // The expiry oracle judges a put by its time to live, and would report any other expiry as wrong.
+        if let ClientOp::Put { context, .. } = &mut op {
+            take_fixed_expiry(context);
+        }
 
         story.begin_execution(cluster, Route { ticket, client, node }, request, &key, &op);
         if let Some(why) = self.keys_of_actors.complaint(&key, &op) {

@@ -113,8 +113,8 @@ impl Content {
 
     /// Returns the time at which the version expires, or `None` if it never does.
     ///
-    /// A put of this content does not preserve the expiry. [`Bucket::update`](crate::Bucket::update) does, to
-    /// the nearest second and according to the local clock, unless the bucket has a time to live.
+    /// A put of this content does not preserve the expiry. [`Bucket::update`](crate::Bucket::update) does,
+    /// unless the bucket has a time to live.
     pub fn expires(&self) -> Option<SystemTime> {
         SystemTime::UNIX_EPOCH.checked_add(Duration::from_micros(self.0.expires_at?))
     }

@@ -80,6 +80,12 @@ impl Put {
         ttl: seconds,
     }
 
+    /// Fixes the expiry, in microseconds since 1970.
+    pub(crate) fn expires_at(mut self, time_us: Option<u64>) -> Self {
+        self.message.expires_at = time_us;
+        self
+    }
+
     /// Sets the context of the writer's last read. The write replaces only the versions that this context
     /// covers. Without a context, the write adds a sibling to the existing versions.
     pub fn context(mut self, context: impl Into<Option<Context>>) -> Self {

@@ -182,18 +182,21 @@ impl Bucket {
     /// live, which each write renews.
     async fn put_keeping_expiry(&self, key: Bytes, content: Content) -> Result<Put, Error> {
         let expires = content.expires();
+        let expires_at_us = content.0.expires_at;
         let put = self.put(key, content);
         let Some(expires) = expires else { return Ok(put) };
         if self.has_ttl().await? {
             return Ok(put);
         }
 
-        // Round to the nearest second: rounding up would let a frequently updated value live forever. Zero
-        // would mean no expiry.
+        // Nodes before 0.1.4 ignore `expires_at`, and use the nearest time to live. Zero would mean no
+        // expiry.
         let seconds = expires
             .duration_since(simulation::now())
             .map_or(0, |left| (left + Duration::from_millis(500)).as_secs());
-        Ok(put.ttl(Duration::from_secs(seconds.max(1))))
+        Ok(put
+            .expires_at(expires_at_us)
+            .ttl(Duration::from_secs(seconds.max(1))))
     }
 }
 

@@ -17,6 +17,7 @@ pub use crate::io::storage::request::{StorageOp, StorageRequest};
 pub use crate::machines::coordinator::recent_puts::PUTS_MIN;
 pub use crate::model::datatype::counter::KEPT_REQUESTS_MAX;
 pub use crate::model::encodings::context_time::decode as context_time;
+pub use crate::model::encodings::fixed_expiry::{insert_fixed_expiry, take_fixed_expiry};
 pub use crate::model::encodings::stamp::{join_dot_and_stamp, split_dot_and_stamp};
 pub use crate::model::limits::ReapLimits;
 pub use crate::model::limits::{KeptIds, Limits};

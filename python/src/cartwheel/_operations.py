@@ -168,8 +168,8 @@ async def update(
     applied, the update is not restarted, because `merge` could then be applied to its own result.
 
     With `keep_metadata=True`, the new value keeps the siblings' index entries, metadata and latest expiry, except where
-    `merge` returns its own in a `Content`. With `False` they are dropped, and by default dropped with a warning. An
-    expiry is measured against the local clock, and a `ttl` overrides it.
+    `merge` returns its own in a `Content`. With `False` they are dropped, and by default dropped with a warning. A
+    `ttl` overrides the expiry.
     """
     path = key_path(bucket_type, bucket, key)
     return cast(
@@ -287,10 +287,19 @@ async def _update(
         else:
             content = kept
     if content.expires and "ttl" not in for_write:
-        for_write = {**for_write, "ttl": max(math.ceil(content.expires.timestamp() - call.world.wall_time()), 1)}
+        for_write = {**for_write, **_expiry_options(call, content.expires.timestamp())}
     request = Request("PUT", path + query_of(for_write), headers_of(content, found.context), content.value)
     await call.send(request, name_object_write(call, request, None), written)
     return value
+
+
+def _expiry_options(call: Call, expires: float) -> Options:
+    return {
+        # Reads show whole seconds. The end of that second is never too early, and reads back as the same date.
+        "expires_at": max(int(expires), 0) * 1_000_000 + 999_999,
+        # Nodes before 0.1.4 ignore `expires_at`.
+        "ttl": max(math.ceil(expires - call.world.wall_time()), 1),
+    }
 
 
 async def _has_bucket_ttl(call: Call, path_of_key: str) -> bool:

@@ -1,7 +1,7 @@
 use std::time::Duration;
 
 use cartwheel_client::testing::TestCluster;
-use cartwheel_client::{Props, Quorum};
+use cartwheel_client::{Content, Props, Quorum};
 
 const POLL_INTERVAL: Duration = Duration::from_millis(50);
 
@@ -61,4 +61,26 @@ async fn a_counter_expires_with_its_bucket_types_ttl_and_restarts_from_zero() {
             .expect("stored"),
         Some(&2)
     );
+}
+
+#[tokio::test]
+async fn updates_that_keep_metadata_keep_the_exact_expiry() {
+    // One node is no home of the key, and forwards its puts.
+    let cluster = TestCluster::start(4).await.expect("a cluster");
+    let windows = cluster.client().bucket("windows").keep_metadata(true);
+    let expiries = async || {
+        let object = windows.get("k").await.expect("read");
+        object.values().map(Content::expires).collect::<Vec<_>>()
+    };
+    windows
+        .put("k", "first")
+        .ttl(Duration::from_secs(3_600))
+        .await
+        .expect("written");
+    let before = expiries().await;
+
+    for _ in 0..8 {
+        windows.update("k", |_| "next").await.expect("updated");
+    }
+    assert_eq!(expiries().await, before);
 }

@@ -9,6 +9,7 @@
 //! | the retry of a request | a dot of a node that does not exist | [`attempt`] |
 //! | what a member's release supports | a suffix of its address | [`address`] |
 //! | the time of a forwarded write, or of an expiry | the time of a context | [`context_time`] |
+//! | the expiry that a client has fixed | a dot in its put's context | [`fixed_expiry`] |
 //! | cluster-wide protocol state | entries among the drivers' metadata | [`metadata`] |
 //! | a member's complete copies | such an entry | [`inventory`] |
 //! | a rescued write of a former member | a hint for its sender | `io/message/rescued_write.rs` |
@@ -17,6 +18,7 @@
 pub mod address;
 pub mod attempt;
 pub mod context_time;
+pub mod fixed_expiry;
 pub(crate) mod inventory;
 pub mod metadata;
 pub mod stamp;

@@ -11,10 +11,11 @@ use crate::io::quorum::{GetNeeds, Needs};
 use crate::machines::coordinator::{ConditionalPut, GetCaller, PutRequest, ReadPurpose, SloppyReads};
 use crate::model::bucket::quorum::InvalidRequest;
 use crate::model::datatype::{Mutation, Op};
+use crate::model::encodings::fixed_expiry::take_fixed_expiry;
 use crate::model::id::RequestId;
 use crate::model::membership::Feature;
 use crate::model::record::{Write, WriteContent};
-use crate::model::version::{Context, Policy, Value};
+use crate::model::version::{Context, Expiry, Policy, Value};
 
 impl Machines {
     /// Admits a client's request, and starts or queues it.
@@ -148,9 +149,16 @@ impl Machines {
     }
 }
 
-fn write_of_value(cx: &Cx, request: RequestId, context: Context, value: Value, ttl: u32) -> Write {
+fn write_of_value(cx: &Cx, request: RequestId, mut context: Context, value: Value, ttl: u32) -> Write {
     let written_at = context.write_time(cx.now.wall);
-    let expiry = cx.expiry_after(if matches!(value, Value::Tombstone) { 0 } else { ttl });
+    let expiry = match take_fixed_expiry(&mut context) {
+        _ if matches!(value, Value::Tombstone) => Expiry::NEVER,
+        // Stored and printed expiries must stay within the range of a time to live.
+        Some(fixed) => fixed
+            .max(Expiry(cx.cluster_time().for_reads))
+            .min(cx.expiry_after(u32::MAX)),
+        None => cx.expiry_after(ttl),
+    };
     Write {
         request,
         context,

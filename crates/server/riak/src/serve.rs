@@ -12,9 +12,10 @@ use ::http::StatusCode;
 use cartwheel_core::bucket::Bucket;
 use cartwheel_core::datatype::{DEPTH_MAX, Refusal};
 use cartwheel_core::id::RequestId;
-use cartwheel_core::internal::ClientError;
+use cartwheel_core::internal::{ClientError, insert_fixed_expiry};
 use cartwheel_core::membership::PlanError;
-use cartwheel_core::version::{Context, Policy};
+use cartwheel_core::time::WallTime;
+use cartwheel_core::version::{Context, Expiry, Policy};
 use cartwheel_core::{AdminOp, Answer, ClientOp, Key, Quorum, ReadOptions};
 
 use crate::http::Defaults;
@@ -91,6 +92,14 @@ impl Step {
             op: after_attempts(self.op, self.request, earlier),
             ..self
         }
+    }
+
+    /// Fixes the expiry of a put, in microseconds since 1970.
+    fn expiring_at(mut self, time_us: Option<u64>) -> Self {
+        if let (ClientOp::Put { context, .. }, Some(time_us)) = (&mut self.op, time_us) {
+            insert_fixed_expiry(context, Expiry(WallTime(time_us)));
+        }
+        self
     }
 
     /// Executes the step. A get applies no write, so its failure always counts as not applied.

@@ -29,6 +29,7 @@ pub struct Put {
     key: Option<Key>,
     context: Context,
     pub(crate) attempt: u32,
+    pub(crate) expires_at_us: Option<u64>,
     content: Content,
     /// The options for the read that checks the preconditions.
     read: ReadOptions,
@@ -54,6 +55,7 @@ impl Put {
             key,
             context: fields::context(head.headers, fields::VCLOCK)?.unwrap_or_default(),
             attempt: attempt(head.headers)?,
+            expires_at_us: head.query.expires_at_us()?,
             content: fields::content(head.headers)?,
             read: head.query.read_options()?,
             options,

@@ -123,6 +123,17 @@ impl<'a> Query<'a> {
         }
     }
 
+    pub fn expires_at_us(&self) -> Result<Option<u64>, Refusal> {
+        let Some(text) = self.text("expires_at") else {
+            return Ok(None);
+        };
+        text.parse().map(Some).map_err(|_| Refusal::Parameter {
+            name: "expires_at",
+            value: text.to_owned(),
+            allowed: "microseconds since 1970",
+        })
+    }
+
     fn ttl(&self) -> Result<Option<u32>, Refusal> {
         let Some(text) = self.text("ttl").filter(|text| *text != "default") else {
             return Ok(None);

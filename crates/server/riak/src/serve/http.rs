@@ -84,7 +84,9 @@ pub async fn put(node: &impl Node, id: RequestId, put: &Put, body: Bytes) -> Res
         }
     }
 
-    let write = Step::new(id, &key, op, put.timeout).after_attempts(put.attempt);
+    let write = Step::new(id, &key, op, put.timeout)
+        .after_attempts(put.attempt)
+        .expiring_at(put.expires_at_us);
     let written = Outcome::of(write.run(node).await);
     Ok(written.mark(put.render(&key, &written.result)))
 }

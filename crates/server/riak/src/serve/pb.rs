@@ -28,6 +28,7 @@ pub async fn get(node: &impl Node, request: &RpbGetReq) -> Result<RpbGetResp, Re
 pub async fn put(node: &impl Node, request: RpbPutReq) -> Result<RpbPutResp, Refusal> {
     let id = request_id_or_new(node, request.request_id.as_ref())?;
     let attempt = earlier_attempts(request.request_id.as_ref(), request.attempt());
+    let expires_at_us = request.expires_at;
     let put = Put::new(request, node.defaults())?;
 
     let limit = node.value_bytes_max();
@@ -36,7 +37,9 @@ pub async fn put(node: &impl Node, request: RpbPutReq) -> Result<RpbPutResp, Ref
     }
 
     let key = put.key(id)?;
-    let write = Step::new(id, &key, put.op(), put.timeout).after_attempts(attempt);
+    let write = Step::new(id, &key, put.op(), put.timeout)
+        .after_attempts(attempt)
+        .expiring_at(expires_at_us);
     let answer = write.run(node).await?;
     put.answer(&key, &answer)
 }

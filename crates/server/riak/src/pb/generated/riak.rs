@@ -162,6 +162,9 @@ pub struct RpbPutReq {
     /// The number of earlier attempts with this `request_id` that a node may have executed.
     #[prost(uint32, optional, tag = "1002")]
     pub attempt: ::core::option::Option<u32>,
+    /// The time at which the value expires, in microseconds since 1970. Overrides `ttl`.
+    #[prost(uint64, optional, tag = "1003")]
+    pub expires_at: ::core::option::Option<u64>,
 }
 #[derive(Clone, PartialEq, ::prost::Message)]
 pub struct RpbPutResp {
