@@ -4,13 +4,14 @@
 //! [`fetch`](DataType::fetch) reads the value.
 //!
 //! Removals (of an element or a field, and disabling a flag) only affect what the client has *read*. They
-//! need the context of a read, which the handle keeps from the last value that `fetch` or `store` returned.
-//! If the program has never called `fetch`, and removes something that the handle has not seen, `store` reads
-//! the value first.
+//! need a context, which the handle keeps from the values that `fetch` and `store` have returned, even from
+//! different sides of a partition. If the program has never called `fetch`, and removes something that the
+//! handle has not seen, `store` reads the value first.
 
 mod kind;
 mod map;
 mod ops;
+mod seen;
 
 use std::fmt;
 use std::time::Duration;
@@ -23,6 +24,7 @@ pub use self::kind::{CounterKind, GSetKind, HllKind, Kind, MapKind, SetKind};
 pub use self::map::{FieldType, MapOps, MapValue};
 pub use self::ops::{CounterOps, ElementOps, FlagOps, RegisterOps, SetOps};
 
+use self::seen::Seen;
 use crate::bucket::Bucket;
 use crate::call::{Call, RetryPolicy};
 use crate::client::{Client, decode, written_key};
@@ -63,8 +65,7 @@ pub type Hll = DataType<HllKind>;
 pub struct DataType<K: Kind> {
     bucket: Bucket,
     key: Option<Bytes>,
-    last_value: Option<K::Value>,
-    context: Option<Bytes>,
+    seen: Seen<K>,
     homes: Option<u32>,
     /// Whether the program has called [`fetch`](Self::fetch). The handle's own reads do not count.
     is_fetched: bool,
@@ -140,8 +141,7 @@ impl<K: Kind> DataType<K> {
         Self {
             bucket,
             key,
-            last_value: None,
-            context: None,
+            seen: Seen::new(),
             homes: None,
             is_fetched: false,
             pending: K::Ops::default(),
@@ -162,7 +162,7 @@ impl<K: Kind> DataType<K> {
     /// Returns the value from the last [`fetch`](Self::fetch) or [`store`](Self::store), or `None` if nothing
     /// has been read yet or the key does not exist.
     pub fn value(&self) -> Option<&K::Value> {
-        self.last_value.as_ref()
+        self.seen.last_value.as_ref()
     }
 
     /// Returns how many primary replicas answered the last [`fetch`](Self::fetch). See
@@ -237,7 +237,7 @@ impl<K: Kind> DataType<K> {
     pub async fn fetch(&mut self) -> Result<Option<&K::Value>, Error> {
         self.read(&self.bucket.client.clone(), Fill::Default).await?;
         self.is_fetched = true;
-        Ok(self.last_value.as_ref())
+        Ok(self.seen.last_value.as_ref())
     }
 
     async fn read(&mut self, client: &Client, fill: Fill) -> Result<(), Error> {
@@ -267,9 +267,8 @@ impl<K: Kind> DataType<K> {
             )));
         }
 
-        self.context = response.context;
         self.homes = response.homes;
-        self.last_value = response.value.map(K::value);
+        self.seen.record(response.value.map(K::value), response.context);
         Ok(())
     }
 
@@ -313,10 +312,10 @@ impl<K: Kind> DataType<K> {
 
         match K::op(&self.pending) {
             Some(op) => self.send_pending(&client, op).await?,
-            None if self.last_value.is_none() => self.read(&client, Fill::Default).await?,
+            None if self.seen.last_value.is_none() => self.read(&client, Fill::Default).await?,
             None => {}
         }
-        Ok(self.last_value.as_ref())
+        Ok(self.seen.last_value.as_ref())
     }
 
     /// Returns the context to send with the pending operations. Reads the value first if a removal needs
@@ -331,21 +330,32 @@ impl<K: Kind> DataType<K> {
             return Ok(context.clone());
         }
 
-        let needs_read = match self.context {
-            None => K::removes(&self.pending),
-            Some(_) => !self.is_fetched && K::removes_unseen(&self.pending, self.last_value.as_ref()),
+        let has_fetched_value = self.is_fetched && self.seen.last_context.is_some();
+        let context = if has_fetched_value || self.seen.has_all_removed_by(&self.pending) {
+            self.seen.context_for(&self.pending)
+        } else {
+            self.read_context(client).await?
         };
-        if needs_read {
-            self.read(client, Fill::Never).await?;
-        }
 
         if let Some(id) = self.pending_id {
             self.last_explicit = Some(ExplicitUpdate {
                 id,
-                context: self.context.clone(),
+                context: context.clone(),
             });
         }
-        Ok(self.context.clone())
+        Ok(context)
+    }
+
+    /// Reads the context for removing something that the handle has not seen. Without one, a missing element
+    /// would be an error, and a retry could remove a later addition.
+    async fn read_context(&mut self, client: &Client) -> Result<Option<Bytes>, Error> {
+        let has_read_quorum = self.options.r.is_some() || self.options.pr.is_some();
+        match self.read(client, Fill::Never).await {
+            Ok(()) => Ok(self.seen.context_for(&self.pending)),
+            // A write needs no primary replicas. The node then removes whatever it finds.
+            Err(Error::QuorumUnmet { .. }) if !has_read_quorum => Ok(None),
+            Err(error) => Err(error),
+        }
     }
 
     /// Sends `op`, the encoding of the pending operations. They become pending again if the update definitely
@@ -440,21 +450,21 @@ impl<K: Kind> DataType<K> {
         if matches!(response, Err(Error::CounterTooLarge(_))) {
             // The update was applied, although the node cannot return the value.
             self.unconfirmed = None;
-            self.last_value = None;
+            self.seen.last_value = None;
         }
         let (key, response) = response?;
 
         self.unconfirmed = None;
         self.key = Some(key);
         if message.return_body == Some(true) {
-            self.context = response.context;
-            self.last_value = Some(K::value(DtValue {
+            let value = K::value(DtValue {
                 counter_value: response.counter_value,
                 set_value: response.set_value,
                 map_value: response.map_value,
                 hll_value: response.hll_value,
                 gset_value: response.gset_value,
-            }));
+            });
+            self.seen.record(Some(value), response.context);
         } else {
             // The update has been applied; only the read can still fail.
             self.read(client, Fill::Default)
@@ -470,7 +480,7 @@ impl<K: Kind> fmt::Debug for DataType<K> {
         f.debug_struct("DataType")
             .field("bucket", &self.bucket.name)
             .field("key", &self.key)
-            .field("value", &self.last_value)
+            .field("value", &self.seen.last_value)
             .field("pending", &self.pending)
             .finish_non_exhaustive()
     }

@@ -2,19 +2,40 @@
 
 A removal covers what the handle knows about: what its last fetch returned, and what it has added since. The context of
 that fetch preserves later adds by other clients, but also the handle's own. So only a removal of the handle's own adds
-needs a newer context.
+needs newer contexts: those that the adds returned. During a partition none of them covers the others, so the removal
+sends them all, and the node joins them.
 """
 
 from collections.abc import Iterable, Iterator
-from typing import Any, Literal
+from dataclasses import dataclass
+from typing import Any, Literal, NamedTuple
 
 ADDS_MAX = 10_000
+RECEIPTS_MAX = 32
 
 Place = tuple[str, ...]
-"""A path of field names from the outermost map inwards, followed by the element if the last field is a set."""
+"""A path of field names from the outermost map inwards, followed by a set's element or a flag's "enable"."""
 Effect = tuple[Literal["add", "remove"], Place]
-Part = tuple[Any, str | None]
-"""A change and its context. `None` means the change that the caller passed."""
+Part = tuple[Any, list[str]]
+"""A change and its contexts, of which nodes before 0.1.4 use the last. `None` means the caller's change."""
+
+
+class Receipt(NamedTuple):
+    """The response to an update. Its context covers the updates of the same actor with lower counters."""
+
+    actor: str
+    counter: int
+    context: str
+
+
+@dataclass
+class _Adds:
+    """The handle's adds to one place. Times are values of `Memory.changes`."""
+
+    receipts: set[tuple[int, Receipt]]
+    last_at: int
+    unconfirmed_at: int
+    """The time of the last add without a receipt: it failed, was forgotten, or went to Riak or an older node."""
 
 
 class Memory:
@@ -24,28 +45,65 @@ class Memory:
         self.run = run
         self.homes: int | None = None
         self.changes = 0
-        self.fetched: tuple[int, str | None] = (0, None)
-        """The number of changes before the last fetch started, and that fetch's context."""
-        self.last_removal: tuple[str, list[Part]] = ("", [])
-        """The ID and requests of the last removal. With a newer context, a retry would also remove later adds."""
-        self._added_at: dict[Place, int] = {}
+        self.fetched: tuple[int, list[str]] = (0, [])
+        """The number of changes before the last fetch started, and that fetch's context, if it had one."""
+        self.last_removal: tuple[str, int, list[Part]] = ("", 0, [])
+        """The ID, time and requests of the last removal. With a newer context, a retry would also remove later adds."""
+        self._adds: dict[Place, _Adds] = {}
         self._forgotten_at = 0
 
     def unfetched(self, removed: Iterable[Place]) -> list[Place]:
         """Returns the places whose removal needs a newer context than that of the last fetch."""
         fetched_at, context = self.fetched
-        return [place for place in removed if not context or self._added_at.get(place, self._forgotten_at) > fetched_at]
+        return [place for place in removed if not context or self._adds_to(place).last_at > fetched_at]
 
-    def record(self, added: Iterable[Place]) -> None:
+    def has_receipts(self, places: Iterable[Place]) -> bool:
+        """Returns whether the handle has added to all `places`, with a receipt for each add since the last fetch."""
+        return all(adds.receipts and adds.unconfirmed_at <= self.fetched[0] for adds in map(self._adds_to, places))
+
+    def contexts(self, places: Iterable[Place]) -> list[str]:
+        """Returns contexts that cover the handle's adds to `places`, oldest first."""
+        receipts = [receipt for place in places for receipt in self._adds_to(place).receipts.copy()]
+        return [receipt.context for _, receipt in _latest(receipts)]
+
+    def record(self, added: Iterable[Place], receipt: Receipt | None) -> None:
         self.changes += 1
-        self._added_at.update(dict.fromkeys(added, self.changes))
-        if len(self._added_at) > ADDS_MAX:
-            self._forgotten_at, self._added_at = self.changes, {}
+        for place in added:
+            adds = self._adds.setdefault(place, self._adds_to(place))
+            adds.last_at = self.changes
+            if receipt:
+                adds.receipts.add((self.changes, receipt))
+                # In place and from a copy, so that a receipt that another thread adds meanwhile stays.
+                known = adds.receipts.copy()
+                adds.receipts -= known.difference(_latest(known))
+            else:
+                adds.unconfirmed_at = self.changes
+        if len(self._adds) > ADDS_MAX:
+            self._forgotten_at, self._adds = self.changes, {}
+
+    def forget(self, removed: Iterable[Place], removed_at: int) -> None:
+        """Drops the adds that a removal has undone, so that the next one does not rely on their receipts."""
+        for outer in removed:
+            has_content = outer[-1].endswith(("_set", "_map", "_flag"))
+            for place in list(self._adds) if has_content else [outer]:
+                if place[: len(outer)] == outer and self._adds_to(place).last_at <= removed_at:
+                    self._adds.pop(place, None)
+
+    def _adds_to(self, place: Place) -> _Adds:
+        return self._adds.get(place) or _Adds(set(), self._forgotten_at, self._forgotten_at)
+
+
+def _latest(receipts: Iterable[tuple[int, Receipt]]) -> list[tuple[int, Receipt]]:
+    """Returns each actor's receipt with the highest counter, oldest first."""
+    by_actor = {receipt.actor: (at, receipt) for at, receipt in sorted(receipts, key=lambda timed: timed[1].counter)}
+    return sorted(by_actor.values())[-RECEIPTS_MAX:]
 
 
 def effects(kind: str, change: Any, place: Place = ()) -> Iterator[Effect]:
     """Yields the effects of a change in Riak's JSON format. Skips malformed parts, because the node rejects them."""
-    yield "remove" if kind == "flag" and change == "disable" else "add", place
+    yield "add", place
+    if kind == "flag":
+        yield "remove" if change == "disable" else "add", (*place, "enable")
     if kind not in ("set", "map") or not isinstance(change, dict):
         return
     for verb, what in change.items():
@@ -67,6 +125,9 @@ def removal_of(kind: str, places: Iterable[Place]) -> dict[str, Any]:
     for *path, last in places:
         inner, inner_kind = change, kind
         for name in path:
-            inner, inner_kind = inner.setdefault("update", {}).setdefault(name, {}), name.rpartition("_")[2]
-        inner.setdefault("remove_all" if inner_kind == "set" else "remove", []).append(last)
+            fields = inner.setdefault("update", {})
+            inner_kind = name.rpartition("_")[2]
+            inner = fields.setdefault(name, "disable" if inner_kind == "flag" else {})
+        if inner_kind != "flag":
+            inner.setdefault("remove_all" if inner_kind == "set" else "remove", []).append(last)
     return change

@@ -6,8 +6,8 @@ from typing import Any, ClassVar
 
 from ._blocking import blocking
 from ._calls import Call, Caller
-from ._contexts import Memory, Part, Place, effects, removal_of
-from ._errors import Denied, Error, Refused
+from ._contexts import Memory, Part, Place, Receipt, effects, removal_of
+from ._errors import Denied, Error, QuorumUnmet, Refused
 from ._messages import Request, Response
 from ._objects import homes_of
 from ._requests import (
@@ -59,7 +59,7 @@ class _DataType:
         changes = memory.changes
         query = query_of(options, READ_OPTIONS, ESCAPED_NAMES)
         found, memory.homes = await self._read(self._caller.begin(options.get("timeout")), query)
-        memory.fetched = (changes, found.get("context"))
+        memory.fetched = (changes, [found["context"]] if found.get("context") else [])
         return found.get("value", empty)
 
     async def _read(self, call: Call, query: str) -> tuple[dict[str, Any], int | None]:
@@ -78,45 +78,76 @@ class _DataType:
     async def _change(self, change: Any, request_id: str | None, options: Options) -> None:
         call, memory = self._caller.begin(options.get("timeout")), self._memory()
         headers = {"Content-Type": "text/plain" if self._is_old_counter else "application/json"}
-        query = query_of(options, WRITE_OPTIONS, f"datatype={','.join(self._kinds)}")
+        query = query_of(options, WRITE_OPTIONS, f"datatype={','.join(self._kinds)}&returncontext=true")
         request = Request("POST", self._path + query, headers)
         request_id = name_write(call, request, request_id)
+
         places = list(effects(self._kinds[0], change))
-        parts: list[Part] = [(None, memory.fetched[1] if self._kinds[0] == "map" else None)]
-        if removed := [place for verb, place in places if verb == "remove"]:
-            last_id, parts = memory.last_removal
-            if last_id != request_id:
-                parts = await self._parts_of_removal(call, memory, removed)
-                memory.last_removal = (request_id, parts)
-        try:
-            for number, (part, context) in enumerate(parts):
-                body = json.dumps({**(part or change), "context": context} if context else part or change).encode()
-                name_write(call, request, f"{int(request_id, 16) ^ (1 << 127):032x}" if part else request_id)
-                try:
-                    await call.send(Request(*request[:3], body), "numbered write", written)
-                except Error as error:
-                    error.may_be_done, error.request_id = error.may_be_done or number > 0, request_id
-                    raise
-        finally:
-            memory.record([place for verb, place in places if verb == "add"])
+        added = [place for verb, place in places if verb == "add" and place]
+        removed = [place for verb, place in places if verb == "remove"]
+        last_id, removed_at, parts = memory.last_removal
+        if not removed:
+            parts = [(None, memory.fetched[1] if self._kinds[0] == "map" else [])]
+        elif last_id != request_id:
+            removed_at = memory.changes
+            parts = await self._parts_of_removal(call, memory, removed)
+            memory.last_removal = (request_id, removed_at, parts)
+
+        for number, (part, contexts) in enumerate(parts):
+            name_write(call, request, f"{int(request_id, 16) ^ (1 << 127):032x}" if part else request_id)
+            body = _body_of(part or change, contexts)
+            receipt = None
+            try:
+                receipt = await call.send(Request(*request[:3], body), "numbered write", _receipt_of)
+            except Error as error:
+                error.may_be_done, error.request_id = error.may_be_done or number > 0, request_id
+                raise
+            finally:
+                memory.record(added, receipt)
+        memory.forget(removed, removed_at)
 
     async def _parts_of_removal(self, call: Call, memory: Memory, removed: list[Place]) -> list[Part]:
-        """A request has one context, so removals of the handle's own adds are sent separately from any others."""
-        unfetched, fetched = memory.unfetched(removed), (None, memory.fetched[1])
+        """Contexts apply to a whole request, so removals of unfetched adds are sent separately from any others."""
+        unfetched, fetched = memory.unfetched(removed), memory.fetched[1]
+        # The fetch may have missed earlier adds on the other side of a partition.
+        older: Part = (None, memory.contexts(set(removed) - set(unfetched)) + fetched)
         if not unfetched:
-            return [fetched]
-        present = await self._current_context(call)
+            return [older]
+
+        # Riak takes a single context, and returns no receipts.
+        own = memory.contexts(unfetched)
+        newer = fetched + own if own else []
+        if not memory.has_receipts(unfetched):
+            present = await self._current_context(call)
+            newer = [*newer, present] if present else []
+
         if len(unfetched) == len(removed):
-            return [(None, present)]
-        return [fetched, (removal_of(self._kinds[0], unfetched), present)]
+            return [(None, newer)]
+        return [older, (removal_of(self._kinds[0], unfetched), newer)]
 
     async def _current_context(self, call: Call) -> str | None:
         try:
             found, _ = await self._read(call, "?fill=never")
-        except Denied:
-            # The user only has write access. Without a context, the node removes whatever it finds.
+        except (Denied, QuorumUnmet):
+            # The write may still be possible. Without a context, the node removes whatever it finds.
             return None
         return found.get("context")
+
+
+def _body_of(change: Any, contexts: list[str]) -> bytes:
+    """Repeats the field `context`, which a dictionary cannot. Unlike a list, older nodes accept that."""
+    text = json.dumps(change)
+    for context in contexts:
+        text = f'{text.removesuffix("}")}, "context": {json.dumps(context)}}}'
+    return text.encode()
+
+
+def _receipt_of(response: Response) -> Receipt | None:
+    if response.status != 200:
+        written(response)
+        return None
+    found = json.loads(response.body)
+    return Receipt(found["actor"], found["counter"], found["context"])
 
 
 class AsyncCounter(_DataType):
@@ -144,7 +175,7 @@ class AsyncSet(_DataType):
         await self._change({"add_all": elements}, request_id, options)
 
     async def remove(self, /, *elements: str, request_id: str | None = None, **options: Any) -> None:
-        """Removes the elements as this handle last fetched or added them. Without a prior `fetch`, reads first."""
+        """Removes the elements as this handle last fetched or added them. If it has done neither, reads first."""
         await self._change({"remove_all": elements}, request_id, options)
 
 

@@ -44,8 +44,15 @@ pub trait Kind: sealed::Seal {
 
     /// Returns whether the operations remove something that is not in the given value.
     #[doc(hidden)]
-    fn removes_unseen(_: &Self::Ops, _: Option<&Self::Value>) -> bool {
-        false
+    fn removes_unseen(ops: &Self::Ops, seen: Option<&Self::Value>) -> bool {
+        Self::removals_seen(ops, seen).contains(&false)
+    }
+
+    /// Returns for each removal whether the given value has its target. The order depends only on the
+    /// operations.
+    #[doc(hidden)]
+    fn removals_seen(_: &Self::Ops, _: Option<&Self::Value>) -> Vec<bool> {
+        Vec::new()
     }
 
     /// Returns a sum of increments that is too large for the protocol, if there is one.
@@ -128,8 +135,8 @@ impl Kind for SetKind {
         })
     }
 
-    fn removes_unseen(ops: &SetOps, seen: Option<&Self::Value>) -> bool {
-        ops.removes_unseen(seen)
+    fn removals_seen(ops: &SetOps, seen: Option<&Self::Value>) -> Vec<bool> {
+        ops.removals_seen(seen)
     }
 }
 
@@ -149,8 +156,8 @@ impl Kind for MapKind {
         })
     }
 
-    fn removes_unseen(ops: &MapOps, seen: Option<&Self::Value>) -> bool {
-        ops.removes_unseen(seen)
+    fn removals_seen(ops: &MapOps, seen: Option<&Self::Value>) -> Vec<bool> {
+        ops.removals_seen(seen)
     }
 
     fn oversized_sum(ops: &MapOps) -> Option<i128> {

@@ -169,20 +169,21 @@ impl MapOps {
             .collect()
     }
 
-    /// Returns whether the operations remove a field, an element or an enabled flag that `seen` does not
-    /// have, at any depth.
-    pub(super) fn removes_unseen(&self, seen: Option<&MapValue>) -> bool {
+    /// Returns for each removed field, removed element and disabled flag whether `seen` has it, at any depth.
+    pub(super) fn removals_seen(&self, seen: Option<&MapValue>) -> Vec<bool> {
         let empty = MapValue::default();
         let seen = seen.unwrap_or(&empty);
 
-        let mut fields = self.removes.iter();
-        let mut sets = self.sets.iter();
-        let mut disabled_flags = self.flags.iter().filter(|(_, ops)| ops.on == Some(false));
-        let mut maps = self.maps.iter();
-        fields.any(|(name, kind)| !seen.has_field(*kind, name))
-            || sets.any(|(name, ops)| ops.removes_unseen(seen.sets.get(name)))
-            || disabled_flags.any(|(name, _)| seen.flags.get(name) != Some(&true))
-            || maps.any(|(name, ops)| ops.removes_unseen(seen.maps.get(name)))
+        let fields = self.removes.iter();
+        let sets = self.sets.iter();
+        let disabled_flags = self.flags.iter().filter(|(_, ops)| ops.on == Some(false));
+        let maps = self.maps.iter();
+        fields
+            .map(|(name, kind)| seen.has_field(*kind, name))
+            .chain(sets.flat_map(|(name, ops)| ops.removals_seen(seen.sets.get(name))))
+            .chain(disabled_flags.map(|(name, _)| seen.flags.get(name) == Some(&true)))
+            .chain(maps.flat_map(|(name, ops)| ops.removals_seen(seen.maps.get(name))))
+            .collect()
     }
 
     /// Returns a sum of increments that overflows `i64`, if a counter at any depth has one.
@@ -230,18 +231,18 @@ mod tests {
         let city = &address.map_op.as_ref().expect("a map").updates;
         assert_eq!(city.len(), 1, "the flag is not touched: {city:?}");
         assert_eq!(city[0].register_op.as_deref(), Some(&b"Berlin"[..]));
-        assert!(!ops.removes_unseen(None) && !ops.adds_up());
+        assert!(ops.removals_seen(None).is_empty() && !ops.adds_up());
     }
 
     #[test]
     fn nested_removals_and_counters_are_detected() {
         let mut ops = MapOps::default();
         ops.map("a").map("b").flag("gift").disable();
-        assert!(ops.removes_unseen(None) && !ops.adds_up());
+        assert!(ops.removals_seen(None) == [false] && !ops.adds_up());
         ops.map("a").map("b").counter("visits").increment(1);
         assert!(ops.adds_up());
         let mut ops = MapOps::default();
         ops.remove(FieldType::Set, "items");
-        assert!(ops.removes_unseen(None));
+        assert_eq!(ops.removals_seen(None), [false]);
     }
 }

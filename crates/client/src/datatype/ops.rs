@@ -77,11 +77,12 @@ impl SetOps {
         (op != SetOp::default()).then_some(op)
     }
 
-    /// Returns whether any removed element is missing from `seen`.
-    pub(super) fn removes_unseen(&self, seen: Option<&BTreeSet<Bytes>>) -> bool {
+    /// Returns for each removed element whether `seen` has it.
+    pub(super) fn removals_seen(&self, seen: Option<&BTreeSet<Bytes>>) -> Vec<bool> {
         self.removes
             .iter()
-            .any(|element| !seen.is_some_and(|seen| seen.contains(element)))
+            .map(|element| seen.is_some_and(|seen| seen.contains(element)))
+            .collect()
     }
 }
 

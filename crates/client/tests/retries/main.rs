@@ -2,6 +2,7 @@
 //! silence and rejected requests. A script stands in for the node.
 
 mod pool;
+mod removals;
 mod scripted;
 mod table;
 mod timeouts;

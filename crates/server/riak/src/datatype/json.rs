@@ -6,13 +6,16 @@ use bytes::Bytes;
 use cartwheel_core::datatype::{
     DataType, Field, FieldKind, FieldOp, FieldValue, FlagOp, Kind, Map, MapOp, Op, SetOp, State,
 };
-use cartwheel_core::version::Context;
+use cartwheel_core::version::{Actor, Context, Dot};
 use serde_json::Value;
 
 use super::operation_json::OperationJson;
 use super::{binary, field_name, kind_name};
 use crate::estimate::estimate;
 use crate::json_text::InvalidBytes;
+
+/// The maximum number of `context` fields in one operation.
+const CONTEXTS_MAX: usize = 64;
 
 /// An invalid operation. The messages are Riak's.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
@@ -31,10 +34,7 @@ pub enum OpError {
 /// `precision` is for HyperLogLogs.
 pub fn decode(kind: Kind, precision: u8, body: &Bytes) -> Result<(Op, Option<Context>), OpError> {
     let mut request: OperationJson = serde_json::from_slice(body).map_err(|_| OpError::Json(body.clone()))?;
-    let context = match request.remove_field("context") {
-        Some(context) => decode_context(&context)?,
-        None => None,
-    };
+    let context = join_contexts(&request.remove_fields("context"))?;
 
     let op = match kind {
         Kind::Counter => Op::Counter(counter(&request)?),
@@ -47,6 +47,31 @@ pub fn decode(kind: Kind, precision: u8, body: &Bytes) -> Result<(Op, Option<Con
         },
     };
     Ok((op, context))
+}
+
+/// Returns a context that covers all of `fields`, which may come from different sides of a partition.
+fn join_contexts(fields: &[OperationJson]) -> Result<Option<Context>, OpError> {
+    let count = fields.len();
+    if count > CONTEXTS_MAX {
+        return Err(OpError::Context(format!(
+            "{count} contexts, the limit is {CONTEXTS_MAX}"
+        )));
+    }
+
+    let mut joined: Option<Context> = None;
+    for field in fields {
+        match (&mut joined, decode_context(field)?) {
+            (Some(joined), Some(context)) => {
+                joined.0.join(&context.0);
+                // Peers apply the limits of a single context to the result.
+                cartwheel_wire::decode_context(&cartwheel_wire::encode_context(joined))
+                    .map_err(|error| OpError::Context(error.to_string()))?;
+            }
+            (None, context) => joined = context,
+            (Some(_), None) => {}
+        }
+    }
+    Ok(joined)
 }
 
 fn decode_context(context: &OperationJson) -> Result<Option<Context>, OpError> {
@@ -212,6 +237,19 @@ fn strings(what: &OperationJson) -> Option<Vec<Bytes>> {
     Some(plain_set(what.plain()?)?.adds)
 }
 
+/// Encodes the context after an update. The update's dot tells a client which contexts it no longer needs.
+pub fn encode_receipt(context: &[u8], Dot { actor, counter }: Dot) -> String {
+    let Actor {
+        node,
+        store,
+        boot,
+        sequence,
+    } = actor;
+    let actor = format!("{:x}-{:x}-{boot:x}-{sequence:x}", node.0, store.0);
+    let context = BASE64_STANDARD.encode(context);
+    format!(r#"{{"context":"{context}","actor":"{actor}","counter":{counter}}}"#)
+}
+
 /// Encodes a value, for example as `{"type":"set","value":["a"],"context":"..."}`. Only sets and maps need a
 /// context.
 pub fn encode(value: &DataType, context: Option<&[u8]>, invalid: InvalidBytes) -> String {
@@ -327,7 +365,6 @@ mod tests {
     use super::*;
     use cartwheel_core::datatype::Mutation;
     use cartwheel_core::id::{NodeId, RequestId, StoreId};
-    use cartwheel_core::version::{Actor, Dot};
 
     fn op(kind: Kind, body: &'static str) -> Result<Op, OpError> {
         decode(kind, 14, &Bytes::from_static(body.as_bytes())).map(|(op, _)| op)
@@ -335,6 +372,14 @@ mod tests {
 
     fn error_text(kind: Kind, body: &'static str) -> String {
         op(kind, body).expect_err("the request is invalid").to_string()
+    }
+
+    #[test]
+    fn the_number_of_contexts_is_limited() {
+        for (count, is_valid) in [(CONTEXTS_MAX, true), (CONTEXTS_MAX + 1, false)] {
+            let body = format!(r#"{{"remove":"a"{}}}"#, r#","context":null"#.repeat(count));
+            assert_eq!(decode(Kind::Set, 14, &body.into()).is_ok(), is_valid);
+        }
     }
 
     #[test]

@@ -31,13 +31,15 @@ impl OperationJson {
         }
     }
 
-    /// Removes all fields with this `name`, and returns the last one.
-    pub fn remove_field(&mut self, name: &str) -> Option<Self> {
-        let Self::Object(fields) = self else { return None };
+    /// Removes all fields with this `name`, and returns their values.
+    pub fn remove_fields(&mut self, name: &str) -> Vec<Self> {
+        let Self::Object(fields) = self else {
+            return Vec::new();
+        };
         fields
             .extract_if(.., |(field, _)| field == name)
-            .last()
             .map(|(_, value)| value)
+            .collect()
     }
 }
 

@@ -63,6 +63,7 @@ enum Verb {
     Change {
         options: WriteOptions,
         returns_value: bool,
+        returns_context: bool,
     },
 }
 
@@ -95,6 +96,7 @@ impl DataType {
             Verb::Change {
                 options: head.query.write_options()?,
                 returns_value,
+                returns_context: head.query.switch("returncontext")?.unwrap_or(false),
             }
         } else {
             Verb::Read(head.query.read_options()?)
@@ -280,6 +282,14 @@ impl DataType {
             }
             (Verb::Change { .. }, Some(value)) if self.shows_value() => {
                 self.render_value(&value, &answer.context())
+            }
+            (Verb::Change { returns_context, .. }, _)
+                if *returns_context
+                    && matches!(data_type.kind, Kind::Set | Kind::Map)
+                    && let Some(dot) = answer.dot =>
+            {
+                let context = self.context_format.encode(&answer.context());
+                response::json(StatusCode::OK, json::encode_receipt(&context, dot))
             }
             (Verb::Change { .. }, _) => self.empty_response(),
         };
