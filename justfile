@@ -71,6 +71,11 @@ fuzz seeds="0..1000":
 drills seeds="0..20" name="":
     TEST_TIME_LIMIT=4h CARTWHEEL_DRILL_SEEDS={{quote(seeds)}} CARTWHEEL_DRILLS={{quote(name)}} ci/test.sh --release --test drills -- --ignored no_wrong_answer
 
+# Run the drills that these seeds draw, and count the failures of each kind (docs/design/drills.md).
+[group("simulate")]
+drawn-drills seeds="0..100":
+    TEST_TIME_LIMIT=4h CARTWHEEL_DRILL_SEEDS={{quote(seeds)}} ci/test.sh --release --test drills -- --ignored drawn::campaign
+
 # Plant real bugs of similar systems, and check that the simulator finds them.
 [group("simulate")]
 museum:

@@ -1,11 +1,13 @@
 //! Drills: the shipped settings and client, steady traffic, and one ordinary event (`docs/design/drills.md`).
 
 mod costs;
+mod drawn;
 mod plan;
 mod traffic;
 
 use std::cell::{Cell, RefCell};
 use std::io::Write;
+use std::ops::Range;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Arc, Mutex};
 
@@ -13,6 +15,7 @@ use cartwheel_allocator as _;
 use cartwheel_app::App;
 use cartwheel_app::internal::run_once;
 use cartwheel_client::Props;
+use cartwheel_sim::Report;
 use cartwheel_sim::internal::Scenario;
 use cartwheel_sim::trace::{Format, Recording, TraceWriter};
 use tokio::time::Instant;
@@ -27,7 +30,7 @@ struct Workers {
 }
 
 fn application(is_verified: Arc<AtomicBool>) -> App<Workers> {
-    let mut app = App::new(Workers::default)
+    let app = App::new(Workers::default)
         .visit("step", async |v, workers| {
             let idle = workers.idle.borrow_mut().pop();
             let mut worker = idle.unwrap_or_else(|| {
@@ -52,6 +55,10 @@ fn application(is_verified: Arc<AtomicBool>) -> App<Workers> {
             is_verified.store(!workers.is_empty(), Ordering::Relaxed);
             Ok(())
         });
+    with_data_types(app)
+}
+
+fn with_data_types<S: 'static>(mut app: App<S>) -> App<S> {
     for name in DATA_TYPES {
         let hll_precision = (name == "hll").then_some(10);
         app = app.bucket_type(
@@ -93,18 +100,7 @@ impl Drill {
     fn run(&self) -> Result<(), String> {
         let scenario = Scenario::parse_for_application(&self.name, &self.scenario).unwrap();
         let is_verified = Arc::default();
-        let mut trace = std::env::var_os("CARTWHEEL_TRACE").map(|path| {
-            let mut file = std::io::BufWriter::new(std::fs::File::create(path).unwrap());
-            let mut writer = TraceWriter::new(Format::JsonLines);
-            move |part: Recording| writer.write(&part, &mut file).unwrap()
-        });
-        let on_recording = trace.as_mut().map(|trace| trace as _);
-        let report = run_once(
-            &application(Arc::clone(&is_verified)),
-            &scenario,
-            self.own_seed,
-            on_recording,
-        )?;
+        let report = simulate(&application(Arc::clone(&is_verified)), &scenario, self.own_seed)?;
         let json = serde_json::to_value(&report).unwrap();
         if ["counters", "further_counters"]
             .iter()
@@ -115,17 +111,51 @@ impl Drill {
         if !is_verified.load(Ordering::Relaxed) {
             return Err("the keys were not read in the end".into());
         }
-        // This one is about single attempts: nothing can save one whose coordinator stops. Its call has succeeded.
-        let mut exemptions = report
-            .judgement
-            .exemptions
-            .keys()
-            .map(|exemption| exemption.name());
-        match exemptions.find(|name| *name != "coordinator_failed") {
-            Some(name) => Err(format!("the run needs the exemption {name}")),
-            None => Ok(()),
-        }
+        check_exemptions(&report)
     }
+}
+
+fn simulate<S: 'static>(app: &App<S>, scenario: &Scenario, seed: u64) -> Result<Report, String> {
+    let mut trace = std::env::var_os("CARTWHEEL_TRACE").map(|path| {
+        let mut file = std::io::BufWriter::new(std::fs::File::create(path).unwrap());
+        let mut writer = TraceWriter::new(Format::JsonLines);
+        move |part: Recording| writer.write(&part, &mut file).unwrap()
+    });
+    let on_recording = trace.as_mut().map(|trace| trace as _);
+    run_once(app, scenario, seed, on_recording)
+}
+
+fn check_exemptions(report: &Report) -> Result<(), String> {
+    // This one is about single attempts: nothing can save one whose coordinator stops. Its call has succeeded.
+    let mut exemptions = report
+        .judgement
+        .exemptions
+        .keys()
+        .map(|exemption| exemption.name());
+    match exemptions.find(|name| *name != "coordinator_failed") {
+        Some(name) => Err(format!("the run needs the exemption {name}")),
+        None => Ok(()),
+    }
+}
+
+fn on_every_core(work: impl Fn() + Copy + Send) {
+    std::thread::scope(|scope| {
+        for _ in 0..std::thread::available_parallelism().map_or(1, usize::from) {
+            scope.spawn(work);
+        }
+    });
+}
+
+/// Prints a line immediately. The test harness would hold back the output of `eprintln!` until the end.
+fn print(line: &str) {
+    writeln!(std::io::stderr().lock(), "{line}").unwrap();
+}
+
+fn parse_seeds(seeds: &str) -> Range<u64> {
+    let (first, end) = seeds
+        .split_once("..")
+        .expect("the seeds are a range, such as 0..20");
+    first.parse().unwrap()..end.parse().unwrap()
 }
 
 fn run_all(drills: Vec<Drill>) {
@@ -133,8 +163,6 @@ fn run_all(drills: Vec<Drill>) {
     assert!(count > 0, "no drill has such a name");
     let queue = Mutex::new(drills.into_iter().zip(1..));
     let failed = Mutex::new(0);
-    // The test harness would hold back the output of `eprintln!` until the end.
-    let print = |line: String| writeln!(std::io::stderr().lock(), "{line}").unwrap();
     let work = || {
         for (drill, number) in std::iter::from_fn(|| queue.lock().unwrap().next()) {
             if let Err(problem) = drill.run() {
@@ -142,22 +170,18 @@ fn run_all(drills: Vec<Drill>) {
                     name, scenario, seed, ..
                 } = drill;
                 let fault = scenario.lines().last().unwrap();
-                print(format!(
+                print(&format!(
                     "FAILED just drills {seed}..{} {name}\n{fault}\n{problem}\n",
                     seed + 1
                 ));
                 *failed.lock().unwrap() += 1;
             }
             if number % 100 == 0 {
-                print(format!("{number} of {count} drills"));
+                print(&format!("{number} of {count} drills"));
             }
         }
     };
-    std::thread::scope(|scope| {
-        for _ in 0..std::thread::available_parallelism().map_or(1, usize::from) {
-            scope.spawn(work);
-        }
-    });
+    on_every_core(work);
     let failed = failed.into_inner().unwrap();
     assert!(failed == 0, "{failed} of {count} drills failed");
 }
@@ -174,12 +198,9 @@ fn one_ordinary_event_gives_no_wrong_answer() {
                 .collect(),
         );
     };
-    let (first, end) = seeds
-        .split_once("..")
-        .expect("the seeds are a range, such as 0..20");
     let filter = std::env::var("CARTWHEEL_DRILLS").unwrap_or_default();
     let mut drills = Vec::new();
-    for seed in first.parse().unwrap()..end.parse().unwrap() {
+    for seed in parse_seeds(&seeds) {
         for layout in &LAYOUTS {
             drills.extend(EVENTS.map(|event| Drill::new(layout, event, seed)));
         }

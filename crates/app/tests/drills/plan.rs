@@ -4,6 +4,7 @@ use cartwheel_sim::streams::Draws;
 
 pub const CLIENTS: u32 = 10;
 
+#[derive(Clone, Copy)]
 pub struct Layout {
     pub name: &'static str,
     /// The number of nodes in each site.
@@ -102,7 +103,7 @@ pub const EVENTS: [(&str, &str, &str); 18] = [
     ),
 ];
 
-fn pick<T: Copy>(draws: &mut Draws, choices: &[T]) -> T {
+pub fn pick<T: Copy>(draws: &mut Draws, choices: &[T]) -> T {
     choices[draws.index(choices.len())]
 }
 
@@ -173,13 +174,13 @@ workload.cart = {{ clients = {CLIENTS}, carts = 1, think.exponential.mean = '200
 [[fault]]
 {fault}",
         at_ms + lasts_ms + 8_000,
-        zones(&sites, layout.distance_ms),
+        zones(&sites, layout.distance_ms, CLIENTS),
     )
 }
 
 /// Returns the zones of the nodes, and one for the clients. No event cuts the clients off, and they are close
 /// to all nodes, so that a request can overtake the replication of the one before it.
-fn zones(sites: &[u64], distance_ms: u64) -> String {
+pub fn zones(sites: &[u64], distance_ms: u64, clients: u32) -> String {
     if sites.len() == 1 {
         return String::new();
     }
@@ -193,6 +194,6 @@ fn zones(sites: &[u64], distance_ms: u64) -> String {
     }
     text + &format!(
         "[[zone]]\nname = 'clients'\nclients = {:?}",
-        Vec::from_iter(1..=CLIENTS)
+        Vec::from_iter(1..=clients)
     )
 }

@@ -4,7 +4,9 @@
 //! dictionary.
 
 #[path = "traffic/data_types.rs"]
-mod data_types;
+pub mod data_types;
+#[path = "traffic/problem.rs"]
+pub mod problem;
 #[path = "traffic/values.rs"]
 mod values;
 
@@ -13,6 +15,8 @@ use std::time::Duration;
 
 use cartwheel_client::{Bucket, Client};
 use tokio::time::Instant;
+
+use self::problem::{Problem, Symptom};
 
 /// The bucket types that must exist. Each is named after its data type.
 pub const DATA_TYPES: [&str; 5] = ["counter", "set", "gset", "hll", "map"];
@@ -40,6 +44,10 @@ struct Key {
 }
 
 pub struct Worker {
+    /// Whether steps only read and query.
+    pub is_read_only: bool,
+    /// Whether some deletes and conditional puts are sent again as new requests, which must change nothing.
+    pub repeats_writes: bool,
     bucket: String,
     random: Random,
     keys: Vec<Key>,
@@ -53,6 +61,7 @@ struct Step<'a> {
     key: &'a mut Key,
     random: &'a mut Random,
     ttl: Duration,
+    repeats_write: bool,
     began: Instant,
 }
 
@@ -85,6 +94,8 @@ impl Worker {
             }
         }
         Self {
+            is_read_only: false,
+            repeats_writes: false,
             bucket,
             random: Random(seed),
             keys,
@@ -94,7 +105,7 @@ impl Worker {
     }
 
     /// Performs one random operation. Fails if a call does, or if an answer is wrong.
-    pub async fn step(&mut self, client: &Client) -> Result<(), String> {
+    pub async fn step(&mut self, client: &Client) -> Result<(), Problem> {
         if self.random.below(10) == 0 {
             let parity = Some(self.random.below(4) as i64).filter(|parity| *parity < 2);
             let any_key = &self.keys[self.random.below(self.keys.len() as u64) as usize];
@@ -117,16 +128,24 @@ impl Worker {
         if self.keys[self.last_key].since > Instant::now() {
             return Ok(());
         }
-        let result = self.begin(client, self.last_key).run().await;
-        result.map_err(|error| self.describe(&self.keys[self.last_key], &error.to_string()))
+        let result = if self.is_read_only {
+            self.begin(client, self.last_key).read().await
+        } else {
+            self.begin(client, self.last_key).run().await
+        };
+        result.map_err(|error| {
+            Symptom::of(&*error).with(self.describe(&self.keys[self.last_key], &error.to_string()))
+        })
     }
 
     /// Reads every key, and fails if one differs from the dictionary.
-    pub async fn verify(&mut self, client: &Client) -> Result<(), String> {
+    pub async fn verify(&mut self, client: &Client) -> Result<(), Problem> {
         for index in 0..self.keys.len() {
             tokio::time::sleep_until(self.keys[index].since).await;
             let result = self.begin(client, index).read().await;
-            result.map_err(|error| self.describe(&self.keys[index], &format!("in the end, {error}")))?;
+            result.map_err(|error| {
+                Symptom::of(&*error).with(self.describe(&self.keys[index], &format!("in the end, {error}")))
+            })?;
         }
         for bucket_type in DATA_TYPES.into_iter().chain([VALUES]) {
             self.query(client, bucket_type, None).await?;
@@ -145,6 +164,7 @@ impl Worker {
         Step {
             bucket,
             key,
+            repeats_write: self.repeats_writes && self.random.below(3) == 0,
             random: &mut self.random,
             ttl,
             began: self.began,
@@ -157,7 +177,7 @@ impl Worker {
         client: &Client,
         bucket_type: &'static str,
         parity: Option<i64>,
-    ) -> Result<(), String> {
+    ) -> Result<(), Problem> {
         let asked = Instant::now();
         let bucket = client.bucket_type(bucket_type).bucket(self.bucket.clone());
         let listed = match parity {
@@ -168,7 +188,8 @@ impl Worker {
             None => bucket.keys().all().await,
         };
         let query = format!("the query of {:.3?} (parity {parity:?})", asked - self.began);
-        let listed = BTreeSet::from_iter(listed.map_err(|error| format!("{query} fails: {error}"))?);
+        let listed = listed.map_err(|error| Symptom::FailedQuery.with(format!("{query} fails: {error}")))?;
+        let listed = BTreeSet::from_iter(listed);
         for key in &self.keys {
             if key.bucket_type != bucket_type || asked < key.since + QUERY_LAG {
                 continue;
@@ -177,7 +198,7 @@ impl Worker {
             let is_due = contents.any(|content| parity.is_none_or(|parity| content["0"] % 2 == parity));
             if listed.contains(key.name.as_bytes()) != is_due {
                 let verb = if is_due { "misses" } else { "lists" };
-                return Err(self.describe(key, &format!("{query} {verb} it")));
+                return Err(Symptom::WrongQuery.with(self.describe(key, &format!("{query} {verb} it"))));
             }
         }
         Ok(())
@@ -233,6 +254,10 @@ impl Step<'_> {
             delete = delete.context(self.bucket.get(self.key.name.clone()).await?.context);
         }
         self.key.content = None;
+        if self.repeats_write {
+            self.note("twice");
+            delete.clone().await?;
+        }
         Ok(delete.await?)
     }
 

@@ -6,7 +6,7 @@ use cartwheel_client::{DataType, FieldType, Kind, MapOps, MapValue};
 
 use super::{Outcome, SHORT_TTL, Step, compare};
 
-type Parts = BTreeMap<String, i64>;
+pub type Parts = BTreeMap<String, i64>;
 
 /// So few that a HyperLogLog counts them exactly.
 const ELEMENTS: [&str; 3] = ["a", "b", "c"];
@@ -122,7 +122,7 @@ impl Step<'_> {
     }
 }
 
-trait Flatten {
+pub trait Flatten {
     fn parts(&self) -> Parts;
 }
 

@@ -2,9 +2,9 @@
 
 use std::collections::BTreeMap;
 
-use cartwheel_client::{Content, Context, Error};
+use cartwheel_client::{Content, Context, Error, Put, UnmetCondition};
 
-use super::{Outcome, Step, compare};
+use super::{Outcome, SHORT_TTL, Step, compare};
 
 impl Step<'_> {
     pub(super) async fn get(&self) -> Outcome<Option<Context>> {
@@ -27,12 +27,7 @@ impl Step<'_> {
         match self.random.below(4) {
             0 if exists => {
                 self.note(&format!("put {value} if absent, and then with a context"));
-                match put.clone().if_none_match().await {
-                    Err(Error::Condition(_)) => {}
-                    // After an attempt without a response, the client cannot promise that nothing was written.
-                    Err(Error::Failed { text, .. }) if text.contains("the key exists") => {}
-                    other => return Err(format!("the key exists, but the result is {other:?}").into()),
-                }
+                expect_rejection(put.clone().if_none_match(), UnmetCondition::Found).await?;
                 put.context(self.get().await?).await?
             }
             0 => {
@@ -41,7 +36,13 @@ impl Step<'_> {
             }
             1 => {
                 self.note(&format!("put {value} if not modified"));
-                put.context(self.get().await?).if_not_modified().await?
+                let put = put.context(self.get().await?).if_not_modified();
+                let stored = put.clone().await?;
+                if self.repeats_write && exists && self.ttl != SHORT_TTL {
+                    self.note("and again with the outdated context");
+                    expect_rejection(put, UnmetCondition::Modified).await?;
+                }
+                stored
             }
             2 if !exists => {
                 self.note(&format!("put {value} without a context"));
@@ -54,5 +55,15 @@ impl Step<'_> {
         };
         self.key.content = Some([("0".to_owned(), value)].into());
         Ok(())
+    }
+}
+
+async fn expect_rejection(put: Put, reason: UnmetCondition) -> Outcome {
+    match put.await {
+        Err(Error::Condition(_)) => Ok(()),
+        // After an attempt without a response, the client cannot promise that nothing was written.
+        Err(Error::Failed { text, .. }) if text.contains(&reason.to_string()) => Ok(()),
+        Err(error) => Err(error.into()),
+        Ok(_) => Err(format!("{reason}, but the put succeeds").into()),
     }
 }

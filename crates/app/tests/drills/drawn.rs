@@ -1,0 +1,83 @@
+//! Drills that a seed draws, and the campaign that runs them (`docs/design/drills.md`).
+
+mod application;
+mod budgets;
+mod excuses;
+mod findings;
+mod plan;
+mod sharing;
+
+use std::collections::BTreeMap;
+use std::sync::{Arc, Mutex};
+
+use self::findings::{Failure, Findings};
+use self::plan::Plan;
+use crate::{check_exemptions, on_every_core, parse_seeds, print, simulate};
+
+fn run(plan: &Plan) -> Findings {
+    let findings = Arc::default();
+    let result = simulate(&application::new(plan, &findings), &plan.scenario(), plan.seed);
+    let mut findings: Findings = std::mem::take(&mut findings.lock().unwrap());
+
+    match result {
+        Err(cause) => findings.fail(Failure::Checker, cause),
+        Ok(report) if !findings.is_verified || !report.missed_faults.is_empty() => {
+            let text = format!(
+                "the final reads or these faults are missing: {:?}",
+                report.missed_faults
+            );
+            findings.fail(Failure::Incomplete, text);
+        }
+        Ok(report) => {
+            if let Err(text) = check_exemptions(&report) {
+                findings.fail(Failure::Exemption, text);
+            }
+            budgets::check(plan, &report, &mut findings);
+        }
+    }
+    findings
+}
+
+#[test]
+#[ignore = "finds faults that are not fixed: run `just drawn-drills`"]
+fn campaign() {
+    let seeds = parse_seeds(&std::env::var("CARTWHEEL_DRILL_SEEDS").unwrap_or_else(|_| "0..100".into()));
+    assert!(!seeds.is_empty(), "the range has no seeds");
+    let queue = Mutex::new(seeds);
+    let results = Mutex::new(BTreeMap::new());
+
+    on_every_core(|| {
+        for seed in std::iter::from_fn(|| queue.lock().unwrap().next()) {
+            let plan = Plan::draw(seed);
+            let findings =
+                std::panic::catch_unwind(|| run(&plan)).unwrap_or_else(|panic| Findings::of_panic(&*panic));
+            if !findings.failures.is_empty() {
+                print(&format!(
+                    "FAILED just drawn-drills {seed}..{}\n{plan}\n{findings}",
+                    seed + 1
+                ));
+            }
+            results.lock().unwrap().insert(seed, findings);
+        }
+    });
+
+    let results = results.into_inner().unwrap();
+    let mut seeds_by_kind: BTreeMap<Failure, Vec<u64>> = BTreeMap::new();
+    for (seed, findings) in &results {
+        for kind in findings.failures.keys() {
+            seeds_by_kind.entry(*kind).or_default().push(*seed);
+        }
+    }
+    for (kind, seeds) in seeds_by_kind {
+        let examples = &seeds[..seeds.len().min(12)];
+        print(&format!("{:5} {kind:?}, such as {examples:?}", seeds.len()));
+    }
+
+    let excused: u64 = results.values().map(|findings| findings.excused).sum();
+    print(&format!("{excused} failed calls and stale reads were excused"));
+    let failed = results
+        .values()
+        .filter(|findings| !findings.failures.is_empty())
+        .count();
+    assert!(failed == 0, "{failed} of {} drills failed", results.len());
+}

@@ -1,0 +1,39 @@
+//! When the design allows less than an exact answer. This follows from the plan, never from a node's error.
+
+use std::ops::Range;
+use std::time::Duration;
+
+/// How long a node may stay out of reach after a fault: seven seconds of backoff, and a round of hints.
+const RECONNECT_MS: u64 = 8_000;
+
+/// What the faults may leave a request without.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Lack {
+    /// A majority of the key's homes. Quorums need not overlap, so a read may be stale.
+    Majority,
+    /// Any home that has the data. A read or query may fail.
+    Home,
+    /// W nodes. Any call may fail.
+    Quorum,
+}
+
+#[derive(Clone, Debug, Default)]
+pub struct Excuses(Vec<(Lack, Range<u64>)>);
+
+impl Excuses {
+    pub fn add(&mut self, lack: Lack, fault_ms: &Range<u64>) {
+        let period_ms = fault_ms.start..fault_ms.end + RECONNECT_MS;
+        if !period_ms.is_empty() {
+            self.0.push((lack, period_ms));
+        }
+    }
+
+    /// Returns whether one of `lacks` applies at some time during `call`.
+    pub fn cover(&self, lacks: &[Lack], call: Range<Duration>) -> bool {
+        self.0.iter().any(|(lack, period_ms)| {
+            lacks.contains(lack)
+                && call.start < Duration::from_millis(period_ms.end)
+                && call.end >= Duration::from_millis(period_ms.start)
+        })
+    }
+}
