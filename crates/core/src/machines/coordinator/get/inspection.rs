@@ -147,13 +147,9 @@ impl Get {
 
         if !node.has(Flaw::ErrorsAreVotes) {
             for voter in self.tally.by() {
-                let reply = self
-                    .reads
-                    .iter()
-                    .find(|read| read.node == *voter)
-                    .and_then(|read| read.reply.as_ref());
+                let read = self.reads.iter().find(|read| read.node == *voter);
                 assert!(
-                    matches!(reply, Some(Ok(_))),
+                    read.is_some_and(|read| read.state().is_some() || read.is_recovering()),
                     "a node counts towards R without a state"
                 );
             }
