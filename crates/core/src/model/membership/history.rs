@@ -92,7 +92,8 @@ impl Cluster {
 
     /// Returns whether an earlier version of a bucket's properties may have had another `n_val` than `current`.
     /// An empty `bucket` means the bucket type.
-    pub(crate) fn may_have_changed_homes(
+    #[doc(hidden)]
+    pub fn may_have_changed_homes(
         &self,
         bucket_type: &[u8],
         bucket: &[u8],

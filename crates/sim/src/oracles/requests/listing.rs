@@ -569,12 +569,12 @@ fn keys_of_first_homes(
 
     let mut required = BTreeSet::new();
     for key in keys {
-        // A bucket can have gained homes if its properties were written more than once: the first write may
-        // have lowered its `n_val`, and a later one raised it again.
-        let may_have_gained_homes = cluster
-            .props
-            .iter()
-            .any(|(bucket, register)| register.count > 1 && bucket.contains(key));
+        // A bucket can have gained homes if a later write of its properties has changed its `n_val`.
+        let may_have_gained_homes = cluster.props.iter().any(|(bucket, register)| {
+            register.count > 1
+                && bucket.contains(key)
+                && cluster.may_have_changed_homes(&bucket.bucket_type, &bucket.name, register)
+        });
         if !may_have_gained_homes {
             continue;
         }
