@@ -437,6 +437,7 @@ mod tests {
             notfound_ok,
             answers,
             digests,
+            recovering: Vec::new(),
         }
     }
 
@@ -480,6 +481,18 @@ mod tests {
             read(&invented, &old, &[1, 2]).unwrap(),
             "no node has sent it n1.1.1:1"
         );
+    }
+
+    #[test]
+    fn a_recovering_home_counts_only_beside_an_intact_one_and_not_towards_pr() {
+        let none = Siblings::default();
+        let mut get = get(true, &[(1, &none)]);
+        get.recovering = vec![NodeId(2), NodeId(3)];
+        assert_eq!(read(&get, &none, &[1, 2]), None);
+        assert!(read(&get, &none, &[2, 3]).is_some());
+
+        get.needs = needs(2, 2, true);
+        assert!(read(&get, &none, &[1, 2]).is_some());
     }
 
     #[test]
