@@ -65,7 +65,7 @@ pub type Hll = DataType<HllKind>;
 pub struct DataType<K: Kind> {
     bucket: Bucket,
     key: Option<Bytes>,
-    seen: Seen<K>,
+    seen: Seen<K::Value>,
     homes: Option<u32>,
     /// Whether the program has called [`fetch`](Self::fetch). The handle's own reads do not count.
     is_fetched: bool,
@@ -331,8 +331,8 @@ impl<K: Kind> DataType<K> {
         }
 
         let has_fetched_value = self.is_fetched && self.seen.last_context.is_some();
-        let context = if has_fetched_value || self.seen.has_all_removed_by(&self.pending) {
-            self.seen.context_for(&self.pending)
+        let context = if has_fetched_value || self.seen.has_all_removed_by::<K>(&self.pending) {
+            self.seen.context_for::<K>(&self.pending)
         } else {
             self.read_context(client).await?
         };
@@ -351,7 +351,7 @@ impl<K: Kind> DataType<K> {
     async fn read_context(&mut self, client: &Client) -> Result<Option<Bytes>, Error> {
         let has_read_quorum = self.options.r.is_some() || self.options.pr.is_some();
         match self.read(client, Fill::Never).await {
-            Ok(()) => Ok(self.seen.context_for(&self.pending)),
+            Ok(()) => Ok(self.seen.context_for::<K>(&self.pending)),
             // A write needs no primary replicas. The node then removes whatever it finds.
             Err(Error::QuorumUnmet { .. }) if !has_read_quorum => Ok(None),
             Err(error) => Err(error),

@@ -15,14 +15,14 @@ use super::Kind;
 const UNCOVERED_MAX: usize = 8;
 
 #[derive(Clone)]
-pub(super) struct Seen<K: Kind> {
-    pub last_value: Option<K::Value>,
+pub(super) struct Seen<V> {
+    pub last_value: Option<V>,
     pub last_context: Option<Bytes>,
     /// Earlier responses with writes that no later one has had, newest first.
-    uncovered: Vec<(K::Value, VersionVector)>,
+    uncovered: Vec<(V, VersionVector)>,
 }
 
-impl<K: Kind> Seen<K> {
+impl<V> Seen<V> {
     pub fn new() -> Self {
         Self {
             last_value: None,
@@ -31,7 +31,7 @@ impl<K: Kind> Seen<K> {
         }
     }
 
-    pub fn record(&mut self, value: Option<K::Value>, context: Option<Bytes>) {
+    pub fn record(&mut self, value: Option<V>, context: Option<Bytes>) {
         let previous_value = mem::replace(&mut self.last_value, value);
         if let Some(previous) = previous_value.zip(self.last_vector()) {
             self.uncovered.insert(0, previous);
@@ -49,7 +49,7 @@ impl<K: Kind> Seen<K> {
     }
 
     /// Returns whether everything that `ops` remove is in one of the values.
-    pub fn has_all_removed_by(&self, ops: &K::Ops) -> bool {
+    pub fn has_all_removed_by<K: Kind<Value = V>>(&self, ops: &K::Ops) -> bool {
         let mut removals = K::removals_seen(ops, self.last_value.as_ref());
         for (value, _) in &self.uncovered {
             for (is_seen, is_in_value) in removals.iter_mut().zip(K::removals_seen(ops, Some(value))) {
@@ -60,7 +60,7 @@ impl<K: Kind> Seen<K> {
     }
 
     /// Returns the last context, joined with those of the earlier values from which `ops` remove something.
-    pub fn context_for(&self, ops: &K::Ops) -> Option<Bytes> {
+    pub fn context_for<K: Kind<Value = V>>(&self, ops: &K::Ops) -> Option<Bytes> {
         let mut joined = VersionVector::EMPTY;
         for (value, vector) in &self.uncovered {
             if K::removals_seen(ops, Some(value)).contains(&true) {

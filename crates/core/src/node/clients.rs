@@ -75,7 +75,7 @@ impl Machines {
         let props = cx.effective_props(&key);
         let (write, mut options) = match op {
             ClientOp::Get(options) => {
-                let needs = GetNeeds::of(&options, &cx.props_of_get(&key))?;
+                let needs = GetNeeds::of(&options, &cx.props_of_get(&key)).map_err(ClientError::Invalid)?;
                 self.gets.admit(cx, &key, needs.needs)?;
                 let caller = GetCaller::Client(call, client.sloppy_reads);
                 self.gets.start(cx, caller, key, needs, expires_at);
@@ -103,17 +103,17 @@ impl Machines {
                 (write_of_change(cx, request, context, op, ttl), options)
             }
             ClientOp::Merge { siblings, options } => {
-                let needs = Needs::of_write(&options, &props)?;
+                let needs = Needs::of_write(&options, &props).map_err(ClientError::Invalid)?;
                 let import =
                     PutRequest::of_import(cx, request, key, needs, expires_at).with_options(cx, options);
                 return self.puts.merge(cx, caller, import, siblings);
             }
         };
 
-        let needs = Needs::of_write(&options, &props)?;
+        let needs = Needs::of_write(&options, &props).map_err(ClientError::Invalid)?;
         let condition = options.condition.take();
         let put = PutRequest::new(key, Arc::new(write), needs, expires_at).with_options(cx, options);
-        check_data_type(cx, &put)?;
+        check_data_type(cx, &put).map_err(ClientError::Invalid)?;
 
         // The retry of a known put skips the condition, which its own earlier attempt could make fail.
         if let Some(condition) = condition

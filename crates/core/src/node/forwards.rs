@@ -131,8 +131,8 @@ impl Machines {
         if put.needs.n > cx.n() {
             return Err(ClientError::NotAMember);
         }
-        put.needs.validate_for(cx.n())?;
-        Ok(check_data_type(cx, put)?)
+        put.needs.validate_for(cx.n()).map_err(ClientError::Invalid)?;
+        check_data_type(cx, put).map_err(ClientError::Invalid)
     }
 }
 

@@ -121,7 +121,7 @@ impl Machines {
             n: Some(n),
             ..ReadOptions::default()
         };
-        let needs = GetNeeds::of(&options, &cx.props_of_get(&key))?;
+        let needs = GetNeeds::of(&options, &cx.props_of_get(&key)).map_err(ClientError::Invalid)?;
 
         self.gets.admit(cx, &key, needs.needs)?;
         self.gets

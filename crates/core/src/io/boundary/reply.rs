@@ -143,10 +143,3 @@ impl fmt::Display for ClientError {
 }
 
 impl core::error::Error for ClientError {}
-
-#[doc(hidden)]
-impl From<InvalidRequest> for ClientError {
-    fn from(invalid: InvalidRequest) -> Self {
-        Self::Invalid(invalid)
-    }
-}
