@@ -57,6 +57,11 @@ fn the_advice_for_a_removed_member_keeps_the_last_copy_of_a_write() {
         node.start();
     }
 
+    // A node answers pings before it has compared its disk with its peers, but takes commands only afterwards.
+    for node in others.iter() {
+        wait_until("the node serves", || node.status()["serves"] == true);
+    }
+
     let first = &others[0];
     wait_until("the loss is mentioned", || {
         first

@@ -473,7 +473,10 @@ impl fmt::Display for PlanError {
                     "committed, but this node could not save the change to disk; check the status later"
                 )
             }
-            Self::NotAMember => write!(f, "this node is not a member of the cluster"),
+            Self::NotAMember => write!(
+                f,
+                "this node is not a member of the cluster, or is still starting; wait, or use another node"
+            ),
             Self::Type(error) => error.fmt(f),
             Self::Metadata(error) => error.fmt(f),
             Self::N { asked, now, n_max } => {
