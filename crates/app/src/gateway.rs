@@ -16,7 +16,7 @@ use std::rc::Rc;
 use std::task::{Context, Poll, Waker};
 
 use cartwheel_core::id::{CallId, RequestId};
-use cartwheel_core::internal::{Frozen, take_fixed_expiry};
+use cartwheel_core::internal::{Frozen, insert_fixed_expiry, take_fixed_expiry};
 use cartwheel_core::listing::{Entry, Listing};
 use cartwheel_core::version::{Policy, Version};
 use cartwheel_core::{Answer, ClientError, ClientOp, Key};
@@ -410,15 +410,18 @@ impl<'a> Gateway<'a> {
         };
         let Served { client, node, .. } = *served;
 
-        // The expiry oracle judges a put by its time to live, and would report any other expiry as wrong.
-        if let ClientOp::Put { context, .. } = &mut op {
-            take_fixed_expiry(context);
-        }
-
+        // A fixed expiry travels in the context, but is no version that the client has read.
+        let fixed_expiry = match &mut op {
+            ClientOp::Put { context, .. } => take_fixed_expiry(context),
+            _ => None,
+        };
         story.begin_execution(cluster, Route { ticket, client, node }, request, &key, &op);
         if let Some(why) = self.keys_of_actors.complaint(&key, &op) {
             self.first_invalid
                 .get_or_insert(InvalidRequest { ticket, client, why });
+        }
+        if let (ClientOp::Put { context, .. }, Some(expiry)) = (&mut op, fixed_expiry) {
+            insert_fixed_expiry(context, expiry);
         }
 
         self.executions += 1;

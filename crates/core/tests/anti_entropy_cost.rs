@@ -169,7 +169,7 @@ impl Peer {
             }],
             StorageOp::Names { .. } => unreachable!("nothing was deleted"),
             StorageOp::ScanExpired { .. } => unreachable!("nothing expires"),
-            StorageOp::Scan { .. } => unreachable!("the test starts no listing"),
+            StorageOp::Scan { .. } | StorageOp::MatchIndex(_) => unreachable!("the test starts no listing"),
         }
     }
 }

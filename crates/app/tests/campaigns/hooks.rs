@@ -123,3 +123,21 @@ fn the_default_scenarios_give_correct_code_errors_and_stale_reads_and_pass() {
         assert!(summary.met["go"][kind] > 0, "{summary}");
     }
 }
+
+#[test]
+fn a_busy_key_that_keeps_its_metadata_expires_on_time() {
+    let app = App::new(|| ()).visit("go", async |v, ()| {
+        let bucket = v.client().bucket("b").keep_metadata(true);
+        let key = v.id().to_string();
+        bucket.put(key.clone(), "x").ttl(Duration::from_secs(1)).await?;
+        for _ in 0..3 {
+            v.sleep(Duration::from_millis(200)).await;
+            bucket.update(key.clone(), |_| "next").await?;
+        }
+
+        v.sleep(Duration::from_millis(500)).await;
+        assert!(!bucket.get(key).await?.is_found());
+        Ok(())
+    });
+    fuzz(app, "", 1).unwrap();
+}

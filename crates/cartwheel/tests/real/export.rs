@@ -130,7 +130,7 @@ fn assert_clients_see_the_same(source: &Cluster, target: &Cluster, count: usize)
     assert_same("/buckets/plain1/props");
 }
 
-/// A listing queries only one replica of each key, and an import does not wait for the last replica.
+/// A listing does not query every replica, and an import does not wait for the last replica.
 fn wait_until_homes_agree(cluster: &Cluster) {
     let roots = |node: &Node| -> Vec<Value> {
         node.get_page::<Vec<Value>>("partitions")

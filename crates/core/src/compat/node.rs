@@ -1,10 +1,13 @@
 //! The public interface of a node.
 
+use alloc::vec::Vec;
+
 use super::Frozen;
 use super::boundary::{Input, NodeInput, Outbox, Output};
 use crate::internal;
 use crate::io::config::{Boot, Config};
 use crate::io::node_config::NodeConfig;
+use crate::io::storage::StorageError;
 use crate::model::time::{Instant, Now};
 use crate::node::Status;
 
@@ -50,7 +53,7 @@ impl Node {
             node: internal::Node::start(config, boot, now, &mut outbox),
             outbox,
         };
-        node.pass_outputs_on(out);
+        node.pass_outputs_on(now, out);
         node
     }
 
@@ -73,7 +76,7 @@ impl Node {
     /// to change a node.
     pub fn handle_input(&mut self, now: Now, input: NodeInput, out: &mut Outbox) {
         self.node.handle(now, input.into_open(), &mut self.outbox);
-        self.pass_outputs_on(out);
+        self.pass_outputs_on(now, out);
     }
 
     /// Returns the time at which the driver must call [`Node::handle`] with [`Input::Timeout`].
@@ -97,8 +100,16 @@ impl Node {
         self.node.check_invariants();
     }
 
-    fn pass_outputs_on(&mut self, out: &mut Outbox) {
+    fn pass_outputs_on(&mut self, now: Now, out: &mut Outbox) {
+        let mut index_matches = Vec::new();
         for output in self.outbox.drain() {
+            if let internal::Output::Storage(request) = &output
+                && let internal::StorageOp::MatchIndex(_) = request.op
+            {
+                index_matches.push(request.ticket);
+                continue;
+            }
+
             // A newer kind of message is dropped, as a peer on an earlier release would drop it.
             let may_be_lost = matches!(output, internal::Output::Send { .. } | internal::Output::Event(_));
             match Output::from_open(output) {
@@ -108,6 +119,17 @@ impl Node {
                     "a setting needs an output that this interface does not have"
                 ),
             }
+        }
+
+        // The released store has no such operation, so the listing keeps the entry that one home has.
+        for &ticket in &index_matches {
+            let result = Err(StorageError::Failed);
+            let failure = internal::StorageCompletion::Found { ticket, result };
+            self.node
+                .handle(now, internal::Input::Storage(failure), &mut self.outbox);
+        }
+        if !index_matches.is_empty() {
+            self.pass_outputs_on(now, out);
         }
     }
 }

@@ -100,6 +100,8 @@ pub(crate) enum Waiter {
     Ignored,
     /// A listing, coordinated by this node or by a peer, scans this node's records.
     Listing(LocalScan),
+    /// The check of a disputed index entry.
+    IndexMatch(OpId),
     /// The sweeper reads a page of records with expired values.
     ExpiryScan,
     /// The sweeper replaces the expired values of a record.

@@ -1,8 +1,8 @@
 //! Tells a node who is *behind*, and who is slow.
 //!
-//! Only the coordinator of a write, or the node with its hint, knows who has missed it. So a node that lists
-//! keys or changes data types asks all members. Each reports its *lags*: for how long it has had writes that
-//! another node lacks. A listing then reads from the homes with the least lag.
+//! Only the coordinator of a write, or the node with its hint, knows who has missed it. So a node that changes
+//! data types asks all members. Each reports its *lags*: for how long it has had writes that another node lacks.
+//! Only the listings of release 0.1.3 use the durations.
 //!
 //! A data type must not be changed on a copy that has missed a delete. A read of a majority of the homes
 //! finds every delete that a majority has stored. Any other delete is acknowledged only after a
@@ -91,7 +91,7 @@ pub(crate) fn raise_lag(lags: &mut Lags, node: NodeId, lag: Duration) {
 
 impl Reports {
     /// Asks all members for a new report, unless this node has just done so.
-    pub fn renew(cx: &mut Cx) {
+    fn renew(cx: &mut Cx) {
         // Without hints, no member knows what another one has missed.
         if !cx.env.config.healing.hints || !cx.env.cluster.has_feature(Feature::Leases) {
             return;
@@ -228,7 +228,7 @@ impl Reports {
     }
 
     /// Returns what `peer` has reported, if it was asked at most `age_max` ago.
-    pub fn lags_reported_by<'a>(cx: &'a Cx, peer: NodeId, age_max: Duration) -> Option<&'a Lags> {
+    fn lags_reported_by<'a>(cx: &'a Cx, peer: NodeId, age_max: Duration) -> Option<&'a Lags> {
         let report = cx.env.reports.report_of(peer)?;
         (age(cx, report.asked_at) <= age_max).then_some(&report.lags)
     }

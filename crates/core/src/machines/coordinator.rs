@@ -13,7 +13,7 @@ mod request_memory;
 
 pub(crate) use self::conditional::{ConditionalPut, ReadPurpose};
 pub(crate) use self::forward::ForwardedPuts;
-pub(crate) use self::get::{CheckedPut, GetCaller, Gets, SloppyReads};
+pub(crate) use self::get::{GetCaller, GetResult, Gets, SloppyReads};
 pub(crate) use self::listings::Listings;
 pub(crate) use self::offers::Offers;
 pub(crate) use self::put::{PutRequest, Puts, answer_caller};

@@ -31,7 +31,9 @@ mod laws;
 mod map;
 mod merged_value;
 mod op;
+mod op_run;
 mod register;
+pub(crate) mod request_log;
 mod rewrite;
 mod set;
 mod size;
@@ -48,6 +50,8 @@ use bytes::Bytes;
 use self::deferred::Arrivals;
 use self::dots::DotStore;
 use self::form::Form;
+use self::op_run::OpRun;
+use self::request_log::{Recorder, RequestLog};
 use crate::model::encodings::attempt::Attempts;
 use crate::model::id::RequestId;
 use crate::model::limits::Limits;
@@ -81,6 +85,7 @@ pub struct DataType {
     clock: VersionVector,
     state: Form,
     deferred: DeferredRemovals,
+    log: RequestLog,
 }
 
 /// The content of a [`DataType`].
@@ -100,20 +105,13 @@ pub(crate) struct Edit<'a> {
     pub mutation: &'a Mutation,
     pub dot: Dot,
     pub request: RequestId,
+    /// The number of earlier attempts, or 0 if the client does not count them.
+    pub attempt: u64,
+    /// The time of the request, in seconds since 1970.
+    pub second: u64,
     /// The attempt entries of the numbered retries that the key remembers.
     pub retries: Attempts<'a>,
     pub limits: &'a Limits,
-}
-
-/// An operation while it is being applied to a state.
-struct OpRun<'a> {
-    edit: &'a Edit<'a>,
-    /// The client's context, if it sent one.
-    seen: Option<&'a VersionVector>,
-    /// The path of fields from the outermost map to the value being modified.
-    path: Vec<Field>,
-    /// The removes in this operation. They must be deferred if this replica lacks dots of the context.
-    deferred: Vec<Removal>,
 }
 
 impl DataType {
@@ -129,6 +127,7 @@ impl DataType {
             clock: VersionVector::EMPTY,
             state: Form::Small(state),
             deferred: DeferredRemovals::default(),
+            log: RequestLog::default(),
         }
     }
 
@@ -138,7 +137,19 @@ impl DataType {
             clock,
             state: Form::of(state),
             deferred,
+            log: RequestLog::default(),
         }
+    }
+
+    #[doc(hidden)]
+    pub fn request_log(&self) -> &RequestLog {
+        &self.log
+    }
+
+    #[doc(hidden)]
+    #[must_use]
+    pub fn with_request_log(self, log: RequestLog) -> Self {
+        Self { log, ..self }
     }
 
     /// Returns all dots that this value has seen, including those of removed elements.
@@ -203,6 +214,7 @@ impl DataType {
             clock,
             state,
             deferred: self.deferred.clone(),
+            log: self.log.merge(&self.clock, &other.log, &other.clock),
         };
 
         merged.deferred.join(&other.deferred);
@@ -234,6 +246,8 @@ impl DataType {
             mutation,
             dot,
             request,
+            attempt: 0,
+            second: 0,
             retries: Attempts::default(),
             limits: &Limits::DEFAULT,
         };
@@ -259,6 +273,7 @@ impl DataType {
             seen: removable.as_ref(),
             path: Vec::new(),
             deferred: Vec::new(),
+            recorder: Recorder::new(self, edit),
         };
         self.state
             .change(|selection| selection.add_op(op), |state| run.change(state, op))?;
@@ -280,6 +295,8 @@ impl DataType {
             }
         }
 
+        self.log = run.recorder.finish(&self.clock);
+        self.forget_requests(edit);
         self.clock.insert(edit.dot);
         Ok(())
     }
@@ -327,6 +344,7 @@ impl DataType {
             state @ (State::Counter(_) | State::Hll(_)) => state.clone(),
         };
         Self::from_parts(self.clock.clone(), state, self.deferred.with_values(convert))
+            .with_request_log(self.log.clone())
     }
 }
 
@@ -361,112 +379,17 @@ impl State {
         }
     }
 
+    /// Returns the counter at `path` in a map.
+    fn counter_mut(&mut self, path: &[Field]) -> Option<&mut Counter> {
+        let Self::Map(map) = self else { return None };
+        map.counter_mut(path)
+    }
+
     fn remove_known(&mut self, Removal { path, removed }: &Removal, seen: &VersionVector) {
         match (self, removed) {
             (Self::Set(set), RemovalTarget::Element(element)) => set.remove_known(element, seen),
             (Self::Map(map), removed) => map.remove_known(path, removed, seen),
             _ => {}
         }
-    }
-}
-
-impl OpRun<'_> {
-    fn change(&mut self, state: &mut State, op: &Op) -> Result<(), Refusal> {
-        match (state, op) {
-            (State::Counter(counter), Op::Counter(amount)) => {
-                counter.increment(self.edit, *amount);
-            }
-            (State::Set(set), Op::Set(op)) => self.change_set(set, op)?,
-            (State::Map(map), Op::Map(op)) => self.change_map(map, op)?,
-            (State::Hll(hll), Op::Hll { precision, adds }) => {
-                *hll = hll.reduced(*precision);
-                for element in adds {
-                    hll.add(element);
-                }
-            }
-            (State::GSet(set), Op::GSet(adds)) => set.extend(adds.iter().cloned()),
-            _ => {}
-        }
-        Ok(())
-    }
-
-    fn change_set(&mut self, set: &mut Set, op: &SetOp) -> Result<(), Refusal> {
-        for element in &op.adds {
-            set.add(self.edit.dot, element.clone());
-        }
-
-        for element in &op.removes {
-            match self.seen {
-                None => set.remove(element)?,
-                Some(seen) => {
-                    set.remove_known(element, seen);
-                    self.defer(RemovalTarget::Element(element.clone()));
-                }
-            }
-        }
-        Ok(())
-    }
-
-    fn change_map(&mut self, map: &mut Map, op: &MapOp) -> Result<(), Refusal> {
-        for field in &op.removes {
-            match self.seen {
-                None => map.remove(field)?,
-                Some(seen) => {
-                    map.remove_known(core::slice::from_ref(field), &RemovalTarget::Field, seen);
-                    self.path.push(field.clone());
-                    self.defer(RemovalTarget::Field);
-                    self.path.pop();
-                }
-            }
-        }
-
-        for (name, op) in &op.updates {
-            let field = Field {
-                name: name.clone(),
-                kind: op.kind(),
-            };
-            let value = map.touch(self.edit.dot, field.clone());
-            self.path.push(field);
-            self.change_field(value, op)?;
-            self.path.pop();
-        }
-        Ok(())
-    }
-
-    fn change_field(&mut self, value: &mut FieldValue, op: &FieldOp) -> Result<(), Refusal> {
-        match (value, op) {
-            (FieldValue::Counter(counter), FieldOp::Counter(amount)) => {
-                counter.increment(self.edit, *amount);
-            }
-            (FieldValue::Register(register), FieldOp::Register(value)) => {
-                register.assign(self.edit.dot, value.clone());
-                // The client may have read values that have not arrived here yet. They must not win when they
-                // do.
-                self.defer(RemovalTarget::Field);
-            }
-            (FieldValue::Map(map), FieldOp::Map(op)) => self.change_map(map, op)?,
-            (FieldValue::Set(set), FieldOp::Set(op)) => self.change_set(set, op)?,
-            (FieldValue::Flag(flag), FieldOp::Flag(op)) => self.change_flag(flag, *op),
-            _ => {}
-        }
-        Ok(())
-    }
-
-    fn change_flag(&mut self, flag: &mut Flag, op: FlagOp) {
-        match (op, self.seen) {
-            (FlagOp::Enable, _) => flag.0.replace(self.edit.dot),
-            (FlagOp::Disable, None) => *flag = Flag::default(),
-            (FlagOp::Disable, Some(seen)) => {
-                flag.remove_dots(seen);
-                self.defer(RemovalTarget::Flag);
-            }
-        }
-    }
-
-    fn defer(&mut self, removed: RemovalTarget) {
-        self.deferred.push(Removal {
-            path: self.path.clone(),
-            removed,
-        });
     }
 }

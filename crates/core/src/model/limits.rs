@@ -17,6 +17,8 @@ pub struct Limits {
     /// The request IDs that a count keeps beyond the usual ones, as requested by
     /// [`Update::KeepingNames`](crate::internal::Update::KeepingNames).
     pub(crate) kept_names: Option<KeptIds>,
+    /// Whether sets and maps keep a log of their requests.
+    pub(crate) logs_requests: bool,
 }
 
 impl Limits {
@@ -26,7 +28,22 @@ impl Limits {
         retries_max: usize::MAX,
         deferred_max: DEFERRED_MAX,
         kept_names: None,
+        logs_requests: false,
     };
+
+    pub(crate) fn keeping(self, kept: KeptIds) -> Self {
+        match kept {
+            KeptIds::Logged(limit) => Self {
+                kept_names: limit.map(KeptIds::UpTo),
+                logs_requests: true,
+                ..self
+            },
+            KeptIds::Anonymous | KeptIds::UpTo(_) => Self {
+                kept_names: Some(kept),
+                ..self
+            },
+        }
+    }
 }
 
 impl Default for Limits {
@@ -35,13 +52,15 @@ impl Default for Limits {
     }
 }
 
-/// The request IDs that a counter must remember, although it usually would not.
+/// The request IDs that a data type must remember, although it usually would not.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum KeptIds {
     /// That of an anonymous request.
     Anonymous,
     /// The oldest ones, until a count has this many.
     UpTo(usize),
+    /// Those of all updates of a set or map, in its log. The limit, if any, is that of [`UpTo`](Self::UpTo).
+    Logged(Option<usize>),
 }
 
 /// The maximum number of tombstones that the members agree to delete in one round.

@@ -1,17 +1,18 @@
 //! Listings: queries for the keys of a bucket, the buckets of a type, or the entries of an index.
 //!
 //! No single node has all the data, so the coordinator ([`Input::Coverage`](crate::Input::Coverage)) selects
-//! a *cover*: a few nodes that between them include a home of every partition. Each node sends its entries in
-//! order, page by page, and the coordinator merges them into one sorted list without duplicates.
+//! a *cover*: a few nodes that between them include a majority of the homes of every partition. Each node
+//! sends its entries in order, page by page, and the coordinator merges them into one sorted list without
+//! duplicates.
 //!
-//! **Guarantees.** Each key is read from one of its homes, the one that is least behind.
+//! **Guarantees.** If the homes disagree about an entry, a get of its key decides.
 //!
-//! - The list contains what that home stores at the time of the query. A write from some seconds earlier
-//!   is missing only after several faults.
+//! - The list reflects every write that a majority of the key's homes had stored when the query began. If no
+//!   majority is available, it contains what the other homes store.
 //! - A key that all its homes store, and that no client writes or deletes during the listing, is listed
 //!   exactly once.
 //! - After a bucket's number of homes is increased, its old keys may exist only on their first homes for a
-//!   while. They are listed unless such a home is unavailable. If it is behind, another home is read too.
+//!   while. They are listed unless such a home is unavailable.
 //! - Only versions that a get would return count.
 //! - A home that lost its disk is not asked about a partition that it has not recovered.
 //!

@@ -25,7 +25,7 @@ use xxhash_rust::xxh3::xxh3_128;
 
 pub use self::stamp::Stamp;
 pub use self::update::{Change, LastHintAction, Update, UpdateError};
-use crate::model::datatype::Mutation;
+use crate::model::datatype::{MergedValue, Mutation};
 use crate::model::id::{NodeId, RequestId};
 use crate::model::time::WallTime;
 use crate::model::version::{Context, Digest, Dot, Expiry, Policy, Siblings, Value, Version};
@@ -105,7 +105,16 @@ impl Write {
             .versions()
             .iter()
             .any(|version| version.past.attempt_of(self.request) >= attempt - 1);
-        !knows_previous && self.version_in(&state.visible(policy)).is_some()
+        !knows_previous && (self.version_in(&state.visible(policy)).is_some() || self.is_logged_in(state))
+    }
+
+    /// Returns whether `state` is a set or map whose log has an attempt of this write.
+    fn is_logged_in(&self, state: &Siblings) -> bool {
+        let WriteContent::Changed(mutation) = &self.value else {
+            return false;
+        };
+        let merged = MergedValue::of(state, mutation.op.kind()).value;
+        merged.is_some_and(|value| value.request_log().contains(self.request))
     }
 
     /// Returns whether `state` shows that an earlier attempt was applied, even if its value has since

@@ -5,6 +5,7 @@ use super::Machines;
 use crate::env::cx::Cx;
 use crate::env::pending_storage::LocalScan;
 use crate::io::boundary::output::Output;
+use crate::machines::coordinator::GetCaller;
 use crate::model::id::NodeId;
 use crate::model::listing::{ListingError, ListingMessage, ListingOp, ListingReply, ListingRequest, Query};
 
@@ -12,7 +13,7 @@ impl Machines {
     pub(super) fn on_listing(&mut self, cx: &mut Cx, ListingRequest { call, op }: ListingRequest) {
         match op {
             ListingOp::Begin(listing) => match self.check_listing(cx, &listing.query) {
-                Ok(()) => self.listings.begin(cx, call, *listing, self.lags(cx)),
+                Ok(()) => self.listings.begin(cx, call, *listing),
                 Err(error) => cx.out.push(Output::Coverage(ListingReply {
                     call,
                     result: Err(error),
@@ -20,6 +21,15 @@ impl Machines {
             },
             ListingOp::Next => self.listings.next(cx, call),
             ListingOp::Cancel => self.listings.cancel(cx, call),
+        }
+    }
+
+    /// Starts the gets of the keys on which the homes of a listing disagree.
+    pub(super) fn start_gets_of_listings(&mut self, cx: &mut Cx) {
+        for get in self.listings.gets.drain(..) {
+            let expires_at = cx.time() + cx.env.config.request_timeout;
+            self.gets
+                .start(cx, GetCaller::Listing(get.check), get.key, get.needs, expires_at);
         }
     }
 

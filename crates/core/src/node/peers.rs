@@ -116,13 +116,12 @@ impl Machines {
                 put_time,
             } => {
                 Reports::on_report(cx, from, op, has_open_delete, lags, put_time);
-                self.listings.on_report(cx);
             }
         }
     }
 
     /// Returns for how long this node has had writes that others lack.
-    pub(super) fn lags(&self, cx: &Cx) -> Lags {
+    fn lags(&self, cx: &Cx) -> Lags {
         // Nobody has acknowledged what this node stored while it was cut off.
         let rejoined_at = cx.env.liveness.rejoined_at.unwrap_or_default();
         let mut lags = Lags::new();

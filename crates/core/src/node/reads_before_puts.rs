@@ -14,7 +14,7 @@ use crate::io::message::envelope::DotsMessage;
 use crate::io::quorum::GetNeeds;
 use crate::machines::coordinator::copy_checks::{CheckedCopy, CopyChecks};
 use crate::machines::coordinator::{
-    CheckedPut, ConditionalPut, GetCaller, PutRequest, ReadPurpose, answer_caller,
+    ConditionalPut, GetCaller, GetResult, PutRequest, ReadPurpose, answer_caller,
 };
 use crate::model::datatype::Op;
 use crate::model::flaw::Flaw;
@@ -129,9 +129,11 @@ impl Machines {
         Ok(())
     }
 
-    pub(super) fn on_put_checked(&mut self, cx: &mut Cx, checked: CheckedPut) {
-        let Some((conditional, result)) = checked else {
-            return;
+    pub(super) fn on_get_result(&mut self, cx: &mut Cx, checked: Option<GetResult>) {
+        let (conditional, result) = match checked {
+            Some(GetResult::Put(conditional, result)) => (conditional, result),
+            Some(GetResult::Listing(op, result)) => return self.listings.on_read(cx, op, result),
+            None => return,
         };
         let ConditionalPut {
             caller,

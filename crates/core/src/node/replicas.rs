@@ -58,7 +58,7 @@ impl Machines {
             ReplicaMessage::DigestReply { op, digest } => {
                 // Some gets run for a put, for example to check its condition. Their result resumes that put.
                 let checked = self.gets.on_digest_reply(cx, from, op, digest);
-                self.on_put_checked(cx, checked);
+                self.on_get_result(cx, checked);
             }
             ReplicaMessage::WriteReply { op, result } => self.on_write_reply(cx, from, op, result),
             ReplicaMessage::Held { op, mark } => {
@@ -127,7 +127,7 @@ impl Machines {
         match cx.env.peer_requests.on_reply(op) {
             Some(Requester::Gets) => {
                 let checked = self.gets.on_read_reply(cx, from, op, result);
-                self.on_put_checked(cx, checked);
+                self.on_get_result(cx, checked);
             }
             Some(Requester::Forwards) => {
                 let Ok(state) = result else { return };

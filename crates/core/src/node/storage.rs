@@ -81,7 +81,7 @@ impl Machines {
                 self.rebuild_if_damaged(cx, &key, &result);
                 let result = ReplicaServer::unless_recovering(cx, &key, began, result);
                 let checked = self.gets.on_read_reply(cx, cx.me(), op, result);
-                self.on_put_checked(cx, checked);
+                self.on_get_result(cx, checked);
             }
             (
                 Read { result, .. },
@@ -143,6 +143,9 @@ impl Machines {
             }
             (Found { result, .. }, Some(Waiter::Listing(scan))) => {
                 self.listings.on_scanned(cx, &scan, result);
+            }
+            (Found { result, .. }, Some(Waiter::IndexMatch(op))) => {
+                self.listings.on_index_match(cx, op, result);
             }
             (_, waiter) => unexpected("request", waiter.as_ref()),
         }

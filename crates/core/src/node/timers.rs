@@ -34,7 +34,7 @@ impl Machines {
             }
             Timer::Get(op) => {
                 let checked = self.gets.on_timer(cx, op);
-                self.on_put_checked(cx, checked);
+                self.on_get_result(cx, checked);
             }
             Timer::CopyCheck(op) => {
                 let checked = self.copy_checks.on_timer(cx, op);
@@ -43,7 +43,7 @@ impl Machines {
             Timer::Hedge(op) => self.gets.on_hedge(cx, op),
             Timer::GetState(op) => {
                 let checked = self.gets.on_late_state(cx, op);
-                self.on_put_checked(cx, checked);
+                self.on_get_result(cx, checked);
             }
             Timer::Put(op) => {
                 for (caller, put) in self.puts.on_timer(cx, op) {

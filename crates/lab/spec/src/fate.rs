@@ -296,7 +296,9 @@ impl History {
         if later_puts.peek().is_some() {
             !later_puts.any(|&retry| self.is_retry_remembered(retry, &self.writes_not_before(retry)))
         } else {
-            fate_of(id) != Fate::Gone && !self.is_superseded_change(id, attempts)
+            fate_of(id) != Fate::Gone
+                && !self.is_superseded_change(id, attempts)
+                && !self.is_superseded_add(id, attempts)
         }
     }
 
@@ -371,6 +373,41 @@ impl History {
             && later.is_certain
             && later.base.ones().eq(write.base.ones())
             && self.is_retry_remembered(retry, &self.writes_not_before(retry))
+    }
+
+    /// **A numbered retry of an add supersedes an earlier attempt, whatever was built on it**, provided that the
+    /// retry had seen all adds of that element which the attempt had seen.
+    ///
+    /// That takes a log of the requests, which is bounded, and which an expiry erases.
+    fn is_superseded_add(&self, id: Id, attempts: &[Id]) -> bool {
+        let write = &self.writes[id];
+        let is_logged = self.logs_requests
+            && self.writes.len() <= self.names_remembered
+            && self.writes.iter().all(|other| other.expires.is_none());
+        if !is_logged || !matches!(write.action, Action::Change(_, Change::Add(_))) {
+            return false;
+        }
+
+        let Some(&last) = attempts.iter().max_by_key(|&&other| self.writes[other].attempt) else {
+            return false;
+        };
+        let retry = &self.writes[last];
+        let mut overwritten = write
+            .base
+            .ones()
+            .filter(|&other| self.writes[other].action == write.action);
+        retry.attempt > write.attempt
+            && retry.is_certain
+            && overwritten.all(|other| retry.base.contains(other))
+            && self.is_retry_remembered(last, &self.writes_not_before(last))
+    }
+
+    /// Returns whether the request of write `id` has a later numbered attempt, which can take its place.
+    pub(crate) fn has_later_attempt(&self, id: Id) -> bool {
+        let Write { name, attempt, .. } = self.writes[id];
+        self.writes
+            .iter()
+            .any(|other| other.name == name && other.attempt > attempt)
     }
 
     fn is_built_on(&self, id: Id) -> bool {

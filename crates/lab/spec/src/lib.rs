@@ -166,6 +166,8 @@ pub struct History {
     pub names_remembered: usize,
     /// How many recent numbered retries a key remembers.
     pub retries_remembered: usize,
+    /// Whether a set or map is sure to remember its latest `names_remembered` requests.
+    pub logs_requests: bool,
 }
 
 impl Default for History {
@@ -175,6 +177,7 @@ impl Default for History {
             has_one_value: false,
             names_remembered: usize::MAX,
             retries_remembered: usize::MAX,
+            logs_requests: false,
         }
     }
 }

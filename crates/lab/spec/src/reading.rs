@@ -160,9 +160,10 @@ impl Field<'_> {
             if !matches!(change, Change::Assign(_)) {
                 continue;
             }
-            let fate = self
-                .fate(id, change)
-                .min(Fate::live_if(!withdrawable.contains(id)));
+            let mut fate = self.fate(id, change);
+            if fate == Fate::Live && (withdrawable.contains(id) || self.history.has_later_attempt(id)) {
+                fate = Fate::Either;
+            }
             if fate != Fate::Gone {
                 assignments.push((id, fate));
             }

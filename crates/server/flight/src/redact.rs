@@ -56,6 +56,10 @@ pub(crate) fn redact_output(output: &Output) -> Output {
             op: StorageOp::Apply { update, .. },
             ..
         }) => redact_update(update),
+        Output::Storage(StorageRequest {
+            op: StorageOp::MatchIndex(question),
+            ..
+        }) => redact_siblings(&mut question.siblings),
         _ => {}
     }
     output

@@ -86,7 +86,7 @@ const REPAIRED: &str = "repaired";
 const UNINDEXED: &str = "unindexed";
 
 pub struct Engine {
-    indexing: Indexing,
+    pub indexing: Indexing,
     pub db: Database,
     /// The number of damaged files that were found.
     pub damages: Mutex<Arc<AtomicU64>>,

@@ -184,9 +184,16 @@ impl StoreHandle {
         (handle, states)
     }
 
-    /// Returns the completion of `request` if it is a read of a cached record, in which case it need not be
-    /// submitted.
+    /// Returns the completion of `request` if it needs no disk, like the read of a cached record. It then need not
+    /// be submitted.
     pub fn read_cached(&self, StorageRequest { ticket, op }: &StorageRequest) -> Option<StorageCompletion> {
+        if let StorageOp::MatchIndex(question) = op {
+            return Some(StorageCompletion::Found {
+                ticket: *ticket,
+                result: Ok(question.page(self.engine.indexing.indexer)),
+            });
+        }
+
         let StorageOp::Read { key } = op else { return None };
         Some(StorageCompletion::Read {
             ticket: *ticket,

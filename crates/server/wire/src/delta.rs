@@ -7,6 +7,7 @@
 
 mod record;
 mod request_ids;
+mod request_log;
 mod stream;
 
 use std::sync::Arc;
@@ -32,11 +33,7 @@ pub fn is_delta(bytes: &[u8]) -> bool {
 
 /// Returns whether any sibling is a large set or map.
 pub fn has_large_value(state: &Siblings) -> bool {
-    large_values(state).next().is_some()
-}
-
-fn large_values(state: &Siblings) -> impl Iterator<Item = (Dot, &Arc<DataType>)> {
-    values(state, DataType::is_large)
+    values(state, DataType::is_large).next().is_some()
 }
 
 /// Decides which values are encoded as deltas.
@@ -90,20 +87,23 @@ fn decode_value<'a>(
     bases: impl IntoIterator<Item = &'a Arc<DataType>>,
 ) -> Result<(Dot, Arc<DataType>), DecodeError> {
     let dot = required("large_value.dot", value.dot)?;
-    let value = match choice("large_value.form", value.form)? {
+    let bases: Vec<_> = bases.into_iter().collect();
+    let mut decoded = match choice("large_value.form", value.form)? {
         large_value::Form::Whole(whole) => whole.try_into()?,
         large_value::Form::SharedIds(encoded) => {
-            request_ids::decode(encoded, bases.into_iter().next().ok_or(DecodeError::NoBase)?)?
+            request_ids::decode(encoded, bases.first().ok_or(DecodeError::NoBase)?)?
         }
         large_value::Form::Difference(difference) => {
             let difference = Difference::try_from(difference)?;
-            let value = bases
-                .into_iter()
-                .find_map(|base| base.with_difference(&difference));
+            let value = bases.iter().find_map(|base| base.with_difference(&difference));
             value.ok_or(DecodeError::NoBase)?
         }
     };
-    Ok((dot, Arc::new(value)))
+
+    if let Some(shared) = &value.shared_requests {
+        decoded = request_log::join(decoded, shared, &bases)?;
+    }
+    Ok((dot, Arc::new(decoded)))
 }
 
 fn put_delta(out: &mut impl BufMut, rest: Bytes, values: Vec<proto::LargeValue>) {

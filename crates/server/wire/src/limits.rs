@@ -39,6 +39,9 @@ pub const ELEMENTS_MAX: usize = 1 << 25;
 /// The maximum number of recent requests that one actor remembers for a counter.
 pub const RECENT_REQUESTS_MAX: usize = cartwheel_core::internal::KEPT_REQUESTS_MAX;
 
+/// The entries in the request log of a set or map: the most that one node keeps, for 256 nodes.
+pub const LOGGED_REQUESTS_MAX: usize = 256 * 4 * RECENT_REQUESTS_MAX;
+
 /// The maximum number of contexts that a value's deferred removals are waiting for. It exceeds a single
 /// replica's limit, because the deferred removals of several replicas are merged.
 pub const DEFERRED_CONTEXTS_MAX: usize = 64 * cartwheel_core::datatype::DEFERRED_MAX;

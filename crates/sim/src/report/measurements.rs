@@ -19,6 +19,9 @@ pub struct Measurements {
     pub visits: u64,
     /// The acknowledged changes of data types, which are part of the report's `acked_writes`.
     pub acked_changes: u64,
+    /// The bytes that all journals take for an application's data types. Other runs do not measure this.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub data_type_journal_bytes: Option<u64>,
     /// The successful requests per second, from the end of any load phase or warm-up.
     pub throughput_per_s: Option<f64>,
     /// The mean latency of successful gets.

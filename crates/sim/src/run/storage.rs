@@ -17,6 +17,7 @@ use crate::streams::Draws;
 use crate::util::node_index::NodeIndex;
 use crate::world::disk::device::{Job, Work, latency_of};
 use crate::world::disk::errors::ErrorRate;
+use crate::world::disk::indexer;
 use crate::world::event_queue::event_seeds::{DiskWork, Subject};
 use crate::world::event_queue::{Event, EventQueue};
 
@@ -28,6 +29,13 @@ impl Simulator<'_> {
     /// single device.
     #[inline(always)]
     pub fn submit(&mut self, node: NodeIndex, request: StorageRequest) {
+        if let StorageOp::MatchIndex(_) = request.op {
+            let start = self.nodes[node].starts;
+            self.queue
+                .schedule_at(self.queue.now(), Event::Storage { node, start, request });
+            return;
+        }
+
         let is_counted = matches!(request.op, StorageOp::Read { .. } | StorageOp::Apply { .. })
             && self.queue.is_fault_phase()
             && self.clients.is_measuring(self.queue.now());
@@ -98,6 +106,11 @@ impl Simulator<'_> {
             .facts
             .queues
             .on_completed(self.queue.now(), node, ticket);
+        if let StorageOp::MatchIndex(question) = op {
+            let result = Ok(question.page(self.host.as_ref().map_or(indexer, |host| host.indexer)));
+            self.handle(node, Input::Storage(StorageCompletion::Found { ticket, result }));
+            return;
+        }
         if let StorageOp::Apply { .. } = op {
             let is_cancelled = process.take_update(ticket, 0).is_none();
             if is_cancelled {
@@ -208,6 +221,11 @@ impl Simulator<'_> {
         let result = applied?;
 
         if let Ok(change) = &result {
+            if self.host.is_some()
+                && let Some(bytes) = self.nodes[node].disk.log.last_data_type_bytes()
+            {
+                *self.meter.data_type_journal_bytes.get_or_insert(0) += bytes;
+            }
             if self.nodes[node].disk.log.ends_with_delta() {
                 self.note_state(node, State::LargeValueChanged, None);
             }
@@ -384,6 +402,6 @@ fn classify(op: &StorageOp) -> (DiskWork, Subject) {
         StorageOp::Names { .. } => (DiskWork::Names, Subject::NONE),
         StorageOp::SaveCluster { .. } => (DiskWork::SaveCluster, Subject::NONE),
         StorageOp::Occupied => (DiskWork::Occupied, Subject::NONE),
-        StorageOp::Scan { .. } => (DiskWork::Scan, Subject::NONE),
+        StorageOp::Scan { .. } | StorageOp::MatchIndex(_) => (DiskWork::Scan, Subject::NONE),
     }
 }

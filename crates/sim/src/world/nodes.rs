@@ -203,6 +203,9 @@ impl Nodes {
             | Event::Timer { node, .. }
             | Event::Clock { node, .. }
             | Event::Request { node, .. } => self[*node].downtime.paused_until_ns,
+            Event::Storage { node, request, .. } if matches!(request.op, StorageOp::MatchIndex(_)) => {
+                self[*node].downtime.paused_until_ns
+            }
             Event::Storage { node, request, .. } => self[*node].disk_blocked_until(Some(&request.op)),
             Event::Synced { node, .. } => self[*node].disk_blocked_until(None),
             Event::CheckConvergence => self

@@ -96,6 +96,8 @@ impl History {
             mutation,
             dot: version.dot,
             request: version.request,
+            attempt: 0,
+            second: 0,
             retries: Attempts::default(),
             limits: &Limits::DEFAULT,
         };

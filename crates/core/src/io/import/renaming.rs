@@ -7,7 +7,9 @@
 
 use alloc::collections::BTreeMap;
 use alloc::sync::Arc;
+use alloc::vec::Vec;
 
+use crate::model::datatype::request_log::{LoggedRequest, RequestEffect, RequestLog};
 use crate::model::datatype::{
     Counter, DataType, DeferredRemovals, DotSet, Entry, FieldValue, Flag, Map, Register, Set, State,
 };
@@ -118,6 +120,26 @@ impl Renaming {
             state,
             DeferredRemovals(deferred.collect()),
         )
+        .with_request_log(self.log(value.request_log()))
+    }
+
+    fn log(self, log: &RequestLog) -> RequestLog {
+        let mut renamed = Vec::new();
+        for entry in log.entries() {
+            let effect = RequestEffect {
+                seen: self.dots(entry.effect.seen.entries()),
+                replaced: entry.effect.replaced.as_deref().map(|dots| self.dots(dots)),
+                ..RequestEffect::clone(&entry.effect)
+            };
+            renamed.push(Arc::new(LoggedRequest {
+                dot: self.dot(entry.dot),
+                // As for a version, no tombstone may take this for an earlier attempt.
+                request: entry.request.wrapping_add(self.0),
+                second: entry.second,
+                effect: Arc::new(effect),
+            }));
+        }
+        RequestLog::new(renamed)
     }
 
     fn counter(self, Counter(counts): &Counter) -> Counter {

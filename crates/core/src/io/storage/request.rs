@@ -4,15 +4,18 @@ use alloc::boxed::Box;
 use alloc::sync::Arc;
 use alloc::vec::Vec;
 
+use bytes::Bytes;
+
 use super::Ticket;
 use crate::model::id::NodeId;
 use crate::model::key::Key;
-use crate::model::listing::Scan;
+use crate::model::listing::{Entry, EntryPage, Indexer, Scan, index_entries};
 use crate::model::membership::Cluster;
 use crate::model::merkle_tree::{Leaf, TreeNode};
 use crate::model::record::Update;
 use crate::model::ring::Partition;
 use crate::model::time::WallTime;
+use crate::model::version::Siblings;
 
 #[cfg(doc)]
 use super::HINT_PAGE_BYTES_MAX;
@@ -75,4 +78,25 @@ pub enum StorageOp {
         stamped_by: WallTime,
         limit: u32,
     },
+    /// Runs [`IndexMatch::page`], which needs no disk. It completes like a [`Scan`](Self::Scan).
+    MatchIndex(Box<IndexMatch>),
+}
+
+/// The question whether a state has an entry in the index `field`. Only the store can parse values.
+#[derive(Clone, Debug, PartialEq, Eq, Hash)]
+pub struct IndexMatch {
+    pub siblings: Siblings,
+    pub field: Bytes,
+    pub entry: Entry,
+}
+
+impl IndexMatch {
+    /// Returns a page with the entry if the state has it, and an empty page otherwise.
+    pub fn page(&self, indexer: Indexer) -> EntryPage {
+        let mut page = EntryPage::default();
+        if index_entries(&self.siblings, indexer).contains(&(self.field.clone(), self.entry.term.clone())) {
+            page.entries.push(self.entry.clone());
+        }
+        page
+    }
 }

@@ -58,6 +58,7 @@ use crate::model::deque_map::DequeMap;
 use crate::model::flaw::Flaw;
 use crate::model::id::{CallId, NodeId, OpId};
 use crate::model::key::Key;
+use crate::model::listing::ListingError;
 use crate::model::ring::RingVersion;
 use crate::model::time::Instant;
 use crate::model::version::{Policy, Siblings};
@@ -101,12 +102,23 @@ pub(crate) enum GetCaller {
     Client(CallId, SloppyReads),
     /// A put that has to read the key first.
     Put(Box<ConditionalPut>),
+    /// The check of an entry on which the homes of a listing disagree.
+    Listing(OpId),
     /// Nobody: the get only serves read repair.
     Repair,
 }
 
-/// A put that was waiting for a get, with the result of that get. `None` if there is no put to resume.
-pub(crate) type CheckedPut = Option<(Box<ConditionalPut>, Result<Answer, ClientError>)>;
+impl GetCaller {
+    fn accepts_sloppy_read(&self) -> bool {
+        matches!(self, Self::Client(_, SloppyReads::Allowed) | Self::Listing(_))
+    }
+}
+
+/// The result of a get, for the state machine that was waiting for it.
+pub(crate) enum GetResult {
+    Put(Box<ConditionalPut>, Result<Answer, ClientError>),
+    Listing(OpId, Result<Answer, ListingError>),
+}
 
 impl Gets {
     /// Starts a get by sending reads to the homes of `key`.
@@ -167,7 +179,7 @@ impl Gets {
         from: NodeId,
         op: OpId,
         result: Result<Siblings, ReplicaError>,
-    ) -> CheckedPut {
+    ) -> Option<GetResult> {
         let get = self.running.get_mut(&op)?;
         get.record_latency(cx, op, from, &result);
         if result == Err(ReplicaError::Overloaded) && get.has_asked_as_home(from) {
@@ -182,7 +194,7 @@ impl Gets {
     }
 
     /// Responds once the quorum is met, and finishes the get once all replies have arrived.
-    fn advance(&mut self, cx: &mut Cx, op: OpId) -> CheckedPut {
+    fn advance(&mut self, cx: &mut Cx, op: OpId) -> Option<GetResult> {
         let get = self.running.get_mut(&op)?;
         get.follow_policy(cx);
         get.resolve_digests(cx, op);
@@ -352,7 +364,7 @@ impl Get {
 
     fn report_siblings(&self, cx: &mut Cx) {
         let count = u32::try_from(self.merged.versions().len()).unwrap_or(u32::MAX);
-        if count > 1 && !matches!(self.caller, Some(GetCaller::Repair)) {
+        if count > 1 && !matches!(self.caller, Some(GetCaller::Repair | GetCaller::Listing(_))) {
             cx.event(Event::SiblingsRead {
                 key: self.key.clone(),
                 count,
@@ -364,7 +376,7 @@ impl Get {
         Answer::new(&self.merged, self.policy, None, self.tally.by().to_vec())
     }
 
-    fn respond(&mut self, cx: &mut Cx, result: Result<Answer, ClientError>) -> CheckedPut {
+    fn respond(&mut self, cx: &mut Cx, result: Result<Answer, ClientError>) -> Option<GetResult> {
         if result.is_ok() && !cx.has(Flaw::ErrorsAreVotes) {
             self.assert_options_are_met(cx);
         }
@@ -381,9 +393,16 @@ impl Get {
                 None
             }
             GetCaller::Repair => None,
+            GetCaller::Listing(op) => {
+                let partition = cx.env.cluster.ring.partition(self.key.token());
+                Some(GetResult::Listing(
+                    op,
+                    result.map_err(|_| ListingError::Uncovered { partition }),
+                ))
+            }
             GetCaller::Put(mut put) => {
                 put.is_applied = put.put.write.was_applied_to(&self.merged);
-                Some((put, result))
+                Some(GetResult::Put(put, result))
             }
         }
     }

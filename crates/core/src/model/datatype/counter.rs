@@ -73,7 +73,7 @@ impl Counter {
         });
 
         // Entries for the same request are adjacent, and all but the first are subtracted.
-        let entries = self.duplicates(|_| true);
+        let entries = self.duplicates(&[], |_| true);
         for pair in entries.windows(2) {
             if let [previous, entry] = pair
                 && previous.request == entry.request
@@ -100,6 +100,18 @@ impl Counter {
     /// already has that dot, the same operation lists this counter more than once, and the amount is added as
     /// well.
     pub(super) fn increment(&mut self, edit: &Edit<'_>, amount: i64) {
+        self.increment_in_map(edit, amount, &[], Memory::Counts);
+    }
+
+    /// Like [`Self::increment`], for a counter that also includes the `logged` requests. Returns those of them
+    /// that the actor has subtracted, or `None` if the request was counted before.
+    pub(super) fn increment_in_map(
+        &mut self,
+        edit: &Edit<'_>,
+        amount: i64,
+        logged: &[CountedRequest],
+        memory: Memory,
+    ) -> Option<Vec<u64>> {
         let dot = edit.dot;
         let request = request_hash(edit.request);
         let actor = dot.actor;
@@ -107,30 +119,43 @@ impl Counter {
             && own.counter == dot.counter
         {
             own.add_to_latest(request, amount);
-            return;
+            return Some(Vec::new());
         }
 
         if self
-            .0
-            .values()
-            .flat_map(|count| &count.recent)
-            .any(|recent| recent.request == request)
+            .remembered()
+            .chain(logged.iter().copied())
+            .any(|known| known.request == request)
         {
-            return;
+            return None;
         }
 
-        let others = self.duplicates(|other| other != actor);
+        let others = self.duplicates(logged, |other| other != actor);
         let own = self.0.entry(actor).or_default();
-        own.undo_duplicates(actor, &others);
+        let subtracted = own.undo_duplicates(actor, logged, &others);
         own.add(amount);
-        if !edit.request.is_anonymous() || edit.limits.kept_names == Some(KeptIds::Anonymous) {
+        own.counter = dot.counter;
+
+        let mut max = edit.limits.names_max;
+        if let Memory::Log { requests } = memory {
+            max = max.saturating_sub(requests);
+        } else if !edit.request.is_anonymous() || edit.limits.kept_names == Some(KeptIds::Anonymous) {
             own.recent.push(RecentRequest { request, amount });
         }
-        own.forget(edit.limits.names_max, edit, |request| {
-            is_open(&others, actor, request)
-        });
-        own.counter = dot.counter;
-        self.forget_requests_of_earlier_actors(edit);
+        own.forget(max, edit, |request| is_open(&others, actor, request));
+        self.forget_requests_of_earlier_actors(max, edit, logged);
+        Some(subtracted)
+    }
+
+    /// Returns the requests that the counts remember themselves.
+    pub(super) fn remembered(&self) -> impl Iterator<Item = CountedRequest> {
+        self.0.iter().flat_map(|(&actor, count)| {
+            count.recent.iter().map(move |recent| CountedRequest {
+                request: recent.request,
+                actor,
+                amount: recent.amount,
+            })
+        })
     }
 
     /// Collapses all counts into one. It remembers the latest requests of each, because a home may still
@@ -162,9 +187,8 @@ impl Counter {
 
     /// Limits the requests that all actors of the editing node remember between them. The node's other actors
     /// make no more changes, because it has moved on to the actor of `edit`.
-    fn forget_requests_of_earlier_actors(&mut self, edit: &Edit<'_>) {
+    fn forget_requests_of_earlier_actors(&mut self, max: usize, edit: &Edit<'_>, logged: &[CountedRequest]) {
         let actor = edit.dot.actor;
-        let max = edit.limits.names_max;
         let is_earlier = |other: &Actor| other.node == actor.node && *other != actor;
         let own = self.0.get(&actor).map_or(0, |count| count.recent.len());
         let earlier = self.0.iter().filter(|(other, _)| is_earlier(other));
@@ -172,7 +196,7 @@ impl Counter {
             return;
         }
 
-        let all = self.duplicates(|_| true);
+        let all = self.duplicates(logged, |_| true);
         let mut remaining = max.saturating_sub(own);
         for (&earlier, count) in self.0.iter_mut().rev().filter(|(other, _)| is_earlier(other)) {
             count.forget(remaining, edit, |request| is_open(&all, earlier, request));
@@ -182,39 +206,46 @@ impl Counter {
 
     /// Returns the selected actors' entries for the requests that are remembered more than once, sorted by
     /// request and then by actor. The result may also have some requests that are remembered only once.
-    fn duplicates(&self, is_selected: impl Fn(Actor) -> bool) -> Vec<CountedRequest> {
+    fn duplicates(
+        &self,
+        logged: &[CountedRequest],
+        is_selected: impl Fn(Actor) -> bool,
+    ) -> Vec<CountedRequest> {
         // Duplicates are rare, and counting hashes in a table is much cheaper than sorting them all.
         // With 16 slots for each entry, few unrelated requests share a slot.
         let total: usize = self.0.values().map(|count| count.recent.len()).sum();
-        let mask = (16 * total).next_power_of_two() - 1;
+        let mask = (16 * (total + logged.len())).next_power_of_two() - 1;
+        let all = || self.remembered().chain(logged.iter().copied());
         let mut hits = alloc::vec![0_u8; mask + 1];
-        for recent in self.0.values().flat_map(|count| &count.recent) {
-            let slot = &mut hits[recent.request as usize & mask];
+        for entry in all() {
+            let slot = &mut hits[entry.request as usize & mask];
             *slot = slot.saturating_add(1);
         }
 
-        let mut found = Vec::new();
-        for (&actor, count) in self.0.iter().filter(|(actor, _)| is_selected(**actor)) {
-            let repeated = count
-                .recent
-                .iter()
-                .filter(|recent| hits[recent.request as usize & mask] > 1);
-            found.extend(repeated.map(|recent| CountedRequest {
-                request: recent.request,
-                actor,
-                amount: recent.amount,
-            }));
-        }
+        let mut found: Vec<_> = all()
+            .filter(|entry| hits[entry.request as usize & mask] > 1 && is_selected(entry.actor))
+            .collect();
         found.sort_unstable();
         found
     }
 }
 
-#[derive(PartialEq, Eq, PartialOrd, Ord)]
-struct CountedRequest {
-    request: u64,
-    actor: Actor,
-    amount: i64,
+#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
+pub(super) struct CountedRequest {
+    pub request: u64,
+    pub actor: Actor,
+    pub amount: i64,
+}
+
+/// Where a counter remembers new requests.
+#[derive(Clone, Copy)]
+pub(super) enum Memory {
+    Counts,
+    /// In the [log](super::request_log) of its map. That has this many `requests` of the editing node, which
+    /// displace those in the counts.
+    Log {
+        requests: usize,
+    },
 }
 
 /// Returns the entries for `request`, lowest actor first.
@@ -258,23 +289,43 @@ impl Count {
         }
     }
 
-    /// Subtracts the requests that a lower actor has also counted.
-    fn undo_duplicates(&mut self, actor: Actor, others: &[CountedRequest]) {
-        for recent in &mut self.recent {
-            let is_theirs = entries_of(others, recent.request)
+    fn subtract(&mut self, amount: i64) {
+        let sum = if amount < 0 {
+            &mut self.decrements
+        } else {
+            &mut self.increments
+        };
+        *sum = sum.saturating_sub(amount.unsigned_abs().into());
+    }
+
+    /// Subtracts the requests that a lower actor has also counted. Returns those that are `logged`.
+    fn undo_duplicates(
+        &mut self,
+        actor: Actor,
+        logged: &[CountedRequest],
+        others: &[CountedRequest],
+    ) -> Vec<u64> {
+        let is_theirs = |request| {
+            entries_of(others, request)
                 .first()
-                .is_some_and(|lowest| lowest.actor < actor);
-            if is_theirs {
-                let size = u128::from(recent.amount.unsigned_abs());
-                let sum = if recent.amount < 0 {
-                    &mut self.decrements
-                } else {
-                    &mut self.increments
-                };
-                *sum = sum.saturating_sub(size);
-                recent.amount = 0;
+                .is_some_and(|lowest| lowest.actor < actor)
+        };
+
+        for index in 0..self.recent.len() {
+            if is_theirs(self.recent[index].request) {
+                let amount = core::mem::take(&mut self.recent[index].amount);
+                self.subtract(amount);
             }
         }
+
+        let mut subtracted = Vec::new();
+        for entry in logged {
+            if entry.actor == actor && entry.amount != 0 && is_theirs(entry.request) {
+                self.subtract(entry.amount);
+                subtracted.push(entry.request);
+            }
+        }
+        subtracted
     }
 
     /// Forgets all but the latest `max` requests. Keeps those whose first attempt may be on an unreachable

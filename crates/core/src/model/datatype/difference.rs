@@ -46,8 +46,13 @@ impl DataType {
         }
 
         let (changed, removed) = new.changes_since(old)?;
-        let changed = Self::from_parts(self.clock.clone(), changed, self.deferred.clone());
-        Some(Difference::new([digest(base), digest(self)], changed, removed))
+        let changed = Self::from_parts(self.clock.clone(), changed, self.deferred.clone())
+            .with_request_log(self.log.clone());
+        Some(Difference::new(
+            [base.content_digest(), self.content_digest()],
+            changed,
+            removed,
+        ))
     }
 
     /// Estimates the size of the [delta](Self::difference_from) from `base`, or returns the full size if no
@@ -56,7 +61,7 @@ impl DataType {
     pub fn differing_bytes(&self, base: &Self) -> u64 {
         match (&self.state, &base.state) {
             (Form::Large(new), Form::Large(old)) => new.differing_bytes(old),
-            _ => self.size_bytes(),
+            _ => self.size_bytes() - self.log.increments_bytes(),
         }
     }
 
@@ -67,6 +72,11 @@ impl DataType {
         } else {
             0
         }
+    }
+
+    /// Returns the digest without the request log, so that releases without one can apply the same deltas.
+    fn content_digest(&self) -> u128 {
+        digest(&(&self.clock, &self.state, &self.deferred))
     }
 
     /// Applies a delta. Returns `None` if this value is not its base, or the delta is corrupt.
@@ -80,7 +90,7 @@ impl DataType {
         let Form::Large(base) = &self.state else {
             return None;
         };
-        if digest(self) != *base_digest {
+        if self.content_digest() != *base_digest {
             return None;
         }
 
@@ -90,7 +100,8 @@ impl DataType {
             clock: changed.clock.clone(),
             state,
             deferred: changed.deferred.clone(),
+            log: changed.log.clone(),
         };
-        (digest(&result) == *result_digest).then_some(result)
+        (result.content_digest() == *result_digest).then_some(result)
     }
 }

@@ -1,6 +1,6 @@
 //! The merge rule that all observed-remove types share.
 
-use alloc::collections::BTreeMap;
+use alloc::collections::{BTreeMap, BTreeSet};
 use alloc::vec::Vec;
 
 use super::{Flag, Map, Set};
@@ -34,6 +34,10 @@ impl DotSet {
     pub(super) fn replace(&mut self, dot: Dot) {
         self.0.clear();
         self.0.push(dot);
+    }
+
+    pub(super) fn remove_all(&mut self, dots: &BTreeSet<Dot>) {
+        self.0.retain(|dot| !dots.contains(dot));
     }
 }
 

@@ -7,7 +7,7 @@ use core::hash::{Hash, Hasher};
 
 use super::large::{LargeState, Selection};
 use super::size::of_state;
-use super::{Kind, State};
+use super::{Counter, Field, Kind, State};
 use crate::model::version::VersionVector;
 
 /// A set or a map is [large](super::DataType::is_large) if its [size](super::DataType::size_bytes) exceeds
@@ -38,6 +38,24 @@ impl Form {
         match self {
             Self::Small(state) => Cow::Borrowed(state),
             Self::Large(large) => Cow::Owned(large.to_state()),
+        }
+    }
+
+    /// Returns the counter at `path` in a map.
+    pub fn counter(&self, path: &[Field]) -> Option<&Counter> {
+        match self {
+            Self::Small(State::Map(map)) => map.counter(path),
+            Self::Small(_) => None,
+            Self::Large(large) => large.counter(path),
+        }
+    }
+
+    /// Returns whether this is a map with a counter that remembers request IDs itself.
+    pub fn has_ids_in_counts(&self) -> bool {
+        match self {
+            Self::Small(State::Map(map)) => map.has_ids_in_counts(),
+            Self::Small(_) => false,
+            Self::Large(large) => large.totals().has_ids_in_counts,
         }
     }
 

@@ -22,7 +22,7 @@ pub use self::part::Totals;
 use self::part::{Part, Place, join, split};
 pub use self::selection::Selection;
 use self::tree::{Edit, Tree};
-use super::{Kind, Removal, RemovalTarget, State};
+use super::{Counter, Field, Kind, Removal, RemovalTarget, State};
 use crate::model::version::Dot;
 
 pub struct LargeState {
@@ -66,6 +66,10 @@ impl LargeState {
 
     pub fn elements(&self) -> impl Iterator<Item = (&[u8], &[Dot])> {
         self.tree.parts_from(&Place::field(&[])).map_while(Part::element)
+    }
+
+    pub fn counter(&self, path: &[Field]) -> Option<&Counter> {
+        self.tree.get(&Place::field(path))?.counter()
     }
 
     pub fn state(&self) -> &State {

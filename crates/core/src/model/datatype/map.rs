@@ -84,6 +84,14 @@ impl FieldValue {
         }
     }
 
+    pub(super) fn has_ids_in_counts(&self) -> bool {
+        match self {
+            Self::Counter(counter) => counter.remembered().next().is_some(),
+            Self::Map(map) => map.has_ids_in_counts(),
+            Self::Register(_) | Self::Flag(_) | Self::Set(_) => false,
+        }
+    }
+
     fn with_values(&self, convert: &dyn Fn(&Bytes) -> Bytes) -> Self {
         match self {
             Self::Register(Register(values)) => Self::Register(Register(
@@ -135,6 +143,28 @@ impl Map {
         if entry.is_empty() {
             self.0.remove(field);
         }
+    }
+
+    pub(super) fn counter(&self, path: &[Field]) -> Option<&Counter> {
+        let (field, rest) = path.split_first()?;
+        match &self.0.get(field)?.value {
+            FieldValue::Counter(counter) => Some(counter),
+            FieldValue::Map(map) => map.counter(rest),
+            _ => None,
+        }
+    }
+
+    pub(super) fn counter_mut(&mut self, path: &[Field]) -> Option<&mut Counter> {
+        let (field, rest) = path.split_first()?;
+        match &mut self.0.get_mut(field)?.value {
+            FieldValue::Counter(counter) => Some(counter),
+            FieldValue::Map(map) => map.counter_mut(rest),
+            _ => None,
+        }
+    }
+
+    pub(super) fn has_ids_in_counts(&self) -> bool {
+        self.0.values().any(|entry| entry.value.has_ids_in_counts())
     }
 
     /// Returns the nesting depth, counting this map as one level.

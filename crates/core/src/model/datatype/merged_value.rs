@@ -19,7 +19,7 @@ use crate::model::version::{Dot, Siblings, Value, Version, VersionVector};
 pub struct MergedValue {
     /// `None` if there is no version of this kind, for example because the value was deleted.
     pub value: Option<Arc<DataType>>,
-    /// The value to store, if it has [counts that must not be read](super::imported_counts).
+    /// The value to store, if its counts had to be corrected for readers.
     with_all_counts: Option<Arc<DataType>>,
     /// The dots superseded by deletes and plain values.
     deleted: VersionVector,
@@ -50,7 +50,8 @@ impl MergedValue {
         }
 
         result.apply_staying_siblings();
-        result.hide_included_counts();
+        result.withdraw_earlier_attempts();
+        result.correct_counts();
         result
     }
 
@@ -65,12 +66,25 @@ impl MergedValue {
         }
     }
 
-    /// After an import, a counter can have two copies of one actor's count under different names. Clients
-    /// must read only the later one, so the full value moves to `with_all_counts` for the next change.
-    fn hide_included_counts(&mut self) {
+    fn withdraw_earlier_attempts(&mut self) {
         if let Some(value) = &self.value
-            && let Some(readable) = value.without_included_counts(&self.deleted)
+            && let Some(remainder) = value.without_earlier_attempts(&self.deleted)
         {
+            self.value = Some(Arc::new(remainder));
+        }
+    }
+
+    /// Keeps readers from counting an increment twice: one that two nodes have applied, or that an
+    /// [import](super::imported_counts) has copied. The next change needs the uncorrected value, which moves to
+    /// `with_all_counts`.
+    fn correct_counts(&mut self) {
+        let Some(value) = &self.value else { return };
+        let with_disputes = value.with_disputes_in_counts();
+        let without_copies = with_disputes
+            .as_ref()
+            .unwrap_or(value)
+            .without_included_counts(&self.deleted);
+        if let Some(readable) = without_copies.or(with_disputes) {
             self.with_all_counts = self.value.replace(Arc::new(readable));
         }
     }

@@ -2,6 +2,7 @@
 //! has the tombstone would remove the content with its next change.
 
 use super::form::Form;
+use super::request_log::RequestLog;
 use super::{DataType, FieldValue, Map, Set, State};
 use crate::model::version::Dot;
 
@@ -16,6 +17,7 @@ impl DataType {
         }
 
         self.state = Form::of(state);
+        self.log = RequestLog::default();
         self.clock.insert(dot);
     }
 }

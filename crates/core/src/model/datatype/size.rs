@@ -24,7 +24,7 @@ impl DataType {
             Form::Small(state) => of_state(state),
             Form::Large(large) => large.totals().size_bytes,
         };
-        state + self.deferred_bytes()
+        state + self.deferred_bytes() + self.log.increments_bytes()
     }
 
     /// Estimates the value's memory use in bytes, as if it shared nothing with other values. The encoding of
@@ -35,7 +35,7 @@ impl DataType {
             Form::Large(large) => large.totals().memory_bytes,
         };
         let dots = self.clock.entries().len() + self.deferred.0.keys().map(Vec::len).sum::<usize>();
-        state + MEMORY_FACTOR * self.deferred_bytes() + DOT_BYTES * dots as u64
+        state + MEMORY_FACTOR * self.deferred_bytes() + DOT_BYTES * dots as u64 + self.log.memory_bytes()
     }
 
     fn deferred_bytes(&self) -> u64 {

@@ -149,6 +149,8 @@ fn a_remove_waits_only_for_the_missing_dots_of_its_context() {
             mutation,
             dot,
             request: RequestId(2),
+            attempt: 0,
+            second: 0,
             retries: Attempts::default(),
             limits: &Limits::DEFAULT,
         };
@@ -367,6 +369,8 @@ fn count_within(limits: &Limits, counter: &mut Counter, dot: Dot, request: u128)
             mutation,
             dot,
             request: RequestId(request),
+            attempt: 0,
+            second: 0,
             retries: Attempts::default(),
             limits,
         },

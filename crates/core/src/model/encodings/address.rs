@@ -7,13 +7,14 @@ use alloc::vec::Vec;
 
 use crate::model::membership::{Contact, Feature};
 
-const FEATURE_FIELDS: [(Feature, &str); 6] = [
+const FEATURE_FIELDS: [(Feature, &str); 7] = [
     (Feature::NumberedAttempts, "attempts=numbered"),
     (Feature::PackedContexts, "context=packed"),
     (Feature::RetainedTombstones, "tombstones=retained"),
     (Feature::Leases, "leases=granted"),
     (Feature::CancelledLeaves, "leaves=cancellable"),
     (Feature::LagReports, "lags=reported"),
+    (Feature::RequestLogs, "requests=logged"),
 ];
 const OFFERS_FIELD: &str = "forward=offer";
 /// Earlier releases expect this field last.
@@ -111,7 +112,7 @@ mod tests {
         );
         assert_eq!(
             Contact::default().announcing(Capabilities::ALL).address,
-            "attempts=numbered,context=packed,tombstones=retained,leases=granted,leaves=cancellable,lags=reported,forward=offer,ring=homes"
+            "attempts=numbered,context=packed,tombstones=retained,leases=granted,leaves=cancellable,lags=reported,requests=logged,forward=offer,ring=homes"
         );
     }
 

@@ -20,6 +20,8 @@ pub enum Feature {
     CancelledLeaves,
     /// Members report which nodes lack their writes, and which versions of a key they have.
     LagReports,
+    /// Sets and maps keep a log of their recent requests.
+    RequestLogs,
 }
 
 impl Cluster {

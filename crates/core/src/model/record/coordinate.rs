@@ -162,12 +162,15 @@ impl Record {
             mutation,
             dot,
             request: write.request,
+            attempt: write.attempt(),
+            second: write.written_at.0 / 1_000_000,
             retries,
             limits: settings.limits,
         };
 
-        // A retry can need a new version, but its operation must not be applied twice.
-        let value = if write.version_in(&self.siblings).is_some() {
+        // A retry can need a new version, but its operation must not be applied twice. If the value's log
+        // has the request, that is safe, and the new dot then supersedes those of all earlier attempts.
+        let value = if write.version_in(&self.siblings).is_some() && !write.is_logged_in(&self.siblings) {
             merged.unchanged(edit)
         } else {
             merged.updated(edit).map_err(UpdateError::Mutation)?

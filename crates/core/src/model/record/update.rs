@@ -81,8 +81,8 @@ pub enum Update {
     /// Sets the retention timestamp of the record's tombstones. An existing one with a fence of at least
     /// `valid_from` stays, and only adopts the new retention period.
     Stamp { stamp: Stamp, valid_from: u64 },
-    /// Applies a data type operation while its counters keep more request IDs than usual, because an
-    /// unreachable node may have counted the same requests.
+    /// Applies a data type operation whose value keeps more request IDs than usual, because an
+    /// unreachable node may have applied the same requests.
     KeepingNames(Box<Update>, KeptIds),
 }
 
@@ -271,13 +271,7 @@ impl Update {
             Self::Settle { home, delivered, .. } => record.delete_hint(*home, *delivered),
             Self::Expire { now, policy } => record.expire(*now, *policy),
             Self::Owe { .. } | Self::Confirm | Self::Drop { .. } => {}
-            Self::KeepingNames(change, kept) => {
-                let limits = Limits {
-                    kept_names: Some(*kept),
-                    ..*limits
-                };
-                return change.apply_within(stored, &limits);
-            }
+            Self::KeepingNames(change, kept) => return change.apply_within(stored, &limits.keeping(*kept)),
             Self::CoordinateWithin {
                 siblings_bytes_max,
                 coordinate,

@@ -6,7 +6,7 @@ use cartwheel_core::Key;
 use cartwheel_core::anti_entropy::{Leaf, MerkleTree};
 use cartwheel_core::id::NodeId;
 use cartwheel_core::internal::{Change, Input, Record, StorageCompletion, StorageOp, StorageRequest, Update};
-use cartwheel_core::listing::{EntryPage, Scan};
+use cartwheel_core::listing::{EntryPage, Indexer, Scan};
 use cartwheel_core::replica::{HintTotal, UpdateError};
 use cartwheel_core::ring::Partition;
 use cartwheel_core::storage::{Page, RecordSummary, StorageError};
@@ -122,6 +122,10 @@ pub fn execute(
             ticket,
             result: Ok(scan_disk(disk, partitions, &scan)),
         },
+        StorageOp::MatchIndex(question) => StorageCompletion::Found {
+            ticket,
+            result: Ok(question.page(INDEXER)),
+        },
         StorageOp::Occupied => StorageCompletion::Occupied {
             ticket,
             result: Ok(occupied(disk, partitions)),
@@ -170,10 +174,12 @@ fn names(disk: &BTreeMap<Key, Record>, keys: &[Key]) -> Vec<RecordSummary> {
     keys.iter().map(name).collect()
 }
 
-/// Scans a disk. Each value is also the index entry of its key.
+/// Each value is also the index entry of its key.
+const INDEXER: Indexer = |data| vec![("value".into(), data.clone())];
+
 fn scan_disk(disk: &BTreeMap<Key, Record>, partitions: u32, scan: &Scan) -> EntryPage {
     let records = disk.iter().map(|(key, record)| (key, &record.siblings));
-    scan.of(records, partitions, |data| vec![("value".into(), data.clone())])
+    scan.of(records, partitions, INDEXER)
 }
 
 fn tree(disk: &BTreeMap<Key, Record>, partitions: u32, partition: Partition) -> MerkleTree {

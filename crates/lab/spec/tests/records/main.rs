@@ -97,6 +97,7 @@ fn a_retry_at_a_node_that_has_missed_an_expiry_does_not_bring_the_replaced_value
     let setup = Setup {
         subject: steps::SUBJECTS[0],
         names_max: 256,
+        steps_without_logs: 0,
         retries_max: 32,
     };
     let put = |context, ttl| Step::Write {
@@ -156,6 +157,7 @@ fn expired_values_do_not_pile_up_beside_content_that_stays() {
             let mut world = World::new(Setup {
                 subject,
                 names_max: 256,
+                steps_without_logs: 0,
                 retries_max: 32,
             });
             world.play(&write(What::Usual(0), long_ttl)).unwrap();

@@ -2,7 +2,7 @@
 
 use cartwheel_core::datatype::{DataType, FieldValue, Hll, Kind, Map, MergedValue, Mutation, Op, State};
 use cartwheel_core::id::{NodeId, RequestId, StoreId};
-use cartwheel_core::version::{Actor, Dot, Siblings, Value};
+use cartwheel_core::version::{Actor, Dot, Siblings, Value, Version};
 use cartwheel_spec::{Path, Reading};
 
 use crate::requests::{ELEMENTS, FLAG_IS_ON, PRECISION};
@@ -16,6 +16,13 @@ pub fn of(state: &Siblings) -> Reading {
     let Some(value) = MergedValue::of_any(state) else {
         return reading;
     };
+    // A node merges the siblings of a response into one version, which its protocols merge again.
+    let merged = Version {
+        value: Value::DataType(value),
+        ..state.versions()[0].clone()
+    };
+    let value = MergedValue::of_any(&Siblings::from_versions(vec![merged])).expect("a data type");
+
     let whole = reading.parts.entry(Path::new()).or_default();
     match value.state() {
         State::Counter(counter) => whole.sum = counter.value(),

@@ -5,7 +5,7 @@ use std::time::Duration;
 
 use cartwheel_core::datatype::Mutation;
 use cartwheel_core::id::{NodeId, RequestId, StoreId};
-use cartwheel_core::internal::{Limits, Record, Stamp, Update};
+use cartwheel_core::internal::{KeptIds, Limits, Record, Stamp, Update};
 use cartwheel_core::replica::{Write, WriteContent};
 use cartwheel_core::time::WallTime;
 use cartwheel_core::version::{Actor, Context, Expiry, Policy, Siblings, Value};
@@ -69,6 +69,7 @@ impl World {
         history.has_one_value =
             matches!(setup.subject, Subject::Values(policy) if policy != Policy::KeepSiblings);
         history.names_remembered = setup.names_max;
+        history.logs_requests = setup.steps_without_logs == 0;
         history.retries_remembered = setup.retries_max;
         Self {
             setup,
@@ -253,7 +254,7 @@ impl World {
         let boot = self.nodes[at].boot + 1;
         let last_dot = |node: &Node| node.record.as_ref().and_then(|record| record.last_dot);
         let dot_before = last_dot(&self.nodes[at]);
-        let update = Update::Coordinate {
+        let mut update = Update::Coordinate {
             write: Arc::new(write),
             made: None,
             mint: Actor {
@@ -268,6 +269,9 @@ impl World {
             policy: self.policy(),
             flaw: None,
         };
+        if (self.now - START) / TICK >= self.setup.steps_without_logs {
+            update = Update::KeepingNames(Box::new(update), KeptIds::Logged(None));
+        }
         self.apply(at, &update);
         if last_dot(&self.nodes[at]) == dot_before {
             return;
@@ -309,8 +313,11 @@ impl World {
         let up: Vec<usize> = (1..=FALLBACK)
             .filter(|&node| !self.is_away || node != HOMES - 1)
             .collect();
-        up.iter().for_each(|&node| self.sync(node, 0));
-        up.iter().for_each(|&node| self.sync(0, node));
+        // A merge can drop an earlier attempt, and then forget its retry. The second round fetches it again.
+        for _ in 0..2 {
+            up.iter().for_each(|&node| self.sync(node, 0));
+            up.iter().for_each(|&node| self.sync(0, node));
+        }
     }
 
     fn empty(&mut self, by: Ending) -> Result<(), Failure> {

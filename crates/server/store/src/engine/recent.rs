@@ -61,7 +61,9 @@ impl Weighter<Key, Record> for Weight {
             Value::Data(data) => data.len() as u64 * 5 / 4,
             Value::Tombstone => 0,
             Value::DataType(value) if value.is_large() => value.memory_bytes(),
-            Value::DataType(value) => value.value_bytes() * DATA_TYPE_FACTOR,
+            Value::DataType(value) => {
+                value.value_bytes() * DATA_TYPE_FACTOR + value.request_log().memory_bytes()
+            }
         };
 
         let versions = record.siblings.versions().iter();

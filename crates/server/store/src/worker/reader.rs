@@ -69,6 +69,10 @@ fn execute(engine: &Engine, StorageRequest { ticket, op }: StorageRequest) -> St
             ticket,
             result: engine.scan(&scan),
         },
+        StorageOp::MatchIndex(question) => StorageCompletion::Found {
+            ticket,
+            result: Ok(question.page(engine.indexing.indexer)),
+        },
         StorageOp::Occupied => StorageCompletion::Occupied {
             ticket,
             result: engine.occupied(),

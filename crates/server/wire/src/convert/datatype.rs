@@ -1,4 +1,5 @@
 mod op;
+mod request_log;
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -39,6 +40,7 @@ impl From<&DataType> for proto::DataType {
             clock: Some(value.clock().into()),
             state: Some(state),
             deferred: (!deferred.is_empty()).then(|| deferred.into()),
+            request_log: positions.encode_log(value.request_log()),
         }
     }
 }
@@ -50,6 +52,7 @@ impl TryFrom<proto::DataType> for DataType {
             clock,
             state,
             deferred,
+            request_log,
         } = value;
 
         let clock: VersionVector = required("data_type.clock", clock)?;
@@ -65,7 +68,8 @@ impl TryFrom<proto::DataType> for DataType {
         };
 
         let deferred = optional(deferred)?.unwrap_or_default();
-        Ok(Self::from_parts(clock, state, deferred))
+        let log = positions.decode_log(request_log)?;
+        Ok(Self::from_parts(clock, state, deferred).with_request_log(log))
     }
 }
 

@@ -1,13 +1,16 @@
 //! Encoding a record as a delta against the record that it replaces.
 
+use std::borrow::Cow;
+use std::sync::Arc;
+
 use bytes::Bytes;
 use cartwheel_core::datatype::DataType;
 use cartwheel_core::internal::Record;
 use cartwheel_core::version::{Dot, Siblings};
 
 use super::{
-    decode_delta, decode_value, encode_difference, has_large_value, large_values, put_delta,
-    with_large_values, without_values,
+    decode_delta, decode_value, encode_difference, put_delta, request_log, values, with_large_values,
+    without_values,
 };
 use crate::error::DecodeError;
 use crate::limits::RECORD_BYTES_MAX;
@@ -18,12 +21,12 @@ use crate::record::{check_clock_and_deferred, decode_record, encode_record};
 /// little in common with `before` or might exceed a limit. A record that has a delta can therefore always be
 /// encoded in full later.
 pub fn encode_record_delta(before: &Record, now: &Record) -> Option<Vec<u8>> {
-    if !has_large_value(&now.siblings) || !has_large_value(&before.siblings) {
+    if large_values(&now.siblings).next().is_none() || large_values(&before.siblings).next().is_none() {
         return None;
     }
 
     let rest = encode_record(&Record {
-        siblings: without_values(&now.siblings, DataType::is_large),
+        siblings: without_values(&now.siblings, is_large_or_has_long_log),
         ..now.clone()
     })
     .ok()?;
@@ -39,16 +42,12 @@ pub fn encode_record_delta(before: &Record, now: &Record) -> Option<Vec<u8>> {
     let mut values = Vec::new();
     for (dot, value) in large_values(&now.siblings) {
         check_clock_and_deferred(value).ok()?;
-        values.push(proto::LargeValue {
-            dot: Some((&dot).into()),
-            form: Some(encode_value(dot, value, &bases)),
-            ..Default::default()
-        });
+        values.push(encode_value(dot, value, &bases));
     }
 
-    let has_difference = values
-        .iter()
-        .any(|value| matches!(value.form, Some(large_value::Form::Difference(_))));
+    let has_difference = values.iter().any(|value| {
+        value.shared_requests.is_some() || matches!(value.form, Some(large_value::Form::Difference(_)))
+    });
     if !has_difference {
         return None;
     }
@@ -58,20 +57,38 @@ pub fn encode_record_delta(before: &Record, now: &Record) -> Option<Vec<u8>> {
     Some(bytes)
 }
 
+fn is_large_or_has_long_log(value: &DataType) -> bool {
+    value.is_large() || request_log::is_long(value)
+}
+
+fn large_values(state: &Siblings) -> impl Iterator<Item = (Dot, &Arc<DataType>)> {
+    values(state, is_large_or_has_long_log)
+}
+
 /// Encodes `value` as a difference from one of `bases`, or whole if none is similar enough. Tries the same
 /// version first, and then those of the same actor.
-fn encode_value(dot: Dot, value: &DataType, bases: &Siblings) -> large_value::Form {
+fn encode_value(dot: Dot, value: &DataType, bases: &Siblings) -> proto::LargeValue {
     let mut bases: Vec<_> = large_values(bases).collect();
     bases.sort_by_key(|(other, _)| (*other != dot, other.actor != dot.actor));
 
-    let difference = bases.iter().find_map(|(_, base)| encode_difference(value, base));
-    difference.unwrap_or_else(|| large_value::Form::Whole(value.into()))
+    let (value, shared_requests) = match bases.first() {
+        Some((_, base)) => request_log::split(value, base),
+        None => (Cow::Borrowed(value), None),
+    };
+    let difference = bases.iter().find_map(|(_, base)| encode_difference(&value, base));
+    proto::LargeValue {
+        dot: Some((&dot).into()),
+        form: Some(difference.unwrap_or_else(|| large_value::Form::Whole(value.as_ref().into()))),
+        shared_requests,
+        ..Default::default()
+    }
 }
 
 /// Decodes a record that [`encode_record_delta`] has encoded against `before`.
 pub fn decode_record_with_delta(before: &Record, delta: &Bytes) -> Result<Record, DecodeError> {
     let (rest, values) = decode_delta(delta)?;
-    let bases = || large_values(&before.siblings).map(|(_, base)| base);
+    // Any data type can be a base, so that stored deltas do not depend on which values the writer selects.
+    let bases = || super::values(&before.siblings, |_| true).map(|(_, base)| base);
     let values: Vec<_> = values
         .into_iter()
         .map(|value| decode_value(value, bases()))

@@ -23,15 +23,16 @@ pub(super) fn has_many(value: &DataType) -> bool {
         && value.value_bytes() >= VALUE_BYTES_MIN
         && match value.state() {
             State::Counter(counter) => counter.0.values().any(|count| !count.recent.is_empty()),
-            State::Map(map) => has_counter(map),
+            State::Map(map) => has_ids(map),
             _ => false,
         }
 }
 
-fn has_counter(map: &Map) -> bool {
+fn has_ids(map: &Map) -> bool {
     map.0.values().any(|entry| match &entry.value {
-        FieldValue::Map(inner) => has_counter(inner),
-        other => matches!(other, FieldValue::Counter(_)),
+        FieldValue::Map(inner) => has_ids(inner),
+        FieldValue::Counter(counter) => counter.0.values().any(|count| !count.recent.is_empty()),
+        _ => false,
     })
 }
 
@@ -72,13 +73,14 @@ fn checksum(ids: &[RecentRequest]) -> u64 {
 
 fn with_state(value: &DataType, state: State) -> DataType {
     DataType::from_parts(value.clock().clone(), state, value.deferred().clone())
+        .with_request_log(value.request_log().clone())
 }
 
 /// Like [`encode`], but returns `None` for a large value unless the result is less than half the size of its
 /// ordinary difference from `base`.
 pub(super) fn encode_if_smaller(value: &DataType, base: &DataType) -> Option<(proto::SharedIds, u64)> {
     if !value.is_large() {
-        return Some(encode(value, base));
+        return has_many(value).then(|| encode(value, base));
     }
     if value.kind() != Kind::Map {
         return None;

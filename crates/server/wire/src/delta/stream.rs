@@ -18,7 +18,7 @@ use cartwheel_core::version::{Actor, Dot, Siblings};
 
 use super::{
     Selector, decode_delta, decode_value, encode_difference, has_large_value, is_delta, put_delta,
-    request_ids, values, with_large_values, without_values,
+    request_ids, request_log, values, with_large_values, without_values,
 };
 use crate::error::DecodeError;
 use crate::large_cache::LargeCache;
@@ -40,7 +40,7 @@ fn slot_bytes(value: &DataType) -> u64 {
 }
 
 fn is_large_or_has_ids(value: &DataType) -> bool {
-    value.is_large() || request_ids::has_many(value)
+    value.is_large() || request_log::is_long(value) || request_ids::has_many(value)
 }
 
 /// Matches the messages that carry a single state, and binds that state.
@@ -179,11 +179,13 @@ impl DeltaWriter {
             plan.bytes -= value.value_bytes();
             let actor = self.actor_of_slot(dot, value);
             let Some((slot, base)) = self.slots.get(&actor) else {
-                plan.bytes += value.size_bytes();
+                plan.bytes += value.size_bytes() + value.request_log().bytes();
                 continue;
             };
 
             plan.slots.push(*slot);
+            let (value, _) = &request_log::split(value, base);
+            plan.bytes += value.request_log().bytes();
             if self.shares_ids
                 && let Some((_, bytes)) = request_ids::encode_if_smaller(value, base)
             {
@@ -265,25 +267,34 @@ impl DeltaWriter {
         is_busy: impl Fn(u64) -> bool,
     ) -> proto::LargeValue {
         let actor = self.actor_of_slot(dot, value);
-        let (slot, difference) = match self.slots.get(&actor) {
-            Some((slot, base)) => {
-                if self.shares_ids
-                    && let Some((shared, _)) = request_ids::encode_if_smaller(value, base)
-                {
-                    (*slot, Some(large_value::Form::SharedIds(shared)))
-                } else {
-                    (*slot, encode_difference(value, base))
-                }
+        let encoded = if let Some((slot, base)) = self.slots.get(&actor) {
+            let (rest, shared_requests) = request_log::split(value, base);
+            let form = if self.shares_ids
+                && let Some((shared, _)) = request_ids::encode_if_smaller(&rest, base)
+            {
+                large_value::Form::SharedIds(shared)
+            } else {
+                encode_difference(&rest, base)
+                    .unwrap_or_else(|| large_value::Form::Whole(rest.as_ref().into()))
+            };
+            proto::LargeValue {
+                form: Some(form),
+                slot: *slot,
+                shared_requests,
+                ..Default::default()
             }
-            None => {
-                self.next_slot += 1;
-                (self.next_slot, None)
+        } else {
+            self.next_slot += 1;
+            proto::LargeValue {
+                form: Some(large_value::Form::Whole(value.as_ref().into())),
+                slot: self.next_slot,
+                ..Default::default()
             }
         };
 
         let evicted = self
             .slots
-            .insert(actor, (slot, Arc::clone(value)), slot_bytes(value));
+            .insert(actor, (encoded.slot, Arc::clone(value)), slot_bytes(value));
         self.evicted
             .extend(evicted.into_iter().map(|(_, (slot, _))| slot));
 
@@ -291,9 +302,8 @@ impl DeltaWriter {
         let free_slots = self.evicted.extract_if(.., |slot| !is_busy(*slot)).collect();
         proto::LargeValue {
             dot: Some((&dot).into()),
-            form: Some(difference.unwrap_or_else(|| large_value::Form::Whole(value.as_ref().into()))),
-            slot,
             free_slots,
+            ..encoded
         }
     }
 }

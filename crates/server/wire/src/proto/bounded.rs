@@ -11,10 +11,12 @@ use prost::encoding::{self, DecodeContext, WireType};
 use super::tags::{LIST_ITEMS, VERSION_VECTOR_LATEST};
 use crate::limits::{
     BUCKETS_MAX, DEFERRED_CONTEXTS_MAX, DEFERRED_REMOVALS_MAX, ELEMENTS_MAX, KEYS_DIFFERING_MAX,
-    KEYS_PER_STEP_MAX, MEMBERS_MAX, METADATA_MAX, SIBLINGS_MAX, STORES_MAX, TYPES_MAX, VECTOR_ENTRIES_MAX,
+    KEYS_PER_STEP_MAX, LOGGED_REQUESTS_MAX, MEMBERS_MAX, METADATA_MAX, SIBLINGS_MAX, STORES_MAX, TYPES_MAX,
+    VECTOR_ENTRIES_MAX,
 };
 
 pub type CountList = BoundedList<super::Count, VECTOR_ENTRIES_MAX>;
+pub type CounterPathsList = BoundedList<super::CounterPaths, LOGGED_REQUESTS_MAX>;
 pub type HashedNodeList = BoundedList<super::HashedNode, NODES_PER_STEP>;
 pub type IndexEntryList = BoundedList<super::IndexEntry, ENTRIES_PER_PAGE_MAX>;
 pub type KeyList = BoundedList<super::Key, KEYS_DIFFERING_MAX>;
@@ -27,6 +29,7 @@ pub type NamedKeyList = BoundedList<super::NamedKey, KEYS_PER_STEP_MAX>;
 pub type ReapKeyList = BoundedList<super::Key, REAP_BATCH_MAX>;
 pub type RemovalGroupList = BoundedList<super::RemovalGroup, DEFERRED_CONTEXTS_MAX>;
 pub type RemovalList = BoundedList<super::Removal, DEFERRED_REMOVALS_MAX>;
+pub type RequestEffectList = BoundedList<super::RequestEffect, LOGGED_REQUESTS_MAX>;
 pub type StagedChangeList = BoundedList<super::StagedChange, MEMBERS_MAX>;
 pub type TombstoneList = BoundedList<super::NamedKey, REAP_BATCH_MAX>;
 pub type TreeNodeList = BoundedList<super::TreeNode, NODES_PER_STEP>;

@@ -6,10 +6,11 @@ use bytes::{Bytes, BytesMut};
 use cartwheel_core::Key;
 use cartwheel_core::datatype::{DataType, FieldOp, MapOp, MergedValue, Mutation, Op, SetOp};
 use cartwheel_core::id::{NodeId, OpId, RequestId, StoreId};
-use cartwheel_core::internal::{Message, Record};
+use cartwheel_core::internal::{KeptIds, Message, Record, Update};
 use cartwheel_core::message::ReplicaMessage;
+use cartwheel_core::replica::{Write, WriteContent};
 use cartwheel_core::time::WallTime;
-use cartwheel_core::version::{Actor, Dot, Expiry, Policy, Value, Version};
+use cartwheel_core::version::{Actor, Context, Dot, Expiry, Policy, Value, Version};
 use cartwheel_wire::{
     DecodeError, DeltaReader, DeltaWriter, decode_message, decode_record, decode_record_with_delta,
     encode_record, encode_record_delta,
@@ -212,4 +213,56 @@ fn the_format_does_not_change() {
         GOLDEN
     );
     assert!(decode_record_with_delta(&before, &delta.into()) == Ok(now));
+}
+
+/// Returns `record` after a request has incremented `fields` counters of its map.
+fn with_increments(record: &Record, request: RequestId, fields: u32) -> Record {
+    let updates = (0..fields).map(|field| (field.to_string().into(), FieldOp::Counter(1)));
+    let op = Op::Map(MapOp {
+        removes: Vec::new(),
+        updates: updates.collect(),
+    });
+    let write = Write {
+        request,
+        context: Context::default(),
+        value: WriteContent::Changed(Arc::new(Mutation { op, context: None })),
+        written_at: WallTime(1),
+        expiry: Expiry::NEVER,
+    };
+    let coordinate = Update::Coordinate {
+        write: Arc::new(write),
+        made: None,
+        mint: Actor {
+            node: NodeId(1),
+            store: StoreId(1),
+            boot: 1,
+            sequence: 1,
+        },
+        continuous_since: 1,
+        past_entries_max: u32::MAX,
+        owed: None,
+        policy: Policy::KeepSiblings,
+        flaw: None,
+    };
+    let update = Update::KeepingNames(Box::new(coordinate), KeptIds::Logged(None));
+    update.apply(Some(record)).expect("accepted").0.expect("a record")
+}
+
+#[test]
+fn a_map_stores_each_request_once_and_journals_only_the_new_one() {
+    for fields in [1, 40] {
+        let first = with_increments(&Record::default(), RequestId(0), fields);
+        let before = (1..300).fold(first.clone(), |record, id| {
+            with_increments(&record, RequestId(id), fields)
+        });
+        let now = with_increments(&before, RequestId(300), fields);
+        let [young, old] = [&first, &now].map(|record| encode_record(record).expect("encoded").len());
+        assert!(old < young + 256 * 14, "{young} and {old} bytes");
+
+        let delta = encode_record_delta(&before, &now).expect("a delta");
+        assert!(delta.len() < young + SMALL_BYTES);
+        assert!(decode_record_with_delta(&before, &delta.into()) == Ok(now.clone()));
+        let writer = DeltaWriter::default().sharing_request_ids();
+        assert_eq!(send(writer, &[&before, &now]), [false, fields == 1]);
+    }
 }

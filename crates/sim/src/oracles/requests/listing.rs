@@ -2,9 +2,10 @@
 //! key that all the key's homes have held durably since the listing started, and no key that no disk has held
 //! since then.
 //!
-//! A listing asks one home of each key, so it may miss a key that only some homes held. There is one
+//! A listing asks a majority of the homes, so it may miss a key that only some homes held. There is one
 //! exception: after a bucket gains homes, its old keys may exist only on their first homes, and the listing
-//! must contain them if it could ask those homes.
+//! must contain them if it could ask those homes. It need not contain a key that another disk knows to be
+//! deleted.
 //!
 //! If a fault silently removed keys from a disk, the oracle stops requiring them. A home that is recovering a
 //! lost disk counts as holding what the other homes held at the time of the loss.
@@ -169,7 +170,9 @@ impl ListingOracle {
     ) -> ActiveListing {
         let permitted = found_keys(snapshot, &listing.query);
         let durable = DurableKeys::of(snapshot);
-        let required = permitted.iter().filter(|key| {
+        let mut undeleted = permitted.clone();
+        undeleted.retain(|key| !is_deleted_on_some_disk(snapshot, key, findings));
+        let required = undeleted.iter().filter(|key| {
             snapshot.homes(key).iter().all(|&home| {
                 durable.contains(home, key)
                     || (self.can_recover(home, key) && recovery.lacks(snapshot, home, key))
@@ -185,7 +188,7 @@ impl ListingOracle {
             limit: listing.limit,
             began_ns: snapshot.at_ns,
             required: required.cloned().collect(),
-            required_of_first_homes: keys_of_first_homes(snapshot, node, &permitted, &durable, findings),
+            required_of_first_homes: keys_of_first_homes(snapshot, node, &undeleted, &durable, findings),
             hidden: hidden.cloned().collect(),
             states: self.has_expiry.then(|| states_of(snapshot, &permitted)),
             permitted,
@@ -318,7 +321,7 @@ impl ListingOracle {
         }
     }
 
-    /// Called when `node` starts to suspect `peer`. A listing that still waits for reports will avoid it.
+    /// Called when `node` starts to suspect `peer`. Its listings may then avoid that peer.
     pub fn on_suspicion(
         &mut self,
         snapshot: &ClusterSnapshot<'_>,
@@ -592,6 +595,25 @@ fn keys_of_first_homes(
     required
 }
 
+fn is_deleted_on_some_disk(snapshot: &ClusterSnapshot<'_>, key: &Key, findings: &Findings) -> bool {
+    let policy = if findings.one_value.contains(key) {
+        Policy::OneValue
+    } else {
+        Policy::KeepSiblings
+    };
+    snapshot.first_homes(key, 1).iter().any(|home| {
+        let held = snapshot.disk(*home).read(key);
+        snapshot
+            .copies(key)
+            .any(|(_, other)| deletes(other, held, policy))
+    })
+}
+
+/// Returns whether `held` has a value, but a get that also reads `other` finds none.
+fn deletes(other: &Siblings, held: &Siblings, policy: Policy) -> bool {
+    held.is_found() && !held.merge(other, policy).visible(policy).is_found()
+}
+
 /// Returns whether `state` has siblings, of which a single-value bucket would show a tombstone.
 fn is_hidden(state: &Siblings) -> bool {
     state.versions().len() > 1 && !state.visible(Policy::OneValue).is_found()
@@ -643,5 +665,24 @@ mod tests {
         assert!(is_required_after(call.0, other));
         assert!(is_required_after(other, first));
         assert!(!is_required_after(call.0, first));
+    }
+
+    #[test]
+    fn only_a_tombstone_that_replaces_a_value_excuses_its_absence() {
+        use cartwheel_core::version::{Value, Version};
+
+        use crate::oracles::test_history::{dot, siblings, version};
+
+        let held = siblings(&[version(dot(1, 1), &[], 1)]);
+        let tombstone = |past| {
+            siblings(&[Version {
+                value: Value::Tombstone,
+                ..version(dot(2, 1), past, 2)
+            }])
+        };
+        let seen = [dot(1, 1)];
+        assert!(deletes(&tombstone(&seen), &held, Policy::KeepSiblings));
+        assert!(!deletes(&tombstone(&[]), &held, Policy::KeepSiblings));
+        assert!(!deletes(&Siblings::default(), &held, Policy::KeepSiblings));
     }
 }

@@ -496,6 +496,18 @@ mod tests {
     }
 
     #[test]
+    fn a_response_may_lack_a_state_only_if_its_node_has_also_said_that_it_is_recovering() {
+        let none = Siblings::default();
+        let held = siblings(&[version(dot(2, 1), &[], 1)]);
+        let mut get = get(true, &[(1, &none), (2, &held)]);
+        assert!(read(&get, &none, &[1, 2]).is_some());
+
+        get.recovering = vec![NodeId(2), NodeId(3)];
+        assert_eq!(read(&get, &none, &[1, 2]), None);
+        assert!(read(&get, &none, &[2, 3]).is_some());
+    }
+
+    #[test]
     fn a_single_value_may_be_earlier_only_than_superseded_replies() {
         let shown = version(dot(1, 1), &[], 1);
         let mut later = version(dot(2, 1), &[], 2);

@@ -16,7 +16,7 @@ use std::fmt;
 
 use cartwheel_check::{Violation, ViolationKind, WriteId};
 use cartwheel_core::id::{NodeId, RequestId};
-use cartwheel_core::internal::{Message, Output, StorageOp};
+use cartwheel_core::internal::{Message, Output, StorageOp, take_fixed_expiry};
 use cartwheel_core::replica::{Write, WriteContent};
 use cartwheel_core::time::WallTime;
 use cartwheel_core::version::{Dot, Expiry, Siblings, Value, Version};
@@ -110,7 +110,17 @@ struct Lifetime {
 impl Lifetime {
     /// Adds `ttl` to the times to live that the write may have been given. Zero means no expiry.
     fn allow(&mut self, ttl: u32) {
-        let ns = u64::from(ttl) * SECOND_NS;
+        self.allow_ns(u64::from(ttl) * SECOND_NS);
+    }
+
+    /// Adds the time to live of a write that arrives at `now` by the nodes' clocks, and expires at `expiry`.
+    fn allow_until(&mut self, expiry: WallTime, now: WallTime) {
+        let longest_us = u64::from(u32::MAX) * 1_000_000;
+        let left_us = expiry.0.saturating_sub(now.0).min(longest_us);
+        self.allow_ns((left_us * 1_000).max(1));
+    }
+
+    fn allow_ns(&mut self, ns: u64) {
         self.must_expire &= ns > 0;
         if ns > 0 && (self.shortest_ttl_ns == 0 || ns < self.shortest_ttl_ns) {
             self.shortest_ttl_ns = ns;
@@ -318,7 +328,11 @@ impl ExpiryOracle {
             (None, Some(bucket_ttl)) => options.ttl.or(Some(bucket_ttl)),
             (None, None) => return,
         };
-        if ttl.is_some_and(|seconds| seconds > 0) && self.bucket_ttl.is_none() {
+        let fixed_expiry = match &request.op {
+            ClientOp::Put { context, .. } => take_fixed_expiry(&mut context.clone()),
+            _ => None,
+        };
+        if (ttl > Some(0) || fixed_expiry.is_some()) && self.bucket_ttl.is_none() {
             self.bucket_ttl = Some(0);
         }
 
@@ -342,6 +356,13 @@ impl ExpiryOracle {
             must_expire: true,
             ..Lifetime::default()
         });
+        if let Some(expiry) = fixed_expiry {
+            let arrival = self
+                .of_writes
+                .map_or(now.wall, |leads| wall_time(began_ns, leads.least));
+            lifetime.allow_until(expiry.0, arrival);
+            return;
+        }
         lifetime.must_expire &= options.ttl.is_some() || knows_bucket;
         match ttl {
             Some(ttl) => lifetime.allow(ttl),

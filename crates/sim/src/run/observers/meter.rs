@@ -27,6 +27,7 @@ use crate::world::nodes::process::Process;
 
 #[derive(Default)]
 pub(crate) struct Meter {
+    pub data_type_journal_bytes: Option<u64>,
     pub features: Features,
     pub states: States,
     digest: TraceDigest,
@@ -341,6 +342,7 @@ impl Meter {
             pairs: self.features.pairs.clone(),
             states: self.states.reached.clone(),
             bytes: Traffic::ALL.iter().copied().zip(self.bytes).collect(),
+            data_type_journal_bytes: self.data_type_journal_bytes,
             converge_us: self.converged_ns.map(|ns| (ns - scenario.duration.ns()) / 1_000),
             detect_first_us: self.detect_first_ns.us(),
             detect_all_us: self.detect_all_ns.us(),

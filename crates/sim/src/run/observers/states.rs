@@ -2,7 +2,7 @@
 
 use cartwheel_core::id::NodeId;
 use cartwheel_core::internal::{
-    ClientError, Event, ForwardMessage, Message, Output, ReportMessage, StorageOp, Update,
+    ClientError, Event, ForwardMessage, KeptIds, Message, Output, ReportMessage, StorageOp, Update,
 };
 use cartwheel_core::listing::ListingMessage;
 use cartwheel_core::membership::NotReadyReason;
@@ -160,6 +160,7 @@ fn of_storage(op: &StorageOp) -> Option<State> {
     Some(match op {
         StorageOp::SaveCluster { .. } => State::ClusterSaved,
         StorageOp::Apply { update, .. } => match update {
+            Update::KeepingNames(_, KeptIds::Logged(None)) => State::WriteCoordinated,
             Update::KeepingNames(..) => State::CounterKeptNames,
             Update::Coordinate { .. } | Update::CoordinateWithin { .. } => State::WriteCoordinated,
             Update::Salvage { .. } => State::RecordRebuilt,

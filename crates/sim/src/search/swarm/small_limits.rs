@@ -13,6 +13,7 @@ pub(super) fn draw_limits(stream: &mut Stream, scenario: &mut Scenario) {
     keys.retries_remembered_max = pick(stream, &[None, None, Some(2), Some(8)]);
     keys.deferred_removes_max = pick(stream, &[None, None, Some(1), Some(4)]);
     keys.puts_remembered_max = pick(stream, &[None, None, None, Some(8), Some(64)]);
+    keys.keeps_inventory = pick(stream, &[None, Some(true)]);
 }
 
 /// Sometimes makes sets and maps large. The threshold for a large value is part of the formats and cannot be

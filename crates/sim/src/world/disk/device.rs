@@ -105,6 +105,7 @@ impl Work {
                 stamped_by,
                 limit,
             } => Self::scan(&disk.scan_expired(*now, *stamped_by, *limit).records),
+            StorageOp::MatchIndex(_) => Self::accesses(0),
             StorageOp::Scan { scan } => Self::accesses(1).scanning(disk.scan(scan, indexer).entries.len()),
             StorageOp::Names { keys } => Self::accesses(keys.len()),
             StorageOp::Occupied => Self::accesses(disk.occupied().len()),

@@ -14,8 +14,10 @@ use std::collections::{BTreeSet, VecDeque};
 use cartwheel_core::Key;
 use cartwheel_core::internal::Record;
 use cartwheel_core::storage::Ticket;
+use cartwheel_core::version::Value;
 use cartwheel_journal::simulated_disk::{Directory, PowerCut};
 use cartwheel_journal::{DamageReport, FileError, Files, Journal};
+use cartwheel_wire::{encode_record, encode_record_delta};
 use xxhash_rust::xxh3::xxh3_64;
 
 use super::batches::{Batch, WrittenBatches};
@@ -140,6 +142,25 @@ impl Log {
 
     pub fn ends_with_delta(&self) -> bool {
         self.recent.back().is_some_and(|update| update.is_delta)
+    }
+
+    /// Returns the size of the last update in a real journal, if it has changed a record with a data type.
+    pub fn last_data_type_bytes(&self) -> Option<u64> {
+        let LoggedUpdate { before, after, .. } = self.recent.back()?;
+        let record = after.as_ref()?;
+        let mut values = record.siblings.versions().iter().map(|version| &version.value);
+        if !values.any(|value| matches!(value, Value::DataType(_))) || before == after {
+            return None;
+        }
+
+        let bytes = match before
+            .as_ref()
+            .and_then(|before| encode_record_delta(before, record))
+        {
+            Some(delta) => delta.len(),
+            None => encode_record(record).ok()?.len(),
+        };
+        Some(bytes as u64)
     }
 
     /// Records that a fault has damaged the journal's files.

@@ -130,6 +130,10 @@ impl Disk {
                 ticket,
                 result: attempt(fails, || self.occupied()),
             },
+            StorageOp::MatchIndex(question) => StorageCompletion::Found {
+                ticket,
+                result: Ok(question.page(indexer)),
+            },
             StorageOp::Scan { scan } => StorageCompletion::Found {
                 ticket,
                 result: attempt(fails, || self.scan(&scan, indexer)),

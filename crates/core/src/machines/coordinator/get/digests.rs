@@ -8,7 +8,7 @@ use alloc::vec::Vec;
 use core::time::Duration;
 
 use super::replica_read::ReplicaRead;
-use super::{CheckedPut, Get, Gets};
+use super::{Get, GetResult, Gets};
 use crate::env::cx::Cx;
 use crate::env::deadlines::Timer;
 use crate::io::message::ReplicaMessage;
@@ -68,7 +68,13 @@ pub(super) fn read_request(cx: &Cx, op: OpId, key: Key, needs_state: bool) -> Re
 }
 
 impl Gets {
-    pub fn on_digest_reply(&mut self, cx: &mut Cx, from: NodeId, op: OpId, digest: Digest) -> CheckedPut {
+    pub fn on_digest_reply(
+        &mut self,
+        cx: &mut Cx,
+        from: NodeId,
+        op: OpId,
+        digest: Digest,
+    ) -> Option<GetResult> {
         if !self.contains(op) {
             self.on_late_reply(cx, from);
         }
@@ -96,7 +102,7 @@ impl Gets {
     }
 
     /// Asks another node with the same digest for its state, because the first has not sent it in time.
-    pub fn on_late_state(&mut self, cx: &mut Cx, op: OpId) -> CheckedPut {
+    pub fn on_late_state(&mut self, cx: &mut Cx, op: OpId) -> Option<GetResult> {
         self.running.get_mut(&op)?.digests.timer_at = None;
         self.advance(cx, op)
     }

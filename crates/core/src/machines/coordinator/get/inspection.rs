@@ -1,6 +1,6 @@
 //! Read-only queries about running gets, and their invariants.
 
-use super::{Get, GetCaller, Gets, SloppyReads};
+use super::{Get, GetCaller, Gets};
 use crate::env::cx::Cx;
 use crate::env::deadlines::Timer;
 use crate::env::invariants::{Inspection, are_distinct, ends};
@@ -103,7 +103,7 @@ impl Get {
                 "a get ignores fallbacks_fill_reads"
             );
             assert!(
-                matches!(self.caller, Some(GetCaller::Client(_, SloppyReads::Allowed))),
+                self.caller.as_ref().is_some_and(GetCaller::accepts_sloppy_read),
                 "a write relies on a sloppy read"
             );
         }

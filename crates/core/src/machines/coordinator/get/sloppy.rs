@@ -113,7 +113,7 @@ impl Get {
 
     fn allows_sloppy_read(&self, cx: &Cx) -> bool {
         cx.env.config.fallbacks_fill_reads
-            && matches!(self.caller, Some(GetCaller::Client(_, SloppyReads::Allowed)))
+            && self.caller.as_ref().is_some_and(GetCaller::accepts_sloppy_read)
             && self.tally.needs().sloppy
             && self.not_found.notfound_ok
     }

@@ -3,7 +3,7 @@
 
 use alloc::vec::Vec;
 
-use super::{CheckedPut, Get, GetCaller, Gets};
+use super::{Get, GetCaller, GetResult, Gets};
 use crate::env::cx::{Caller, Cx};
 use crate::env::deadlines::Timer;
 use crate::io::message::envelope::Message;
@@ -53,7 +53,7 @@ impl Timing {
 }
 
 impl Gets {
-    pub fn on_timer(&mut self, cx: &mut Cx, op: OpId) -> CheckedPut {
+    pub fn on_timer(&mut self, cx: &mut Cx, op: OpId) -> Option<GetResult> {
         let get = self.running.get_mut(&op)?;
         get.follow_policy(cx);
         let timeouts = get.record_timeouts(cx, op);
@@ -184,7 +184,7 @@ impl Get {
         let caller = match &self.caller {
             Some(GetCaller::Client(call, _)) => Caller::Client(*call),
             Some(GetCaller::Put(waiting)) => waiting.caller,
-            Some(GetCaller::Repair) | None => return,
+            Some(GetCaller::Repair | GetCaller::Listing(_)) | None => return,
         };
         let Some(granted_until) = cx.grant_time_for_transit(caller, self.timing.started_at) else {
             return;

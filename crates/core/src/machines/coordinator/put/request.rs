@@ -8,6 +8,7 @@ use crate::io::boundary::reply::ClientError;
 use crate::io::boundary::{Answer, QuorumKind, WriteOptions};
 use crate::io::quorum::Needs;
 use crate::machines::coordinator::answer_caller;
+use crate::model::datatype::Kind;
 use crate::model::datatype::counter::{KEPT_REQUESTS_MAX, REQUESTS_MAX};
 use crate::model::encodings::context_time::ExpiryCutoff;
 use crate::model::flaw::Flaw;
@@ -237,25 +238,37 @@ impl PutRequest {
             None => coordinate,
         };
 
-        if let WriteContent::Changed(_) = self.write.value
-            && let Some(kept) = request_ids_to_keep(cx, &self.write, hint_home)
-        {
+        if let Some(kept) = request_ids_to_keep(cx, &self.write, hint_home) {
             return Update::KeepingNames(Box::new(limited), kept);
         }
         limited
     }
 }
 
-/// Returns the request IDs that a counter must keep, because another member may have counted the same requests.
+/// Returns the request IDs that a data type must keep, because another member may have applied the same requests.
 fn request_ids_to_keep(cx: &Cx, write: &Write, hint_home: Option<NodeId>) -> Option<KeptIds> {
+    let WriteContent::Changed(mutation) = &write.value else {
+        return None;
+    };
+
     // Earlier releases cannot read more IDs than usual, and can apply one forwarded put on two nodes.
     if !cx.env.cluster.has_feature(Feature::Leases) {
         return write.request.is_anonymous().then_some(KeptIds::Anonymous);
     }
 
+    let limit = request_ids_in_outage(cx, hint_home);
+    if matches!(mutation.op.kind(), Kind::Set | Kind::Map) && cx.env.cluster.has_feature(Feature::RequestLogs)
+    {
+        return Some(KeptIds::Logged(limit));
+    }
+    limit.map(KeptIds::UpTo)
+}
+
+/// Returns how many request IDs this node keeps in a value, or `None` if it is in contact with all members.
+fn request_ids_in_outage(cx: &Cx, hint_home: Option<NodeId>) -> Option<usize> {
     // The homes store no hints for a fallback, so their reports prove nothing.
     if hint_home.is_some() {
-        return Some(KeptIds::UpTo(KEPT_REQUESTS_MAX));
+        return Some(KEPT_REQUESTS_MAX);
     }
 
     // A peer that refuses connections has no running process, and so counts no more requests. Three runs of
@@ -267,12 +280,7 @@ fn request_ids_to_keep(cx: &Cx, write: &Write, hint_home: Option<NodeId>) -> Opt
             KEPT_REQUESTS_MAX
         }
     };
-    cx.env
-        .reports
-        .out_of_touch(cx.me())
-        .map(needed_for)
-        .max()
-        .map(KeptIds::UpTo)
+    cx.env.reports.out_of_touch(cx.me()).map(needed_for).max()
 }
 
 /// Returns the length to which the causal history of a write is pruned.

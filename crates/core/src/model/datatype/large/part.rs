@@ -14,7 +14,7 @@ use xxhash_rust::xxh3::{xxh3_64, xxh3_128};
 
 use crate::model::canonical::CanonicalBytes;
 use crate::model::datatype::size::{of_content, of_field};
-use crate::model::datatype::{DotSet, Entry, Field, FieldValue, Kind, Map, Register, Set, State};
+use crate::model::datatype::{Counter, DotSet, Entry, Field, FieldValue, Kind, Map, Register, Set, State};
 use crate::model::version::Dot;
 
 /// The memory overhead of a part, including its share of the tree.
@@ -54,6 +54,7 @@ pub struct Totals {
     pub value_bytes: u64,
     pub size_bytes: u64,
     pub memory_bytes: u64,
+    pub has_ids_in_counts: bool,
 }
 
 impl Totals {
@@ -62,6 +63,7 @@ impl Totals {
             value_bytes: self.value_bytes + other.value_bytes,
             size_bytes: self.size_bytes + other.size_bytes,
             memory_bytes: self.memory_bytes + other.memory_bytes,
+            has_ids_in_counts: self.has_ids_in_counts || other.has_ids_in_counts,
         }
     }
 }
@@ -97,6 +99,7 @@ impl Part {
                     value_bytes: field.name.len() as u64 + entry.value.value_bytes(),
                     size_bytes,
                     memory_bytes: FIELD_MEMORY_FACTOR * size_bytes + names as u64,
+                    has_ids_in_counts: entry.value.has_ids_in_counts(),
                 }
             }
             _ => {
@@ -105,6 +108,7 @@ impl Part {
                     value_bytes: element.len() as u64,
                     size_bytes: of_content(element),
                     memory_bytes: element.len() as u64,
+                    has_ids_in_counts: false,
                 }
             }
         };
@@ -133,6 +137,15 @@ impl Part {
             return None;
         };
         Some((self.place.element.as_deref()?, dots))
+    }
+
+    pub fn counter(&self) -> Option<&Counter> {
+        if let Content::Field(entry) = &self.content
+            && let FieldValue::Counter(counter) = &entry.value
+        {
+            return Some(counter);
+        }
+        None
     }
 
     /// Returns the part of a field that has no dots of its own, and exists only for what it contains.

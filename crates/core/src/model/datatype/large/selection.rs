@@ -9,7 +9,7 @@ use bytes::Bytes;
 use super::part::{Part, Place};
 use super::tree::Tree;
 use crate::model::datatype::{Field, FieldOp, MapOp, Op, Removal, RemovalTarget};
-use crate::model::version::VersionVector;
+use crate::model::version::{Dot, VersionVector};
 
 /// A set of places that always includes the fields enclosing each of them.
 pub struct Selection<'a> {
@@ -44,6 +44,25 @@ impl<'a> Selection<'a> {
     pub fn add_written_by(&mut self, seen: &VersionVector) {
         let tree = self.tree;
         self.add_parts(tree.parts_with_dots(seen));
+    }
+
+    /// Adds the parts that have one of `dots`. This visits all the earlier parts of their actors.
+    pub fn add_with_dots(&mut self, dots: &BTreeSet<Dot>) {
+        let tree = self.tree;
+        let up_to_dots: VersionVector = dots.iter().copied().collect();
+        for part in tree.parts_with_dots(&up_to_dots) {
+            part.visit_dots(|dot| {
+                if dots.contains(&dot) {
+                    self.add(part.place.clone());
+                }
+            });
+        }
+    }
+
+    pub fn add_fields<'b>(&mut self, paths: impl Iterator<Item = &'b [Field]>) {
+        for path in paths {
+            self.add(Place::field(path));
+        }
     }
 
     pub(super) fn add_parts<'b>(&mut self, parts: impl IntoIterator<Item = &'b Part>) {

@@ -6,6 +6,9 @@ pub struct DataType {
     pub clock: ::core::option::Option<crate::proto::VersionVector>,
     #[prost(message, optional, tag = "7")]
     pub deferred: ::core::option::Option<crate::proto::RemovalGroupList>,
+    /// Absent if it has no entries.
+    #[prost(message, optional, tag = "8")]
+    pub request_log: ::core::option::Option<RequestLog>,
     #[prost(oneof = "data_type::State", tags = "2, 3, 4, 5, 6")]
     pub state: ::core::option::Option<data_type::State>,
 }
@@ -25,6 +28,66 @@ pub mod data_type {
         #[prost(message, tag = "6")]
         Gset(crate::proto::ElementList),
     }
+}
+/// The recent requests of a set or map, in the order of their dots. The first four fields are columns, with one
+/// row for each request.
+#[derive(Clone, PartialEq, ::prost::Message)]
+pub struct RequestLog {
+    /// The hashes of the request IDs.
+    #[prost(fixed64, repeated, tag = "1")]
+    pub requests: ::prost::alloc::vec::Vec<u64>,
+    /// Two numbers for each dot: the index of its actor, and how far its counter is below that in the clock.
+    #[prost(uint64, repeated, tag = "2")]
+    pub dots: ::prost::alloc::vec::Vec<u64>,
+    /// The seconds since the previous row, or since 1970.
+    #[prost(sint64, repeated, tag = "3")]
+    pub seconds: ::prost::alloc::vec::Vec<i64>,
+    /// Indexes into `effects`.
+    #[prost(uint32, repeated, tag = "4")]
+    pub effect_indexes: ::prost::alloc::vec::Vec<u32>,
+    #[prost(message, optional, tag = "5")]
+    pub effects: ::core::option::Option<crate::proto::RequestEffectList>,
+    #[prost(message, optional, tag = "6")]
+    pub counters: ::core::option::Option<crate::proto::CounterPathsList>,
+}
+/// What one or more logged requests did. Dots are encoded as in `RequestLog`.
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct RequestEffect {
+    #[prost(uint64, tag = "1")]
+    pub attempt: u64,
+    #[prost(uint64, repeated, tag = "2")]
+    pub seen: ::prost::alloc::vec::Vec<u64>,
+    #[prost(uint64, repeated, tag = "3")]
+    pub replaced: ::prost::alloc::vec::Vec<u64>,
+    #[prost(bool, tag = "4")]
+    pub has_replaced_too_many: bool,
+    /// An index into `RequestLog.counters`.
+    #[prost(uint32, tag = "5")]
+    pub counters: u32,
+    /// One amount for each of those counters.
+    #[prost(sint64, repeated, tag = "6")]
+    pub amounts: ::prost::alloc::vec::Vec<i64>,
+    /// The indexes of the amounts whose counts were removed.
+    #[prost(uint32, repeated, tag = "7")]
+    pub removed: ::prost::alloc::vec::Vec<u32>,
+    #[prost(uint64, tag = "8")]
+    pub count_gap: u64,
+    #[prost(uint64, tag = "9")]
+    pub revision: u64,
+    #[prost(bool, tag = "10")]
+    pub is_withdrawn: bool,
+}
+/// Counters in a map, in order. A path consists of the names of the enclosing maps, and that of the counter.
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct CounterPaths {
+    /// The names of all paths, one after another.
+    #[prost(bytes = "bytes", tag = "1")]
+    pub names: ::prost::bytes::Bytes,
+    #[prost(uint32, repeated, tag = "2")]
+    pub name_lengths: ::prost::alloc::vec::Vec<u32>,
+    /// The number of names in each path.
+    #[prost(uint32, repeated, tag = "3")]
+    pub depths: ::prost::alloc::vec::Vec<u32>,
 }
 /// One actor's contribution to a counter.
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]

@@ -22,6 +22,9 @@ pub struct LargeValue {
     /// Slots whose values the writer no longer uses.
     #[prost(uint64, repeated, tag = "5")]
     pub free_slots: ::prost::alloc::vec::Vec<u64>,
+    /// The entries of the base's request log that the value has too. `form` then has only the others.
+    #[prost(message, optional, tag = "7")]
+    pub shared_requests: ::core::option::Option<SharedRequests>,
     #[prost(oneof = "large_value::Form", tags = "2, 3, 6")]
     pub form: ::core::option::Option<large_value::Form>,
 }
@@ -36,6 +39,15 @@ pub mod large_value {
         #[prost(message, tag = "6")]
         SharedIds(super::SharedIds),
     }
+}
+/// Releases before 0.1.4 ignore this, along with the log.
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct SharedRequests {
+    #[prost(fixed64, tag = "1")]
+    pub base_checksum: u64,
+    /// Two numbers for each run of shared entries: how many of the base's to skip, and how many to copy.
+    #[prost(uint32, repeated, tag = "2")]
+    pub runs: ::prost::alloc::vec::Vec<u32>,
 }
 #[derive(Clone, PartialEq, ::prost::Message)]
 pub struct Difference {

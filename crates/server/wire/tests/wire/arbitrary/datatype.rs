@@ -8,6 +8,7 @@ use cartwheel_core::datatype::{
     FlagOp, Hll, Map, MapOp, Mutation, Op, RecentRequest, Refusal, Register, Removal, RemovalTarget, Set,
     SetOp, State,
 };
+use cartwheel_core::internal::{CounterPaths, LoggedRequest, RequestEffect, RequestLog};
 use cartwheel_core::version::{Dot, VersionVector};
 use quickcheck::Gen;
 
@@ -22,7 +23,39 @@ pub fn data_type(g: &mut Gen) -> DataType {
         3 => State::Hll(hll(g)),
         _ => State::GSet(many(g, bytes).into_iter().collect()),
     };
-    DataType::from_parts(clock, state, deferred(g))
+    let log = request_log(g, &clock);
+    DataType::from_parts(clock, state, deferred(g)).with_request_log(log)
+}
+
+fn request_log(g: &mut Gen, clock: &VersionVector) -> RequestLog {
+    let mut entries = Vec::new();
+    for &dot in clock.entries().iter().take(3) {
+        let mut paths = many(g, |g| {
+            [FieldKind::Map, FieldKind::Counter]
+                .map(|kind| Field { name: bytes(g), kind })
+                .to_vec()
+        });
+        paths.sort();
+        paths.dedup();
+        let effect = RequestEffect {
+            attempt: any(g),
+            seen: clock.clone(),
+            replaced: any::<bool>(g).then(|| vec![Dot { counter: 1, ..dot }]),
+            amounts: paths.iter().map(|_| any(g)).collect(),
+            counters: CounterPaths::new(paths).into(),
+            count_gap: any(g),
+            revision: any(g),
+            is_withdrawn: any(g),
+        };
+        let entry = LoggedRequest {
+            dot,
+            request: any(g),
+            second: any(g),
+            effect: effect.into(),
+        };
+        entries.push(entry.into());
+    }
+    RequestLog::new(entries)
 }
 
 fn many<T>(g: &mut Gen, mut make: impl FnMut(&mut Gen) -> T) -> Vec<T> {

@@ -45,29 +45,39 @@ pub(super) fn find_get_problem(
         needs.homes = 0;
     }
 
+    let is_contained = |held: &Siblings| {
+        let needed = losses.without_spent(truth, &get.key, held);
+        covers(truth, &answer.siblings, &needed) || (keeps_one_value && get.is_outranked(held, answer))
+    };
+    // A recovering node may have sent a state later, or to another get of the key. That does not undo its refusal.
+    let abstainers: Vec<NodeId> = get
+        .recovering
+        .iter()
+        .copied()
+        .filter(|node| !get.states_of(*node).any(is_contained))
+        .collect();
     let homes: Vec<NodeId> = homes
         .iter()
         .copied()
-        .filter(|home| !get.has_abstained(*home))
+        .filter(|home| !abstainers.contains(home))
         .collect();
     if let Some(problem) = find_quorum_problem(needs, &homes, &answer.by) {
         return Some(problem);
     }
 
     // A fallback without the key counts only together with a home or a node that has a copy.
-    let has_witness = answer.by.iter().any(|by| homes.contains(by) || get.has_copy(*by));
+    let has_witness = answer
+        .by
+        .iter()
+        .any(|by| homes.contains(by) || (get.has_copy(*by) && !abstainers.contains(by)));
     let counts_empty = get.notfound_ok && has_witness;
     for &by in &answer.by {
-        if counts_empty && get.has_abstained(by) {
+        if counts_empty && abstainers.contains(&by) {
             continue;
         }
 
         let mut replies = get.states_of(by).filter(|held| counts_empty || !held.is_empty());
-        let is_contained = replies.any(|held| {
-            let needed = losses.without_spent(truth, &get.key, held);
-            covers(truth, &answer.siblings, &needed) || (keeps_one_value && get.is_outranked(held, answer))
-        });
-        if !is_contained {
+        if !replies.any(is_contained) {
             return Some(format!("{by} has sent no reply that the response contains"));
         }
     }
@@ -81,11 +91,6 @@ pub(super) fn find_get_problem(
 }
 
 impl PendingGet {
-    /// Returns whether `node` has said that it is recovering, and has sent no state besides.
-    fn has_abstained(&self, node: NodeId) -> bool {
-        self.recovering.contains(&node) && self.states_of(node).next().is_none()
-    }
-
     /// Returns whether `node` has replied with a copy of the key, or with the digest of one.
     fn has_copy(&self, node: NodeId) -> bool {
         self.answers

@@ -1,0 +1,140 @@
+//! Applies one operation to the content of a value.
+
+use alloc::vec::Vec;
+
+use super::dots::DotStore;
+use super::request_log::Recorder;
+use super::{
+    Edit, Field, FieldOp, FieldValue, Flag, FlagOp, Map, MapOp, Op, Refusal, Removal, RemovalTarget, Set,
+    SetOp, State,
+};
+use crate::model::version::VersionVector;
+
+/// An operation while it is being applied to a state.
+pub(super) struct OpRun<'a> {
+    pub edit: &'a Edit<'a>,
+    /// The client's context, if it sent one.
+    pub seen: Option<&'a VersionVector>,
+    /// The path of fields from the outermost map to the value being modified.
+    pub path: Vec<Field>,
+    /// The removes in this operation. They must be deferred if this replica lacks dots of the context.
+    pub deferred: Vec<Removal>,
+    pub recorder: Recorder<'a>,
+}
+
+impl OpRun<'_> {
+    pub fn change(&mut self, state: &mut State, op: &Op) -> Result<(), Refusal> {
+        match (state, op) {
+            (State::Counter(counter), Op::Counter(amount)) => {
+                counter.increment(self.edit, *amount);
+            }
+            (State::Set(set), Op::Set(op)) => self.change_set(set, op)?,
+            (State::Map(map), Op::Map(op)) => self.change_map(map, op)?,
+            (State::Hll(hll), Op::Hll { precision, adds }) => {
+                *hll = hll.reduced(*precision);
+                for element in adds {
+                    hll.add(element);
+                }
+            }
+            (State::GSet(set), Op::GSet(adds)) => set.extend(adds.iter().cloned()),
+            _ => {}
+        }
+        Ok(())
+    }
+
+    fn change_set(&mut self, set: &mut Set, op: &SetOp) -> Result<(), Refusal> {
+        for element in &op.adds {
+            if let Some(dots) = set.0.get(element) {
+                self.recorder.replace(dots.dots());
+            }
+            set.add(self.edit.dot, element.clone());
+        }
+
+        for element in &op.removes {
+            match self.seen {
+                None => self.unless_repeated(set.remove(element))?,
+                Some(seen) => {
+                    set.remove_known(element, seen);
+                    self.defer(RemovalTarget::Element(element.clone()));
+                }
+            }
+        }
+        Ok(())
+    }
+
+    fn change_map(&mut self, map: &mut Map, op: &MapOp) -> Result<(), Refusal> {
+        for field in &op.removes {
+            match self.seen {
+                None => self.unless_repeated(map.remove(field))?,
+                Some(seen) => {
+                    map.remove_known(core::slice::from_ref(field), &RemovalTarget::Field, seen);
+                    self.path.push(field.clone());
+                    self.defer(RemovalTarget::Field);
+                    self.path.pop();
+                }
+            }
+        }
+
+        for (name, op) in &op.updates {
+            let field = Field {
+                name: name.clone(),
+                kind: op.kind(),
+            };
+            let value = map.touch(self.edit.dot, field.clone());
+            self.path.push(field);
+            self.change_field(value, op)?;
+            self.path.pop();
+        }
+        Ok(())
+    }
+
+    fn change_field(&mut self, value: &mut FieldValue, op: &FieldOp) -> Result<(), Refusal> {
+        match (value, op) {
+            (FieldValue::Counter(counter), FieldOp::Counter(amount)) => {
+                self.recorder.increment(counter, &self.path, *amount);
+            }
+            (FieldValue::Register(register), FieldOp::Register(value)) => {
+                self.recorder.replace(register.0.keys());
+                register.assign(self.edit.dot, value.clone());
+                // The client may have read values that have not arrived here yet. They must not win when they
+                // do.
+                self.defer(RemovalTarget::Field);
+            }
+            (FieldValue::Map(map), FieldOp::Map(op)) => self.change_map(map, op)?,
+            (FieldValue::Set(set), FieldOp::Set(op)) => self.change_set(set, op)?,
+            (FieldValue::Flag(flag), FieldOp::Flag(op)) => self.change_flag(flag, *op),
+            _ => {}
+        }
+        Ok(())
+    }
+
+    fn change_flag(&mut self, flag: &mut Flag, op: FlagOp) {
+        match (op, self.seen) {
+            (FlagOp::Enable, _) => {
+                self.recorder.replace(flag.0.dots());
+                flag.0.replace(self.edit.dot);
+            }
+            (FlagOp::Disable, None) => *flag = Flag::default(),
+            (FlagOp::Disable, Some(seen)) => {
+                flag.remove_dots(seen);
+                self.defer(RemovalTarget::Flag);
+            }
+        }
+    }
+
+    /// Ignores that the target of a remove is missing, if an earlier attempt has removed it.
+    fn unless_repeated(&self, removal: Result<(), Refusal>) -> Result<(), Refusal> {
+        if self.recorder.is_repeat() {
+            Ok(())
+        } else {
+            removal
+        }
+    }
+
+    fn defer(&mut self, removed: RemovalTarget) {
+        self.deferred.push(Removal {
+            path: self.path.clone(),
+            removed,
+        });
+    }
+}

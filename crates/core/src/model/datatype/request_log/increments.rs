@@ -1,0 +1,124 @@
+//! Finds the increments of a map that were counted twice.
+//!
+//! The rule is that of a [counter](crate::model::datatype::counter) on its own, but the request IDs are in the
+//! map's log, so that a request is stored once, however many counters it changes. A counter is only told about
+//! the few requests that are *disputed*: remembered more than once. Counts that were written before all members
+//! kept logs have IDs of their own, which can dispute a logged request too.
+
+use alloc::collections::BTreeSet;
+use alloc::sync::Arc;
+use alloc::vec::Vec;
+
+use super::LoggedRequest;
+use crate::model::datatype::counter::CountedRequest;
+use crate::model::datatype::{Counter, DataType, Field, RecentRequest};
+
+impl LoggedRequest {
+    /// Returns what this request has added to `counter`, which is at `path`, unless that was removed since.
+    pub(super) fn counted_in(&self, counter: &Counter, path: &[Field]) -> Option<CountedRequest> {
+        let amount = self.effect.amounts[self.effect.counters.position(path)?]?;
+        counter.0.contains_key(&self.dot.actor).then_some(CountedRequest {
+            request: self.request,
+            actor: self.dot.actor,
+            amount,
+        })
+    }
+}
+
+impl DataType {
+    /// Returns the logged increments whose request is remembered more than once, sorted by request.
+    pub(super) fn disputed_requests(&self) -> Vec<Arc<LoggedRequest>> {
+        let counted = || self.log.entries.iter().filter(|entry| entry.has_increments());
+        let mut requests: Vec<u64> = counted().map(|entry| entry.request).collect();
+        requests.sort_unstable();
+
+        let pairs = requests.windows(2).filter(|pair| pair[0] == pair[1]);
+        let mut repeated: BTreeSet<u64> = pairs.map(|pair| pair[0]).collect();
+        if !requests.is_empty() && self.state.has_ids_in_counts() {
+            let counters = paths_of(counted())
+                .into_iter()
+                .filter_map(|path| self.state.counter(path));
+            for count in counters.flat_map(|counter| counter.0.values()) {
+                let own = count.recent.iter().map(|recent| recent.request);
+                repeated.extend(own.filter(|request| requests.binary_search(request).is_ok()));
+            }
+        }
+
+        let mut disputed: Vec<_> = counted()
+            .filter(|entry| repeated.contains(&entry.request))
+            .cloned()
+            .collect();
+        disputed.sort_by_key(|entry| entry.request);
+        disputed
+    }
+
+    /// Returns whether another actor has also counted the request of `entry`, and has not subtracted it yet.
+    /// `attempts` are all the entries of that request.
+    pub(super) fn is_counted_twice(&self, entry: &LoggedRequest, attempts: &[Arc<LoggedRequest>]) -> bool {
+        for path in entry.effect.counters.paths() {
+            let Some(counter) = self.state.counter(path) else {
+                continue;
+            };
+            let logged = attempts
+                .iter()
+                .filter_map(|other| other.counted_in(counter, path));
+            let has_rival = logged.chain(counter.remembered()).any(|other| {
+                other.request == entry.request && other.actor != entry.dot.actor && other.amount != 0
+            });
+            if has_rival && entry.counted_in(counter, path).is_some() {
+                return true;
+            }
+        }
+        false
+    }
+
+    /// Returns a copy for readers, whose counts list the disputed requests, so that [`Counter::value`] includes
+    /// each of them once. Returns `None` if there are none.
+    pub(in crate::model::datatype) fn with_disputes_in_counts(&self) -> Option<Self> {
+        let disputed = self.disputed_requests();
+        if disputed.is_empty() {
+            return None;
+        }
+
+        let paths = paths_of(disputed.iter());
+        let mut readable = self.clone();
+        readable.state.change(
+            |selection| selection.add_fields(paths.iter().copied()),
+            |state| {
+                for path in &paths {
+                    if let Some(counter) = state.counter_mut(path) {
+                        list_in_counts(counter, path, &disputed);
+                    }
+                }
+            },
+        );
+        Some(readable)
+    }
+}
+
+fn list_in_counts(counter: &mut Counter, path: &[Field], entries: &[Arc<LoggedRequest>]) {
+    for entry in entries {
+        if let Some(CountedRequest {
+            request,
+            actor,
+            amount,
+        }) = entry.counted_in(counter, path)
+            && let Some(count) = counter.0.get_mut(&actor)
+            // A response is merged for the client, and again by the protocol that encodes it.
+            && count.recent.iter().all(|recent| recent.request != request)
+        {
+            count.recent.push(RecentRequest { request, amount });
+        }
+    }
+}
+
+/// Returns the counters that any of `entries` has incremented.
+fn paths_of<'a>(entries: impl Iterator<Item = &'a Arc<LoggedRequest>>) -> BTreeSet<&'a [Field]> {
+    let mut lists: Vec<_> = entries.map(|entry| &entry.effect.counters).collect();
+    lists.dedup();
+    lists
+        .into_iter()
+        .flat_map(|list| list.paths())
+        .map(Vec::as_slice)
+        .collect()
+}

@@ -1,0 +1,152 @@
+//! Builds the log entry of an operation while it is being applied.
+
+use alloc::collections::{BTreeMap, BTreeSet};
+use alloc::sync::Arc;
+use alloc::vec::Vec;
+
+use super::{CounterPaths, LoggedRequest, RequestEffect, RequestLog};
+use crate::model::datatype::counter::{CountedRequest, Memory};
+use crate::model::datatype::{Counter, DataType, Edit, Field, Op};
+use crate::model::encodings::attempt::RequestHash;
+use crate::model::version::{Dot, VersionVector};
+
+/// The most overwritten dots that an entry lists. An attempt with more is never withdrawn.
+const REPLACED_MAX: usize = 64;
+
+pub(in crate::model::datatype) struct Recorder<'a> {
+    edit: &'a Edit<'a>,
+    request: u64,
+    entries: Vec<Arc<LoggedRequest>>,
+    /// The entries that counters must know: the disputed ones, and the earlier attempts of this request.
+    relevant: Vec<Arc<LoggedRequest>>,
+    memory: Memory,
+    replaced: BTreeSet<Dot>,
+    amounts: BTreeMap<Vec<Field>, i64>,
+    /// The counter of the actor's last change to one of the incremented counts.
+    previous_count: Option<u64>,
+}
+
+impl<'a> Recorder<'a> {
+    pub fn new(value: &DataType, edit: &'a Edit<'a>) -> Self {
+        let RequestHash(request) = RequestHash::of(edit.request);
+        let entries = value.log.entries.to_vec();
+
+        let mut relevant = value.disputed_requests();
+        relevant.retain(|entry| entry.request != request);
+        relevant.extend(entries.iter().filter(|entry| entry.request == request).cloned());
+
+        let memory = if edit.limits.logs_requests {
+            let own = entries
+                .iter()
+                .filter(|entry| entry.dot.actor.node == edit.dot.actor.node && entry.has_increments());
+            Memory::Log {
+                requests: own.count(),
+            }
+        } else {
+            Memory::Counts
+        };
+
+        Self {
+            edit,
+            request,
+            entries,
+            relevant,
+            memory,
+            replaced: BTreeSet::new(),
+            amounts: BTreeMap::new(),
+            previous_count: None,
+        }
+    }
+
+    /// Returns whether the value already contains an attempt of this request.
+    pub fn is_repeat(&self) -> bool {
+        self.relevant.iter().any(|entry| entry.request == self.request)
+    }
+
+    /// Records that the operation overwrites `dots`.
+    pub fn replace<'b>(&mut self, dots: impl IntoIterator<Item = &'b Dot>) {
+        self.replaced
+            .extend(dots.into_iter().filter(|dot| **dot != self.edit.dot));
+    }
+
+    /// Adds `amount` to the counter at `path`, unless it has counted this request before.
+    pub fn increment(&mut self, counter: &mut Counter, path: &[Field], amount: i64) {
+        let dot = self.edit.dot;
+        let previous = counter.0.get(&dot.actor).map(|count| count.counter);
+        let logged: Vec<CountedRequest> = self
+            .relevant
+            .iter()
+            .filter_map(|entry| entry.counted_in(counter, path))
+            .collect();
+        let Some(subtracted) = counter.increment_in_map(self.edit, amount, &logged, self.memory) else {
+            return;
+        };
+
+        if previous.is_none() {
+            self.revise(path, None, |_| true);
+        } else if !subtracted.is_empty() {
+            self.revise(path, Some(0), |request| subtracted.contains(&request));
+        }
+
+        let total = self.amounts.entry(path.to_vec()).or_default();
+        if previous == Some(dot.counter) {
+            // The operation lists this counter more than once.
+            *total = total.saturating_add(amount);
+        } else {
+            *total = amount;
+            self.previous_count = self.previous_count.max(previous);
+        }
+    }
+
+    /// Sets the amount at `path` for those requests of the editing actor that are `is_selected`.
+    fn revise(&mut self, path: &[Field], amount: Option<i64>, is_selected: impl Fn(u64) -> bool) {
+        for entry in &mut self.entries {
+            if entry.dot.actor == self.edit.dot.actor
+                && is_selected(entry.request)
+                && let Some(index) = entry.effect.counters.position(path)
+                && entry.effect.amounts[index].is_some()
+            {
+                let effect = entry.effect_mut();
+                effect.amounts[index] = amount;
+                effect.revision += 1;
+            }
+        }
+    }
+
+    /// Returns the log after the operation. `clock` is that of the value before it.
+    pub fn finish(mut self, clock: &VersionVector) -> RequestLog {
+        let edit = self.edit;
+        let writes_content = match &edit.mutation.op {
+            Op::Set(op) => !op.adds.is_empty(),
+            Op::Map(op) => !op.updates.is_empty(),
+            Op::Counter(_) | Op::Hll { .. } | Op::GSet(_) => false,
+        };
+        if !writes_content || !edit.limits.logs_requests || edit.request.is_anonymous() {
+            return RequestLog::new(self.entries);
+        }
+
+        let effect = RequestEffect {
+            attempt: edit.attempt,
+            seen: if edit.attempt > 0 {
+                clock.clone()
+            } else {
+                VersionVector::EMPTY
+            },
+            replaced: (self.replaced.len() <= REPLACED_MAX).then(|| self.replaced.into_iter().collect()),
+            amounts: self.amounts.values().copied().map(Some).collect(),
+            counters: Arc::new(CounterPaths::new(self.amounts.into_keys().collect())),
+            count_gap: self
+                .previous_count
+                .map_or(0, |counter| edit.dot.counter.saturating_sub(counter)),
+            revision: 0,
+            is_withdrawn: false,
+        };
+        self.entries.push(Arc::new(LoggedRequest {
+            dot: edit.dot,
+            request: self.request,
+            second: edit.second,
+            effect: Arc::new(effect),
+        }));
+        RequestLog::new(self.entries)
+    }
+}

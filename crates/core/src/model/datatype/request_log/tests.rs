@@ -1,0 +1,253 @@
+use alloc::format;
+use alloc::string::String;
+use alloc::sync::Arc;
+use alloc::vec::Vec;
+use alloc::{boxed::Box, vec};
+
+use crate::model::datatype::{
+    DataType, Field, FieldKind, FieldOp, FieldValue, MapOp, MergedValue, Mutation, Op, REQUESTS_MAX, SetOp,
+    State,
+};
+use crate::model::id::{NodeId, RequestId, StoreId};
+use crate::model::limits::KeptIds;
+use crate::model::record::{Record, Update, Write, WriteContent};
+use crate::model::time::WallTime;
+use crate::model::version::{Actor, Context, Expiry, Policy, Siblings, Value, Version};
+
+struct Replica {
+    node: u64,
+    record: Record,
+    second: u64,
+    kept: KeptIds,
+}
+
+fn replicas() -> [Replica; 2] {
+    [1, 2].map(|node| Replica {
+        node,
+        record: Record::default(),
+        second: 1,
+        kept: KeptIds::Logged(None),
+    })
+}
+
+impl Replica {
+    fn apply(&mut self, request: u128, attempt: u32, op: Op) {
+        let context = Context::EMPTY.with_attempt(RequestId(request), attempt);
+        self.write(
+            request,
+            context,
+            WriteContent::Changed(Arc::new(Mutation { op, context: None })),
+        );
+    }
+
+    fn write(&mut self, request: u128, context: Context, value: WriteContent) {
+        let write = Write {
+            request: RequestId(request),
+            context,
+            value,
+            written_at: WallTime(self.second * 1_000_000),
+            expiry: Expiry::NEVER,
+        };
+        let coordinate = Update::Coordinate {
+            write: Arc::new(write),
+            made: None,
+            mint: Actor {
+                node: NodeId(self.node),
+                store: StoreId(1),
+                boot: 1,
+                sequence: 0,
+            },
+            continuous_since: 1,
+            past_entries_max: u32::MAX,
+            owed: None,
+            policy: Policy::KeepSiblings,
+            flaw: None,
+        };
+        let update = Update::KeepingNames(Box::new(coordinate), self.kept);
+        self.record = update.apply(Some(&self.record)).unwrap().0.unwrap();
+    }
+
+    fn receive(&mut self, other: &Self) {
+        self.record.siblings = self
+            .record
+            .siblings
+            .merge(&other.record.siblings, Policy::KeepSiblings);
+    }
+
+    fn value(&self) -> Arc<DataType> {
+        MergedValue::of_any(&self.record.siblings).unwrap()
+    }
+
+    fn elements(&self) -> Vec<String> {
+        let value = self.value();
+        value
+            .elements()
+            .map(|(element, _)| String::from_utf8_lossy(element).into())
+            .collect()
+    }
+
+    fn counts(&self) -> Vec<i128> {
+        // As in a response, the merged value is merged once more.
+        let merged = Version {
+            value: Value::DataType(self.value()),
+            ..self.record.siblings.versions()[0].clone()
+        };
+        let value = MergedValue::of_any(&Siblings::from_versions(vec![merged])).unwrap();
+        let State::Map(map) = value.state().clone() else {
+            panic!("not a map")
+        };
+        let count = |value| match value {
+            FieldValue::Counter(counter) => counter.value(),
+            _ => panic!("not a counter"),
+        };
+        map.0.into_values().map(|entry| count(entry.value)).collect()
+    }
+}
+
+fn add(element: &'static str) -> Op {
+    Op::Set(SetOp {
+        adds: vec![element.into()],
+        removes: Vec::new(),
+    })
+}
+
+fn remove(element: &'static str) -> Op {
+    Op::Set(SetOp {
+        adds: Vec::new(),
+        removes: vec![element.into()],
+    })
+}
+
+fn increment(fields: core::ops::Range<u32>, amount: i64) -> Op {
+    let updates = fields.map(|field| (format!("f{field}").into(), FieldOp::Counter(amount)));
+    Op::Map(MapOp {
+        removes: Vec::new(),
+        updates: updates.collect(),
+    })
+}
+
+#[test]
+fn a_removed_element_stays_removed_although_others_built_on_its_first_attempt() {
+    for padding in [0, 2_000] {
+        let [mut a, mut b] = replicas();
+        let adds = (0..padding).map(|number| format!("a{number}").into()).collect();
+        a.apply(
+            9,
+            0,
+            Op::Set(SetOp {
+                adds,
+                removes: Vec::new(),
+            }),
+        );
+        a.apply(1, 0, add("milk"));
+        a.apply(2, 0, add("tea"));
+        b.apply(1, 1, add("milk"));
+        b.second += 86_400;
+        b.apply(3, 0, remove("milk"));
+
+        b.receive(&a);
+        assert_eq!(b.value().is_large(), padding > 0);
+        assert_eq!(b.elements()[padding..], ["tea"]);
+    }
+}
+
+#[test]
+fn a_delete_that_saw_the_retry_removes_the_first_attempt() {
+    let [mut a, mut b] = replicas();
+    a.apply(1, 0, add("milk"));
+    a.apply(2, 0, add("tea"));
+    b.apply(1, 1, add("milk"));
+    b.write(3, b.record.siblings.context(), Value::Tombstone.into());
+
+    b.receive(&a);
+    assert_eq!(b.elements(), ["tea"]);
+}
+
+#[test]
+fn an_attempt_stays_as_long_as_it_stands_for_an_add_that_no_retry_has_replaced() {
+    for (retried, expected) in [(&[2][..], &["milk", "tea"][..]), (&[2, 1], &["tea"])] {
+        let [mut a, mut b] = replicas();
+        a.apply(1, 0, add("milk"));
+        a.apply(2, 0, add("milk"));
+        a.apply(3, 0, add("tea"));
+        for &request in retried {
+            b.apply(request, 1, add("milk"));
+        }
+        b.apply(4, 0, remove("milk"));
+
+        b.receive(&a);
+        assert_eq!(b.elements(), expected);
+    }
+}
+
+#[test]
+fn a_removed_counter_stays_removed_unless_the_retry_missed_one_of_its_increments() {
+    for (has_seen_earlier, expected) in [(true, &[1][..]), (false, &[17, 1])] {
+        let [mut a, mut b] = replicas();
+        a.apply(1, 0, increment(0..1, 10));
+        if has_seen_earlier {
+            b.receive(&a);
+        }
+        a.apply(2, 0, increment(0..1, 5));
+        a.apply(3, 0, increment(1..2, 1));
+        a.apply(5, 0, increment(0..1, 2));
+        b.apply(5, 1, increment(0..1, 2));
+        b.apply(2, 1, increment(0..1, 5));
+        let field = Field {
+            name: "f0".into(),
+            kind: FieldKind::Counter,
+        };
+        b.apply(
+            4,
+            0,
+            Op::Map(MapOp {
+                removes: vec![field],
+                updates: Vec::new(),
+            }),
+        );
+
+        b.receive(&a);
+        assert_eq!(b.counts(), expected);
+    }
+}
+
+#[test]
+fn an_increment_counts_once_whether_its_ids_are_in_the_log_or_in_the_counts() {
+    let logged = KeptIds::Logged(None);
+    for formats in [
+        [logged, logged],
+        [KeptIds::Anonymous, logged],
+        [logged, KeptIds::Anonymous],
+    ] {
+        let [mut a, mut b] = replicas();
+        [a.kept, b.kept] = formats;
+        a.apply(1, 0, increment(0..2, 1_000));
+        b.apply(1, 0, increment(0..2, 1_000));
+        [a.kept, b.kept] = [logged; 2];
+
+        // The request must stay corrected after both nodes have forgotten it.
+        for turn in 1..=REQUESTS_MAX as u128 + 2 {
+            a.receive(&b);
+            a.apply(2 * turn, 0, increment(0..2, 1));
+            b.receive(&a);
+            b.apply(2 * turn + 1, 0, increment(0..2, -1));
+            assert_eq!(b.counts(), [1_000; 2], "{formats:?}");
+        }
+        assert!(!b.value().state.has_ids_in_counts());
+        assert_eq!(b.value().log.entries().len(), 2 * REQUESTS_MAX);
+    }
+}
+
+#[test]
+fn a_set_forgets_its_requests_after_seconds_unless_a_member_is_out_of_contact() {
+    for (limit, expected) in [(None, 1), (Some(4_096), 2 * REQUESTS_MAX)] {
+        let [mut a, _] = replicas();
+        a.kept = KeptIds::Logged(limit);
+        for request in 1..600 {
+            a.second += 10;
+            a.apply(request, 0, add("milk"));
+        }
+        assert_eq!(a.value().log.entries().len(), expected);
+        assert_eq!(a.value().log.contains(RequestId(1)), limit.is_some());
+    }
+}
