@@ -73,8 +73,8 @@ drills seeds="0..20" name="":
 
 # Run the drills that these seeds draw, and count the failures of each kind (docs/design/drills.md).
 [group("simulate")]
-drawn-drills seeds="0..100":
-    TEST_TIME_LIMIT=4h CARTWHEEL_DRILL_SEEDS={{quote(seeds)}} ci/test.sh --release --test drills -- --ignored drawn::campaign
+drawn-drills seeds="0..100" words="":
+    TEST_TIME_LIMIT=4h CARTWHEEL_DRILLS={{quote(words)}} CARTWHEEL_DRILL_SEEDS={{quote(seeds)}} ci/test.sh --release --test drills -- --ignored drawn::campaign
 
 # Plant real bugs of similar systems, and check that the simulator finds them.
 [group("simulate")]
@@ -91,7 +91,7 @@ madsim *options:
 real *options='whole':
     ci/real/scenarios.sh {{options}}
 
-# Give five real nodes 30 single faults, and check every answer to both clients. `just one-fault OLD_BINARY` begins with a rolling upgrade.
+# Give five real nodes 40 faults and pairs of them, and check every answer to both clients. `just one-fault OLD_BINARY` begins with a rolling upgrade.
 [group("real nodes")]
 one-fault *old_binary:
     ci/real/one-fault.sh {{old_binary}}
@@ -201,6 +201,7 @@ ci-optimized:
 [group("ci")]
 ci-full $CARGO_INCREMENTAL="0": ci ci-optimized ci-macos ci-libraries ci-docs ci-sim ci-disks ci-real
     {{just_executable()}} drills
+    {{just_executable()}} drawn-drills 0..2000
     ci/dist.sh
 
 # Check that all targets, including the tests, compile for macOS.

@@ -20,6 +20,6 @@ ci/docs/commands.sh README.md docs/tutorial.md
 step "fuzz: a few hundred seeds"
 ci/sim/fuzz.sh short
 step "a sample of the drills"
-ci/test.sh --profile optimized --test drills -- --ignored --skip drawn::campaign
+ci/test.sh --profile optimized --test drills -- --ignored
 finish second-tier
 step "all checks have passed"

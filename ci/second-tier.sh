@@ -36,4 +36,4 @@ fi
 programs=$(ci/test.sh --color never --test '*' -- --ignored --list 2>&1 | awk '
   $1 == "Running" { name = $NF; gsub(/.*\/|-.*/, "", name) }
   /: test$/ && name !~ /^(commands|real|examples)$/ && !seen[name]++ { print "--test=" name }')
-ci/test.sh --profile optimized $programs -- --ignored --skip drawn::campaign
+ci/test.sh --profile optimized $programs -- --ignored

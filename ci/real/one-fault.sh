@@ -1,6 +1,7 @@
 #!/usr/bin/env bash
-# Injects 30 faults (pause, kill -9, clean restart, restore from a backup, wrong clock) into five real nodes,
-# one at a time, while the Rust and Python clients send the traffic of the drills. Every call must succeed,
+# Injects 40 faults (pause, kill -9, clean restart, restore from a backup, wrong clock, two outages back to back
+# or overlapping) into five real nodes, one at a time, while the Rust and Python clients send the traffic of
+# the drills, on keys of their own and on shared ones. Every call must succeed,
 # every key must behave as in a dictionary, and a query must reflect all writes older than 5 s. Prints a
 # timeline of faults and problems, and keeps the nodes' directories if there is a problem. Needs libfaketime.
 #

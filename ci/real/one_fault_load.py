@@ -1,7 +1,8 @@
 """Sends the traffic of `crates/app/tests/drills/traffic.rs` with the Python client, for `one_fault_trial/load.rs`.
 
-The arguments are the Unix time at which the trial began, and the nodes. Each line of the input makes the workers hurry.
-At the end of the input, they read every key. The exit status is 1 if a call has failed or an answer was wrong.
+The arguments are the Unix time at which the trial began, and the nodes. Each line of the input is a command:
+`hurry`, `hold` (answered with `held` once only the shared keys have traffic) or `continue`. At the end of the input,
+the workers read every key. The exit status is 1 if a call has failed or an answer was wrong.
 
 This client reads before a remove that has no context, and fetches an absent data type as an empty one. So only Rust
 sends such removes to the nodes, and only listings check here whether a data type exists.
@@ -9,6 +10,7 @@ sends such removes to the nodes, and only listings check here whether a data typ
 
 import random
 import sys
+import threading
 import time
 from collections import deque
 from collections.abc import Callable, Iterator
@@ -21,6 +23,8 @@ from typing import Any
 import cartwheel
 
 WORKERS = 6
+SHARERS = 4
+SHARED = "shared-by-python"
 REST = 0.1
 HURRY_TIME = 3
 PROBLEMS_MAX = 10
@@ -53,7 +57,7 @@ def now() -> float:
 
 def report(text: str) -> None:
     # A single write keeps the lines of different threads apart.
-    print(f"{now():8.3f}s {text}\n", end="", flush=True)
+    print(f"{now():8.3f}s {text}\n", end="", file=sys.stderr, flush=True)
 
 
 def one_in(count: int) -> bool:
@@ -270,6 +274,44 @@ class Load:
     hurry_until = 0.0
     has_ended = False
 
+    def __init__(self) -> None:
+        self.turns = [threading.Lock() for _ in range(WORKERS)]
+        self.may_work = threading.Event()
+        self.may_work.set()
+
+    def share(self, number: int) -> int:
+        """Adds and removes its own elements of one set, and increments one map. Returns the sum of its increments."""
+        count = 0
+        while not self.has_ended:
+            element = f"c{number}-{now()}"
+            online = client.set(SHARED, SHARED, bucket_type="set")
+            online.add(element)
+            online.remove(element)
+
+            amount = random.randrange(-500, 500) | 1
+            client.map(SHARED, SHARED, bucket_type="map").update({"count_counter": amount})
+            count += amount
+            if self.hurry_until < now():
+                time.sleep(5 * REST)
+        return count
+
+    def obey(self, command: str) -> None:
+        if command == "hurry":
+            self.hurry_until = now() + HURRY_TIME
+        elif command == "hold":
+            self.may_work.clear()
+            for turn in self.turns:
+                turn.acquire()
+            print("held", flush=True)
+        else:
+            self.release()
+
+    def release(self) -> None:
+        if not self.may_work.is_set():
+            for turn in self.turns:
+                turn.release()
+            self.may_work.set()
+
     def work(self, number: int) -> tuple[int, int]:
         """Returns the numbers of steps and of problems."""
         steps = 0
@@ -278,7 +320,9 @@ class Load:
             worker = Worker(f"python-{number}-{problems}")
             try:
                 while not self.has_ended:
-                    worker.step()
+                    self.may_work.wait()
+                    with self.turns[number]:
+                        worker.step()
                     steps += 1
                     if self.hurry_until < now():
                         time.sleep(REST)
@@ -290,12 +334,21 @@ class Load:
 
     def run(self) -> int:
         """Runs the workers until the input ends, and returns the exit status."""
-        with ThreadPoolExecutor(WORKERS) as pool:
+        with ThreadPoolExecutor(WORKERS + SHARERS) as pool:
             tallies = pool.map(self.work, range(WORKERS))
-            for _ in sys.stdin:
-                self.hurry_until = now() + HURRY_TIME
+            counts = pool.map(self.share, range(SHARERS))
+            for line in sys.stdin:
+                self.obey(line.strip())
+            self.release()
             self.has_ended = True
             steps, problems = map(sum, zip(*tallies, strict=True))
+            expected = sum(counts)
+
+        elements = client.set(SHARED, SHARED, bucket_type="set").fetch()
+        count = client.map(SHARED, SHARED, bucket_type="map").fetch()["count_counter"]
+        if elements or count != expected:
+            report(f"PROBLEM: the shared keys have {elements} and {count}, instead of no elements and {expected}")
+            problems += 1
         report(f"Python: {steps} steps, {problems} problems")
         return 1 if problems else 0
 

@@ -39,11 +39,14 @@ fn run(plan: &Plan) -> Findings {
 }
 
 #[test]
-#[ignore = "finds faults that are not fixed: run `just drawn-drills`"]
+#[ignore = "second tier: slow"]
 fn campaign() {
-    let seeds = parse_seeds(&std::env::var("CARTWHEEL_DRILL_SEEDS").unwrap_or_else(|_| "0..100".into()));
-    assert!(!seeds.is_empty(), "the range has no seeds");
-    let queue = Mutex::new(seeds);
+    let seeds = parse_seeds(&std::env::var("CARTWHEEL_DRILL_SEEDS").unwrap_or_else(|_| "0..20".into()));
+    let filter = std::env::var("CARTWHEEL_DRILLS").unwrap_or_default();
+    let seeds: Vec<u64> = seeds.filter(|&seed| Plan::draw(seed).matches(&filter)).collect();
+    assert!(!seeds.is_empty(), "no seed of the range draws such a drill");
+    let count = seeds.len();
+    let queue = Mutex::new(seeds.into_iter());
     let results = Mutex::new(BTreeMap::new());
 
     on_every_core(|| {
@@ -57,7 +60,12 @@ fn campaign() {
                     seed + 1
                 ));
             }
-            results.lock().unwrap().insert(seed, findings);
+
+            let mut results = results.lock().unwrap();
+            results.insert(seed, findings);
+            if results.len() % 100 == 0 {
+                print(&format!("{} of {count} drills", results.len()));
+            }
         }
     });
 

@@ -48,6 +48,8 @@ pub struct Worker {
     pub is_read_only: bool,
     /// Whether some deletes and conditional puts are sent again as new requests, which must change nothing.
     pub repeats_writes: bool,
+    /// Whether some values expire within seconds.
+    pub uses_short_ttl: bool,
     bucket: String,
     random: Random,
     keys: Vec<Key>,
@@ -96,6 +98,7 @@ impl Worker {
         Self {
             is_read_only: false,
             repeats_writes: false,
+            uses_short_ttl: true,
             bucket,
             random: Random(seed),
             keys,
@@ -155,7 +158,7 @@ impl Worker {
 
     fn begin(&mut self, client: &Client, index: usize) -> Step<'_> {
         let ttl = match self.random.below(24) {
-            0 => SHORT_TTL,
+            0 if self.uses_short_ttl => SHORT_TTL,
             1..4 => LONG_TTL,
             _ => Duration::ZERO,
         };

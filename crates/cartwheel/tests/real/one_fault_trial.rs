@@ -1,7 +1,8 @@
-//! Injects one fault at a time into five nodes, while the Rust and Python clients send the traffic of the
-//! drills. Nodes and clients use their default settings. Run by `ci/real/one-fault.sh`.
+//! Injects single faults and ordinary pairs into five nodes, while the Rust and Python clients send the traffic
+//! of the drills. Nodes and clients use their default settings. Run by `ci/real/one-fault.sh`.
 
 mod load;
+mod sharing;
 #[path = "../../../app/tests/drills/traffic.rs"]
 mod traffic;
 
@@ -36,13 +37,19 @@ enum Event {
     Restart,
     Restore,
     WrongClock(&'static str),
+    /// The node misses writes, and the next one is killed as soon as it is back.
+    BackToBack,
+    /// The node misses writes, and returns while the next one is down.
+    Overlap,
 }
 
-/// Their number is coprime to [`NODES`], so 30 faults in turn give each node each of them.
-const FAULTS: [Event; 6] = [
+/// Their number is coprime to [`NODES`], so 40 faults in turn give each node each of them.
+const FAULTS: [Event; 8] = [
     Event::Pause,
     Event::Kill,
+    Event::BackToBack,
     Event::Restart,
+    Event::Overlap,
     Event::Restore,
     Event::WrongClock("+1d"),
     Event::WrongClock("-1d"),
@@ -102,6 +109,7 @@ fn inject(cluster: &mut Cluster, index: usize, event: Event, load: &mut Load) {
             assert!(node.terminate().success());
             sleep(MISSED_TIME);
         }
+        Event::BackToBack | Event::Overlap => inject_pair(cluster, index, event, load),
         Event::Restore => {
             assert!(node.terminate().success());
             node.lose_disk();
@@ -117,14 +125,48 @@ fn inject(cluster: &mut Cluster, index: usize, event: Event, load: &mut Load) {
     }
     let node = &mut cluster.nodes[index];
     if !node.is_running() {
-        start(node, cartwheel());
-        wait_until(&format!("{} serves", node.name), || {
-            node.status()["serves"] == true
-        });
+        start_serving(node);
     }
     report(load.began, &format!("{}: {event:?} ends", node.name));
     // Wrong answers are most likely while the node catches up.
     load.hurry();
+}
+
+fn inject_pair(cluster: &mut Cluster, index: usize, event: Event, load: &mut Load) {
+    let [first, second] = cluster
+        .nodes
+        .get_disjoint_mut([index, (index + 1) % NODES])
+        .expect("two nodes");
+    first.kill();
+    sleep(MISSED_TIME);
+
+    if matches!(event, Event::Overlap) {
+        load.without_workers(|load| {
+            load.hurry();
+            second.kill();
+            sleep(CALM_TIME);
+            start_serving(first);
+        });
+    } else {
+        load.hurry();
+        start_serving(first);
+        second.kill();
+    }
+    report(
+        load.began,
+        &format!("{} is back, and {} is down", first.name, second.name),
+    );
+
+    load.hurry();
+    sleep(MISSED_TIME / 2);
+    start_serving(second);
+}
+
+fn start_serving(node: &mut Node) {
+    start(node, cartwheel());
+    wait_until(&format!("{} serves", node.name), || {
+        node.status()["serves"] == true
+    });
 }
 
 /// Waits until any node may be stopped, so that the next fault is the only one.
@@ -144,8 +186,8 @@ fn wait_until_healed(cluster: &Cluster) {
 
 #[test]
 #[ignore = "it takes minutes, and needs the Python of ci/real/one-fault.sh"]
-fn no_single_fault_causes_a_failed_call_or_a_wrong_answer() {
-    let faults: usize = env::var("FAULTS").map_or(30, |count| count.parse().expect("FAULTS is a number"));
+fn no_ordinary_fault_causes_a_failed_call_or_a_wrong_answer() {
+    let faults: usize = env::var("FAULTS").map_or(40, |count| count.parse().expect("FAULTS is a number"));
     let old_binary = env::var_os("OLD_BINARY").filter(|path| !path.is_empty());
     let pb = [(); NODES].map(|()| free_address().to_string());
     let mut cluster = start_cluster(&pb, old_binary.as_ref());

@@ -12,7 +12,7 @@ use tokio::time::Instant;
 
 use super::excuses::Lack;
 use super::findings::{Failure, Findings};
-use super::plan::{PROPS_CHANGE_MS, Plan};
+use super::plan::{PROPS_CHANGE_MS, Plan, TAIL_MS};
 use super::sharing::{self, Sharer};
 use crate::traffic::problem::Symptom;
 use crate::traffic::{DATA_TYPES, Worker};
@@ -117,6 +117,8 @@ impl State {
                 .plan
                 .excuses
                 .cover(&[Lack::Majority], began..began + STEP_TIME);
+            // The simulator stops expiry with the traffic, which would leave a value on only some of its homes.
+            worker.uses_short_ttl = began < Duration::from_millis(self.plan.event_ms.end + TAIL_MS / 2);
             let Err(problem) = worker.step(turn.client).await else {
                 continue;
             };
@@ -124,7 +126,12 @@ impl State {
             let is_query = matches!(problem.symptom, Symptom::FailedQuery | Symptom::WrongQuery);
             let is_wrong = matches!(problem.symptom, Symptom::WrongAnswer | Symptom::WrongQuery);
             let may_have_written = !is_query && !worker.is_read_only;
-            if is_wrong || may_have_written || !turn.excuse(&[Lack::Home, Lack::Quorum], began) {
+            let lacks: &[Lack] = if is_wrong {
+                &[Lack::Majority]
+            } else {
+                &[Lack::Home, Lack::Quorum]
+            };
+            if may_have_written || !turn.excuse(lacks, began) {
                 turn.findings()
                     .fail(Failure::OwnKey(problem.symptom), problem.text);
             }

@@ -6,7 +6,9 @@ use cartwheel_sim::report::Traffic;
 use super::findings::{Failure, Findings};
 use super::plan::{Plan, TAIL_MS};
 
-const REQUEST_ID_BYTES: u64 = 10;
+/// The size of a logged request, and of each of its amounts.
+const REQUEST_BYTES: u64 = 24;
+const AMOUNT_BYTES: u64 = 2;
 const RETRIES_BYTES: u64 = 2_500;
 /// The size of an actor's entry in a clock or a counter, or of an element with its dot.
 const ENTRY_BYTES: u64 = 40;
@@ -19,17 +21,20 @@ const SAMPLE_MS: u64 = 5_000;
 pub fn stored_bytes_max(plan: &Plan, parts: u64, counters: u64, updates: u64) -> u64 {
     let actors = plan.nodes + 1 + plan.stops;
     let entries = parts + actors * (1 + counters);
-    RETRIES_BYTES + ENTRY_BYTES * entries + REQUEST_ID_BYTES * updates
+    RETRIES_BYTES + ENTRY_BYTES * entries + (REQUEST_BYTES + AMOUNT_BYTES * counters) * updates
 }
 
 pub fn check(plan: &Plan, report: &Report, findings: &mut Findings) {
-    // The simulator does not count the bytes that disks write, so this counts those sent to be written.
-    let written = report.measurements.bytes[&Traffic::Puts];
+    let sent = report.measurements.bytes[&Traffic::Puts];
+    let journaled = report
+        .measurements
+        .data_type_journal_bytes
+        .expect("the drill has data types");
     let written_max = plan.n * (findings.updated_bytes_max + WRITE_BYTES * report.acked_writes);
-    if written > written_max {
+    if sent.max(journaled) > written_max {
         findings.fail(
             Failure::BytesWritten,
-            format!("{written} bytes, the budget is {written_max}"),
+            format!("{sent} bytes sent and {journaled} journaled, the budget for each is {written_max}"),
         );
     }
 

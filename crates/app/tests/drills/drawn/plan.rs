@@ -104,6 +104,13 @@ impl Plan {
         plan
     }
 
+    /// Returns whether the printed plan has all the words of `filter`, such as `event=kill n=3`.
+    pub fn matches(&self, filter: &str) -> bool {
+        let printed = self.to_string();
+        let words: Vec<&str> = printed.split_whitespace().collect();
+        filter.split_whitespace().all(|word| words.contains(&word))
+    }
+
     pub fn scenario(&self) -> Scenario {
         let Self { nodes, n, layout, .. } = self;
         let duration_ms = self.event_ms.end + TAIL_MS;

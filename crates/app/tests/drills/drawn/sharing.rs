@@ -93,7 +93,7 @@ impl Sharer {
     }
 
     /// Waits until just before the event, if that is near and there are many sharers, and then updates the set
-    /// without pausing. The fault thus hits many updates of one key, without the cost of a high rate.
+    /// or the map without pausing. The fault thus hits many updates of one key, without the cost of a high rate.
     async fn join_crowd(&mut self, turn: &Turn<'_>) {
         let event = Duration::from_millis(turn.plan.event_ms.start);
         let now = turn.visit.now();
@@ -103,7 +103,16 @@ impl Sharer {
 
         let lead = Duration::from_millis(turn.visit.random(20 + 20 * turn.plan.layout.distance_ms));
         turn.visit.sleep(event.saturating_sub(now + lead)).await;
+        let increments = turn.visit.random(4) == 0;
         for round in 0..CROWD_ROUNDS {
+            if increments {
+                let mut map = bucket(turn.client, "map").map(KEY);
+                map.edit().counter("f0").increment(1);
+                self.shares[1].store(turn, &mut map).await;
+                self.shares[1].add("f0".into(), 1);
+                continue;
+            }
+
             let element = format!("{}{}-{round}", self.prefix, turn.visit.id());
             let mut set = bucket(turn.client, "set").set(KEY);
             self.shares[0].store(turn, set.add(element.clone())).await;
