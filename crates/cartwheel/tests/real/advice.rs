@@ -57,7 +57,8 @@ fn the_advice_for_a_removed_member_keeps_the_last_copy_of_a_write() {
         node.start();
     }
 
-    // A node answers pings before it has compared its disk with its peers, but takes commands only afterwards.
+    // A node answers pings before it has compared its disk with its peers, but takes commands only
+    // afterwards.
     for node in others.iter() {
         wait_until("the node serves", || node.status()["serves"] == true);
     }

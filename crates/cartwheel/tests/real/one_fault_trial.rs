@@ -1,5 +1,5 @@
-//! Injects single faults and ordinary pairs into five nodes, while the Rust and Python clients send the traffic
-//! of the drills. Nodes and clients use their default settings. Run by `ci/real/one-fault.sh`.
+//! Injects single faults and ordinary pairs into five nodes, while the Rust and Python clients send the
+//! traffic of the drills. Nodes and clients use their default settings. Run by `ci/real/one-fault.sh`.
 
 mod load;
 mod sharing;

@@ -1,8 +1,8 @@
 //! Tells a node who is *behind*, and who is slow.
 //!
-//! Only the coordinator of a write, or the node with its hint, knows who has missed it. So a node that changes
-//! data types asks all members. Each reports its *lags*: for how long it has had writes that another node lacks.
-//! Only the listings of release 0.1.3 use the durations.
+//! Only the coordinator of a write, or the node with its hint, knows who has missed it. So a node that
+//! changes data types asks all members. Each reports its *lags*: for how long it has had writes that another
+//! node lacks. Only the listings of release 0.1.3 use the durations.
 //!
 //! A data type must not be changed on a copy that has missed a delete. A read of a majority of the homes
 //! finds every delete that a majority has stored. Any other delete is acknowledged only after a

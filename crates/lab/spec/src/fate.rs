@@ -375,8 +375,8 @@ impl History {
             && self.is_retry_remembered(retry, &self.writes_not_before(retry))
     }
 
-    /// **A numbered retry of an add supersedes an earlier attempt, whatever was built on it**, provided that the
-    /// retry had seen all adds of that element which the attempt had seen.
+    /// **A numbered retry of an add supersedes an earlier attempt, whatever was built on it**, provided that
+    /// the retry had seen all adds of that element which the attempt had seen.
     ///
     /// That takes a log of the requests, which is bounded, and which an expiry erases.
     fn is_superseded_add(&self, id: Id, attempts: &[Id]) -> bool {

@@ -184,8 +184,8 @@ impl StoreHandle {
         (handle, states)
     }
 
-    /// Returns the completion of `request` if it needs no disk, like the read of a cached record. It then need not
-    /// be submitted.
+    /// Returns the completion of `request` if it needs no disk, like the read of a cached record. It then
+    /// need not be submitted.
     pub fn read_cached(&self, StorageRequest { ticket, op }: &StorageRequest) -> Option<StorageCompletion> {
         if let StorageOp::MatchIndex(question) = op {
             return Some(StorageCompletion::Found {

@@ -117,7 +117,8 @@ impl State {
                 .plan
                 .excuses
                 .cover(&[Lack::Majority], began..began + STEP_TIME);
-            // The simulator stops expiry with the traffic, which would leave a value on only some of its homes.
+            // The simulator stops expiry with the traffic, which would leave a value on only some of its
+            // homes.
             worker.uses_short_ttl = began < Duration::from_millis(self.plan.event_ms.end + TAIL_MS / 2);
             let Err(problem) = worker.step(turn.client).await else {
                 continue;

@@ -93,7 +93,8 @@ impl Sharer {
     }
 
     /// Waits until just before the event, if that is near and there are many sharers, and then updates the set
-    /// or the map without pausing. The fault thus hits many updates of one key, without the cost of a high rate.
+    /// or the map without pausing. The fault thus hits many updates of one key, without the cost of a high
+    /// rate.
     async fn join_crowd(&mut self, turn: &Turn<'_>) {
         let event = Duration::from_millis(turn.plan.event_ms.start);
         let now = turn.visit.now();

@@ -157,8 +157,8 @@ impl Load {
         std::thread::sleep(2 * REST);
     }
 
-    /// Runs `outage` while only the shared keys have traffic. With two homes down, a read may be stale, and no
-    /// dictionary could then predict a worker's key.
+    /// Runs `outage` while only the shared keys have traffic. With two homes down, a read may be stale, and
+    /// no dictionary could then predict a worker's key.
     pub fn without_workers(&mut self, outage: impl FnOnce(&mut Self)) {
         let turns = Arc::clone(&self.turns);
         let all_turns = turns.blocking_write();

@@ -1,4 +1,5 @@
-//! A set, a map and a counter that many clients update. Each client owns its elements, so the result is exact.
+//! A set, a map and a counter that many clients update. Each client owns its elements, so the result is
+//! exact.
 
 use std::collections::BTreeSet;
 

@@ -8,8 +8,8 @@
 //! 3. If one home has an entry that another lacks, the [`reader`] gets the key to see which is right.
 //! 4. This module passes the entries to the caller, part by part.
 //!
-//! Pages are requested only while the caller waits for a part. So a caller that stops reading only costs memory,
-//! about one page for each node.
+//! Pages are requested only while the caller waits for a part. So a caller that stops reading only costs
+//! memory, about one page for each node.
 
 mod cover;
 mod homes;

@@ -103,8 +103,8 @@ impl Counter {
         self.increment_in_map(edit, amount, &[], Memory::Counts);
     }
 
-    /// Like [`Self::increment`], for a counter that also includes the `logged` requests. Returns those of them
-    /// that the actor has subtracted, or `None` if the request was counted before.
+    /// Like [`Self::increment`], for a counter that also includes the `logged` requests. Returns those of
+    /// them that the actor has subtracted, or `None` if the request was counted before.
     pub(super) fn increment_in_map(
         &mut self,
         edit: &Edit<'_>,

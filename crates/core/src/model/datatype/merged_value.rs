@@ -75,8 +75,8 @@ impl MergedValue {
     }
 
     /// Keeps readers from counting an increment twice: one that two nodes have applied, or that an
-    /// [import](super::imported_counts) has copied. The next change needs the uncorrected value, which moves to
-    /// `with_all_counts`.
+    /// [import](super::imported_counts) has copied. The next change needs the uncorrected value, which moves
+    /// to `with_all_counts`.
     fn correct_counts(&mut self) {
         let Some(value) = &self.value else { return };
         let with_disputes = value.with_disputes_in_counts();

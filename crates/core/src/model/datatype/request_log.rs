@@ -11,7 +11,8 @@
 //! - An [increment](increments) that two nodes have counted is read once.
 //!
 //! Entries merge like the elements of a set: one is gone if the other copy has seen its dot, but has
-//! [forgotten](retention) it. A release that does not know the log thus forgets all entries, and nothing else.
+//! [forgotten](retention) it. A release that does not know the log thus forgets all entries, and nothing
+//! else.
 
 mod increments;
 mod recorder;

@@ -1,7 +1,8 @@
 //! Deltas of the request log of a set or map. It can be most of a busy value, and an update adds one entry.
 //!
-//! The entries that the base has too are taken out of the value, and listed beside it as *runs*: how many entries
-//! of the base to skip, and how many to copy. A release without logs ignores them, and still gets all content.
+//! The entries that the base has too are taken out of the value, and listed beside it as *runs*: how many
+//! entries of the base to skip, and how many to copy. A release without logs ignores them, and still gets all
+//! content.
 
 use std::borrow::Cow;
 use std::sync::Arc;

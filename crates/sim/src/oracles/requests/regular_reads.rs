@@ -165,8 +165,8 @@ impl RegularOracle {
     }
 }
 
-/// Returns whether `home` shows nothing of its disk, and `coordinator` tells its client so. It can then complete a
-/// sloppy read like an empty fallback.
+/// Returns whether `home` shows nothing of its disk, and `coordinator` tells its client so. It can then
+/// complete a sloppy read like an empty fallback.
 fn has_only_filled(snapshot: &ClusterSnapshot<'_>, coordinator: NodeId, key: &Key, home: NodeId) -> bool {
     snapshot.status(home).is_some_and(|status| !status.serves())
         && snapshot

@@ -174,7 +174,7 @@ impl Listings {
         let Some(round) = &self.final_round else {
             return Vec::new();
         };
-        // A listing queries only one home per key, so it may differ from a get if no mechanism makes the
+        // A listing does not query every home, so it may differ from a get if no mechanism makes the
         // homes converge.
         if !reads.are_complete() || !scenario.cluster.converges() {
             return Vec::new();

@@ -109,8 +109,8 @@ impl Cover {
             .count()
     }
 
-    /// Returns the quorum of a get that settles `entry`: as many homes as the listing reads, whatever the bucket
-    /// demands of its clients' gets.
+    /// Returns the quorum of a get that settles `entry`: as many homes as the listing reads, whatever the
+    /// bucket demands of its clients' gets.
     pub fn needs_of_check(&self, cx: &Cx, entry: &Entry) -> GetNeeds {
         let total = self.readers_of(cx, entry).min(self.homes.quorum) as u8;
         GetNeeds {
@@ -219,8 +219,8 @@ impl Cover {
         }
     }
 
-    /// Chooses the homes again. A stream continues if its partitions stay the same, and the others start after
-    /// the last merged entry.
+    /// Chooses the homes again. A stream continues if its partitions stay the same, and the others start
+    /// after the last merged entry.
     fn reassign(&mut self, cx: &mut Cx) -> Result<(), ListingError> {
         self.homes.readmit_returned(cx);
         let plan = self.homes.assign(cx)?;

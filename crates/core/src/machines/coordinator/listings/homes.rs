@@ -106,8 +106,8 @@ impl Homes {
         self.silent.insert(node, cx.time());
     }
 
-    /// Forgets the troubles of the silent nodes that have been heard again. During a long listing, all homes of a
-    /// partition may fail one after another.
+    /// Forgets the troubles of the silent nodes that have been heard again. During a long listing, all homes
+    /// of a partition may fail one after another.
     pub fn readmit_returned(&mut self, cx: &Cx) {
         let has_returned = |node: &NodeId, since: &mut Instant| cx.env.liveness.last_heard(*node) > *since;
         for (node, _) in self.silent.extract_if(.., has_returned) {
@@ -117,8 +117,8 @@ impl Homes {
 
     /// Returns the partitions to read from each node.
     ///
-    /// If a partition has no quorum, its remaining homes answer, as in a sloppy read. But not at a node that is cut
-    /// off from most members, because they may have acknowledged any number of writes.
+    /// If a partition has no quorum, its remaining homes answer, as in a sloppy read. But not at a node that
+    /// is cut off from most members, because they may have acknowledged any number of writes.
     pub fn assign(&self, cx: &Cx) -> Result<Vec<Assignment>, ListingError> {
         let is_isolated = !self.allows_minority && self.is_in_minority(cx);
         let mut choices = Vec::new();
@@ -192,8 +192,8 @@ impl Homes {
     }
 }
 
-/// Returns whether a quorum need not wait for `node`. A mere suspicion is not enough, and neither is silence while
-/// this node's connections are returning.
+/// Returns whether a quorum need not wait for `node`. A mere suspicion is not enough, and neither is silence
+/// while this node's connections are returning.
 fn is_down(cx: &Cx, node: NodeId) -> bool {
     let liveness = &cx.env.liveness;
     cx.env.cluster.is_gone(node)

@@ -1,7 +1,8 @@
 //! Settles the entries on which homes disagree, and passes on the others in order.
 //!
-//! A get of the key shows which home is right, and repairs the other. The core cannot parse values, so the store
-//! then says whether the result has an index entry. A disputed bucket is settled by listing its first key.
+//! A get of the key shows which home is right, and repairs the other. The core cannot parse values, so the
+//! store then says whether the result has an index entry. A disputed bucket is settled by listing its first
+//! key.
 
 use alloc::boxed::Box;
 use alloc::collections::VecDeque;
@@ -35,8 +36,8 @@ pub(super) struct Reader {
     /// The merged entries that have not been passed on, each with its check if that is running.
     queue: VecDeque<(Entry, Option<OpId>)>,
     checks: Vec<OpId>,
-    /// The number of entries that have proved stale. Pages grow with it, or a short listing would crawl through a
-    /// long run of them.
+    /// The number of entries that have proved stale. Pages grow with it, or a short listing would crawl
+    /// through a long run of them.
     stale: usize,
     /// A disputed bucket that follows the queue, with the listing of its keys.
     probe: Option<(Entry, Box<Self>)>,
@@ -133,8 +134,9 @@ impl Reader {
         }
     }
 
-    /// Lists the disputed bucket unchecked, if it is its probe that has failed at `op`. One bucket with few homes
-    /// must not make the list of buckets depend on every node. Returns `false` if `op` belongs to no probe.
+    /// Lists the disputed bucket unchecked, if it is its probe that has failed at `op`. One bucket with few
+    /// homes must not make the list of buckets depend on every node. Returns `false` if `op` belongs to no
+    /// probe.
     pub fn abandon_probe(&mut self, cx: &mut Cx, op: OpId) -> bool {
         let Some((bucket, mut keys)) = self.probe.take_if(|(_, keys)| keys.waiting_for(op).is_some()) else {
             return false;

@@ -1,5 +1,5 @@
-//! Reads some partitions from one node, page by page. Any page can be requested again, because the node keeps no
-//! state for a listing.
+//! Reads some partitions from one node, page by page. Any page can be requested again, because the node keeps
+//! no state for a listing.
 
 use alloc::boxed::Box;
 use alloc::collections::VecDeque;

@@ -245,7 +245,8 @@ impl PutRequest {
     }
 }
 
-/// Returns the request IDs that a data type must keep, because another member may have applied the same requests.
+/// Returns the request IDs that a data type must keep, because another member may have applied the same
+/// requests.
 fn request_ids_to_keep(cx: &Cx, write: &Write, hint_home: Option<NodeId>) -> Option<KeptIds> {
     let WriteContent::Changed(mutation) = &write.value else {
         return None;

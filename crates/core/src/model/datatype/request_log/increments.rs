@@ -1,9 +1,9 @@
 //! Finds the increments of a map that were counted twice.
 //!
-//! The rule is that of a [counter](crate::model::datatype::counter) on its own, but the request IDs are in the
-//! map's log, so that a request is stored once, however many counters it changes. A counter is only told about
-//! the few requests that are *disputed*: remembered more than once. Counts that were written before all members
-//! kept logs have IDs of their own, which can dispute a logged request too.
+//! The rule is that of a [counter](crate::model::datatype::counter) on its own, but the request IDs are in
+//! the map's log, so that a request is stored once, however many counters it changes. A counter is only told
+//! about the few requests that are *disputed*: remembered more than once. Counts that were written before all
+//! members kept logs have IDs of their own, which can dispute a logged request too.
 
 use alloc::collections::BTreeSet;
 use alloc::sync::Arc;
@@ -72,8 +72,8 @@ impl DataType {
         false
     }
 
-    /// Returns a copy for readers, whose counts list the disputed requests, so that [`Counter::value`] includes
-    /// each of them once. Returns `None` if there are none.
+    /// Returns a copy for readers, whose counts list the disputed requests, so that [`Counter::value`]
+    /// includes each of them once. Returns `None` if there are none.
     pub(in crate::model::datatype) fn with_disputes_in_counts(&self) -> Option<Self> {
         let disputed = self.disputed_requests();
         if disputed.is_empty() {

@@ -1,8 +1,8 @@
 //! Bounds the log.
 //!
-//! An entry is needed until all attempts of its request have met. While the members are in contact, that takes
-//! a moment, and a node notices within [`RECENT_SECONDS`] if they are not. Increments stay longer, because a late
-//! retry must not count again.
+//! An entry is needed until all attempts of its request have met. While the members are in contact, that
+//! takes a moment, and a node notices within [`RECENT_SECONDS`] if they are not. Increments stay longer,
+//! because a late retry must not count again.
 //!
 //! | a node keeps | in contact with all members | otherwise |
 //! |---|---|---|
@@ -82,8 +82,8 @@ impl DataType {
         own
     }
 
-    /// Returns the entries that stay however old they are: the attempts of numbered retries, and the increments
-    /// that are still counted twice.
+    /// Returns the entries that stay however old they are: the attempts of numbered retries, and the
+    /// increments that are still counted twice.
     fn pinned_dots(&self, edit: &Edit<'_>) -> BTreeSet<Dot> {
         let is_out_of_contact = matches!(edit.limits.kept_names, Some(KeptIds::UpTo(_)));
         let retried: BTreeSet<u64> = edit.retries.iter().map(|attempt| attempt.request.0).collect();

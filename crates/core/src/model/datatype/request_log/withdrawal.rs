@@ -6,8 +6,8 @@
 //! | The client retries R on B. | | milk `B:1` |
 //! | The client removes the milk. | | nothing |
 //!
-//! The remove never saw `A:1`, so a merge would bring the milk back. But the merged log shows that `B:1` was a
-//! later attempt of the same request. So the dot `A:1` is *withdrawn*, and the tea stays.
+//! The remove never saw `A:1`, so a merge would bring the milk back. But the merged log shows that `B:1` was
+//! a later attempt of the same request. So the dot `A:1` is *withdrawn*, and the tea stays.
 //!
 //! An add overwrites the earlier dots of its element, and from then on stands for those adds too. So **an
 //! attempt is withdrawn only if each dot that it overwrote was seen by the retry, or is withdrawn itself.**
@@ -31,8 +31,8 @@ struct Retry<'a> {
 }
 
 impl DataType {
-    /// Returns this value without the content of earlier attempts, or `None` if it has none. `deleted` is what
-    /// its siblings have deleted.
+    /// Returns this value without the content of earlier attempts, or `None` if it has none. `deleted` is
+    /// what its siblings have deleted.
     pub(in crate::model::datatype) fn without_earlier_attempts(
         &self,
         deleted: &VersionVector,
@@ -76,10 +76,11 @@ impl DataType {
         Some(value)
     }
 
-    /// Returns whether the count at `path` ends at `last`, and only `earlier` attempts keep it alive, although the
-    /// counter was removed after their retries.
+    /// Returns whether the count at `path` ends at `last`, and only `earlier` attempts keep it alive,
+    /// although the counter was removed after their retries.
     ///
-    /// A count is a sum, so it can go only if a retry, and hence the remove, had seen all its other increments.
+    /// A count is a sum, so it can go only if a retry, and hence the remove, had seen all its other
+    /// increments.
     fn is_count_removed(&self, path: &[Field], last: Dot, earlier: &[(&LoggedRequest, Retry<'_>)]) -> bool {
         let Some(counter) = self.state.counter(path) else {
             return false;

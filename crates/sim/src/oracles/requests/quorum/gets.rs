@@ -49,7 +49,8 @@ pub(super) fn find_get_problem(
         let needed = losses.without_spent(truth, &get.key, held);
         covers(truth, &answer.siblings, &needed) || (keeps_one_value && get.is_outranked(held, answer))
     };
-    // A recovering node may have sent a state later, or to another get of the key. That does not undo its refusal.
+    // A recovering node may have sent a state later, or to another get of the key. That does not undo its
+    // refusal.
     let abstainers: Vec<NodeId> = get
         .recovering
         .iter()
