@@ -673,13 +673,11 @@ mod tests {
 
         use crate::oracles::test_history::{dot, siblings, version};
 
-        let held = siblings(&[version(dot(1, 1), &[], 1)]);
-        let tombstone = |past| {
-            siblings(&[Version {
-                value: Value::Tombstone,
-                ..version(dot(2, 1), past, 2)
-            }])
-        };
+        let held = siblings(&[Version {
+            value: Value::Data("milk".into()),
+            ..version(dot(1, 1), &[], 1)
+        }]);
+        let tombstone = |past| siblings(&[version(dot(2, 1), past, 2)]);
         let seen = [dot(1, 1)];
         assert!(deletes(&tombstone(&seen), &held, Policy::KeepSiblings));
         assert!(!deletes(&tombstone(&[]), &held, Policy::KeepSiblings));
