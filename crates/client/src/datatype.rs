@@ -14,6 +14,8 @@ mod ops;
 mod seen;
 
 use std::fmt;
+use std::sync::Arc;
+use std::sync::atomic::{AtomicU32, Ordering};
 use std::time::Duration;
 
 use bytes::Bytes;
@@ -76,6 +78,9 @@ pub struct DataType<K: Kind> {
     /// An update that was sent but not confirmed. The next [`store`](Self::store) first resends it with the
     /// same ID.
     unconfirmed: Option<(DtUpdateReq, RetryPolicy)>,
+    /// The highest attempt number that the last update has used. The call raises it, because it may be
+    /// dropped at any time.
+    last_attempt: Arc<AtomicU32>,
     options: Options,
     /// How long the client waits for a whole call.
     timeout: Option<Duration>,
@@ -149,6 +154,7 @@ impl<K: Kind> DataType<K> {
             sends_context: true,
             last_explicit: None,
             unconfirmed: None,
+            last_attempt: Arc::default(),
             options: Options::default(),
             timeout: None,
         }
@@ -294,7 +300,12 @@ impl<K: Kind> DataType<K> {
     /// applied and are not idempotent. The program then has to find out whether they were applied.
     pub async fn store(&mut self) -> Result<Option<&K::Value>, Error> {
         let client = self.bucket.client.within(self.timeout);
-        if let Some((message, retry)) = self.unconfirmed.clone() {
+        if let Some((mut message, retry)) = self.unconfirmed.clone() {
+            // An attempt supersedes only those with lower numbers, including those of earlier calls.
+            if message.request_id.is_some() {
+                message.attempt = Some(self.last_attempt.fetch_add(1, Ordering::Relaxed) + 1);
+            }
+
             let has_pending = K::op(&self.pending).is_some() || K::oversized_sum(&self.pending).is_some();
             match self.send(&client, &message, retry).await {
                 // Returning this error would wrongly imply that the pending operations were applied too.
@@ -384,13 +395,9 @@ impl<K: Kind> DataType<K> {
         let id = self.pending_id.take();
 
         // Prepare the resend before sending, because the caller may drop this future before the response
-        // arrives. The resend follows an attempt that may have been applied, so its attempts are numbered
-        // from 1.
-        let resend = DtUpdateReq {
-            attempt: message.request_id.is_some().then_some(1),
-            ..message.clone()
-        };
-        self.unconfirmed = is_repeatable.then_some((resend, retry));
+        // arrives.
+        self.unconfirmed = is_repeatable.then(|| (message.clone(), retry));
+        self.last_attempt = Arc::default();
 
         let result = self.send(client, &message, retry).await;
         if let Err(error) = &result
@@ -435,9 +442,14 @@ impl<K: Kind> DataType<K> {
         let mut call = Call::new(message, retry, self.timeout);
         if message.request_id.is_some() {
             let first = message.clone();
-            call.number_attempts(move |earlier| DtUpdateReq {
-                attempt: Some(first.attempt() + earlier),
-                ..first.clone()
+            let last_attempt = Arc::clone(&self.last_attempt);
+            call.number_attempts(move |earlier| {
+                let attempt = first.attempt() + earlier;
+                last_attempt.fetch_max(attempt, Ordering::Relaxed);
+                DtUpdateReq {
+                    attempt: Some(attempt),
+                    ..first.clone()
+                }
             });
         }
 

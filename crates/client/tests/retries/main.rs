@@ -634,3 +634,19 @@ async fn one_copy_is_enough_for_a_delete_unless_it_sets_r() {
     bucket.delete("k").await.expect("deleted");
     assert_eq!(delete_contexts(&node), [Some("read".into())]);
 }
+
+#[tokio::test]
+async fn the_attempts_of_an_update_are_numbered_across_calls() {
+    let node = ScriptedNode::start(|_, _| Reply::error("timeout")).await;
+    let client = Client::builder().attempts(2).backoff(Duration::from_millis(1));
+    let client = client.build([node.address()]).expect("settings");
+    let mut counter = client.bucket_type("counters").bucket("b").counter("k");
+    counter.increment(1);
+    for _ in 0..3 {
+        counter.store().await.expect_err("the result is unknown");
+    }
+
+    let updates = node.requests(code::DT_UPDATE_REQ).into_iter();
+    let attempts = updates.map(|body| DtUpdateReq::decode(body).expect("an update").attempt());
+    assert_eq!(attempts.collect::<Vec<_>>(), [0, 1, 2, 3, 4, 5]);
+}
