@@ -168,6 +168,20 @@ fn only_a_write_that_its_client_retried_may_come_back_as_a_second_version() {
 }
 
 #[test]
+fn an_earlier_attempt_needs_an_exemption_unless_its_read_is_merely_stale() {
+    let exemptions = |shown: &[(u64, u64)]| {
+        let writes = [write(1, Change::Put, &[], &[Unknown, Acked]), put(2, &[1])];
+        let mut observations = run(KeyKind::Siblings, &writes, versions(&[2]));
+        let shown = shown.iter().map(|&(id, tag)| (WriteId(id), tag)).collect();
+        observations.keys[0].reads = vec![read(versions(&[1])), read(Reading::Versions(shown))];
+        result(&observations).1
+    };
+    assert_eq!(exemptions(&[(1, 7)]), []);
+    assert_eq!(exemptions(&[(1, 7), (1, 0)]), [Exemption::RepeatedByClient]);
+    assert_eq!(exemptions(&[(1, 7), (2, 0)]), [Exemption::RepeatedByClient]);
+}
+
+#[test]
 fn nobody_may_get_a_refused_or_an_invented_write() {
     assert_eq!(
         broken(

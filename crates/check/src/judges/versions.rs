@@ -30,6 +30,8 @@ struct Lineage<'a> {
     tags: Vec<Option<u64>>,
     /// For each write, whether it was also read with another tag.
     is_applied_twice: Vec<bool>,
+    /// For each write, whether one read returned two versions of it.
+    is_shown_twice: Vec<bool>,
     /// For each write, the evidence that it reappeared after being superseded.
     reappearances: Vec<Option<Reappearance<'a>>>,
 }
@@ -147,6 +149,7 @@ impl<'a> Lineage<'a> {
             has_child,
             tags: vec![None; count],
             is_applied_twice: vec![false; count],
+            is_shown_twice: vec![false; count],
             reappearances: vec![None; count],
         }
     }
@@ -176,6 +179,8 @@ impl<'a> Lineage<'a> {
             let first_tag = *self.tags[index].get_or_insert(tag);
             if tag != first_tag {
                 self.is_applied_twice[index] = true;
+                self.is_shown_twice[index] |=
+                    versions(read).iter().filter(|(other, _)| *other == id).count() > 1;
             }
 
             let may_be_replaced = self.has_child[index] && self.reappearances[index].is_none();
@@ -234,7 +239,8 @@ impl<'a> Lineage<'a> {
     fn check_once(&self, checker: &mut Checker<'_>) {
         for (index, write) in self.key.writes.iter().enumerate() {
             if write.is_repeated() {
-                if self.is_applied_twice[index] {
+                // A read that shows an earlier attempt in place of its retry is merely stale.
+                if self.is_shown_twice[index] {
                     checker.exempt(Exemption::RepeatedByClient);
                 } else {
                     checker.judgement.skip(Skip::Retried, 1);
@@ -344,7 +350,7 @@ impl<'a> Lineage<'a> {
             }
             match self.excuse_return(checker, index) {
                 // Already counted by `check_once`.
-                Some(Exemption::RepeatedByClient) if self.is_applied_twice[index] => {}
+                Some(Exemption::RepeatedByClient) if self.is_shown_twice[index] => {}
                 Some(exemption) => checker.exempt(exemption),
                 None => self.report_reappearance(checker, writes[index].id, reappearance),
             }

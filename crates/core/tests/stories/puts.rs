@@ -169,6 +169,27 @@ fn a_fallback_replaces_a_coordinator_whose_sync_fails() {
 }
 
 #[test]
+fn a_fallback_replaces_a_coordinator_whose_sync_hangs() {
+    let mut cluster = TestCluster::new(5);
+    cluster.unsynced = [(1, vec![])].into();
+    let put = cluster.put_with(
+        1,
+        "milk",
+        WriteOptions {
+            w: Quorum::All,
+            ..WriteOptions::default()
+        },
+    );
+    assert_eq!(cluster.reply(put), None);
+
+    cluster.advance(GRACE);
+    let answer = cluster.reply(put).unwrap().as_ref().unwrap();
+    assert_eq!(answer.by.iter().map(|node| node.0).collect::<Vec<_>>(), [2, 3, 4]);
+    assert_eq!(cluster.disk(4), (vec!["milk".into()], vec![1]));
+    cluster.sync(1);
+}
+
+#[test]
 fn a_fallback_replaces_a_home_whose_disk_fails() {
     let mut cluster = TestCluster::new(5);
     cluster.broken.extend([2, 3]);

@@ -128,7 +128,8 @@ impl Renaming {
         for entry in log.entries() {
             let effect = RequestEffect {
                 seen: self.dots(entry.effect.seen.entries()),
-                replaced: entry.effect.replaced.as_deref().map(|dots| self.dots(dots)),
+                replaced: self.dots(&entry.effect.replaced),
+                replaced_earlier: self.dots(entry.effect.replaced_earlier.entries()),
                 ..RequestEffect::clone(&entry.effect)
             };
             renamed.push(Arc::new(LoggedRequest {

@@ -68,15 +68,18 @@ pub struct RequestEffect {
     pub attempt: u64,
     /// For a numbered retry, the clock of the value that it was applied to.
     pub seen: VersionVector,
-    /// The dots that it overwrote in elements, flags and registers. `None` if there were too many to list.
-    pub replaced: Option<Vec<Dot>>,
+    /// The dots that it overwrote in elements, flags and registers: the latest few of each actor.
+    pub replaced: Vec<Dot>,
+    /// Covers the overwritten dots that are too old to be in `replaced`.
+    pub replaced_earlier: VersionVector,
     /// The counters that it incremented.
     pub counters: Arc<CounterPaths>,
     /// What it added to each of those. An amount becomes 0 when its actor subtracts it again, and `None` when
     /// the count was removed and the actor starts a new one.
     pub amounts: Vec<Option<i64>>,
-    /// How many dots earlier its actor had last changed one of those counts, or 0 if all were new.
-    pub count_gap: u64,
+    /// How many dots earlier its actor had last changed each of those counts, or 0 for a new count. The last
+    /// gap also stands for all further counters, because they tend to be equal.
+    pub count_gaps: Vec<u64>,
     /// How often the actor has changed `amounts`.
     pub revision: u64,
     /// Whether its dot has been removed from the content.
@@ -107,6 +110,13 @@ impl CounterPaths {
 
     fn position(&self, path: &[Field]) -> Option<usize> {
         self.paths.binary_search_by(|other| other[..].cmp(path)).ok()
+    }
+}
+
+impl RequestEffect {
+    fn count_gap(&self, path: &[Field]) -> Option<u64> {
+        let index = self.counters.position(path)?;
+        self.count_gaps.get(index).or(self.count_gaps.last()).copied()
     }
 }
 
@@ -156,9 +166,11 @@ impl RequestLog {
 
     fn add_to_totals(&mut self, entry: &LoggedRequest) {
         let effect = &entry.effect;
-        let dots = effect.seen.entries().len() + effect.replaced.as_ref().map_or(0, Vec::len);
+        let dots =
+            effect.seen.entries().len() + effect.replaced.len() + effect.replaced_earlier.entries().len();
         self.bytes += ENTRY_BYTES + DOT_BYTES * dots as u64;
         self.increments_bytes += AMOUNT_BYTES * effect.amounts.len() as u64;
+        self.increments_bytes += effect.count_gaps.len().saturating_sub(1) as u64;
 
         for word in [
             entry.request,

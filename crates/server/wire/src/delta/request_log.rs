@@ -80,7 +80,11 @@ pub(super) fn join(
 
     // A value with dots beyond its clock could not be encoded again.
     for entry in &entries {
-        let replaced = entry.effect.replaced.iter().flatten();
+        let replaced = entry
+            .effect
+            .replaced
+            .iter()
+            .chain(entry.effect.replaced_earlier.entries());
         let mut dots = replaced.chain(entry.effect.seen.entries()).chain([&entry.dot]);
         if !dots.all(|dot| value.clock().contains(*dot)) {
             return Err(DecodeError::NoBase);

@@ -79,6 +79,7 @@ impl Puts {
         let Some(put) = self.running.get_mut(&op) else {
             return Vec::new();
         };
+        put.replace_own_copy(cx, op);
         put.replace_silent_nodes(cx, op);
         put.resend_state(cx, op);
         put.sent_at = cx.time();
@@ -161,6 +162,21 @@ impl Put {
 
         for waiting in self.callers.extract_if(.., |waiting| waiting.expires_at <= now) {
             answer_caller(cx, waiting.caller, Err(error.clone()));
+        }
+    }
+
+    /// Asks a fallback in place of this node, if W waits for a local sync that is as late as a silent peer.
+    ///
+    /// While peers are late too, the cause is more likely load, which another copy would make worse.
+    fn replace_own_copy(&mut self, cx: &mut Cx, op: OpId) {
+        let me = cx.me();
+        if self.callers.is_empty() || self.is_met() || self.slots.homes_waiting_for(me).is_empty() {
+            return;
+        }
+
+        let is_last = self.slots.pending_nodes(me).is_empty();
+        if (is_last || self.is_urgent(cx)) && self.slots.has_fallback(|node| cx.env.is_unavailable(node)) {
+            self.replace_node(cx, op, me);
         }
     }
 

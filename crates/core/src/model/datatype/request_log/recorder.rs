@@ -10,7 +10,7 @@ use crate::model::datatype::{Counter, DataType, Edit, Field, Op};
 use crate::model::encodings::attempt::RequestHash;
 use crate::model::version::{Dot, VersionVector};
 
-/// The most overwritten dots that an entry lists. An attempt with more is never withdrawn.
+/// The most overwritten dots of one actor that an entry lists one by one.
 const REPLACED_MAX: usize = 64;
 
 pub(in crate::model::datatype) struct Recorder<'a> {
@@ -21,9 +21,14 @@ pub(in crate::model::datatype) struct Recorder<'a> {
     relevant: Vec<Arc<LoggedRequest>>,
     memory: Memory,
     replaced: BTreeSet<Dot>,
-    amounts: BTreeMap<Vec<Field>, i64>,
-    /// The counter of the actor's last change to one of the incremented counts.
-    previous_count: Option<u64>,
+    increments: BTreeMap<Vec<Field>, Increment>,
+}
+
+#[derive(Default)]
+struct Increment {
+    amount: i64,
+    /// See [`RequestEffect::count_gaps`].
+    gap: u64,
 }
 
 impl<'a> Recorder<'a> {
@@ -53,8 +58,7 @@ impl<'a> Recorder<'a> {
             relevant,
             memory,
             replaced: BTreeSet::new(),
-            amounts: BTreeMap::new(),
-            previous_count: None,
+            increments: BTreeMap::new(),
         }
     }
 
@@ -88,13 +92,13 @@ impl<'a> Recorder<'a> {
             self.revise(path, Some(0), |request| subtracted.contains(&request));
         }
 
-        let total = self.amounts.entry(path.to_vec()).or_default();
+        let increment = self.increments.entry(path.to_vec()).or_default();
         if previous == Some(dot.counter) {
             // The operation lists this counter more than once.
-            *total = total.saturating_add(amount);
+            increment.amount = increment.amount.saturating_add(amount);
         } else {
-            *total = amount;
-            self.previous_count = self.previous_count.max(previous);
+            increment.amount = amount;
+            increment.gap = previous.map_or(0, |counter| dot.counter.saturating_sub(counter));
         }
     }
 
@@ -125,6 +129,12 @@ impl<'a> Recorder<'a> {
             return RequestLog::new(self.entries);
         }
 
+        let mut count_gaps: Vec<u64> = self.increments.values().map(|increment| increment.gap).collect();
+        while matches!(count_gaps[..], [.., before, last] if before == last) {
+            count_gaps.pop();
+        }
+
+        let (replaced, replaced_earlier) = split_latest(self.replaced);
         let effect = RequestEffect {
             attempt: edit.attempt,
             seen: if edit.attempt > 0 {
@@ -132,12 +142,15 @@ impl<'a> Recorder<'a> {
             } else {
                 VersionVector::EMPTY
             },
-            replaced: (self.replaced.len() <= REPLACED_MAX).then(|| self.replaced.into_iter().collect()),
-            amounts: self.amounts.values().copied().map(Some).collect(),
-            counters: Arc::new(CounterPaths::new(self.amounts.into_keys().collect())),
-            count_gap: self
-                .previous_count
-                .map_or(0, |counter| edit.dot.counter.saturating_sub(counter)),
+            replaced,
+            replaced_earlier,
+            amounts: self
+                .increments
+                .values()
+                .map(|increment| Some(increment.amount))
+                .collect(),
+            counters: Arc::new(CounterPaths::new(self.increments.into_keys().collect())),
+            count_gaps,
             revision: 0,
             is_withdrawn: false,
         };
@@ -149,4 +162,17 @@ impl<'a> Recorder<'a> {
         }));
         RequestLog::new(self.entries)
     }
+}
+
+/// Returns the latest [`REPLACED_MAX`] dots of each actor, and a vector that covers the others.
+fn split_latest(dots: BTreeSet<Dot>) -> (Vec<Dot>, VersionVector) {
+    let dots: Vec<Dot> = dots.into_iter().collect();
+    let mut latest = Vec::new();
+    let mut earlier = Vec::new();
+    for own in dots.chunk_by(|one, next| one.actor == next.actor) {
+        let (older, newer) = own.split_at(own.len().saturating_sub(REPLACED_MAX));
+        latest.extend_from_slice(newer);
+        earlier.extend(older.last().copied());
+    }
+    (latest, earlier.into_iter().collect())
 }

@@ -251,3 +251,59 @@ fn a_set_forgets_its_requests_after_seconds_unless_a_member_is_out_of_contact() 
         assert_eq!(a.value().log.contains(RequestId(1)), limit.is_some());
     }
 }
+
+#[test]
+fn an_attempt_that_overwrote_many_adds_is_withdrawn_only_if_its_retry_saw_them() {
+    let set_op = |adds, removes| Op::Set(SetOp { adds, removes });
+    let elements: Vec<bytes::Bytes> = (0..200).map(|number| format!("e{number}").into()).collect();
+
+    // The 64 latest adds are withdrawn too, so only the earlier ones decide.
+    for (seen_adds, expected) in [(136, 1), (135, 201)] {
+        let [mut a, mut b] = replicas();
+        a.kept = KeptIds::Logged(Some(4_096));
+        b.kept = a.kept;
+        for (request, element) in (1..).zip(&elements) {
+            let op = set_op(vec![element.clone()], Vec::new());
+            a.apply(request, 0, op.clone());
+            if request <= seen_adds {
+                b.receive(&a);
+            } else if request > 136 {
+                b.apply(request, 1, op);
+            }
+        }
+        a.apply(300, 0, set_op(elements.clone(), Vec::new()));
+        a.apply(301, 0, add("tea"));
+        b.apply(300, 1, set_op(elements.clone(), Vec::new()));
+        b.apply(302, 0, set_op(Vec::new(), elements.clone()));
+
+        b.receive(&a);
+        assert_eq!(b.elements().len(), expected);
+    }
+}
+
+#[test]
+fn a_removed_counter_stays_removed_although_its_attempts_changed_other_counters() {
+    let [mut a, mut b] = replicas();
+    a.apply(1, 0, increment(0..2, 10));
+    b.receive(&a);
+    for (request, fields) in [(2, 0..1), (3, 1..2), (4, 0..2)] {
+        a.apply(request, 0, increment(fields.clone(), 1));
+        b.apply(request, 1, increment(fields, 1));
+    }
+    a.apply(5, 0, increment(1..2, 100));
+    let field = Field {
+        name: "f0".into(),
+        kind: FieldKind::Counter,
+    };
+    b.apply(
+        6,
+        0,
+        Op::Map(MapOp {
+            removes: vec![field],
+            updates: Vec::new(),
+        }),
+    );
+
+    b.receive(&a);
+    assert_eq!(b.counts(), [112]);
+}

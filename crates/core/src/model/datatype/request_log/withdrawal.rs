@@ -94,13 +94,16 @@ impl DataType {
         let mut seen = 0;
         while let Ok(index) = earlier.binary_search_by_key(&dot, |(entry, _)| entry.dot) {
             let (entry, retry) = earlier[index];
-            if entry.effect.counters.position(path).is_none() || !retry.is_removed_from(counter, path) {
+            let Some(gap) = entry.effect.count_gap(path) else {
+                return false;
+            };
+            if !retry.is_removed_from(counter, path) {
                 return false;
             }
 
             seen = retry.seen.counter(dot.actor).max(seen);
-            dot.counter = dot.counter.saturating_sub(entry.effect.count_gap);
-            if entry.effect.count_gap == 0 || dot.counter <= seen {
+            dot.counter = dot.counter.saturating_sub(gap);
+            if gap == 0 || dot.counter <= seen {
                 return true;
             }
         }
@@ -162,8 +165,14 @@ impl RequestLog {
         loop {
             let count = withdrawn.len();
             for (entry, retry) in earlier {
-                if let Some(replaced) = &entry.effect.replaced
-                    && replaced
+                let effect = &entry.effect;
+                if effect
+                    .replaced_earlier
+                    .entries()
+                    .iter()
+                    .all(|dot| retry.seen.contains(*dot))
+                    && effect
+                        .replaced
                         .iter()
                         .all(|dot| retry.seen.contains(*dot) || withdrawn.contains(dot))
                 {

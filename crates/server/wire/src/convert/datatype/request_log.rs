@@ -106,14 +106,14 @@ impl ClockPositions<'_> {
         proto::RequestEffect {
             attempt: effect.attempt,
             seen: self.encode_recent_dots(effect.seen.entries()).collect(),
-            replaced: self
-                .encode_recent_dots(effect.replaced.as_deref().unwrap_or_default())
+            replaced: self.encode_recent_dots(&effect.replaced).collect(),
+            replaced_earlier: self
+                .encode_recent_dots(effect.replaced_earlier.entries())
                 .collect(),
-            has_replaced_too_many: effect.replaced.is_none(),
             counters,
             amounts: effect.amounts.iter().map(|amount| amount.unwrap_or(0)).collect(),
             removed: removed.map(|(index, _)| index).collect(),
-            count_gap: effect.count_gap,
+            count_gaps: effect.count_gaps.clone(),
             revision: effect.revision,
             is_withdrawn: effect.is_withdrawn,
         }
@@ -128,6 +128,7 @@ impl ClockPositions<'_> {
         if effect.amounts.len() != counters.paths().len() {
             return Err(out_of_range("amounts of a request", effect.amounts.len()));
         }
+        check_limit("gaps of a request", effect.count_gaps.len(), effect.amounts.len())?;
 
         let mut amounts: Vec<_> = effect.amounts.into_iter().map(Some).collect();
         for index in effect.removed {
@@ -135,14 +136,17 @@ impl ClockPositions<'_> {
             *amount.ok_or_else(|| out_of_range("index of an amount", index))? = None;
         }
 
-        let replaced = self.decode_recent_dots(&effect.replaced)?;
         Ok(Arc::new(RequestEffect {
             attempt: effect.attempt,
             seen: self.decode_recent_dots(&effect.seen)?.into_iter().collect(),
-            replaced: (!effect.has_replaced_too_many).then_some(replaced),
+            replaced: self.decode_recent_dots(&effect.replaced)?,
+            replaced_earlier: self
+                .decode_recent_dots(&effect.replaced_earlier)?
+                .into_iter()
+                .collect(),
             counters,
             amounts,
-            count_gap: effect.count_gap,
+            count_gaps: effect.count_gaps,
             revision: effect.revision,
             is_withdrawn: effect.is_withdrawn,
         }))

@@ -59,8 +59,8 @@ pub struct RequestEffect {
     pub seen: ::prost::alloc::vec::Vec<u64>,
     #[prost(uint64, repeated, tag = "3")]
     pub replaced: ::prost::alloc::vec::Vec<u64>,
-    #[prost(bool, tag = "4")]
-    pub has_replaced_too_many: bool,
+    #[prost(uint64, repeated, tag = "11")]
+    pub replaced_earlier: ::prost::alloc::vec::Vec<u64>,
     /// An index into `RequestLog.counters`.
     #[prost(uint32, tag = "5")]
     pub counters: u32,
@@ -70,8 +70,9 @@ pub struct RequestEffect {
     /// The indexes of the amounts whose counts were removed.
     #[prost(uint32, repeated, tag = "7")]
     pub removed: ::prost::alloc::vec::Vec<u32>,
-    #[prost(uint64, tag = "8")]
-    pub count_gap: u64,
+    /// The last gap stands for all further counters.
+    #[prost(uint64, repeated, tag = "8")]
+    pub count_gaps: ::prost::alloc::vec::Vec<u64>,
     #[prost(uint64, tag = "9")]
     pub revision: u64,
     #[prost(bool, tag = "10")]

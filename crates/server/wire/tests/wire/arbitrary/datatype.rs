@@ -40,10 +40,11 @@ fn request_log(g: &mut Gen, clock: &VersionVector) -> RequestLog {
         let effect = RequestEffect {
             attempt: any(g),
             seen: clock.clone(),
-            replaced: any::<bool>(g).then(|| vec![Dot { counter: 1, ..dot }]),
+            replaced: vec![Dot { counter: 1, ..dot }],
+            replaced_earlier: any::<bool>(g).then_some(dot).into_iter().collect(),
+            count_gaps: paths.iter().map(|_| any(g)).collect(),
             amounts: paths.iter().map(|_| any(g)).collect(),
             counters: CounterPaths::new(paths).into(),
-            count_gap: any(g),
             revision: any(g),
             is_withdrawn: any(g),
         };
