@@ -304,6 +304,24 @@ fn after_a_bucket_gets_more_homes_listings_find_the_keys_that_only_the_first_hom
 }
 
 #[test]
+fn after_a_bucket_gets_more_homes_a_stale_majority_does_not_outvote_the_first_home() {
+    let mut cluster = TestCluster::new(3);
+    cluster.is_delayed = |_, _, message| matches!(message, Message::AntiEntropy(_));
+    let key = Key::new(b"carts", b"deleted");
+    let put = cluster.put_key(1, key.clone(), Value::Data("x".into()));
+    let delete = cartwheel_core::ClientOp::Put {
+        context: cluster.reply(put).unwrap().as_ref().unwrap().context(),
+        value: Value::Tombstone,
+        options: cartwheel_core::WriteOptions::default(),
+    };
+    set_n_val(&mut cluster, "carts", 1);
+    cluster.ask_key(1, key, delete);
+    set_n_val(&mut cluster, "carts", 3);
+
+    assert_eq!(carts_at(&mut cluster, 1), Ok(Vec::new()));
+}
+
+#[test]
 fn a_bucket_with_one_home_does_not_make_the_list_of_buckets_depend_on_every_node() {
     let mut cluster = TestCluster::new(5);
     fill(&mut cluster, 40);

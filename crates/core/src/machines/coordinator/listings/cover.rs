@@ -87,7 +87,7 @@ impl Cover {
             }
 
             self.last = Some(entry.clone());
-            let is_agreed = votes >= self.homes.quorum || votes >= self.readers_of(cx, &entry);
+            let is_agreed = votes >= self.homes.wanted() || votes >= self.readers_of(cx, &entry);
             return Some(if is_agreed {
                 Candidate::Agreed(entry)
             } else {

@@ -79,6 +79,15 @@ impl Homes {
         }
     }
 
+    /// Returns how many homes of a partition must agree, so that one of them has seen every write.
+    pub fn wanted(&self) -> usize {
+        if self.needs_all {
+            self.n.into()
+        } else {
+            self.quorum
+        }
+    }
+
     /// Returns the homes for another query, which avoids the same nodes.
     pub fn for_query(&self, cx: &Cx, query: &Query) -> Self {
         Self {
@@ -140,9 +149,8 @@ impl Homes {
             .collect();
         ranked.sort_unstable();
 
-        let wanted = if self.needs_all { homes.len() } else { self.quorum };
         let usable = ranked.iter().filter(|(rank, _)| *rank <= Rank::Late).count();
-        let count = wanted.min(usable).max(1);
+        let count = self.wanted().min(usable).max(1);
         let Some(&(worst, _)) = ranked.get(count - 1) else {
             return Choice::default();
         };
