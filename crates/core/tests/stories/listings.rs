@@ -305,7 +305,7 @@ fn after_a_bucket_gets_more_homes_listings_find_the_keys_that_only_the_first_hom
 
 #[test]
 fn after_a_bucket_gets_more_homes_a_stale_majority_does_not_outvote_the_first_home() {
-    let mut cluster = TestCluster::new(3);
+    let mut cluster = TestCluster::new(5);
     cluster.is_delayed = |_, _, message| matches!(message, Message::AntiEntropy(_));
     let key = Key::new(b"carts", b"deleted");
     let put = cluster.put_key(1, key.clone(), Value::Data("x".into()));
