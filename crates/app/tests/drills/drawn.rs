@@ -29,7 +29,7 @@ fn run(plan: &Plan) -> Findings {
             findings.fail(Failure::Incomplete, text);
         }
         Ok(report) => {
-            if let Err(text) = check_exemptions(&report) {
+            if let Err(text) = check_exemptions(&report, plan.excuses.exemptions()) {
                 findings.fail(Failure::Exemption, text);
             }
             budgets::check(plan, &report, &mut findings);

@@ -111,7 +111,7 @@ impl Drill {
         if !is_verified.load(Ordering::Relaxed) {
             return Err("the keys were not read in the end".into());
         }
-        check_exemptions(&report)
+        check_exemptions(&report, &[])
     }
 }
 
@@ -125,14 +125,14 @@ fn simulate<S: 'static>(app: &App<S>, scenario: &Scenario, seed: u64) -> Result<
     run_once(app, scenario, seed, on_recording)
 }
 
-fn check_exemptions(report: &Report) -> Result<(), String> {
+fn check_exemptions(report: &Report, planned: &[&str]) -> Result<(), String> {
     // This one is about single attempts: nothing can save one whose coordinator stops. Its call has succeeded.
     let mut exemptions = report
         .judgement
         .exemptions
         .keys()
         .map(|exemption| exemption.name());
-    match exemptions.find(|name| *name != "coordinator_failed") {
+    match exemptions.find(|name| *name != "coordinator_failed" && !planned.contains(name)) {
         Some(name) => Err(format!("the run needs the exemption {name}")),
         None => Ok(()),
     }

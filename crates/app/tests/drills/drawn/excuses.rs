@@ -28,6 +28,18 @@ impl Excuses {
         }
     }
 
+    /// Returns the exemptions that the simulator's own checks may use.
+    ///
+    /// They call a stale read `copy_lost` if a home with a new disk took part. The drill's model still
+    /// rejects it outside the excused periods.
+    pub fn exemptions(&self) -> &'static [&'static str] {
+        if self.0.iter().any(|(lack, _)| *lack == Lack::Majority) {
+            &["copy_lost"]
+        } else {
+            &[]
+        }
+    }
+
     /// Returns whether one of `lacks` applies at some time during `call`.
     pub fn cover(&self, lacks: &[Lack], call: Range<Duration>) -> bool {
         self.0.iter().any(|(lack, period_ms)| {
@@ -36,4 +48,17 @@ impl Excuses {
                 && call.end >= Duration::from_millis(period_ms.start)
         })
     }
+}
+
+#[test]
+fn a_lost_copy_excuses_nothing_while_a_majority_has_the_data() {
+    let mut excuses = Excuses::default();
+    assert!(excuses.exemptions().is_empty());
+
+    excuses.add(Lack::Majority, &(1_000..2_000));
+    assert_eq!(excuses.exemptions(), ["copy_lost"]);
+    assert!(!excuses.cover(
+        &[Lack::Majority],
+        Duration::from_secs(10)..Duration::from_secs(11)
+    ));
 }
