@@ -234,6 +234,7 @@ ci-docs $CARGO_INCREMENTAL="0": _release
 ci-sim $CARGO_INCREMENTAL="0": _release
     CARTWHEEL_BINARY=target/release/cartwheel ci/sim/scenarios.sh
     CARTWHEEL_BINARY=target/release/cartwheel ci/sim/fuzz.sh 500..1500
+    ci/sim/released_scenarios.py target/release/cartwheel
     ci/sim/any-language.sh
     ci/sim/madsim.sh
     ci/sim/pairs.sh 1500..20000

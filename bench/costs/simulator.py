@@ -13,6 +13,7 @@ from table import Row, paired_ratio, ratio, show_progress
 
 SWARM_GOAL = 1.5
 NODES_GOAL = 25
+REAL_NODES_BYTES_GOAL = 10**9
 # Runs of the small cluster are short, so noise would dominate a single one.
 SMALL_CLUSTER_RUNS = 3
 
@@ -43,6 +44,20 @@ def nodes(settings: Settings) -> Iterator[Row]:
     usage = simulate(settings.binary, many)
     figure = f"{usage.cpu_seconds:.2f} s of CPU, {usage.peak_memory_bytes >> 20} MiB"
     yield Row(f"simulate {many:,} nodes", figure, ratio(usage.cpu_seconds, reference), at_most=NODES_GOAL)
+
+    count = min(many, 300)
+    usage = simulate_real_defaults(settings.binary, count)
+    figure = f"{usage.cpu_seconds:.2f} s of CPU, {usage.peak_memory_bytes >> 20} MiB"
+    share = ratio(usage.peak_memory_bytes, REAL_NODES_BYTES_GOAL)
+    yield Row(f"memory of {count} nodes with real defaults, in GB", figure, share, at_most=1)
+
+
+def simulate_real_defaults(binary: Path, node_count: int) -> Usage:
+    show_progress(f"nodes: ten seconds of {node_count} nodes with real defaults")
+    with tempfile.TemporaryDirectory() as folder:
+        scenario = Path(folder) / "real-defaults.toml"
+        scenario.write_text(f'duration = "10s"\n[cluster]\nnodes = {node_count}\ndefaults = "real"\n')
+        return measure(binary, "sim", "run", scenario)
 
 
 def fuzz(binary: Path, seeds: str) -> Usage:

@@ -5,6 +5,7 @@
 
 pub use crate::explain::cause;
 pub use crate::report::states::{ReachedStates, Situation, State};
+pub use crate::report::timeline::FaultPeriod;
 pub use crate::run::{NodeStep, Observers, StepCause, application};
 pub use crate::scenario::counter::Counter;
 pub use crate::scenario::expect::ExpectSpec;
@@ -13,6 +14,7 @@ pub use crate::scenario::file::Scenario;
 pub use crate::scenario::nemesis::{FaultKind, NemesisSpec};
 pub use crate::scenario::promise::Promise;
 pub use crate::scenario::suggestions::sections_with;
+pub use crate::scenario::vocabulary::spellings_of;
 pub use crate::search::{corpus, fuzz, saved_runs, shrink, swarm, triage};
 pub use crate::trace::describe::fault as fault_in_words;
 pub use crate::trace::fault_name::fault_name;
@@ -24,6 +26,7 @@ pub use crate::world::nemesis;
 pub mod text {
     pub use crate::explain::text::checks::{broken, example, exemptions, judges};
     pub use crate::explain::text::faults::{injected, injected_briefly, whole_faults};
+    pub use crate::explain::text::measurements::busy_clients;
     pub use crate::explain::text::verdict::verdict;
     pub use crate::explain::text::{details, overview, row};
     pub use crate::util::words::{and, milliseconds, plural};

@@ -155,7 +155,7 @@ pub(crate) struct Oracle {
 impl Oracle {
     pub fn new(scenario: &Scenario) -> Self {
         Self {
-            findings: Findings::new(scenario.cluster.policy()),
+            findings: Findings::new(scenario.policy()),
             node_outages: NodeOutages::new(scenario),
             facts: Facts::new(scenario),
             dots: DotOracle::new(scenario),

@@ -326,6 +326,14 @@ impl Report {
             .any(|expected| !expected.holds && expected.name().starts_with(name))
     }
 
+    /// Returns the unmet expectations that no failed check accounts for.
+    pub(crate) fn unexplained_misses(&self) -> impl Iterator<Item = &Expectation> {
+        self.expectations.iter().filter(|expected| {
+            let has_no_check = expected.name() == DIVERGED_KEYS && self.wrongly_diverged().is_empty();
+            !expected.holds && (has_no_check || !expected.restates_a_check())
+        })
+    }
+
     /// Returns the diverged keys that count as violations. Replicas may differ if the scenario disables
     /// repair.
     pub(crate) fn wrongly_diverged(&self) -> &[DivergedKey] {
@@ -389,7 +397,7 @@ impl Report {
             found.push(at_least(LOSSES, self.lost_writes, expect.lost_writes_min));
         }
 
-        if scenario.cluster.converges() {
+        if scenario.limits_diverged_keys() {
             found.extend(at_most(
                 DIVERGED_KEYS,
                 self.diverged_keys,
@@ -397,7 +405,8 @@ impl Report {
             ));
         }
         if let Some(max) = expect.stale_reads_max {
-            let stale_reads = self.count_of(counter::Counter::StaleReads);
+            let stale_reads =
+                self.count_of(counter::Counter::StaleReads) + self.measurements.stale_reads_in_warmup;
             found.extend(at_most(STALE_READS, stale_reads, max));
         }
         found.extend(at_most("hints left", self.hints_left, 0));

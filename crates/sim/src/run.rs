@@ -96,8 +96,6 @@ impl Scenario {
     /// time.
     ///
     /// When the explicit scenario runs, only the network, the disks and the nodes still use random numbers.
-    /// The puts that preload the keys of a YCSB workload become ordinary visits, so they count in the client
-    /// metrics.
     pub fn run_and_spell_out(&self, seed: u64) -> (Report, Self) {
         let mut explicit = None;
         let mut keep = |scenario: Self| explicit = Some(scenario.into_variant());
@@ -194,10 +192,12 @@ impl<'a> Simulator<'a> {
         if self.host.is_some() {
             self.notify_application(0, AppInput::Start);
         } else {
+            self.load_keys();
             for client in 0..self.clients.clients() {
                 let next = self.clients.think(client, 0);
                 self.schedule_client(client, next);
             }
+            self.add_needed_clients();
             for owner in 0..self.ledger.keys().count() {
                 self.queue.schedule(0, Event::Ledger { owner });
             }

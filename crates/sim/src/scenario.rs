@@ -6,6 +6,7 @@ mod checks;
 mod connections;
 pub(crate) mod counter;
 mod defaults;
+mod derived;
 pub(crate) mod expect;
 mod expiry;
 pub(crate) mod faults;
@@ -31,10 +32,10 @@ mod shorthand;
 pub(crate) mod suggestions;
 mod units;
 mod visits;
+pub(crate) mod vocabulary;
 mod workload;
 mod write;
 
-use cartwheel_core::version::Policy;
 use serde::{Deserialize, Serialize};
 
 #[doc(hidden)]
@@ -223,14 +224,6 @@ impl ClusterSpec {
     /// read repair.
     pub fn converges(&self) -> bool {
         self.anti_entropy || self.read_repair
-    }
-
-    pub(crate) fn policy(&self) -> Policy {
-        if self.last_write_wins {
-            Policy::LastWriteWins
-        } else {
-            Policy::KeepSiblings
-        }
     }
 
     fn default_n() -> u8 {

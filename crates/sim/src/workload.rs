@@ -22,12 +22,18 @@ mod playback;
 mod popularity;
 mod queue;
 mod removals;
+mod requests;
+mod retries;
 mod routing;
+mod schedule;
 mod staleness;
+mod statistics;
 mod tally;
 pub(crate) mod transcript;
 mod truth;
 mod value;
+mod visit_log;
+mod visits;
 mod write_set;
 mod writes;
 

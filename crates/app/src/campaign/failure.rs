@@ -52,7 +52,7 @@ impl Campaign<'_> {
             ", until the time limit"
         };
         let head = format!(
-            "Seed {seed} of {} fails after {visits}. It was shrunk in {runs} runs{cut_short}.",
+            "Seed {seed} of the scenario `{}` fails after {visits}. It was shrunk in {runs} runs{cut_short}.",
             scenario.name
         );
 

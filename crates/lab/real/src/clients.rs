@@ -23,6 +23,9 @@ const RESPONSE_TIME: Duration = Duration::from_millis(100);
 /// How late Tokio's timers can fire, which is longer than a request takes.
 const TIMER_ERROR: Duration = Duration::from_millis(2);
 const UNEXPECTED_MAX: usize = 20;
+const LOADERS_MAX: usize = 16;
+/// The number up to which an open loop adds clients. Each needs a file descriptor.
+const CLIENTS_MAX: usize = 200;
 
 #[derive(Clone)]
 pub struct ClientTasks {
@@ -110,15 +113,56 @@ impl ClientTasks {
         self.started_at.elapsed()
     }
 
-    pub fn start(&self) -> JoinSet<()> {
-        let clients = &mut self.state().clients;
-        let mut tasks = JoinSet::new();
-        // Clients take the first rows of a request file in client order.
-        for client in 0..clients.clients() {
-            let first = clients.think(client, 0);
-            tasks.spawn(self.clone().run_client(client, first));
+    /// Writes the keys that the workload preloads, and then restarts the run's clock.
+    pub async fn load_keys(&mut self) {
+        let mut loaders = JoinSet::new();
+        let clients = self.state().clients.clients();
+        for client in 0..clients.min(LOADERS_MAX) {
+            if self.state().clients.has_key_to_load(client) {
+                loaders.spawn(self.clone().run_loader(client));
+            }
         }
+        loaders.join_all().await;
+        self.started_at = Instant::now();
+    }
+
+    async fn run_loader(self, client: usize) {
+        let time_limit = self.cluster.request_timeout.duration() + RESPONSE_TIME;
+        while self.state().clients.has_key_to_load(client) {
+            let mut next = NextStep::Ask(self.state().clients.begin(client, 0));
+            while let NextStep::Ask(ask) = next {
+                let outcome = http::send(self.nodes[ask.node], &ask, time_limit).await;
+                let mut state = self.state();
+                state.written.insert(ask.key);
+                state.record_versions(outcome.versions);
+                next = state
+                    .clients
+                    .on_response(client, 0, outcome.result, outcome.may_have_arrived);
+            }
+        }
+    }
+
+    pub fn start(&self) -> JoinSet<()> {
+        let mut state = self.state();
+        let mut tasks = JoinSet::new();
+        // Clients take the first arrivals in client order.
+        for client in 0..state.clients.clients() {
+            let first = state.clients.think(client, 0);
+            tasks.spawn(self.clone().run_client(client, 0, first));
+        }
+        drop(state);
+
+        self.add_needed_clients(0, &mut tasks);
         tasks
+    }
+
+    fn add_needed_clients(&self, now_ns: u64, tasks: &mut JoinSet<()>) {
+        let clients = &mut self.state().clients;
+        while clients.clients() < CLIENTS_MAX
+            && let Some((client, first)) = clients.add_client(now_ns)
+        {
+            tasks.spawn(self.clone().run_client(client, now_ns, first));
+        }
     }
 
     pub fn now_ns(&self) -> u64 {
@@ -141,11 +185,11 @@ impl ClientTasks {
 
     /// Runs one client. A visit counts from its due time, so open-loop rows have the same times as in the
     /// simulator.
-    async fn run_client(self, client: usize, mut next: NextStep) {
-        let mut now_ns = 0_u64;
+    async fn run_client(self, client: usize, mut now_ns: u64, mut next: NextStep) {
+        let mut added = JoinSet::new();
         loop {
             let ask = match next {
-                NextStep::Rest => return,
+                NextStep::Rest => break,
                 NextStep::Ask(ask) => {
                     let backoff_ns = self.state().clients.take_backoff_ns(client);
                     self.sleep_until(now_ns.saturating_add(backoff_ns)).await;
@@ -156,14 +200,17 @@ impl ClientTasks {
                     if due_ns >= self.end_ns && !self.state().clients.has_late_visit(client, due_ns) {
                         let mut on_operation = &*self.on_operation;
                         self.state().clients.end_visits(client, now_ns, &mut on_operation);
-                        return;
+                        break;
                     }
                     self.sleep_until(due_ns).await;
-                    self.state().clients.begin(client, due_ns)
+                    let ask = self.state().clients.begin(client, due_ns);
+                    self.add_needed_clients(due_ns, &mut added);
+                    ask
                 }
             };
             (now_ns, next) = self.send(client, ask).await;
         }
+        added.join_all().await;
     }
 
     /// Describes a failed write. Returns `None` for a read, or if the node was down.
@@ -178,7 +225,10 @@ impl ClientTasks {
                 .resolve(Quorum::Majority, self.cluster.n)
                 .map_or(0, usize::from)
         };
-        let w = resolve(self.cluster.w.0);
+        let confirms = options.node_confirms.map_or(0, usize::from);
+        let w = resolve(self.cluster.w.0)
+            .max(options.dw.map_or(0, resolve))
+            .max(confirms);
         let pw = options.pw.map_or(0, resolve);
         // A strict write counts only homes.
         let pw = if options.sloppy { pw } else { pw.max(w) };

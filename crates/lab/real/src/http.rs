@@ -155,6 +155,8 @@ fn request(node: SocketAddr, ask: &OutgoingRequest) -> http::Result<Request<Byte
         ClientOp::Get(options) => {
             query.extend(quorum("r", Some(options.r)));
             query.extend(quorum("pr", options.pr));
+            query.extend(quorum("node_confirms", options.node_confirms.map(Quorum::Count)));
+            query.extend(options.basic_quorum.map(|is_on| format!("basic_quorum={is_on}")));
             query.extend(options.notfound_ok.map(|ok| format!("notfound_ok={ok}")));
             query.push(format!("sloppy_quorum={}", options.sloppy));
             (Method::GET, None, Bytes::new())
@@ -169,6 +171,8 @@ fn request(node: SocketAddr, ask: &OutgoingRequest) -> http::Result<Request<Byte
         } => {
             query.extend(quorum("w", Some(options.w)));
             query.extend(quorum("pw", options.pw));
+            query.extend(quorum("dw", options.dw));
+            query.extend(quorum("node_confirms", options.node_confirms.map(Quorum::Count)));
             query.push(format!("sloppy_quorum={}", options.sloppy));
             // Always send a context, even an empty one. Without it, a delete would first read the key on the
             // node.

@@ -120,10 +120,11 @@ pub fn play(
         let result = async {
             let test_cluster = test_cluster::TestCluster::start(scenario, seed, options, network).await?;
             let addresses = test_cluster.nodes.iter().map(|node| node.http).collect();
-            let clients = clients::ClientTasks::new(scenario, seed, addresses, places, on_operation);
+            let mut clients = clients::ClientTasks::new(scenario, seed, addresses, places, on_operation);
             if options.keeps_transcript || scenario.checks_linearizability() {
                 clients.state().clients.keep_transcript(options.keeps_transcript);
             }
+            clients.load_keys().await;
             runner::Runner::new(scenario, seed, test_cluster, clients, progress)
                 .run(faults)
                 .await

@@ -49,6 +49,7 @@ impl Change {
 pub struct Operator {
     pub pending: Vec<Change>,
     pub last_error: String,
+    pub has_committed: bool,
 }
 
 impl Operator {
@@ -73,6 +74,7 @@ impl Operator {
         match result {
             Ok(()) => {
                 self.pending.remove(0);
+                self.has_committed = true;
             }
             Err(why) => {
                 self.last_error = why;

@@ -125,6 +125,7 @@ pub struct Report {
 #[derive(Debug, Serialize)]
 pub struct ClientFigures {
     pub visits: u64,
+    pub queued_visits: u64,
     pub visits_succeeded: u64,
     pub gets_first_attempt: u64,
     pub puts_first_attempt: u64,
@@ -137,6 +138,7 @@ impl From<Measurements> for ClientFigures {
     fn from(all: Measurements) -> Self {
         Self {
             visits: all.visits,
+            queued_visits: all.queued_visits,
             visits_succeeded: all.visits_succeeded,
             gets_first_attempt: all.gets_first_attempt,
             puts_first_attempt: all.puts_first_attempt,
@@ -297,6 +299,11 @@ impl Report {
         }
 
         writeln!(f, "availability  {}", percent(self.availability))?;
+        if let Some(row) =
+            cartwheel_sim::internal::text::busy_clients(self.clients.queued_visits, self.clients.visits)
+        {
+            writeln!(f, "{row}")?;
+        }
         if let Some(writes) = clients.read_your_writes_violations
             && let Some(reads) = clients.monotonic_reads_violations
         {

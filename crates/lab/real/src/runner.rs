@@ -3,6 +3,7 @@
 use std::collections::BTreeMap;
 use std::time::Duration;
 
+use cartwheel_node::MemberState;
 use cartwheel_sim::internal::{Fault, Scenario};
 use cartwheel_sim::latency::Latency;
 use cartwheel_sim::scenario::Span;
@@ -149,6 +150,7 @@ impl<'a> Runner<'a> {
             }
             Action::RunOperator => {
                 self.operator.run_next(cluster).await;
+                self.update_members().await;
                 self.schedule_at(
                     self.client_tasks.now_ns() + OPERATOR_INTERVAL_NS,
                     Action::RunOperator,
@@ -156,6 +158,25 @@ impl<'a> Runner<'a> {
             }
         }
         Ok(())
+    }
+
+    /// Points the clients at the current members, as an operator would reconfigure a load balancer.
+    async fn update_members(&self) {
+        if self.operator.has_committed
+            && let Some((_, report)) = self.test_cluster.report().await
+        {
+            let nodes = &self.test_cluster.nodes;
+            let members = report
+                .members
+                .iter()
+                .filter(|member| member.status == MemberState::Member);
+            let positions =
+                members.filter_map(|member| nodes.iter().position(|node| node.name == member.name));
+            self.client_tasks
+                .state()
+                .clients
+                .learn_members(positions.collect());
+        }
     }
 
     fn restart_stopped_nodes(&mut self) -> Result<(), PlayError> {

@@ -99,6 +99,12 @@ fn check_features(scenario: &Scenario) -> Result<(), PlayError> {
             "true; only the simulator can set it for all buckets; leave it out",
         );
     }
+    if scenario.further.cluster.allow_mult == Some(false) {
+        return unplayable(
+            "cluster.allow_mult",
+            "false; only the simulator can set it for all buckets; leave it out",
+        );
+    }
     if scenario.custom_read_policy.is_some() {
         return unplayable("custom_read_policy", "only the simulator can run a custom policy");
     }

@@ -68,6 +68,11 @@ impl Receiver {
         &mut self.buffer
     }
 
+    /// Appends bytes that the driver has read already. Unlike [`Self::buffer`], this reserves no room for more.
+    pub fn push(&mut self, bytes: BytesMut) {
+        self.buffer.unsplit(bytes);
+    }
+
     /// Returns the next message in the buffer. Call this until it returns `None`.
     ///
     /// # Errors

@@ -89,7 +89,7 @@ impl Clients {
 
     /// Returns the report counters that the clients maintain, such as missed visits.
     pub fn counters(&self) -> &BTreeMap<Counter, u64> {
-        self.released_counters
-            .get_or_init(|| released_entries(self.counts()))
+        self.statistics
+            .released_counts(|| released_entries(self.counts()))
     }
 }

@@ -5,7 +5,7 @@
 
 pub(crate) mod checks;
 pub(crate) mod faults;
-mod measurements;
+pub(crate) mod measurements;
 pub(crate) mod verdict;
 
 use std::fmt;
@@ -41,12 +41,13 @@ pub fn row(label: &str, text: impl fmt::Display) -> String {
     format!("{label:13} {text}")
 }
 
-/// Returns the rows that follow the verdict by default: faults, availability, latency, and how much was
-/// checked.
+/// Returns the rows that follow the verdict by default: faults, availability, latency, their price in
+/// consistency, and the guarantees that were excused or not checked.
 pub fn overview(report: &Report) -> Vec<String> {
     [
         faults::brief(report),
         measurements::service(report),
+        measurements::trade(report),
         checks::brief(report),
         identity(report),
     ]
@@ -55,7 +56,12 @@ pub fn overview(report: &Report) -> Vec<String> {
 
 /// Returns the rows that replace the [`overview`] to show all measurements, checks and examples.
 pub fn details(report: &Report) -> Vec<String> {
-    let measured = [measurements::service(report), measurements::details(report)].concat();
+    let measured = [
+        measurements::service(report),
+        measurements::trade(report),
+        measurements::details(report),
+    ]
+    .concat();
     [
         faults::details(report),
         measured,

@@ -3,7 +3,7 @@
 use std::borrow::Cow;
 
 use cartwheel_check::ViolationKind;
-use cartwheel_core::id::NodeId;
+use cartwheel_core::id::{NodeId, RequestId};
 use cartwheel_core::internal::{ClientError, ClientReply, Event, ForwardMessage, Message, Output, StorageOp};
 use cartwheel_core::listing::ListingMessage;
 use cartwheel_core::message::ReplicaMessage;
@@ -71,6 +71,25 @@ impl Oracle {
             Output::AdminReply(reply) => self.operator_acts.on_reply(snapshot, node, reply),
             Output::Event(_) | Output::Contact { .. } => {}
         }
+    }
+
+    /// Treats a key that was loaded before time zero like a put that all its `homes` have acknowledged.
+    pub fn on_loaded(
+        &mut self,
+        snapshot: &ClusterSnapshot<'_>,
+        request: RequestId,
+        key: &Key,
+        homes: &[NodeId],
+    ) {
+        let Some(write) = snapshot.truth.of_request(request) else {
+            return;
+        };
+        self.regular_reads
+            .on_put_acknowledged(snapshot, key, write, homes);
+        self.overlap.on_put(snapshot, homes[0], request);
+        self.overlap
+            .on_put_acknowledged(snapshot, homes[0], request, key, write, homes);
+        self.handoff.on_write_acknowledged(snapshot, key, write);
     }
 
     fn on_partition_recovered(&mut self, snapshot: &ClusterSnapshot<'_>, node: NodeId, partition: Partition) {

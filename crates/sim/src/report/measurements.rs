@@ -14,15 +14,23 @@ const BALANCE_TOLERANCE: f64 = 0.15;
 #[serde(default)]
 #[non_exhaustive]
 pub struct Measurements {
-    /// The number of visits that ended or were missed, excluding YCSB's load phase. A visit is one action of
-    /// a simulated client, and may make several requests.
+    /// The number of visits that ended or were missed. A visit is one action of a simulated client, and may make
+    /// several requests.
     pub visits: u64,
+    /// The arrivals of an open loop that found all clients busy. Their wait is part of the latencies.
+    pub queued_visits: u64,
+    /// The number of clients at the end of the run. An open loop adds them as it needs.
+    pub clients: u64,
+    /// The keys that were written before time zero, which are part of the report's `acked_writes`.
+    pub loaded_keys: u64,
+    /// The stale gets that the counter `stale_reads` omits, because they belong to the warm-up.
+    pub stale_reads_in_warmup: u64,
     /// The acknowledged changes of data types, which are part of the report's `acked_writes`.
     pub acked_changes: u64,
     /// The bytes that all journals take for an application's data types. Other runs do not measure this.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub data_type_journal_bytes: Option<u64>,
-    /// The successful requests per second, from the end of any load phase or warm-up.
+    /// The successful requests per second, from the end of any warm-up.
     pub throughput_per_s: Option<f64>,
     /// The mean latency of successful gets.
     pub get_mean_us: Option<u64>,
@@ -95,9 +103,17 @@ pub struct Measurements {
     pub pairs: super::FeaturePairs,
     #[serde(skip)]
     pub(crate) states: super::states::ReachedStates,
+    #[serde(skip)]
+    pub(crate) faults: Vec<super::timeline::FaultPeriod>,
 }
 
 impl Measurements {
+    /// Returns the faults that took effect, in order.
+    #[doc(hidden)]
+    pub fn faults(&self) -> &[super::timeline::FaultPeriod] {
+        &self.faults
+    }
+
     /// Returns the protocol states that the run reached.
     #[doc(hidden)]
     pub fn states(&self) -> &super::states::ReachedStates {

@@ -66,6 +66,16 @@ impl Timeline {
     }
 }
 
+/// When a fault was in effect.
+#[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
+pub struct FaultPeriod {
+    pub from_ns: u64,
+    /// Equals `from_ns` for an event without a duration, such as a join.
+    pub until_ns: u64,
+    /// A short clause, such as `n2 crashes`.
+    pub name: String,
+}
+
 #[cfg(test)]
 mod tests {
     use super::*;

@@ -263,7 +263,7 @@ impl Checkpoints {
             return;
         }
 
-        let visits = run.clients.visits_ended();
+        let visits = run.clients.statistics.visits_ended();
         let is_crowded = visits - self.visits >= VISITS_MAX.max(run.clients.keys().len() as u64);
         let every_ns = if is_crowded {
             every_ns.min(MARGIN_NS)

@@ -4,6 +4,7 @@ pub mod application;
 pub(crate) mod calls;
 mod failures;
 pub(super) mod listings;
+mod preload;
 
 use cartwheel_core::id::CallId;
 use cartwheel_core::internal::{ClientError, Input};
@@ -37,11 +38,22 @@ impl Simulator<'_> {
             return;
         }
 
-        if self.clients.is_ring_due(now_ns) {
+        if self.clients.router.are_members_due(now_ns) {
+            self.clients.learn_members(self.nodes.members());
+        }
+        if self.clients.router.is_ring_due(now_ns) {
             self.clients.learn_ring(&self.nodes.latest_ring());
         }
         let request = self.clients.begin(client, now_ns);
         self.send_request(client, request);
+        self.add_needed_clients();
+    }
+
+    pub fn add_needed_clients(&mut self) {
+        while let Some((client, next)) = self.clients.add_client(self.queue.now()) {
+            self.record(|recorder, _| recorder.add_client());
+            self.schedule_client(client, next);
+        }
     }
 
     pub fn send_request(&mut self, client: usize, ask: OutgoingRequest) -> CallId {
@@ -142,7 +154,7 @@ impl Simulator<'_> {
         if let Some(status) = self.nodes[node].status() {
             self.meter.features.on_request(status, &request);
         }
-        if self.clients.is_measuring(self.queue.now()) {
+        if self.clients.statistics.is_measuring(self.queue.now()) {
             self.nodes[node].client_requests += 1;
         }
 
@@ -317,7 +329,7 @@ impl Simulator<'_> {
     }
 
     fn measure_finished_request(&mut self) {
-        let Some(request) = self.clients.finished.take() else {
+        let Some(request) = self.clients.statistics.take_finished() else {
             return;
         };
 
@@ -346,9 +358,11 @@ impl Simulator<'_> {
 
         // The nodes take turns, and the query changes once each node has had it.
         let number = self.calls.listings.begun();
-        let nodes = u64::from(self.scenario.cluster.nodes);
+        let members = self.clients.router.members();
+        let nodes = members.len() as u64;
+        let node = NodeIndex::from_position(members[(number % nodes) as usize]);
         let call = self.calls.next_id();
-        self.begin_listing(call, NodeIndex::new((number % nodes) as u32), number / nodes);
+        self.begin_listing(call, node, number / nodes);
     }
 
     /// Requests the next part of a listing, unless the node has restarted.

@@ -160,7 +160,7 @@ impl Simulator<'_> {
             },
         );
         self.meter.on_delivery(
-            self.clients.is_measuring(self.queue.now()),
+            self.clients.statistics.is_measuring(self.queue.now()),
             traffic,
             bytes_before,
             delta_bytes,

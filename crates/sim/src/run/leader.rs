@@ -184,6 +184,7 @@ impl<'a> Run<'a> {
             let next = self.clients.think(client, 0);
             self.continue_client(client, next);
         }
+        self.add_needed_clients();
         self.schedule_faults();
     }
 

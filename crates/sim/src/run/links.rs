@@ -185,6 +185,7 @@ impl Simulator<'_> {
             }
         }
 
+        link.release_idle_memory();
         let links = self.nodes.links.as_mut().expect("the run has links");
         links.by_ends.insert(link.ends, link);
     }
@@ -434,9 +435,9 @@ impl Simulator<'_> {
             return;
         }
 
-        connection
-            .forward
-            .take_arrived(now_ns, connection.receiver.buffer());
+        let mut bytes = BytesMut::new();
+        connection.forward.take_arrived(now_ns, &mut bytes);
+        connection.receiver.push(bytes);
         match self.deliver_messages(link.ends, connection) {
             Ok(()) => self.acknowledge_received(link),
             Err(ReceiveError::Link(LinkError::NoBase(_))) => self.close(link),

@@ -188,7 +188,9 @@ impl Observers<'_> {
     /// Creates the clients of `scenario`, which retain only what these observers and the checkers need.
     pub(super) fn clients(&self, scenario: &Scenario, streams: Streams) -> Clients {
         let mut clients = Clients::with_visits(scenario, streams);
-        clients.forgets_visits = self.on_explicit_scenario.is_none();
+        if self.on_explicit_scenario.is_none() {
+            clients.visit_log.discard_finished();
+        }
         if scenario.checks_linearizability() || self.on_transcript.is_some() {
             clients.keep_transcript(self.on_transcript.is_some());
         }
@@ -222,6 +224,9 @@ impl Observers<'_> {
             ..scenario.clone()
         };
         explicit.workload.requests.listed = clients.unusual_visits();
+        explicit.workload.clients = clients.clients() as u32;
+        explicit.further.workload.clients_max = None;
+        explicit.further.workload.preload = Some(scenario.preloaded_keys()).filter(|keys| *keys > 0);
         on_scenario(explicit);
     }
 }

@@ -38,7 +38,7 @@ impl Simulator<'_> {
 
         let is_counted = matches!(request.op, StorageOp::Read { .. } | StorageOp::Apply { .. })
             && self.queue.is_fault_phase()
-            && self.clients.is_measuring(self.queue.now());
+            && self.clients.statistics.is_measuring(self.queue.now());
         if is_counted {
             self.nodes[node].disk_requests += 1;
         }

@@ -206,7 +206,7 @@ impl Evidence<'_> {
 
     fn merged_copies(&self) -> Copies {
         let ring = self.nodes.latest_ring();
-        let policy = self.scenario.cluster.policy();
+        let policy = self.scenario.policy();
         let mut copies = Copies::new();
         for key in self.clients.keys() {
             let states = self.nodes.home_states(&ring, key);

@@ -83,10 +83,15 @@ impl Scenario {
     /// Returns the keys that differ from their defaults, but have no effect on an application.
     pub fn keys_ignored_by_applications(&self) -> Vec<String> {
         // A `toml::Table` cannot hold a seed of 2^63 or more.
-        let unseeded = Self {
+        let mut unseeded = Self {
             seed: None,
             ..self.clone()
         };
+        unseeded
+            .further
+            .workload
+            .clients_max
+            .take_if(|max| *max == super::derived::CLIENTS_MAX);
         let file: toml::Table = unseeded.to_file().parse().expect("a scenario is written as TOML");
 
         let mut ignored = Vec::new();
@@ -121,6 +126,8 @@ impl Scenario {
             };
         }
         self.workload.requests = RequestMix::default();
+        self.further.workload.clients_max = None;
+        self.further.workload.preload = None;
 
         let ExpectSpec {
             lost_writes_max,

@@ -257,7 +257,7 @@ impl Scenario {
 
     fn check_visits(&self) -> Result<(), KeyError> {
         let workload = &self.workload;
-        let nodes = self.cluster.nodes;
+        let nodes = self.cluster.nodes + self.cluster.spares;
         let clients = format!("workload.{}.clients", workload.kind.name());
         let keys = format!("workload.{}.{}", workload.kind.name(), workload.kind.keys_name());
         let last_key = format!("{keys} - 1");
@@ -283,7 +283,10 @@ impl Scenario {
                 Some(&keys),
             )?;
             if let Some(node) = visit.nodes().find(|node| !(1..=nodes).contains(node)) {
-                return invalid(key, format!("node {node}; allowed: 1 to {nodes} (cluster.nodes)"));
+                return invalid(
+                    key,
+                    format!("node {node}; allowed: 1 to {nodes} (cluster.nodes + cluster.spares)"),
+                );
             }
 
             let needed = if visit.does.reads_first() {

@@ -77,15 +77,13 @@ impl Scenario {
     /// Gives the selected keys a real node's values, unless `text` states them. Also retains tombstones as a
     /// real node does.
     pub(super) fn adopt_real(&mut self, text: &str, is_selected: impl Fn(&str) -> bool) {
-        #[derive(Deserialize)]
-        struct Stated {
-            #[serde(default)]
-            cluster: std::collections::BTreeMap<String, serde::de::IgnoredAny>,
-        }
+        let mut document = cartwheel_toml::document(text).expect("the file has been parsed");
+        super::shorthand::expand(&mut document).expect("the file has been expanded before");
+        let cluster = document
+            .get("cluster")
+            .and_then(|cluster| cluster.get_ref().as_table());
+        let stated = cluster.cloned().unwrap_or_default();
 
-        let stated = cartwheel_toml::parse::<Stated>(text)
-            .expect("the file has been parsed")
-            .cluster;
         self.cluster
             .adopt_real(|key| is_selected(key) && !stated.contains_key(key));
 

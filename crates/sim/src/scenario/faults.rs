@@ -174,7 +174,13 @@ pub enum Fault {
     /// Reads work, but all writes fail, even deletions.
     DiskFull { at: Span, lasts: Span, node: u32 },
     /// A wall clock jumps by this many milliseconds. A negative value sets the clock back.
-    ClockJump { at: Span, node: u32, by_ms: i64 },
+    #[serde(alias = "clock_skew")]
+    ClockJump {
+        at: Span,
+        node: u32,
+        #[serde(alias = "by", deserialize_with = "super::units::signed_ms")]
+        by_ms: i64,
+    },
     /// An operator starts a spare node and adds it to the cluster.
     Join { at: Span, node: u32 },
     /// An operator removes a running member from the cluster.

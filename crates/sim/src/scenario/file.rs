@@ -2,6 +2,7 @@
 
 use cartwheel_core::flaw::Flaw;
 use cartwheel_core::read_policy::{CustomReadPolicy, ReadPolicy};
+use cartwheel_core::version::Policy;
 use serde::{Deserialize, Serialize};
 
 use super::{
@@ -102,6 +103,22 @@ impl Scenario {
             changes.retain(|change| change.at <= self.duration);
         }
         Self { origin: None, ..self }
+    }
+
+    /// Returns what buckets without properties do with concurrent versions.
+    pub(crate) fn policy(&self) -> Policy {
+        if self.cluster.last_write_wins {
+            Policy::LastWriteWins
+        } else if self.further.cluster.allow_mult == Some(false) {
+            Policy::OneValue
+        } else {
+            Policy::KeepSiblings
+        }
+    }
+
+    /// Returns whether `expect.diverged_keys_max` applies. Without repair, it has no default.
+    pub(crate) fn limits_diverged_keys(&self) -> bool {
+        self.cluster.converges() || self.further.limits_unrepaired_keys || self.expect.diverged_keys_max > 0
     }
 
     pub(crate) fn read_policy(&self) -> ReadPolicy {

@@ -6,8 +6,8 @@ use cartwheel_core::internal::{Limits, ReapLimits};
 use serde::{Deserialize, Serialize, de};
 
 use super::{
-    FurtherNetworkKeys, LeaderReads, PlantedBug, Probability, RateChange, Replication, RequestFile, Routing,
-    SlowDisk, Span,
+    FurtherNetworkKeys, LeaderReads, PlantedBug, Probability, QuorumSpec, RateChange, Replication,
+    RequestFile, Routing, SlowDisk, Span,
 };
 
 /// The additional keys of a scenario file, for which [`Scenario`](crate::Scenario) has no field. Each is
@@ -34,6 +34,9 @@ pub struct FurtherKeys {
     /// Whether the file has no `settle`.
     #[serde(skip)]
     pub(crate) has_default_settle: bool,
+    /// Whether the file states `diverged_keys_max`, although it turns off what makes replicas converge.
+    #[serde(skip)]
+    pub(crate) limits_unrepaired_keys: bool,
 }
 
 /// The additional keys of the `[clock]` section.
@@ -95,9 +98,32 @@ pub struct FurtherWorkloadKeys {
     pub avoided_nodes: Option<Vec<u32>>,
     /// Whether requests have IDs, which is the default. Those of Riak's clients have none.
     pub request_ids: Option<bool>,
+    /// The number up to which an open loop adds clients while all are busy. Defaults to `clients` if the file
+    /// states those, and otherwise to 10,000.
+    pub clients_max: Option<u32>,
+    /// The number of keys that are written before time zero. By default, only YCSB loads its keys.
+    pub preload: Option<u32>,
+    /// The number of homes (primary replicas) that must answer a get.
+    pub pr: Option<QuorumSpec>,
+    /// The number of homes that must store a put.
+    pub pw: Option<QuorumSpec>,
+    /// The number of durable copies that a put needs.
+    pub dw: Option<QuorumSpec>,
+    /// The number of distinct nodes that must answer a request.
+    pub node_confirms: Option<u8>,
+    /// Whether "not found" from a replica counts towards R.
+    pub notfound_ok: Option<bool>,
+    /// Whether a get returns "not found" as soon as a majority has said so.
+    pub basic_quorum: Option<bool>,
     /// Set by [`ScenarioFile::set_requests`](crate::ScenarioFile::set_requests).
     #[serde(skip)]
     pub(crate) requests: Option<RequestFile>,
+}
+
+impl FurtherWorkloadKeys {
+    pub(crate) fn has_request_file(&self) -> bool {
+        self.file.is_some() || self.requests.is_some()
+    }
 }
 
 /// The additional keys of the `[cluster]` section.
@@ -155,6 +181,8 @@ pub struct FurtherClusterKeys {
     /// Whether each seed shuffles the founding members in the first ring, so that a fault on fixed nodes hits
     /// random ring positions.
     pub shuffle_homes: Option<bool>,
+    /// Whether keys keep concurrent versions as siblings. Defaults to `true`.
+    pub allow_mult: Option<bool>,
 }
 
 impl FurtherClusterKeys {

@@ -155,6 +155,7 @@ impl Scenario {
         let settings = [
             ("cluster.spares", cluster.spares > 0),
             ("cluster.last_write_wins", cluster.last_write_wins),
+            ("cluster.allow_mult", further.allow_mult == Some(false)),
             (
                 "cluster.read_policy",
                 cluster.read_policy != ReadPolicySpec::AllAtOnce,

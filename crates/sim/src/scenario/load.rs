@@ -1,9 +1,11 @@
 //! The additional keys that shape the load: routing, backoff, value sizes, rates and slow disks.
 
+use cartwheel_core::Quorum;
 use serde::{Deserialize, Serialize};
 
 use super::checks::{KeyError, check_range, invalid};
-use super::{ArrivalSpec, KindSpec, RequestFile, Span, TypeSpec};
+use super::workload::COUNT_MAX;
+use super::{ArrivalSpec, KindSpec, QuorumSpec, RequestFile, Span, TypeSpec};
 use crate::scenario::file::Scenario;
 
 /// A real node's limit for a key with all its siblings.
@@ -122,6 +124,26 @@ impl Scenario {
         self.check().map_err(|(key, message)| format!("{key}: {message}"))
     }
 
+    /// Returns the most clients that a run may have.
+    pub(crate) fn clients_max(&self) -> u32 {
+        let is_open_loop =
+            self.visit.is_empty() && matches!(self.workload.arrivals, ArrivalSpec::Open { .. });
+        match self.further.workload.clients_max {
+            Some(max) if is_open_loop => max.max(self.workload.clients),
+            _ => self.workload.clients,
+        }
+    }
+
+    /// Returns the number of keys that are written before time zero.
+    pub(crate) fn preloaded_keys(&self) -> u32 {
+        match (self.further.workload.preload, &self.workload.kind) {
+            (_, KindSpec::DataTypes { .. }) => 0,
+            (Some(keys), _) => keys.min(self.workload.keys),
+            (None, KindSpec::Ycsb { .. }) if self.visit.is_empty() => self.workload.initial_keys(),
+            (None, _) => 0,
+        }
+    }
+
     pub(super) fn check_load(&self) -> Result<(), KeyError> {
         let keys = &self.further.workload;
         if let Some(writers) = keys.ledger_writers
@@ -131,11 +153,51 @@ impl Scenario {
             return invalid("workload.ledger_writers", message);
         }
 
+        if let Some(max) = keys.clients_max {
+            check_range("workload.clients_max", max, 1..=COUNT_MAX, None)?;
+        }
+        if let KindSpec::DataTypes { .. } = self.workload.kind {
+            if keys.preload > Some(0) {
+                return invalid(
+                    "workload.preload",
+                    "with data types; allowed: only with plain values",
+                );
+            }
+            if self.expect.stale_reads_max.is_some() {
+                let message =
+                    "stale reads of data types are not measured; remove it, or choose another workload";
+                return invalid("expect.stale_reads_max", message);
+            }
+        }
+
+        self.check_request_options()?;
         self.check_value_sizes()?;
         self.check_measurement()?;
         self.check_backoff()?;
         self.check_rate_changes()?;
         self.check_slow_disks()
+    }
+
+    fn check_request_options(&self) -> Result<(), KeyError> {
+        let keys = &self.further.workload;
+        let n = self.cluster.n;
+        let confirms = keys.node_confirms.map(|count| QuorumSpec(Quorum::Count(count)));
+        for (key, quorum) in [
+            ("pr", keys.pr),
+            ("pw", keys.pw),
+            ("dw", keys.dw),
+            ("node_confirms", confirms),
+        ] {
+            if let Some(QuorumSpec(Quorum::Count(count))) = quorum
+                && count > n
+            {
+                return invalid(
+                    format!("workload.{key}"),
+                    format!("{count}; allowed: 0 to {n} (cluster.n)"),
+                );
+            }
+        }
+        Ok(())
     }
 
     fn check_value_sizes(&self) -> Result<(), KeyError> {

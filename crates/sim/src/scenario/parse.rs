@@ -80,6 +80,8 @@ impl Scenario {
     pub fn parse(file: &str, text: &str) -> Result<Self, ScenarioError> {
         let mut stated = cartwheel_toml::document(text)
             .map_err(|mistake| ScenarioError::of_mistake(file, text, mistake))?;
+        shorthand::expand(&mut stated)
+            .map_err(|(key, message)| ScenarioError::at_key(file, text, key, message))?;
         let (scenario, further) = deserialize(stated.clone())
             .map_err(|(key, message)| ScenarioError::at_key(file, text, key, message))?;
 
@@ -120,10 +122,8 @@ impl Scenario {
     }
 }
 
-/// Deserializes a document, with its abbreviations and defaults.
+/// Deserializes an expanded document, with its defaults.
 fn deserialize(mut document: toml::de::DeTable<'_>) -> Result<(Scenario, FurtherKeys), KeyError> {
-    shorthand::expand(&mut document)?;
-
     // Serde stops at the first missing key, so add one default at a time and try again.
     loop {
         let error = match cartwheel_toml::split(document.clone(), &FURTHER_PATHS) {

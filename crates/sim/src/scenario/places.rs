@@ -33,8 +33,6 @@ pub struct Sites {
     names: Vec<String>,
     of_node: Vec<usize>,
     of_client: Vec<usize>,
-    /// The founding members in each zone.
-    founders: Vec<Vec<usize>>,
     /// The node next to each client, if its zone has a founding member.
     neighbours: Vec<Option<usize>>,
     between_zones: Option<Latency>,
@@ -75,11 +73,11 @@ impl Sites {
         ]
     }
 
-    /// Returns the founding members in a client's zone, which it prefers over all other nodes.
-    pub(crate) fn near_nodes(&self, client: usize) -> &[usize] {
+    /// Returns whether `node` is in the zone of `client`.
+    pub(crate) fn is_near(&self, client: usize, node: usize) -> bool {
         self.of_client
             .get(client)
-            .map_or(&[], |zone| &self.founders[*zone])
+            .is_some_and(|zone| self.of_node[node] == *zone)
     }
 
     fn between(&self, from: usize, to: usize) -> Option<&Latency> {
@@ -120,7 +118,7 @@ impl Scenario {
         }
 
         let of_node = self.assign(nodes, |zone| &zone.nodes);
-        let of_client = self.assign(self.workload.clients, |zone| &zone.clients);
+        let of_client = self.zones_of_clients();
         let mut founders = vec![Vec::new(); self.zone.len()];
         for node in 0..self.cluster.nodes as usize {
             founders[of_node[node]].push(node);
@@ -137,11 +135,15 @@ impl Scenario {
             names: self.zone.iter().map(|zone| zone.name.clone()).collect(),
             of_node,
             of_client,
-            founders,
             neighbours,
             between_zones,
             routes: self.routes(),
         }
+    }
+
+    /// Returns the zone of each client that a run may have.
+    pub(crate) fn zones_of_clients(&self) -> Vec<usize> {
+        self.assign(self.clients_max(), |zone| &zone.clients)
     }
 
     fn routes(&self) -> BTreeMap<(usize, usize), Latency> {
@@ -253,11 +255,7 @@ mod tests {
             (&sites.of_node, &sites.of_client),
             (&vec![0, 0, 1, 2, 0, 1], &vec![1, 1, 0, 1])
         );
-        assert_eq!(
-            (sites.near_nodes(2), sites.near_nodes(0)),
-            (&[0, 1, 4][..], &[2][..]),
-            "no spare is asked"
-        );
+        assert!(sites.is_near(2, 4) && sites.is_near(0, 2) && !sites.is_near(0, 4));
         let fixed = |ms| {
             Some(Latency::Fixed {
                 value: Span::from_ms(ms),

@@ -9,11 +9,9 @@ use cartwheel_toml::{Problem, ValueError, value_at};
 use toml::Spanned;
 use toml::de::{DeTable, DeValue};
 
-use super::Span;
 use super::checks::{KeyError, invalid};
-use super::faults::Fault;
-use super::file::Scenario;
 use super::further_keys::FURTHER_PATHS;
+use super::vocabulary;
 
 pub(super) const WORKLOADS: [&str; 5] = ["cart", "registers", "counters", "data_types", "ycsb"];
 
@@ -35,9 +33,6 @@ const NODE_KEYS: [&str; 10] = [
     "avoided_nodes",
 ];
 
-/// How long clients continue after the last fault or visit, if the file has no `duration`.
-const TAIL: Span = Span::from_ms(2_000);
-
 /// Returns the value of a missing key, as TOML. `section` is the first word of its table's path.
 fn default_value(section: &str, key: &str) -> Option<&'static str> {
     Some(match (section, key) {
@@ -58,11 +53,11 @@ fn default_value(section: &str, key: &str) -> Option<&'static str> {
     })
 }
 
-fn unspanned<T>(value: T) -> Spanned<T> {
+pub(super) fn unspanned<T>(value: T) -> Spanned<T> {
     Spanned::new(0..0, value)
 }
 
-fn literal(text: &'static str) -> Spanned<DeValue<'static>> {
+pub(super) fn literal(text: &'static str) -> Spanned<DeValue<'static>> {
     DeValue::parse(text).expect("a default is valid TOML")
 }
 
@@ -93,6 +88,8 @@ pub(super) fn expand(document: &mut DeTable<'_>) -> Result<(), KeyError> {
     for (key, value) in document.iter_mut().filter(|(key, _)| key.get_ref() != "cluster") {
         expand_values(key.get_ref(), value.get_mut());
     }
+
+    vocabulary::translate(document)?;
 
     let workload = document
         .entry(unspanned("workload".into()))
@@ -242,8 +239,8 @@ fn add_request_file_defaults(kind: &str, own: &mut DeTable<'_>) -> Result<(), Ke
     Ok(())
 }
 
-/// Removes the cause of `error` if it is a key with a default, or a duration in place of a distribution.
-/// Returns `false` for any other error.
+/// Removes the cause of `error` if it is a key with a default, a duration in place of a distribution, or
+/// several nodes in place of one. Returns `false` for any other error.
 pub(super) fn try_repair(document: &mut DeTable<'_>, error: &ValueError) -> bool {
     let path = error.path();
     match &error.problem {
@@ -257,8 +254,38 @@ pub(super) fn try_repair(document: &mut DeTable<'_>, error: &ValueError) -> bool
             *value = wrapped("fixed", wrapped("value", value.clone()));
             true
         }
+        Problem::UnknownKey(known) if known.contains(&"node") => path
+            .strip_suffix(".nodes")
+            .is_some_and(|fault| repeat_for_each_node(document, fault).is_some()),
         _ => false,
     }
+}
+
+/// Replaces a fault that has `nodes`, at a path such as `fault[0].crash`, with one fault for each of them.
+fn repeat_for_each_node(document: &mut DeTable<'_>, path: &str) -> Option<()> {
+    let (_, kind) = path
+        .strip_prefix("fault[")?
+        .split_once("].")
+        .filter(|(_, kind)| !kind.contains('.'))?;
+    let DeValue::Table(fault) = value_at(document, path)? else {
+        return None;
+    };
+    let nodes = fault.remove("nodes")?;
+    let (first, others) = nodes.get_ref().as_array()?.split_first()?;
+    if fault.insert(unspanned("node".into()), first.clone()).is_some() {
+        return None;
+    }
+
+    // The copies go last, so that the other faults keep their numbers in errors.
+    let mut copy = fault.clone();
+    let DeValue::Array(faults) = value_at(document, "fault")? else {
+        return None;
+    };
+    for node in others {
+        copy.insert(unspanned("node".into()), node.clone());
+        faults.push(unspanned(wrapped(kind.to_owned(), DeValue::Table(copy.clone()))));
+    }
+    Some(())
 }
 
 /// Adds the default of `key` to the table at `path`. Returns whether the table has gained a key.
@@ -280,44 +307,4 @@ fn insert_default(document: &mut DeTable<'_>, path: &str, key: &'static str) -> 
         },
     };
     table.insert(unspanned(key.into()), literal(value)).is_none()
-}
-
-impl Scenario {
-    /// Derives the settings that depend on others, unless the document that the user wrote has `stated` them.
-    pub(super) fn derive_unstated(&mut self, file: &str, stated: &mut DeTable<'_>) {
-        let mut lacks = |path| value_at(stated, path).is_none();
-        if lacks("name") {
-            self.name = std::path::Path::new(file)
-                .file_stem()
-                .unwrap_or_default()
-                .to_string_lossy()
-                .into();
-        }
-
-        if lacks("cluster.spares") {
-            let joiners = self.all_faults().filter_map(|fault| match fault {
-                Fault::Join { node, .. } | Fault::Replace { with: node, .. } => Some(*node),
-                _ => None,
-            });
-            self.cluster.spares = joiners.max().unwrap_or(0).saturating_sub(self.cluster.nodes);
-        }
-
-        if lacks("duration") {
-            let ends = self
-                .fault
-                .iter()
-                .map(|fault| fault.at().ns().saturating_add(fault.lasts_ns().unwrap_or(0)));
-            let last_ns = ends
-                .chain(self.visit.iter().map(|visit| visit.at.ns()))
-                .max()
-                .unwrap_or(0);
-            self.duration = self
-                .duration
-                .max(Span::from_ns(last_ns.saturating_add(TAIL.ns())));
-        }
-
-        if lacks("settle") {
-            self.settle_while_progressing();
-        }
-    }
 }

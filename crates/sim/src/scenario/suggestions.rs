@@ -1,39 +1,71 @@
 //! Short answers to unknown keys: the closest known one, or the section where it belongs.
 
+use std::collections::BTreeSet;
+
 use cartwheel_toml::{Problem, ValueError};
 
-use super::FurtherKeys;
 use super::file::Scenario;
 use super::further_keys::FURTHER_PATHS;
 use super::shorthand::WORKLOADS;
+use super::{FurtherKeys, vocabulary};
+use crate::util::words::join;
 
 const SECTIONS: [&str; 9] = [
     "cluster", "", "workload", "network", "disk", "clock", "nemesis", "expiry", "expect",
 ];
 
-/// The similarity, between 0 and 1, from which a known key is suggested.
-const SIMILARITY_MIN: f64 = 0.6;
-
 /// Words that users know from other systems, each followed by the key that scenario files use for it.
-const SYNONYMS: [(&str, &str); 18] = [
+const SYNONYMS: [(&str, &str); 10] = [
     ("type", "of"),
     ("kind", "of"),
     ("workload", "mix"),
-    ("delay", "factor"),
-    ("replicas", "n"),
-    ("replication_factor", "n"),
-    ("n_val", "n"),
-    ("read_quorum", "r"),
-    ("write_quorum", "w"),
-    ("size", "nodes"),
     ("description", "about"),
     ("duration", "lasts"),
     ("for", "lasts"),
-    ("until", "lasts"),
     ("start", "at"),
     ("time", "at"),
     ("nodes", "side"),
     ("node", "side"),
+];
+
+/// Words that have no key with quite their meaning, each with the key that the advice is about.
+const EXPLANATIONS: [(&[&str], &str, &str); 8] = [
+    (
+        &["vnodes", "virtual_nodes", "tokens", "num_tokens"],
+        "partitions",
+        "set `partitions`, the number of virtual nodes in the whole ring",
+    ),
+    (
+        &["quorum", "consistency", "consistency_level", "rw"],
+        "w",
+        "set `r` for gets, and `w` for puts and deletes",
+    ),
+    (
+        &["timeout"],
+        "request_timeout",
+        "`request_timeout` limits a request, and `replica_timeout` the wait for one replica",
+    ),
+    (
+        &["siblings", "vector_clocks", "lww"],
+        "last_write_wins",
+        "keys keep their siblings, unless `last_write_wins = true` or `allow_mult = false`",
+    ),
+    (
+        &["merkle_trees", "aae"],
+        "anti_entropy",
+        "`anti_entropy` turns the exchange of Merkle trees on or off",
+    ),
+    (&["size"], "partitions", "the number of members is `nodes`"),
+    (
+        &["until", "end"],
+        "lasts",
+        "set `lasts`, the time from the fault's start to its end",
+    ),
+    (
+        &["delay", "by"],
+        "factor",
+        "`factor` multiplies the node's latency; the fault `late_link` adds a delay",
+    ),
 ];
 
 /// Returns the keys that a section accepts.
@@ -70,34 +102,38 @@ fn further_keys_of(section: &str) -> Vec<&'static str> {
 
 /// Returns the sections that have `key`, with `cluster` first. The top level has an empty name.
 pub fn sections_with(key: &str) -> Vec<&'static str> {
+    if let Some((section, _)) = vocabulary::spellings_of(key) {
+        return vec![section];
+    }
     SECTIONS
         .into_iter()
         .filter(|section| keys_of(section).contains(&key))
         .collect()
 }
 
-/// Returns how similar `word` is to `key`, between 0 and 1. A part of the key, or a single typo in a short
-/// word, is always similar enough.
-fn similarity(word: &str, key: &str) -> f64 {
-    let similarity = strsim::normalized_damerau_levenshtein(word, key);
-    let is_part = word.len() > 3 && key.contains(word);
-    let is_typo = word.len() > 1 && strsim::levenshtein(word, key) == 1;
-    if is_part || is_typo {
-        similarity.max(SIMILARITY_MIN)
-    } else {
-        similarity
+/// Returns whether `word` is a misspelling of `key`, or only lacks its last part.
+///
+/// The test is narrow, because a similar name often means something else: `pw` and `w`, `vnodes` and `nodes`,
+/// `availability_max` and `availability_min`.
+fn is_meant_as(word: &str, key: &str) -> bool {
+    if word == key
+        || key
+            .strip_prefix(word)
+            .is_some_and(|rest| ["_max", "_min", "_ms", "_kib"].contains(&rest))
+    {
+        return true;
     }
+    word.len().max(key.len()) > 3
+        && word.chars().next() == key.chars().next()
+        && strsim::damerau_levenshtein(word, key) == 1
 }
 
-fn closest<'a>(word: &str, known: &[&'a str]) -> Option<&'a str> {
-    let word = word.to_lowercase();
-    // `max_by` picks the last of equal keys, so reverse them to get the first.
-    let best = known
-        .iter()
-        .copied()
-        .rev()
-        .max_by(|a, b| similarity(&word, a).total_cmp(&similarity(&word, b)));
-    best.filter(|key| similarity(&word, key) >= SIMILARITY_MIN)
+/// Returns a question that names the `known` words that `word` may be meant as, if there are any.
+fn did_you_mean(word: &str, known: &[&str]) -> Option<String> {
+    let word = word.to_lowercase().replace(['-', ' '], "_");
+    let keys: BTreeSet<_> = known.iter().filter(|key| is_meant_as(&word, key)).collect();
+    let keys = join(keys.iter().map(|key| format!("`{key}`")), " or ");
+    (!keys.is_empty()).then(|| format!("did you mean {keys}?"))
 }
 
 /// Returns the message for `error`. It lists all known keys only if none is close.
@@ -117,8 +153,8 @@ pub(super) fn explain(error: &ValueError) -> String {
                     .fold(error.message.clone(), |list, key| format!("{list}, `{key}`")),
             }
         }
-        Problem::UnknownVariant(name, known) => match closest(name, known) {
-            Some(other) => format!("unknown variant `{name}`; did you mean `{other}`?"),
+        Problem::UnknownVariant(name, known) => match did_you_mean(name, known) {
+            Some(tip) => format!("unknown variant `{name}`; {tip}"),
             None => error.message.clone(),
         },
         _ if path == "cluster.replication" => format!("{}; the number of replicas is `n`", error.message),
@@ -127,11 +163,15 @@ pub(super) fn explain(error: &ValueError) -> String {
 }
 
 /// Returns advice for an unknown `key` in `table`: a synonym, a unit, another section, or a similar key.
-fn tip(table: &str, key: &str, known: &[&str]) -> Option<String> {
-    let question = |other: &str| format!("did you mean `{other}`?");
+fn tip(table: &str, key: &str, known: &[&'static str]) -> Option<String> {
     for (theirs, ours) in SYNONYMS {
         if theirs == key && known.contains(&ours) {
-            return Some(question(ours));
+            return Some(format!("did you mean `{ours}`?"));
+        }
+    }
+    for (words, subject, advice) in EXPLANATIONS {
+        if words.contains(&key) && known.contains(&subject) {
+            return Some(advice.into());
         }
     }
     if let Some(stem) = key.strip_suffix("_ms").filter(|stem| known.contains(stem)) {
@@ -148,9 +188,13 @@ fn tip(table: &str, key: &str, known: &[&str]) -> Option<String> {
         _ => format!("in [{section}]"),
     }));
 
-    if places.is_empty() {
-        closest(key, known).map(question)
-    } else {
-        Some(format!("it belongs {}", places.join(" or ")))
+    if !places.is_empty() {
+        return Some(format!("it belongs {}", places.join(" or ")));
     }
+
+    let mut names = known.to_vec();
+    if table == "cluster" {
+        names.extend(vocabulary::all_names().filter(|name| !name.ends_with("_ms")));
+    }
+    did_you_mean(key, &names)
 }

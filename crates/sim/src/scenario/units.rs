@@ -150,7 +150,37 @@ impl Serialize for Probability {
 
 impl<'de> Deserialize<'de> for Probability {
     fn deserialize<D: Deserializer<'de>>(deserializer: D) -> Result<Self, D::Error> {
-        let value = f64::deserialize(deserializer)?;
+        struct NumberOrPercentage;
+
+        impl Visitor<'_> for NumberOrPercentage {
+            type Value = f64;
+
+            fn expecting(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+                f.write_str("a probability of 0 to 1, or a percentage such as \"1%\"")
+            }
+
+            fn visit_f64<E: de::Error>(self, value: f64) -> Result<f64, E> {
+                Ok(value)
+            }
+
+            fn visit_i64<E: de::Error>(self, value: i64) -> Result<f64, E> {
+                Ok(value as f64)
+            }
+
+            fn visit_u64<E: de::Error>(self, value: u64) -> Result<f64, E> {
+                Ok(value as f64)
+            }
+
+            fn visit_str<E: de::Error>(self, text: &str) -> Result<f64, E> {
+                // Unlike a division, an exponent gives exactly the number that `0.007` is read as.
+                let fraction = text
+                    .strip_suffix('%')
+                    .and_then(|number| format!("{}e-2", number.trim()).parse().ok());
+                fraction.ok_or_else(|| E::invalid_value(de::Unexpected::Str(text), &self))
+            }
+        }
+
+        let value = deserializer.deserialize_any(NumberOrPercentage)?;
         Self::new(value)
             .ok_or_else(|| de::Error::invalid_value(de::Unexpected::Float(value), &"a probability of 0 to 1"))
     }
@@ -211,4 +241,33 @@ impl<'de> Deserialize<'de> for QuorumSpec {
 
         deserializer.deserialize_any(NumberOrWord)
     }
+}
+
+/// Reads a number of milliseconds, or a duration that may have a sign, such as `"-5s"`.
+pub(super) fn signed_ms<'de, D: Deserializer<'de>>(deserializer: D) -> Result<i64, D::Error> {
+    #[derive(Deserialize)]
+    #[serde(
+        untagged,
+        expecting = "expected whole milliseconds, or a duration such as \"5s\" or \"-5s\""
+    )]
+    enum Offset {
+        Milliseconds(i64),
+        Duration(String),
+    }
+
+    let text = match Offset::deserialize(deserializer)? {
+        Offset::Milliseconds(ms) => return Ok(ms),
+        Offset::Duration(text) => text,
+    };
+    let unsigned = text.strip_prefix(['-', '+']).unwrap_or(&text);
+    let ns = Span::deserialize(de::value::StrDeserializer::<D::Error>::new(unsigned))?.ns();
+    if !ns.is_multiple_of(1_000_000) {
+        return Err(de::Error::invalid_value(
+            de::Unexpected::Str(&text),
+            &"whole milliseconds",
+        ));
+    }
+
+    let ms = (ns / 1_000_000).cast_signed();
+    Ok(if text.starts_with('-') { -ms } else { ms })
 }

@@ -18,7 +18,8 @@ pub(super) const COUNT_MAX: u32 = 1_000_000;
 pub struct WorkloadSpec {
     /// What a visit (one client action) does.
     pub kind: KindSpec,
-    /// The number of clients. Each has one request in flight at a time.
+    /// The number of clients. Each has one request in flight at a time. An open loop can
+    /// [add more](super::FurtherWorkloadKeys::clients_max).
     pub clients: u32,
     /// The number of keys, shared by all clients.
     pub keys: u32,
@@ -228,6 +229,16 @@ impl WorkloadSpec {
         self.popularity
             .clone()
             .unwrap_or_else(|| self.kind.default_popularity())
+    }
+
+    /// Returns the number of keys in use at the start. A workload that inserts keys starts with half of them.
+    pub(crate) fn initial_keys(&self) -> u32 {
+        match self.kind {
+            KindSpec::Ycsb {
+                mix: Mix::D | Mix::E, ..
+            } => self.keys.div_ceil(2),
+            _ => self.keys,
+        }
     }
 
     pub(super) fn check(&self) -> Result<(), KeyError> {

@@ -102,6 +102,11 @@ impl Scenario {
                 .entry("background_pause_factor")
                 .or_insert(Value::Integer(0));
         }
+        if !self.limits_diverged_keys()
+            && let Some(Value::Table(expect)) = whole.get_mut("expect")
+        {
+            expect.remove("diverged_keys_max");
+        }
         if self.settles_while_progressing() {
             whole.remove("settle");
         }
@@ -132,6 +137,14 @@ impl Scenario {
         minimum
             .cluster
             .adopt_real(|key| self.has_real_defaults() || real_keys.contains(&key));
+
+        // These defaults depend on other settings. A value that no scenario has gets the key written.
+        if self.default_partitions() != minimum.cluster.partitions {
+            minimum.cluster.partitions = 0;
+        }
+        if !self.cluster.converges() {
+            minimum.expect.diverged_keys_max = u32::MAX.into();
+        }
 
         // The required settings have no default, so they are always written.
         let mut defaults = table(&minimum);

@@ -21,8 +21,10 @@ use self::change_history::ChangeHistory;
 use super::changes::Change;
 use super::client::{FinishedRequest, OperationKind, OutgoingRequest};
 use super::clients::Clients;
+use super::schedule::Schedule;
 use super::{AttemptFailure, Truth};
 use crate::scenario::AppVisit;
+use crate::scenario::file::Scenario;
 use crate::util::lookup::Lookup;
 use crate::util::node_index::NodeIndex;
 
@@ -199,9 +201,9 @@ impl Clients {
     }
 
     /// Switches to an application: drops the workload's keys, and adds the application's as it uses them.
-    pub(crate) fn serve_application(&mut self) {
+    pub(crate) fn serve_application(&mut self, scenario: &Scenario) {
         self.keyspace.clear();
-        self.playback = None;
+        self.schedule = Schedule::for_application(scenario, self.streams);
         self.log.histories.clear();
         self.truth = Truth::unknown();
     }
@@ -452,37 +454,30 @@ impl Clients {
             None => None,
         };
 
-        let (tally, kind) = match &request.op {
-            ClientOp::Get(_) => (&mut self.gets, OperationKind::Get),
+        let kind = match &request.op {
+            ClientOp::Get(_) => OperationKind::Get,
             ClientOp::Put {
                 value: Value::Tombstone,
                 ..
-            } => (&mut self.puts, OperationKind::Delete),
-            ClientOp::Put { .. } | ClientOp::Merge { .. } => (&mut self.puts, OperationKind::Put),
-            ClientOp::Update { .. } => (&mut self.puts, OperationKind::Update),
+            } => OperationKind::Delete,
+            ClientOp::Put { .. } | ClientOp::Merge { .. } => OperationKind::Put,
+            ClientOp::Update { .. } => OperationKind::Update,
         };
-        let latency_us = now_ns / 1_000 - start_ns / 1_000;
-        let outcome = tally.record(result.map(drop), latency_us, 1);
-        if result.is_ok() {
-            self.count_success(now_ns, kind);
-        }
-
-        let node = request.node;
-        let answer = result.ok().cloned();
-        self.finished = Some(FinishedRequest {
+        let finished = FinishedRequest {
             client,
-            node,
+            node: request.node,
             key,
             kind,
             request: request.request,
             start_ns,
             sent_ns: start_ns,
-            latency_us,
+            latency_us: now_ns / 1_000 - start_ns / 1_000,
             attempts: 1,
-            outcome,
+            outcome: "",
             write: id,
-            answer,
-        });
+            answer: None,
+        };
+        self.statistics.record_request(now_ns, finished, result);
     }
 
     /// Records the outcome of a write's attempt. Returns the write's ID if it is a put or a delete.

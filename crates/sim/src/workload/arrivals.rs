@@ -1,40 +1,28 @@
-//! The arrival times of a client's visits.
+//! The arrival times of an open loop.
 
-use std::sync::Arc;
-
-use crate::scenario::{ArrivalSpec, Latency, RateChange, Span};
+use crate::scenario::{Latency, RateChange, Span};
 use crate::streams::Stream;
 
-/// The schedule of one client's visits.
-#[derive(Clone, Debug)]
-pub enum Arrivals {
-    /// A closed loop: the client pauses after each visit.
-    Closed { think: Latency },
-    /// An open loop: visits arrive at random times, even if the client is still busy. Inter-arrival times are
-    /// exponentially distributed, as if many independent users made the visits.
-    Open {
-        periods: Arc<[Period]>,
-        last_arrival_ns: Option<u64>,
-    },
+/// A Poisson process: visits arrive as if many independent users made them, whatever the cluster does.
+#[derive(Debug)]
+pub struct Arrivals {
+    periods: Vec<Period>,
+    last_ns: Option<u64>,
+    stream: Stream,
 }
 
 /// A period during which the combined rate of all clients changes linearly from `rates[0]` to `rates[1]`.
 #[derive(Clone, Copy, Debug)]
-pub struct Period {
+struct Period {
     from_ns: u64,
     until_ns: u64,
     rates: [f64; 2],
-    clients: f64,
+    divisor: f64,
 }
 
 impl Arrivals {
-    /// Creates the schedule of one client. In an open loop, the rate is split among `clients` clients.
-    pub fn new(spec: &ArrivalSpec, changes: &[RateChange], clients: u32) -> Self {
-        let mut rate = match spec {
-            ArrivalSpec::Closed { think } => return Self::Closed { think: think.clone() },
-            ArrivalSpec::Open { rate } => *rate,
-        };
-
+    /// Creates a process that has the given rates, divided by `divisor`.
+    pub fn new(mut rate: f64, changes: &[RateChange], divisor: f64, stream: Stream) -> Self {
         let mut periods = Vec::new();
         let mut from_ns = 0;
         let mut add = |until_ns, rates| {
@@ -42,7 +30,7 @@ impl Arrivals {
                 from_ns,
                 until_ns,
                 rates,
-                clients: clients.into(),
+                divisor,
             });
             from_ns = until_ns;
         };
@@ -57,35 +45,27 @@ impl Arrivals {
         }
         add(u64::MAX, [rate; 2]);
 
-        Self::Open {
-            periods: periods.into(),
-            last_arrival_ns: None,
+        Self {
+            periods,
+            last_ns: None,
+            stream,
         }
     }
 
-    /// Returns the arrival time of the next visit for a client that is free at `now_ns`, or `None` if there
-    /// is none. In an open loop, the visit may have arrived before `now_ns`.
-    pub fn next(&mut self, now_ns: u64, stream: &mut Stream) -> Option<u64> {
-        match self {
-            Self::Closed { think } => Some(now_ns.saturating_add(think.sample(stream))),
-            Self::Open {
-                periods,
-                last_arrival_ns,
-            } => {
-                let after_ns = last_arrival_ns.unwrap_or(now_ns);
-                let current = periods.partition_point(|period| period.until_ns <= after_ns);
-                for period in &periods[current..] {
-                    if let Some(at_ns) = period.first_arrival(after_ns, stream) {
-                        *last_arrival_ns = Some(at_ns);
-                        return Some(at_ns);
-                    }
-                }
-
-                // No period lasts beyond this time, so later calls find no arrival either.
-                *last_arrival_ns = Some(u64::MAX);
-                None
+    /// Returns the time of the next arrival, which may be before `now_ns`. The first call starts the process.
+    pub fn next(&mut self, now_ns: u64) -> Option<u64> {
+        let after_ns = self.last_ns.unwrap_or(now_ns);
+        let current = self.periods.partition_point(|period| period.until_ns <= after_ns);
+        for period in &self.periods[current..] {
+            if let Some(at_ns) = period.first_arrival(after_ns, &mut self.stream) {
+                self.last_ns = Some(at_ns);
+                return Some(at_ns);
             }
         }
+
+        // No period lasts beyond this time, so later calls find no arrival either.
+        self.last_ns = Some(u64::MAX);
+        None
     }
 }
 
@@ -100,7 +80,7 @@ impl Period {
             return None;
         }
 
-        let mean = Span::from_ns((self.clients / highest * 1e9) as u64);
+        let mean = Span::from_ns((self.divisor / highest * 1e9) as u64);
         let gap = Latency::Exponential {
             min: Span::default(),
             mean,
@@ -125,13 +105,13 @@ mod tests {
     use super::*;
     use crate::streams::{Component, Streams};
 
-    /// Counts the arrivals of one of five clients in each of the first `N` periods of 100 seconds.
+    /// Counts the arrivals of one of five queues in each of the first `N` periods of 100 seconds.
     fn counts<const N: usize>(changes: &[RateChange]) -> [u32; N] {
-        let mut stream = Streams::new(1).stream(Component::Client { client: 0 });
-        let mut arrivals = Arrivals::new(&ArrivalSpec::Open { rate: 100.0 }, changes, 5);
+        let stream = Streams::new(1).stream(Component::Client { client: 0 });
+        let mut arrivals = Arrivals::new(100.0, changes, 5.0, stream);
         let mut counts = [0; N];
         let mut free_ns = 0;
-        while let Some(arrival_ns) = arrivals.next(free_ns, &mut stream)
+        while let Some(arrival_ns) = arrivals.next(free_ns)
             && let Some(count) = counts.get_mut((arrival_ns / 100_000_000_000) as usize)
         {
             *count += 1;

@@ -1,6 +1,6 @@
 //! The state of one client, and of its pending request.
 
-use std::collections::{BTreeMap, BTreeSet, VecDeque};
+use std::collections::{BTreeMap, BTreeSet};
 
 use cartwheel_check::WriteId;
 use cartwheel_core::datatype::Op;
@@ -8,8 +8,8 @@ use cartwheel_core::id::RequestId;
 use cartwheel_core::version::{Context, Value};
 use cartwheel_core::{Answer, ClientOp, Condition, Key, Quorum};
 
-use super::arrivals::Arrivals;
-use crate::scenario::{CrashSpec, RequestKind, Span, UnusualVisit, VisitSpec};
+use super::schedule::Arrival;
+use crate::scenario::{CrashSpec, Span, UnusualVisit, VisitSpec};
 use crate::streams::{Component, Stream, Streams};
 
 /// One attempt of a request. A retry has the same `request` ID.
@@ -46,9 +46,6 @@ pub struct Client {
     pub stream: Stream,
     /// The random numbers that determine when the client crashes.
     pub outages: Stream,
-    pub arrivals: Arrivals,
-    /// The stream for open-loop arrivals, separate so that they do not depend on any response.
-    pub arrival_stream: Option<Box<Stream>>,
     /// The visit that the idle client is waiting for.
     pub arrival: Option<Arrival>,
     /// The value size that a request file specifies for the current visit.
@@ -57,15 +54,11 @@ pub struct Client {
     pub last_node: Option<usize>,
     /// The delay before the client sends its retry.
     pub backoff_ns: u64,
-    /// The keys that the client must preload before its first visit.
-    pub to_load: VecDeque<u32>,
     /// Whether the current visit preloads a key, in which case its request is excluded from the statistics.
     pub is_loading: bool,
     /// The number of requests that the client has started.
     pub requests: u64,
     pub pending: Option<PendingRequest>,
-    /// The remaining visits, if the scenario lists them.
-    pub script: VecDeque<VisitSpec>,
     /// The current visit, as listed in the scenario or as far as it has been generated.
     pub plan: Option<VisitSpec>,
     /// How the current visit deviates from a normal one.
@@ -78,45 +71,23 @@ pub struct Client {
 }
 
 impl Client {
-    pub fn new(client: u32, arrivals: Arrivals, streams: Streams) -> Self {
+    pub fn new(client: u32, streams: Streams) -> Self {
         Self {
             stream: streams.stream(Component::Client { client }),
             outages: streams.stream(Component::Outages { client }),
-            arrival_stream: matches!(arrivals, Arrivals::Open { .. })
-                .then(|| Box::new(streams.of_arrival(client, u64::MAX))),
-            arrivals,
             arrival: None,
             size: None,
             last_node: None,
             backoff_ns: 0,
-            to_load: VecDeque::new(),
             is_loading: false,
             requests: 0,
             pending: None,
-            script: VecDeque::new(),
             plan: None,
             unusual: UnusualVisit::default(),
             memory: BTreeMap::new(),
             earlier_reads: BTreeMap::new(),
         }
     }
-}
-
-/// A visit that has yet to start.
-#[derive(Clone, Copy, Debug)]
-pub struct Arrival {
-    pub at_ns: u64,
-    /// Whether the visit arrived within `duration`, while its client was busy.
-    pub is_waiting: bool,
-    /// The visit's request, if it comes from a request file.
-    pub row: Option<FileRow>,
-}
-
-#[derive(Clone, Copy, Debug)]
-pub struct FileRow {
-    pub key: u32,
-    pub kind: RequestKind,
-    pub size: Option<u32>,
 }
 
 /// What a client has seen of a key: a context, and the writes whose versions came with it.
@@ -207,6 +178,32 @@ pub struct FinishedRequest {
 }
 
 impl FinishedRequest {
+    /// Describes a request that ends at `end_ns`, as yet without its outcome.
+    pub fn of(client: usize, end_ns: u64, pending: &PendingRequest) -> Self {
+        let (kind, write) = match &pending.action {
+            Action::Reading { .. } => (OperationKind::Get, None),
+            Action::Writing(write) if write.value == Value::Tombstone => {
+                (OperationKind::Delete, Some(write.id))
+            }
+            Action::Writing(write) => (OperationKind::Put, Some(write.id)),
+            Action::Changing { .. } => (OperationKind::Update, None),
+        };
+        Self {
+            client,
+            node: pending.node,
+            key: pending.key,
+            kind,
+            request: pending.request,
+            start_ns: pending.began_ns,
+            sent_ns: pending.first_sent_ns,
+            latency_us: (end_ns / 1_000).saturating_sub((pending.began_ns + pending.down_ns) / 1_000),
+            attempts: pending.attempts + pending.repetitions,
+            outcome: "",
+            write,
+            answer: None,
+        }
+    }
+
     /// Describes the first request of a visit that never got to start. No node has seen it, so it has no ID.
     pub fn missed(
         client: usize,

@@ -83,7 +83,7 @@ impl Clients {
             .pending
             .take()
             .expect("the client has a pending request");
-        self.conflicts += 1;
+        self.statistics.record_conflict();
         self.transcribe_response(client, now_ns, Outcome::Refused, Some(&present.siblings));
         self.log.end_attempt(client, now_ns, Outcome::Refused);
         self.log.end_write(client);

@@ -58,7 +58,8 @@ pub fn keys(scenario: &Scenario) -> Vec<(Key, Option<Kind>)> {
         return Vec::new();
     }
 
-    let keeps_siblings = !scenario.cluster.last_write_wins && !scenario.all_faults().any(drops_siblings);
+    let keeps_siblings =
+        scenario.policy() == Policy::KeepSiblings && !scenario.all_faults().any(drops_siblings);
     let bucket_type = scenario.all_faults().find_map(|fault| match fault {
         Fault::SetType { name, .. } => Some(name.as_bytes()),
         _ => None,

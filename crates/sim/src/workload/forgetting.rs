@@ -20,10 +20,6 @@ pub(crate) struct Obsolete {
 }
 
 impl Clients {
-    pub(crate) fn visits_ended(&self) -> u64 {
-        self.visits_ended
-    }
-
     /// Returns the number of requests that each client has started.
     pub(crate) fn requests_begun(&self) -> Vec<u64> {
         self.clients.iter().map(|client| client.requests).collect()
@@ -81,7 +77,7 @@ impl Clients {
         let truth = &self.truth;
         self.history.retain(|write| !truth.is_forgotten(write.id));
         self.overwrites.retain(|write, _| !truth.is_forgotten(*write));
-        self.removals.forget(truth);
+        self.statistics.forget(truth);
         self.log.forget(truth, obsolete);
     }
 }

@@ -3,7 +3,7 @@
 use cartwheel_core::Key;
 
 use super::popularity::Ranks;
-use crate::scenario::{KindSpec, Mix, PopularitySpec, Probability, WorkloadSpec};
+use crate::scenario::{PopularitySpec, Probability, WorkloadSpec};
 use crate::streams::{Component, Stream, Streams};
 
 /// The keys of a workload. One that inserts keys starts with half of them.
@@ -36,14 +36,7 @@ enum Chooser {
 
 impl Keyspace {
     pub fn new(spec: &WorkloadSpec, streams: Streams) -> Self {
-        let inserts = matches!(
-            spec.kind,
-            KindSpec::Ycsb {
-                mix: Mix::D | Mix::E,
-                ..
-            }
-        );
-        let existing = if inserts { spec.keys.div_ceil(2) } else { spec.keys } as usize;
+        let existing = spec.initial_keys() as usize;
 
         let chooser = match spec.popularity() {
             PopularitySpec::Uniform => Chooser::Uniform,

@@ -6,9 +6,10 @@ use cartwheel_core::version::Siblings;
 
 use super::clients::Clients;
 use crate::scenario::{
-    ContextSpec, CrashSpec, Latency, Probability, RequestSpec, Span, UnusualVisit, VisitAction, VisitSpec,
+    ArrivalSpec, ContextSpec, CrashSpec, Latency, Probability, RequestSpec, Span, UnusualVisit, VisitAction,
+    VisitSpec,
 };
-use crate::streams::Stream;
+use crate::streams::{Draws, Stream, mix};
 use crate::util::node_index::NodeIndex;
 
 /// The delay between a request and the crash of its client, if it crashes.
@@ -36,13 +37,6 @@ impl Clients {
             reads,
             ..plain_visit(client, now_ns, key as u32, intent.does)
         }
-    }
-
-    /// Returns a visit that preloads a key, if `client` has any left to load before the workload starts.
-    pub(super) fn load(&mut self, client: usize, now_ns: u64) -> Option<VisitSpec> {
-        let key = self.clients[client].to_load.pop_front();
-        self.clients[client].is_loading = key.is_some();
-        Some(plain_visit(client, now_ns, key?, VisitAction::AddBlindly))
     }
 
     /// Returns the action of the visit of `client`: the one that the scenario lists, or else `drawn`.
@@ -76,7 +70,7 @@ impl Clients {
     /// Returns how `client` sends its next request: as the scenario lists it, or else chosen at random.
     pub(super) fn choose_request(&mut self, client: usize, is_read: bool) -> RequestSpec {
         let plan = self.clients[client].plan.as_ref();
-        if self.scripted
+        if (self.scripted || self.clients[client].is_loading)
             && let Some(VisitSpec { read, write, .. }) = plan
             && let Some(listed) = if is_read { *read } else { write.or(*read) }
         {
@@ -124,6 +118,28 @@ impl Clients {
         drawn
     }
 
+    fn first_node(&self, client: usize, key: usize, bits: u64) -> usize {
+        self.router
+            .first_node(client, &self.keys()[key], self.clients[client].last_node, bits)
+    }
+
+    /// Returns random numbers that depend only on the current visit, so that a scenario that lists it gets
+    /// the same ones.
+    pub(super) fn draws_of_visit(&self, client: usize, purpose: u64) -> Draws {
+        let state = &self.clients[client];
+        let (at_ns, key) = state
+            .plan
+            .as_ref()
+            .map_or((0, 0), |visit| (visit.at.ns(), visit.cart));
+        let is_for_any_client = state.is_loading || matches!(self.spec.arrivals, ArrivalSpec::Open { .. });
+        let subject = if is_for_any_client {
+            key.into()
+        } else {
+            client as u64
+        };
+        Draws::from([subject, at_ns, purpose].into_iter().fold(self.seed, mix))
+    }
+
     /// Decides whether `client` crashes during its next request, and at which node it retries afterwards.
     fn draw_crash(&mut self, client: usize, key: usize) -> Option<CrashSpec> {
         let outages = &mut self.clients[client].outages;
@@ -140,49 +156,12 @@ impl Clients {
 
     /// Returns all visits that the clients have started, in the form in which a scenario lists them.
     pub fn visits(&self) -> Vec<VisitSpec> {
-        let in_progress = self.clients.iter().filter_map(|client| client.plan.clone());
-        let mut visits: Vec<VisitSpec> = self.finished_visits.iter().cloned().chain(in_progress).collect();
-        visits.sort_by_key(|visit| (visit.at, visit.client));
-        visits
+        self.visit_log.visits(&self.clients)
     }
 
     /// Returns what was unusual about [these visits](Self::visits).
     pub(crate) fn unusual_visits(&self) -> Vec<UnusualVisit> {
-        let in_progress = self
-            .clients
-            .iter()
-            .filter(|client| client.plan.is_some())
-            .map(|client| &client.unusual);
-        self.unusual_visits
-            .values()
-            .chain(in_progress)
-            .filter(|visit| !visit.is_usual())
-            .copied()
-            .collect()
-    }
-
-    pub(super) fn begin_visit(&mut self, client: usize, visit: VisitSpec) {
-        let state = &mut self.clients[client];
-        let listed = self.unusual_visits.remove(&(visit.at, visit.client));
-        state.unusual = listed.unwrap_or(UnusualVisit {
-            context: state.unusual.context,
-            ..UnusualVisit::of(&visit)
-        });
-        state.plan = Some(visit);
-    }
-
-    pub(super) fn record_finished_visit(&mut self, client: usize) {
-        let state = &mut self.clients[client];
-        let visit = state.plan.take();
-        let unusual = std::mem::take(&mut state.unusual);
-        if self.forgets_visits {
-            return;
-        }
-
-        self.finished_visits.extend(visit);
-        if !unusual.is_usual() {
-            self.unusual_visits.insert((unusual.at, unusual.client), unusual);
-        }
+        self.visit_log.unusual_visits(&self.clients)
     }
 
     /// Returns whether the current visit of `client` is a delete without a context.

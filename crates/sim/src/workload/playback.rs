@@ -1,9 +1,7 @@
 //! Playback of a request file. Whichever client is free takes the next row.
 
-use std::collections::BTreeMap;
 use std::fmt;
 
-use super::client::KeyView;
 use crate::scenario::{FurtherWorkloadKeys, ListedRequest, RequestFile};
 
 type Rows = Box<dyn Iterator<Item = Result<(u32, ListedRequest), String>> + Send>;
@@ -16,8 +14,6 @@ pub(super) struct Playback {
     pub played: u64,
     /// Why the rest of the file cannot be read.
     pub error: Option<String>,
-    /// The latest response for each key. All clients write with its context.
-    pub views: BTreeMap<usize, KeyView>,
 }
 
 impl Playback {
@@ -37,7 +33,6 @@ impl Playback {
             rows: None.into(),
             played: 0,
             error,
-            views: BTreeMap::new(),
         })
     }
 

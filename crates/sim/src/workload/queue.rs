@@ -1,76 +1,77 @@
-//! Queueing of visits between their arrival and their start. A visit waits while its client is busy, and is
-//! missed if that takes too long.
+//! The steps of an idle client: it claims a visit from the [schedule](super::schedule), and starts or misses it.
 
-use super::client::{Arrival, FileRow, FinishedRequest, NextStep, OperationKind};
+use super::client::{Client, FinishedRequest, NextStep, OperationKind};
 use super::clients::Clients;
 use super::plan::plain_visit;
+use super::schedule::{Arrival, Task};
 use crate::report::operations::OperationRow;
 use crate::scenario::counter::Counter;
-use crate::scenario::{KindSpec, RequestKind, VisitAction, VisitSpec};
+use crate::scenario::{KindSpec, RequestKind, RequestSpec, VisitAction, VisitSpec};
 use crate::util::node_index::NodeIndex;
 
 impl Clients {
-    /// Returns the next step of `client`, which is now idle.
+    /// Returns the next step of `client`, which is idle.
     pub fn think(&mut self, client: usize, now_ns: u64) -> NextStep {
-        let arrival = self.next_arrival(client, now_ns);
-        self.clients[client].arrival = arrival;
-        match arrival {
+        let state = &mut self.clients[client];
+        if state.arrival.is_none() {
+            state.arrival = self.schedule.claim(client, now_ns, &mut state.stream);
+        }
+        match &state.arrival {
             Some(next) => NextStep::Think(next.at_ns.saturating_sub(now_ns)),
             None => NextStep::Rest,
         }
     }
 
-    /// Returns the pause before a visit that an application makes itself.
-    pub(crate) fn draw_pause(&mut self, client: usize, now_ns: u64) -> Option<u64> {
-        Some(self.next_arrival(client, now_ns)?.at_ns.saturating_sub(now_ns))
+    /// Returns whether the next visit of the idle `client` loads a key. A driver makes all such visits before
+    /// it starts its clock.
+    #[doc(hidden)]
+    pub fn has_key_to_load(&mut self, client: usize) -> bool {
+        self.think(client, 0);
+        matches!(
+            self.clients[client].arrival,
+            Some(Arrival {
+                task: Task::Load { .. },
+                ..
+            })
+        )
     }
 
-    fn next_arrival(&mut self, client: usize, now_ns: u64) -> Option<Arrival> {
-        let state = &mut self.clients[client];
-        let (at_ns, row) = if self.scripted {
-            (state.script.front()?.at.ns(), None)
-        } else if let Some(playback) = &mut self.playback {
-            let (key, listed) = playback.next()?;
-            playback.played += u64::from(listed.at.ns() < self.end_ns);
-            let row = FileRow {
-                key,
-                kind: listed.kind,
-                size: listed.size,
-            };
-            (listed.at.ns(), Some(row))
-        } else if state.to_load.is_empty() {
-            let stream = state.arrival_stream.as_deref_mut().unwrap_or(&mut state.stream);
-            (state.arrivals.next(now_ns, stream)?, None)
-        } else {
-            // The load phase has no pauses.
-            (now_ns, None)
-        };
+    /// Adds a client if an open loop needs one for its next arrival, and returns it with its first step. A
+    /// driver repeats this call at the start, and whenever a visit has begun.
+    #[doc(hidden)]
+    pub fn add_client(&mut self, now_ns: u64) -> Option<(usize, NextStep)> {
+        let client = self.clients.len();
+        if !self.schedule.needs_more_than(client) {
+            return None;
+        }
+        self.clients.push(Client::new(client as u32, self.streams));
+        Some((client, self.think(client, now_ns)))
+    }
 
-        Some(Arrival {
-            at_ns,
-            is_waiting: at_ns < now_ns.min(self.end_ns),
-            row,
-        })
+    /// Returns the pause before a visit that an application makes itself.
+    pub(crate) fn draw_pause(&mut self, client: usize, now_ns: u64) -> Option<u64> {
+        let arrival = self
+            .schedule
+            .claim(client, now_ns, &mut self.clients[client].stream)?;
+        Some(arrival.at_ns.saturating_sub(now_ns))
     }
 
     /// Returns whether the next visit of `client` starts although `duration` is over. It does if it arrived
     /// before the end and has waited at most one `request_timeout`. Otherwise even a healthy run would miss
     /// its last few visits.
     pub fn has_late_visit(&self, client: usize, now_ns: u64) -> bool {
-        let is_in_time = |arrival: Arrival| now_ns <= arrival.at_ns.saturating_add(self.late_ns_max);
-        self.has_arrived(client) && self.clients[client].arrival.is_some_and(is_in_time)
-    }
-
-    fn has_arrived(&self, client: usize) -> bool {
-        self.clients[client]
-            .arrival
-            .is_some_and(|arrival| arrival.at_ns < self.end_ns)
+        let arrival = self.clients[client].arrival.as_ref();
+        arrival.is_some_and(|arrival| self.schedule.starts_late(arrival, now_ns))
     }
 
     /// Ends the visits of the idle `client`. Those that arrived within `duration` are missed and count as
     /// failed. `on_row` is called with the row of each.
     pub fn end_visits(&mut self, client: usize, now_ns: u64, on_row: &mut dyn FnMut(&OperationRow<'_>)) {
-        while self.has_arrived(client) {
+        while self.clients[client]
+            .arrival
+            .as_ref()
+            .is_some_and(|arrival| self.schedule.counts(arrival))
+        {
             let VisitSpec { at, cart, does, .. } = self.take_visit(client, now_ns);
             let is_read = self.reads_first(does);
             let node = NodeIndex::from_number(self.choose_request(client, is_read).node).position();
@@ -82,56 +83,81 @@ impl Clients {
             };
 
             if !self.clients[client].is_loading {
-                self.count(Counter::MissedVisits);
-                self.count_visit(false);
+                self.statistics.count(Counter::MissedVisits);
+                self.statistics.record_visit(false);
                 let missed = FinishedRequest::missed(client, node, cart as usize, kind, at.ns(), now_ns);
                 on_row(&self.row(now_ns, &missed, None));
             }
 
-            self.record_finished_visit(client);
+            self.visit_log.finish(&mut self.clients[client]);
             self.think(client, now_ns);
         }
     }
 
     /// Makes the next visit of `client` its current one. The visit's time is its arrival time.
     pub(super) fn take_visit(&mut self, client: usize, now_ns: u64) -> VisitSpec {
-        let arrival = self.clients[client].arrival.take();
-        let at_ns = arrival.map_or(now_ns, |next| next.at_ns.min(now_ns));
-        let row = arrival.and_then(|next| next.row);
-
-        // In an open loop, each visit has its own random stream. A seed then produces the same visits
-        // regardless of what the cluster does, which allows paired comparisons of runs.
-        if !self.scripted && row.is_none() && self.clients[client].arrival_stream.is_some() {
-            self.clients[client].stream = self.streams.of_arrival(client as u32, at_ns);
+        let claimed = self.clients[client].arrival.take();
+        let claimed = claimed.or_else(|| {
+            self.schedule
+                .claim(client, now_ns, &mut self.clients[client].stream)
+        });
+        let (at_ns, task) = claimed.map_or((now_ns, Task::Chosen), |arrival| {
+            (arrival.at_ns.min(now_ns), arrival.task)
+        });
+        self.schedule.on_busy(client);
+        if at_ns < now_ns && matches!(task, Task::Arrived { .. } | Task::Row { .. }) {
+            self.statistics.record_queued_visit();
         }
 
-        let visit = if let Some(listed) = self.clients[client].script.pop_front() {
-            listed
-        } else if let Some(FileRow { key, kind, .. }) = row {
-            let does = match kind {
-                RequestKind::Get => VisitAction::Read,
-                RequestKind::Put => VisitAction::Update,
-                RequestKind::Delete => VisitAction::Delete,
-            };
-            plain_visit(client, at_ns, key, does)
-        } else if let Some(load) = self.load(client, at_ns) {
-            load
-        } else {
-            self.draw_visit(client, at_ns)
+        let visit = self.plan_visit(client, at_ns, &task);
+        let file = self.settings.requests.as_ref();
+        let state = &mut self.clients[client];
+        state.is_loading = matches!(task, Task::Load { .. });
+        state.size = match task {
+            Task::Row { size, .. } => size,
+            _ => file.and_then(|file| file.first_size(visit.cart as usize)),
         };
-
-        let file = self.playback.as_ref().and_then(|playback| playback.file.as_ref());
-        self.clients[client].size = match row {
-            Some(row) => row.size,
-            None => file.and_then(|file| file.first_size(visit.cart as usize)),
-        };
-        self.begin_visit(client, visit.clone());
+        self.visit_log.begin(state, visit.clone());
         visit
+    }
+
+    fn plan_visit(&mut self, client: usize, at_ns: u64, task: &Task) -> VisitSpec {
+        match *task {
+            Task::Load { key } => {
+                let members = self.router.members();
+                let node = NodeIndex::from_position(members[key as usize % members.len()]).number();
+                VisitSpec {
+                    write: Some(RequestSpec {
+                        node,
+                        strict: false,
+                        primary: false,
+                        crash: None,
+                    }),
+                    ..plain_visit(client, at_ns, key, VisitAction::AddBlindly)
+                }
+            }
+            Task::Listed(ref visit) => VisitSpec::clone(visit),
+            Task::Row { key, kind, .. } => {
+                let does = match kind {
+                    RequestKind::Get => VisitAction::Read,
+                    RequestKind::Put => VisitAction::Update,
+                    RequestKind::Delete => VisitAction::Delete,
+                };
+                plain_visit(client, at_ns, key, does)
+            }
+            Task::Arrived { queue } => {
+                // With a random stream of its own, a visit is the same whichever client makes it, and whatever
+                // the cluster does. That allows paired comparisons of runs.
+                self.clients[client].stream = self.streams.of_arrival(queue as u32, at_ns);
+                self.draw_visit(client, at_ns)
+            }
+            Task::Chosen => self.draw_visit(client, at_ns),
+        }
     }
 
     /// Returns whether `does` starts with a read. Each row of a request file is a single request, so its
     /// deletes do not.
     pub(super) fn reads_first(&self, does: VisitAction) -> bool {
-        does.reads_first() && !(does == VisitAction::Delete && self.playback.is_some())
+        does.reads_first() && !(does == VisitAction::Delete && self.settings.has_request_file())
     }
 }

@@ -1,116 +1,148 @@
-//! The choice of node for each attempt of a request, and the backoff before a retry.
+//! The choice of node for each attempt of a request. Clients use the current members, as behind a load balancer.
 
+use cartwheel_core::Key;
 use cartwheel_core::ring::Ring;
 
-use super::clients::Clients;
-use crate::scenario::{Routing, Span};
-use crate::streams::{Draws, mix};
+use crate::scenario::file::Scenario;
+use crate::scenario::{Routing, Sites};
 use crate::util::node_index::NodeIndex;
 
 /// How often ring-aware clients fetch the ring, as in section 6.4 of the Dynamo paper.
 const RING_AGE_NS_MAX: u64 = 10_000_000_000;
 
-/// Without `backoff_max`, the backoff limit grows to this multiple of its first value: five doublings.
-const BACKOFF_GROWTH_MAX: u64 = 32;
+/// How often clients learn the members. A node that has just left can still get a request.
+const MEMBERS_AGE_NS_MAX: u64 = 250_000_000;
 
-impl Clients {
-    /// Sets the ring for clients with `routing = "ring"`. Until the first call, they use any node.
-    pub fn learn_ring(&mut self, ring: &Ring) {
-        self.ring = Some(ring.clone());
-    }
+/// What the clients know about the cluster. Nodes and clients are numbered from 0.
+#[derive(Debug)]
+pub(crate) struct Router {
+    routing: Routing,
+    avoided: Vec<usize>,
+    sites: Sites,
+    /// Sorted, and never empty.
+    members: Vec<usize>,
+    members_due_ns: u64,
+    n: u8,
+    ring: Option<Ring>,
+    ring_due_ns: u64,
+}
 
-    /// Returns whether the clients are due to fetch the ring, and if so schedules the next fetch.
-    pub(crate) fn is_ring_due(&mut self, now_ns: u64) -> bool {
-        let is_due = self.settings.routing == Some(Routing::Ring) && now_ns >= self.ring_due_ns;
-        if is_due {
-            self.ring_due_ns = now_ns + RING_AGE_NS_MAX;
+impl Router {
+    pub fn new(scenario: &Scenario) -> Self {
+        let settings = &scenario.further.workload;
+        let avoided = settings.avoided_nodes.iter().flatten();
+        Self {
+            routing: settings.routing.unwrap_or_default(),
+            avoided: avoided
+                .map(|node| NodeIndex::from_number(*node).position())
+                .collect(),
+            sites: scenario.sites(),
+            members: (0..scenario.cluster.nodes as usize).collect(),
+            members_due_ns: MEMBERS_AGE_NS_MAX,
+            n: scenario.cluster.n,
+            ring: None,
+            ring_due_ns: 0,
         }
-        is_due
     }
 
-    /// Returns the homes of `key` among the founding members, according to the clients' ring.
-    fn known_homes(&self, key: usize) -> Vec<usize> {
-        let (Some(Routing::Ring), Some(ring)) = (self.settings.routing, &self.ring) else {
-            return Vec::new();
-        };
+    pub fn members(&self) -> &[usize] {
+        &self.members
+    }
 
-        let partition = ring.partition(self.keys()[key].token());
-        ring.read_homes(partition, self.n)
-            .iter()
-            .map(|home| NodeIndex::from_id(*home).position())
-            .filter(|home| *home < self.nodes)
-            .collect()
+    pub fn zone_of(&self, client: usize) -> Option<&str> {
+        self.sites.zone_of_client(client)
+    }
+
+    /// Returns whether the clients are due to learn the members, and if so schedules the next time.
+    pub fn are_members_due(&mut self, now_ns: u64) -> bool {
+        is_due(&mut self.members_due_ns, now_ns, MEMBERS_AGE_NS_MAX)
+    }
+
+    /// Returns whether the clients are due to fetch the ring, and if so schedules the next time.
+    pub fn is_ring_due(&mut self, now_ns: u64) -> bool {
+        self.routing == Routing::Ring && is_due(&mut self.ring_due_ns, now_ns, RING_AGE_NS_MAX)
+    }
+
+    /// Replaces the members, unless there are none.
+    pub fn set_members(&mut self, mut members: Vec<usize>) {
+        if !members.is_empty() {
+            members.sort_unstable();
+            self.members = members;
+        }
+    }
+
+    pub fn set_ring(&mut self, ring: &Ring) {
+        self.ring = Some(ring.clone());
     }
 
     /// Picks the node for a first attempt from the random `bits`. Every routing policy uses exactly one
     /// random number, so that runs that differ only in routing have the same visits.
-    pub(super) fn first_node(&self, client: usize, key: usize, bits: u64) -> usize {
-        let near = self.sites.near_nodes(client);
-        let mut homes = self.known_homes(key);
-        if homes.iter().any(|home| near.contains(home)) {
-            homes.retain(|home| near.contains(home));
+    pub fn first_node(&self, client: usize, key: &Key, last_node: Option<usize>, bits: u64) -> usize {
+        let homes = self.known_homes(key);
+        let candidates = if homes.is_empty() { &self.members } else { &homes };
+        let near: Vec<usize> = candidates
+            .iter()
+            .copied()
+            .filter(|node| self.sites.is_near(client, *node))
+            .collect();
+        let candidates = if near.is_empty() { candidates } else { &near };
+
+        let first = if self.routing == Routing::Sticky {
+            let own = last_node.or_else(|| self.sites.neighbour(client));
+            own.filter(|node| self.members.contains(node))
+                .unwrap_or(candidates[client % candidates.len()])
+        } else {
+            candidates[pick(bits, candidates.len())]
+        };
+        if !self.avoided.contains(&first) {
+            return first;
         }
 
-        let first = match (self.settings.routing, near) {
-            (Some(Routing::Sticky), _) => {
-                let own = || self.sites.neighbour(client).unwrap_or(client % self.nodes);
-                self.clients[client].last_node.unwrap_or_else(own)
-            }
-            _ if !homes.is_empty() => homes[pick(bits, homes.len())],
-            (_, []) => pick(bits, self.nodes),
-            (_, near) => near[pick(bits, near.len())],
-        };
-
-        let Some(avoided) = &self.settings.avoided_nodes else {
-            return first;
-        };
-        let mut nodes = (0..self.nodes).map(|retry| self.node_of_retry(client, key, first, retry));
-        nodes
-            .find(|node| !avoided.contains(&(*node as u32 + 1)))
-            .unwrap_or(first)
+        let mut others = self.attempts(client, key, first).into_iter();
+        others.find(|node| !self.avoided.contains(node)).unwrap_or(first)
     }
 
-    /// Returns the node for a retry of a request that `client` first sent to `first`. The client tries the
-    /// nodes in order, preferring known homes, and then nodes in its own zone.
-    pub(super) fn node_of_retry(&self, client: usize, key: usize, first: usize, retry: usize) -> usize {
-        let near = self.sites.near_nodes(client);
+    /// Returns the node for a retry of a request that `client` first sent to `first`.
+    pub fn node_of_retry(&self, client: usize, key: &Key, first: usize, retry: usize) -> usize {
+        let nodes = self.attempts(client, key, first);
+        nodes[retry % nodes.len()]
+    }
+
+    /// Returns `first` and the members after it, preferring known homes, and then the client's own zone.
+    fn attempts(&self, client: usize, key: &Key, first: usize) -> Vec<usize> {
         let homes = self.known_homes(key);
-        let mut nodes: Vec<usize> = (first..self.nodes).chain(0..first).collect();
-        nodes[1..].sort_by_key(|node| (!homes.contains(node), !near.contains(node)));
-        nodes[retry % self.nodes]
+        let mut nodes = vec![first];
+        nodes.extend(self.members.iter().filter(|node| **node != first));
+        nodes[1..].sort_by_key(|node| {
+            (
+                !homes.contains(node),
+                !self.sites.is_near(client, *node),
+                *node < first,
+            )
+        });
+        nodes
     }
 
-    /// Samples the delay before retry number `retry` (from 1), using exponential backoff with full jitter.
-    pub(super) fn draw_backoff_ns(&self, client: usize, retry: u32) -> u64 {
-        let Some(first_ns) = self.settings.backoff.map(Span::ns) else {
-            return 0;
+    /// Returns the members that are homes of `key` in the clients' ring.
+    fn known_homes(&self, key: &Key) -> Vec<usize> {
+        let (Routing::Ring, Some(ring)) = (self.routing, &self.ring) else {
+            return Vec::new();
         };
 
-        let max_ns = self
-            .settings
-            .backoff_max
-            .map_or(first_ns.saturating_mul(BACKOFF_GROWTH_MAX), Span::ns);
-        let limit_ns = first_ns
-            .saturating_mul(2_u64.saturating_pow(retry - 1))
-            .min(max_ns);
-        self.draws_of_visit(client, retry.into()).between(0, limit_ns)
+        ring.read_homes(ring.partition(key.token()), self.n)
+            .iter()
+            .map(|home| NodeIndex::from_id(*home).position())
+            .filter(|home| self.members.binary_search(home).is_ok())
+            .collect()
     }
+}
 
-    /// Returns how many nanoseconds `client` waits before sending the request that [`Self::on_response`] has
-    /// just returned.
-    pub fn take_backoff_ns(&mut self, client: usize) -> u64 {
-        std::mem::take(&mut self.clients[client].backoff_ns)
+fn is_due(due_ns: &mut u64, now_ns: u64, interval_ns: u64) -> bool {
+    let is_due = now_ns >= *due_ns;
+    if is_due {
+        *due_ns = now_ns + interval_ns;
     }
-
-    /// Returns random numbers that depend only on the current visit, so that a scenario that lists it gets
-    /// the same ones.
-    pub(super) fn draws_of_visit(&self, client: usize, purpose: u64) -> Draws {
-        let at_ns = self.clients[client]
-            .plan
-            .as_ref()
-            .map_or(0, |visit| visit.at.ns());
-        Draws::from([client as u64, at_ns, purpose].into_iter().fold(self.seed, mix))
-    }
+    is_due
 }
 
 /// Scales 64 random bits to an index below `count`.

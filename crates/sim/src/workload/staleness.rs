@@ -9,21 +9,13 @@ use crate::report::operations::{OperationRow, Staleness};
 use crate::scenario::counter::Counter;
 use crate::util::node_index::NodeIndex;
 
-/// Counts of all measured gets, and of those that violated a session guarantee (Terry et al., 1994).
-#[derive(Debug, Default)]
-pub(super) struct Sessions {
-    pub gets: u64,
-    pub read_your_writes_violations: u64,
-    pub monotonic_reads_violations: u64,
-}
-
 impl Clients {
     /// Measures the request that [`Self::on_response`] has just ended, if any, and returns its row.
     ///
     /// Reaping is not visible from the outside, so a get counts as reflecting a delete if it returns nothing
     /// that was deleted.
     pub fn take_row(&mut self, now_ns: u64) -> Option<OperationRow<'_>> {
-        let request = self.finished.take()?;
+        let request = self.statistics.take_finished()?;
         let mut staleness = None;
         if let Some(returned) = self.plain_read(&request) {
             let shown = self.truth.shown_with_deletes(request.key, returned);
@@ -74,7 +66,11 @@ impl Clients {
             }
         }
 
-        self.record_get(client, returned, &staleness);
+        self.truth.note_reader(client, returned);
+        self.statistics.record_staleness(request, &staleness);
+        if self.truth.has_false_conflict(returned) {
+            self.statistics.count(Counter::FalseConflicts);
+        }
         staleness
     }
 
@@ -99,20 +95,6 @@ impl Clients {
         newer_from_ns
     }
 
-    /// Records that `client` has read `returned`, and counts the get and its anomalies.
-    fn record_get(&mut self, client: usize, returned: &Siblings, staleness: &Staleness) {
-        self.truth.note_reader(client, returned);
-        self.sessions.gets += 1;
-        self.sessions.read_your_writes_violations += u64::from(staleness.own_writes > 0);
-        self.sessions.monotonic_reads_violations += u64::from(staleness.own_reads > 0);
-        if staleness.versions > 0 {
-            self.count(Counter::StaleReads);
-        }
-        if self.truth.has_false_conflict(returned) {
-            self.count(Counter::FalseConflicts);
-        }
-    }
-
     pub(crate) fn row(
         &self,
         now_ns: u64,
@@ -135,7 +117,7 @@ impl Clients {
 
         OperationRow {
             client: client as u32 + 1,
-            zone: self.sites.zone_of_client(client),
+            zone: self.router.zone_of(client),
             node: NodeIndex::from_position(node).number(),
             key: self.key_name(key),
             kind: kind.into(),

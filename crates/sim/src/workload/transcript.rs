@@ -174,6 +174,7 @@ impl Clients {
 
         if let Some(operation) = operation {
             let began = transcript.next_moment(now_ns);
+            transcript.clients = self.clients();
             transcript.pending.insert(client, transcript.entries.len());
             transcript.entries.push(Entry {
                 client: Some(client),

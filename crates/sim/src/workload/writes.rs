@@ -16,20 +16,19 @@ impl Clients {
     /// Remembers the state of a key that `client` has seen, for later updates without a read. Only YCSB and
     /// request files need this. With a request file, all clients share what they have seen.
     pub(super) fn remember(&mut self, client: usize, key: usize, shown: &Answer) {
-        if self.playback.is_some() || matches!(self.spec.kind, KindSpec::Ycsb { .. }) {
+        if self.settings.has_request_file() {
+            self.shared_views.insert(key, self.view(shown));
+        } else if matches!(self.spec.kind, KindSpec::Ycsb { .. }) {
             let seen = self.view(shown);
-            let views = match &mut self.playback {
-                Some(playback) => &mut playback.views,
-                None => &mut self.clients[client].memory,
-            };
-            views.insert(key, seen);
+            self.clients[client].memory.insert(key, seen);
         }
     }
 
     pub(super) fn recall(&self, client: usize, key: usize) -> KeyView {
-        let views = match &self.playback {
-            Some(playback) => &playback.views,
-            None => &self.clients[client].memory,
+        let views = if self.settings.has_request_file() {
+            &self.shared_views
+        } else {
+            &self.clients[client].memory
         };
         views.get(&key).cloned().unwrap_or_default()
     }
@@ -139,7 +138,7 @@ impl Clients {
         match items.nth(self.choose_item(client, drawn)) {
             Some(item) if removes => {
                 items.remove(item);
-                self.removals.begin(WriteId(new), item);
+                self.statistics.on_removal(WriteId(new), item);
                 (Edit::Remove(item), format!("removes item {item}"))
             }
             _ => {

@@ -274,6 +274,11 @@ impl Disk {
         hinted.map(|(home, keys)| (*home, total(keys))).collect()
     }
 
+    /// Stores a record as if it had long been in the tables, where no crash can undo it.
+    pub fn preload(&mut self, key: &Key, record: Option<&Record>) {
+        self.replace_record(key, record);
+    }
+
     /// Replaces the record of `key`, and logs the update so that a crash can undo it.
     fn store(&mut self, ticket: Ticket, key: &Key, after: Option<Record>) {
         let before = self.replace_record(key, after.as_ref());

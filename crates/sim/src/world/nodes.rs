@@ -9,6 +9,7 @@ use std::ops::{Index, IndexMut};
 use cartwheel_core::Key;
 use cartwheel_core::id::NodeId;
 use cartwheel_core::internal::{Node, Outbox, StorageOp};
+use cartwheel_core::membership::MemberStatus;
 use cartwheel_core::ring::Ring;
 use cartwheel_core::version::Siblings;
 
@@ -146,6 +147,23 @@ impl Nodes {
             .max_by_key(|ring| ring.version())
             .unwrap_or(&self[NodeIndex::FIRST].config.ring)
             .clone()
+    }
+
+    /// Returns the positions of the members in the latest saved state, even of those that are down.
+    pub fn members(&self) -> Vec<usize> {
+        let saved = self
+            .remaining()
+            .filter_map(|process| process.disk.cluster.as_ref());
+        let Some(latest) = saved.max_by_key(|cluster| cluster.ring.version()) else {
+            return Vec::new();
+        };
+        latest
+            .active()
+            .filter(|node| {
+                latest.status(*node) != Some(MemberStatus::Joining) && !self.is_former_member(*node)
+            })
+            .map(|node| NodeIndex::from_id(node).position())
+            .collect()
     }
 
     /// Records the ring that `node` currently uses. Messages based on an earlier ring can still be in flight.

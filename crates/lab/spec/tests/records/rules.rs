@@ -194,3 +194,19 @@ fn each_change_of_a_write_has_its_own_fate() {
     assert!(allows(history, &["tea"], 0));
     assert!(!allows(history, &["milk", "tea"], 0) && !allows(history, &[], 0));
 }
+
+#[test]
+fn an_assignment_may_lose_to_an_older_one_only_if_a_retry_can_take_its_place() {
+    let history = &mut History::default();
+    let mut assign = |name, text: &str, at, attempt| {
+        let mut write = Write::new(name, Action::Change(Vec::new(), Change::Assign(text.into())), at);
+        write.attempt = attempt;
+        history.push(write);
+        allows(history, &["old"], 0)
+    };
+    assert!(assign(1, "old", 50, 0));
+    assert!(!assign(2, "new", 90, 0));
+    // A coordinator with a slow clock gives the retry an earlier time.
+    assert!(assign(2, "new", 10, 1));
+    assert!(!assign(2, "new", 95, 2));
+}

@@ -59,14 +59,35 @@ pub fn example(report: &Report) -> Option<String> {
         .map(|example| row("example", example))
 }
 
-/// Returns a row with how often each exemption was applied, if any was.
-pub fn exemptions(judgement: &Judgement) -> Option<String> {
-    let cases: u64 = judgement.exemptions.values().sum();
-    let text = format!(
-        "{}; --details lists the exemptions",
-        plural(cases, "documented exception", "documented exceptions")
-    );
-    (cases > 0).then(|| row("allowed", text))
+/// Returns a row for each limit of the guarantees that has excused a case.
+pub fn exemptions(judgement: &Judgement) -> Vec<String> {
+    let mut rows = Vec::new();
+    for (exemption, cases) in &judgement.exemptions {
+        let label = if rows.is_empty() { "excused" } else { "" };
+        let cases = plural(*cases, "case", "cases");
+        rows.push(row(label, format!("{} ({cases})", exemption.limit())));
+    }
+    rows
+}
+
+/// Returns a row for each reason why guarantees were not checked.
+fn unchecked_guarantees(judgement: &Judgement) -> Vec<String> {
+    let mut by_reason: BTreeMap<&str, Vec<String>> = BTreeMap::new();
+    for (guarantee, ruling) in &judgement.guarantees {
+        if let Ruling::NotChecked { why } = ruling {
+            by_reason
+                .entry(why)
+                .or_default()
+                .push(format!("\"{}\"", guarantee.words()));
+        }
+    }
+
+    let mut rows = Vec::new();
+    for (why, guarantees) in by_reason {
+        let label = if rows.is_empty() { "not checked" } else { "" };
+        rows.push(row(label, format!("{}: {why}", guarantees.join(", "))));
+    }
+    rows
 }
 
 /// Returns a row for each checker and each exemption. `lost_writes` is the number of writes lost in the same
@@ -92,19 +113,7 @@ pub fn judges(judgement: &Judgement, lost_writes: u64) -> Vec<String> {
 }
 
 pub(super) fn brief(report: &Report) -> Vec<String> {
-    let held = rulings(report)
-        .filter(|(_, ruling)| matches!(ruling, Ruling::Held { .. }))
-        .count();
-    let unchecked = rulings(report).filter(|(_, ruling)| ruling.cases() == 0).count();
-    let broken = match rulings(report)
-        .filter(|(_, ruling)| ruling.violations() > 0)
-        .count()
-    {
-        0 => String::new(),
-        count => format!("{count} broken, "),
-    };
-    let counts = format!("{broken}{held} held, {unchecked} had nothing to check; --details lists them");
-    let mut rows = vec![row("checks", counts)];
+    let mut rows = unchecked_guarantees(&report.judgement);
 
     // The metrics alone do not show whether the failed requests were excused.
     let services = report

@@ -129,6 +129,7 @@ fn describe(counter: Counter, count: u64) -> String {
     let many = match counter {
         Counter::PropsSet => "property changes".into(),
         Counter::TypesSet => "bucket type changes".into(),
+        Counter::UnsyncedUpdatesLost => "stops that discarded unsynced data".into(),
         Counter::NRaises => "raises of N".into(),
         _ => counter.name().replace('_', " "),
     };

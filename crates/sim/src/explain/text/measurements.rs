@@ -33,7 +33,56 @@ pub(super) fn service(report: &Report) -> Vec<String> {
 
     rows.push(row("latency", latency("get", &report.gets)));
     rows.push(row("", latency("put", &report.puts)));
+    rows.extend(busy_clients(
+        report.measurements.queued_visits,
+        report.measurements.visits,
+    ));
     rows
+}
+
+/// Returns a warning if the figures measure the clients' queue, and not only the store.
+pub fn busy_clients(queued_visits: u64, visits: u64) -> Option<String> {
+    let text = format!(
+        "TOO FEW: {queued_visits} of {visits} visits found every client busy, and the \
+         figures include their wait; remove or raise `clients`, or raise `clients_max`"
+    );
+    (queued_visits > 0).then(|| row("clients", text))
+}
+
+/// Returns the rows for the price of availability: stale reads, siblings and hints.
+pub(super) fn trade(report: &Report) -> Vec<String> {
+    let gets = report.gets.succeeded;
+    let stale = report.count_of(Counter::StaleReads);
+    let stale = if gets == 0 {
+        "unknown, because no get succeeded".into()
+    } else if report.measurements.read_your_writes_violations.is_none() {
+        "not measured for data types".into()
+    } else {
+        let share = percent(stale as f64 / gets as f64);
+        format!(
+            "{stale} of {} ({share}) missed an acknowledged write",
+            plural(gets, "get", "gets")
+        )
+    };
+    let mut rows = vec![row("stale reads", stale)];
+
+    // The leader-based design, which alone counts elections, has neither siblings nor hints.
+    if report.measurements.elections.is_none() {
+        rows.push(row("siblings", siblings(report)));
+        rows.push(row("hints", hints(report)));
+    }
+    rows
+}
+
+fn siblings(report: &Report) -> String {
+    match report.count_of(Counter::SiblingReads) {
+        0 => "no read returned several versions".into(),
+        reads => format!(
+            "{} returned several versions, at most {}",
+            plural(reads, "read", "reads"),
+            report.siblings_max
+        ),
+    }
 }
 
 pub(super) fn details(report: &Report) -> Vec<String> {
@@ -80,17 +129,6 @@ fn mechanisms(report: &Report) -> Vec<String> {
         )];
     }
 
-    let siblings = match report.count_of(Counter::SiblingReads) {
-        0 => "no read returned several versions".into(),
-        reads => {
-            format!(
-                "{} returned several versions, at most {}",
-                plural(reads, "read", "reads"),
-                report.siblings_max
-            )
-        }
-    };
-
     let repairs = [
         (Counter::ReadRepairs, "read repair"),
         (Counter::AntiEntropyRepairs, "anti-entropy repair"),
@@ -100,11 +138,7 @@ fn mechanisms(report: &Report) -> Vec<String> {
     ];
     let repairs = repairs.map(|(counter, noun)| plural(report.count_of(counter), noun, &format!("{noun}s")));
 
-    vec![
-        row("siblings", siblings),
-        row("hints", hints(report)),
-        row("repairs", repairs.join(", ")),
-    ]
+    vec![row("repairs", repairs.join(", "))]
 }
 
 fn hints(report: &Report) -> String {

@@ -20,10 +20,7 @@ const EXEMPT_LOSSES: [Exemption; 3] = [
 /// Returns the verdict row, and a row for each unmet expectation that no failed check accounts for.
 pub fn verdict(report: &Report) -> Vec<String> {
     let mut rows = vec![row("verdict", format!("{}: {}", label(report), headline(report)))];
-    let missed = report
-        .expectations
-        .iter()
-        .filter(|expected| !expected.holds && !expected.restates_a_check());
+    let missed = report.unexplained_misses();
     rows.extend(missed.map(|expected| row("expectation", format!("FAILS  {}", expected.what))));
     rows
 }
@@ -122,9 +119,14 @@ impl Report {
             return None;
         }
 
+        let loaded = self.measurements.loaded_keys;
         let changes = self.measurements.acked_changes;
         let (writes, is_checked) = match (self.acked_writes.saturating_sub(changes), changes) {
-            (0, 0) if self.operations() > 0 && self.gets.succeeded + self.puts.succeeded == 0 => {
+            (writes, 0)
+                if writes == loaded
+                    && self.operations() > 0
+                    && self.gets.succeeded + self.puts.succeeded == 0 =>
+            {
                 return Some("no write was acknowledged, and EVERY request failed".into());
             }
             (0, 0) => return Some("no write was acknowledged".into()),
@@ -132,6 +134,15 @@ impl Report {
                 plural(changes, "acknowledged change", "acknowledged changes") + " to data types",
                 rulings().any(|ruling| ruling.cases() > 0),
             ),
+            _ if loaded > 0 => {
+                let writes = plural(
+                    self.acked_writes.saturating_sub(loaded),
+                    "acknowledged write",
+                    "acknowledged writes",
+                );
+                let keys = plural(loaded, "preloaded key", "preloaded keys");
+                (format!("{writes} and {keys}"), self.has_checked(NO_LOST_ACK))
+            }
             _ => (
                 plural(self.acked_writes, "acknowledged write", "acknowledged writes"),
                 self.has_checked(NO_LOST_ACK),

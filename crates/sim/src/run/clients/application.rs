@@ -66,7 +66,7 @@ pub fn run<'a>(
     observers: Observers<'a>,
 ) -> (Report, Scenario) {
     let mut simulator = Simulator::new(scenario, seed, observers);
-    simulator.clients.serve_application();
+    simulator.clients.serve_application(scenario);
     simulator.nodes.repairs_only_n_val = !scenario.cluster.anti_entropy;
     simulator.oracle.serve_application(application.indexer());
     simulator.host = Some(Box::new(Host::new(scenario, application)));
@@ -211,7 +211,7 @@ impl Cluster<'_, '_> {
     }
 
     pub fn count_visit(&mut self, has_succeeded: bool) {
-        self.0.clients.count_visit(has_succeeded);
+        self.0.clients.statistics.record_visit(has_succeeded);
     }
 
     /// Schedules an [`AppInput::Woken`] with this ticket.

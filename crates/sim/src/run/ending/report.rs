@@ -44,6 +44,7 @@ impl Simulator<'_> {
             unfinished,
             measurements: Measurements {
                 unused_fault_kinds: self.faults.log.unused_kinds(),
+                faults: self.faults.log.periods(self.scenario),
                 ..self
                     .meter
                     .measurements(self.scenario, &self.nodes, &self.network, &self.clients)

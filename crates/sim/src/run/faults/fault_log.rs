@@ -3,11 +3,13 @@
 
 use std::collections::BTreeMap;
 
+use crate::report::timeline::FaultPeriod;
 use crate::report::unused_fault_kind;
 use crate::scenario::faults::Fault;
 use crate::scenario::file::Scenario;
 use crate::scenario::nemesis::FaultKind;
 use crate::trace::describe;
+use crate::trace::fault_name::fault_name;
 use crate::world::event_queue::Origin;
 
 /// Whether a fault took effect, with the reason if it did not.
@@ -15,7 +17,10 @@ pub(crate) type Strike = Result<(), &'static str>;
 
 /// The outcome of each fault, indexed by its [`Origin`].
 #[derive(Debug)]
-pub(crate) struct FaultLog(Vec<Entry>);
+pub(crate) struct FaultLog {
+    entries: Vec<Entry>,
+    injected: Vec<(Origin, u64, Fault)>,
+}
 
 #[derive(Debug)]
 struct Entry {
@@ -47,7 +52,44 @@ impl FaultLog {
                 source: Source::Drawn(kind, name),
                 strike: Err("it was never picked"),
             });
-        Self(listed.chain(drawn).collect())
+        Self {
+            entries: listed.chain(drawn).collect(),
+            injected: Vec::new(),
+        }
+    }
+
+    pub fn on_injected(&mut self, origin: Origin, now_ns: u64, fault: &Fault) {
+        self.injected.push((origin, now_ns, fault.clone()));
+    }
+
+    /// Returns the periods of slow disks, and of the injected faults that the report does not call missed.
+    pub fn periods(&self, scenario: &Scenario) -> Vec<FaultPeriod> {
+        let period = |from_ns: u64, lasts_ns: u64, name| FaultPeriod {
+            from_ns,
+            until_ns: from_ns.saturating_add(lasts_ns).min(scenario.duration.ns()),
+            name,
+        };
+
+        let mut periods = Vec::new();
+        for (origin, at_ns, fault) in &self.injected {
+            if self
+                .entries
+                .get(origin.0)
+                .is_none_or(|entry| entry.strike.is_ok())
+            {
+                periods.push(period(*at_ns, fault.lasts_ns().unwrap_or(0), fault_name(fault)));
+            }
+        }
+        for disk in scenario.further.disk.slow.iter().flatten() {
+            let lasts = disk.lasts.unwrap_or(scenario.duration);
+            periods.push(period(
+                disk.at.ns(),
+                lasts.ns(),
+                format!("n{} has a slow disk", disk.node),
+            ));
+        }
+        periods.sort();
+        periods
     }
 
     pub fn listed(index: usize) -> Origin {
@@ -58,7 +100,7 @@ impl FaultLog {
     /// fault, but has no entry in the log.
     pub fn drawn(&self, kind: FaultKind) -> Origin {
         let is_of_kind = |entry: &Entry| matches!(entry.source, Source::Drawn(other, _) if other == kind);
-        Origin(self.0.iter().position(is_of_kind).unwrap_or(usize::MAX))
+        Origin(self.entries.iter().position(is_of_kind).unwrap_or(usize::MAX))
     }
 
     /// Returns the origin for `part`, one of the faults triggered by the `after` fault `whole`.
@@ -66,35 +108,35 @@ impl FaultLog {
         let Some(Entry {
             source: Source::Listed(_),
             strike,
-        }) = self.0.get_mut(whole.0)
+        }) = self.entries.get_mut(whole.0)
         else {
             return whole;
         };
         *strike = Ok(());
 
-        self.0.push(Entry {
+        self.entries.push(Entry {
             source: Source::Aimed(part.clone()),
             strike: TOO_LATE,
         });
-        Origin(self.0.len() - 1)
+        Origin(self.entries.len() - 1)
     }
 
     /// Records an outcome. One hit is enough. If there are only misses, the last reason is kept.
     pub fn note(&mut self, origin: Origin, strike: Strike) {
-        if let Some(entry) = self.0.get_mut(origin.0) {
+        if let Some(entry) = self.entries.get_mut(origin.0) {
             entry.strike = entry.strike.or(strike);
         }
     }
 
     /// Describes each listed fault, and each weighted kind of nemesis fault, that never took effect.
     pub fn missed_faults(&self) -> Vec<String> {
-        self.0.iter().filter_map(Entry::describe_miss).collect()
+        self.entries.iter().filter_map(Entry::describe_miss).collect()
     }
 
     /// Returns the name of each weighted kind of nemesis fault that never took effect, with the reason.
     pub fn unused_kinds(&self) -> BTreeMap<String, String> {
         let mut kinds = BTreeMap::new();
-        for entry in &self.0 {
+        for entry in &self.entries {
             if let Source::Drawn(_, name) = entry.source
                 && let Err(reason) = entry.strike
             {

@@ -56,6 +56,7 @@ impl Simulator<'_> {
 
     pub fn inject(&mut self, origin: Origin, fault: &Fault) {
         if !matches!(fault, Fault::After { .. }) {
+            self.faults.log.on_injected(origin, self.queue.now(), fault);
             self.record(|recorder, snapshot| recorder.record_fault(snapshot, fault));
             self.oracle
                 .facts

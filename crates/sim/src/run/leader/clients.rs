@@ -8,7 +8,7 @@ use cartwheel_core::version::{Actor, Dot, Expiry, Siblings, Value, Version, Vers
 use cartwheel_core::{Answer, ClientError};
 
 use super::nodes::NodeInput;
-use super::store::{Outcome, Record, Request};
+use super::store::{Command, Outcome, Record, Request, Store};
 use super::{Event, Run};
 use crate::run::clients::calls::call_expires_ns;
 use crate::scenario::Span;
@@ -66,6 +66,37 @@ impl Run<'_> {
 
         let ask = self.clients.begin(client, self.now_ns);
         self.begin_attempt(client, ask.crash_after.map(Span::ns));
+        self.add_needed_clients();
+    }
+
+    pub(super) fn add_needed_clients(&mut self) {
+        while let Some((client, next)) = self.clients.add_client(self.now_ns) {
+            self.continue_client(client, next);
+        }
+    }
+
+    /// Acknowledges the puts that load the keys, and returns them as the first entries of each group's log.
+    pub(super) fn load_keys(&mut self) -> Vec<Vec<Command>> {
+        let mut entries = vec![Vec::new(); self.groups.len()];
+        while self.clients.has_key_to_load(0) {
+            let ask = self.clients.begin(0, 0);
+            let (key, put) = self.clients.key_and_put(0);
+            let group = self.groups.of_key(&ask.key);
+            let entry = Command::Request(Rc::new(Request {
+                client: 0,
+                id: ask.request,
+                key,
+                group,
+                put,
+            }));
+
+            let mut store = Store::default();
+            store.apply(&entry);
+            self.clients
+                .on_response(0, 0, Some(Ok(answer(&store.read(key)))), true);
+            entries[group].push(entry);
+        }
+        entries
     }
 
     pub(super) fn begin_attempt(&mut self, client: usize, crash_after_ns: Option<u64>) {
@@ -149,7 +180,7 @@ impl Run<'_> {
         if let Some(call) = self.calls.get_mut(&call) {
             call.has_reached_node = true;
         }
-        if self.clients.is_measuring(self.now_ns) {
+        if self.clients.statistics.is_measuring(self.now_ns) {
             self.node(node).client_requests += 1;
         }
         self.handle(

@@ -56,6 +56,7 @@ impl Run<'_> {
                 self.inject_repeatedly(origin, fault);
             }
             _ => {
+                self.faults.log.on_injected(origin, self.now_ns, fault);
                 let strike = self.inject_common_fault(fault);
                 self.faults.log.note(origin, strike);
             }

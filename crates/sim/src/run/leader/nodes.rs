@@ -13,7 +13,7 @@ use super::messages::Message;
 use super::reads::Question;
 use super::replica::{Replica, Waiter};
 use super::router::Router;
-use super::store::{Outcome, Request};
+use super::store::{Command, Outcome, Request};
 use crate::streams::Component;
 use crate::util::node_index::NodeIndex;
 use crate::world::disk::errors::DiskErrors;
@@ -76,9 +76,10 @@ impl Run<'_> {
     /// Bootstraps the groups. The first elections take no time, because the leaderless design is also ready
     /// immediately.
     pub(super) fn bootstrap_groups(&mut self) {
+        let loaded = self.load_keys();
         for (index, group) in self.groups.iter().enumerate() {
             let logs: Vec<Log> = group.homes.iter().map(|_| Log::default()).collect();
-            let replicas = elect_first_leader(group, &logs);
+            let replicas = start_group(group, &logs, &loaded[index]);
             for ((home, log), replica) in group.homes.iter().zip(logs).zip(replicas) {
                 self.nodes[home.position()].logs.insert(index, log);
                 self.nodes[home.position()].replicas.insert(index, replica);
@@ -317,7 +318,10 @@ impl Run<'_> {
             DiskWork::Write => &disk.write,
             _ => &disk.sync,
         };
-        if work != DiskWork::Sync && self.is_fault_phase() && self.clients.is_measuring(self.now_ns) {
+        if work != DiskWork::Sync
+            && self.is_fault_phase()
+            && self.clients.statistics.is_measuring(self.now_ns)
+        {
             self.node(node).disk_requests += 1;
         }
 
@@ -329,23 +333,38 @@ impl Run<'_> {
     }
 }
 
-/// Starts the replicas of `group` on `logs`, and runs its first election with instant messages and syncs.
-fn elect_first_leader(group: &Group, logs: &[Log]) -> Vec<Replica> {
+/// Starts the replicas of `group` on `logs`, elects its first leader, and commits `entries`.
+fn start_group(group: &Group, logs: &[Log], entries: &[Command]) -> Vec<Replica> {
     let mut replicas: Vec<Replica> = group
         .homes
         .iter()
         .zip(logs)
         .map(|(home, log)| Replica::start(group, *home, log.clone()))
         .collect();
-    replicas[group.pid(group.first_leader) as usize - 1].stand_for_election();
+    let leader = group.pid(group.first_leader) as usize - 1;
+    replicas[leader].stand_for_election();
+    run_instantly(&mut replicas, logs);
 
+    for entry in entries {
+        replicas[leader].propose(entry.clone());
+    }
+    run_instantly(&mut replicas, logs);
+    for replica in &mut replicas {
+        // This applies the entries. Nobody waits for their answers.
+        replica.take_answers();
+    }
+    replicas
+}
+
+/// Completes all syncs and delivers all messages, until there are no more.
+fn run_instantly(replicas: &mut [Replica], logs: &[Log]) {
     loop {
         for log in logs {
             log.sync_now();
         }
         let messages: Vec<_> = replicas.iter_mut().flat_map(Replica::take_messages).collect();
         if messages.is_empty() {
-            return replicas;
+            return;
         }
         for message in messages {
             replicas[message.get_receiver() as usize - 1].receive(message);

@@ -54,6 +54,7 @@ impl Run<'_> {
             puts,
             measurements: Measurements {
                 unused_fault_kinds: self.faults.log.unused_kinds(),
+                faults: self.faults.log.periods(self.scenario),
                 ..self.measurements()
             },
             unfinished: self.unfinished(),

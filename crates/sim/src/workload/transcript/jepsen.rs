@@ -39,6 +39,16 @@ impl Event<'_> {
 impl Transcript {
     /// Writes the history, and returns the number of lines.
     pub fn write_jepsen(&self, out: &mut dyn Write) -> io::Result<u64> {
+        self.write_jepsen_from(&[], out)
+    }
+
+    /// Like [`Self::write_jepsen`], but adds `origin` to the first operation, under keys that checkers ignore.
+    pub fn write_jepsen_from(&self, origin: &[(&str, &str)], out: &mut dyn Write) -> io::Result<u64> {
+        let mut notes = String::new();
+        for (key, value) in origin {
+            notes += &format!(", :cartwheel/{key} {}", string(value));
+        }
+
         // A Jepsen process runs one operation at a time, so a client needs one process per map field. The
         // last ones make the final reads.
         let lanes = (self.clients + 1) * self.names_per_key;
@@ -63,8 +73,9 @@ impl Transcript {
                 writeln!(
                     out,
                     "{{:index {index}, :time {time}, :type :{kind}, :process {process}, :f :{f}, \
-                     :value [{key} {value}]{mark}}}"
+                     :value [{key} {value}]{mark}{notes}}}"
                 )?;
+                notes.clear();
                 index += 1;
 
                 // In Jepsen, an operation with an unknown outcome ends its process.

@@ -118,6 +118,18 @@ impl Link {
         Some(failed_ns..now_ns.min(deadline.0))
     }
 
+    /// Frees the empty queues. A large cluster has a link for each pair of nodes, and nearly all are idle.
+    pub(crate) fn release_idle_memory(&mut self) {
+        if self.queued.is_empty() {
+            self.queued.clear();
+        }
+        if let Some(connection) = &mut self.connection
+            && connection.written.is_empty()
+        {
+            connection.written.shrink_to_fit();
+        }
+    }
+
     pub(crate) fn tracked(&self) -> impl Iterator<Item = &Tracked> {
         self.connection
             .iter()

@@ -259,7 +259,7 @@ fn base_config(scenario: &Scenario, ring: Ring) -> Config {
         n: cluster.n,
         r: cluster.r.0,
         w: cluster.w.0,
-        policy: cluster.policy(),
+        policy: scenario.policy(),
         read_policy: scenario.read_policy(),
         request_timeout: cluster.request_timeout.duration(),
         replica_timeout: cluster.replica_timeout.duration(),

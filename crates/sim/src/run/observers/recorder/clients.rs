@@ -29,6 +29,10 @@ pub(super) struct Call {
 }
 
 impl Recorder {
+    pub fn add_client(&mut self) {
+        self.recording.clients += 1;
+    }
+
     pub fn set_request_due(&mut self, call: CallId, due_ns: u64) {
         let message = self.calls.get(&call).map(|call| call.request_message);
         self.set_due(message, due_ns);
