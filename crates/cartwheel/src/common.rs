@@ -9,6 +9,7 @@ pub mod duration;
 pub mod files;
 mod lookup;
 pub mod output;
+pub mod provenance;
 pub mod signals;
 pub mod survey;
 pub mod table;

@@ -321,7 +321,12 @@ pub fn check_output(option: &str, path: &Path, extension: &str) -> Result<()> {
 }
 
 pub fn write_plot(path: &Path, figure: &cartwheel_plot::Figure) -> Result<()> {
-    write(path, &figure.to_string())?;
+    write(
+        path,
+        &figure
+            .with_source(&super::provenance::build_and_command())
+            .to_string(),
+    )?;
     super::output::print_progress(&format!("plot          {}", path.display()));
     Ok(())
 }

@@ -14,10 +14,10 @@ pub fn check(path: &Path) -> Result<()> {
     files::check_output("--history", path, "edn")
 }
 
-pub fn write(path: &Path, transcript: &Transcript) -> Result<()> {
+pub fn write(path: &Path, transcript: &Transcript, replay: &str) -> Result<()> {
     let mut lines = 0;
     write_file(path, |out| {
-        lines = transcript.write_jepsen(out)?;
+        lines = transcript.write_jepsen_from(&[("build", cartwheel_sim::BUILD), ("replay", replay)], out)?;
         Ok(())
     })?;
     print_progress(&format!("history       {lines} events in {}", path.display()));

@@ -57,26 +57,37 @@ const FIELDS: [Field; 18] = [
 pub struct OperationsFile {
     path: PathBuf,
     table: Result<TableFile>,
+    /// The build and the command. CSV has no metadata, so the first row takes them.
+    origin: [Cell; 2],
 }
 
 impl OperationsFile {
-    pub fn create(path: &Path, scenario: &Scenario, seed: u64) -> Result<Self> {
-        let columns = FIELDS.map(|(name, kind, _)| Column::new(name, kind));
+    pub fn create(path: &Path, scenario: &Scenario, seed: u64, replay: &str) -> Result<Self> {
+        let mut columns = FIELDS.map(|(name, kind, _)| Column::new(name, kind)).to_vec();
+        columns.extend(["build", "replay"].map(|name| Column::new(name, Kind::Text)));
         let metadata = vec![
             ("cartwheel.version".into(), cartwheel_sim::BUILD.to_owned()),
             ("cartwheel.seed".into(), seed.to_string()),
             ("cartwheel.scenario".into(), scenario.to_file()),
+            ("cartwheel.command".into(), replay.to_owned()),
         ];
         let table = TableFile::create(path, &columns, &metadata)?;
         Ok(Self {
             path: path.to_owned(),
             table: Ok(table),
+            origin: [cartwheel_sim::BUILD.into(), replay.into()],
         })
     }
 
     pub fn push(&mut self, row: &OperationRow<'_>) {
         if let Ok(table) = &mut self.table
-            && let Err(error) = table.push(FIELDS.iter().map(|(.., cell)| cell(row)).collect())
+            && let Err(error) = table.push(
+                FIELDS
+                    .iter()
+                    .map(|(.., cell)| cell(row))
+                    .chain(std::mem::take(&mut self.origin))
+                    .collect(),
+            )
         {
             self.table = Err(error);
         }

@@ -18,6 +18,7 @@ use super::operations::OperationsFile;
 use crate::common::build::warn_if_slow;
 use crate::common::files::{name_of_run, protect_scenario};
 use crate::common::output::{CommandResult, print_progress, print_report, success_if};
+use crate::common::provenance;
 
 #[derive(clap::Args)]
 #[command(after_help = "Exit status: 0 if all runs pass, 1 if any fails, 2 if a scenario could not be run.")]
@@ -150,7 +151,12 @@ fn run_directory(args: &Args, scenario: &Scenario, seed: u64) -> Result<(PathBuf
 fn play_once(args: &Args, scenario: &Scenario, seed: u64, network: NetworkKind) -> Result<bool> {
     check(scenario).map_err(|error| anyhow!("{}: {error}", scenario.name))?;
     let table = match &args.operations {
-        Some(path) => Some(OperationsFile::create(path, scenario, seed)?),
+        Some(path) => Some(OperationsFile::create(
+            path,
+            scenario,
+            seed,
+            &provenance::command(),
+        )?),
         None => None,
     };
     let table = Arc::new(Mutex::new(table));
@@ -193,7 +199,7 @@ fn play_once(args: &Args, scenario: &Scenario, seed: u64, network: NetworkKind) 
         table.finish()?;
     }
     if let Some((path, transcript)) = args.history.as_ref().zip(transcript) {
-        history::write(path, &transcript)?;
+        history::write(path, &transcript, &provenance::command())?;
     }
     Ok(is_green)
 }

@@ -31,6 +31,19 @@ pub fn warn_of_other_build(scenario: &Scenario) {
     }
 }
 
+pub fn warn_of_empty_nodes(scenario: &Scenario) {
+    let cluster = &scenario.cluster;
+    if let empty @ 1.. = cluster
+        .nodes
+        .saturating_sub(cluster.partitions * u32::from(cluster.n))
+    {
+        print_progress(&format!(
+            "warning: {empty} of {} nodes are no home of any key; raise or remove `partitions`",
+            cluster.nodes
+        ));
+    }
+}
+
 pub fn print_origin(text: &str) {
     print_progress(&format!(
         "origin        {}",

@@ -214,7 +214,7 @@ fn summary(seed: u64, shrunk: &Shrunk) -> String {
     let size = match runs {
         ..=2 => format!("not at all: the file contains the whole run of seed {seed}"),
         _ => format!(
-            "seed {seed} to {}, {} and {}, which start within {:.3} s",
+            "seed {seed} to {}, {} and {} in {:.3} simulated seconds",
             counted(scenario.cluster.nodes as usize, "node"),
             counted(scenario.fault.len(), "fault"),
             counted(scenario.visit.len(), "visit"),

@@ -1,13 +1,13 @@
 //! `cartwheel sim` runs one simulated scenario, or lists the built-in ones.
 
-use std::path::PathBuf;
+use std::path::{Path, PathBuf};
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::Duration;
 
 use anyhow::{Result, bail};
 use cartwheel_sim::internal::cause::{Cause, Sentence};
 use cartwheel_sim::internal::parallel;
-use cartwheel_sim::internal::{Observers, Scenario, Transcript, text};
+use cartwheel_sim::internal::{Observers, Scenario, Transcript, saved_runs, text};
 use cartwheel_sim::report::page;
 use cartwheel_sim::scenario::{Origin, PlantedBug};
 use cartwheel_sim::trace::Recording;
@@ -19,10 +19,10 @@ use super::record::{Trace, TraceArgs, write_file};
 use super::rows::{print_command, print_explanation, print_rows};
 use super::settings::{ScenarioPath, Settings};
 use super::why::WhyArgs;
-use super::{history, list, scenario, timeline};
+use super::{history, list, rerun, scenario, timeline};
 use crate::common::files;
 use crate::common::output::{
-    CommandResult, print_line, print_progress, print_success, progress_bar, success_if, to_json,
+    CommandResult, print_line, print_progress, print_success, progress_bar, shell_path, success_if, to_json,
 };
 
 const POLL_INTERVAL: Duration = Duration::from_millis(10);
@@ -33,18 +33,23 @@ const EXAMPLE: &str = r#"A scenario file states only what matters. Every line of
   duration = "10s"
   [cluster]
   nodes = 5
-  w = 2             # likewise n and r
+  w = 2             # likewise n, r, pr, pw
+  sloppy_quorum = true      # false: only homes count (a strict quorum)
+  last_write_wins = false   # likewise allow_mult, hinted_handoff, read_repair
   [network]
   latency = "5ms"
+  loss = "0.1%"
   [workload.cart]   # or registers, data_types (of = "set"), ycsb (mix = "a")
-  clients = 5
-  think = "50ms"    # or rate = 100, per second
+  clients = 5       # or, in place of these two lines: rate = 100, per second
+  think = "50ms"
   [[fault]]
   crash = { at = "1s", lasts = "2s", node = "n1" }   # or kill, pause, wipe_disk
   [[fault]]
   partition = { at = "4s", lasts = "2s", side = ["n1", "n2"] }
   [[fault]]
   slow_node = { at = "7s", lasts = "1s", node = "n3", factor = 50 }   # × latency
+  [[fault]]
+  clock_jump = { at = "8s", node = "n4", by = "-5s" }
   [nemesis]         # random faults, each with its weight
   every = "2s"      # on average
   crash = 1
@@ -109,7 +114,7 @@ pub struct OutputArgs {
     /// Write the run and all its messages as a single HTML page. For a failure, the page opens at the cause.
     #[arg(long, value_name = "FILE.html")]
     report: Option<PathBuf>,
-    /// Plot successful requests and their latency over time, overwriting the file if it exists.
+    /// Plot successful requests, their latency and the faults over time, overwriting the file if it exists.
     #[arg(long, value_name = "FILE.svg")]
     plot: Option<PathBuf>,
     /// Write one row per client operation to this .parquet or .csv file, overwriting it if it exists.
@@ -119,6 +124,10 @@ pub struct OutputArgs {
     /// exists.
     #[arg(long, value_name = "FILE.edn")]
     history: Option<PathBuf>,
+    /// Save the scenario with its settings, seed, build and trace digest. Running that file repeats this run,
+    /// or says that it differs.
+    #[arg(long, value_name = "FILE.toml")]
+    save: Option<PathBuf>,
     #[command(flatten)]
     trace: TraceArgs,
     /// Accepted as in `sweep`, although these files are always overwritten.
@@ -133,6 +142,7 @@ impl OutputArgs {
             &self.operations,
             &self.history,
             &self.plot,
+            &self.save,
             &self.trace.trace,
         ]
         .into_iter()
@@ -150,6 +160,9 @@ impl OutputArgs {
             refuse_leader(scenario, "--report")?;
         }
 
+        if let Some(path) = &self.save {
+            files::check_output("--save", path, "toml")?;
+        }
         if let Some(path) = &self.plot {
             files::check_plot(path)?;
         }
@@ -176,10 +189,11 @@ pub fn run(command: Command) -> CommandResult {
             let path = scenario.required()?;
             files::protect_scenario(path, output.paths())?;
 
-            let subcommand = format!("run {}", settings.with_path(path));
+            let file_name = path.file_name().map_or(path, Path::new);
+            let [here, anywhere] = [path, file_name].map(|path| format!("run {}", settings.with_path(path)));
             let scenario = settings.load(path)?;
             let seed = seed.or(scenario.seed).unwrap_or(1);
-            run_scenario(scenario, seed, &subcommand, &output)
+            run_scenario(scenario, seed, [&here, &anywhere], &output)
         }
         Command::List(args) => list::run(&args),
         Command::Swarm {
@@ -199,7 +213,7 @@ pub fn run(command: Command) -> CommandResult {
             swarm,
             show: false,
             output,
-        } => run_scenario(swarm.scenario(seed), seed, swarm.subcommand(), &output),
+        } => run_scenario(swarm.scenario(seed), seed, [swarm.subcommand(); 2], &output),
     }
 }
 
@@ -211,20 +225,23 @@ struct Explained<'a> {
     why: Option<&'a [Sentence]>,
 }
 
-/// Runs the scenario and prints the report. `subcommand` holds the `cartwheel sim` arguments that select the
-/// scenario.
-fn run_scenario(scenario: Scenario, seed: u64, subcommand: &str, output: &OutputArgs) -> CommandResult {
+/// Runs the scenario and prints the report. `selections` hold the `cartwheel sim` arguments that select the
+/// scenario: for this terminal, and without this machine's folders for files that may be published.
+fn run_scenario(scenario: Scenario, seed: u64, selections: [&str; 2], output: &OutputArgs) -> CommandResult {
     output.check(&scenario)?;
     let scenario = scenario.with_bug(output.flaw);
-    let (mut report, recording) =
-        with_progress(&scenario, |now_ns| run_and_write(&scenario, seed, output, now_ns))?;
+    scenario::warn_of_empty_nodes(&scenario);
+    let flaw = flaw_option(output.flaw);
+    let [replay, published] = selections.map(|words| format!("cartwheel sim {words} --seed {seed}{flaw}"));
+
+    let (mut report, recording) = with_progress(&scenario, |now_ns| {
+        run_and_write(&scenario, seed, &published, output, now_ns)
+    })?;
     scenario.diagnose_settle(&mut report);
 
     let cause = if output.json {
         print_json(&scenario, &report, output)
     } else {
-        let flaw = flaw_option(output.flaw);
-        let replay = format!("cartwheel sim {subcommand} --seed {seed}{flaw}");
         print_text(&scenario, &report, &replay, output)
     };
     if let Some(origin) = &scenario.origin
@@ -233,6 +250,9 @@ fn run_scenario(scenario: Scenario, seed: u64, subcommand: &str, output: &Output
         scenario::print_origin(&text);
     }
 
+    if let Some(path) = &output.save {
+        save(path, &scenario, &report, &published)?;
+    }
     if let Some(path) = &output.plot {
         timeline::write(path, &scenario, &[("", &report)])?;
     }
@@ -243,6 +263,22 @@ fn run_scenario(scenario: Scenario, seed: u64, subcommand: &str, output: &Output
         print_progress(&format!("report        {}", path.display()));
     }
     Ok(success_if(report.expectations_hold))
+}
+
+/// Writes a scenario file that repeats the run of `report`, which `command` has made.
+fn save(path: &Path, scenario: &Scenario, report: &Report, command: &str) -> Result<()> {
+    let summary = format!("{}: {}.\nSaved from: {command}", report.verdict, report.summary());
+    let name = shell_path(path.file_name().map_or(path, Path::new));
+    let replay = format!("cartwheel sim run {name}{}", flaw_option(scenario.bug()));
+    let seeded = Scenario {
+        seed: Some(report.seed),
+        ..scenario.clone()
+    };
+
+    let text = saved_runs::header(&summary, report, Some(&replay)) + &seeded.to_file();
+    rerun::write(path, &text, scenario, report)?;
+    print_progress(&format!("saved         {}", path.display()));
+    Ok(())
 }
 
 /// Prints the report as JSON. Returns the cause of a failure, if an option asks for it.
@@ -302,6 +338,7 @@ fn intended_flaw(scenario: &Scenario) -> Option<String> {
 fn run_and_write(
     scenario: &Scenario,
     seed: u64,
+    replay: &str,
     output: &OutputArgs,
     now_ns: &AtomicU64,
 ) -> Result<(Report, Recording)> {
@@ -310,7 +347,7 @@ fn run_and_write(
     }
     let trace = output.trace.requested()?;
     let mut table = match &output.operations {
-        Some(path) => Some(OperationsFile::create(path, scenario, seed)?),
+        Some(path) => Some(OperationsFile::create(path, scenario, seed, replay)?),
         None => None,
     };
     let mut trace = trace.map(Trace::create).transpose()?;
@@ -333,7 +370,7 @@ fn run_and_write(
     let mut history_written = Ok(());
     let mut on_transcript = |transcript: &Transcript| {
         if let Some(path) = &output.history {
-            history_written = history::write(path, transcript);
+            history_written = history::write(path, transcript, replay);
         }
     };
 

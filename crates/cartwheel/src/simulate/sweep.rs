@@ -26,6 +26,7 @@ use self::plan::Plan;
 use self::samples::Samples;
 pub use self::vary::VariedSetting;
 use super::data_file::frame::{Cell, Frame, json};
+use super::rows::{print_row, print_rows};
 use super::watch::{OrderedLines, Watch};
 use super::{arguments, data_file, watch};
 use crate::common::build::warn_if_slow;
@@ -67,11 +68,11 @@ struct SweepArgs {
     ///
     /// PATH is the setting's path in the scenario file; a bare name is enough if only one section has it. VALUES
     /// can be a range: r=1..4 (1, 2, 3) or r=1..=3. Values can be named: 'fault=none=[],crash=[{...}]'. All
-    /// combinations of values are run.
+    /// combinations of values are run, except invalid ones, such as n=2 with w=3.
     #[arg(long, value_name = "PATH=VALUES")]
     vary: Vec<VariedSetting>,
-    /// Setting that varies together with the first --vary: `--vary r=1,2 --with w=3,2` runs two combinations.
-    #[arg(long, value_name = "PATH=VALUES", requires = "vary", value_parser = VariedSetting::parse_follower)]
+    /// Setting that varies together with the first --vary: `--vary r=1,1,2 --with w=1,3,2` runs three pairs.
+    #[arg(long, value_name = "PATH=VALUES", requires = "vary")]
     with: Vec<VariedSetting>,
     /// Seeds for each combination, as FROM..TO (excluding TO) or as a count starting from 0.
     #[arg(long, default_value = "0..100", value_parser = arguments::seeds)]
@@ -131,6 +132,9 @@ fn sweep(args: &SweepArgs) -> Result<()> {
     }
 
     if args.json {
+        for row in summary::busy_clients(&frame) {
+            print_progress(&row);
+        }
         return args.comparison.draw(&frame, &samples, &title);
     }
     if let Some(output) = &args.output {
@@ -138,6 +142,7 @@ fn sweep(args: &SweepArgs) -> Result<()> {
     }
     print_summary(&frame, &args.comparison)?;
     summary::print_red_runs(&frame, &plan);
+    print_row("build", cartwheel_sim::BUILD);
     if let Some(output) = &args.output {
         let rows = frame.rows.len();
         let columns = frame.columns.len();
@@ -195,7 +200,8 @@ fn print_summary(frame: &Frame, comparison: &ComparisonArgs) -> Result<()> {
     if let Some(table) = summary::summary(frame) {
         print_line(&table);
     }
-    super::rows::print_rows(summary::missed_faults(frame));
+    print_rows(summary::missed_faults(frame));
+    print_rows(summary::busy_clients(frame));
     comparison.print(frame)
 }
 

@@ -1,5 +1,6 @@
 mod comparing;
 mod merging;
+mod publishing;
 mod refused;
 mod request_files;
 mod table;

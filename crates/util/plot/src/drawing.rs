@@ -27,6 +27,9 @@ const SAMPLE_WIDTH: i32 = 26;
 /// The distance from the start of a legend entry to its name.
 const LEGEND_NAME_OFFSET: i32 = 32;
 const LEGEND_GAP: i32 = 14;
+const FOOTER_FONT_SIZE: u32 = 12;
+const FOOTER_LINE_HEIGHT: i32 = 14;
+const FOOTER_LETTERS_MAX: usize = 110;
 const DASH_LENGTH: i32 = 6;
 const DASH_GAP: i32 = 4;
 const DOT_RADIUS: i32 = 5;
@@ -41,6 +44,7 @@ const PAGE: (u32, u32) = (0xff_ffff, 0x0d_1117);
 const TEXT: (u32, u32) = (0x24_292f, 0xe6_edf3);
 const GRID: (u32, u32) = (0xd8_dee4, 0x30_363d);
 const BAND: (u32, u32) = (0xee_f1f4, 0x1b_222b);
+const BAND_START: (u32, u32) = (0x8c_959f, 0x6e_7681);
 const PALETTE: [(u32, u32); COLOURS] = [
     (0x0b_63c5, 0x58_a6ff),
     (0xc4_410c, 0xff_8a4c),
@@ -65,6 +69,19 @@ struct LegendEntry<'a> {
 
 impl fmt::Display for Figure {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        self.write_svg("", f)
+    }
+}
+
+impl Figure {
+    /// Returns the SVG, with `source` in small print at the bottom, and in its description.
+    pub fn with_source(&self, source: &str) -> impl fmt::Display {
+        fmt::from_fn(move |f| self.write_svg(source, f))
+    }
+
+    fn write_svg(&self, source: &str, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        let source = plain(source);
+        let footer = footer_lines(&source);
         let legend = self.legend();
         let legend_bottom = legend
             .last()
@@ -75,12 +92,17 @@ impl fmt::Display for Figure {
         } else {
             STACKED_PANEL_HEIGHT
         };
-        let height = header_height + panel_height * self.panels.len() as i32;
+        let footer_top = header_height + panel_height * self.panels.len() as i32;
+        let height = footer_top + FOOTER_LINE_HEIGHT * footer.len() as i32;
 
         let mut svg = String::new();
         let page = SVGBackend::with_string(&mut svg, (WIDTH as u32, height as u32)).into_drawing_area();
-        self.draw(&page, &legend, header_height).map_err(|_| fmt::Error)?;
-        drop(page);
+        let (body, bottom) = page.split_vertically(footer_top);
+        page.fill(&light(PAGE))
+            .and_then(|()| self.draw(&body, &legend, header_height))
+            .and_then(|()| draw_footer(&bottom, &footer))
+            .map_err(|_| fmt::Error)?;
+        drop((page, body, bottom));
 
         // The figure is drawn in the colours of light mode. A style sheet after the opening tag replaces them
         // in dark mode.
@@ -89,18 +111,24 @@ impl fmt::Display for Figure {
             f,
             "{start} role=\"img\">\n<style>@media (prefers-color-scheme: dark) {{"
         )?;
-        for (light, dark) in [PAGE, TEXT, GRID, BAND].into_iter().chain(PALETTE) {
+        for (light, dark) in [PAGE, TEXT, GRID, BAND, BAND_START].into_iter().chain(PALETTE) {
             write!(
                 f,
                 " [fill=\"#{light:06X}\"] {{ fill: #{dark:06x} }} [stroke=\"#{light:06X}\"] \
                  {{ stroke: #{dark:06x} }}"
             )?;
         }
-        write!(f, " }}</style>{rest}")
+        write!(f, " }}</style>")?;
+        if !source.is_empty() {
+            let text = source
+                .replace('&', "&amp;")
+                .replace('<', "&lt;")
+                .replace('>', "&gt;");
+            write!(f, "\n<desc>{text}</desc>")?;
+        }
+        f.write_str(rest)
     }
-}
 
-impl Figure {
     /// Returns one legend entry per distinct name, with its position.
     fn legend(&self) -> Vec<LegendEntry<'_>> {
         let mut entries: Vec<LegendEntry<'_>> = Vec::new();
@@ -123,7 +151,6 @@ impl Figure {
     }
 
     fn draw(&self, page: &Area<'_>, legend: &[LegendEntry<'_>], header_height: i32) -> Drawn {
-        page.fill(&light(PAGE))?;
         let font = fitted(&self.title, WIDTH - 2 * MARGIN, TITLE_FONT_SIZE, FontStyle::Bold);
         page.draw(&Text::new(plain(&self.title), (MARGIN, MARGIN - 2), font))?;
         for entry in legend {
@@ -153,6 +180,7 @@ impl LegendEntry<'_> {
             Style::Band => {
                 let corners = [(x, y - 8), (x + SAMPLE_WIDTH, y + 8)];
                 page.draw(&Rectangle::new(corners, light(BAND).filled()))?;
+                page.draw(&PathElement::new([(x, y - 8), (x, y + 8)], light(BAND_START)))?;
             }
         }
 
@@ -277,7 +305,10 @@ impl Series {
                 Style::Dots => {
                     chart.draw_series(line.map(|centre| Circle::new(centre, DOT_RADIUS, pen.filled())))?
                 }
-                Style::Band => continue,
+                Style::Band => {
+                    let start = line.take(1).flat_map(|(x, _)| [(x, f64::MIN), (x, f64::MAX)]);
+                    chart.draw_series(LineSeries::new(start, light(BAND_START)))?
+                }
             };
 
             let thin_pen = pen.stroke_width(1);
@@ -288,6 +319,30 @@ impl Series {
         }
         Ok(())
     }
+}
+
+/// Breaks `text` into lines at its spaces.
+fn footer_lines(text: &str) -> Vec<String> {
+    let mut lines: Vec<String> = Vec::new();
+    for word in text.split_inclusive(' ') {
+        match lines.last_mut() {
+            Some(line) if line.len() + word.len() <= FOOTER_LETTERS_MAX => line.push_str(word),
+            _ => lines.push(word.to_owned()),
+        }
+    }
+    lines
+}
+
+fn draw_footer(area: &Area<'_>, lines: &[String]) -> Drawn {
+    for (index, line) in (0..).zip(lines) {
+        let font = fitted(line, WIDTH - 2 * MARGIN, FOOTER_FONT_SIZE, FontStyle::Normal);
+        area.draw(&Text::new(
+            line.as_str(),
+            (MARGIN, index * FOOTER_LINE_HEIGHT),
+            font,
+        ))?;
+    }
+    Ok(())
 }
 
 fn light((rgb, _): (u32, u32)) -> RGBColor {

@@ -55,7 +55,7 @@ pub enum Style {
     Rings,
     /// Dots without a line. On a [`Scale::Names`] axis, those of different series are placed side by side.
     Dots,
-    /// Shades the full height of the panel, from the first point to the last.
+    /// Shades the full height of the panel, from the first point to the last, and marks the first with a line.
     Band,
 }
 

@@ -148,7 +148,7 @@ pub fn plan(plan: &PlanReport, warnings: &[String]) -> String {
         lines.push(staged_changes(&plan.changes));
     }
 
-    let mut balance = Table::new(["node", "owns", "then", "fetches"]);
+    let mut balance = Table::new(["node", "owns", "will own", "fetches"]);
     for node in &plan.balance {
         balance.row(&[&node.node, &node.before, &node.after, &node.fetches]);
     }
@@ -215,7 +215,7 @@ pub fn ring(cluster: &ClusterReport) -> String {
         lines.push(format!("{first:>5}  {}", padded.join("  ").trim_end()));
     }
 
-    let mut zones = Table::new(["node", "zone", "weight", "owns", "then"]);
+    let mut zones = Table::new(["node", "zone", "weight", "owns", "will own"]);
     for member in &cluster.members {
         if member.owns + member.owns_next > 0 {
             zones.row(&[

@@ -13,7 +13,7 @@ pub fn of_plan(reports: &[SpaceReport]) -> Vec<String> {
         return vec!["whether the data fits is unknown: this node runs an earlier release".to_owned()];
     }
 
-    let mut table = Table::new(["node", "data", "needs", "then", "capacity", "free"]);
+    let mut table = Table::new(["node", "data", "needs", "will hold", "capacity", "free"]);
     for SpaceReport {
         node, disk, estimate, ..
     } in reports

@@ -199,35 +199,39 @@ fn checks(campaign: &Campaign) -> Vec<String> {
 
     let mut rows = Vec::new();
     let (held, unchecked): (Vec<_>, Vec<_>) = cases.into_iter().partition(|(_, cases)| *cases > 0);
-    for (label, checks) in [("held", held), ("not checked", unchecked)] {
+    for (label, checks, why) in [
+        ("held", held, ""),
+        ("not checked", unchecked, ": no run had a case for that"),
+    ] {
         if !checks.is_empty() {
             let names = Vec::from_iter(checks.into_iter().map(|(name, _)| name));
-            rows.push(row(label, names.join(", ")));
+            rows.push(row(label, names.join(", ") + why));
         }
     }
     rows.extend(allowed(campaign));
     rows
 }
 
-/// Returns a row that counts the violations that were exempt or expected, if there were any.
-fn allowed(campaign: &Campaign) -> Option<String> {
-    let mut parts = Vec::new();
-    let exempt: u64 = campaign.judgement.exemptions.values().sum();
-    if exempt > 0 {
-        parts.push(plural(exempt, "documented exception", "documented exceptions"));
+/// Returns rows for the violations that were excused or expected.
+fn allowed(campaign: &Campaign) -> Vec<String> {
+    const EXCUSES_MAX: usize = 3;
+
+    let mut rows = cartwheel_sim::internal::text::exemptions(&campaign.judgement);
+    if rows.len() > EXCUSES_MAX {
+        let text = format!(
+            "cases that fall under {} documented limits; --details lists them",
+            rows.len()
+        );
+        rows = vec![row("excused", text)];
     }
     if campaign.expected_red > 0 {
-        parts.push(plural(
-            campaign.expected_red,
-            "seed whose scenario expects a violation",
-            "seeds whose scenarios expect violations",
+        let seeds = plural(campaign.expected_red, "seed is", "seeds are");
+        rows.push(row(
+            "expected",
+            format!("{seeds} red on purpose, as with last-write-wins; see --details"),
         ));
     }
-
-    if parts.is_empty() {
-        return None;
-    }
-    Some(row("allowed", parts.join(", ") + "; see --details"))
+    rows
 }
 
 fn expected_red(campaign: &Campaign) -> Option<String> {

@@ -8,8 +8,9 @@ use std::collections::BTreeMap;
 use std::ops::Range;
 
 use anyhow::{Result, bail};
+use cartwheel_sim::scenario::Span;
 
-use super::label::Label;
+use super::label::{self, Label};
 use super::plot::PlotArgs;
 use super::samples::Samples;
 use super::statistics::Estimate;
@@ -25,13 +26,8 @@ const USUAL_COLUMNS: [&str; 4] = [
     "put_p99_us",
 ];
 
-/// Their headings in the summary, and the factors that convert them to its units.
-const USUAL_UNITS: [(&str, f64); 4] = [
-    ("availability %", 100.0),
-    ("stale %", 100.0),
-    ("get p99 ms", 1e-3),
-    ("put p99 ms", 1e-3),
-];
+/// Their headings in the summary.
+const USUAL_HEADINGS: [&str; 4] = ["availability", "stale", "get p99", "put p99"];
 
 #[derive(clap::Args)]
 pub struct ComparisonArgs {
@@ -49,6 +45,7 @@ pub struct ComparisonArgs {
 /// A column, or the ratio of two.
 pub struct Quantity<'a> {
     name: &'a str,
+    heading: String,
     column: usize,
     divisor: Option<usize>,
     factor: f64,
@@ -77,13 +74,19 @@ impl ComparisonArgs {
         };
 
         let mut quantities = self.quantities(frame, &USUAL_COLUMNS)?;
-        if self.column.is_empty() {
-            for quantity in &mut quantities {
-                if let Some(index) = USUAL_COLUMNS.iter().position(|name| *name == quantity.name) {
-                    (quantity.name, quantity.factor) = USUAL_UNITS[index];
-                }
+        for quantity in &mut quantities {
+            let values = frame.rows.iter().filter_map(|run| quantity.value(run));
+            let (mut name, unit, factor) = label::printed(quantity.name, values.fold(0.0, f64::max));
+            if self.column.is_empty()
+                && let Some(index) = USUAL_COLUMNS.iter().position(|name| *name == quantity.name)
+            {
+                name = USUAL_HEADINGS[index];
             }
-        } else {
+            quantity.heading = format!("{name}{unit}");
+            quantity.factor = factor;
+        }
+
+        if !self.column.is_empty() {
             let means = combinations.table(0, &quantities, |runs, quantity| {
                 Some(quantity.estimate(runs)?.to_string())
             });
@@ -142,6 +145,7 @@ impl<'a> Quantity<'a> {
         let position = |name| numeric_position(option, name, columns);
         Ok(Self {
             name,
+            heading: name.to_owned(),
             factor: 1.0,
             column: position(column)?,
             divisor: divisor.map(position).transpose()?,
@@ -183,6 +187,13 @@ impl<'a> Quantity<'a> {
     }
 }
 
+/// Splits the name of a column of durations into the setting, and its unit in nanoseconds.
+fn duration_unit(column: &Column) -> Option<(&str, u64)> {
+    [("_us", 1_000), ("_ns", 1)]
+        .into_iter()
+        .find_map(|(suffix, unit_ns)| Some((column.name.strip_suffix(suffix)?, unit_ns)))
+}
+
 fn numeric_position(option: &str, name: &str, columns: &[Column]) -> Result<usize> {
     let is_numeric = |column: &Column| column.kind != Kind::Text;
     if let Some(index) = columns
@@ -222,8 +233,27 @@ impl<'a> Combinations<'a> {
 
     /// Returns the settings of `run`, each with a leading space, such as ` r=1 w=2`.
     pub fn name(&self, run: &[Cell]) -> String {
-        let setting = |index: usize| format!(" {}={}", self.frame.columns[index].name, text(&run[index]));
-        self.settings.clone().map(setting).collect()
+        let settings = self.headings().into_iter().zip(self.cells(run));
+        settings.map(|(name, value)| format!(" {name}={value}")).collect()
+    }
+
+    /// Returns the names of the settings, without the units that [`Self::cells`] shows.
+    pub fn headings(&self) -> Vec<&'a str> {
+        let columns = self.frame.columns[self.settings.clone()].iter();
+        columns
+            .map(|column| duration_unit(column).map_or(&*column.name, |(name, _)| name))
+            .collect()
+    }
+
+    /// Returns the settings of `run`, with durations as a scenario states them.
+    pub fn cells(&self, run: &[Cell]) -> Vec<String> {
+        let cell = |index: usize| match duration_unit(&self.frame.columns[index]).zip(run[index].as_u64()) {
+            Some(((_, unit_ns), count)) => Span::from_ns(count.saturating_mul(unit_ns))
+                .to_string()
+                .replace(' ', ""),
+            None => text(&run[index]),
+        };
+        self.settings.clone().map(cell).collect()
     }
 
     /// Formats a table with a column for each quantity, and a row for each combination but the first
@@ -234,15 +264,13 @@ impl<'a> Combinations<'a> {
         quantities: &[Quantity<'_>],
         cell: impl Fn(&[Vec<Cell>], &Quantity<'_>) -> Option<String>,
     ) -> String {
-        let settings = self.frame.columns[self.settings.clone()]
-            .iter()
-            .map(|column| column.name.as_str());
-        let mut table = Table::new(settings.chain(quantities.iter().map(|quantity| quantity.name)));
+        let settings = self.headings().into_iter();
+        let mut table = Table::new(settings.chain(quantities.iter().map(|quantity| &*quantity.heading)));
         for runs in &self.runs[skipped..] {
             let cells = quantities
                 .iter()
                 .map(|quantity| cell(runs, quantity).unwrap_or_else(|| "-".into()));
-            let values = runs[0][self.settings.clone()].iter().map(text);
+            let values = self.cells(&runs[0]).into_iter();
             table.push(values.chain(cells).collect());
         }
         table.fitted(self.settings.len())

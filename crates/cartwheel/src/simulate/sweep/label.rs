@@ -90,18 +90,18 @@ const RULES: &[(&str, &str, Unit)] = &[
         Other("records per second"),
     ),
     ("workload_file", "file of requests", Count),
-    ("workload_*_rate", "load", Other("visits per second")),
-    ("workload_*_strict", "strict requests", Share),
+    ("workload_*rate", "load", Other("visits per second")),
+    ("workload_*strict", "strict requests", Share),
     (
-        "workload_*_primary",
+        "workload_*primary",
         "requests that need a majority of homes",
         Share,
     ),
-    ("workload_*_crash", "requests whose client crashes", Share),
-    ("workload_*_read", "visits that only read", Share),
-    ("workload_*_blind", "visits that write without reading", Share),
-    ("workload_*_remove", "visits that remove", Share),
-    ("workload_*_delete", "visits that delete", Share),
+    ("workload_*crash", "requests whose client crashes", Share),
+    ("workload_*read", "visits that only read", Share),
+    ("workload_*blind", "visits that write without reading", Share),
+    ("workload_*remove", "visits that remove", Share),
+    ("workload_*delete", "visits that delete", Share),
     ("workload_cart_*", "*", Count),
     ("workload_registers_*", "*", Count),
     ("workload_counters_*", "*", Count),
@@ -228,6 +228,23 @@ impl fmt::Display for Label {
         } else {
             write!(f, "{words} ({unit})")
         }
+    }
+}
+
+/// Returns the name of a quantity in a printed table, its unit with a leading space, and the factor that
+/// converts to that unit. Like the summary, such tables use milliseconds and percentages.
+pub fn printed(name: &str, largest: f64) -> (&str, &'static str, f64) {
+    if let Some(stem) = name.strip_suffix("_us")
+        && !name.contains('/')
+    {
+        return (stem, " ms", 1e-3);
+    }
+
+    let label = Label::of_quantity(name, largest);
+    if label.unit.starts_with('%') {
+        (name, " %", label.factor)
+    } else {
+        (name, "", 1.0)
     }
 }
 

@@ -64,6 +64,7 @@ pub fn measures() -> Vec<Measure> {
         // Only the plan knows the command.
         Measure::new(REPLAY, Kind::Text, |_| Cell::Null),
     ]);
+    all.extend(measured! { queued_visits: Int, clients: Int });
     all
 }
 

@@ -42,6 +42,8 @@ pub struct Plan {
 /// One file with one combination of values.
 struct Variant {
     scenario: Scenario,
+    /// The index of its file.
+    file: usize,
     /// The options of `sim run` that make the scenario from its file.
     options: String,
     /// The cells between the run and the seed.
@@ -87,7 +89,7 @@ impl Plan {
     /// Returns the number of values of each setting.
     pub fn dimensions(&self, varied: &[VariedSetting]) -> Vec<usize> {
         let mut dimensions: Vec<usize> = varied.iter().map(|setting| setting.values.len()).collect();
-        let files = self.variants.len() / dimensions.iter().product::<usize>();
+        let files = self.paths.len();
         if files > 1 {
             dimensions.push(files);
         }
@@ -132,8 +134,7 @@ impl Plan {
     pub fn replay_command(&self, run: u64, shown: fn(&Path) -> &Path) -> String {
         let variant = (run / self.runs_per_combination()) as usize;
         let seed = self.seeds.start + run % self.runs_per_combination();
-        // The file varies fastest, so consecutive variants cycle through the paths.
-        let path = shell_path(shown(&self.paths[variant % self.paths.len()]));
+        let path = shell_path(shown(&self.paths[self.variants[variant].file]));
         format!(
             "cartwheel sim run {path}{} --seed {seed}",
             self.variants[variant].options
@@ -141,6 +142,7 @@ impl Plan {
     }
 }
 
+/// Loads the valid combinations, and names the others. A value that is valid in no combination is an error.
 fn load_variants(
     args: &SweepArgs,
     varied: &[VariedSetting],
@@ -149,6 +151,8 @@ fn load_variants(
 ) -> Result<Vec<Variant>> {
     let cells: Vec<Vec<Cell>> = varied.iter().map(VariedSetting::cells).collect();
     let mut variants = Vec::new();
+    let mut invalid = Vec::new();
+    let mut valid_choices = BTreeSet::new();
     for mut combination in combinations(&args.vary)? {
         // Each `--with` follows the first `--vary`.
         combination.resize(varied.len(), combination.first().copied().unwrap_or(0));
@@ -160,13 +164,33 @@ fn load_variants(
         }
 
         for (index, file) in files.iter_mut().enumerate() {
+            let choices = Vec::from_iter(combination.iter().copied().chain([index]).enumerate());
+            let scenario = match chosen.parse(file.path, &file.text) {
+                Ok(scenario) => scenario,
+                Err(error) => {
+                    invalid.push((choices, error));
+                    continue;
+                }
+            };
+            valid_choices.extend(choices);
+
             let label = file_labels.get(index).map(|label| Cell::from(label.as_str()));
             variants.push(Variant {
-                scenario: file.requests.attach(chosen.parse(file.path, &file.text)?)?,
+                scenario: file.requests.attach(scenario)?,
+                file: index,
                 options: chosen.options(),
                 settings: values.iter().cloned().chain(label).collect(),
             });
         }
+    }
+
+    let is_mistake =
+        |choices: &[(usize, usize)]| choices.iter().any(|choice| !valid_choices.contains(choice));
+    if let Some(index) = invalid.iter().position(|(choices, _)| is_mistake(choices)) {
+        return Err(invalid.swap_remove(index).1);
+    }
+    for (_, error) in invalid {
+        print_progress(&format!("skipped       {error}"));
     }
     Ok(variants)
 }
@@ -179,6 +203,20 @@ fn check_varied(varied: &[VariedSetting], followers: &[VariedSetting]) -> Result
                 "--with {}: it needs as many values as the first --vary",
                 follower.path()
             );
+        }
+    }
+
+    for (index, setting) in varied[..varied.len() - followers.len()].iter().enumerate() {
+        let followers = if index == 0 { followers } else { &[] };
+        let mut seen = BTreeSet::new();
+        for choice in 0..setting.values.len() {
+            let values = followers
+                .iter()
+                .chain([setting])
+                .map(|setting| setting.values[choice].to_string());
+            if !seen.insert(Vec::from_iter(values)) {
+                bail!("--vary {}: a value occurs twice", setting.path());
+            }
         }
     }
 

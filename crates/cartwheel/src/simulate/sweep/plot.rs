@@ -1,5 +1,6 @@
 //! Plots of a sweep: means against a setting, distributions, or runs over time.
 
+use std::collections::BTreeSet;
 use std::path::PathBuf;
 
 use anyhow::{Context, Result, anyhow, bail};
@@ -12,7 +13,7 @@ use super::samples::{REQUEST_QUANTITIES, Samples};
 use super::statistics::Estimate;
 use crate::common::files;
 use crate::common::output::print_progress;
-use crate::simulate::data_file::frame::{Cell, Column, Frame};
+use crate::simulate::data_file::frame::{Cell, Column, Frame, text};
 use crate::simulate::timeline;
 
 #[derive(clap::Args)]
@@ -27,7 +28,8 @@ pub struct PlotArgs {
     /// A column name has one sample per run.
     #[arg(long, value_name = "NAME", value_delimiter = ',', requires = "plot")]
     cdf: Vec<String>,
-    /// Plot successful requests and their latency over time instead, for the first seed of each combination.
+    /// Plot successful requests, their latency and the faults over time instead, for the first seed of each
+    /// combination.
     #[arg(long, requires = "plot", conflicts_with_all = ["cdf", "log"])]
     over_time: bool,
     /// Use a log scale for these axes. For a distribution, y stretches the tail so that 90 %, 99 % and 99.9 %
@@ -314,10 +316,13 @@ impl Combinations<'_> {
     fn follows_first(&self, column: usize) -> bool {
         let own = self.values(column);
         let first = self.values(self.settings.start);
-        let mut changes = (1..own.len())
-            .filter(|&index| own[index] != own[index - 1])
-            .peekable();
-        changes.peek().is_some() && changes.all(|index| first[index] != first[index - 1])
+        let pairs: BTreeSet<_> = first
+            .iter()
+            .zip(&own)
+            .map(|(first, own)| (text(first), text(own)))
+            .collect();
+        let firsts: BTreeSet<_> = pairs.iter().map(|(first, _)| first).collect();
+        own.iter().any(|value| *value != own[0]) && pairs.len() == firsts.len()
     }
 
     /// Returns the axis for the first setting, which is numeric if all its values are numbers.
@@ -331,8 +336,11 @@ impl Combinations<'_> {
         if let Some(numbers) = numbers {
             let label = Label::of(column, numbers.iter().copied().fold(0.0, f64::max));
             let places: Vec<f64> = numbers.iter().map(|number| number * label.factor).collect();
-            let scale = scale_for(places.clone());
-            return HorizontalAxis { label, scale, places };
+            return HorizontalAxis {
+                label,
+                scale: Scale::Linear,
+                places,
+            };
         }
 
         let mut names = Vec::new();
@@ -402,20 +410,4 @@ fn find_or_push<T: PartialEq>(items: &mut Vec<T>, item: T) -> usize {
     }
     items.push(item);
     items.len() - 1
-}
-
-/// Picks a logarithmic scale for values such as 1, 4, 16, 64, most of which are much closer to the lowest
-/// than to the highest.
-fn scale_for(mut values: Vec<f64>) -> Scale {
-    values.sort_by(f64::total_cmp);
-    values.dedup();
-
-    let low = values[0];
-    let middle = values[(values.len() - 1) / 2];
-    let high = values[values.len() - 1];
-    if low > 0.0 && values.len() > 3 && middle - low < (high - low) / 4.0 {
-        Scale::Logarithmic
-    } else {
-        Scale::Linear
-    }
 }

@@ -2,21 +2,20 @@
 
 use std::collections::BTreeMap;
 
+use cartwheel_sim::internal::text::row;
+
 use super::comparison::Combinations;
 use super::measure::{MISSED_FAULTS, SETTLE_NEEDED};
 use crate::common::output::print_line;
 use crate::common::table::Table;
-use crate::simulate::data_file::frame::{Cell, Frame, RUN, text};
+use crate::simulate::data_file::frame::{Cell, Frame, RUN};
 use crate::simulate::rows::{print_command, print_row};
 
 /// Summarizes consecutive rows with the same settings in one line. The settings are the columns between the
 /// run number and the seed. Returns `None` if there are no rows or a column is missing.
 pub fn summary(frame: &Frame) -> Option<String> {
-    let Combinations { settings, runs, .. } = Combinations::of(frame)?;
-    let mut header: Vec<&str> = frame.columns[settings.clone()]
-        .iter()
-        .map(|column| column.name.as_str())
-        .collect();
+    let combinations = Combinations::of(frame)?;
+    let mut header = combinations.headings();
     header.extend([
         "runs",
         "green",
@@ -29,12 +28,12 @@ pub fn summary(frame: &Frame) -> Option<String> {
     ]);
 
     let mut table = Table::new(header);
-    for rows in runs {
-        let mut cells: Vec<String> = rows[0][settings.clone()].iter().map(text).collect();
+    for rows in &combinations.runs {
+        let mut cells = combinations.cells(&rows[0]);
         cells.extend(summarize(frame, rows)?);
         table.push(cells);
     }
-    Some(table.fitted(settings.len()))
+    Some(table.fitted(combinations.settings.len()))
 }
 
 /// Returns the cells that summarize the runs of one combination, or `None` if the table has no count of gets.
@@ -101,6 +100,33 @@ pub fn missed_faults(frame: &Frame) -> Vec<String> {
                 "missed fault  in {runs} of {total} runs{settings}: {sentence}"
             ));
         }
+    }
+    lines
+}
+
+/// Returns a warning for each combination whose figures measure the clients' queue, and not only the store.
+pub fn busy_clients(frame: &Frame) -> Vec<String> {
+    let Some(combinations) = Combinations::of(frame) else {
+        return Vec::new();
+    };
+
+    let mut lines = Vec::new();
+    for rows in &combinations.runs {
+        let [queued, visits] = ["queued_visits", "visits"].map(|name| sum(frame, rows, name).unwrap_or(0.0));
+        if queued > 0.0 {
+            let settings = combinations.name(&rows[0]);
+            let with = if settings.is_empty() { "" } else { " with" };
+            lines.push(row(
+                "clients",
+                format!("TOO FEW{with}{settings}: {queued} of {visits} visits found every client busy"),
+            ));
+        }
+    }
+    if !lines.is_empty() {
+        lines.push(row(
+            "",
+            "the figures include their wait; remove or raise `clients`, or raise `clients_max`",
+        ));
     }
     lines
 }

@@ -4,7 +4,7 @@ use std::fmt;
 use std::str::FromStr;
 
 use anyhow::{Context, Result};
-use cartwheel_sim::internal::sections_with;
+use cartwheel_sim::internal::{sections_with, spellings_of};
 use toml::{Table, Value};
 
 use crate::common::output::quoted;
@@ -28,27 +28,10 @@ enum Step {
     Index(usize),
 }
 
-#[derive(Clone, Copy, PartialEq, Eq)]
-enum Duplicates {
-    Allow,
-    Reject,
-}
-
 impl FromStr for VariedSetting {
     type Err = String;
 
     fn from_str(text: &str) -> Result<Self, String> {
-        Self::parse(text, Duplicates::Reject)
-    }
-}
-
-impl VariedSetting {
-    /// Parses a setting that varies together with another, so that its values need not differ.
-    pub fn parse_follower(text: &str) -> Result<Self, String> {
-        Self::parse(text, Duplicates::Allow)
-    }
-
-    fn parse(text: &str, duplicates: Duplicates) -> Result<Self, String> {
         let (path, values) = text
             .split_once('=')
             .ok_or("expected PATH=VALUE,VALUE,... such as r=1,2,3 or network.loss=0,0.01")?;
@@ -58,7 +41,7 @@ impl VariedSetting {
 
         let (names, values) = match range(values)? {
             Some(range) => (vec![None; range.len()], range),
-            None => list(values, duplicates)?,
+            None => list(values)?,
         };
         Ok(Self {
             path,
@@ -67,7 +50,9 @@ impl VariedSetting {
             text,
         })
     }
+}
 
+impl VariedSetting {
     /// Returns the path in the format used by scenario error messages.
     pub fn path(&self) -> String {
         self.path.iter().fold(String::new(), |path, step| match step {
@@ -87,9 +72,20 @@ impl VariedSetting {
         if self.contains(earlier) {
             return true;
         }
+        if self.spellings().is_some() && self.spellings() == earlier.spellings() {
+            return true;
+        }
         match (self.workload_key(), earlier.workload_key()) {
             (Some(key), Some(other)) => alternatives(key).contains(&other),
             _ => false,
+        }
+    }
+
+    /// Returns the section and all names of a setting that files can state in several ways.
+    fn spellings(&self) -> Option<(&'static str, Vec<&'static str>)> {
+        match &self.path[..] {
+            [_, Step::Key(key)] => spellings_of(key),
+            _ => spellings_of(self.workload_key()?),
         }
     }
 
@@ -134,6 +130,16 @@ impl VariedSetting {
     pub fn apply(&self, index: usize, scenario: &mut Value) -> Result<()> {
         if let Some(key) = self.workload_key() {
             remove_from_workload(scenario, key);
+        }
+        if let Some((section, names)) = self.spellings() {
+            for name in names {
+                remove_from_workload(scenario, name);
+                for section in ["cluster", section] {
+                    if let Some(Value::Table(table)) = scenario.get_mut(section) {
+                        table.remove(name);
+                    }
+                }
+            }
         }
 
         let mut place = scenario;
@@ -342,7 +348,7 @@ fn range(text: &str) -> Result<Option<Vec<Value>>, String> {
 }
 
 /// Parses comma-separated values. Each is a TOML value or a bare word, optionally prefixed with `NAME=`.
-fn list(text: &str, duplicates: Duplicates) -> Result<(Vec<Option<String>>, Vec<Value>), String> {
+fn list(text: &str) -> Result<(Vec<Option<String>>, Vec<Value>), String> {
     let mut names = Vec::new();
     let mut values = Vec::new();
     for item in split(text) {
@@ -351,9 +357,6 @@ fn list(text: &str, duplicates: Duplicates) -> Result<(Vec<Option<String>>, Vec<
             _ => (None, item),
         };
         let value = value(text.trim())?;
-        if duplicates == Duplicates::Reject && values.contains(&value) {
-            return Err("a value occurs twice".into());
-        }
         names.push(name);
         values.push(value);
     }

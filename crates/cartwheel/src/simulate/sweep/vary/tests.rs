@@ -18,7 +18,6 @@ fn a_name_without_a_path_belongs_to_the_cluster() {
         "fault[x].at=1s",
         "r=",
         "r=1,,2",
-        "r=1,1",
         "seed=1",
         "r=5..1",
         "a={",
