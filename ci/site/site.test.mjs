@@ -207,7 +207,7 @@ test("a reader's request and quorums are part of the link", async () => {
   await waitFor(page, "#ring-status", "R = 1");
   const shared = (await open(page.url())).page;
   await waitFor(shared, "#quorum-r :checked", "1");
-  assert.match(await textOf(shared, "#badges"), /B ✓ 2 acknowledged writes/);
+  assert.match(await textOf(shared, "#badges"), /B ✓ 7 acknowledged writes/);
   assert.deepEqual(errors, []);
   await Promise.all([page.close(), shared.close()]);
 });

@@ -2,6 +2,7 @@
 //! made only on request, or merged from the recordings of real nodes, and can be exported for other tools.
 
 mod chrome;
+pub(crate) mod close_ups;
 mod datatype;
 pub(crate) mod describe;
 pub(crate) mod fault_name;

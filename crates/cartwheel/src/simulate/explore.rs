@@ -2,6 +2,7 @@
 //! requests.
 
 mod export;
+mod runs;
 mod server;
 
 use std::path::PathBuf;
@@ -13,6 +14,7 @@ use cartwheel_sim::report::page::Badge;
 use cartwheel_sim::scenario::PlantedBug;
 
 use self::export::Export;
+use self::runs::{Run, Runs};
 use super::arguments::{flaws, refuse_leader};
 use super::settings::{ScenarioPath, Settings};
 use super::sim::with_progress;
@@ -67,10 +69,8 @@ pub fn run(args: Args) -> CommandResult {
     }
     let listener = server::bind(args.port)?;
 
-    let explorer = simulate(&scenario, seed)?;
-    let mut page = Vec::new();
-    explorer.with_page(|content| content.write(&mut page))?;
-    server::serve(listener, explorer, page.into(), args.save)
+    let run = Run::new(simulate(&scenario, seed)?)?;
+    server::serve(listener, Runs::new(run), args.save)
 }
 
 fn simulate(scenario: &Scenario, seed: u64) -> Result<Explorer> {

@@ -2,6 +2,7 @@
 //! build step.
 
 mod clocks;
+mod close_ups;
 mod data;
 mod head;
 
@@ -27,7 +28,11 @@ pub use crate::compat::former_names::{Head, write_under};
 pub use crate::compat::trace::{write, write_with_cause};
 
 const PAGE: &str = include_str!("web/index.html");
-const STYLE: &str = concat!(include_str!("web/style.css"), include_str!("web/ring.css"));
+const STYLE: &str = concat!(
+    include_str!("web/style.css"),
+    include_str!("web/ring.css"),
+    include_str!("web/close_up.css")
+);
 
 /// The script modules, each after those that it imports. They are concatenated into one script, so their
 /// top-level names must be unique.
@@ -51,6 +56,13 @@ const MODULES: &[&str] = &[
     include_str!("web/what_if.js"),
     include_str!("web/ring_story.js"),
     include_str!("web/ring_picture.js"),
+    include_str!("web/cart_story.js"),
+    include_str!("web/cart_picture.js"),
+    include_str!("web/merkle_story.js"),
+    include_str!("web/merkle_picture.js"),
+    include_str!("web/membership.js"),
+    include_str!("web/close_up.js"),
+    include_str!("web/lessons.js"),
     include_str!("web/ring_player.js"),
     include_str!("web/ring_controls.js"),
     include_str!("web/input.js"),

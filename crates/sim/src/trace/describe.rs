@@ -2,6 +2,7 @@
 
 mod peer_messages;
 
+use bytes::Bytes;
 use cartwheel_core::id::RequestId;
 use cartwheel_core::internal::{Change, ClientError, Event, Input, Output, Update};
 use cartwheel_core::listing::{ListingOp, ListingReply, Part, Query};
@@ -64,16 +65,23 @@ pub(crate) fn value(value: &Value, truth: &Truth) -> String {
         Value::DataType(value) => return datatype::value(value),
     };
 
+    match numbers(bytes, truth) {
+        Some(numbers) => format!("{{{}}}", join(numbers, " ")),
+        None => datatype::text(bytes),
+    }
+}
+
+/// Returns the numbers in a workload's value, such as the items of a cart, or `None` for any other value.
+pub(crate) fn numbers(bytes: &Bytes, truth: &Truth) -> Option<Vec<u64>> {
     let after_id = bytes.get(size_of::<u64>()..).unwrap_or_default();
     let (words, padding) = after_id.as_chunks();
     if truth.of_value(bytes).is_none() || padding.iter().any(|byte| *byte != 0) {
-        return datatype::text(bytes);
+        return None;
     }
 
     // Zeros after the numbers are padding.
     let numbers = words.iter().map(|word| u64::from_le_bytes(*word));
-    let numbers = join(numbers.take_while(|number| *number > 0), " ");
-    format!("{{{numbers}}}")
+    Some(numbers.take_while(|number| *number > 0).collect())
 }
 
 /// Returns a short UTF-8 value as a quoted string, without the control characters that client APIs add.

@@ -114,6 +114,10 @@ impl State {
         }
     }
 
+    pub fn siblings(&self) -> &Siblings {
+        &self.siblings
+    }
+
     pub fn has_seen(&self, dot: Dot) -> bool {
         has_seen(&self.siblings, dot)
     }

@@ -8,6 +8,7 @@ use cartwheel_core::time::WallTime;
 use cartwheel_core::{ClientOp, ClientRequest, Key};
 use strum::{IntoStaticStr, VariantArray};
 
+use super::close_ups::CloseUps;
 use super::fields::Fields;
 use super::record_change::{DiskChange, RecordChange};
 use crate::scenario::{ClusterSpec, SlowDisk};
@@ -35,6 +36,8 @@ pub struct Recording {
     /// Present only in the first part of a simulated run's recording.
     pub(crate) settings: Option<Box<Settings>>,
     pub(crate) samples: Vec<Sample>,
+    /// Present only in the whole recording of a small simulated run.
+    pub(crate) close_ups: Option<CloseUps>,
     /// Each ring, with the time at which a node first used it.
     pub(crate) rings: Vec<(u64, Ring)>,
     /// The number of homes of a key.

@@ -14,7 +14,7 @@ use std::sync::Arc;
 
 use anyhow::{Result, anyhow};
 use bytes::Bytes;
-use cartwheel_explorer::{Error, Explorer, Question, WhatIf};
+use cartwheel_explorer::{Error, Question, WhatIf};
 use http::header::{
     CACHE_CONTROL, CONTENT_TYPE, HOST, ORIGIN, REFERRER_POLICY, X_CONTENT_TYPE_OPTIONS, X_FRAME_OPTIONS,
 };
@@ -26,6 +26,7 @@ use hyper::service::service_fn;
 use hyper_util::rt::TokioIo;
 use serde_json::{Value, json};
 
+use super::runs::Runs;
 use crate::common::files::{cannot_write, name_of_run};
 use crate::common::output::{CommandResult, print_line, shell_path};
 use crate::common::signals::stop_signal;
@@ -36,8 +37,7 @@ const BODY_BYTES_MAX: usize = 64 << 10;
 const QUESTIONS_MAX: usize = 4;
 
 struct Server {
-    explorer: Explorer,
-    page: Bytes,
+    runs: Runs,
     /// The directory for changed runs.
     directory: PathBuf,
     /// The secret that starts every path, between slashes.
@@ -45,16 +45,24 @@ struct Server {
 }
 
 impl Server {
-    fn answer(&self, name: &str, question: &Question) -> Result<String, Refusal> {
+    fn page(&self, path: &str) -> Result<Bytes, Refusal> {
+        match self.runs.resolve(path) {
+            Some((run, "")) => Ok(run.page.clone()),
+            _ => Err(Refusal::new(StatusCode::NOT_FOUND, "There is no such page.")),
+        }
+    }
+
+    fn answer(&self, path: &str, question: &Question) -> Result<String, Refusal> {
+        let (run, name) = self.runs.resolve(path).ok_or(Error::NoSuchRequest)?;
         if name == "save" {
-            let what_if = self.explorer.what_if(question)?;
+            let what_if = run.explorer.what_if(question)?;
             let saved = save(what_if, &self.directory).map_err(Refusal::bad_request)?;
             return Ok(saved.to_string());
         }
 
         // Leave one core free for the user's other requests.
         let threads = crate::simulate::arguments::threads(None).saturating_sub(1).max(1);
-        Ok(self.explorer.answer(name, question, threads, &|_| {})?)
+        Ok(run.explorer.answer(name, question, threads, &|_| {})?)
     }
 }
 
@@ -90,12 +98,11 @@ pub fn bind(port: u16) -> Result<TcpListener> {
         .map_err(|error| anyhow!("--port {port}: {error}; choose another port or omit the option"))
 }
 
-pub fn serve(listener: TcpListener, explorer: Explorer, page: Bytes, directory: PathBuf) -> CommandResult {
+pub fn serve(listener: TcpListener, runs: Runs, directory: PathBuf) -> CommandResult {
     let secret =
         random_secret().map_err(|error| anyhow!("cannot get random numbers from the system: {error}"))?;
     let server = Arc::new(Server {
-        explorer,
-        page,
+        runs,
         directory,
         prefix: format!("/{secret:032x}/"),
     });
@@ -160,8 +167,8 @@ async fn respond(
 /// Returns the content type and the body of the response.
 async fn route(server: Arc<Server>, request: Request<Incoming>) -> Result<(&'static str, Bytes), Refusal> {
     let (head, body) = request.into_parts();
-    let name = match head.uri.path().strip_prefix(&server.prefix) {
-        Some(name) if is_local_and_same_origin(&head.headers) => name.to_owned(),
+    let path = match head.uri.path().strip_prefix(&server.prefix) {
+        Some(path) if is_local_and_same_origin(&head.headers) => path.to_owned(),
         _ => {
             let message = "Open the full URL printed by `cartwheel explore`.";
             return Err(Refusal::new(StatusCode::FORBIDDEN, message));
@@ -169,10 +176,13 @@ async fn route(server: Arc<Server>, request: Request<Incoming>) -> Result<(&'sta
     };
 
     if head.method != Method::POST {
-        if !name.is_empty() {
-            return Err(Refusal::new(StatusCode::NOT_FOUND, "There is no such page."));
-        }
-        return Ok(("text/html; charset=utf-8", server.page.clone()));
+        // The user's own page is ready, so it need not wait for a free thread.
+        let page = if path.is_empty() {
+            server.runs.own().page.clone()
+        } else {
+            on_thread(move || server.page(&path)).await?
+        };
+        return Ok(("text/html; charset=utf-8", page));
     }
 
     let body = Limited::new(body, BODY_BYTES_MAX)
@@ -180,8 +190,16 @@ async fn route(server: Arc<Server>, request: Request<Incoming>) -> Result<(&'sta
         .await
         .map_err(Refusal::bad_request)?;
     let question = serde_json::from_slice(&body.to_bytes()).map_err(Refusal::bad_request)?;
-    match tokio::task::spawn_blocking(move || server.answer(&name, &question)).await {
-        Ok(answer) => Ok(("application/json", answer?.into())),
+    let answer = on_thread(move || server.answer(&path, &question)).await?;
+    Ok(("application/json", answer.into()))
+}
+
+/// Runs `work`, which may simulate a run, without blocking other connections.
+async fn on_thread<T: Send + 'static>(
+    work: impl FnOnce() -> Result<T, Refusal> + Send + 'static,
+) -> Result<T, Refusal> {
+    match tokio::task::spawn_blocking(work).await {
+        Ok(result) => result,
         Err(panic) => Err(Refusal::new(
             StatusCode::INTERNAL_SERVER_ERROR,
             format!("The run panicked: {panic}"),

@@ -12,6 +12,7 @@ use serde::Serialize;
 use serde_json::{Value, json};
 
 use super::clocks::Clocks;
+use super::close_ups;
 use crate::trace::fields::Field;
 use crate::trace::recording::{Detail, StepKind};
 use crate::trace::{Lane, MessageKind, MessageOutcome, MessagePurpose, Recording, Step, request_name};
@@ -398,6 +399,7 @@ fn frame(recording: &Recording) -> Value {
         "talks": Value::from_iter(MessagePurpose::ALL.iter().map(|purpose| purpose.name())),
         "faults": Value::from_iter(faults),
         "exchanges": useful_exchanges(recording),
+        "closeUps": close_ups::json(recording),
         "downs": Value::from_iter(downs),
         "samples": Value::from_iter(samples),
         "names": Value::from_iter(recording.requests.iter().map(|trace| request_name(trace.request))),

@@ -5,6 +5,7 @@ import { address, inflate, navigate, packText, unpackText } from "./address.js";
 import { backend, download } from "./backend.js";
 import { button, byId, element, field } from "./dom.js";
 import { goToLine, numberLines, showEditor, showProblem, startEditor } from "./editor.js";
+import { LESSONS } from "./lessons.js";
 import { digests } from "./what_if.js";
 import { Simulator } from "./worker.js";
 
@@ -17,14 +18,6 @@ import { Simulator } from "./worker.js";
 /** The same as `SCENARIO_BYTES_MAX` in `crates/lab/explorer`. */
 const SCENARIO_BYTES_MAX = 1 << 20;
 const SETUP_PARTS = ["scenario", "text", "seed", "flaw"];
-/** The rows of table 1 in the Dynamo paper. */
-const LESSONS = {
-  "lesson-partitioning": "Consistent hashing",
-  "lesson-versions": "Vector clocks",
-  "lesson-hints": "Hinted handoff",
-  "lesson-merkle": "Merkle trees",
-  "lesson-gossip": "Gossip",
-};
 
 /** The page before any script has changed it. */
 const pristinePage = /** @type {HTMLElement} */ (document.documentElement.cloneNode(true));
@@ -50,7 +43,7 @@ function showProgress() {
 async function setupOfAddress(catalog) {
   const options = { seed: address.get("seed") ?? "", flaw: address.get("flaw") ?? "" };
   if (address.has("text")) return { text: await unpackText(address.get("text") ?? "", SCENARIO_BYTES_MAX), ...options };
-  const name = address.get("scenario") ?? Object.keys(LESSONS)[0];
+  const name = address.get("scenario") ?? LESSONS[0].scenario;
   const scenario = catalog.scenarios.find((each) => each.name === name);
   if (!scenario) throw new Error(`There is no built-in scenario called “${name.slice(0, 80)}”. Choose one from the list.`);
   return { text: scenario.text, ...options };
@@ -74,7 +67,7 @@ function createForm(catalog) {
   const groups = folders.map((folder) => element("optgroup", { label: folder || "general" }, ...listed.filter((each) => each.folder === folder).map((each) => option(each.name))));
   byId("scenario").append(option("", "your own"), ...groups);
   byId("flaw").append(option("", "none"), ...catalog.flaws.map((flaw) => option(flaw)));
-  const lessons = Object.entries(LESSONS).map(([scenario, title], index) => button(() => navigate({ scenario }), { type: "button", "data-name": scenario }, `${index + 1}. ${title}`));
+  const lessons = LESSONS.map(({ scenario, title }, index) => button(() => navigate({ scenario }), { type: "button", "data-name": scenario }, `${index + 1}. ${title}`));
   byId("lessons").append("Dynamo in five lessons:", ...lessons);
   byId("scenario").onchange = () => {
     const chosen = catalog.scenarios.find((each) => each.name === field("scenario").value);

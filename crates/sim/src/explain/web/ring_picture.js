@@ -1,7 +1,7 @@
 // Draws the ring at one moment: its partitions, a key's preference list, what each node stores, and the
 // messages in flight.
 
-import { inFlight, isCut, isPaused, labelOf, storedOn } from "./ring_story.js";
+import { beliefAbout, inFlight, isCut, isDownAt, isPaused, labelOf, storedOn, viewOn } from "./ring_story.js";
 
 /** @import { Story } from "./ring_story.js" */
 /** @import { Ring } from "./run.js" */
@@ -43,14 +43,28 @@ const svgBox = ([x, y], { width, height }, attributes) => svg("rect", { x: x - w
 /** @param {Layout} layout @param {number} lane @param {Record<string, string>} attributes */
 export const svgCard = (layout, lane, attributes) => svgBox(placeOf(layout, lane), layout.hasClocks ? CLOCK_CARD : CARD, attributes);
 
+/** Makes a shape act as a button. @param {SVGElement} shape @param {string} label @param {() => unknown} action */
+export function svgTarget(shape, label, action) {
+  Object.entries({ class: "target", role: "button", tabindex: "0", "aria-label": label }).forEach(([name, value]) => shape.setAttribute(name, value));
+  shape.append(svg("title", {}, label));
+  shape.onclick = action;
+  shape.onkeydown = (event) => {
+    if (event.key !== "Enter" && event.key !== " ") return;
+    event.preventDefault();
+    event.stopPropagation();
+    action();
+  };
+  return shape;
+}
+
 /** @param {number} lane */
-const colourOf = (lane) => `var(--${NODE_COLOURS[lane % NODE_COLOURS.length]})`;
+export const colourOf = (lane) => `var(--${NODE_COLOURS[lane % NODE_COLOURS.length]})`;
 
 /** `turn` is a share of the circle, clockwise from the top. @param {number} turn @param {number} radius @returns {Point} */
 const onCircle = (turn, radius) => [CENTRE + Math.sin(turn * 2 * Math.PI) * radius, CENTRE - Math.cos(turn * 2 * Math.PI) * radius];
 
 /** @param {string} words @param {number} length */
-const shorten = (words, length) => (words.length > length ? `${words.slice(0, length - 1)}…` : words);
+export const shorten = (words, length) => (words.length > length ? `${words.slice(0, length - 1)}…` : words);
 
 /** Places the nodes inside the ring, and the clients in the corners. Of a large cluster, only the busiest nodes are shown. @param {Story} story @returns {Layout} */
 export function layoutOf({ run, messages, steps }) {
@@ -94,7 +108,7 @@ function drawPartitions({ run }, { owners }, partition) {
 function drawNode(story, layout, lane, time, { homes, fallbacks }) {
   const [x, y] = placeOf(layout, lane);
   const { run } = story;
-  const isDown = run.downs.some(([node, from, until]) => node === lane && from <= time && (time < until || until >= run.end));
+  const isDown = isDownAt(run, lane, time);
   const halt = isDown ? "down" : isPaused(run, lane, time) ? "paused" : "";
   const role = homes.includes(lane) ? "primary" : fallbacks.includes(lane) ? "fallback" : "";
   const rank = role ? `${role} ${(role === "primary" ? homes : fallbacks).indexOf(lane) + 1}` : "";
@@ -114,6 +128,28 @@ function drawNode(story, layout, lane, time, { homes, fallbacks }) {
     ...(showsClocks ? clocks.map(withClock) : [svgText(plain, [x, y + 1], "strong")]),
     svgText(shorten(note, 14), [x, y + margin + 1], "warning"),
   ];
+}
+
+/** Draws a node with its ring, and a dot for each member that it knows. @param {Story} story @param {Layout} layout @param {number} lane @param {number} time */
+function drawNodeView({ run }, layout, lane, time) {
+  const [x, y] = placeOf(layout, lane);
+  const view = viewOn(run, lane, time);
+  const isDown = isDownAt(run, lane, time);
+  const note = isPaused(run, lane, time) ? " paused" : view ? ` ring ${view.epoch}` : "";
+  const shapes = [
+    svgCard(layout, lane, { class: isDown ? "card down" : "card", style: view ? `stroke: ${colourOf(lane)}` : "" }),
+    svg("text", { x, y: y - 15 }, svg("tspan", { class: "strong" }, run.lanes[lane]), note),
+  ];
+  if (isDown) return [...shapes, svgText("down", [x, y + 13], "warning")];
+  if (!view) return [...shapes, svgText("not started", [x, y + 13], "small")];
+
+  const pitch = Math.min(22, (CARD.width - 8) / run.nodes);
+  for (const member of view.members) {
+    const cx = x + (member.lane - (run.nodes - 1) / 2) * pitch;
+    shapes.push(svg("circle", { cx, cy: y + 13, r: pitch / 2 - 1, class: `belief ${beliefAbout(view, member.lane)}` }));
+    shapes.push(svgText(String(member.lane + 1), [cx, y + 13], "inverse"));
+  }
+  return shapes;
 }
 
 /** @param {Story} story @param {Layout} layout */
@@ -144,8 +180,11 @@ function drawMessage(layout, { message, share, isLost }) {
   };
 }
 
-/** Returns the shapes of the picture, from back to front. @param {Story} story @param {Layout} layout @param {number} time */
-export function drawScene(story, layout, time) {
+/**
+ * Returns the shapes of the picture, from back to front.
+ * @param {Story} story @param {Layout} layout @param {number} time @param {"versions" | "views"} cards What the nodes show.
+ */
+export function drawScene(story, layout, time, cards) {
   const { run, key } = story;
   const ring = run.rings.findLast((each) => each.at <= Math.max(0, time));
   const partition = ring?.partitions[run.keys.indexOf(key)];
@@ -159,7 +198,7 @@ export function drawScene(story, layout, time) {
     ...links,
     ...messages.map((message) => message.path),
     ...(hidden ? [svgText(`${hidden} more ${hidden === 1 ? "node" : "nodes"}`, [CENTRE, CENTRE], "small")] : []),
-    ...layout.nodes.flatMap((lane) => drawNode(story, layout, lane, time, list)),
+    ...layout.nodes.flatMap((lane) => (cards === "views" ? drawNodeView(story, layout, lane, time) : drawNode(story, layout, lane, time, list))),
     ...drawClients(story, layout),
     ...messages.map((message) => message.label),
   ];

@@ -1,9 +1,10 @@
 // Plays the ring view: its controls, its narration, and the clicks that add faults.
 
 import { address } from "./address.js";
+import { closeUpAddress, drawCloseUp, openCloseUp } from "./close_up.js";
 import { byId, element, field } from "./dom.js";
 import { choose, chooseKey } from "./moves.js";
-import { drawScene, layoutOf, pairsOf, placeOf, svg, svgCard, svgLine } from "./ring_picture.js";
+import { drawScene, layoutOf, pairsOf, placeOf, svg, svgCard, svgLine, svgTarget } from "./ring_picture.js";
 import { busiestKey, explainPlacement, isStored, narrate, playingTime, simulatedTime, storyOf } from "./ring_story.js";
 import { lowerBound } from "./run.js";
 import { changed, state } from "./state.js";
@@ -11,6 +12,7 @@ import { addFault, canChange } from "./what_if.js";
 import { isLesson } from "./why.js";
 import { seconds } from "./words.js";
 
+/** @import { CloseUp } from "./close_up.js" */
 /** @import { Layout } from "./ring_picture.js" */
 /** @import { Story } from "./ring_story.js" */
 /** @import { Step } from "./run.js" */
@@ -22,7 +24,7 @@ const player = {
   isPlaying: false,
   /** The time of the last frame, in milliseconds. */
   frameAt: 0,
-  /** @type {{story: Story, layout: Layout} | undefined} */
+  /** @type {{story: Story, layout: Layout, closeUp: CloseUp | undefined, closeUpName: string} | undefined} */
   current: undefined,
   /** The selected event that the playhead has last moved to. @type {Step | undefined} */
   followed: undefined,
@@ -34,11 +36,12 @@ function currentStory() {
   const key = state.key || busiestKey(run);
   const hasGossip = field("gossip").checked;
   const known = player.current?.story;
-  if (player.current && known?.run === run && known.key === key && known.hasGossip === hasGossip) return player.current;
-  const story = storyOf(run, key, hasGossip);
+  if (player.current?.closeUpName === state.closeUp && known?.run === run && known.key === key && known.hasGossip === hasGossip) return player.current;
+  const closeUp = openCloseUp(run, key);
+  const story = storyOf(run, key, hasGossip, new Set(closeUp?.events));
   const layout = layoutOf(story);
   const isSameLayout = String(player.current?.layout.nodes) === String(layout.nodes) && player.current?.layout.hasClocks === layout.hasClocks;
-  player.current = { story, layout };
+  player.current = { story, layout, closeUp, closeUpName: state.closeUp };
   // New targets would make the reader lose the keyboard focus.
   if (!isSameLayout) createTargets(story, layout);
   return player.current;
@@ -47,18 +50,7 @@ function currentStory() {
 /** Creates the places where a click or a key adds a fault. @param {Story} story @param {Layout} layout */
 function createTargets({ run }, layout) {
   /** @param {SVGElement} shape @param {string} label @param {Parameters<typeof addFault>[0]} fault */
-  function target(shape, label, fault) {
-    Object.entries({ class: "target", role: "button", tabindex: "0", "aria-label": label }).forEach(([name, value]) => shape.setAttribute(name, value));
-    shape.append(svg("title", {}, label));
-    shape.onclick = () => addFault(fault);
-    shape.onkeydown = (event) => {
-      if (event.key !== "Enter" && event.key !== " ") return;
-      event.preventDefault();
-      event.stopPropagation();
-      addFault(fault);
-    };
-    return shape;
-  }
+  const target = (shape, label, fault) => svgTarget(shape, label, () => addFault(fault));
   const links = pairsOf(layout).map(([one, other]) =>
     target(svgLine(placeOf(layout, one), placeOf(layout, other), {}), `Cut the link between ${run.lanes[one]} and ${run.lanes[other]}`, { kind: "cut_link", nodes: [one + 1, other + 1] }));
   const nodes = layout.nodes.map((lane) => target(svgCard(layout, lane, {}), `Crash ${run.lanes[lane]}`, { kind: "crash", node: lane + 1 }));
@@ -67,13 +59,15 @@ function createTargets({ run }, layout) {
 
 export function drawRing() {
   if (state.view !== "ring") return;
-  const { story, layout } = currentStory();
+  const { story, layout, closeUp } = currentStory();
   if (state.chosen && state.chosen.step !== player.followed) state.playhead = state.chosen.step.at;
   player.followed = state.chosen?.step;
   state.playhead = Math.max(story.times[0], Math.min(state.playhead, story.times[story.times.length - 1]));
   // A fault that is added now gets a whole number of microseconds, and must not lie ahead of the picture.
   if (!player.isPlaying) state.playhead = Math.round(state.playhead);
-  byId("scene").replaceChildren(...drawScene(story, layout, state.playhead));
+  const cards = state.closeUp === "members" && story.run.closeUps ? "views" : "versions";
+  byId("scene").replaceChildren(...drawScene(story, layout, state.playhead, cards));
+  drawCloseUp(closeUp, state.playhead);
   byId("ring-run").hidden = story.run === state.runs[0];
   byId("ring-run").textContent = byId("title-b").textContent;
   const label = player.isPlaying ? "Pause " : "Play ";
@@ -86,8 +80,10 @@ export function drawRing() {
     ? " Beside a version is its vector clock: n1:2 covers the first two writes that n1 coordinated, and (n1:2) only the second. n1′ is n1 counting anew, as after a restart."
     : "";
   byId("ring-rule").textContent = explainPlacement(story, state.playhead);
-  byId("ring-legend").textContent =
-    `The outer arcs are the partitions, coloured by their owner. Each node shows its place in the preference list of ${story.key || "a key"}, and the versions that it stores: ${names}.${clocks} A question mark means that the node has not stored the key since a disk fault. Idle time is skipped.${clicks}`;
+  const nodes = cards === "views"
+    ? "Each node shows its ring, and a dot for each member that it knows, in the colours of the table."
+    : `Each node shows its place in the preference list of ${story.key || "a key"}, and the versions that it stores: ${names}.${clocks} A question mark means that the node has not stored the key since a disk fault.`;
+  byId("ring-legend").textContent = `The outer arcs are the partitions, coloured by their owner. ${nodes} Idle time is skipped.${clicks}`;
   showNarration(story);
 }
 
@@ -168,7 +164,7 @@ export function showView(view) {
 /** Returns the ring's parts of the address. A playing ring has no fixed time. */
 export function ringAddress() {
   const gossip = field("gossip").checked === field("gossip").defaultChecked ? "" : field("gossip").checked ? "on" : "off";
-  return { time: state.view === "ring" && !player.isPlaying ? Math.round(state.playhead) / 1e6 : "", gossip };
+  return { time: state.view === "ring" && !player.isPlaying ? Math.round(state.playhead) / 1e6 : "", gossip, show: closeUpAddress() };
 }
 
 /** A failure opens in the timeline, at its cause. A passing run opens in the ring. @param {Head} head */

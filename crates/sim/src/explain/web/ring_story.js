@@ -5,6 +5,8 @@
 
 import { lowerBound } from "./run.js";
 
+/** @import { Copy } from "./close_up.js" */
+/** @import { ClusterView } from "./membership.js" */
 /** @import { Message, Run, Step } from "./run.js" */
 /**
  * @typedef {object} Story
@@ -48,16 +50,20 @@ function isWorthShowing(message, key, news) {
   return message.kind === "swim" ? message.fate !== "heard" : message.kind === "gossip-state" && news.has(`${message.to} ${message.heard}`);
 }
 
-/** @param {Run} run @param {string} key @param {boolean} hasGossip @returns {Story} */
-export function storyOf(run, key, hasGossip) {
+/**
+ * @param {Run} run @param {string} key @param {boolean} hasGossip
+ * @param {Set<Message | Step>} required The events that the close-up shows.
+ * @returns {Story}
+ */
+export function storyOf(run, key, hasGossip, required) {
   // The nodes' greetings at the start would delay the first request.
   const start = Math.min(run.all.requests.find((request) => request.keys[0] === key)?.began ?? Infinity, run.faults[0]?.at ?? Infinity);
   const begin = Number.isFinite(start) ? start : run.begin;
   const news = hasGossip ? new Set(run.all.steps.filter((step) => step.what === "note").map((step) => `${step.lane} ${step.at}`)) : undefined;
-  const messages = run.all.messages.filter((message) => message.sent >= begin && isWorthShowing(message, key, news));
+  const messages = run.all.messages.filter((message) => message.sent >= begin && (required.has(message) || isWorthShowing(message, key, news)));
   const shown = new Set(messages);
   /** @param {Step} step */
-  const isNoteShown = (step) => step.keys.includes(key) || NODE_EVENTS.has(step.what) || (hasGossip && step.what === "note" && !step.keys.length);
+  const isNoteShown = (step) => required.has(step) || step.keys.includes(key) || NODE_EVENTS.has(step.what) || (hasGossip && step.what === "note" && !step.keys.length);
   const steps = run.all.steps.filter((step) => step.at >= begin && (step.message ? shown.has(step.message) : isNoteShown(step)));
   const latencies = messages.map((message) => message.heard - message.sent).filter(Boolean).sort((one, other) => one - other);
   const latency = latencies[latencies.length >> 1] ?? 1000;
@@ -122,6 +128,26 @@ export function storedOn(story, lane, time) {
   return { clocks, versions: last?.siblings ? nameDots(story, versions) : "", siblings: last?.siblings ?? 0, hints, isInDoubt: Boolean(isInDoubt) };
 }
 
+/** Returns the state of each key that `lane` stores at `time`. @param {Copy[]} copies @param {number} lane @param {number} time */
+export function copiesOn(copies, lane, time) {
+  const latest = new Map(copies.filter((copy) => copy.lane === lane && copy.at <= time).map((copy) => [copy.key, copy]));
+  return [...latest.values()].filter((copy) => copy.hash);
+}
+
+/** @param {Run} run @param {number} lane @param {number} time */
+export const viewOn = (run, lane, time) => run.closeUps?.views.findLast((view) => view.lane === lane && view.at <= time);
+
+/** Returns what `view` says about a node, in one word. @param {ClusterView} view @param {number} lane */
+export function beliefAbout(view, lane) {
+  const member = view.members.find((each) => each.lane === lane);
+  if (!member) return "unknown";
+  if (member.liveness !== "alive" && !["left", "removed"].includes(member.status)) return member.liveness;
+  return member.status === "member" ? "up" : member.status;
+}
+
+/** @param {Run} run @param {number} lane @param {number} time */
+export const isDownAt = (run, lane, time) => run.downs.some(([node, from, until]) => node === lane && from <= time && (time < until || until >= run.end));
+
 /** Compares the key's primary replicas with those of the clockwise rule. @param {Story} story @param {number} time */
 export function explainPlacement({ run, key }, time) {
   const index = run.rings.findLastIndex((each) => each.at <= Math.max(0, time));
@@ -155,21 +181,23 @@ export function isPaused(run, lane, time) {
 /** The names of messages, in the words of the Dynamo paper. @type {Record<string, string>} */
 const MESSAGE_NAMES = {
   "answer": "response", "read-reply": "reply", "write-reply": "ack", "compare": "Merkle hashes", "differ": "these differ",
-  "keys": "key hashes", "keys-differ": "differing keys", "gossip-state": "gossip", "swim": "probe",
+  "keys": "key hashes", "keys-differ": "differing keys", "gossip-state": "gossip", "gossip-digest": "gossip digest", "swim": "probe",
 };
 
 /** Returns the kind of a message, with the versions that it carries. @param {Message} message */
 export function labelOf({ kind, text }) {
   if (kind === "answer" && /^\[\] by \S+$/.test(text)) return "not found";
+  if (kind === "differ" && text.startsWith("0 ")) return "none differ";
   return `${MESSAGE_NAMES[kind] ?? kind} ${/^(\[w[^\]]*\]|w\d+)/.exec(text)?.[0] ?? ""}`.trim();
 }
 
 /** Describes an event in a sentence. Arrivals get none, because the picture shows them. @param {Story} story @param {Step} step */
-export function narrate(story, { what, message, lane, text, seq }) {
+export function narrate(story, { what, message, lane, text, seq, keys }) {
   const { run } = story;
   if (what === "fault") return run.faults.find((fault) => fault.seq === seq)?.name ?? text;
   if (what === "peace") return "The clients stop, and the simulator reads every key to check it.";
-  if (!message) return `${run.lanes[lane]} ${nameDots(story, text.replace(/ as n\S+:\d+/, ""))}`;
+  const otherKey = keys.length && !keys.includes(story.key) ? ` (${keys[0]})` : "";
+  if (!message) return `${run.lanes[lane]} ${nameDots(story, text.replace(/ as n\S+:\d+/, ""))}${otherKey}`;
   const fate = message.fate === "lost" || message.fate === "unheard" ? " (lost)" : "";
   return what === "send" ? `${run.lanes[message.from]} → ${run.lanes[message.to]}: ${labelOf(message)}${fate}` : "";
 }

@@ -22,6 +22,7 @@
  * @property {number[][]} keySets
  * @property {Fault[]} faults
  * @property {number[][]} exchanges The messages of each Merkle exchange that found differing keys.
+ * @property {import("./close_up.js").CloseUpData | null} closeUps Only small simulated runs have them.
  * @property {Ring[]} rings
  * @property {[number, number, number][]} downs The node, the start time and the end time.
  * @property {[number, number, number][]} samples The time, the number of hints, and the highest sibling count.
@@ -60,7 +61,7 @@
  *
  * @typedef {{keys: string[], began: number, ended: number, ok: number}} Request
  * @typedef {{steps: Step[], messages: Message[], requests: Request[], longest: number}} Selection
- * @typedef {Omit<Packed, "messages" | "steps" | "notes" | "requests"> & {all: Selection, shown: Selection, cause: Cause | null}} Run
+ * @typedef {Omit<Packed, "messages" | "steps" | "notes" | "requests"> & {all: Selection, shown: Selection, messageRows: Message[], cause: Cause | null}} Run
  */
 
 const FATES = ["in flight", "lost", "heard", "unheard"];
@@ -105,8 +106,8 @@ export function unpack({ messages: m, steps: s, notes: n, requests: r, ...frame 
     return step;
   });
   const requests = r.ok.map((ok, row) => ({ keys: keySets[r.keys[row]], began: (began += r.began[row]), ended: began + r.took[row], ok }));
-  const all = { steps, messages: messages.sort((one, other) => one.sent - other.sent), requests, longest: 0 };
-  return { ...frame, end: Math.max(frame.end, frame.begin + 1), all, shown: all, cause };
+  const all = { steps, messages: messages.toSorted((one, other) => one.sent - other.sent), requests, longest: 0 };
+  return { ...frame, end: Math.max(frame.end, frame.begin + 1), all, shown: all, messageRows: messages, cause };
 }
 
 /**

@@ -2,10 +2,12 @@
 
 import { address, inflate, setAddress } from "./address.js";
 import { createCharts, drawCharts } from "./charts.js";
+import { startCloseUps } from "./close_up.js";
 import { showDetails } from "./details.js";
 import { drawDiagrams } from "./diagram.js";
 import { byId } from "./dom.js";
 import { listen, showFilters, switchTheme } from "./input.js";
+import { closeUpOfLesson, linkLessons, openInPlayground, openOnServer } from "./lessons.js";
 import { choose, chooseKey, chooseSentence, fit, show, zoomToChosen } from "./moves.js";
 import { openPlayground, showReplay } from "./playground.js";
 import { startControls } from "./ring_controls.js";
@@ -63,7 +65,9 @@ async function start() {
     showWhy();
     createCharts();
     const restored = head.explorer && startExplorer(head.explorer);
+    startCloseUps(closeUpOfLesson(head.title));
     startRing(head);
+    if (head.explorer) linkLessons(head.title, data.playground ? openInPlayground : openOnServer);
     if (head.explorer) startControls(head.explorer.controls);
     listen(Boolean(head.explorer));
     // These two use the address, which must be up to date.

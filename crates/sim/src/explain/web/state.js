@@ -24,6 +24,8 @@ export const state = {
   view: "timeline",
   /** The time that the ring shows. */
   playhead: 0,
+  /** The name of the close-up beside the ring, or empty. */
+  closeUp: "",
 };
 
 /** @type {(() => void)[]} */

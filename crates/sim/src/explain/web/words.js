@@ -1,4 +1,4 @@
-// Formatting of times and counts. All times on the page are in microseconds.
+// Formatting of times, counts and keys. All times on the page are in microseconds.
 
 /** @param {number} us @param {number} [digits] */
 export const seconds = (us, digits = 3) => `${(Math.floor(us / 10 ** (6 - digits)) / 10 ** digits).toFixed(digits)} s`;
@@ -11,3 +11,6 @@ export function duration(us) {
 
 /** @param {number} count @param {string} noun */
 export const counted = (count, noun) => `${count.toLocaleString("en")} ${noun}${count === 1 ? "" : "s"}`;
+
+/** @param {string} key */
+export const withoutBucket = (key) => key.slice(key.indexOf("/") + 1);

@@ -6,6 +6,7 @@
 //! the links refer to their messages by number.
 
 mod clients;
+mod close_ups;
 mod disks;
 pub(super) mod parts;
 
@@ -19,8 +20,10 @@ use cartwheel_core::ring::Ring;
 use cartwheel_core::version::Siblings;
 
 use self::clients::Call;
+use self::close_ups::{CloseUpRecorder, is_small};
 use self::disks::KnownCopies;
 use crate::report::Traffic;
+use crate::scenario::KindSpec;
 use crate::scenario::faults::Fault;
 use crate::scenario::file::Scenario;
 use crate::trace::describe::{self, Operations};
@@ -52,6 +55,8 @@ pub(crate) struct Recorder {
     /// The number that the next message gets. A duplicate shares its original's, but still uses one up.
     next_message_number: usize,
     copies: KnownCopies,
+    /// `None` once the recording is too large for close-ups, or split into parts.
+    close_ups: Option<CloseUpRecorder>,
     /// Whether a fault is being injected, so that changes to the disks are its doing. Set by
     /// [`Self::record_fault`], and cleared by [`Self::record_effects`].
     is_in_fault: bool,
@@ -80,14 +85,17 @@ impl Recorder {
             settings,
             ..Recording::default()
         };
+        let has_carts = matches!(scenario.workload.kind, KindSpec::Cart { .. });
         Self {
             recording,
+            close_ups: Some(CloseUpRecorder::new(has_carts)),
             ..Self::default()
         }
     }
 
     pub fn finish(mut self, at_ns: u64) -> Recording {
         self.recording.end_ns = at_ns;
+        self.recording.close_ups = self.close_ups.map(CloseUpRecorder::finish);
         let faults_end_ns = self.recording.peace_ns.unwrap_or(at_ns);
         for fault in &mut self.recording.faults {
             fault.until_ns = fault.until_ns.min(faults_end_ns).max(fault.at_ns);
@@ -191,6 +199,7 @@ impl Recorder {
         }
     }
 
+    /// Describes the message that is added next.
     fn trace(
         &mut self,
         snapshot: &ClusterSnapshot<'_>,
@@ -199,6 +208,10 @@ impl Recorder {
         traffic: Traffic,
         message: &Message,
     ) -> MessageTrace {
+        if let Some(close_ups) = &mut self.close_ups {
+            close_ups.record_message(self.recording.messages.len(), message);
+        }
+
         let mut trace = self
             .ops
             .trace(message, snapshot.truth, from.index(), to.index(), snapshot.at_ns);
@@ -221,6 +234,18 @@ impl Recorder {
     /// Records an input, which the node misses if it is down.
     pub fn record_input(&mut self, snapshot: &ClusterSnapshot<'_>, node: NodeIndex, input: &Input) {
         self.sample(snapshot);
+
+        if !is_small(&self.recording) {
+            self.close_ups = None;
+        }
+        if let Some(close_ups) = &mut self.close_ups {
+            let peer = match input {
+                Input::Peer { from, .. } => Some(*from),
+                _ => None,
+            };
+            close_ups.record_input(snapshot, node, peer);
+        }
+
         let at = snapshot.at_ns;
         let lane = Lane::Node(node.index());
         let is_up = snapshot.processes[node.position()].node.is_some();
@@ -370,6 +395,9 @@ impl Recorder {
     pub fn record_start(&mut self, snapshot: &ClusterSnapshot<'_>, node: NodeIndex, boot: u64) {
         let at = snapshot.at_ns;
         self.record_disk(snapshot, node, |_| Occasion::Start);
+        if let Some(close_ups) = &mut self.close_ups {
+            close_ups.record_input(snapshot, node, None);
+        }
 
         let mut downs = self.recording.downs.iter_mut();
         if let Some(down) = downs.rfind(|down| down.node == node.index() && down.until_ns.is_none()) {

@@ -81,6 +81,9 @@ impl Recorder {
         // A retry has the ID of its first attempt, and is added to the same trace.
         let request_id = request.request.0;
         let request_index = *self.requests.entry(request_id).or_insert_with(|| {
+            if let Some(close_ups) = &mut self.close_ups {
+                close_ups.record_request(snapshot, client, request);
+            }
             self.recording
                 .requests
                 .push(RequestTrace::new(request, client, at));
@@ -248,6 +251,15 @@ impl Recorder {
             None => "the connection broke".into(),
         };
         self.recording.requests[request_index].end_attempt(at, matches!(result, Some(Ok(_))), outcome);
+        if let Some(close_ups) = &mut self.close_ups
+            && let Some(Ok(answer)) = result
+        {
+            close_ups.record_response(
+                snapshot,
+                &self.recording.requests[request_index],
+                &answer.siblings,
+            );
+        }
 
         match response_message {
             Some(message) if result.is_some() => {

@@ -68,6 +68,7 @@ impl Recorder {
     /// part.
     pub fn take_part(&mut self, at_ns: u64) -> Recording {
         self.ops.forget_old(at_ns);
+        self.close_ups = None;
 
         let whole = &mut self.recording;
         let mut part = Recording {
