@@ -22,7 +22,7 @@ import { counted, seconds, withoutBucket } from "./words.js";
  */
 
 const TREE_WIDTH = 300;
-const TREE_LEVEL_HEIGHT = 38;
+const TREE_LEVEL_HEIGHT = 46;
 const TREE_KEYS_MAX = 6;
 const LOGGED_EXCHANGES_MAX = 3;
 
@@ -86,7 +86,7 @@ function drawTree(tree) {
   const paths = [...new Set(tree.columns.flatMap(pathsTo))];
   const branches = paths.map((path) => svgLine(placeInTree(tree, path.slice(0, -1)), placeInTree(tree, path), { class: `branch ${styleInTree(tree, path)}` }));
 
-  const height = (TREE_DEPTH + 2) * TREE_LEVEL_HEIGHT + 2;
+  const height = (TREE_DEPTH + 1) * TREE_LEVEL_HEIGHT + 40;
   return svg("svg", { class: "tree", viewBox: `0 0 ${TREE_WIDTH} ${height}`, role: "group", "aria-label": `The Merkle tree of ${tree.name}` },
     svg("text", { x: 4, y: 12, class: "owner" }, tree.name),
     ...branches,

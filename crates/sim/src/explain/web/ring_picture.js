@@ -87,8 +87,17 @@ export const placeOf = ({ places }, lane) => places.get(lane) ?? /** @type {Poin
 /** @param {Layout} layout */
 export const pairsOf = ({ nodes }) => nodes.flatMap((one) => nodes.filter((other) => one < other).map((other) => [one, other]));
 
-/** @param {Story} story @param {Ring} ring @param {number | undefined} partition */
-function drawPartitions({ run }, { owners }, partition) {
+/** Labels the key's partition inside the ring, or on its arc if a card is in the way. @param {Layout} layout @param {number} turn @param {number} partitions */
+function drawKeyLabel(layout, turn, partitions) {
+  const inside = onCircle(turn, RING_RADIUS - 28);
+  const { width, height } = layout.hasClocks ? CLOCK_CARD : CARD;
+  const isCovered = [...layout.places.values()].some(([x, y]) => Math.abs(x - inside[0]) < width / 2 + 14 && Math.abs(y - inside[1]) < height / 2 + 8);
+  const fitsOnArc = partitions <= 16;
+  return isCovered && fitsOnArc ? svgText("key", onCircle(turn + 0.018, RING_RADIUS), "inverse") : svgText("key", inside, "strong");
+}
+
+/** @param {Story} story @param {Layout} layout @param {Ring} ring @param {number | undefined} partition */
+function drawPartitions({ run }, layout, { owners }, partition) {
   const stride = Math.max(1, owners.length / 128);
   const parts = [];
   for (let first = 0; first < owners.length; first += stride) {
@@ -99,7 +108,7 @@ function drawPartitions({ run }, { owners }, partition) {
     parts.push(svg("path", { d: path, class: isOfKey ? "partition of-key" : "partition", style: `stroke: ${colourOf(owner)}` }));
     const middle = (first + stride / 2) / owners.length;
     if (owners.length <= 32) parts.push(svgText(run.lanes[owner], onCircle(middle, RING_RADIUS), isOfKey ? "inverse" : ""));
-    if (isOfKey) parts.push(svgText("key", onCircle(middle, RING_RADIUS - 28), "strong"));
+    if (isOfKey) parts.push(drawKeyLabel(layout, middle, owners.length));
   }
   return parts;
 }
@@ -167,8 +176,9 @@ function drawMessage(layout, { message, share, isLost }) {
   const from = placeOf(layout, message.from);
   const to = placeOf(layout, message.to);
   const length = Math.hypot(to[0] - from[0], to[1] - from[1]) || 1;
-  // The label stays between the two cards, so that it does not hide what they store.
-  const margin = Math.min(0.4, 62 / length);
+  // The label stays between the two cards, so that it does not hide what they store. Both are wider than tall.
+  const flatness = ((to[0] - from[0]) / length) ** 2;
+  const margin = Math.min(0.42, (56 + 52 * flatness) / length);
   const along = margin + share * (1 - 2 * margin);
   /** @type {Point} */
   const place = [from[0] + (to[0] - from[0]) * along, from[1] + (to[1] - from[1]) * along];
@@ -194,7 +204,7 @@ export function drawScene(story, layout, time, cards) {
   const messages = visible.slice(-MOVING_MAX).map((flight) => drawMessage(layout, flight));
   const hidden = run.nodes - layout.nodes.length;
   return [
-    ...(ring ? drawPartitions(story, ring, partition) : []),
+    ...(ring ? drawPartitions(story, layout, ring, partition) : []),
     ...links,
     ...messages.map((message) => message.path),
     ...(hidden ? [svgText(`${hidden} more ${hidden === 1 ? "node" : "nodes"}`, [CENTRE, CENTRE], "small")] : []),

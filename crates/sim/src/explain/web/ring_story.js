@@ -50,6 +50,21 @@ function isWorthShowing(message, key, news) {
   return message.kind === "swim" ? message.fate !== "heard" : message.kind === "gossip-state" && news.has(`${message.to} ${message.heard}`);
 }
 
+/** Keeps only the first probe that each link loses after each fault. @param {Run} run @param {Message[]} messages */
+function withoutRepeatedProbes(run, messages) {
+  const seen = new Set();
+  const kept = [];
+  for (const message of messages) {
+    if (message.kind === "swim" && message.fate !== "heard") {
+      const loss = `${message.from} ${message.to} ${lowerBound(run.faults, message.heard + 1, (fault) => fault.at)}`;
+      if (seen.has(loss)) continue;
+      seen.add(loss);
+    }
+    kept.push(message);
+  }
+  return kept;
+}
+
 /**
  * @param {Run} run @param {string} key @param {boolean} hasGossip
  * @param {Set<Message | Step>} required The events that the close-up shows.
@@ -60,7 +75,8 @@ export function storyOf(run, key, hasGossip, required) {
   const start = Math.min(run.all.requests.find((request) => request.keys[0] === key)?.began ?? Infinity, run.faults[0]?.at ?? Infinity);
   const begin = Number.isFinite(start) ? start : run.begin;
   const news = hasGossip ? new Set(run.all.steps.filter((step) => step.what === "note").map((step) => `${step.lane} ${step.at}`)) : undefined;
-  const messages = run.all.messages.filter((message) => message.sent >= begin && (required.has(message) || isWorthShowing(message, key, news)));
+  const candidates = run.all.messages.filter((message) => message.sent >= begin && (required.has(message) || isWorthShowing(message, key, news)));
+  const messages = withoutRepeatedProbes(run, candidates);
   const shown = new Set(messages);
   /** @param {Step} step */
   const isNoteShown = (step) => required.has(step) || step.keys.includes(key) || NODE_EVENTS.has(step.what) || (hasGossip && step.what === "note" && !step.keys.length);
