@@ -67,7 +67,7 @@ function drawTreeKey(tree, column) {
   const style = isFound ? (isEqual ? "repaired" : "differs") : isEqual ? "" : "unequal";
   const versions = own ? own.writes.map((write) => `w${write}`).join("+") || "stored" : "missing";
 
-  const width = Math.min(72, TREE_WIDTH / tree.columns.length - 3);
+  const width = Math.min(110, TREE_WIDTH / tree.columns.length - 3);
   const box = { x: x - width / 2, y: y - 12, width, height: 34, rx: 3 };
   const letters = Math.floor(width / 6.5);
   return [
