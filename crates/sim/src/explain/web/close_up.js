@@ -7,13 +7,16 @@ import { membershipCloseUp } from "./membership.js";
 import { merkleCloseUp } from "./merkle_picture.js";
 import { changed, state } from "./state.js";
 
+/** @import { CartAccess } from "./cart_story.js" */
+/** @import { ClusterView } from "./membership.js" */
+/** @import { PackedExchange } from "./merkle_story.js" */
 /** @import { Message, Run, Step } from "./run.js" */
 /**
  * @typedef {object} CloseUpData The data of `close_ups.rs`. Each list is ordered by time.
  * @property {Copy[]} copies
- * @property {import("./merkle_story.js").PackedExchange[]} exchanges
- * @property {import("./membership.js").ClusterView[]} views
- * @property {import("./cart_story.js").CartAccess[]} carts
+ * @property {PackedExchange[]} exchanges
+ * @property {ClusterView[]} views
+ * @property {CartAccess[]} carts
  *
  * @typedef {object} Copy The state of a key on a node, from `at` on.
  * @property {number} at

@@ -1,5 +1,6 @@
 // Decoding of the events that `data.rs` writes.
 
+/** @import { CloseUpData } from "./close_up.js" */
 /**
  * @typedef {{text: string, event: number | null}} Sentence
  * @typedef {{sentences: Sentence[], key: string | null}} Cause
@@ -22,7 +23,7 @@
  * @property {number[][]} keySets
  * @property {Fault[]} faults
  * @property {number[][]} exchanges The messages of each Merkle exchange that found differing keys.
- * @property {import("./close_up.js").CloseUpData | null} closeUps Only small simulated runs have them.
+ * @property {CloseUpData | null} closeUps Only small simulated runs have them.
  * @property {Ring[]} rings
  * @property {[number, number, number][]} downs The node, the start time and the end time.
  * @property {[number, number, number][]} samples The time, the number of hints, and the highest sibling count.
