@@ -132,10 +132,7 @@ fn lost_writes_are_not_reported_as_surviving() {
         for options in ["", " --details"] {
             let text = unwrapped(&printed(&with_last_write_wins(), &format!("{command}{options}")));
             if command.starts_with("fuzz") && options.is_empty() {
-                assert!(
-                    text.contains("1 seed whose scenario expects a violation"),
-                    "{text}"
-                );
+                assert!(text.contains("1 seed is red on purpose"), "{text}");
             } else {
                 assert!(text.contains("red") && text.contains("lost"), "{text}");
             }

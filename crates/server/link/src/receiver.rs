@@ -73,6 +73,13 @@ impl Receiver {
         self.buffer.unsplit(bytes);
     }
 
+    /// Frees the buffer if it is empty, for drivers with many idle connections.
+    pub fn release_idle_memory(&mut self) {
+        if self.buffer.is_empty() {
+            self.buffer = BytesMut::new();
+        }
+    }
+
     /// Returns the next message in the buffer. Call this until it returns `None`.
     ///
     /// # Errors

@@ -73,6 +73,12 @@ impl Oracle {
         }
     }
 
+    /// Treats the loading of a key before time zero like a client's put at `node`.
+    pub fn on_loading(&mut self, snapshot: &ClusterSnapshot<'_>, node: NodeId, request: RequestId) {
+        self.once_per_request.on_client_request(node, request);
+        self.overlap.on_put(snapshot, node, request);
+    }
+
     /// Treats a key that was loaded before time zero like a put that all its `homes` have acknowledged.
     pub fn on_loaded(
         &mut self,
@@ -86,7 +92,6 @@ impl Oracle {
         };
         self.regular_reads
             .on_put_acknowledged(snapshot, key, write, homes);
-        self.overlap.on_put(snapshot, homes[0], request);
         self.overlap
             .on_put_acknowledged(snapshot, homes[0], request, key, write, homes);
         self.handoff.on_write_acknowledged(snapshot, key, write);

@@ -78,7 +78,9 @@ impl Scenario {
     /// real node does.
     pub(super) fn adopt_real(&mut self, text: &str, is_selected: impl Fn(&str) -> bool) {
         let mut document = cartwheel_toml::document(text).expect("the file has been parsed");
-        super::shorthand::expand(&mut document).expect("the file has been expanded before");
+        if !document.is_empty() {
+            super::shorthand::expand(&mut document).expect("the file has been expanded before");
+        }
         let cluster = document
             .get("cluster")
             .and_then(|cluster| cluster.get_ref().as_table());

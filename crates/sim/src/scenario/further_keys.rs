@@ -104,10 +104,13 @@ pub struct FurtherWorkloadKeys {
     /// The number of keys that are written before time zero. By default, only YCSB loads its keys.
     pub preload: Option<u32>,
     /// The number of homes (primary replicas) that must answer a get.
+    #[serde(default, deserialize_with = "QuorumSpec::deserialize_or_zero")]
     pub pr: Option<QuorumSpec>,
     /// The number of homes that must store a put.
+    #[serde(default, deserialize_with = "QuorumSpec::deserialize_or_zero")]
     pub pw: Option<QuorumSpec>,
     /// The number of durable copies that a put needs.
+    #[serde(default, deserialize_with = "QuorumSpec::deserialize_or_zero")]
     pub dw: Option<QuorumSpec>,
     /// The number of distinct nodes that must answer a request.
     pub node_confirms: Option<u8>,

@@ -207,39 +207,50 @@ impl Serialize for QuorumSpec {
     }
 }
 
+impl QuorumSpec {
+    /// Reads a quorum such as `pw`, which 0 turns off.
+    pub(super) fn deserialize_or_zero<'de, D: Deserializer<'de>>(
+        deserializer: D,
+    ) -> Result<Option<Self>, D::Error> {
+        deserializer.deserialize_any(QuorumVisitor { min: 0 }).map(Some)
+    }
+}
+
 impl<'de> Deserialize<'de> for QuorumSpec {
     fn deserialize<D: Deserializer<'de>>(deserializer: D) -> Result<Self, D::Error> {
-        struct NumberOrWord;
+        deserializer.deserialize_any(QuorumVisitor { min: 1 })
+    }
+}
 
-        impl Visitor<'_> for NumberOrWord {
-            type Value = QuorumSpec;
+struct QuorumVisitor {
+    min: u8,
+}
 
-            fn expecting(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-                f.write_str("a number of 1 to n, \"one\", \"quorum\" or \"all\"")
-            }
+impl Visitor<'_> for QuorumVisitor {
+    type Value = QuorumSpec;
 
-            fn visit_i64<E: de::Error>(self, value: i64) -> Result<QuorumSpec, E> {
-                match u8::try_from(value) {
-                    Ok(count) if count > 0 => Ok(QuorumSpec(Quorum::Count(count))),
-                    _ => Err(E::invalid_value(de::Unexpected::Signed(value), &self)),
-                }
-            }
+    fn expecting(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        write!(f, "a number of {} to n, \"one\", \"quorum\" or \"all\"", self.min)
+    }
 
-            fn visit_u64<E: de::Error>(self, value: u64) -> Result<QuorumSpec, E> {
-                self.visit_i64(i64::try_from(value).unwrap_or(-1))
-            }
-
-            fn visit_str<E: de::Error>(self, word: &str) -> Result<QuorumSpec, E> {
-                match word {
-                    "one" => Ok(QuorumSpec(Quorum::One)),
-                    "quorum" => Ok(QuorumSpec(Quorum::Majority)),
-                    "all" => Ok(QuorumSpec(Quorum::All)),
-                    other => Err(E::invalid_value(de::Unexpected::Str(other), &self)),
-                }
-            }
+    fn visit_i64<E: de::Error>(self, value: i64) -> Result<QuorumSpec, E> {
+        match u8::try_from(value) {
+            Ok(count) if count >= self.min => Ok(QuorumSpec(Quorum::Count(count))),
+            _ => Err(E::invalid_value(de::Unexpected::Signed(value), &self)),
         }
+    }
 
-        deserializer.deserialize_any(NumberOrWord)
+    fn visit_u64<E: de::Error>(self, value: u64) -> Result<QuorumSpec, E> {
+        self.visit_i64(i64::try_from(value).unwrap_or(-1))
+    }
+
+    fn visit_str<E: de::Error>(self, word: &str) -> Result<QuorumSpec, E> {
+        match word {
+            "one" => Ok(QuorumSpec(Quorum::One)),
+            "quorum" => Ok(QuorumSpec(Quorum::Majority)),
+            "all" => Ok(QuorumSpec(Quorum::All)),
+            other => Err(E::invalid_value(de::Unexpected::Str(other), &self)),
+        }
     }
 }
 

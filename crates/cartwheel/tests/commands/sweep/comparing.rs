@@ -19,7 +19,7 @@ fn a_setting_without_effect_has_a_paired_difference_of_exactly_zero() {
         .split_once("differences from hint_bytes_max=1000000")
         .expect(&text);
     assert!(
-        !means.trim_end().ends_with("± 0") && differences.trim_end().ends_with("+0 ± 0"),
+        !means.trim_end().ends_with("± 0") && differences.contains("+0 ± 0\n"),
         "{text}"
     );
 }

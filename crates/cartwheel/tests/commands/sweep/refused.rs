@@ -10,9 +10,9 @@ fn invalid_settings_are_reported_by_the_loader_for_scenarios() {
         wrong("r=1,4"),
         "small.toml with cluster.r = 4: cluster.r: 4; allowed: 1 to 3 (cluster.n), one, quorum, all"
     );
-    let unknown = wrong("cluster.rr=1");
+    let unknown = wrong("cluster.ndoes=1");
     assert!(
-        unknown.contains("cluster.rr") && unknown.contains("unknown field `rr`; did you mean `r`?"),
+        unknown.contains("cluster.ndoes") && unknown.contains("unknown field `ndoes`; did you mean `nodes`?"),
         "{unknown}"
     );
     let kind = wrong("workload.cart.clients=many");

@@ -1,5 +1,6 @@
 pub mod props;
 
+use std::cell::RefCell;
 use std::collections::BTreeMap;
 
 use cartwheel_core::id::{NodeId, StoreId};
@@ -60,7 +61,7 @@ impl TryFrom<proto::Cluster> for Cluster {
             metadata,
         } = cluster;
 
-        let ring = required("cluster.ring", ring)?;
+        let ring = decode_shared_ring(present("cluster.ring", ring)?)?;
         let staged = required("cluster.staged", staged)?;
         let members = decode_list("members", present("cluster.members", members)?, decode_member)?;
         let n = narrow("cluster.n", n)?;
@@ -344,6 +345,26 @@ impl TryFrom<proto::Ring> for Ring {
         };
         ring.map_err(|_| out_of_range("ring.owners", positions.len()))
     }
+}
+
+/// Decodes a ring, or shares the previous one if it is the same. Gossip nearly always repeats the ring, and
+/// its preference lists take most of the time and memory of a decoded cluster.
+fn decode_shared_ring(encoded: proto::Ring) -> Result<Ring> {
+    thread_local! {
+        static LAST: RefCell<Option<(proto::Ring, Ring)>> = const { RefCell::new(None) };
+    }
+
+    LAST.with_borrow_mut(|last| {
+        if let Some((last_encoded, ring)) = last
+            && *last_encoded == encoded
+        {
+            return Ok(ring.clone());
+        }
+
+        let ring = Ring::try_from(encoded.clone())?;
+        *last = Some((encoded, ring.clone()));
+        Ok(ring)
+    })
 }
 
 fn decode_owners(nodes: &[NodeId], positions: &[u32]) -> Result<Vec<NodeId>> {

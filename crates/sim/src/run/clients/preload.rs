@@ -24,6 +24,7 @@ impl Simulator<'_> {
             let key = &put.key;
             let homes = ring.read_homes(ring.partition(key.token()), self.scenario.cluster.n);
 
+            self.inform(|oracle, snapshot| oracle.on_loading(snapshot, homes[0], put.request));
             let first = NodeIndex::from_id(homes[0]);
             let Change { siblings, dot, .. } = self.load_record(first, key, &self.first_write(first, &put));
             let merge = Update::Merge {

@@ -127,6 +127,7 @@ impl Link {
             && connection.written.is_empty()
         {
             connection.written.shrink_to_fit();
+            connection.receiver.release_idle_memory();
         }
     }
 
