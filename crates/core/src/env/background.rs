@@ -15,6 +15,8 @@
 //! - **Decide.** Sixty times per window, the loop applies additive increase and multiplicative decrease
 //!   ([`next_rate`]). Several nodes that send to one home thus share its disk, as network flows share a link.
 //!   The rate never falls below a floor, because hints must be delivered even when the cluster is overloaded.
+//!   By default there is no ceiling. The loop then works below the highest rate that the node has reached, and
+//!   lifts the limit when it is back there, or when the clients have gone.
 //! - **Limit.** A [token bucket](token_bucket) limits the records per second, first come, first served. The
 //!   disk cost of small records depends on their number, and that of large records on their size, so each
 //!   record counts once, plus once for every full [`RECORD_BYTES`]. Batches shrink with the rate, because a
@@ -45,12 +47,16 @@ use core::time::Duration;
 pub(crate) use self::controller::{LatencySummary, Limits};
 use self::controller::{STEPS, next_rate};
 use self::latencies::Latencies;
-pub(crate) use self::pause::{LastStep, RejectionPause};
+pub(crate) use self::pause::{IDLE_SCALE, LastStep, RejectionPause};
 use self::token_bucket::TokenBucket;
 use crate::io::config::Config;
+use crate::io::node_config::UNLIMITED_RATE;
 use crate::model::time::Instant;
 
 const DECISIONS_PER_WINDOW: u32 = 60;
+
+/// A node with more requests than this between two decisions, which are a second apart by default, is not quiet.
+const QUIET_REQUESTS_MAX: u64 = 100;
 /// A record counts once more for every full multiple of this size.
 const RECORD_BYTES: u64 = 4_096;
 
@@ -86,6 +92,12 @@ struct Control {
     requests: u64,
     /// The records of background work since the last decision.
     work: u64,
+    /// The most records per second between any two decisions.
+    peak_rate: u32,
+    /// The value of `requests` at the last decision.
+    decided_requests: u64,
+    /// The number of requests between the last two decisions.
+    recent_requests: u64,
     cleanup_credit: usize,
 }
 
@@ -206,6 +218,26 @@ impl Background {
         admission
     }
 
+    /// Returns whether clients leave most of the node's time, and no limit applies.
+    pub fn is_quiet(&self) -> bool {
+        self.0.as_ref().is_some_and(|control| {
+            let requests = control
+                .recent_requests
+                .max(control.requests - control.decided_requests);
+            control.rate >= UNLIMITED_RATE && requests <= QUIET_REQUESTS_MAX
+        })
+    }
+
+    /// Returns how many times the usual number of records the step after `last` may have.
+    pub fn step_scale(&self, now: Instant, last: Option<LastStep>) -> u32 {
+        match (&self.0, last) {
+            (Some(control), Some(last)) if control.rate >= UNLIMITED_RATE => {
+                last.next_scale(now, control.requests)
+            }
+            _ => 1,
+        }
+    }
+
     /// Records the arrival of a request that a client is probably waiting for.
     pub fn note_request(&mut self) {
         if let Some(control) = &mut self.0 {
@@ -282,6 +314,9 @@ impl Control {
             pause_factor: 0,
             requests: 0,
             work: 0,
+            peak_rate: 0,
+            decided_requests: 0,
+            recent_requests: 0,
             cleanup_credit: 0,
         }
     }
@@ -307,6 +342,33 @@ impl Control {
         self.bucket.refill(now, self.rate);
     }
 
+    fn is_unlimited(&self) -> bool {
+        self.limits.ceiling >= UNLIMITED_RATE
+    }
+
+    fn next_rate_without_ceiling(&mut self) -> u32 {
+        let reached = u128::from(self.work) * 1_000 / self.interval.as_millis();
+        self.peak_rate = self.peak_rate.max(reached.min(UNLIMITED_RATE.into()) as u32);
+        self.recent_requests = self.requests - self.decided_requests;
+        self.decided_requests = self.requests;
+        let is_idle = self.recent_requests == 0;
+
+        let ceiling = self.peak_rate.max(self.limits.floor);
+        let next = next_rate(
+            self.rate.min(ceiling),
+            self.summary,
+            Limits {
+                ceiling,
+                ..self.limits
+            },
+        );
+        if next == ceiling || (is_idle && !self.summary.is_too_slow(self.limits.target)) {
+            self.limits.ceiling
+        } else {
+            next
+        }
+    }
+
     fn decide(&mut self, at: Instant) {
         self.latencies.remove_expired(at);
         self.summary = LatencySummary {
@@ -314,7 +376,11 @@ impl Control {
             count: self.latencies.count(),
         };
 
-        let next = next_rate(self.rate, self.summary, self.limits);
+        let next = if self.is_unlimited() {
+            self.next_rate_without_ceiling()
+        } else {
+            next_rate(self.rate, self.summary, self.limits)
+        };
         // Lower the rate only if background work could be the cause of the latency. If there was no more of
         // it than the lowest rate allows, no rate would have slowed it down.
         let work = core::mem::take(&mut self.work);
@@ -338,6 +404,34 @@ mod tests {
         floor: 100,
         ceiling: 10_000,
     };
+
+    #[test]
+    fn without_a_ceiling_the_limit_follows_the_speed_of_the_machine_until_the_clients_are_gone() {
+        for speed in [2_000, 200_000] {
+            let limits = Limits {
+                ceiling: UNLIMITED_RATE,
+                ..LIMITS
+            };
+            let mut background = Background(Some(Control::new(limits, Duration::from_secs(60))));
+            for step in 0..100 {
+                let now = Instant(step * 10 * MS);
+                assert_eq!(
+                    background.admit(now, 1, speed / 100),
+                    Admission {
+                        records: speed / 100,
+                        at: now
+                    }
+                );
+                background.note_request();
+                background.observe(now, 2 * LIMITS.target);
+            }
+
+            for (second, rate) in [(1, speed / 2), (2, UNLIMITED_RATE)] {
+                background.charge(Instant(second * 1_000 * MS), 0);
+                assert_eq!(background.status().unwrap().rate, rate);
+            }
+        }
+    }
 
     fn background() -> Background {
         Background(Some(Control::new(LIMITS, Duration::from_secs(60))))

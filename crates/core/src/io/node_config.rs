@@ -5,6 +5,7 @@ use core::ops::{Deref, DerefMut};
 use core::time::Duration;
 
 use crate::io::config::Config;
+use crate::io::storage::HINT_PAGE_BYTES_MAX;
 use crate::model::limits::ReapLimits;
 
 /// The settings for [`Node::start`](crate::Node::start): a [`Config`], to which this type dereferences, and
@@ -45,6 +46,10 @@ pub struct NodeConfig {
     pub keeps_inventory: bool,
     pub(crate) reap_limits: ReapLimits,
     pub(crate) read_repairs_per_million: u32,
+    /// The most records that one step of a transfer sends to a peer.
+    pub(crate) step_records_max: u32,
+    /// The size of values at which such a step is full.
+    pub(crate) step_bytes_max: u64,
 }
 
 impl NodeConfig {
@@ -61,7 +66,21 @@ impl NodeConfig {
             keeps_inventory: false,
             reap_limits: ReapLimits::default(),
             read_repairs_per_million: 1_000_000,
+            step_records_max: u32::MAX,
+            step_bytes_max: HINT_PAGE_BYTES_MAX,
         }
+    }
+
+    /// Makes the steps of transfers fit a send queue with these limits, beside each other and client requests.
+    #[doc(hidden)]
+    pub fn fit_send_queue(&mut self, messages_max: usize, bytes_max: u64) {
+        /// The steps of any transfer fit a queue with this many messages.
+        const AMPLE_MESSAGES: usize = 4_096;
+
+        if messages_max < AMPLE_MESSAGES {
+            self.step_records_max = (messages_max as u32 / 4).max(1);
+        }
+        self.step_bytes_max = (bytes_max / 4).clamp(1, HINT_PAGE_BYTES_MAX);
     }
 
     /// Returns `base` with the defaults of a production node, which the simulator's real defaults share.
@@ -70,6 +89,7 @@ impl NodeConfig {
         base.expiry_interval = Some(Duration::from_secs(1));
         base.reap_after = base.reap_after.max(Some(base.request_timeout));
         base.siblings_bytes_max = Some(16 << 20);
+        base.background_rate_max = UNLIMITED_RATE;
         Self {
             // Peers redial an unresponsive member at least every two seconds. A request that arrives during
             // this wait still succeeds, because the default request timeout is longer.
@@ -108,6 +128,8 @@ impl From<Config> for NodeConfig {
             keeps_inventory: false,
             reap_limits: ReapLimits::default(),
             read_repairs_per_million: 1_000_000,
+            step_records_max: u32::MAX,
+            step_bytes_max: HINT_PAGE_BYTES_MAX,
         }
     }
 }
@@ -125,3 +147,6 @@ impl DerefMut for NodeConfig {
         &mut self.base
     }
 }
+
+/// A `background_rate_max` that no machine reaches, and that stands for no limit.
+pub const UNLIMITED_RATE: u32 = 1_000_000_000;

@@ -236,7 +236,7 @@ impl HintDelivery {
 
     /// Sends as many `hints` as fit into a page. `limit` is the number that the scan asked for.
     fn send_page(cx: &mut Cx, home: NodeId, mut hints: Vec<(Key, Siblings)>, limit: u32) -> Page {
-        let page_len = count_fitting(&hints, HINT_PAGE_BYTES_MAX);
+        let page_len = count_fitting(&hints, cx.env.config.step_bytes_max);
         let hit_key_limit = hints.len() >= limit as usize;
         let was_truncated = page_len < hints.len();
         hints.truncate(page_len);
@@ -494,7 +494,7 @@ impl HomeDelivery {
 
     fn request_page(&mut self, cx: &mut Cx, after: Option<Key>) {
         let Admission { records: limit, at } = cx.background_step(
-            cx.env.config.hint_batch_max,
+            cx.step_records_max(cx.env.config.hint_batch_max, self.last_step),
             cx.distance_to(self.home),
             &mut self.last_step,
         );

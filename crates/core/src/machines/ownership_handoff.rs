@@ -249,7 +249,10 @@ impl OwnershipHandoff {
     fn request_page(&mut self, cx: &mut Cx, after: Option<Key>) {
         let Some(pass) = &mut self.pass else { return };
         let Admission { records: limit, at } = cx.background_step(
-            cx.env.config.handoff_batch_max,
+            cx.env
+                .config
+                .handoff_batch_max
+                .min(cx.env.config.step_records_max),
             cx.longest_distance(),
             &mut pass.last_step,
         );

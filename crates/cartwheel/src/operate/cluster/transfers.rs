@@ -7,6 +7,7 @@ use std::process::ExitCode;
 use std::time::{Duration, Instant};
 
 use anyhow::Result;
+use cartwheel_core::internal::UNLIMITED_RATE;
 use cartwheel_node::capacity::{Fit, SpaceReport};
 use cartwheel_node::{Liveness, MemberReport, MemberState, Report, RingPhase, RingReport};
 use indicatif::{MultiProgress, ProgressBar};
@@ -63,7 +64,9 @@ impl NodeTransfers {
             fetches: report.map_or(0, |report| report.fetches),
             handoff_open: report.map_or(0, |report| report.handoff_open),
             records_given: report.map_or(0, |report| report.records_given),
-            background_rate: report.and_then(|report| Some(report.background?.rate)),
+            background_rate: report
+                .and_then(|report| Some(report.background?.rate))
+                .filter(|rate| *rate < UNLIMITED_RATE),
             silent: node.silent.clone(),
             is_idle: report.is_none_or(is_idle),
             progress,
@@ -125,7 +128,9 @@ impl Transfers {
     }
 
     fn progress(&self) -> Progress {
-        Progress::total(&Vec::from_iter(self.nodes.iter().map(|node| node.progress)))
+        // A stopped node has no rate, which must not hide that of the others.
+        let running = self.nodes.iter().filter(|node| node.silent.is_none());
+        Progress::total(&Vec::from_iter(running.map(|node| node.progress)))
     }
 
     fn handoff_open(&self) -> usize {

@@ -16,6 +16,12 @@ const PAUSE_MAX: Duration = Duration::from_millis(50);
 /// A few requests need no long pause. Work runs at half its speed beside a thousand requests a second.
 const PAUSE_PER_REQUEST: Duration = Duration::from_micros(500);
 
+/// How much larger a step is while no client needs the node. Each step waits for a round trip and a sync.
+pub(crate) const IDLE_SCALE: u32 = 8;
+
+/// After a longer step than this, the next one is small, because a request may arrive and queue behind it.
+const IDLE_STEP_MAX: Duration = Duration::from_millis(25);
+
 /// The last step of an exchange, or of a pass of handoff or hint delivery.
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct LastStep {
@@ -25,6 +31,15 @@ pub(crate) struct LastStep {
 }
 
 impl LastStep {
+    /// Returns the factor for the size of the next step. This one ends at `now`, after `requests` in all.
+    pub(super) fn next_scale(self, now: Instant, requests: u64) -> u32 {
+        if requests == self.requests && now.since(self.began) <= IDLE_STEP_MAX {
+            IDLE_SCALE
+        } else {
+            1
+        }
+    }
+
     /// Returns the time that the foreground requests since the previous step could use. A node has received
     /// `requests` in all.
     pub(super) fn demand(self, requests: u64) -> Duration {

@@ -53,6 +53,12 @@ impl Cx<'_> {
         admission.at
     }
 
+    /// Returns the most records for the step after `last` of a transfer, whose steps have `usual` beside clients.
+    pub fn step_records_max(&self, usual: u32, last: Option<LastStep>) -> u32 {
+        let scale = self.env.background.step_scale(self.time(), last);
+        usual.saturating_mul(scale).min(self.env.config.step_records_max)
+    }
+
     /// Reserves the budget for the step after `last`, of at least one and at most `most` records. The step
     /// may start now or later.
     pub fn background_step(

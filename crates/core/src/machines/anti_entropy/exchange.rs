@@ -26,7 +26,7 @@ use alloc::collections::{BTreeMap, BTreeSet, VecDeque};
 use alloc::vec::Vec;
 
 use super::schedule::{Purpose, Schedule, Task};
-use crate::env::background::{Admission, LastStep, RejectionPause};
+use crate::env::background::{Admission, IDLE_SCALE, LastStep, RejectionPause};
 use crate::env::cx::Cx;
 use crate::env::deadlines::Timer;
 use crate::env::invariants::Inspection;
@@ -52,9 +52,6 @@ pub const LEAVES_PER_STEP: usize = 256;
 /// The maximum number of tree nodes whose hashes are compared in one message.
 pub const NODES_PER_STEP: usize = 256;
 const REPAIRS_PER_STEP: usize = 64;
-/// The target total size of the values in one repair step. Larger steps could overflow the send queue to the
-/// peer, which would then drop messages that belong to client requests.
-const REPAIR_BYTES: u64 = 4 << 20;
 /// The target number of keys in both nodes' lists combined. The first list of an exchange shows how many
 /// leaves that corresponds to. A store refuses to list more than 65,536 keys at once, and an exchange that
 /// asked for more could never finish.
@@ -169,12 +166,13 @@ impl Repairs {
 
 impl Exchange {
     /// Returns the batch size for the next repair step, assuming values as large as in the last one.
-    fn repairs_max(&self) -> usize {
+    fn repairs_max(&self, cx: &Cx) -> usize {
         let RepairSize { keys, bytes } = self.last_repair;
-        let keys_that_fit = keys as u64 * REPAIR_BYTES / bytes.max(1);
-        usize::try_from(keys_that_fit)
-            .unwrap_or(usize::MAX)
-            .clamp(1, REPAIRS_PER_STEP)
+        let keys_that_fit = keys as u64 * cx.env.config.step_bytes_max / bytes.max(1);
+        usize::try_from(keys_that_fit).unwrap_or(usize::MAX).clamp(
+            1,
+            cx.step_records_max(REPAIRS_PER_STEP as u32, self.last_step) as usize,
+        )
     }
 
     fn is_fetch(&self) -> bool {
@@ -215,7 +213,7 @@ impl Exchange {
             "an exchange compares too many hashes at once"
         );
         assert!(
-            self.repairs.reads.len() <= REPAIRS_PER_STEP,
+            self.repairs.reads.len() <= REPAIRS_PER_STEP * IDLE_SCALE as usize,
             "an exchange repairs too many keys at once"
         );
 
@@ -344,8 +342,13 @@ impl Exchanges {
     }
 
     /// Returns whether another fetch may start. The longer the running exchanges wait for the nearest of
-    /// their peers, the more can overlap: one for every 5 ms of round trip, so four if it takes 20 ms.
+    /// their peers, the more can overlap: one for every 5 ms of round trip, so four if it takes 20 ms. On a quiet
+    /// node, two overlap in any case, so that one is read while the other is written.
     fn has_room_for_fetch(&self, cx: &Cx) -> bool {
+        if self.running.len() == 1 && cx.env.background.is_quiet() {
+            return true;
+        }
+
         let nearest = self
             .running
             .values()
@@ -646,7 +649,7 @@ impl Exchanges {
         let batch_max = match step {
             Step::Compare => 1,
             Step::List => exchange.leaves_per_step.min(exchange.leaves_left.len()),
-            Step::Repair => exchange.repairs_max().min(exchange.repairs.keys_left.len()),
+            Step::Repair => exchange.repairs_max(cx).min(exchange.repairs.keys_left.len()),
         };
         if batch_max == 0 {
             self.finish(cx, op);

@@ -215,6 +215,8 @@ pub(crate) fn config(scenario: &Scenario, ring: Ring) -> NodeConfig {
     let mut config = NodeConfig::from(base_config(scenario, ring));
     config.fallbacks_fill_reads = keys.fallbacks_fill_reads.unwrap_or(config.fallbacks_fill_reads);
     config.request_memory_max = keys.puts_remembered_max.unwrap_or(config.request_memory_max);
+    let queue = scenario.further.network.limits();
+    config.fit_send_queue(queue.messages_max, queue.bytes_max);
     config.founding_wait = keys.founding_wait.map_or(config.founding_wait, Span::duration);
     config.keeps_inventory = keys.keeps_inventory.unwrap_or(false);
     config.set_reap_limits(keys.reap_limits());

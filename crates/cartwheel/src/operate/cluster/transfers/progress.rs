@@ -24,11 +24,14 @@ pub struct Progress {
 
 impl Progress {
     pub fn new(space: &SpaceReport, bytes_per_second: Option<u64>) -> Self {
+        let partial_bytes = bytes_in_open_partitions(space).unwrap_or(0);
         let is_complete = space.holding.peak <= space.holding.now && !space.recovering;
         let bytes_left = if is_complete {
             Some(0)
         } else {
-            space.estimate.map(|estimate| estimate.growth_bytes)
+            space
+                .estimate
+                .map(|estimate| estimate.growth_bytes - partial_bytes)
         };
         let seconds_left = match (bytes_left, bytes_per_second) {
             (Some(0), _) => Some(0),
@@ -41,7 +44,7 @@ impl Progress {
         } else {
             space
                 .estimate
-                .map(|estimate| space.holding.fetched * estimate.partition_bytes)
+                .map(|estimate| space.holding.fetched * estimate.partition_bytes + partial_bytes)
         };
         Self {
             bytes_fetched,
@@ -89,6 +92,20 @@ impl Progress {
         let [_, left, rate, time] = self.cells();
         Some(format!("to fetch: {left}, rate: {rate}, time left: {time}"))
     }
+}
+
+/// Returns how much a node already has of the partitions that it is fetching. A partition is complete only when
+/// every other home has been asked, so their count stands still while one is stopped.
+fn bytes_in_open_partitions(space: &SpaceReport) -> Option<u64> {
+    let estimate = space.estimate.filter(|_| !space.recovering)?;
+    let complete_bytes = space.holding.now * estimate.partition_bytes;
+    Some(
+        space
+            .disk?
+            .data_bytes
+            .saturating_sub(complete_bytes)
+            .min(estimate.growth_bytes),
+    )
 }
 
 /// Returns the space that the current ring change needs on each node. Empty if the queried node runs an
