@@ -22,6 +22,7 @@ mod links;
 mod lsm;
 mod memory;
 mod opening;
+mod pruning;
 mod reading;
 pub mod record;
 mod removals;

@@ -9,10 +9,7 @@ use std::time::{Duration, Instant};
 
 use super::inspection::size_of_files;
 use super::lsm::{Merge, STEP_TABLES_MAX, Tree};
-use super::opening::removals_in_tables;
-use super::removals::Removal;
-use super::{DatabaseState, EngineError, Keyspace};
-use crate::system::sync::lock;
+use super::{DatabaseState, EngineError};
 
 /// The fewest deleted bytes that are worth a compaction.
 const FREED_BYTES_MIN: u64 = 4 << 20;
@@ -230,44 +227,9 @@ impl DatabaseState {
         let mut rest = Some(merge);
         while let Some(merge) = rest {
             rest = self.merge_step(tree, merge)?;
-            match self.merge_round() {
-                Ok(_) | Err(EngineError::NoRoom) => {}
-                Err(error) => return Err(error),
-            }
+            self.run_due_merges()?;
         }
         Ok(())
-    }
-
-    /// Drops the removals that no longer shadow an older value. If the log is damaged, its lost entries are
-    /// recovered from the tables.
-    pub fn prune_removals(&self) -> Result<(), EngineError> {
-        let _pruning = lock(&self.pruning);
-        let lost = if self.removals.is_intact() {
-            None
-        } else {
-            self.empty_journal()?;
-            Some(removals_in_tables(&self.trees))
-        };
-
-        // Batches up to this one have left the journal. The tables are read afterwards, so they contain all
-        // of them.
-        let retired = self.retired.load(Ordering::SeqCst);
-        let has_earlier_value = self.trees[Keyspace::Records as usize].earlier_values();
-        let is_needed =
-            |Removal { sequence, key }: &Removal| *sequence > retired || has_earlier_value(key, *sequence);
-
-        // The exact size takes a lookup for each key, so it is computed only if a full copy would not fit.
-        if !self.disk_space.has_free(self.removals.header().file_bytes) {
-            let kept = self.removals.entries().filter(is_needed);
-            let kept_bytes = kept.map(|removal| removal.bytes()).sum();
-            if !self.disk_space.has_free(kept_bytes) {
-                return Err(EngineError::NoRoom);
-            }
-        }
-
-        self.removals.rewrite(u64::MAX, |old| {
-            old.filter(is_needed).map(Ok).chain(lost.into_iter().flatten())
-        })
     }
 }
 

@@ -131,7 +131,7 @@ impl Database {
         drop(pruning);
         if !is_intact {
             report(&format!("engine/{}", removals::FILE));
-            self.shared.prune_removals()?;
+            self.shared.repair_removals()?;
         }
         Ok(())
     }

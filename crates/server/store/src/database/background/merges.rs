@@ -103,6 +103,20 @@ impl DatabaseState {
         }
     }
 
+    /// Runs a round of merges during other work of the merge thread. Fails if the store is closing.
+    pub fn run_due_merges(&self) -> Result<(), EngineError> {
+        self.slack.check_not_closing()?;
+        match self.merge_round() {
+            Ok(_) | Err(EngineError::NoRoom) => Ok(()),
+            Err(error) => Err(error),
+        }
+    }
+
+    pub fn is_compaction_waiting(&self) -> bool {
+        let compactions = &lock(&self.tasks.state).compactions;
+        compactions.requested > compactions.begun
+    }
+
     /// Runs a compaction, or prunes the removal log. This work is optional, so only damage counts as a
     /// failure. A full disk retries every second, so only the first of several failures is logged.
     fn compact_or_prune(&self, work: Work, has_warned: &mut bool) -> Result<(), EngineError> {

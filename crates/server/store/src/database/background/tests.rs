@@ -64,6 +64,28 @@ fn space_is_kept_free_for_a_merge() {
     );
 }
 
+#[test]
+fn pruning_the_removal_log_gives_way_to_merges_and_to_a_stop() {
+    let (_dir, db) = create_database_that_merges();
+    for _ in 0..db.shared.limits().merged_flushes {
+        let mut batch = Batch::default();
+        batch.insert(Keyspace::Records, "kept", "value");
+        batch.remove(Keyspace::Records, "removed");
+        db.write(batch).expect("written");
+        db.shared.empty_journal().expect("there is enough space");
+    }
+    let entries = db.shared.removals.entries().count();
+    let runs = db.shared.runs();
+
+    db.shared.slack.set_closing(true);
+    assert!(matches!(db.shared.prune_removals(), Err(EngineError::Closing)));
+    assert_eq!(db.shared.removals.entries().count(), entries);
+
+    db.shared.slack.set_closing(false);
+    db.shared.prune_removals().expect("pruned");
+    assert!(db.shared.runs() < runs && db.shared.removals.entries().count() < entries);
+}
+
 /// A merge of large tables takes minutes.
 #[test]
 fn writes_continue_while_a_long_merge_is_running() {
