@@ -156,6 +156,11 @@ bench-cluster *options:
 bench-costs *options:
     python3 -B bench/costs {{options}}
 
+# Measure how fast new disks, hints, backups, exports and imports move data (docs/operate/performance.md).
+[group("measure")]
+bench-bulk *options:
+    python3 -B bench/costs/bulk.py {{options}}
+
 # Compare the latency while data moves with that of a cluster at rest (docs/operate/performance.md).
 [group("measure")]
 bench-background seconds="40":

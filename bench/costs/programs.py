@@ -4,7 +4,7 @@ import os
 import shutil
 import subprocess
 from collections.abc import Iterator
-from contextlib import contextmanager
+from contextlib import contextmanager, nullcontext
 from pathlib import Path
 
 ROOT = Path(__file__).resolve().parents[2]
@@ -47,10 +47,13 @@ def run(*command: object) -> str:
 
 
 @contextmanager
-def start(*command: object) -> Iterator[subprocess.Popen[str]]:
-    """Runs a process for the duration of the block, with stderr redirected to stdout."""
+def start(*command: object, log: Path | None = None) -> Iterator[subprocess.Popen[str]]:
+    """Runs a process for the duration of the block, with all its output in `log`, or else in stdout."""
     words = [str(word) for word in command]
-    with subprocess.Popen(words, stdout=subprocess.PIPE, stderr=subprocess.STDOUT, text=True) as process:
+    with (
+        log.open("a") if log else nullcontext() as file,
+        subprocess.Popen(words, stdout=file or subprocess.PIPE, stderr=subprocess.STDOUT, text=True) as process,
+    ):
         try:
             yield process
         finally:

@@ -82,9 +82,10 @@ pub fn run_command(command: impl Future<Output = Result<ExitCode>>) -> ExitCode 
         .unwrap_or_else(|why| report_failure(&why))
 }
 
-/// Returns a runtime that runs on the calling thread.
+/// Returns a runtime with one thread for spawned requests, which proceed while the caller works on a file.
 pub fn runtime() -> Result<Runtime> {
-    Builder::new_current_thread()
+    Builder::new_multi_thread()
+        .worker_threads(1)
         .enable_all()
         .build()
         .map_err(|error| anyhow!("cannot start: {error}"))
@@ -264,11 +265,15 @@ impl Client {
     /// Requests a page of data, retrying a few times while the cluster is overloaded or cannot reach a
     /// quorum.
     pub async fn post_repeatable<T: DeserializeOwned>(&self, path: &str, body: &impl Serialize) -> Result<T> {
+        self.decode(&self.send_repeatable(path, to_json(body)).await?)
+    }
+
+    /// Like [`Self::post_repeatable`], but leaves the encoding and decoding to the caller.
+    pub async fn send_repeatable(&self, path: &str, body: Bytes) -> Result<Response<Bytes>> {
         let client = Self {
             response_timeout: PAGE_TIMEOUT,
             ..self.clone()
         };
-        let body = to_json(body);
 
         let mut response = client.send(Method::POST, path, body.clone()).await?;
         for pause in PAGE_PAUSES {
@@ -278,7 +283,7 @@ impl Client {
             tokio::time::sleep(Duration::from_secs(pause)).await;
             response = client.send(Method::POST, path, body.clone()).await?;
         }
-        self.decode(&response)
+        Ok(response)
     }
 
     /// Sends a request that the node may reject. A rejection is returned as the inner error.
@@ -511,7 +516,7 @@ impl Client {
     }
 }
 
-fn to_json(body: &impl Serialize) -> Bytes {
+pub fn to_json(body: &impl Serialize) -> Bytes {
     serde_json::to_vec(body)
         .expect("requests serialize to JSON")
         .into()

@@ -4,7 +4,7 @@ use std::collections::HashSet;
 use std::path::PathBuf;
 use std::process::ExitCode;
 
-use anyhow::{Result, anyhow, bail};
+use anyhow::{Context, Result, anyhow, bail};
 use cartwheel_core::Key;
 use cartwheel_node::data::{KeyLine, PropsLine, UserBytes};
 use indicatif::{HumanBytes, ProgressBar};
@@ -14,7 +14,7 @@ use super::doubts;
 use super::export_file::{CopyTimes, Times, Writer, is_standard_stream, last_written_us};
 use super::from_backup::MergedBackup;
 use super::names::{NameArgs, Reading, bucket_name, name};
-use super::pages::{self, Pages, Scope};
+use super::pages::{self, Scope};
 use super::plain::Format;
 use crate::common::client::Client;
 use crate::common::duration::{date, now_ms};
@@ -204,8 +204,8 @@ impl Export {
         self.begin(&client.cluster().await?.cluster, &scope, props)?;
 
         for bucket in pages::buckets(client, &scope).await? {
-            let mut pages = Pages::new(client, "export", bucket.request());
-            while let Some(lines) = pages.next::<Vec<KeyLine>>().await? {
+            let mut pages = pages::prefetch::<Vec<KeyLine>>(client.clone(), "export", bucket.request());
+            while let Some(lines) = pages.recv().await.context("the requests have stopped")?? {
                 for line in lines {
                     self.add(line)?;
                 }

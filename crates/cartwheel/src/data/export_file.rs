@@ -23,6 +23,7 @@ use crate::common::files::{
 };
 
 const FORMAT: u64 = 1;
+const BUFFER_BYTES: usize = 256 << 10;
 
 pub fn is_standard_stream(path: &Path) -> bool {
     path.as_os_str() == "-"
@@ -76,7 +77,7 @@ impl Writer {
 
         let (file, temporary) = Self::open(path).map_err(|error| cannot_write(path, &error))?;
         Ok(Self {
-            out: BufWriter::new(file),
+            out: BufWriter::with_capacity(BUFFER_BYTES, file),
             path: path.to_owned(),
             temporary,
             bytes: 0,

@@ -1,6 +1,7 @@
 //! `cartwheel import` merges an export into a cluster, loads plain data, or rolls keys back to a file's values.
 //! It stops at the first invalid line, after importing all earlier lines.
 
+mod batch;
 mod props;
 mod rollback;
 mod summary;
@@ -12,14 +13,10 @@ use std::path::PathBuf;
 use std::process::ExitCode;
 
 use anyhow::{Error, Result, anyhow};
-use cartwheel_node::data::{
-    ImportOutcome, ImportRequest, KEYS_PER_REQUEST_MAX, KeyLine, ReplaceOutcome, ReplaceRequest, UserBytes,
-    Window,
-};
+use cartwheel_node::data::{KEYS_PER_REQUEST_MAX, KeyLine, ReplaceOutcome, UserBytes, Window};
 use indicatif::ProgressBar;
-use serde::Serialize;
-use serde::de::DeserializeOwned;
 
+use self::batch::SentBatch;
 use self::summary::{ListedKey, Replacing, Summary};
 use self::window::Period;
 use super::export_file::{self, Line};
@@ -29,7 +26,7 @@ use super::plain::{self, Columns, Format};
 use crate::common::client::Client;
 use crate::common::duration::{date, moment_us};
 use crate::common::output::{
-    BAD_INPUT, counted, print_line, print_progress, progress_bar, report_bad_input, report_failure, spinner,
+    BAD_INPUT, print_line, print_progress, progress_bar, report_bad_input, report_failure, spinner,
     success_if, to_json, warn,
 };
 
@@ -160,6 +157,7 @@ struct Import<'a> {
     /// The keys that have not been sent yet, with their line numbers.
     batch: Vec<(u64, KeyLine)>,
     batch_bytes: usize,
+    in_flight: Option<SentBatch>,
     hasher: RandomState,
     /// The hashes of the keys in the batch. A rollback keeps those of the whole file, so that it can later
     /// list the keys that only the cluster has.
@@ -251,13 +249,18 @@ async fn import(
         bar,
         batch: Vec::new(),
         batch_bytes: 0,
+        in_flight: None,
         hasher: RandomState::new(),
         seen: HashSet::new(),
         buckets: BTreeSet::new(),
         bad_values: 0,
         summary,
     };
-    import.send_file().await?;
+    let sent = import.send_file().await;
+    if let File::Plain(reader) = &import.file {
+        import.summary.warnings.extend(reader.omissions());
+    }
+    sent?;
     if let Some(window) = args.window() {
         import.check_age_of_file(window);
         import.list_keys_not_in_file(window).await?;
@@ -276,7 +279,7 @@ impl Import<'_> {
             }
 
             // The keys so far are imported even if this line is invalid.
-            self.send_batch().await?;
+            self.flush().await?;
             let Some(Line::Props(line)) = next.map_err(Stop::BadInput)? else {
                 return Ok(());
             };
@@ -312,7 +315,7 @@ impl Import<'_> {
             Ok(Some(period)) if period.touches_window() => return Ok(self.reject_bad_value(&line)?),
             Ok(_) => {}
             Err(why) => {
-                self.send_batch().await?;
+                self.flush().await?;
                 return Err(Stop::BadInput(self.file.input().error(why)));
             }
         }
@@ -323,83 +326,6 @@ impl Import<'_> {
             self.send_batch().await?;
         }
         Ok(())
-    }
-
-    async fn send_batch(&mut self) -> Result<(), Stop> {
-        let (numbers, lines): (Vec<u64>, Vec<KeyLine>) = self.batch.drain(..).unzip();
-        let Some(&first) = numbers.first() else {
-            return Ok(());
-        };
-
-        let counted_before = self.summary.keys();
-        let accepted = if self.summary.replacing.is_none() {
-            self.merge_keys(lines, first).await?
-        } else {
-            self.replace_keys(lines, first).await?
-        };
-
-        // Lines are counted in order, so the first uncounted one is the one that was refused or unanswered.
-        if let Some(&number) = numbers.get(self.summary.keys() - counted_before) {
-            accepted.map_err(|why| Stop::BadInput(self.file.input().error_at(number, why)))?;
-            return Err(anyhow!("{} returned no result for line {number}", self.client).into());
-        }
-
-        self.batch_bytes = 0;
-        if !self.args.rollback {
-            self.seen.clear();
-        }
-        self.bar.set_position(self.file.input().bytes_read);
-        self.bar.set_message(counted(self.summary.keys(), "key"));
-        Ok(())
-    }
-
-    /// Merges `lines` with the cluster's data, and counts the outcomes. A refused line is the inner error.
-    async fn merge_keys(&mut self, lines: Vec<KeyLine>, first_line: u64) -> Result<Result<()>> {
-        let request = ImportRequest {
-            lines,
-            undelete: self.args.undelete,
-        };
-        let outcomes: Vec<ImportOutcome> = self.post("import?expired=true", &request, first_line).await?;
-
-        for outcome in outcomes {
-            if let Err(refusal) = self.summary.add_merged(outcome) {
-                return Ok(Err(refusal));
-            }
-        }
-        Ok(Ok(()))
-    }
-
-    /// Like [`Self::merge_keys`], but replaces the cluster's values.
-    async fn replace_keys(&mut self, lines: Vec<KeyLine>, first_line: u64) -> Result<Result<()>> {
-        let request = ReplaceRequest {
-            lines,
-            plain: matches!(self.file, File::Plain(_)),
-            window: self.args.window(),
-            undelete: self.args.undelete,
-            dry_run: self.args.dry_run,
-            nonce: self.hasher.hash_one(first_line),
-        };
-        let outcomes = self.post("replace", &request, first_line).await?;
-
-        for (line, outcome) in request.lines.iter().zip(outcomes) {
-            if let Err(refusal) = self.count_replaced(line, outcome) {
-                return Ok(Err(refusal));
-            }
-        }
-        Ok(Ok(()))
-    }
-
-    async fn post<T: DeserializeOwned>(
-        &self,
-        what: &str,
-        request: &impl Serialize,
-        line: u64,
-    ) -> Result<Vec<T>> {
-        let outcomes = self
-            .client
-            .post_repeatable(&format!("/cartwheel/data/{what}"), request)
-            .await;
-        outcomes.map_err(|why| anyhow!("{why}; stopped at line {line}"))
     }
 
     fn count_replaced(&mut self, line: &KeyLine, mut outcome: ReplaceOutcome) -> Result<()> {

@@ -8,10 +8,11 @@ use std::path::{Path, PathBuf};
 
 use anyhow::{Error, Result, anyhow, bail};
 use cartwheel_node::data::LINE_BYTES_MAX;
-use tempfile::NamedTempFile;
 
 use super::export_file::is_standard_stream;
 use super::plain::Format;
+
+const BUFFER_BYTES: usize = 256 << 10;
 
 /// How much of a file is examined to detect its format.
 const START_BYTES_MAX: u64 = 64 << 10;
@@ -27,7 +28,7 @@ const UTF16_STARTS: [&[u8]; 4] = [b"\xff\xfe", b"\xfe\xff", b"{\0", b"\0{"];
 
 pub struct Input {
     /// The first line, which was read ahead, and the rest.
-    bytes: Chain<Cursor<Vec<u8>>, BufReader<File>>,
+    bytes: Chain<Cursor<Vec<u8>>, Box<dyn BufRead + Send>>,
     path: PathBuf,
     name: String,
     /// The size of the file, if it is known.
@@ -35,6 +36,7 @@ pub struct Input {
     pub bytes_read: u64,
     /// The number of the last line that was read.
     pub line: u64,
+    pub line_bytes_max: usize,
 }
 
 impl Input {
@@ -55,7 +57,7 @@ impl Input {
             .ok()
             .filter(std::fs::Metadata::is_file)
             .map(|found| found.len());
-        let bytes = Cursor::default().chain(BufReader::new(file));
+        let bytes = Cursor::default().chain(Box::new(BufReader::with_capacity(BUFFER_BYTES, file)) as _);
         Ok(Self {
             bytes,
             path: path.to_owned(),
@@ -63,6 +65,7 @@ impl Input {
             size,
             bytes_read: 0,
             line: 0,
+            line_bytes_max: LINE_BYTES_MAX,
         })
     }
 
@@ -95,7 +98,7 @@ impl Input {
             let read = self
                 .bytes
                 .by_ref()
-                .take(LINE_BYTES_MAX as u64)
+                .take(self.line_bytes_max as u64)
                 .read_until(b'\n', &mut bytes);
             if read.map_err(|error| anyhow!("cannot read: {error}"))? == 0 {
                 return Ok(None);
@@ -103,8 +106,8 @@ impl Input {
 
             self.line += 1;
             self.bytes_read += bytes.len() as u64;
-            if bytes.len() == LINE_BYTES_MAX {
-                bail!("the line is too long: the limit is {LINE_BYTES_MAX} bytes");
+            if bytes.len() == self.line_bytes_max {
+                bail!("the line is too long: the limit is {} bytes", self.line_bytes_max);
             }
             if !trimmed(&bytes).is_empty() {
                 return Ok(Some(trimmed(&bytes).to_vec()));
@@ -112,23 +115,13 @@ impl Input {
         }
     }
 
-    /// Calls `open` with a path that can be read several times. A pipe is copied to a temporary file for that.
-    pub fn reopen<T>(&mut self, open: impl FnOnce(&Path) -> Result<T>) -> Result<T> {
-        let opened = if self.size.is_some() && !is_standard_stream(&self.path) {
-            open(&self.path)
-        } else {
-            match self.temporary_copy() {
-                Ok(copy) => open(copy.path()),
-                Err(error) => Err(anyhow!("cannot make a temporary copy: {error}")),
-            }
-        };
-        opened.map_err(|why| anyhow!("{}: {why}", self.name))
-    }
-
-    fn temporary_copy(&mut self) -> io::Result<NamedTempFile> {
-        let mut copy = NamedTempFile::new()?;
-        io::copy(&mut self.bytes, &mut copy)?;
-        Ok(copy)
+    /// Hands the unread bytes to a parser of another kind than [`Self::next_line`].
+    pub fn parse_with<T>(
+        &mut self,
+        open: impl FnOnce(Box<dyn Read + Send>) -> Result<T, String>,
+    ) -> Result<T> {
+        let bytes = std::mem::replace(&mut self.bytes, Cursor::default().chain(Box::new(io::empty())));
+        open(Box::new(bytes)).map_err(|why| anyhow!("{}: {why}", self.name))
     }
 
     /// Returns a message about the last line that was read.

@@ -1,9 +1,10 @@
-//! Paginated requests, so that neither side holds more than one page in memory.
+//! Paginated requests, so that neither side holds a whole bucket in memory.
 
 use anyhow::Result;
 use cartwheel_node::data::{Page, PageRequest, UserBytes};
 use serde::de::DeserializeOwned;
 use serde::{Deserialize, Serialize};
+use tokio::sync::mpsc;
 
 use super::names::Bucket;
 use crate::common::client::Client;
@@ -36,6 +37,27 @@ impl<'a> Pages<'a> {
         });
         Ok(Some(found))
     }
+}
+
+/// Requests each page while the caller handles the previous one. The last message is `Ok(None)` or an error.
+pub fn prefetch<T: DeserializeOwned + Send + 'static>(
+    client: Client,
+    what: &'static str,
+    request: PageRequest,
+) -> mpsc::Receiver<Result<Option<T>>> {
+    let (sender, receiver) = mpsc::channel(1);
+    tokio::spawn(async move {
+        let mut pages = Pages::new(&client, what, request);
+        while let Ok(slot) = sender.reserve().await {
+            let page = pages.next().await;
+            let is_last = !matches!(page, Ok(Some(_)));
+            slot.send(page);
+            if is_last {
+                break;
+            }
+        }
+    });
+    receiver
 }
 
 /// The part of a cluster that an export covers. `None` stands for all.

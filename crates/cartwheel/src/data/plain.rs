@@ -1,5 +1,7 @@
 //! Plain data: CSV and JSON Lines with one value in each row, which other programs can read and write.
 
+#[cfg(test)]
+mod laws;
 mod reader;
 mod record;
 
@@ -10,7 +12,7 @@ use cartwheel_core::id::{NodeId, RequestId, StoreId};
 use cartwheel_core::time::WallTime;
 use cartwheel_core::version::{Actor, Dot, Expiry, Policy, Siblings, Value, Version, VersionVector};
 use cartwheel_core::{Answer, Key};
-use cartwheel_node::data::shown;
+use cartwheel_node::data::{ROW_BYTES_MAX, shown};
 use cartwheel_riak::content::Content;
 use cartwheel_riak::datatype::{json, kind_name};
 
@@ -84,6 +86,27 @@ pub fn lines(key: &Key, state: &Siblings, format: Format) -> Result<Vec<u8>> {
     Ok(lines)
 }
 
+/// Returns whether a cell can hold `text` without base64.
+fn stays_text(text: &str, format: Format) -> bool {
+    /// The longest escape, such as `\u0001`.
+    const ESCAPE_BYTES_MAX: usize = 6;
+    const CELL_BYTES_MAX: usize = ROW_BYTES_MAX - (1 << 20);
+
+    let escapes = || {
+        text.bytes()
+            .filter(|byte| matches!(byte, ..b' ' | b'"' | b'\\'))
+            .count()
+    };
+    if text.len() > CELL_BYTES_MAX / ESCAPE_BYTES_MAX
+        && text.len() + (ESCAPE_BYTES_MAX - 1) * escapes() > CELL_BYTES_MAX
+    {
+        return false;
+    }
+
+    // Programs that read CSV change line ends, and stop at a NUL.
+    format != Format::Csv || !(text.contains(['\r', '\0']) || cartwheel_tables::csv_file::hides_formula(text))
+}
+
 impl Row {
     /// Returns a cell for each of the [`COLUMNS`].
     fn cells(&self, format: Format) -> Vec<String> {
@@ -99,9 +122,10 @@ impl Row {
         let mut cells = Vec::new();
         let mut encoded = Vec::new();
         for (bytes, column) in parts.into_iter().zip(COLUMNS) {
-            // Programs that read CSV change line ends, and stop at a NUL.
             match str::from_utf8(bytes) {
-                Ok(text) if format != Format::Csv || !text.contains(['\r', '\0']) => {
+                Ok(text)
+                    if stays_text(text, format) || (format == Format::Jsonl && self.has_json_value()) =>
+                {
                     cells.push(text.to_owned());
                 }
                 _ => {

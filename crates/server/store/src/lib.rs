@@ -44,7 +44,7 @@ mod testing;
 mod worker;
 
 pub use backup::catalog::{BackupScope, StoredBackup, size_of_tree};
-pub use backup::download::{Download, DownloadError};
+pub use backup::download::{Download, DownloadError, VerifiedDownload};
 pub use backup::restore::RestoreError;
 pub use backup::verify::VerifiedBackup;
 pub use backup::{Backup, BackupError};

@@ -20,7 +20,9 @@ impl Writer {
     }
 
     pub fn push(&mut self, row: &[Cell]) -> io::Result<()> {
-        Ok(self.0.write_record(row.iter().map(text).map(guarded))?)
+        Ok(self
+            .0
+            .write_record(row.iter().map(text).map(guarded_throughout))?)
     }
 
     pub fn finish(mut self) -> io::Result<()> {
@@ -28,7 +30,7 @@ impl Writer {
     }
 }
 
-/// Returns one row as [`Writer`] would write it.
+/// Returns one row in a form that [`unguarded`] restores. No cell may [hide a formula](hides_formula).
 pub fn line(cells: impl IntoIterator<Item = String>) -> Vec<u8> {
     let mut writer = csv::WriterBuilder::new()
         .buffer_capacity(256)
@@ -46,6 +48,31 @@ fn guarded(text: String) -> String {
     } else {
         text
     }
+}
+
+/// Returns the positions at which a formula starts if a spreadsheet splits rows on semicolons or tabs. It then
+/// sees no quotes around the cell either, so a line break starts a row.
+fn inner_formulas(text: &str) -> impl Iterator<Item = usize> {
+    let starts = text
+        .match_indices([';', '\t', '\n', '\r'])
+        .map(|(index, _)| index + 1);
+    starts.filter(|start| {
+        text[*start..]
+            .trim_start_matches([' ', '"'])
+            .starts_with(['=', '+', '-', '@'])
+    })
+}
+
+/// Returns whether a leading apostrophe is not enough to keep the cell text in every spreadsheet.
+pub fn hides_formula(text: &str) -> bool {
+    inner_formulas(text).next().is_some()
+}
+
+fn guarded_throughout(mut text: String) -> String {
+    for start in Vec::from_iter(inner_formulas(&text)).into_iter().rev() {
+        text.insert(start, '\'');
+    }
+    guarded(text)
 }
 
 /// Removes the formula guard that the writer added, if any.

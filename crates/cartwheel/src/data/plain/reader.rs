@@ -1,6 +1,6 @@
 //! Turns the rows of a plain file into keys.
 
-use std::collections::HashSet;
+use std::collections::{BTreeSet, HashSet};
 
 use anyhow::{Context, Error, Result, anyhow, bail, ensure};
 use cartwheel_core::Key;
@@ -11,7 +11,7 @@ use cartwheel_riak::datatype::kind_name;
 use cartwheel_tables::csv_file;
 
 use super::record::{Cell, Record};
-use super::{Format, JSON, Row};
+use super::{COLUMNS, Format, JSON, ROW_BYTES_MAX, Row};
 use crate::data::input::Input;
 use crate::data::names::Bucket;
 
@@ -53,6 +53,7 @@ impl Reader {
         bucket: Option<Bucket>,
         props: Vec<PropsLine>,
     ) -> Result<Self> {
+        input.line_bytes_max = ROW_BYTES_MAX;
         let key = columns.key_column.as_deref().unwrap_or("key");
         let csv = if format == Format::Csv {
             Some(open_csv(&mut input, key)?)
@@ -75,6 +76,11 @@ impl Reader {
         self.next_key().map_err(|why| self.input.error(why))
     }
 
+    /// Returns a sentence for each kind of text that was left out so far.
+    pub fn omissions(&self) -> impl Iterator<Item = String> {
+        self.csv.iter().flat_map(csv_file::Reader::omissions)
+    }
+
     /// Reads the rows of one key, which has a row for each sibling.
     fn next_key(&mut self) -> Result<Option<KeyLine>> {
         let Some(first) = self.next_row()? else {
@@ -83,11 +89,17 @@ impl Reader {
 
         let key = first.key.clone();
         let count = first.siblings;
+        let mut bytes = first.value.len();
         let mut versions = vec![first.into_version(0)?];
         for sibling in 1..count {
             let row = self.next_row()?.filter(|row| row.key == key);
             let row =
                 row.with_context(|| format!("`siblings` announces {count} consecutive rows for {key}"))?;
+            bytes += row.value.len();
+            ensure!(
+                bytes <= ROW_BYTES_MAX,
+                "the siblings of {key} are too large: the limit is {ROW_BYTES_MAX} bytes"
+            );
             versions.push(row.into_version(sibling as u64)?);
         }
         Ok(Some(KeyLine::encode(&key, Siblings::from_versions(versions))?))
@@ -119,17 +131,10 @@ impl Reader {
             );
         }
 
-        let cells = csv
-            .names
-            .iter()
-            .enumerate()
-            .filter(|(_, name)| !name.is_empty())
-            .map(|(index, name)| Cell {
-                name: name.clone(),
-                text: csv_file::unguarded(csv.field(index)).to_owned(),
-                is_json: false,
-            });
-        let cells: Vec<Cell> = cells.collect();
+        let cells = cells_of(
+            csv,
+            self.columns.key_column.is_none() && self.columns.value_column.is_none(),
+        );
         if cells.iter().all(|cell| cell.text.trim() == cell.name) {
             bail!("the header is repeated; remove this line");
         }
@@ -229,8 +234,8 @@ impl Reader {
 
 fn open_csv(input: &mut Input, key_column: &str) -> Result<csv_file::Reader> {
     let is_key = |name: &str| name.eq_ignore_ascii_case(key_column);
-    let mut csv = input.reopen(|path| csv_file::Reader::open(path, is_key).map_err(Error::msg))?;
-    csv.set_row_bytes_max(cartwheel_node::data::LINE_BYTES_MAX);
+    let mut csv = input.parse_with(|bytes| csv_file::Reader::new(bytes, is_key))?;
+    csv.set_row_bytes_max(ROW_BYTES_MAX);
     input.line = csv.line;
 
     if !csv.names.iter().any(|name| is_key(name)) {
@@ -244,6 +249,41 @@ fn open_csv(input: &mut Input, key_column: &str) -> Result<csv_file::Reader> {
         }
     }
     Ok(csv)
+}
+
+/// Returns the cells of the current row. Only a file that is, or `may_be_export`, loses its formula guards.
+fn cells_of(csv: &mut csv_file::Reader, may_be_export: bool) -> Vec<Cell> {
+    let is_export = csv.names == COLUMNS;
+    let has_guards = is_export || (may_be_export && csv.names.iter().any(|name| name == "value"));
+
+    let mut cells = Vec::new();
+    let mut omissions = BTreeSet::new();
+    for (index, name) in csv.names.iter().enumerate() {
+        let field = csv.field(index);
+        let text = if has_guards {
+            csv_file::unguarded(field)
+        } else {
+            field
+        };
+        if text.len() < field.len() && !is_export {
+            omissions.insert("the apostrophe that an export puts before a formula; --value-column keeps it");
+        }
+
+        if !name.is_empty() {
+            cells.push(Cell {
+                name: name.clone(),
+                text: text.to_owned(),
+                is_json: false,
+            });
+        } else if !text.is_empty() {
+            omissions.insert("a cell whose column has no name");
+        }
+    }
+
+    for what in omissions {
+        csv.note_omission(what);
+    }
+    cells
 }
 
 fn sibling_count(details: &Record) -> Result<usize> {

@@ -26,6 +26,9 @@ pub use self::replace::{ReplaceOutcome, ReplaceRequest, Window, shown};
 pub const KEYS_PER_REQUEST_MAX: usize = 512;
 /// Large enough for the largest record in base64.
 pub const LINE_BYTES_MAX: usize = MESSAGE_BYTES_MAX / 3 * 4;
+/// The limit for a row of plain data: the largest value that a node can be set to accept, 63 MiB, in base64 and
+/// with the other columns.
+pub const ROW_BYTES_MAX: usize = 85 << 20;
 
 /// Bytes supplied by a client. Serialized to JSON as a string if they are UTF-8, and as `{"base64": "..."}`
 /// otherwise.

@@ -4,6 +4,9 @@
 mod import;
 mod replace;
 
+use std::collections::VecDeque;
+use std::time::Duration;
+
 use cartwheel_core::bucket::Bucket;
 use cartwheel_core::id::RequestId;
 use cartwheel_core::import::Homes;
@@ -22,7 +25,7 @@ use super::body::RequestBody;
 use super::{RequestFailure, Response};
 use crate::admin::data::{
     BucketSize, ImportOutcome, ImportRequest, KEYS_PER_REQUEST_MAX, KeyLine, LINE_BYTES_MAX, Page,
-    PageRequest, ReplaceRequest, UserBytes, bucket_of,
+    PageRequest, ROW_BYTES_MAX, ReplaceRequest, UserBytes, bucket_of,
 };
 use crate::admin::error::{AdminError, AdminErrorKind};
 use crate::clients::api::new_request_id;
@@ -36,7 +39,13 @@ const PAGE_REQUEST_BYTES_MAX: usize = 512 << 10;
 /// A page is full once its values reach this size.
 const PAGE_BYTES_MAX: u64 = 4 << 20;
 /// The maximum number of concurrent gets or puts per request.
-const CALLS_MAX: usize = 64;
+const CALLS_MAX: usize = 256;
+/// The number of keys that a page of values lists first, to learn their size.
+const FIRST_NAMES: usize = 16;
+/// A page of values is full after this long, so that a slow disk does not time it out.
+const PAGE_TIME: Duration = Duration::from_secs(2);
+/// A page of values is full once it has read this many keys.
+const PAGE_KEYS_MAX: usize = 4_096;
 
 impl ClientConnection {
     /// `path` is the path after `/cartwheel/data/`.
@@ -80,8 +89,15 @@ impl ClientConnection {
             }
             "replace" => {
                 principal.authorize(&Access::to(Action::Administer))?;
+                // Only an export has records that are larger than one value. A request has the rows in base64.
+                let is_plain = head.uri.query() == Some("plain=true");
+                let bytes_max = if is_plain {
+                    ROW_BYTES_MAX / 2 * 3
+                } else {
+                    LINE_BYTES_MAX
+                };
                 let (request, _memory): (ReplaceRequest, _) =
-                    parse_up_to(bodies, head, body, LINE_BYTES_MAX).await?;
+                    parse_up_to(bodies, head, body, bytes_max).await?;
                 admit_lines(principal, action, &request.lines)?;
                 Ok(json(&self.replace(&request).await?)?)
             }
@@ -119,14 +135,21 @@ impl ClientConnection {
         };
         principal.authorize(&access)?;
 
-        let reauthorization = Reauthorization::new(&self.api.gate, &self.origin, principal, access);
-        let names = self.list_names(&request, reauthorization).await?;
+        let reauthorization =
+            || Reauthorization::new(&self.api.gate, &self.origin, principal, access.clone());
+
         let bucket = match bucket_of(&request) {
             Some(bucket) if action != Action::ListKeys => bucket,
-            _ => return Ok(json(&names)?),
+            _ => {
+                return Ok(json(
+                    &self
+                        .list_names(&request, KEYS_PER_REQUEST_MAX, reauthorization())
+                        .await?,
+                )?);
+            }
         };
 
-        let Page { found, next } = self.read_page(&bucket, names).await?;
+        let Page { found, next } = self.read_page(&bucket, request, reauthorization).await?;
         if path == "export" {
             let lines = found
                 .into_iter()
@@ -150,12 +173,13 @@ impl ClientConnection {
     async fn list_names(
         &self,
         request: &PageRequest,
+        limit: usize,
         reauthorization: Reauthorization,
     ) -> Result<Page<Vec<UserBytes>>, RequestFailure> {
         check_name_lengths(request)?;
 
         let prefix = request.prefix.clone().map_or_else(Vec::new, |prefix| prefix.0);
-        let listing = page_listing(request, &prefix);
+        let listing = page_listing(request, &prefix, limit);
 
         let failed = |error| -> RequestFailure {
             match error {
@@ -174,7 +198,7 @@ impl ClientConnection {
         }
 
         // The listing runs past the prefix, so a full page is still the last if no more names can match.
-        let is_full = found.len() == KEYS_PER_REQUEST_MAX;
+        let is_full = found.len() == limit;
         let next = match found.last() {
             Some(last) if is_full && may_follow(last, &prefix) => Some(last.clone()),
             _ => None,
@@ -183,44 +207,65 @@ impl ClientConnection {
         Ok(Page { found, next })
     }
 
-    /// Reads the listed keys until the page is full, skipping keys that have since been deleted.
+    /// Lists and reads keys until the page is full, skipping keys that have since been deleted. It lists only
+    /// about as many as fit, because the next page must list the others again.
     async fn read_page(
         &self,
         bucket: &Bucket,
-        names: Page<Vec<UserBytes>>,
-    ) -> Result<Page<Vec<(Key, Answer)>>, AdminError> {
-        let key = |name: &UserBytes| Key::typed(&bucket.bucket_type, &bucket.name, &name.0);
-        let keys: Vec<Key> = names.found.iter().map(key).collect();
+        mut request: PageRequest,
+        reauthorization: impl Fn() -> Reauthorization,
+    ) -> Result<Page<Vec<(Key, Answer)>>, RequestFailure> {
+        let began = tokio::time::Instant::now();
         let mut found = Vec::new();
-        let mut done = 0;
+        let mut listed = VecDeque::new();
+        let mut has_more_names = true;
+        let mut keys_read = 0;
         let mut bytes = 0;
 
-        while done < keys.len() {
-            if bytes >= PAGE_BYTES_MAX {
-                return Ok(Page {
-                    found,
-                    next: Some(keys[done - 1].key().into()),
-                });
+        loop {
+            if listed.is_empty() && has_more_names {
+                let limit = keys_that_fit(keys_read, bytes).clamp(FIRST_NAMES, PAGE_KEYS_MAX);
+                let names = self.list_names(&request, limit, reauthorization()).await?;
+                listed.extend(
+                    names
+                        .found
+                        .iter()
+                        .map(|name| Key::typed(&bucket.bucket_type, &bucket.name, &name.0)),
+                );
+                has_more_names = names.next.is_some();
+                request.after = names.next;
             }
 
-            let batch = &keys[done..keys.len().min(done + next_batch_size(done, bytes))];
-            for (key, mut answer) in batch.iter().zip(self.read_all(batch).await?) {
+            let batch: Vec<Key> = listed
+                .drain(..next_batch_size(keys_read, bytes).min(listed.len()))
+                .collect();
+            for (key, mut answer) in batch.iter().zip(self.read_all(&batch).await?) {
                 if answer.siblings.is_empty() {
                     // The home that listed the key may be the only one that has it so far.
                     answer = self.read_any_copy(key).await?;
                 }
-                bytes += answer.siblings.value_bytes();
+                bytes += answer.siblings.value_bytes() + key.key().len() as u64;
                 if answer.siblings.is_found() {
                     found.push((key.clone(), answer));
                 }
             }
-            done += batch.len();
-        }
+            keys_read += batch.len();
 
-        Ok(Page {
-            found,
-            next: names.next,
-        })
+            let is_full =
+                bytes >= PAGE_BYTES_MAX || keys_read >= PAGE_KEYS_MAX || began.elapsed() >= PAGE_TIME;
+            if listed.is_empty() && (is_full || !has_more_names) {
+                return Ok(Page {
+                    found,
+                    next: request.after,
+                });
+            }
+            if is_full {
+                return Ok(Page {
+                    found,
+                    next: batch.last().map(|key| key.key().into()),
+                });
+            }
+        }
     }
 
     /// Reads each key from at least a majority of its homes.
@@ -310,7 +355,7 @@ fn report_expired_as_deleted(outcomes: &mut [ImportOutcome]) {
     }
 }
 
-fn page_listing(request: &PageRequest, prefix: &[u8]) -> Listing {
+fn page_listing(request: &PageRequest, prefix: &[u8], limit: usize) -> Listing {
     let query = match bucket_of(request) {
         Some(bucket) => Query::Keys {
             bucket,
@@ -330,7 +375,7 @@ fn page_listing(request: &PageRequest, prefix: &[u8]) -> Listing {
     Listing {
         query,
         after,
-        limit: Some(KEYS_PER_REQUEST_MAX as u32),
+        limit: Some(limit as u32),
         timeout: None,
     }
 }
@@ -339,9 +384,15 @@ fn page_listing(request: &PageRequest, prefix: &[u8]) -> Listing {
 /// read, so each batch at most quadruples the number of keys read so far: the batches have 1, 3, 12 and then
 /// 48 keys if the values are small.
 fn next_batch_size(keys_read: usize, bytes_read: u64) -> usize {
-    // Assume that the remaining values have the average size of those so far.
-    let keys_that_fit = ((PAGE_BYTES_MAX - bytes_read) * keys_read as u64 / bytes_read.max(1)) as usize;
-    keys_that_fit.min(3 * keys_read).clamp(1, CALLS_MAX)
+    keys_that_fit(keys_read, bytes_read)
+        .min(3 * keys_read)
+        .clamp(1, CALLS_MAX)
+}
+
+/// Returns how many more keys a page can take, if they have the average size of those so far.
+fn keys_that_fit(keys_read: usize, bytes_read: u64) -> usize {
+    let by_size = ((PAGE_BYTES_MAX - bytes_read) * keys_read as u64).div_ceil(bytes_read.max(1));
+    (by_size as usize).min(PAGE_KEYS_MAX.saturating_sub(keys_read))
 }
 
 fn check_name_lengths(request: &PageRequest) -> Result<(), AdminError> {

@@ -113,6 +113,18 @@ impl Download {
         remove_directory(&with_suffix(to, PARTIAL))
     }
 
+    /// Returns whether a resumed backup has these `tokens` already.
+    pub fn has(&self, tokens: &Tokens) -> bool {
+        let last_added = self.builder.last_key(Keyspace::Records);
+        last_added.is_some_and(|last| token_of(&last) >= *tokens.start())
+    }
+
+    /// Returns the disk key after which the next page starts, or `None` if `page` is the last or is damaged.
+    pub fn continuation(page: &Bytes) -> Option<Bytes> {
+        let mut page = Page::decode(page).filter(|page| page.has_more)?;
+        page.entries.pop().map(|(key, _)| key)
+    }
+
     /// Durably adds all records within `tokens`, or none. Ranges must come in ascending order. `fetch`
     /// returns the page that follows a disk key.
     pub fn add(
@@ -120,9 +132,7 @@ impl Download {
         tokens: &Tokens,
         fetch: impl FnMut(&[u8]) -> Result<Bytes, String>,
     ) -> Result<(), DownloadError> {
-        // A resumed backup may have this range already.
-        let last_added = self.builder.last_key(Keyspace::Records);
-        if last_added.is_some_and(|last| token_of(&last) >= *tokens.start()) {
+        if self.has(tokens) {
             return Ok(());
         }
 
@@ -148,8 +158,8 @@ impl Download {
         added.map_err(|error| failure.unwrap_or(error.into()))
     }
 
-    /// Reads the backup back to verify it, and gives it its final name. A damaged one is deleted.
-    pub fn finish(self) -> Result<VerifiedBackup, DownloadError> {
+    /// Reads the backup back to verify it. A damaged one is deleted.
+    pub fn verify(self) -> Result<VerifiedDownload, DownloadError> {
         self.builder.finish()?.secure_removals(self.cluster.fence)?;
         let verified = match Store::verify(&self.partial, |_| ()) {
             Ok(verified) => verified,
@@ -159,9 +169,27 @@ impl Download {
             }
         };
 
+        Ok(VerifiedDownload {
+            to: self.to,
+            partial: self.partial,
+            verified,
+        })
+    }
+}
+
+/// A complete backup that still has its `.partial` name.
+pub struct VerifiedDownload {
+    to: PathBuf,
+    partial: PathBuf,
+    verified: VerifiedBackup,
+}
+
+impl VerifiedDownload {
+    /// Gives the backup its final name.
+    pub fn finish(self) -> Result<VerifiedBackup, DownloadError> {
         remove_directory(&self.to)?;
         rename(parent_of(&self.to), &self.partial, &self.to)?;
-        Ok(verified)
+        Ok(self.verified)
     }
 }
 

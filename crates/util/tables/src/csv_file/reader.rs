@@ -1,17 +1,23 @@
 //! A CSV reader that detects the separator and the header row.
 
 use std::cmp::Reverse;
+use std::collections::{BTreeMap, BTreeSet};
 use std::fs::File;
+use std::io::{Cursor, Read};
 use std::path::Path;
+use std::sync::Arc;
 
 use csv::{ByteRecord, StringRecord};
 
-use super::utf8_stream::Utf8Stream;
+use super::utf8_stream::{CELLS_MAX, Source, Utf8Stream};
 
 const SEPARATORS: [u8; 4] = *b",;\t|";
 
 /// Titles, comments and Excel's `sep=` line can precede the header.
 const ROWS_ABOVE_HEADER_MAX: usize = 100;
+
+/// The header must end within this many bytes.
+const START_BYTES_MAX: u64 = 1 << 20;
 
 pub struct Reader {
     csv: csv::Reader<Utf8Stream>,
@@ -28,6 +34,8 @@ pub struct Reader {
     pub is_unicode: bool,
     /// Whether text follows a closing quote in the current record, which may then have swallowed other rows.
     pub has_stray_quote: bool,
+    /// Each kind of text that was left out, with its first line and its number of rows.
+    omissions: BTreeMap<&'static str, (u64, u64)>,
 }
 
 /// How much a row looks like the header. Fields are compared in order, and the greatest score wins.
@@ -39,12 +47,24 @@ struct HeaderScore {
 }
 
 impl Reader {
-    /// Opens a file, positioned before the first row. Tries each separator on each of the first rows, and
-    /// takes the row with the most names that `is_expected` accepts as the header.
     pub fn open(path: &Path, is_expected: impl Fn(&str) -> bool) -> Result<Self, String> {
+        Self::new(open_file(path)?, is_expected)
+    }
+
+    /// Reads up to the first row. Tries each separator on each of the first rows. The header is the first row
+    /// with the most different names that `is_expected` accepts.
+    pub fn new(mut source: Source, is_expected: impl Fn(&str) -> bool) -> Result<Self, String> {
+        let mut start = Vec::new();
+        source
+            .by_ref()
+            .take(START_BYTES_MAX)
+            .read_to_end(&mut start)
+            .map_err(|error| error.to_string())?;
+        let start = Cursor::new(Arc::<[u8]>::from(start));
+
         let mut best = None;
         for separator in SEPARATORS {
-            let mut reader = Self::at_start(path, separator)?;
+            let mut reader = Self::at_start(Box::new(start.clone()), separator)?;
             for rows_above in 0..=ROWS_ABOVE_HEADER_MAX {
                 match reader.read_record() {
                     Ok(true) => {}
@@ -52,8 +72,9 @@ impl Reader {
                     _ => break,
                 }
 
+                let names = reader.fields().map(str::trim).filter(|name| is_expected(name));
                 let score = HeaderScore {
-                    expected_names: reader.fields().filter(|name| is_expected(name.trim())).count(),
+                    expected_names: BTreeSet::from_iter(names.map(str::to_lowercase)).len(),
                     rows_above: Reverse(rows_above),
                     cells: reader.fields().count(),
                 };
@@ -64,18 +85,16 @@ impl Reader {
         }
 
         let (score, separator) = best.ok_or("the file is empty")?;
-        Self::below_header(path, separator, score.rows_above.0)
+        Self::below_header(Box::new(start.chain(source)), separator, score.rows_above.0)
     }
 
     /// Returns another reader for the same file, positioned before the first row.
     pub fn reopen(&self, path: &Path) -> Result<Self, String> {
-        Self::below_header(path, self.separator, self.rows_above_header)
+        Self::below_header(open_file(path)?, self.separator, self.rows_above_header)
     }
 
-    fn at_start(path: &Path, separator: u8) -> Result<Self, String> {
-        let stream = File::open(path)
-            .and_then(|file| Utf8Stream::new(file, separator))
-            .map_err(|error| error.to_string())?;
+    fn at_start(source: Source, separator: u8) -> Result<Self, String> {
+        let stream = Utf8Stream::new(source, separator).map_err(|error| error.to_string())?;
         let csv = csv::ReaderBuilder::new()
             .delimiter(separator)
             .has_headers(false)
@@ -92,24 +111,30 @@ impl Reader {
             line: 0,
             is_unicode: true,
             has_stray_quote: false,
+            omissions: BTreeMap::new(),
         })
     }
 
-    fn below_header(path: &Path, separator: u8, rows_above_header: usize) -> Result<Self, String> {
-        let mut reader = Self::at_start(path, separator)?;
-        for _ in 0..=rows_above_header {
+    fn below_header(source: Source, separator: u8, rows_above_header: usize) -> Result<Self, String> {
+        let mut reader = Self::at_start(source, separator)?;
+        for _ in 0..rows_above_header {
             reader.read_record()?;
+            if !reader.field(0).starts_with("sep=") {
+                reader.note_omission("text above the header");
+            }
         }
+        reader.read_record()?;
 
         let mut names: Vec<String> = reader.fields().map(|name| name.trim().to_owned()).collect();
         while names.last().is_some_and(String::is_empty) {
             names.pop();
         }
-        let is_padded = reader
-            .fields()
-            .take(names.len())
-            .skip(1)
-            .all(|name| name.starts_with(' '));
+        let is_padded = names.len() > 1
+            && reader
+                .fields()
+                .take(names.len())
+                .skip(1)
+                .all(|name| name.starts_with(' '));
 
         Ok(Self {
             rows_above_header,
@@ -123,7 +148,8 @@ impl Reader {
     pub fn advance(&mut self) -> Result<bool, String> {
         while self.read_record()? {
             let cells = self.record.as_ref().map_or(0, StringRecord::len);
-            if cells == 1 && self.field(0).starts_with('#') {
+            if cells == 1 && self.names.len() > 1 && self.field(0).starts_with('#') {
+                self.note_omission("a comment");
                 continue;
             }
 
@@ -136,9 +162,28 @@ impl Reader {
                      {separator:?} needs quotes"
                 ));
             }
+            if self.is_padded {
+                self.note_omission(
+                    "the spaces and quotes around cells, because the header has such spaces too",
+                );
+            }
             return Ok(true);
         }
         Ok(false)
+    }
+
+    /// Records that `what` is left out of the current row.
+    pub fn note_omission(&mut self, what: &'static str) {
+        let (_, rows) = self.omissions.entry(what).or_insert((self.line, 0));
+        *rows += 1;
+    }
+
+    /// Returns a sentence for each way in which the rows so far differ from what RFC 4180 reads.
+    pub fn omissions(&self) -> impl Iterator<Item = String> {
+        self.omissions.iter().map(|(what, (line, rows))| match rows {
+            1 => format!("line {line}: left out {what}"),
+            _ => format!("line {line} and {} more: left out {what}", rows - 1),
+        })
     }
 
     /// Returns a cell of the current row, or an empty string if the row ends before it.
@@ -204,6 +249,9 @@ impl Reader {
                 }
             };
             let is_blank = record.as_slice().trim_start().is_empty();
+            if is_blank && !record.as_slice().is_empty() {
+                self.note_omission("a row of only white space");
+            }
             self.record = Some(record);
             if !is_blank {
                 return Ok(true);
@@ -219,7 +267,7 @@ impl Reader {
         if self.csv.get_ref().is_exhausted {
             let limit = self.csv.get_ref().row_bytes_max;
             return Err(format!(
-                "a quote is not closed, or the row has more than {limit} bytes"
+                "a quote is not closed, or the row has more than {limit} bytes or {CELLS_MAX} cells"
             ));
         }
 
@@ -227,6 +275,10 @@ impl Reader {
         self.line -= 1;
         Ok(())
     }
+}
+
+fn open_file(path: &Path) -> Result<Source, String> {
+    Ok(Box::new(File::open(path).map_err(|error| error.to_string())?))
 }
 
 /// Decodes UTF-8, falling back to Latin-1. Excel's plain CSV uses a Windows code page. Latin-1 is right for

@@ -1,6 +1,5 @@
-//! A stream that converts UTF-16 to UTF-8 and ends every line, including the last, with a line feed.
+//! A stream that converts UTF-16 to UTF-8 and ends every row, including the last, with a line feed.
 
-use std::fs::File;
 use std::io::{self, BufRead, BufReader, Read};
 use std::ops::Range;
 
@@ -9,6 +8,9 @@ use super::quotes::Quotes;
 /// Keeps an unclosed quote from pulling the rest of the file into memory.
 const ROW_BYTES_MAX: usize = 4 << 20;
 
+/// Each cell takes memory, even an empty one.
+pub const CELLS_MAX: usize = 1_000_000;
+
 const CHUNK_BYTES: u64 = 8 << 10;
 
 const HIGH_SURROGATES: Range<u16> = 0xd800..0xdc00;
@@ -16,14 +18,15 @@ const HIGH_SURROGATES: Range<u16> = 0xd800..0xdc00;
 /// Decodes a UTF-16 code unit.
 type ByteOrder = fn([u8; 2]) -> u16;
 
+pub type Source = Box<dyn Read + Send>;
+
 pub struct Utf8Stream {
-    file: BufReader<File>,
+    file: BufReader<Source>,
     /// `None` unless the file is UTF-16.
     byte_order: Option<ByteOrder>,
     converted: Vec<u8>,
     /// The number of bytes in `converted` that have been read.
     position: usize,
-    follows_carriage_return: bool,
     has_last_line_feed: bool,
     row_bytes: usize,
     pub row_bytes_max: usize,
@@ -33,7 +36,7 @@ pub struct Utf8Stream {
 }
 
 impl Utf8Stream {
-    pub fn new(file: File, separator: u8) -> io::Result<Self> {
+    pub fn new(file: Source, separator: u8) -> io::Result<Self> {
         // Without a byte order mark, UTF-16 shows in the zero bytes of its ASCII characters.
         let mut file = BufReader::new(file);
         let (mark_bytes, byte_order): (_, Option<ByteOrder>) = match file.fill_buf()? {
@@ -51,7 +54,6 @@ impl Utf8Stream {
             byte_order,
             converted: Vec::new(),
             position: 0,
-            follows_carriage_return: false,
             has_last_line_feed: false,
             row_bytes: 0,
             row_bytes_max: ROW_BYTES_MAX,
@@ -62,6 +64,7 @@ impl Utf8Stream {
 
     pub const fn begin_row(&mut self) {
         self.row_bytes = 0;
+        self.quotes.separators = 0;
     }
 
     /// Replaces `converted` with the next chunk of the file, or with a last line feed at its end.
@@ -76,7 +79,7 @@ impl Utf8Stream {
             self.decode_utf16(byte_order)?;
         }
 
-        self.normalize_line_endings();
+        self.quotes.scan(&mut self.converted);
         Ok(())
     }
 
@@ -100,22 +103,6 @@ impl Utf8Stream {
         self.converted = String::from_utf16_lossy(&units).into_bytes();
         Ok(())
     }
-
-    /// Replaces `\r` and `\r\n` with `\n`, even if a pair is split between two chunks.
-    fn normalize_line_endings(&mut self) {
-        if !self.follows_carriage_return && !self.converted.contains(&b'\r') {
-            return;
-        }
-
-        self.converted.retain_mut(|byte| {
-            let is_second_half = self.follows_carriage_return && *byte == b'\n';
-            self.follows_carriage_return = *byte == b'\r';
-            if *byte == b'\r' {
-                *byte = b'\n';
-            }
-            !is_second_half
-        });
-    }
 }
 
 impl Read for Utf8Stream {
@@ -125,13 +112,12 @@ impl Read for Utf8Stream {
         }
 
         // To the parser, a row that is too long looks like the end of the file.
-        let bytes = if self.row_bytes > self.row_bytes_max {
+        let bytes = if self.row_bytes > self.row_bytes_max || self.quotes.separators > CELLS_MAX {
             0
         } else {
             (&self.converted[self.position..]).read(buffer)?
         };
 
-        self.quotes.scan(&buffer[..bytes]);
         self.position += bytes;
         self.row_bytes += bytes;
         self.is_exhausted = bytes == 0;

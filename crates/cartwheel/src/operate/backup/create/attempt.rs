@@ -6,15 +6,19 @@
 
 use std::collections::BTreeMap;
 use std::path::{Path, PathBuf};
+use std::sync::mpsc;
+use std::thread;
 use std::time::{Duration, Instant};
 
 use anyhow::{Context, Result, anyhow, bail};
+use bytes::Bytes;
 use cartwheel_core::anti_entropy::Leaf;
 use cartwheel_core::id::NodeId;
 use cartwheel_core::membership::MemberStatus;
 use cartwheel_core::ring::Partition;
 use cartwheel_node::backups::PageRequest;
-use cartwheel_store::{Download, DownloadError, size_of_tree};
+use cartwheel_node::data::UserBytes;
+use cartwheel_store::{Download, DownloadError, VerifiedDownload, size_of_tree};
 
 use super::meter::Meter;
 use super::sources::{Finder, Sources};
@@ -24,6 +28,10 @@ use crate::common::output::counted;
 
 /// How often a long backup checks that the ring still has the same target.
 const RING_CHECK_INTERVAL: Duration = Duration::from_mins(1);
+/// Enough to keep fetching while a table is synced.
+const PREFETCHED_PAGES_MAX: usize = 4;
+/// The number of members that are verified at a time.
+const VERIFICATIONS_MAX: usize = 4;
 
 pub struct Attempt {
     pub dir: PathBuf,
@@ -112,9 +120,7 @@ impl Attempt {
         for partition in (0..partitions).map(Partition) {
             meter.set_activity(format!("copying partition {} of {partitions}", partition.0 + 1));
             order.sort(partition, &mut names);
-            for name in &names {
-                self.copy_partition(name, partition, sources, finder, meter)?;
-            }
+            self.copy_partition(&names, partition, sources, finder, meter)?;
 
             if last_check.elapsed() >= RING_CHECK_INTERVAL {
                 check_unchanged(sources, finder)?;
@@ -134,11 +140,11 @@ impl Attempt {
             }
         }
 
-        while let Some((name, download)) = self.downloads.pop_first() {
-            meter.set_activity(format!("verifying {name}"));
+        let mut results = self.verify_downloads(meter);
+        while let Some((name, result)) = results.pop_first() {
             let folder = member_folder(&self.dir, &name);
-            let verified = download
-                .finish()
+            let verified = result
+                .and_then(VerifiedDownload::finish)
                 .map_err(|error| anyhow!("{}: {error}", folder.display()))?;
             if verified.damaged_records > 0 {
                 let damaged = counted(verified.damaged_records as usize, "damaged record");
@@ -151,13 +157,34 @@ impl Attempt {
             };
             self.manifest.members.entry(name).or_default().copied = Some(copied);
             // The last member is recorded below, in the same write that marks the backup as finished.
-            if !self.downloads.is_empty() {
+            if !results.is_empty() {
                 self.manifest.write(&self.dir)?;
             }
         }
 
         self.manifest.unfinished = false;
         self.manifest.write(&self.dir)
+    }
+
+    fn verify_downloads(
+        &mut self,
+        meter: &Meter,
+    ) -> BTreeMap<String, Result<VerifiedDownload, DownloadError>> {
+        let mut results = BTreeMap::new();
+        while !self.downloads.is_empty() {
+            let mut threads = Vec::new();
+            while threads.len() < VERIFICATIONS_MAX
+                && let Some((name, download)) = self.downloads.pop_first()
+            {
+                threads.push((name, thread::spawn(|| download.verify())));
+            }
+
+            for (name, thread) in threads {
+                meter.set_activity(format!("verifying {name}"));
+                results.insert(name, thread.join().expect("a verification does not panic"));
+            }
+        }
+        results
     }
 
     fn start_downloads(&mut self, sources: &Sources) -> Result<(), Interruption> {
@@ -174,43 +201,55 @@ impl Attempt {
         Ok(())
     }
 
+    /// Copies a partition from the members in `names`. One thread reads them in that order, and this one writes
+    /// them in the same order, so that a resumed backup keeps it too.
     fn copy_partition(
         &mut self,
-        name: &str,
+        names: &[String],
         partition: Partition,
         sources: &mut Sources,
         finder: &Finder,
         meter: &Meter,
     ) -> Result<(), Interruption> {
-        // Only a member that has left has a download but no source.
-        let Some(source) = sources.available.get_mut(name) else {
-            return Ok(());
-        };
-        let download = self
-            .downloads
-            .get_mut(name)
-            .context("the download was not started")?;
-
         let partitions = sources.cluster.ring.partitions();
         let (first, _) = Leaf(0).tokens(partition, partitions);
         let (_, last) = Leaf(u16::MAX).tokens(partition, partitions);
         let tokens = first.0..=last.0;
 
-        let boot = download.source.clone();
-        let added = download.add(&tokens, |after| {
-            let request = PageRequest {
-                source: boot.clone(),
-                tokens: tokens.clone(),
-                after: after.into(),
-            };
-            let page = finder
-                .runtime
-                .block_on(source.page(&request))
-                .map_err(|error| error.to_string())?;
-            meter.add(page.len() as u64);
-            Ok(page)
-        });
-        added.map_err(|error| self.interruption(name, error))
+        let mut requests = Vec::new();
+        for name in names {
+            let download = &self.downloads[name];
+            // Only a member that has left has a download but no source.
+            if sources.available.contains_key(name) && !download.has(&tokens) {
+                let request = PageRequest {
+                    source: download.source.clone(),
+                    tokens: tokens.clone(),
+                    after: UserBytes(Vec::new()),
+                };
+                requests.push((name, request));
+            }
+        }
+        let names: Vec<_> = requests.iter().map(|(name, _)| *name).collect();
+
+        let runtime = finder.runtime;
+        thread::scope(|scope| {
+            let (sender, pages) = mpsc::sync_channel(PREFETCHED_PAGES_MAX);
+            scope.spawn(move || runtime.block_on(fetch_pages(sources, requests, sender)));
+
+            for name in names {
+                let download = self
+                    .downloads
+                    .get_mut(name)
+                    .context("the download was not started")?;
+                let added = download.add(&tokens, |_| {
+                    let page = pages.recv().map_err(|error| error.to_string())??;
+                    meter.add(page.len() as u64);
+                    Ok(page)
+                });
+                added.map_err(|error| self.interruption(name, error))?;
+            }
+            Ok(())
+        })
     }
 
     fn interruption(&self, name: &str, error: DownloadError) -> Interruption {
@@ -223,6 +262,31 @@ impl Attempt {
                 let folder = member_folder(&self.dir, name);
                 Interruption::Local(anyhow!("cannot write {}: {error}", folder.display()))
             }
+        }
+    }
+}
+
+/// Fetches all pages of each request from its member, until one fails or nobody waits for them.
+async fn fetch_pages(
+    sources: &mut Sources,
+    requests: Vec<(&String, PageRequest)>,
+    pages: mpsc::SyncSender<Result<Bytes, String>>,
+) {
+    for (name, mut request) in requests {
+        let source = sources
+            .available
+            .get_mut(name)
+            .expect("only available members are asked");
+        loop {
+            let page = source.page(&request).await.map_err(|error| error.to_string());
+            let has_failed = page.is_err();
+            let next = page.as_ref().ok().and_then(Download::continuation);
+            if pages.send(page).is_err() || has_failed {
+                return;
+            }
+
+            let Some(after) = next else { break };
+            request.after = after[..].into();
         }
     }
 }

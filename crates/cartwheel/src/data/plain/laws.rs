@@ -1,0 +1,118 @@
+//! Checks that plain files arrive exactly.
+
+use super::*;
+use crate::data::input::Input;
+
+/// What tends to mean something to a parser or a spreadsheet.
+const PIECES: [&[u8]; 24] = [
+    b"key",
+    b"Key",
+    b"value",
+    b",",
+    b";",
+    b"\t",
+    b"|",
+    b"\"",
+    b"'",
+    b"=",
+    b"-",
+    b"@",
+    b"#",
+    b" ",
+    b"\n",
+    b"\r",
+    b"\0",
+    b"\xff",
+    b"\xef\xbb\xbf",
+    b"1",
+    b"{}",
+    b"null",
+    b"\\",
+    b"sep=",
+];
+
+fn text(mut bits: u32) -> Vec<u8> {
+    let mut text = Vec::new();
+    for _ in 0..=bits % 5 {
+        bits /= 29;
+        text.extend(PIECES[bits as usize % PIECES.len()]);
+    }
+    text
+}
+
+/// Returns the keys of a file, and what was left out.
+fn import(file: &[u8], format: Format) -> (Vec<(Key, Siblings)>, Vec<String>) {
+    let copy = tempfile::NamedTempFile::new().unwrap();
+    std::fs::write(&copy, file).unwrap();
+    let columns = Columns {
+        key_column: None,
+        value_column: None,
+    };
+    let mut reader = Reader::new(
+        Input::open(copy.path()).unwrap(),
+        format,
+        columns,
+        None,
+        Vec::new(),
+    )
+    .unwrap();
+
+    let mut keys = Vec::new();
+    while let Some(line) = reader.next().unwrap() {
+        keys.push(line.decode().unwrap());
+    }
+    (keys, reader.omissions().collect())
+}
+
+fn state(key: &Key, values: Vec<Vec<u8>>) -> Siblings {
+    let version = |(value, sibling)| {
+        let row = Row {
+            key: key.clone(),
+            value,
+            content_type: None,
+            datatype: None,
+            siblings: 1,
+        };
+        row.into_version(sibling).unwrap()
+    };
+    Siblings::from_versions(values.into_iter().zip(0..).map(version).collect())
+}
+
+cartwheel_laws::laws! {
+    fn any_export_imports_to_the_same_data(rows: Vec<(u32, u32, u32, bool)>, is_csv: bool) -> bool {
+        let format = if is_csv { Format::Csv } else { Format::Jsonl };
+        let mut file = Vec::new();
+        if is_csv {
+            file = cartwheel_tables::csv_file::line(COLUMNS.map(String::from));
+        }
+
+        let mut keys = Vec::new();
+        for (bucket, key, value, has_empty_sibling) in rows {
+            let key = Key::new(&text(bucket), &text(key));
+            let values = [text(value)].into_iter().chain(has_empty_sibling.then(Vec::new));
+            let state = state(&key, values.collect());
+            file.extend(lines(&key, &state, format).unwrap());
+            keys.push((key, state));
+        }
+
+        let has_formula = file.windows(2).any(|pair| b";\t\n".contains(&pair[0]) && pair[1] == b'=');
+        import(&file, format) == (keys, Vec::new()) && !(is_csv && has_formula)
+    }
+}
+
+#[test]
+fn quoted_line_ends_arrive_and_whatever_is_left_out_is_named() {
+    let file = b"A title\r\n,bucket,key,value\r\n0,b,key,\" 1\r\n2\r\"\r\n# the end\r\n";
+    let (keys, omissions) = import(file, Format::Csv);
+
+    let key = Key::new(b"b", b"key");
+    assert_eq!(keys, [(key.clone(), state(&key, vec![b" 1\r\n2\r".into()]))]);
+    assert_eq!(
+        omissions,
+        [
+            "line 3: left out a cell whose column has no name",
+            "line 5: left out a comment",
+            "line 1: left out text above the header"
+        ]
+    );
+}
