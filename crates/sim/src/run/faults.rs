@@ -95,9 +95,10 @@ impl Faults {
 
     /// Returns the periods whose writes an operator has undone by restoring all nodes.
     pub fn undone_periods(&self) -> Vec<RangeInclusive<u64>> {
+        // Preloaded keys are acknowledged at time zero, and even a copy from then has them.
         self.rollbacks
             .iter()
-            .map(|rollback| rollback.copied_ns..=rollback.at_ns)
+            .map(|rollback| rollback.copied_ns.max(1)..=rollback.at_ns)
             .collect()
     }
 

@@ -13,6 +13,9 @@ const TAIL: Span = Span::from_ms(2_000);
 /// The most clients of an open loop, if the file states no number.
 pub(super) const CLIENTS_MAX: u32 = 10_000;
 
+/// The number of clients with which it starts.
+const FIRST_CLIENTS: u32 = 5;
+
 const PARTITIONS_MIN: u32 = 64;
 
 /// With fewer, the nodes' shares of the keys differ widely.
@@ -29,6 +32,24 @@ impl Scenario {
         (PARTITIONS_PER_NODE_MIN * nodes)
             .next_power_of_two()
             .max(PARTITIONS_MIN)
+    }
+
+    /// Returns whether zones list their clients, and thereby say where the load comes from.
+    pub(crate) fn has_placed_clients(&self) -> bool {
+        self.zone.iter().any(|zone| !zone.clients.is_empty())
+    }
+
+    fn adds_clients_by_default(&self) -> bool {
+        let is_open_loop =
+            self.visit.is_empty() && matches!(self.workload.arrivals, ArrivalSpec::Open { .. });
+        is_open_loop && !self.has_placed_clients()
+    }
+
+    /// Returns whether this is an open loop whose file needs to state neither `clients` nor `clients_max`.
+    pub(super) fn has_clients_as_needed(&self) -> bool {
+        self.adds_clients_by_default()
+            && self.workload.clients == FIRST_CLIENTS
+            && self.further.workload.clients_max == Some(CLIENTS_MAX)
     }
 
     /// Derives the settings that depend on others, unless the document that the user wrote has `stated` them.
@@ -55,15 +76,10 @@ impl Scenario {
         }
         self.further.limits_unrepaired_keys = !self.cluster.converges() && !lacks("expect.diverged_keys_max");
 
-        let is_open_loop =
-            self.visit.is_empty() && matches!(self.workload.arrivals, ArrivalSpec::Open { .. });
-        if is_open_loop && lacks(&format!("workload.{}.clients", self.workload.kind.name())) {
-            // Zones that list their clients say where all the load comes from.
-            let has_placed_clients = self.zone.iter().any(|zone| !zone.clients.is_empty());
-            if !has_placed_clients {
-                let max = self.further.workload.clients_max.get_or_insert(CLIENTS_MAX);
-                self.workload.clients = self.workload.clients.min(*max).max(1);
-            }
+        if self.adds_clients_by_default() && lacks(&format!("workload.{}.clients", self.workload.kind.name()))
+        {
+            let max = self.further.workload.clients_max.get_or_insert(CLIENTS_MAX);
+            self.workload.clients = self.workload.clients.min(*max).max(1);
         }
 
         if lacks("duration") {

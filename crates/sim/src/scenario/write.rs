@@ -32,7 +32,17 @@ impl Scenario {
 
     /// Returns the scenario as TOML, without the settings that equal those in `defaults`.
     pub(super) fn text(&self, defaults: &Table) -> String {
-        let settings = self.settings_table();
+        let mut settings = self.settings_table();
+        // With a written `clients_max`, stating `clients` later would not limit them.
+        if !defaults.is_empty()
+            && self.has_clients_as_needed()
+            && let Some(Value::Table(workload)) = settings.get_mut("workload")
+            && let Some(Value::Table(kind)) = workload.get_mut(self.workload.kind.name())
+        {
+            kind.remove("clients");
+            workload.remove("clients_max");
+        }
+
         let mut text = String::new();
 
         for key in TOP_LEVEL_KEYS {

@@ -106,7 +106,7 @@ impl Clients {
         });
         self.schedule.on_busy(client);
         if at_ns < now_ns && matches!(task, Task::Arrived { .. } | Task::Row { .. }) {
-            self.statistics.record_queued_visit();
+            self.statistics.record_queued_visit(at_ns);
         }
 
         let visit = self.plan_visit(client, at_ns, &task);

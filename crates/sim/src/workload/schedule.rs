@@ -80,6 +80,9 @@ impl Schedule {
             Source::listed(&scenario.visit)
         } else if let Some(playback) = playback {
             Source::File(playback)
+        } else if scenario.has_placed_clients() {
+            // Added clients must not shift the load between the zones.
+            Source::random(scenario, &queues[..scenario.workload.clients as usize], streams)
         } else {
             Source::random(scenario, &queues, streams)
         };

@@ -115,8 +115,8 @@ impl Statistics {
     }
 
     /// Counts an arrival that found all clients busy.
-    pub fn record_queued_visit(&mut self) {
-        self.totals.queued_visits += 1;
+    pub fn record_queued_visit(&mut self, at_ns: u64) {
+        self.totals.queued_visits += u64::from(self.is_measuring(at_ns));
     }
 
     pub fn record_load(&mut self, has_succeeded: bool) {

@@ -57,7 +57,7 @@ fn two_busy_clients_queue_as_erlang_predicts_and_the_report_says_so() {
         0.1,
     );
     assert_near(measured.get_mean_us.unwrap() as f64, 2_000.0 * 4.0 / 3.0, 0.08);
-    assert!(report.brief().to_string().contains("TOO FEW"));
+    assert!(format!("{}", report.brief()).contains("TOO FEW"));
 }
 
 #[test]
@@ -141,4 +141,22 @@ fn a_preloaded_key_can_be_lost() {
     let text =
         "duration = '2s'\ncluster = { nodes = 2, n = 1 }\nworkload.ycsb.mix = 'c'\nfault.wipe_disk.node = 2";
     assert!(text.parse::<Scenario>().unwrap().run(1).lost_writes > 0);
+}
+
+#[test]
+fn a_restore_to_time_zero_does_not_excuse_the_loss_of_preloaded_keys() {
+    let text = "duration = '1s'\ncluster.nodes = 3\nworkload.ycsb = { mix = 'c', keys = 10, rate = 10 }\n\
+        [[fault]]\nrestore_cluster = { at = '200ms', back = '200ms', lasts = '10ms' }\n";
+    assert_eq!(run(text).lost_writes, 0);
+
+    let wiped = format!("{text}[[fault]]\nwipe_disk = {{ at = '800ms', lasts = '10ms', nodes = [1, 2, 3] }}");
+    assert_eq!(wiped.parse::<Scenario>().unwrap().run(1).lost_writes, 10);
+}
+
+#[test]
+fn a_saved_open_loop_leaves_its_clients_unstated() {
+    let scenario: Scenario = "duration = '200ms'\nworkload.rate = 1000".parse().unwrap();
+    let file = scenario.to_file();
+    assert!(!file.contains("clients"), "{file}");
+    assert_eq!(scenario.check_copy(&file, &scenario.run(1)), Ok(()));
 }

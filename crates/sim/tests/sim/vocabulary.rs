@@ -79,7 +79,7 @@ fn a_stated_expectation_is_checked_or_refused() {
 
     let report = parse(&format!("{unrepaired}\nexpect.diverged_keys_max = 0")).run(1);
     assert!(
-        !report.expectations_hold && report.brief().to_string().contains("FAILS"),
+        !report.expectations_hold && format!("{}", report.brief()).contains("FAILS"),
         "{report}"
     );
     assert!(error("workload.kind = 'data_types'\nexpect.stale_reads_max = 0").contains("not measured"));

@@ -215,7 +215,12 @@ fn check_varied(varied: &[VariedSetting], followers: &[VariedSetting]) -> Result
                 .chain([setting])
                 .map(|setting| setting.values[choice].to_string());
             if !seen.insert(Vec::from_iter(values)) {
-                bail!("--vary {}: a value occurs twice", setting.path());
+                let what = if followers.is_empty() {
+                    "value"
+                } else {
+                    "combination with --with"
+                };
+                bail!("--vary {}: a {what} occurs twice", setting.path());
             }
         }
     }

@@ -381,6 +381,12 @@ fn value(text: &str) -> Result<Value, String> {
         return Err("a value is missing; expected PATH=VALUE,VALUE,...".into());
     }
 
+    if let Some(percent) = text.strip_suffix('%')
+        && let Ok(fraction) = format!("{}e-2", percent.trim()).parse()
+    {
+        return Ok(Value::Float(fraction));
+    }
+
     let parsed = format!("value = {text}")
         .parse::<Table>()
         .ok()

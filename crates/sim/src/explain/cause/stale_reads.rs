@@ -42,7 +42,9 @@ pub fn stale(trail: &Trail, violation: &Violation, cause: &mut Cause) -> Option<
         None => "homes had acknowledged it before".into(),
     };
     let opening = if violation.client.is_some() {
-        let count = counted(trail.report.count_of(Counter::StaleReads) as usize, "stale read");
+        let count =
+            trail.report.count_of(Counter::StaleReads) + trail.report.measurements.stale_reads_in_warmup;
+        let count = counted(count as usize, "stale read");
         format!("The run has {count}, and in the first one, ")
     } else {
         String::new()
