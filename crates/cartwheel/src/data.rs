@@ -7,11 +7,9 @@ mod export_file;
 mod from_backup;
 mod get;
 mod import;
-mod input;
 pub mod names;
 mod object;
 mod pages;
-mod plain;
 mod replicas;
 mod write;
 
@@ -100,7 +98,7 @@ pub fn run(command: Command) -> CommandResult {
         }
         Command::Import(Connected { own, json, access }) => {
             let client = access.client_with_failover()?;
-            let input = input::Input::open(&own.file)?;
+            let input = cartwheel_bulk::input::Input::open(&own.file)?;
             run_command(import::run(&client, &own, input, json))
         }
     })

@@ -264,11 +264,6 @@ impl Client {
 
     /// Requests a page of data, retrying a few times while the cluster is overloaded or cannot reach a
     /// quorum.
-    pub async fn post_repeatable<T: DeserializeOwned>(&self, path: &str, body: &impl Serialize) -> Result<T> {
-        self.decode(&self.send_repeatable(path, to_json(body)).await?)
-    }
-
-    /// Like [`Self::post_repeatable`], but leaves the encoding and decoding to the caller.
     pub async fn send_repeatable(&self, path: &str, body: Bytes) -> Result<Response<Bytes>> {
         let client = Self {
             response_timeout: PAGE_TIMEOUT,
@@ -311,11 +306,19 @@ impl Client {
     }
 
     pub fn decode<T: DeserializeOwned>(&self, response: &Response<Bytes>) -> Result<T> {
+        self.decode_with(response, |body| serde_json::from_slice(body))
+    }
+
+    pub fn decode_with<T>(
+        &self,
+        response: &Response<Bytes>,
+        parse: fn(&[u8]) -> serde_json::Result<T>,
+    ) -> Result<T> {
         if !response.status().is_success() {
             return Err(self.failure(response));
         }
         let unexpected = |error| anyhow!("{self}: this release cannot decode the response: {error}");
-        serde_json::from_slice(response.body()).map_err(unexpected)
+        parse(response.body()).map_err(unexpected)
     }
 
     /// Sends a JSON request. A [patient](Self::patient) client retries it while the node opens its store.

@@ -5,17 +5,18 @@ use std::path::PathBuf;
 use std::process::ExitCode;
 
 use anyhow::{Context, Result, anyhow, bail};
+use cartwheel_bulk::input::is_standard_stream;
+use cartwheel_bulk::plain::Format;
 use cartwheel_core::Key;
 use cartwheel_node::data::{KeyLine, PropsLine, UserBytes};
 use indicatif::{HumanBytes, ProgressBar};
 use serde::Serialize;
 
 use super::doubts;
-use super::export_file::{CopyTimes, Times, Writer, is_standard_stream, last_written_us};
+use super::export_file::{CopyTimes, Times, Writer, last_written_us};
 use super::from_backup::MergedBackup;
 use super::names::{NameArgs, Reading, bucket_name, name};
 use super::pages::{self, Scope};
-use super::plain::Format;
 use crate::common::client::Client;
 use crate::common::duration::{date, now_ms};
 use crate::common::output::{counted, print_line, print_progress, spinner, to_json};
@@ -204,7 +205,7 @@ impl Export {
         self.begin(&client.cluster().await?.cluster, &scope, props)?;
 
         for bucket in pages::buckets(client, &scope).await? {
-            let mut pages = pages::prefetch::<Vec<KeyLine>>(client.clone(), "export", bucket.request());
+            let mut pages = pages::prefetch_export(client.clone(), bucket.request());
             while let Some(lines) = pages.recv().await.context("the requests have stopped")?? {
                 for line in lines {
                     self.add(line)?;

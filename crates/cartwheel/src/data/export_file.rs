@@ -7,15 +7,16 @@ use std::os::fd::AsFd;
 use std::path::{Path, PathBuf};
 
 use anyhow::{Result, anyhow, bail, ensure};
+use cartwheel_bulk::input::{Input, is_standard_stream, json_error};
+use cartwheel_bulk::json::{decode_key, encode_key};
+use cartwheel_bulk::plain::{self, Format};
 use cartwheel_core::version::Siblings;
 use cartwheel_node::data::{KeyLine, PropsLine};
 use serde::{Deserialize, Serialize};
 use serde_json::{Value, json};
 use tempfile::TempPath;
 
-use super::input::{Input, json_error};
 use super::pages::Scope;
-use super::plain::{self, Format};
 use crate::common::duration::moment_us;
 use crate::common::files::{
     Readers, cannot_write, check_format, directory, is_replaceable, open_in_place, resolve_links,
@@ -24,10 +25,6 @@ use crate::common::files::{
 
 const FORMAT: u64 = 1;
 const BUFFER_BYTES: usize = 256 << 10;
-
-pub fn is_standard_stream(path: &Path) -> bool {
-    path.as_os_str() == "-"
-}
 
 /// When a backup was copied, in milliseconds since the Unix epoch.
 #[derive(Clone, Copy, Serialize)]
@@ -131,7 +128,8 @@ impl Writer {
 
     pub fn write_key(&mut self, line: &KeyLine) -> Result<()> {
         if self.format == Format::Export {
-            return self.write_export_line(line);
+            self.write_bytes(&encode_key(line))?;
+            return self.write_bytes(b"\n");
         }
         let (key, state) = line.decode()?;
         self.write_bytes(&plain::lines(&key, &state, self.format)?)
@@ -231,6 +229,11 @@ impl Reader {
             self.keys = Some(0);
             return Ok(None);
         };
+
+        if let Ok(line) = decode_key(text) {
+            self.keys = Some(keys + 1);
+            return Ok(Some(Line::Key(line)));
+        }
 
         let value: Value = serde_json::from_slice(text).map_err(|error| json_error(&error))?;
         ensure!(value.is_object(), "expected a JSON object");

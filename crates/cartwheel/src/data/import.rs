@@ -13,6 +13,8 @@ use std::path::PathBuf;
 use std::process::ExitCode;
 
 use anyhow::{Error, Result, anyhow};
+use cartwheel_bulk::input::Input;
+use cartwheel_bulk::plain::{self, Columns, Format};
 use cartwheel_node::data::{KEYS_PER_REQUEST_MAX, KeyLine, ReplaceOutcome, UserBytes, Window};
 use indicatif::ProgressBar;
 
@@ -20,9 +22,7 @@ use self::batch::SentBatch;
 use self::summary::{ListedKey, Replacing, Summary};
 use self::window::Period;
 use super::export_file::{self, Line};
-use super::input::Input;
 use super::names::{Bucket, NameArgs, bucket_name, name};
-use super::plain::{self, Columns, Format};
 use crate::common::client::Client;
 use crate::common::duration::{date, moment_us};
 use crate::common::output::{
@@ -126,7 +126,11 @@ impl File {
                 let bucket = args
                     .bucket
                     .as_ref()
-                    .map(|name| args.names.bucket_among_types(name, &props));
+                    .map(|name| args.names.bucket_among_types(name, &props))
+                    .map(|bucket| cartwheel_core::bucket::Bucket {
+                        bucket_type: bucket.bucket_type.0,
+                        name: bucket.name.0,
+                    });
                 let reader = plain::Reader::new(input, format, args.columns.clone(), bucket, props);
                 Ok(Self::Plain(Box::new(reader.map_err(Stop::BadInput)?)))
             }
@@ -143,7 +147,7 @@ impl File {
     fn next(&mut self) -> Result<Option<Line>> {
         match self {
             Self::Export(reader) => reader.next(),
-            Self::Plain(reader) => Ok(reader.next()?.map(Line::Key)),
+            Self::Plain(reader) => Ok(reader.next_key()?.map(Line::Key)),
         }
     }
 }

@@ -1,13 +1,13 @@
 //! Paginated requests, so that neither side holds a whole bucket in memory.
 
 use anyhow::Result;
-use cartwheel_node::data::{Page, PageRequest, UserBytes};
+use cartwheel_node::data::{KeyLine, Page, PageRequest, UserBytes};
 use serde::de::DeserializeOwned;
 use serde::{Deserialize, Serialize};
 use tokio::sync::mpsc;
 
 use super::names::Bucket;
-use crate::common::client::Client;
+use crate::common::client::{Client, to_json};
 
 pub struct Pages<'a> {
     client: &'a Client,
@@ -26,11 +26,16 @@ impl<'a> Pages<'a> {
     }
 
     pub async fn next<T: DeserializeOwned>(&mut self) -> Result<Option<T>> {
+        self.next_with(|body| serde_json::from_slice(body)).await
+    }
+
+    async fn next_with<T>(&mut self, parse: fn(&[u8]) -> serde_json::Result<Page<T>>) -> Result<Option<T>> {
         let Some(request) = self.request.take() else {
             return Ok(None);
         };
 
-        let Page { found, next } = self.client.post_repeatable(&self.path, &request).await?;
+        let response = self.client.send_repeatable(&self.path, to_json(&request)).await?;
+        let Page { found, next } = self.client.decode_with(&response, parse)?;
         self.request = next.map(|after| PageRequest {
             after: Some(after),
             ..request
@@ -40,16 +45,12 @@ impl<'a> Pages<'a> {
 }
 
 /// Requests each page while the caller handles the previous one. The last message is `Ok(None)` or an error.
-pub fn prefetch<T: DeserializeOwned + Send + 'static>(
-    client: Client,
-    what: &'static str,
-    request: PageRequest,
-) -> mpsc::Receiver<Result<Option<T>>> {
+pub fn prefetch_export(client: Client, request: PageRequest) -> mpsc::Receiver<Result<Option<Vec<KeyLine>>>> {
     let (sender, receiver) = mpsc::channel(1);
     tokio::spawn(async move {
-        let mut pages = Pages::new(&client, what, request);
+        let mut pages = Pages::new(&client, "export", request);
         while let Ok(slot) = sender.reserve().await {
-            let page = pages.next().await;
+            let page = pages.next_with(cartwheel_bulk::json::decode_page).await;
             let is_last = !matches!(page, Ok(Some(_)));
             slot.send(page);
             if is_last {

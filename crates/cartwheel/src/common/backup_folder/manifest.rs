@@ -235,6 +235,9 @@ impl Manifest {
         };
 
         let mut advice = "use another backup".to_owned();
+        if self.state() == State::Unfinished {
+            advice.insert_str(0, "resume it with `backup create`, or ");
+        }
         let present = self.present();
         if !present.is_empty() {
             advice += ", or read what this one has with `cartwheel export salvaged.jsonl";

@@ -4,11 +4,11 @@
 use std::hash::BuildHasher;
 
 use anyhow::{Error, Result, anyhow};
+use cartwheel_bulk::json::{encode_import, encode_replace};
 use cartwheel_node::data::{ImportOutcome, ImportRequest, KeyLine, ReplaceOutcome, ReplaceRequest};
 use tokio::task::JoinHandle;
 
 use super::{File, Import, Stop};
-use crate::common::client::to_json;
 use crate::common::output::counted;
 
 pub struct SentBatch {
@@ -38,7 +38,7 @@ impl Import<'_> {
         let undelete = self.args.undelete;
         let (route, body, lines) = if self.summary.replacing.is_none() {
             let request = ImportRequest { lines, undelete };
-            ("import?expired=true", to_json(&request), request.lines)
+            ("import?expired=true", encode_import(&request), request.lines)
         } else {
             let request = ReplaceRequest {
                 lines,
@@ -53,13 +53,13 @@ impl Import<'_> {
             } else {
                 "replace"
             };
-            (route, to_json(&request), request.lines)
+            (route, encode_replace(&request), request.lines)
         };
 
         self.finish_batch().await?;
         let client = self.client.clone();
         let path = format!("/cartwheel/data/{route}");
-        let response = tokio::spawn(async move { client.send_repeatable(&path, body).await });
+        let response = tokio::spawn(async move { client.send_repeatable(&path, body.into()).await });
         self.in_flight = Some(SentBatch {
             line_numbers,
             lines,

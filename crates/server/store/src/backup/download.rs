@@ -126,11 +126,12 @@ impl Download {
     }
 
     /// Durably adds all records within `tokens`, or none. Ranges must come in ascending order. `fetch`
-    /// returns the page that follows a disk key.
+    /// returns the page that follows a disk key. It is not generic, because the command is compiled without
+    /// optimization.
     pub fn add(
         &mut self,
         tokens: &Tokens,
-        fetch: impl FnMut(&[u8]) -> Result<Bytes, String>,
+        fetch: &mut dyn FnMut(&[u8]) -> Result<Bytes, String>,
     ) -> Result<(), DownloadError> {
         if self.has(tokens) {
             return Ok(());

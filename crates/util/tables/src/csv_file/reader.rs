@@ -136,6 +136,10 @@ impl Reader {
                 .skip(1)
                 .all(|name| name.starts_with(' '));
 
+        if reader.fields().any(|name| name != name.trim()) {
+            reader.note_omission("the spaces around the names of columns");
+        }
+
         Ok(Self {
             rows_above_header,
             names,

@@ -241,7 +241,7 @@ impl Attempt {
                     .downloads
                     .get_mut(name)
                     .context("the download was not started")?;
-                let added = download.add(&tokens, |_| {
+                let added = download.add(&tokens, &mut |_| {
                     let page = pages.recv().map_err(|error| error.to_string())??;
                     meter.add(page.len() as u64);
                     Ok(page)

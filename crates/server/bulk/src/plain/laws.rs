@@ -1,7 +1,7 @@
 //! Checks that plain files arrive exactly.
 
 use super::*;
-use crate::data::input::Input;
+use crate::input::Input;
 
 /// What tends to mean something to a parser or a spreadsheet.
 const PIECES: [&[u8]; 24] = [
@@ -58,7 +58,7 @@ fn import(file: &[u8], format: Format) -> (Vec<(Key, Siblings)>, Vec<String>) {
     .unwrap();
 
     let mut keys = Vec::new();
-    while let Some(line) = reader.next().unwrap() {
+    while let Some(line) = reader.next_key().unwrap() {
         keys.push(line.decode().unwrap());
     }
     (keys, reader.omissions().collect())

@@ -1,14 +1,15 @@
 //! A row of a plain file, whose cells are looked up by column name.
 
-use std::collections::BTreeMap;
+use std::fmt;
 
 use anyhow::{Context, Result, anyhow, bail, ensure};
 use base64::prelude::{BASE64_STANDARD, Engine};
+use serde::de::{Deserialize, Deserializer, MapAccess, Visitor};
 use serde_json::Value;
 use serde_json::value::RawValue;
 
 use super::COLUMNS;
-use crate::data::input::json_error;
+use crate::input::json_error;
 
 pub struct Cell {
     pub name: String,
@@ -25,6 +26,31 @@ pub struct Record {
     pub json: Option<String>,
 }
 
+/// The fields of a JSON object. A map would silently keep only the last of two with one name.
+#[derive(Default)]
+struct Fields<'a>(Vec<(String, &'a RawValue)>);
+
+impl<'de> Deserialize<'de> for Fields<'de> {
+    fn deserialize<D: Deserializer<'de>>(deserializer: D) -> Result<Self, D::Error> {
+        deserializer.deserialize_map(Self::default())
+    }
+}
+
+impl<'de> Visitor<'de> for Fields<'de> {
+    type Value = Self;
+
+    fn expecting(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.write_str("a map")
+    }
+
+    fn visit_map<A: MapAccess<'de>>(mut self, mut map: A) -> Result<Self, A::Error> {
+        while let Some(field) = map.next_entry()? {
+            self.0.push(field);
+        }
+        Ok(self)
+    }
+}
+
 impl Cell {
     fn is_null(&self) -> bool {
         self.is_json && self.text == "null"
@@ -35,8 +61,12 @@ impl Record {
     pub fn of_json(line: Vec<u8>) -> Result<Self> {
         let line = String::from_utf8(line).map_err(|_| anyhow!("the file is not in UTF-8"))?;
         // Raw values keep the order of their fields, and all digits of their numbers.
-        let fields: BTreeMap<String, &RawValue> =
-            serde_json::from_str(&line).map_err(|error| json_error(&error))?;
+        let Fields(mut fields) = serde_json::from_str(&line).map_err(|error| json_error(&error))?;
+
+        fields.sort_by(|one, other| one.0.cmp(&other.0));
+        if let Some(pair) = fields.windows(2).find(|pair| pair[0].0 == pair[1].0) {
+            bail!("two fields are named {:?}", pair[0].0);
+        }
 
         let mut cells = Vec::new();
         for (name, value) in fields {
@@ -130,5 +160,21 @@ impl Record {
         BASE64_STANDARD
             .decode(text)
             .map_err(|error| anyhow!("`{column}` is not valid base64: {error}"))
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_repeated_field_is_refused() {
+        let why = Record::of_json(br#"{"key":"a","value":1,"value":2}"#.into())
+            .err()
+            .expect("an error");
+        assert!(
+            why.to_string().contains("two fields are named \"value\""),
+            "{why}"
+        );
     }
 }

@@ -4,6 +4,7 @@ use std::collections::{BTreeSet, HashSet};
 
 use anyhow::{Context, Error, Result, anyhow, bail, ensure};
 use cartwheel_core::Key;
+use cartwheel_core::bucket::Bucket;
 use cartwheel_core::datatype::Kind;
 use cartwheel_core::version::{SIBLINGS_MAX, Siblings};
 use cartwheel_node::data::{KeyLine, PropsLine};
@@ -12,8 +13,7 @@ use cartwheel_tables::csv_file;
 
 use super::record::{Cell, Record};
 use super::{COLUMNS, Format, JSON, ROW_BYTES_MAX, Row};
-use crate::data::input::Input;
-use crate::data::names::Bucket;
+use crate::input::Input;
 
 #[derive(Clone, clap::Args)]
 #[group(skip)]
@@ -72,8 +72,8 @@ impl Reader {
         })
     }
 
-    pub fn next(&mut self) -> Result<Option<KeyLine>> {
-        self.next_key().map_err(|why| self.input.error(why))
+    pub fn next_key(&mut self) -> Result<Option<KeyLine>> {
+        self.read_key().map_err(|why| self.input.error(why))
     }
 
     /// Returns a sentence for each kind of text that was left out so far.
@@ -82,7 +82,7 @@ impl Reader {
     }
 
     /// Reads the rows of one key, which has a row for each sibling.
-    fn next_key(&mut self) -> Result<Option<KeyLine>> {
+    fn read_key(&mut self) -> Result<Option<KeyLine>> {
         let Some(first) = self.next_row()? else {
             return Ok(None);
         };
@@ -192,7 +192,7 @@ impl Reader {
         let datatype = details.text("datatype").or_else(|| self.datatype_of(&bucket));
 
         Ok(Row {
-            key: Key::typed(&bucket.bucket_type.0, &bucket.name.0, &key),
+            key: Key::typed(&bucket.bucket_type, &bucket.name, &key),
             value: bytes,
             content_type,
             datatype: datatype.map(kind).transpose()?,
@@ -204,7 +204,7 @@ impl Reader {
         let line = self
             .props
             .iter()
-            .find(|line| line.bucket.is_none() && line.bucket_type == bucket.bucket_type)?;
+            .find(|line| line.bucket.is_none() && line.bucket_type.0 == bucket.bucket_type)?;
         line.props.get("datatype")?.as_str()
     }
 
@@ -227,7 +227,7 @@ impl Reader {
         };
         Ok(Bucket {
             bucket_type: stated.bucket_type.as_deref().unwrap_or(Key::DEFAULT_TYPE).into(),
-            name: name[..].into(),
+            name,
         })
     }
 }

@@ -9,7 +9,6 @@ use std::path::{Path, PathBuf};
 use anyhow::{Error, Result, anyhow, bail};
 use cartwheel_node::data::LINE_BYTES_MAX;
 
-use super::export_file::is_standard_stream;
 use super::plain::Format;
 
 const BUFFER_BYTES: usize = 256 << 10;
@@ -132,6 +131,10 @@ impl Input {
     pub fn error_at(&self, line: u64, why: impl Display) -> Error {
         anyhow!("{}, line {line}: {why}", self.name)
     }
+}
+
+pub fn is_standard_stream(path: &Path) -> bool {
+    path.as_os_str() == "-"
 }
 
 fn guess_format(path: &Path, start: &[u8], is_plain: bool) -> Format {
