@@ -17,7 +17,13 @@ ROOT = Path(__file__).resolve().parents[2]
 RELEASES = ["1991d120", "682b61df", "803ff86f", "a55af26b", "91872ac", "3bf0cfc"]
 
 # The expectations that docs/operate/upgrades.md explains, by scenario.
-CORRECTED = {"crashing-clients": ["requests_done_twice"]}
+CORRECTED = {
+    "crashing-clients": ["requests_done_twice"],
+    "open-loop": ["late_visits"],
+    "old-copy-beside-a-removed-node": ["old_data_kept"],
+    "tie-by-arrival": ["acknowledged writes lost"],
+    "answer-that-arrives-twice-ends-no-walk": ["partitions_received"],
+}
 
 
 def extract(folder: Path) -> list[Path]:

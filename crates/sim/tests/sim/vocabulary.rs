@@ -51,8 +51,11 @@ fn pw_and_allow_mult_take_effect() {
     assert!(usual.count_of(Counter::SiblingReads) > 0 && usual.lost_writes == 0);
     assert!(run("pw = 3").puts.latency.p50_us > 10 * usual.puts.latency.p50_us);
 
-    let one_value = run("allow_mult = false");
-    assert!(one_value.count_of(Counter::SiblingReads) == 0 && one_value.lost_writes > 0);
+    let mut check = |row: &cartwheel_sim::OperationRow<'_>| assert!(row.versions <= Some(1));
+    let mut observers = cartwheel_sim::internal::Observers::default();
+    observers.on_operation = Some(&mut check);
+    let one_value = parse("duration = '1s'\ncluster.allow_mult = false\nworkload = { keys = 1, rate = 100 }");
+    assert!(one_value.run_observed(1, observers).lost_writes > 0);
 }
 
 #[test]

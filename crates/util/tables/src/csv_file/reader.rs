@@ -30,6 +30,8 @@ pub struct Reader {
     is_padded: bool,
     /// The first line of the current record, counted from 1.
     pub line: u64,
+    /// The lines so far that ended with a bare CR inside quotes, which the parser does not count.
+    quoted_returns: u64,
     /// Whether all records so far were valid Unicode. Others are read as Latin-1.
     pub is_unicode: bool,
     /// Whether text follows a closing quote in the current record, which may then have swallowed other rows.
@@ -109,6 +111,7 @@ impl Reader {
             names: Vec::new(),
             is_padded: false,
             line: 0,
+            quoted_returns: 0,
             is_unicode: true,
             has_stray_quote: false,
             omissions: BTreeMap::new(),
@@ -267,7 +270,10 @@ impl Reader {
     fn locate_record(&mut self, record: &ByteRecord) -> Result<(), String> {
         // A record's position includes the empty lines before it, so count back from its end instead.
         let inner_line_feeds = record.as_slice().iter().filter(|byte| **byte == b'\n').count();
-        self.line = self.csv.position().line() - inner_line_feeds as u64;
+        self.line = self.csv.position().line() + self.quoted_returns - inner_line_feeds as u64;
+        let after_returns = record.as_slice().split(|byte| *byte == b'\r').skip(1);
+        self.quoted_returns += after_returns.filter(|rest| !rest.starts_with(b"\n")).count() as u64;
+
         if self.csv.get_ref().is_exhausted {
             let limit = self.csv.get_ref().row_bytes_max;
             return Err(format!(
