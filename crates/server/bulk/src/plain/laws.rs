@@ -111,7 +111,7 @@ fn quoted_line_ends_arrive_and_whatever_is_left_out_is_named() {
         omissions,
         [
             "line 3: left out a cell whose column has no name",
-            "line 5: left out a comment",
+            "line 6: left out a comment",
             "line 1: left out text above the header"
         ]
     );
