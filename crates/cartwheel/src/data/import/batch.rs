@@ -83,16 +83,9 @@ impl Import<'_> {
 
         let counted_before = self.summary.keys();
         let accepted = if self.summary.replacing.is_none() {
-            let outcomes: Vec<ImportOutcome> = self.client.decode(&response).map_err(stopped)?;
-            outcomes
-                .into_iter()
-                .try_for_each(|outcome| self.summary.add_merged(outcome))
+            self.count_all_merged(self.client.decode(&response).map_err(stopped)?)
         } else {
-            let outcomes: Vec<ReplaceOutcome> = self.client.decode(&response).map_err(stopped)?;
-            lines
-                .iter()
-                .zip(outcomes)
-                .try_for_each(|(line, outcome)| self.count_replaced(line, outcome))
+            self.count_all_replaced(&lines, self.client.decode(&response).map_err(stopped)?)
         };
 
         // Lines are counted in order, so the first uncounted one is the one that was refused or unanswered.
@@ -103,6 +96,22 @@ impl Import<'_> {
 
         self.bar.set_position(self.file.input().bytes_read);
         self.bar.set_message(counted(self.summary.keys(), "key"));
+        Ok(())
+    }
+
+    /// Stops at the first refused line, and returns its reason.
+    fn count_all_merged(&mut self, outcomes: Vec<ImportOutcome>) -> Result<()> {
+        for outcome in outcomes {
+            self.summary.add_merged(outcome)?;
+        }
+        Ok(())
+    }
+
+    /// Stops at the first refused line, and returns its reason.
+    fn count_all_replaced(&mut self, lines: &[KeyLine], outcomes: Vec<ReplaceOutcome>) -> Result<()> {
+        for (line, outcome) in lines.iter().zip(outcomes) {
+            self.count_replaced(line, outcome)?;
+        }
         Ok(())
     }
 }
