@@ -192,8 +192,10 @@ fn an_exported_cluster_is_imported_into_another_and_equal() {
     wait_until_homes_agree(&target);
     measured(&target.nodes[2], &["export", &again]);
     let [ours, theirs] = [all, again].map(|path| fs::read_to_string(path).expect("text"));
+    // The header and the trailer have the time of the export.
+    let [ours, theirs] = [&ours, &theirs].map(|text| text.lines().collect::<Vec<_>>());
     assert!(
-        ours.lines().skip(1).eq(theirs.lines().skip(1)),
+        ours[1..ours.len() - 1] == theirs[1..theirs.len() - 1],
         "the second cluster exports the same"
     );
     assert_clients_see_the_same(&source, &target, count);
