@@ -23,6 +23,7 @@ CORRECTED = {
     "old-copy-beside-a-removed-node": ["old_data_kept"],
     "tie-by-arrival": ["acknowledged writes lost"],
     "answer-that-arrives-twice-ends-no-walk": ["partitions_received"],
+    "late-forward-brings-nothing-back": ["requests_repeated"],
 }
 
 

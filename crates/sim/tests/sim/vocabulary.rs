@@ -55,7 +55,9 @@ fn pw_and_allow_mult_take_effect() {
     let mut observers = cartwheel_sim::internal::Observers::default();
     observers.on_operation = Some(&mut check);
     let one_value = parse("duration = '1s'\ncluster.allow_mult = false\nworkload = { keys = 1, rate = 100 }");
-    assert!(one_value.run_observed(1, observers).lost_writes > 0);
+    let report = one_value.run_observed(1, observers);
+    assert!(report.lost_writes > 0);
+    assert_eq!(report.count_of(Counter::SiblingReads), 0);
 }
 
 #[test]

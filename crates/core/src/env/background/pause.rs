@@ -79,6 +79,17 @@ mod tests {
     use super::*;
 
     #[test]
+    fn only_a_quick_step_without_requests_is_followed_by_a_large_one() {
+        let step = LastStep {
+            requests: 3,
+            began: Instant(7),
+        };
+        assert_eq!(step.next_scale(step.began + IDLE_STEP_MAX, 3), IDLE_SCALE);
+        assert_eq!(step.next_scale(step.began + IDLE_STEP_MAX, 4), 1);
+        assert_eq!(step.next_scale(step.began + 2 * IDLE_STEP_MAX, 3), 1);
+    }
+
+    #[test]
     fn a_pause_is_proportional_to_the_step_unless_it_reaches_a_limit() {
         fn holds(took_us: u16, factor: u8, period_ms: u8) -> bool {
             let took = Duration::from_micros(took_us.into());

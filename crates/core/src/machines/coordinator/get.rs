@@ -203,10 +203,11 @@ impl Gets {
         let mut checked = None;
         let has_quorum = get.tally.is_met() || get.has_basic_quorum();
         if get.caller.is_some() && has_quorum && !get.awaits_more_replies(cx, op) {
-            get.report_siblings(cx);
+            let response = get.response();
+            get.report_siblings(cx, &response);
 
             let is_over = get.is_read_before_update();
-            checked = get.respond(cx, Ok(get.response()));
+            checked = get.respond(cx, Ok(response));
             if is_over {
                 // The update will send its state to all homes. Clearing the result leaves nothing to repair
                 // them with.
@@ -362,8 +363,8 @@ impl Get {
         }
     }
 
-    fn report_siblings(&self, cx: &mut Cx) {
-        let count = u32::try_from(self.merged.versions().len()).unwrap_or(u32::MAX);
+    fn report_siblings(&self, cx: &mut Cx, response: &Answer) {
+        let count = u32::try_from(response.siblings.versions().len()).unwrap_or(u32::MAX);
         if count > 1 && !matches!(self.caller, Some(GetCaller::Repair | GetCaller::Listing(_))) {
             cx.event(Event::SiblingsRead {
                 key: self.key.clone(),

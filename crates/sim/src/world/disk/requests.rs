@@ -62,7 +62,21 @@ impl Limits {
         let is_small = self.record_bytes_max == cartwheel_wire::limits::RECORD_BYTES_MAX
             && record.siblings.value_bytes() <= SMALL_BYTES
             && versions.len() <= SIBLINGS_MAX / 16;
-        is_small || encode_record(record).is_ok_and(|bytes| bytes.len() <= self.record_bytes_max)
+        if is_small {
+            return true;
+        }
+
+        // A lowered limit is a scale model, in which values shrink but request logs keep their real size. The
+        // encoder applies the real limit to the whole record.
+        let logs: usize = versions.iter().map(request_log_bytes).sum();
+        encode_record(record).is_ok_and(|bytes| bytes.len() <= self.record_bytes_max + logs)
+    }
+}
+
+fn request_log_bytes(version: &Version) -> usize {
+    match &version.value {
+        Value::DataType(value) => value.request_log().bytes() as usize,
+        _ => 0,
     }
 }
 

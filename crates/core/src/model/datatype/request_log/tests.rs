@@ -118,6 +118,17 @@ fn remove(element: &'static str) -> Op {
     })
 }
 
+fn remove_counter(name: &'static str) -> Op {
+    let field = Field {
+        name: name.into(),
+        kind: FieldKind::Counter,
+    };
+    Op::Map(MapOp {
+        removes: vec![field],
+        updates: Vec::new(),
+    })
+}
+
 fn increment(fields: core::ops::Range<u32>, amount: i64) -> Op {
     let updates = fields.map(|field| (format!("f{field}").into(), FieldOp::Counter(amount)));
     Op::Map(MapOp {
@@ -193,18 +204,7 @@ fn a_removed_counter_stays_removed_unless_the_retry_missed_one_of_its_increments
         a.apply(5, 0, increment(0..1, 2));
         b.apply(5, 1, increment(0..1, 2));
         b.apply(2, 1, increment(0..1, 5));
-        let field = Field {
-            name: "f0".into(),
-            kind: FieldKind::Counter,
-        };
-        b.apply(
-            4,
-            0,
-            Op::Map(MapOp {
-                removes: vec![field],
-                updates: Vec::new(),
-            }),
-        );
+        b.apply(4, 0, remove_counter("f0"));
 
         b.receive(&a);
         assert_eq!(b.counts(), expected);
@@ -291,18 +291,7 @@ fn a_removed_counter_stays_removed_although_its_attempts_changed_other_counters(
         b.apply(request, 1, increment(fields, 1));
     }
     a.apply(5, 0, increment(1..2, 100));
-    let field = Field {
-        name: "f0".into(),
-        kind: FieldKind::Counter,
-    };
-    b.apply(
-        6,
-        0,
-        Op::Map(MapOp {
-            removes: vec![field],
-            updates: Vec::new(),
-        }),
-    );
+    b.apply(6, 0, remove_counter("f0"));
 
     b.receive(&a);
     assert_eq!(b.counts(), [112]);
