@@ -8,6 +8,7 @@ mod destination;
 mod meter;
 mod order;
 mod sources;
+mod transfer;
 
 use std::num::NonZeroUsize;
 use std::path::PathBuf;

@@ -61,6 +61,7 @@ const DOUBLINGS_MAX: u32 = 7;
 
 /// The maximum number of fetches from distant peers at a time.
 const FETCHES_MAX: usize = 16;
+const QUIET_FETCHES_MAX: usize = 4;
 
 /// The exchanges that this node leads. They run one at a time, unless they are fetches that mostly wait for
 /// distant peers.
@@ -343,9 +344,9 @@ impl Exchanges {
 
     /// Returns whether another fetch may start. The longer the running exchanges wait for the nearest of
     /// their peers, the more can overlap: one for every 5 ms of round trip, so four if it takes 20 ms. On a quiet
-    /// node, two overlap in any case, so that one is read while the other is written.
+    /// node, a few overlap in any case, so that some are read while others are written.
     fn has_room_for_fetch(&self, cx: &Cx) -> bool {
-        if self.running.len() == 1 && cx.env.background.is_quiet() {
+        if (1..QUIET_FETCHES_MAX).contains(&self.running.len()) && cx.env.background.is_quiet() {
             return true;
         }
 

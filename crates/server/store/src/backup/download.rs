@@ -133,6 +133,16 @@ impl Download {
         tokens: &Tokens,
         fetch: &mut dyn FnMut(&[u8]) -> Result<Bytes, String>,
     ) -> Result<(), DownloadError> {
+        self.add_in_turn(tokens, fetch, &|| Ok(()))
+    }
+
+    /// Like [`add`](Self::add), but calls `await_turn` before the records become durable, and adds none if it fails.
+    pub fn add_in_turn(
+        &mut self,
+        tokens: &Tokens,
+        fetch: &mut dyn FnMut(&[u8]) -> Result<Bytes, String>,
+        await_turn: &dyn Fn() -> io::Result<()>,
+    ) -> Result<(), DownloadError> {
         if self.has(tokens) {
             return Ok(());
         }
@@ -149,7 +159,8 @@ impl Download {
         // The builder can only pass on an `EngineError`, so the real cause is kept here.
         let mut failure = None;
         let records = iter::from_fn(|| match reader.next_record(fence) {
-            Ok(record) => record.map(Ok),
+            Ok(Some(record)) => Some(Ok(record)),
+            Ok(None) => await_turn().err().map(|error| Err(EngineError::Io(error))),
             Err(error) => {
                 failure = Some(error);
                 Some(Err(EngineError::Io(io::ErrorKind::Interrupted.into())))

@@ -6,12 +6,10 @@
 
 use std::collections::BTreeMap;
 use std::path::{Path, PathBuf};
-use std::sync::mpsc;
 use std::thread;
 use std::time::{Duration, Instant};
 
-use anyhow::{Context, Result, anyhow, bail};
-use bytes::Bytes;
+use anyhow::{Result, anyhow, bail};
 use cartwheel_core::anti_entropy::Leaf;
 use cartwheel_core::id::NodeId;
 use cartwheel_core::membership::MemberStatus;
@@ -22,14 +20,13 @@ use cartwheel_store::{Download, DownloadError, VerifiedDownload, size_of_tree};
 
 use super::meter::Meter;
 use super::sources::{Finder, Sources};
+use super::transfer::{Transfer, copy_in_order};
 use crate::common::backup_folder::{self, Copied, Manifest, State, is_recent, member_folder};
 use crate::common::duration::{age, now_ms};
 use crate::common::output::counted;
 
 /// How often a long backup checks that the ring still has the same target.
 const RING_CHECK_INTERVAL: Duration = Duration::from_mins(1);
-/// Enough to keep fetching while a table is synced.
-const PREFETCHED_PAGES_MAX: usize = 4;
 /// The number of members that are verified at a time.
 const VERIFICATIONS_MAX: usize = 4;
 
@@ -201,8 +198,7 @@ impl Attempt {
         Ok(())
     }
 
-    /// Copies a partition from the members in `names`. One thread reads them in that order, and this one writes
-    /// them in the same order, so that a resumed backup keeps it too.
+    /// Copies a partition from the members, in the order of `names`.
     fn copy_partition(
         &mut self,
         names: &[String],
@@ -216,9 +212,8 @@ impl Attempt {
         let (_, last) = Leaf(u16::MAX).tokens(partition, partitions);
         let tokens = first.0..=last.0;
 
-        let mut requests = Vec::new();
-        for name in names {
-            let download = &self.downloads[name];
+        let mut transfers = Vec::new();
+        for (name, download) in &mut self.downloads {
             // Only a member that has left has a download but no source.
             if sources.available.contains_key(name) && !download.has(&tokens) {
                 let request = PageRequest {
@@ -226,30 +221,16 @@ impl Attempt {
                     tokens: tokens.clone(),
                     after: UserBytes(Vec::new()),
                 };
-                requests.push((name, request));
+                transfers.push(Transfer {
+                    name,
+                    download,
+                    request,
+                });
             }
         }
-        let names: Vec<_> = requests.iter().map(|(name, _)| *name).collect();
-
-        let runtime = finder.runtime;
-        thread::scope(|scope| {
-            let (sender, pages) = mpsc::sync_channel(PREFETCHED_PAGES_MAX);
-            scope.spawn(move || runtime.block_on(fetch_pages(sources, requests, sender)));
-
-            for name in names {
-                let download = self
-                    .downloads
-                    .get_mut(name)
-                    .context("the download was not started")?;
-                let added = download.add(&tokens, &mut |_| {
-                    let page = pages.recv().map_err(|error| error.to_string())??;
-                    meter.add(page.len() as u64);
-                    Ok(page)
-                });
-                added.map_err(|error| self.interruption(name, error))?;
-            }
-            Ok(())
-        })
+        transfers.sort_by_key(|transfer| names.iter().position(|name| name == transfer.name));
+        copy_in_order(finder.runtime, sources, transfers, meter)
+            .map_err(|(name, error)| self.interruption(&name, error))
     }
 
     fn interruption(&self, name: &str, error: DownloadError) -> Interruption {
@@ -262,31 +243,6 @@ impl Attempt {
                 let folder = member_folder(&self.dir, name);
                 Interruption::Local(anyhow!("cannot write {}: {error}", folder.display()))
             }
-        }
-    }
-}
-
-/// Fetches all pages of each request from its member, until one fails or nobody waits for them.
-async fn fetch_pages(
-    sources: &mut Sources,
-    requests: Vec<(&String, PageRequest)>,
-    pages: mpsc::SyncSender<Result<Bytes, String>>,
-) {
-    for (name, mut request) in requests {
-        let source = sources
-            .available
-            .get_mut(name)
-            .expect("only available members are asked");
-        loop {
-            let page = source.page(&request).await.map_err(|error| error.to_string());
-            let has_failed = page.is_err();
-            let next = page.as_ref().ok().and_then(Download::continuation);
-            if pages.send(page).is_err() || has_failed {
-                return;
-            }
-
-            let Some(after) = next else { break };
-            request.after = after[..].into();
         }
     }
 }

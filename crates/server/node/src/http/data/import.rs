@@ -29,25 +29,36 @@ impl ClientConnection {
         };
 
         let mut outcomes = Vec::new();
+        let mut merges = Vec::new();
         for batch in incoming.chunks(CALLS_MAX) {
-            outcomes.extend(self.import_batch(batch, deletes).await?);
+            // Each batch is read while the disks sync the previous one.
+            let (merged, planned) = tokio::join!(
+                self.run_all(merges),
+                self.plan_batch(batch, deletes, &mut outcomes)
+            );
+            merged?;
+            merges = planned?;
             if ends_with_refusal(&outcomes) {
-                return Ok(outcomes);
+                break;
             }
         }
+        self.run_all(merges).await?;
 
-        if let Some(why) = refusal {
+        if let Some(why) = refusal
+            && !ends_with_refusal(&outcomes)
+        {
             outcomes.push(ImportOutcome::Refused(why));
         }
         Ok(outcomes)
     }
 
-    /// Imports keys up to the first one that is refused.
-    async fn import_batch(
+    /// Decides the outcomes of keys up to the first one that is refused, and returns the merges that they need.
+    async fn plan_batch(
         &self,
         batch: &[Incoming],
         deletes: Deletes,
-    ) -> Result<Vec<ImportOutcome>, AdminError> {
+        outcomes: &mut Vec<ImportOutcome>,
+    ) -> Result<Vec<(Key, ClientOp)>, AdminError> {
         let keys: Vec<Key> = batch.iter().map(|line| line.key.clone()).collect();
         let targets = self
             .api
@@ -55,7 +66,6 @@ impl ClientConnection {
             .await?;
         let reads = self.read_targets(&keys, &targets).await?;
 
-        let mut outcomes = Vec::new();
         let mut merges = Vec::new();
         for ((incoming, target), (held, homes)) in batch.iter().zip(targets).zip(reads) {
             let (outcome, state) = target.decide(&incoming.state, (&held, homes), deletes);
@@ -64,13 +74,12 @@ impl ClientConnection {
                 merges.push((incoming.key.clone(), ClientOp::Merge { siblings, options }));
             }
             outcomes.push(report(&incoming.key, outcome));
-            if ends_with_refusal(&outcomes) {
+            if ends_with_refusal(outcomes) {
                 break;
             }
         }
 
-        self.run_all(merges).await?;
-        Ok(outcomes)
+        Ok(merges)
     }
 
     /// Reads the keys, and returns with each answer whether it is from all homes or from a majority.
