@@ -1,5 +1,5 @@
 # Fuzzes new seeds of the general swarm (randomly generated scenarios) every night on eight machines. Copy
-# this file to .github/workflows/.
+# this file to .github/workflows/ in a fork of Cartwheel. For any other repository, see fuzz-your-code.yml.
 name: fuzz
 on:
   schedule:
