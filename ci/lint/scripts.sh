@@ -11,6 +11,6 @@ PATH=$tools/bin:$PWD/ci/node_modules/.bin:$PATH:$tools/conda/bin
 ruff check --no-cache
 ruff format --no-cache --check
 mypy --strict --cache-dir "$tools/mypy" python/src bench/applications.py bench/costs ci/{api,docs,lint,real}
-eslint --config ci/lint/eslint.config.mjs examples/fetch examples/fuzz examples/node/fuzz.mjs ci/lint ci/pages ci/site crates/**/src/**/*.js
+eslint --config ci/lint/eslint.config.mjs examples/fetch examples/fuzz examples/node/fuzz.mjs ci/lint ci/pages ci/sim/packages ci/site crates/**/src/**/*.js
 tsc --project ci/lint
-actionlint deploy/campaigns/fuzz.yml .github/workflows/*.yml
+actionlint deploy/campaigns/*.yml .github/workflows/*.yml

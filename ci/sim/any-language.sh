@@ -2,11 +2,15 @@
 # Runs the examples of `cartwheel fuzz -- COMMAND`: each mistake must be found, explained and replayed, and
 # the correct program must pass.
 #
-#   ci/sim/any-language.sh [node] [go] [java] [riak]     all by default; Go and Java are Debian's golang-go and default-jdk-headless
+#   ci/sim/any-language.sh [node] [go] [java] [riak] [celery] [riakdown]
+#
+# All run by default. The last two are public packages, which are installed from their registries.
+# Go and Java are Debian's golang-go and default-jdk-headless
 set -euo pipefail
 cd "$(dirname "$0")/../.."
 cartwheel=$(ci/binary.sh)
-examples=$PWD/examples
+root=$PWD
+examples=$root/examples
 work=$(mktemp -d)
 trap 'rm -rf "$work"' EXIT
 cd "$work"
@@ -25,7 +29,7 @@ finds() { # finds MISTAKE CAUSE
   seeds=100 expect 1 "fails again, with the same digest" "${program[@]}" "$1"
 }
 
-[ $# -gt 0 ] || set -- node go java riak
+[ $# -gt 0 ] || set -- node go java riak celery riakdown
 for language; do
   case $language in
     node) program=(node "$examples/fuzz/shop.mjs") ;;
@@ -44,10 +48,29 @@ for language; do
       timeout 10m npm install --silent --no-audit
       program=(node fuzz.mjs)
       ;;
+    celery)
+      cp "$root"/{ci/sim/packages/celery_results,python/tests/programs/protocol,examples/python/compat}.py .
+      python3 -m venv venv
+      # Later versions of pip reject Celery's metadata.
+      venv/bin/pip install --quiet 'pip<24.1'
+      venv/bin/pip install --quiet celery==4.4.7 -r "$examples/python/requirements.txt"
+      program=(venv/bin/python celery_results.py)
+      ;;
+    riakdown)
+      cp "$root"/ci/sim/packages/*.mjs .
+      timeout 10m npm install --silent --no-audit --ignore-scripts --prefix . riakdown@1.3.0
+      program=(node riakdown.mjs)
+      ;;
     *) echo "no such example: $language"; exit 2 ;;
   esac
-  finds first-sibling "replaced all that it had read"
-  [ "$language" = riak ] || finds retry "That value is made up of"
+  case $language in
+    celery) seeds=100 expect 1 "a result is lost.*fails again in [1-9]" "${program[@]}" overwrite ;;
+    riakdown) finds one-key "an item is lost" ;;
+    *)
+      finds first-sibling "replaced all that it had read"
+      [ "$language" = riak ] || finds retry "That value is made up of"
+      ;;
+  esac
   seeds=${SEEDS:-100} expect 0 "all passed" "${program[@]}"
   echo "$language: ok"
 done

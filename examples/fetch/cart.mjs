@@ -1,12 +1,29 @@
 // A shopping cart over HTTP, with nothing but `fetch`. See examples/README.md.
 
+/** A request that got no response, or an error. If it was a write, it may still take effect. */
+export class RequestError extends Error {}
+
+/**
+ * Like `fetch`, but throws a `RequestError` if there is no response or the node has failed.
+ * @param {string} url
+ * @param {RequestInit} options
+ * @returns {Promise<Response>}
+ */
+export async function send(url, options) {
+  const response = await fetch(url, options).catch((error) => {
+    throw new RequestError(`${url} has not responded: ${error.cause ?? error}`);
+  });
+  if (response.status >= 500) throw new RequestError(`${url} has failed: ${response.status} ${await response.text()}`);
+  return response;
+}
+
 /**
  * Reads all siblings of a key as JSON, and their context.
  * @param {string} url such as `http://127.0.0.1:8098/buckets/carts/keys/alice`
  * @returns {Promise<{ siblings: unknown[], context: string | null }>}
  */
 export async function read(url) {
-  const response = await fetch(url, { headers: { Accept: "multipart/mixed, application/json" } });
+  const response = await send(url, { headers: { Accept: "multipart/mixed, application/json" } });
   const [body, context] = [await response.text(), response.headers.get("X-Riak-Vclock")];
   if (response.status === 404) return { siblings: [], context };
   if (response.status === 200) return { siblings: [JSON.parse(body)], context };
@@ -31,7 +48,7 @@ export async function read(url) {
  */
 export async function write(url, value, context) {
   const headers = { "Content-Type": "application/json", ...(context && { "X-Riak-Vclock": context }) };
-  const response = await fetch(url, { method: "PUT", headers, body: JSON.stringify(value) });
+  const response = await send(url, { method: "PUT", headers, body: JSON.stringify(value) });
   if (!response.ok) throw new Error(`writing ${url} has failed: ${response.status} ${await response.text()}`);
 }
 

@@ -46,14 +46,18 @@ public class Shop {
     public static void main(String[] args) throws IOException {
         var socket = new Socket("127.0.0.1", Integer.parseInt(System.getenv("CARTWHEEL_FUZZ_PORT")));
         var control = new PrintWriter(socket.getOutputStream(), true);
-        control.println("version 1\nvisits add sell check");
+        control.println("version 2\nvisits add sell check");
         new BufferedReader(new InputStreamReader(socket.getInputStream())).lines().map(line -> line.split(" ")).forEach(words -> {
             if (words[0].equals("reset")) List.of(added, sold).forEach(Set::clear);
             if (words[0].equals("visit")) new Thread(() -> {
                 try {
                     int status = visit(words[1], words[2], "http://127.0.0.1:" + words[5], String.join("", args));
                     control.println(status < 500 ? "ok " + words[1] : "error " + words[1] + " status " + status);
-                } catch (Exception | AssertionError error) { control.println("fail " + words[1] + " " + error); }
+                } catch (IOException error) {
+                    control.println("error " + words[1] + " " + error);
+                } catch (Exception | AssertionError error) {
+                    control.println("fail " + words[1] + " " + error);
+                }
             }).start();
         });
     }

@@ -1,9 +1,9 @@
 // cartwheel fuzz -- node shop.mjs [first-sibling | retry]
-import assert, { AssertionError } from "node:assert";
+import assert from "node:assert";
 import { connect } from "node:net";
 import { argv, env } from "node:process";
 import { createInterface } from "node:readline";
-import { read, write } from "../fetch/cart.mjs";
+import { RequestError, read, send, write } from "../fetch/cart.mjs";
 
 const mistake = argv[2];
 const CART = "/buckets/carts/keys/alice";
@@ -24,8 +24,8 @@ const visits = {
     sales += 1;
     const headers = new Headers({ "Content-Type": "application/json" });
     if (mistake !== "retry") headers.set("X-Cartwheel-Request-Id", id.padStart(32, "0"));
-    const increment = () => fetch(node + SALES, { method: "POST", headers, body: "1" });
-    if (!(await increment()).ok && !(await increment()).ok) throw new Error("both attempts have failed");
+    const increment = () => send(node + SALES, { method: "POST", headers, body: "1" });
+    await increment().catch(increment);
   },
   async check(_, node) {
     const cart = (await read(node + CART)).siblings.flat();
@@ -36,7 +36,7 @@ const visits = {
 };
 
 const control = connect({ host: "127.0.0.1", port: Number(env.CARTWHEEL_FUZZ_PORT), noDelay: true });
-control.write(`version 1\ntype counters {"datatype": "counter"}\nvisits add sell check\n`);
+control.write(`version 2\ntype counters {"datatype": "counter"}\nvisits add sell check\n`);
 for await (const line of createInterface({ input: control })) {
   const [verb, id, name, , , port] = line.split(" ");
   if (verb === "reset") [added, sales] = [[], 0];
@@ -45,8 +45,8 @@ for await (const line of createInterface({ input: control })) {
   visits[name](id, `http://127.0.0.1:${port}`).then(
     () => control.write(`ok ${id}\n`),
     (error) => {
-      const result = error instanceof AssertionError ? "fail" : "error";
-      control.write(`${result} ${id} ${error.message.replaceAll("\n", " ")}\n`);
+      const result = error instanceof RequestError ? "error" : "fail";
+      control.write(`${result} ${id} ${String(error).replaceAll("\n", " ")}\n`);
     },
   );
 }

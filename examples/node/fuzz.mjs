@@ -1,7 +1,7 @@
 // Tests code that uses Riak's own client, over protocol buffers. After `npm install`:
 //
 //     cartwheel fuzz -- node fuzz.mjs [first-sibling]
-import assert, { AssertionError } from "node:assert";
+import assert from "node:assert";
 import { createRequire } from "node:module";
 import { connect } from "node:net";
 import { argv, env, exit } from "node:process";
@@ -15,6 +15,8 @@ const clients = {};
 /** @type {string[]} */
 let added = [];
 
+class RequestError extends Error {}
+
 /** @param {string} port @param {string} command @param {object} options @returns {Promise<any>} */
 async function ask(port, command, options) {
   const client = await (clients[port] ??= new Promise((resolve) => {
@@ -22,7 +24,9 @@ async function ask(port, command, options) {
     // The client would wait in real time before each retry.
     const started = new Riak.Client(new Riak.Cluster({ nodes, executionAttempts: 1 }), () => resolve(started));
   }));
-  return promisify(client[command]).call(client, options);
+  return promisify(client[command]).call(client, options).catch((/** @type {unknown} */ error) => {
+    throw new RequestError(String(error));
+  });
 }
 
 /** @param {string} id @param {string} name @param {string} port */
@@ -37,7 +41,7 @@ async function visit(id, name, port) {
 }
 
 const control = connect({ host: "127.0.0.1", port: Number(env.CARTWHEEL_FUZZ_PORT), noDelay: true });
-control.write("version 1\nvisits add check\n");
+control.write("version 2\nvisits add check\n");
 for await (const line of createInterface({ input: control })) {
   const [verb, id, name, , , , port] = line.split(" ");
   if (verb === "reset") added = [];
@@ -45,7 +49,7 @@ for await (const line of createInterface({ input: control })) {
   visit(id, name, port).then(
     () => control.write(`ok ${id}\n`),
     (error) => {
-      const result = error instanceof AssertionError ? "fail" : "error";
+      const result = error instanceof RequestError ? "error" : "fail";
       control.write(`${result} ${id} ${String(error.message ?? error).replaceAll("\n", " ")}\n`);
     },
   );

@@ -48,6 +48,7 @@ def visit(number, port):
             connection = send(port)
             say(f"ok {number}")
             status(connection)
+            return
         case "hangs":
             Path("pid").write_text(str(subprocess.Popen(["sleep", "600"]).pid))
             time.sleep(600)

@@ -1,6 +1,7 @@
 """Tests `cartwheel fuzz -- COMMAND` with programs that keep and break its rules."""
 
 import json
+import os
 import subprocess
 import sys
 import time
@@ -43,11 +44,8 @@ def test_a_program_may_print_and_its_check_may_sleep_for_a_day():
 @pytest.mark.parametrize(
     ("mode", "cause"),
     [
-        ("parallel", "in parallel"),
-        ("impatient", "out of turn"),
-        ("sequential", "its own thread or task"),
+        ("hangs", "The program hangs"),
         ("exits", "exited (exit status: 3)"),
-        ("random", "not deterministic"),
         ("elsewhere", "no visit has contacted the ports"),
         ("wrong-port", "may be HTTP"),
     ],
@@ -56,6 +54,21 @@ def test_a_program_that_breaks_a_rule_gets_the_cause_and_no_story(mode, cause):
     result = fuzz(mode, "--patience=5s")
     assert result.returncode == 1 and cause in result.stdout, result
     assert "The fault is" not in result.stdout and not Path("fuzz-failures").exists()
+
+
+@pytest.mark.parametrize(
+    ("mode", "cause"),
+    [("parallel", "in parallel"), ("impatient", "background"), ("sequential", "for each other"), ("random", "differ")],
+)
+def test_a_program_that_cannot_be_replayed_passes_with_the_reason(mode, cause):
+    result = fuzz(mode, "--patience=3s", "--json")
+    assert result.returncode == 0, result
+    assert cause in json.loads(result.stdout)["summary"]["warnings"][-1]["text"]
+
+
+def test_version_1_gets_timeouts_if_it_hangs_after_a_closed_connection():
+    result = fuzz("correct", "--patience=3s", env={**os.environ, "CARTWHEEL_SEEDS": "10"})
+    assert result.returncode == 0 and "UNTESTED      the program hangs or exits" in result.stdout, result
 
 
 def test_a_failure_is_saved_reported_and_replayed_from_another_directory():

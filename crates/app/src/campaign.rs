@@ -1,15 +1,18 @@
 //! Runs an application with many seeds, and shrinks and explains the first failure.
 //!
-//! A campaign first reruns the failures that the test has saved. It then runs its first seed twice, to check
-//! that the application is deterministic, and the other seeds once, in parallel. The lowest seed that fails
+//! A campaign first reruns the failures that the test has saved. It then runs its first seed twice, to learn
+//! whether the application is deterministic, and the other seeds once, in parallel. The lowest seed that fails
 //! is shrunk, saved and reported.
 
+mod causes;
 mod failure;
 mod page;
 mod plan;
 mod progress;
+mod repeats;
 mod saved;
 mod seeds;
+mod shrinking;
 mod summary;
 pub mod verdict;
 mod why;
@@ -19,9 +22,9 @@ use std::ops::Range;
 use std::path::{Path, PathBuf};
 use std::sync::{Mutex, MutexGuard, OnceLock};
 
+use cartwheel_core::Key;
 use cartwheel_core::bucket::Props;
 use cartwheel_core::flaw::Flaw;
-use cartwheel_sim::internal::application::Ticket;
 use cartwheel_sim::internal::{Observers, Scenario};
 use serde::{Deserialize, Serialize};
 use toml::Table;
@@ -33,17 +36,12 @@ use self::seeds::{Runner, Seeds};
 pub use self::summary::Summary;
 use self::verdict::Kind;
 use crate::hostile;
-use crate::program::{CHECK, SETUP, Subject};
-use crate::run::{InvalidSend, Outcome, Variation, run};
+use crate::program::{CHECK, SETUP, Subject, Warning};
+use crate::run::{Outcome, Variation, run};
 use crate::story::Story;
 
 /// The environment variable that selects a shrunk file or a seed to run instead of the test's seeds.
 const REPLAY: &str = "CARTWHEEL_REPLAY";
-
-/// The likely cause if a seed's second and third runs match, but its first run differs.
-const ADVICE_ON_LEFTOVER_STATE: &str = "A third run matches the second, so the first one left state behind, \
-    such as a cache or a lazily initialized global. Clear it at the start of each run, or keep it in the \
-    run's state.";
 
 /// The settings of a campaign, as the test specifies them.
 #[derive(Clone, Debug, Default, Deserialize)]
@@ -106,6 +104,8 @@ struct Campaign<'a> {
     hostile: Table,
     /// The duration of the setup without faults. Only measured if the setup is long.
     setup_ns: OnceLock<u64>,
+    /// How two runs of a command have differed that should have been the same.
+    difference: OnceLock<String>,
     types: Vec<(String, Props)>,
     progress: Progress,
 }
@@ -188,9 +188,8 @@ fn run_saved(subject: &dyn Subject, settings: &Settings) -> Result<u64, Box<Fail
         // The file may refer to a visit that has since been removed from the application.
         match Campaign::new(subject, settings, &file) {
             Ok(campaign) => {
-                let outcome = campaign.run_recorded_seed()?;
-                if let Some(mut failure) = campaign.failure_of_file(&file, &outcome) {
-                    failure.seed = Some(seed);
+                if let Err(mut failure) = campaign.run_file(&file) {
+                    failure.seed = failure.seed.and(Some(seed));
                     return Err(failure);
                 }
                 passed += 1;
@@ -238,6 +237,14 @@ pub fn check(subject: &dyn Subject, scenario: &Scenario) -> Result<Vec<(String, 
 
     let mut types = Vec::new();
     for (name, values) in &subject.definition().bucket_types {
+        if name.as_bytes() == Key::DEFAULT_TYPE && !values.is_empty() {
+            return Err(
+                "bucket type \"default\" has no properties of its own. For Riak's untyped buckets, \
+                use `--set riak_defaults=true`, or `cluster.riak_defaults = true` in a scenario. Or set a \
+                bucket's properties in the setup"
+                    .into(),
+            );
+        }
         let props = cartwheel_riak::props::read(values, scenario.cluster.n)
             .map_err(|error| format!("bucket type {name:?}: {error}"))?;
         types.push((name.clone(), props));
@@ -271,6 +278,7 @@ impl<'a> Campaign<'a> {
             scenario,
             hostile,
             setup_ns: OnceLock::new(),
+            difference: OnceLock::new(),
             types: Vec::new(),
             progress: Progress::new(&settings.test),
         };
@@ -330,67 +338,13 @@ impl<'a> Campaign<'a> {
         )
     }
 
-    /// Runs a seed twice while recording its story, and fails if the runs differ.
-    fn run_twice(&self, scenario: &Scenario, seed: u64) -> Result<Outcome, Box<Failure>> {
-        let mut first = self.run(scenario, seed, Story::recording());
-        let second = self.run(scenario, seed, Story::recording());
-        if let Some(why) = self.subject.breakdown() {
-            return Err(why.into());
-        }
-
-        if let Some((mut difference, ticket)) = first.story.first_difference(&second.story) {
-            let third = self.run(scenario, seed, Story::recording());
-            let advice = match second.story.first_difference(&third.story) {
-                None => ADVICE_ON_LEFTOVER_STATE,
-                Some(_) => self.subject.advice_on_determinism(),
-            };
-            if let Some(ticket) = ticket
-                && let Some(place) = self.place_of(scenario, seed, ticket)
-            {
-                difference += &format!("\nThe application sends it at {place}.");
-            }
-            return Err(Self::not_deterministic(seed, &difference, advice));
-        }
-        if first.report.trace_digest != second.report.trace_digest || Kind::of(&first) != Kind::of(&second) {
-            return Err(self.outcomes_differ(seed));
-        }
-
-        first.story.place = match first.invalid {
-            Some(InvalidSend { ticket, .. }) => self.place_of(scenario, seed, ticket),
-            None => None,
-        };
-        Ok(first)
-    }
-
-    /// Repeats a run to find the source location that sends `request`.
-    fn place_of(&self, scenario: &Scenario, seed: u64, request: Ticket) -> Option<String> {
-        self.run(scenario, seed, Story::locating(request)).story.place
-    }
-
-    /// Reports two runs of `seed` that ended differently, without a request to blame.
-    fn outcomes_differ(&self, seed: u64) -> Box<Failure> {
-        let difference = "No request differs, but the runs have different outcomes.\n";
-        Self::not_deterministic(seed, difference, self.subject.advice_on_determinism())
-    }
-
-    fn not_deterministic(seed: u64, difference: &str, advice: &str) -> Box<Failure> {
-        let story = format!(
-            "The application is not deterministic: two runs of seed {seed} differ, so no failure could \
-             be replayed. {difference}\n{advice}"
-        );
-        Box::new(Failure {
-            story,
-            seed: Some(seed),
-            ..Failure::default()
-        })
-    }
-
     /// Runs the first seed. If the setup turns out to be long, generated scenarios allow it more time from
     /// then on.
     fn run_first(&self, seed: u64) -> Result<Outcome, Box<Failure>> {
         let first = self.run_twice(&self.scenario_of(seed), seed)?;
         if self.scenario.is_some()
             || !self.subject.definition().has_setup
+            || (!self.is_exact() && Kind::of(&first).is_some())
             || !hostile::is_long(first.setup_ns)
         {
             return Ok(first);
@@ -415,7 +369,7 @@ impl<'a> Campaign<'a> {
         };
         let first = self.run_first(seed)?;
         if Kind::of(&first).is_some() {
-            return Err(self.explain(&self.scenario_of(seed), &first));
+            return Err(self.explain(first));
         }
 
         let summary = Mutex::new(Summary::of(first, plan));
@@ -433,17 +387,41 @@ impl<'a> Campaign<'a> {
         // A worker may have returned its seed after all the others finished.
         work(self.subject, Runner::Main);
 
-        let Some(seed) = lock(&queue).failing else {
-            let summary = summary.into_inner().expect("no thread panics with the lock");
+        let Some(failed) = lock(&queue).failed.take() else {
+            let mut summary = summary.into_inner().expect("no thread panics with the lock");
+            summary.warnings = self.warnings();
             return summary.checked(self.subject.definition());
         };
+        Err(self.explain(self.with_story(failed)?))
+    }
 
+    /// Repeats a failed run, to see whether it replays and to record its story, which a command's run already has.
+    fn with_story(&self, failed: Outcome) -> Result<Outcome, Box<Failure>> {
+        let seed = failed.report.seed;
         let scenario = self.scenario_of(seed);
+        if self.subject.definition().is_command {
+            self.compare(&failed, &self.run(&scenario, seed, Story::recording()));
+            return Ok(failed);
+        }
+
         let outcome = self.run_twice(&scenario, seed)?;
         if Kind::of(&outcome).is_none() {
             return Err(self.outcomes_differ(seed));
         }
-        Err(self.explain(&scenario, &outcome))
+        Ok(outcome)
+    }
+
+    fn warnings(&self) -> Vec<Warning> {
+        let mut warnings = self.subject.warnings();
+        if let Some(why) = self.why_inexact() {
+            let advice = self.subject.advice_on_determinism();
+            let text = format!("the program is not deterministic: {why}. {advice}");
+            warnings.push(Warning {
+                label: "inexact",
+                text,
+            });
+        }
+        warnings
     }
 
     /// Runs seeds from `queue` and adds them to `summary`, until `subject` quits or the queue ends. After a
@@ -473,7 +451,8 @@ impl<'a> Campaign<'a> {
                 return;
             }
             if Kind::of(&outcome).is_some() {
-                lock(queue).fail(seed);
+                lock(queue).fail(outcome);
+                continue;
             }
 
             let mut summary = lock(summary);
@@ -490,24 +469,44 @@ impl<'a> Campaign<'a> {
             progress::print(&format!("{REPLAY}: {other}"));
         }
 
-        let outcome = self.run_recorded_seed()?;
-        if let Some(failure) = self.failure_of_file(file, &outcome) {
-            return Err(failure);
-        }
-
+        let outcome = self.run_file(file)?;
         progress::print(&format!(
             "{REPLAY}: {} does not fail; no other seed was run",
             file.display()
         ));
         let plan = Plan::only(outcome.report.seed);
-        Ok(Summary::of(outcome, &plan))
+        let mut summary = Summary::of(outcome, &plan);
+        summary.warnings = self.warnings();
+        Ok(summary)
     }
 
-    /// Runs this campaign's scenario with the seed that its file records.
-    fn run_recorded_seed(&self) -> Result<Outcome, Box<Failure>> {
+    /// Runs this campaign's scenario, which is from `file`, with the seed that it records. Returns the run if it
+    /// passes.
+    fn run_file(&self, file: &Path) -> Result<Outcome, Box<Failure>> {
         let scenario = self.scenario_of(1);
-        self.progress
-            .during(|| self.run_twice(&scenario, scenario.seed.unwrap_or(1)))
+        let seed = scenario.seed.unwrap_or(1);
+        let fails = |outcome: &Outcome| Kind::of(outcome).is_some();
+
+        self.progress.during(|| {
+            let mut outcome = self.run_twice(&scenario, seed)?;
+            if let Some(why) = saved::why_inexact(file) {
+                self.difference.get_or_init(|| why);
+            }
+
+            let mut recurrence = None;
+            if !self.is_exact() {
+                let (mut counted, failed) = self.rerun(&scenario, seed, fails);
+                counted.runs += 1;
+                counted.failures += u32::from(fails(&outcome));
+                recurrence = Some(counted);
+                outcome = failed.unwrap_or(outcome);
+            }
+
+            if fails(&outcome) {
+                return Err(self.failure_of_file(file, &outcome, recurrence));
+            }
+            Ok(outcome)
+        })
     }
 }
 

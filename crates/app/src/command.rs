@@ -1,24 +1,27 @@
 //! Simulates a program in any language, for `cartwheel fuzz -- COMMAND`.
 //!
-//! The program runs in lockstep with the simulator: after a visit has been started or has got a response,
-//! simulated time stands still until that visit sends its next request or ends. Each simulated client has
-//! its own ports, so anything else that arrives is known to be out of turn.
+//! The program gets its visits as lines on a control connection, and sends its requests to loopback ports.
+//! `docs/design/applications.md` explains how its real time meets simulated time.
 
 mod child;
+mod habits;
 mod ports;
 mod protocol;
+mod replies;
 mod session;
 mod visits;
 
 use std::ffi::OsString;
-use std::sync::{Arc, Mutex, OnceLock};
+use std::sync::{Mutex, MutexGuard};
 use std::time::Duration;
 
+use self::habits::Habits;
+use self::protocol::{Greeting, Version};
 use self::session::Session;
 use self::visits::Visits;
 pub use crate::campaign::{Owner, Settings};
 pub use crate::hostile::NAME as DEFAULT_SCENARIO;
-use crate::program::{Definition, Program, Start, Subject};
+use crate::program::{Definition, Program, Start, Subject, Warning};
 use crate::{Failure, Summary, campaign};
 
 /// How to run the program.
@@ -33,6 +36,8 @@ pub struct Options {
     pub allows_invalid_requests: bool,
     /// How long a visit may take between two requests, in real time.
     pub patience: Duration,
+    /// Whether each run gets a new process.
+    pub isolates_runs: bool,
     pub shows_output: bool,
     /// Returns whether the user has asked to stop.
     pub is_stopped: fn() -> bool,
@@ -43,20 +48,42 @@ struct Command<'a> {
     definition: Definition,
     /// `None` if the next run must start the program first.
     session: Mutex<Option<Session>>,
-    /// The first reason why any copy of the program cannot be simulated.
-    breakdown: Arc<OnceLock<String>>,
+    version: Version,
+    habits: &'a Habits,
     workers: Vec<Self>,
 }
 
 /// Runs a campaign. The outer error is for a program that does not start, or for invalid settings.
 pub fn fuzz(options: &Options, settings: &Settings) -> Result<Result<Summary, Box<Failure>>, String> {
-    let (session, definition) = Session::start(options)?;
-    let breakdown = Arc::default();
+    let habits = Habits::default();
+    let verdict = fuzz_with(options, settings, &habits)?;
+    let has_failed_run = verdict.as_ref().is_err_and(|failure| failure.seed.is_some());
+    if has_failed_run || !habits.needs_responses.is_set() {
+        return Ok(verdict);
+    }
+
+    let habits = Habits {
+        needs_responses: habits.needs_responses,
+        ..Habits::default()
+    };
+    fuzz_with(options, settings, &habits)
+}
+
+fn fuzz_with(
+    options: &Options,
+    settings: &Settings,
+    habits: &Habits,
+) -> Result<Result<Summary, Box<Failure>>, String> {
+    let (session, Greeting { version, definition }) = Session::start(options)?;
+    if options.isolates_runs {
+        habits.needs_isolation.set();
+    }
     let copy = |session| Command {
         options,
         definition: definition.clone(),
         session: Mutex::new(session),
-        breakdown: Arc::clone(&breakdown),
+        version,
+        habits,
         workers: Vec::new(),
     };
     let workers = (1..options.processes).map(|_| copy(None)).collect();
@@ -72,9 +99,19 @@ pub fn fuzz(options: &Options, settings: &Settings) -> Result<Result<Summary, Bo
         }
         result => result,
     };
-    match command.breakdown() {
-        Some(why) => Ok(Err(why.into())),
-        None => Ok(result),
+    Ok(match (result, command.breakdown()) {
+        (result, None) => result,
+        (Err(mut failure), Some(why)) if failure.seed.is_some() => {
+            failure.story += &format!("\n\nA later run went wrong in another way. {why}");
+            Err(failure)
+        }
+        (_, Some(why)) => Err(why.into()),
+    })
+}
+
+impl Command<'_> {
+    fn session(&self) -> MutexGuard<'_, Option<Session>> {
+        self.session.lock().expect("no thread panics with the lock")
     }
 }
 
@@ -88,9 +125,7 @@ impl Subject for Command<'_> {
     }
 
     fn advice_on_determinism(&self) -> &'static str {
-        "The program's clock and random numbers are real, so take times, IDs and seeds from the `visit` \
-         line. It may also iterate over a hash table, keep state across `reset`, or send requests in \
-         parallel."
+        "For an exact replay, take times and IDs from the `visit` line, and send one request at a time"
     }
 
     fn workers(&self) -> Vec<&dyn Subject> {
@@ -102,6 +137,25 @@ impl Subject for Command<'_> {
     }
 
     fn breakdown(&self) -> Option<String> {
-        self.breakdown.get().cloned()
+        self.habits.breakdown.get().cloned()
+    }
+
+    fn why_out_of_step(&self) -> Option<&str> {
+        self.habits.out_of_step.get().copied()
+    }
+
+    fn restart(&self) {
+        if let Some(session) = self.session().take() {
+            session.end_quickly();
+        }
+    }
+
+    fn isolate_runs(&self) {
+        self.habits.needs_isolation.set();
+        self.restart();
+    }
+
+    fn warnings(&self) -> Vec<Warning> {
+        self.habits.warnings()
     }
 }

@@ -20,18 +20,19 @@ use cartwheel_core::internal::{Frozen, insert_fixed_expiry, take_fixed_expiry};
 use cartwheel_core::listing::{Entry, Listing};
 use cartwheel_core::version::{Policy, Version};
 use cartwheel_core::{Answer, ClientError, ClientOp, Key};
+use cartwheel_riak::pb::preference_list;
 use cartwheel_riak::props::OwnerProps;
 use cartwheel_riak::serve::{self, Step};
 use cartwheel_sim::internal::application::{AppInput, AttemptFailure, Cluster, Link, Ticket};
 
 pub use self::freshness::entries_of;
 use self::freshness::{Acknowledged, lacks};
-use self::node::{Answered, Question, SimulatedNode};
 #[cfg(feature = "command")]
-pub use self::pb::server_info;
+pub use self::http::Chunks;
+use self::node::{Answered, Question, SimulatedNode};
+pub use self::pb::Frames;
 pub use self::traffic::Traffic;
 use self::validity::KeysOfActors;
-use crate::met::Met;
 use crate::program::{Definition, Reply, Request, Route};
 use crate::run::Variation;
 use crate::story::{Story, shown_values};
@@ -68,8 +69,6 @@ pub struct Gateway<'a> {
     pub first_invalid: Option<InvalidRequest>,
     /// Request counts by client, which the run drains.
     pub traffic: BTreeMap<usize, Traffic>,
-    /// The errors of clients that do not report their own, which the run drains.
-    pub met: Vec<(usize, Met)>,
     /// The upcoming pauses, by client.
     pub pauses: BTreeMap<usize, Pause>,
     pub last_request_ns: u64,
@@ -103,6 +102,8 @@ struct Served {
     has_reached_node: bool,
     /// The versions that had been acknowledged when the current read started.
     expected: Vec<Version>,
+    /// The stale and sibling reads that the client will see, unless they only prepare a write.
+    reads: Traffic,
     /// The substitute result of the current step, if any.
     replaced: Option<Result<Answer, ClientError>>,
 }
@@ -142,7 +143,6 @@ impl<'a> Gateway<'a> {
             listings: 0,
             paused: BTreeSet::new(),
             variation,
-            met: Vec::new(),
             pauses: BTreeMap::new(),
             last_request_ns: 0,
             replaced_request: None,
@@ -182,7 +182,7 @@ impl<'a> Gateway<'a> {
             match request {
                 Request::Malformed(status) => Reply::Http(Box::new(http::malformed(&asked, status))),
                 Request::Connect => Reply::Done,
-                Request::Frame(frame) => Reply::Frames(pb::serve(&asked, frame).await),
+                Request::Frame(frame) => Reply::Frames(Box::new(pb::serve(&asked, frame).await)),
                 Request::Http(request) => Reply::Http(Box::new(http::serve(&asked, *request).await)),
             }
         });
@@ -202,6 +202,7 @@ impl<'a> Gateway<'a> {
                 is_writing: false,
                 has_reached_node: false,
                 expected: Vec::new(),
+                reads: Traffic::default(),
                 replaced: None,
             },
         );
@@ -278,7 +279,6 @@ impl<'a> Gateway<'a> {
         if self.paused.contains(&ticket) {
             return None;
         }
-        self.note_error(ticket, Met::TimedOut);
         let was_running = self.abandon(cluster, story, ticket);
         was_running.then_some(Next::Deliver(Reply::TimedOut))
     }
@@ -300,10 +300,6 @@ impl<'a> Gateway<'a> {
         ticket: Ticket,
         result: Result<Answer, AttemptFailure>,
     ) -> Option<Next> {
-        if let Some(met) = result.as_ref().err().and_then(Met::of) {
-            self.note_error(ticket, met);
-        }
-
         let result = match result {
             Ok(answer) => Ok(self.on_answer(cluster, ticket, answer)?),
             Err(AttemptFailure::Error(error)) => Err(serve::Failure {
@@ -318,21 +314,6 @@ impl<'a> Gateway<'a> {
             }
         };
         Some(Next::Resume(Answered::Executed(result)))
-    }
-
-    /// Counts an error on behalf of a client that does not report its own.
-    fn note_error(&mut self, ticket: Ticket, met: Met) {
-        if !self.definition.is_command {
-            return;
-        }
-        let Some(served) = self.requests.get(&ticket) else {
-            return;
-        };
-
-        self.met.push((served.client, met));
-        if served.is_writing && matches!(met, Met::TimedOut | Met::QuorumUnmet | Met::Broken) {
-            self.met.push((served.client, Met::UnknownOutcome));
-        }
     }
 
     /// Returns the entries that the client gets.
@@ -387,8 +368,8 @@ impl<'a> Gateway<'a> {
                 .expected
                 .iter()
                 .any(|version| lacks(&answer, version, policy));
-            traffic.stale_reads += u64::from(is_stale);
-            traffic.sibling_reads += u64::from(siblings > 1);
+            served.reads.stale_reads += u64::from(is_stale);
+            served.reads.sibling_reads += u64::from(siblings > 1);
         }
 
         let homes = status.map_or(0, |status| status.homes_among(key, &answer.by));
@@ -440,6 +421,7 @@ impl<'a> Gateway<'a> {
         if served.is_writing {
             self.acknowledged.on_sent(&key, request);
             served.expected = Vec::new();
+            served.reads = Traffic::default();
         } else {
             served.expected = self.acknowledged.of(&key);
         }
@@ -472,7 +454,7 @@ impl<'a> Gateway<'a> {
                 Poll::Pending => served.questions.take_question(),
             };
 
-            if !matches!(question, Question::Props(_)) {
+            if !matches!(question, Question::Props(_) | Question::PreferenceList(_)) {
                 served.is_writing =
                     matches!(&question, Question::Execute(step) if !matches!(step.op, ClientOp::Get(_)));
                 *self.traffic.entry(client).or_default() += Traffic::request(served.is_writing);
@@ -491,8 +473,13 @@ impl<'a> Gateway<'a> {
                     });
                     continue;
                 }
+                Question::PreferenceList(key) if let Some(status) = cluster.status(node) => {
+                    let list = preference_list(&status, &key, |_| "riak@127.0.0.1".into());
+                    served.questions.answer(Answered::PreferenceList(list));
+                    continue;
+                }
                 // The node is down, so the client gets a connection error or no reply.
-                Question::Props(_) => _ = self.try_round_trip(cluster, ticket),
+                Question::Props(_) | Question::PreferenceList(_) => _ = self.try_round_trip(cluster, ticket),
                 Question::List(listing) => {
                     served.listing = Some((listing.clone(), cluster.now_ns()));
                     self.try_round_trip(cluster, ticket)?;
@@ -517,6 +504,8 @@ impl<'a> Gateway<'a> {
         reply: Reply,
     ) -> Option<Reply> {
         let served = self.requests.get(&ticket)?;
+        *self.traffic.entry(served.client).or_default() += served.reads;
+
         let type_exists = |name: &[u8]| {
             self.definition
                 .bucket_types

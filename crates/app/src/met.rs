@@ -1,7 +1,5 @@
 //! The conditions that application code can encounter, so that a summary can list those it never did.
 
-use cartwheel_core::ClientError;
-use cartwheel_sim::internal::application::AttemptFailure;
 use serde::{Deserialize, Serialize};
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
@@ -67,16 +65,20 @@ impl Met {
         }
     }
 
-    /// Classifies a failed attempt. An unreachable node is no error yet, because there are others.
-    pub fn of(failure: &AttemptFailure) -> Option<Self> {
-        use ClientError::{NotAMember, Overloaded, QuorumUnmet, StorageFailed, Timeout, Unfit};
-        match failure {
-            AttemptFailure::Error(Timeout { .. }) => Some(Self::TimedOut),
-            AttemptFailure::Error(QuorumUnmet { .. }) => Some(Self::QuorumUnmet),
-            AttemptFailure::Error(Overloaded { .. } | NotAMember | StorageFailed) => Some(Self::Overloaded),
-            AttemptFailure::Error(Unfit(_)) => Some(Self::ConditionFailed),
-            AttemptFailure::Disconnected => Some(Self::Broken),
-            AttemptFailure::Error(_) | AttemptFailure::Unreachable => None,
+    /// Classifies an error response.
+    #[cfg(feature = "command")]
+    pub fn of(code: cartwheel_riak::ErrorCode) -> Option<Self> {
+        use cartwheel_riak::ErrorCode as Code;
+        match code {
+            Code::Timeout => Some(Self::TimedOut),
+            Code::QuorumUnmet | Code::Uncovered => Some(Self::QuorumUnmet),
+            Code::Overloaded | Code::Starting | Code::NotServing | Code::StorageFailed => {
+                Some(Self::Overloaded)
+            }
+            Code::PreconditionFailed | Code::KeyExists | Code::KeyMissing | Code::KeyModified => {
+                Some(Self::ConditionFailed)
+            }
+            _ => None,
         }
     }
 }

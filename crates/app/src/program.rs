@@ -7,12 +7,16 @@ use serde::{Deserialize, Serialize};
 use serde_json::{Map, Value};
 
 use crate::clocks::Clock;
+use crate::gateway::Frames;
 use crate::met::Met;
 
 /// The setup and the check each run once, as visits of the first client: the setup before all other visits,
 /// and the check after the cluster has converged.
 pub const SETUP: &str = "setup";
 pub const CHECK: &str = "check";
+
+/// The [place](Mistake::place) of a [breakdown](Subject::breakdown).
+pub const PROTOCOL: &str = "the protocol";
 
 /// What an application declares about itself.
 #[derive(Clone, Debug, Default, Deserialize)]
@@ -27,7 +31,7 @@ pub struct Definition {
     /// Why a failure might not be the application's fault, such as an untested interpreter.
     #[serde(default)]
     pub caveat: Option<String>,
-    /// Whether the application is a separate program, whose own client does not report its errors.
+    /// Whether the application is a separate program, whose clock, random numbers and threads are real.
     #[serde(skip)]
     pub is_command: bool,
 }
@@ -87,6 +91,28 @@ pub trait Subject: Sync {
     fn breakdown(&self) -> Option<String> {
         None
     }
+
+    /// Returns why the order of the application's requests depends on real time, if it does.
+    fn why_out_of_step(&self) -> Option<&str> {
+        None
+    }
+
+    /// Gives the next run of a command a new process.
+    fn restart(&self) {}
+
+    /// Gives each further run of a command a new process.
+    fn isolate_runs(&self) {}
+
+    fn warnings(&self) -> Vec<Warning> {
+        Vec::new()
+    }
+}
+
+/// Something that limits what a verdict means.
+#[derive(Clone, Debug, Serialize)]
+pub struct Warning {
+    pub label: &'static str,
+    pub text: String,
 }
 
 /// An application during one run.
@@ -132,6 +158,9 @@ pub enum Action {
         request: Request,
         timeout_ns: Option<u64>,
     },
+    /// Announces a request that any visit or background task may have sent.
+    #[cfg(feature = "command")]
+    Anonymous(Ticket),
     /// Cancels a request or sleep, which then gets no reply.
     Abandon(Ticket),
     /// Asks for a reply after this many nanoseconds.
@@ -176,7 +205,7 @@ pub enum Reply {
         not(any(feature = "rust", feature = "command")),
         expect(dead_code, reason = "Python speaks only HTTP")
     )]
-    Frames(Bytes),
+    Frames(Box<Frames>),
     Http(Box<http::Response<Bytes>>),
     Refused,
     Broken,

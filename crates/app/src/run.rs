@@ -149,6 +149,12 @@ pub fn run(
     recorder: Observers<'_>,
 ) -> Outcome {
     let definition = subject.definition();
+    // A command's failure may never happen again.
+    let story = if definition.is_command {
+        Story::recording()
+    } else {
+        story
+    };
     let clients = scenario.workload.clients as usize;
     let start = Start {
         seed,
@@ -303,9 +309,6 @@ impl Run<'_> {
 
     fn pass_to_gateway(&mut self, cluster: &mut Cluster<'_, '_>, input: AppInput) {
         let reply = self.gateway.handle(cluster, &mut self.story, input);
-        for (client, met) in std::mem::take(&mut self.gateway.met) {
-            self.count_client_error(client, met);
-        }
         self.check_requests(cluster);
 
         if let Some((ticket, reply)) = reply
@@ -539,6 +542,8 @@ impl Run<'_> {
                     );
                     self.check_requests(cluster);
                 }
+                #[cfg(feature = "command")]
+                Action::Anonymous(ticket) => _ = self.story.anonymous.insert(ticket),
                 Action::Abandon(ticket) => _ = self.gateway.abandon(cluster, &mut self.story, ticket),
                 Action::Sleep(ticket, ns) => self.gateway.sleep(cluster, ticket, ns.min(CHECK_SLEEP_NS_MAX)),
                 Action::Note { client, text } => {

@@ -3,7 +3,7 @@
 mod accesses;
 mod words;
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 
 use cartwheel_core::id::RequestId;
 use cartwheel_core::listing::{Entry, Listing, ListingError, Query};
@@ -13,7 +13,10 @@ use cartwheel_sim::internal::application::{AttemptFailure, Cluster, Ticket, oper
 use cartwheel_sim::internal::{Scenario, fault_in_words};
 
 pub use self::accesses::{Access, Listed};
-pub use self::words::{answer_in_words, entries_in_words, one_line, shown_values, value_in_words};
+pub use self::words::{
+    answer_in_words, entries_in_words, one_line, shown_values, term_in_words, tokens, value_in_words,
+    value_tokens,
+};
 use self::words::{options_in_words, query_in_words};
 use crate::clocks::error_in_words;
 use crate::program::{Route, SETUP, Task};
@@ -21,6 +24,8 @@ use crate::program::{Route, SETUP, Task};
 /// The middle of a longer story is omitted.
 const LINES_MAX: usize = 60;
 const SETUP_LINES_MAX: usize = 8;
+/// The sender of a request that any visit or background task may have sent.
+const ANONYMOUS: &str = "the program";
 
 /// The timeline of one run. Most runs do not record it, in which case the methods do nothing.
 #[derive(Debug, Default)]
@@ -29,6 +34,8 @@ pub struct Story {
     pub locate: Option<Ticket>,
     /// The source location that it has reported.
     pub place: Option<String>,
+    /// The requests whose sender is unknown.
+    pub anonymous: BTreeSet<Ticket>,
     is_recorded: bool,
     /// The tickets of the requests, in the order of their lines.
     tickets: Vec<Ticket>,
@@ -48,6 +55,8 @@ pub struct Story {
     pub clocks: Vec<String>,
     /// The index in `accesses` of each request in flight.
     open_accesses: BTreeMap<Ticket, usize>,
+    /// The indexes of the writes that are not known to have taken effect.
+    unconfirmed_writes: Vec<usize>,
 }
 
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -168,8 +177,11 @@ impl Story {
             ClientOp::Update { op, .. } => format!("changes {key} by {}", operation_in_words(op, None)),
         };
 
-        let who = self.labels.get(&route.client).cloned().unwrap_or_default();
+        let who = self.sender(route);
         self.open_accesses.insert(route.ticket, self.accesses.len());
+        if !matches!(op, ClientOp::Get(_)) {
+            self.unconfirmed_writes.push(self.accesses.len());
+        }
         self.accesses.push(Access {
             who,
             at_ns,
@@ -202,11 +214,39 @@ impl Story {
     }
 
     fn begin_request(&mut self, at_ns: u64, route: Route, text: &str, request: Sent) {
-        let Route { ticket, client, node } = route;
+        let Route { ticket, node, .. } = route;
         self.tickets.push(ticket);
         self.open.insert(ticket, self.lines.len());
-        self.note(at_ns, client, || format!("{text} at n{}", node + 1));
-        self.lines.last_mut().expect("the note is there").request = Some(request);
+        self.lines.push(Line {
+            at_ns,
+            who: self.sender(route),
+            text: one_line(&format!("{text} at n{}", node + 1)),
+            request: Some(request),
+        });
+    }
+
+    fn sender(&self, route: Route) -> String {
+        if self.anonymous.contains(&route.ticket) {
+            return ANONYMOUS.into();
+        }
+        self.labels.get(&route.client).cloned().unwrap_or_default()
+    }
+
+    /// Returns the position of the first line of the visit `who`.
+    pub fn first_line_of(&self, who: &str) -> Option<usize> {
+        self.lines.iter().position(|line| line.who == who)
+    }
+
+    /// Returns whether `word` is part of a key or value of the run.
+    pub fn has_in_data(&self, word: &str) -> bool {
+        self.accesses.iter().any(|access| {
+            let written = match &access.op {
+                ClientOp::Put { value, .. } => value_tokens(value),
+                ClientOp::Update { op, .. } => tokens(&operation_in_words(op, None)),
+                _ => BTreeSet::new(),
+            };
+            written.contains(word) || tokens(&access.key.to_string()).contains(word)
+        })
     }
 
     pub fn abandon(&mut self, at_ns: u64, ticket: Ticket) {
@@ -218,12 +258,14 @@ impl Story {
 
     /// Finds the unacknowledged writes that have taken effect, of the keys that satisfy `is_wanted`.
     fn note_stored_writes(&mut self, cluster: &Cluster<'_, '_>, is_wanted: impl Fn(&Key) -> bool) {
-        for access in &mut self.accesses {
-            let is_unacknowledged_write = !access.is_read() && access.answer().is_none();
-            if is_unacknowledged_write && !access.is_stored && is_wanted(&access.key) {
-                access.is_stored = cluster.holds(&access.key, access.request);
+        self.unconfirmed_writes.retain(|index| {
+            let access = &mut self.accesses[*index];
+            if access.answer().is_some() {
+                return false;
             }
-        }
+            access.is_stored = is_wanted(&access.key) && cluster.holds(&access.key, access.request);
+            !access.is_stored
+        });
     }
 
     pub fn end_execution(
@@ -325,11 +367,23 @@ impl Story {
         lines.join("\n")
     }
 
+    fn requests(&self) -> impl Iterator<Item = &Line> {
+        self.lines.iter().filter(|line| line.request.is_some())
+    }
+
+    /// Returns a clause about the first request that is different in `other`.
+    pub fn first_different_request(&self, other: &Self) -> Option<String> {
+        let (line, _) = self
+            .requests()
+            .zip(other.requests())
+            .find(|(own, other)| own != other)?;
+        Some(format!("{} {}", line.who, line.text))
+    }
+
     /// Describes the first request in which two runs differ, and returns its ticket in `other`.
     pub fn first_difference(&self, other: &Self) -> Option<(String, Option<Ticket>)> {
         let tickets = &other.tickets;
-        let [one, other] = [self, other]
-            .map(|story| Vec::from_iter(story.lines.iter().filter(|line| line.request.is_some())));
+        let [one, other] = [self, other].map(|story| Vec::from_iter(story.requests()));
         let index = (0..one.len().max(other.len())).find(|index| one.get(*index) != other.get(*index))?;
 
         let [first, second] = [one, other].map(|lines| {

@@ -23,7 +23,10 @@ func send(method, url, body string, header http.Header) (text, context string, e
 	request := must(http.NewRequest(method, url, strings.NewReader(body)))
 	request.Header = header
 	header.Set("Content-Type", "text/plain")
-	response := must(http.DefaultClient.Do(request))
+	response, err := http.DefaultClient.Do(request)
+	if err != nil {
+		return "", "", err
+	}
 	defer response.Body.Close()
 	if response.StatusCode >= 500 {
 		err = fmt.Errorf("status %d", response.StatusCode)
@@ -46,7 +49,7 @@ func run(control io.Writer, visit func(id, node string) error, id, port string) 
 
 func main() {
 	control := must(net.Dial("tcp", "127.0.0.1:"+os.Getenv("CARTWHEEL_FUZZ_PORT")))
-	fmt.Fprintln(control, "version 1\nvisits add sell check")
+	fmt.Fprintln(control, "version 2\nvisits add sell check")
 	var visits map[string]func(id, node string) error
 	for lines := bufio.NewScanner(control); lines.Scan(); {
 		switch words := strings.Fields(lines.Text()); words[0] {

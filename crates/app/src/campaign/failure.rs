@@ -1,70 +1,48 @@
-//! Turns a failed run into a report: shrinks it, saves it for replay, and finds out why it failed.
+//! Saves a failed run for replay, and composes its report.
 
 use std::path::{Path, PathBuf};
-use std::time::{Duration, Instant};
 
 use cartwheel_sim::counted;
-use cartwheel_sim::internal::cause::{Cause, Effort, Suspects};
-use cartwheel_sim::internal::shrink::application;
+use cartwheel_sim::internal::text::row;
 use cartwheel_sim::internal::{Observers, Scenario, saved_runs};
 
+use super::repeats::Recurrence;
 use super::verdict::{Kind, cause, whose_fault};
-use super::{Campaign, Failure, REPLAY, saved, why};
-use crate::run::{Blame, Outcome};
-use crate::story::Story;
+use super::{Campaign, Failure, REPLAY, saved};
+use crate::program::PROTOCOL;
+use crate::run::Outcome;
 
 /// The environment variable with the path for a failure's page.
 const REPORT: &str = "CARTWHEEL_REPORT";
-const WHY_TIME_MAX: Duration = Duration::from_secs(20);
 
 impl Campaign<'_> {
     /// Shrinks the failed run `first`, saves the result, and reports it.
-    pub(super) fn explain(&self, scenario: &Scenario, first: &Outcome) -> Box<Failure> {
+    pub(super) fn explain(&self, first: Outcome) -> Box<Failure> {
+        if let Some(why) = self.breakdown_in(&first) {
+            return why.into();
+        }
+
         let seed = first.report.seed;
-        let kind = Kind::of(first);
-        self.progress.set(format!("shrinking failing seed {seed}"));
-
-        let mut trial = |candidate: &Scenario, seed| {
-            let outcome = self.run(candidate, seed, Story::default());
-            (Kind::of(&outcome) == kind, outcome.report)
-        };
-        let began = Instant::now();
-        let budget = Duration::try_from_secs_f64(self.settings.shrink_seconds).unwrap_or(Duration::MAX);
-        let may_continue =
-            || began.elapsed() < budget && !self.subject.is_stopped() && self.subject.breakdown().is_none();
-        let (small, runs) = application::shrink(
-            first.expanded.clone(),
-            first.report.clone(),
-            &mut trial,
-            &may_continue,
-        );
-
-        let outcome = match self.run_twice(&small, small.seed.unwrap_or(seed)) {
-            Ok(outcome) if Kind::of(&outcome) == kind => outcome,
-            Ok(_) => return self.outcomes_differ(seed),
+        let name = first.expanded.name.clone();
+        let visits = counted(first.expanded.app_visit.len(), "visit");
+        let case = match self.smallest_case(first) {
+            Ok(case) => case,
             Err(failure) => return failure,
         };
-
-        let visits = counted(first.expanded.app_visit.len(), "visit");
-        let cut_short = if may_continue() {
-            ""
-        } else {
-            ", until the time limit"
-        };
         let head = format!(
-            "Seed {seed} of the scenario `{}` fails after {visits}. It was shrunk in {runs} runs{cut_short}.",
-            scenario.name
+            "Seed {seed} of the scenario `{name}` fails after {visits}. {}",
+            case.origin
         );
 
-        let about = format!("Shrunk from seed {seed} of {}.", scenario.name);
+        let about = format!("Shrunk from seed {seed} of {name}.");
         let small = Scenario {
             name: self.settings.test.clone(),
             about,
-            ..small
+            ..case.scenario
         };
-        let saved = self.save(&small, seed, &outcome);
+        let saved = self.save(&small, seed, &case.outcome);
 
-        let mut failure = self.failure(&head, &outcome, saved.as_deref().ok());
+        let mut failure = self.failure(&head, &case.outcome, saved.as_deref().ok(), case.recurrence);
         if let Err(why) = saved {
             let command = self.replay_command(&seed.to_string());
             failure.story += &format!("\n{why}\nreplay        {command}");
@@ -76,7 +54,10 @@ impl Campaign<'_> {
     /// Saves a shrunk scenario, and returns its path if the file reproduces the failure.
     fn save(&self, small: &Scenario, seed: u64, outcome: &Outcome) -> Result<PathBuf, String> {
         let path = saved::path(self.settings, seed);
-        let header = saved_runs::header(&cause(outcome), &outcome.report, None);
+        let mut header = saved_runs::header(&cause(outcome), &outcome.report, None);
+        if let Some(why) = self.why_inexact() {
+            header = format!("{}{why}\n{header}", saved::INEXACT);
+        }
         let text = self.settings.owner.comment() + &header + &small.to_file_for_application();
         let written = saved::write(&path, &text);
         written.map_err(|error| format!("cannot write {}: {error}", path.display()))?;
@@ -88,6 +69,10 @@ impl Campaign<'_> {
 
     fn read_back(&self, path: &Path, outcome: &Outcome) -> Result<(), String> {
         let copy = cartwheel_scenarios::load_for_application(path)?.with_flaw(self.settings.flaw);
+        if !self.is_exact() {
+            return Ok(());
+        }
+
         let seed = copy.seed.unwrap_or(1);
         let again = self
             .progress
@@ -100,23 +85,46 @@ impl Campaign<'_> {
         Ok(())
     }
 
-    /// Reports a run of the saved `file`. Returns `None` if the run passed.
-    pub(super) fn failure_of_file(&self, file: &Path, outcome: &Outcome) -> Option<Box<Failure>> {
-        Kind::of(outcome)?;
+    /// Returns the reason if the run ended because the application cannot be simulated.
+    fn breakdown_in(&self, outcome: &Outcome) -> Option<String> {
+        let blame = outcome.mistake.as_ref()?;
+        self.subject
+            .breakdown()
+            .filter(|_| blame.mistake.place == PROTOCOL)
+    }
+
+    /// Reports a failed run of the saved `file`.
+    pub(super) fn failure_of_file(
+        &self,
+        file: &Path,
+        outcome: &Outcome,
+        recurrence: Option<Recurrence>,
+    ) -> Box<Failure> {
+        if let Some(why) = self.breakdown_in(outcome) {
+            return why.into();
+        }
 
         let has_same_digest =
             std::fs::read_to_string(file).is_ok_and(|text| text.contains(&outcome.report.trace_digest));
-        let digest_note = if has_same_digest {
+        let digest_note = if recurrence.is_some() {
+            "again"
+        } else if has_same_digest {
             "again, with the same digest"
         } else {
             "with a different digest than it records"
         };
         let head = format!("{} fails {digest_note}.", file.display());
-        Some(self.failure(&head, outcome, Some(file)))
+        self.failure(&head, outcome, Some(file), recurrence)
     }
 
     /// Composes the report of a failed run, and writes its page if one is wanted.
-    fn failure(&self, head: &str, outcome: &Outcome, file: Option<&Path>) -> Box<Failure> {
+    fn failure(
+        &self,
+        head: &str,
+        outcome: &Outcome,
+        file: Option<&Path>,
+        recurrence: Option<Recurrence>,
+    ) -> Box<Failure> {
         let Outcome {
             expanded: run,
             report,
@@ -138,7 +146,7 @@ impl Campaign<'_> {
             None => String::new(),
         };
 
-        let why = self.why(outcome);
+        let why = self.why(outcome, recurrence);
         let page = match self.page_path() {
             Some(path) => match self.write_page(&path, outcome, &why) {
                 Ok(()) => format!("\npage          {}", path.display()),
@@ -150,10 +158,11 @@ impl Campaign<'_> {
         let cause = cause(outcome);
         let timeline = story.text(run);
         let verdict = whose_fault(outcome, self.subject.definition());
+        let reservations = self.reservations(recurrence);
         let digest = &report.trace_digest;
         let story = format!(
             "{cause}\n\n{head} This run has {size}:\n\n{timeline}\n\n{why}\n\n{verdict}\n\n\
-             trace digest  {digest}{page}{replay}"
+             {reservations}trace digest  {digest}{page}{replay}"
         );
 
         let file = file.map(Path::to_owned);
@@ -176,58 +185,21 @@ impl Campaign<'_> {
             .map(PathBuf::from)
     }
 
-    /// Finds out what a failure depends on, by repeating its run.
-    fn why(&self, outcome: &Outcome) -> Cause {
-        let scenario = &outcome.expanded;
-        let report = &outcome.report;
+    /// Returns the rows that say how far the run can be repeated, and what it has not tested.
+    fn reservations(&self, recurrence: Option<Recurrence>) -> String {
+        let mut rows = String::new();
+        for warning in self.warnings() {
+            rows += &format!("{}\n", row(warning.label, warning.text));
+        }
 
-        let mut cause = Cause::default();
-        if let Some(Kind::Store(symptom) | Kind::KnownLimit(symptom)) = Kind::of(outcome) {
-            cause = Cause::of_repeated_run(report, symptom, |on_recording| {
-                let scenario = &scenario.clone().into_variant();
-                let mut observers = Observers::default();
-                observers.on_recording = Some(on_recording);
-                self.run_observed(scenario, report.seed, observers);
-            });
-        } else if let Some(Blame { who, mistake }) = &outcome.mistake {
-            let place = outcome.story.place.as_ref().unwrap_or(&mistake.place);
-            cause.say(format!("{who} fails at {place}"));
-
-            let end = Instant::now() + WHY_TIME_MAX;
-            let repeat = |scenario: &Scenario, story, variation| {
-                if Instant::now() >= end || self.subject.is_stopped() {
-                    return None;
-                }
-                Some(self.run_in(self.subject, scenario, report.seed, story, variation))
-            };
-            if outcome.invalid.is_none() {
-                why::explain(outcome, who, &repeat, &mut cause);
+        if let Some(recurrence @ Recurrence { runs: 1.., .. }) = recurrence {
+            let mut text = format!("in {recurrence} of the saved case");
+            if recurrence.failures == 0 {
+                text += ", each in a new process. If the program keeps state across `reset`, add --isolate";
             }
+            rows += &format!("{}\n", row("fails again", text));
         }
-
-        self.test_suspects(outcome, &mut cause);
-        cause
-    }
-
-    fn test_suspects(&self, outcome: &Outcome, cause: &mut Cause) {
-        let kind = Kind::of(outcome);
-
-        // Limit the time: an application can be slow, and shrinking may have stopped early.
-        let end = Instant::now() + WHY_TIME_MAX;
-        let effort = Effort {
-            seeds: None,
-            threads: self.settings.threads,
-            may_continue: &|| Instant::now() < end && !self.subject.is_stopped(),
-        };
-        let fails = |scenario: &Scenario, seed| Kind::of(&self.run(scenario, seed, Story::default())) == kind;
-        Suspects {
-            scenario: &outcome.expanded,
-            events: outcome.report.events,
-            fails: &fails,
-            loses_write: false,
-            effort: &effort,
-        }
-        .ask(cause);
+        rows
     }
 
     /// Returns the shell command that replays a file or a seed.

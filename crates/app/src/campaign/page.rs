@@ -2,11 +2,12 @@
 
 use std::path::Path;
 
-use cartwheel_sim::internal::Observers;
 use cartwheel_sim::internal::cause::Cause;
+use cartwheel_sim::internal::{Observers, Scenario};
 use cartwheel_sim::report::page::{Page, PageHead};
 use cartwheel_sim::trace::Recording;
 
+use super::repeats::RERUNS;
 use super::{Campaign, saved, verdict};
 use crate::run::Outcome;
 
@@ -14,12 +15,19 @@ impl Campaign<'_> {
     /// Repeats a failed run to record it, and writes its page to `path`.
     pub(super) fn write_page(&self, path: &Path, outcome: &Outcome, cause: &Cause) -> std::io::Result<()> {
         let scenario = &outcome.expanded.clone().into_variant();
-        let mut recording = Recording::default();
-        let mut observers = Observers::default();
-        let mut keep = |whole| recording = whole;
-        observers.on_recording = Some(&mut keep);
-        observers.wants_whole_recording = true;
-        self.run_observed(scenario, outcome.report.seed, observers);
+        let mut attempts = (0..RERUNS).map(|_| self.record(scenario, outcome.report.seed));
+        let Some((again, recording)) = attempts.find(|(again, _)| self.fails_like(outcome, again)) else {
+            return Err(std::io::Error::other(
+                "the failure did not recur while it was recorded",
+            ));
+        };
+
+        // All that the page shows must be of one run.
+        let (outcome, cause) = if self.is_exact() {
+            (outcome, Some(cause))
+        } else {
+            (&again, None)
+        };
 
         // Most oracles assume the built-in workloads, so the page shows none of their results.
         let head = &PageHead {
@@ -40,11 +48,22 @@ impl Campaign<'_> {
         Page {
             window: &head.title,
             head,
-            cause: Some(cause),
+            cause,
             explorer: None,
             recording: &recording,
         }
         .write(&mut html)?;
         saved::write(&std::path::absolute(path)?, &String::from_utf8_lossy(&html))
+    }
+
+    fn record(&self, scenario: &Scenario, seed: u64) -> (Outcome, Recording) {
+        let mut recording = Recording::default();
+        let mut keep = |whole| recording = whole;
+        let mut observers = Observers::default();
+        observers.on_recording = Some(&mut keep);
+        observers.wants_whole_recording = true;
+
+        let outcome = self.run_observed(scenario, seed, observers);
+        (outcome, recording)
     }
 }

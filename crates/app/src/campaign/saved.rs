@@ -12,6 +12,7 @@ use crate::story::one_line;
 
 const TEST: &str = "# test: ";
 const APPLICATION: &str = "# application: ";
+pub const INEXACT: &str = "# not deterministic: ";
 const NAME_CHARS_MAX: usize = 50;
 
 /// Identifies a campaign within a project.
@@ -67,6 +68,11 @@ impl Owner {
             (hash ^ u32::from(byte)).wrapping_mul(0x0100_0193)
         })
     }
+}
+
+/// Returns why the failure in `file` did not replay exactly when it was saved.
+pub fn why_inexact(file: &Path) -> Option<String> {
+    field(&std::fs::read_to_string(file).ok()?, INEXACT).map(String::from)
 }
 
 fn field<'a>(text: &'a str, label: &str) -> Option<&'a str> {

@@ -3,6 +3,8 @@
 
 use std::collections::BTreeSet;
 
+use crate::run::Outcome;
+
 #[derive(Clone, Copy, PartialEq, Eq)]
 pub enum Runner {
     Main,
@@ -13,8 +15,8 @@ pub struct Seeds<I> {
     fresh: I,
     /// The seeds whose workers quit while running them.
     returned: BTreeSet<u64>,
-    /// The lowest seed that has failed.
-    pub failing: Option<u64>,
+    /// The run of the lowest seed that has failed.
+    pub failed: Option<Outcome>,
 }
 
 impl<I: Iterator<Item = u64>> Seeds<I> {
@@ -22,7 +24,7 @@ impl<I: Iterator<Item = u64>> Seeds<I> {
         Self {
             fresh,
             returned: BTreeSet::new(),
-            failing: None,
+            failed: None,
         }
     }
 
@@ -35,14 +37,22 @@ impl<I: Iterator<Item = u64>> Seeds<I> {
             None
         };
         let seed = returned.or_else(|| self.fresh.next())?;
-        self.failing.is_none_or(|failing| seed < failing).then_some(seed)
+        self.is_below_failure(seed).then_some(seed)
     }
 
     pub fn put_back(&mut self, seed: u64) {
         self.returned.insert(seed);
     }
 
-    pub fn fail(&mut self, seed: u64) {
-        self.failing = Some(self.failing.map_or(seed, |failing| failing.min(seed)));
+    pub fn fail(&mut self, outcome: Outcome) {
+        if self.is_below_failure(outcome.report.seed) {
+            self.failed = Some(outcome);
+        }
+    }
+
+    fn is_below_failure(&self, seed: u64) -> bool {
+        self.failed
+            .as_ref()
+            .is_none_or(|failed| seed < failed.report.seed)
     }
 }

@@ -15,7 +15,7 @@ use super::plan::Plan;
 use super::verdict::PROMISES;
 use crate::gateway::Traffic;
 use crate::met::Met;
-use crate::program::{CHECK, Definition, SETUP};
+use crate::program::{CHECK, Definition, SETUP, Warning};
 use crate::run::{Outcome, Tally};
 
 /// The result of a campaign in which every seed passed.
@@ -45,6 +45,8 @@ pub struct Summary {
     pub refused: u64,
     /// The trace digest of the first seed's run.
     pub trace_digest: String,
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    pub(super) warnings: Vec<Warning>,
     #[serde(flatten)]
     judgement: Judgement,
     /// The number of seeds in which no visit started.
@@ -221,6 +223,9 @@ impl Summary {
                 "UNTESTED      {seeds} ran no visits, because the setup failed or used up all the time"
             )?;
         }
+        for Warning { label, text } in &self.warnings {
+            writeln!(f, "{}", row(label, text))?;
+        }
         if self.saved > 0 {
             let failures = counted(self.saved as usize, "earlier failure");
             writeln!(f, "saved         {failures} ran first and passed")?;
@@ -279,6 +284,8 @@ impl Summary {
         for kind in Met::ALL {
             let is_possible = match kind {
                 Met::ConditionFailed => false,
+                // A port always accepts the connection, and then closes it.
+                Met::Unreachable => !self.is_of_command,
                 Met::UnknownOutcome => writes > 0,
                 Met::Siblings | Met::StaleRead => requests > writes,
                 _ => true,

@@ -6,6 +6,7 @@ use cartwheel_sim::report::{Exemption, Guarantee, Report};
 
 use crate::program::Definition;
 use crate::run::{Blame, Outcome};
+use crate::story::tokens;
 
 /// The invariants whose oracles support arbitrary requests. The other oracles assume the built-in workloads.
 pub const PROMISES: [(Promise, &str); 3] = [
@@ -42,6 +43,35 @@ impl Kind {
             }
         }
     }
+}
+
+/// Returns whether `other` fails in the same way as `failed`.
+///
+/// A command reports no source locations, so its assertions are told apart by their messages. Two messages of
+/// one assertion differ only in numbers, and in words from the keys and values of their runs.
+pub fn is_same_failure(failed: &Outcome, other: &Outcome, definition: &Definition) -> bool {
+    let kind = Kind::of(failed);
+    if kind != Kind::of(other) {
+        return false;
+    }
+    if !definition.is_command || !matches!(kind, Some(Kind::Application(_))) {
+        return true;
+    }
+    !has_own_words(failed, other) && !has_own_words(other, failed)
+}
+
+/// Returns whether the message of `one` has a word that is neither data nor in the message of `other`.
+fn has_own_words(one: &Outcome, other: &Outcome) -> bool {
+    let [own, others] = [one, other].map(|outcome| {
+        tokens(
+            outcome
+                .mistake
+                .as_ref()
+                .map_or("", |blame| &blame.mistake.message),
+        )
+    });
+    own.difference(&others)
+        .any(|word| !word.contains(char::is_numeric) && !one.story.has_in_data(word))
 }
 
 /// Returns whether the run has a single-value bucket. Only such runs check the `NoUndo` invariant.

@@ -9,17 +9,18 @@ mod reads;
 mod updates;
 mod writes;
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 
 use cartwheel_core::{Answer, ClientError, Key, UnmetCondition};
 use cartwheel_sim::internal::Scenario;
 use cartwheel_sim::internal::cause::Cause;
-use cartwheel_sim::scenario::{FurtherClockKeys, Span};
+use cartwheel_sim::scenario::{AppVisit, FurtherClockKeys, Span};
 
 use self::reads::concurrency_in_words;
 use self::writes::Write;
+use super::verdict::is_same_failure;
 use crate::gateway::Replacement;
-use crate::program::CHECK;
+use crate::program::{CHECK, Definition};
 use crate::run::{Outcome, Variation};
 use crate::story::{Access, Story, answer_in_words, one_line};
 
@@ -41,6 +42,7 @@ struct Inquiry<'a> {
     failed: &'a Outcome,
     /// The visit that failed.
     who: &'a str,
+    definition: &'a Definition,
     accesses: &'a [Access],
     writes: Vec<Write<'a>>,
     repeat: Repeat<'a>,
@@ -50,8 +52,8 @@ struct Inquiry<'a> {
 struct Finding {
     key: Key,
     sentences: Vec<String>,
-    /// Whether this is a plain overwrite. Applications do that on purpose, so it is only reported if there is
-    /// no other finding.
+    /// Whether this is a plain overwrite or a failed condition. Applications expect those, so they are only
+    /// reported if there is no other finding.
     is_ordinary: bool,
     /// Whether this only shows what the failed visit saw, so that another visit's read may be the cause.
     is_effect: bool,
@@ -73,11 +75,12 @@ impl Finding {
 }
 
 /// Adds to `cause` the reasons why the visit `who` failed.
-pub fn explain(failed: &Outcome, who: &str, repeat: Repeat<'_>, cause: &mut Cause) {
+pub fn explain(failed: &Outcome, who: &str, definition: &Definition, repeat: Repeat<'_>, cause: &mut Cause) {
     let accesses = &failed.story.accesses;
     let inquiry = Inquiry {
         failed,
         who,
+        definition,
         accesses,
         writes: writes::of(accesses),
         repeat,
@@ -329,6 +332,7 @@ impl<'a> Inquiry<'a> {
             ..original.clone()
         };
         scenario.further.clock = FurtherClockKeys::default();
+        scenario.app_visit = self.visits_in_printed_order();
         for visit in &mut scenario.app_visit {
             visit.client = 1;
             visit.pause = None;
@@ -341,10 +345,32 @@ impl<'a> Inquiry<'a> {
         (has_all_visits || serial.mistake.is_some()).then_some(serial)
     }
 
+    /// Returns the visits in the order of their first lines in the story, each due later than the one before.
+    fn visits_in_printed_order(&self) -> Vec<AppVisit> {
+        let original = &self.failed.expanded.app_visit;
+        let mut visits = original.clone();
+        // A visit without a line stays behind the one that began before it.
+        let mut line = 0;
+        let mut lines = BTreeMap::new();
+        for AppVisit { name, id, .. } in original {
+            line = self
+                .failed
+                .story
+                .first_line_of(&format!("{name} #{id}"))
+                .unwrap_or(line);
+            lines.insert(*id, line);
+        }
+        visits.sort_by_key(|visit| lines[&visit.id]);
+
+        for (index, visit) in visits.iter_mut().enumerate() {
+            visit.at = Span::from_ns(original[index].at.ns() + 1_000 * index as u64);
+        }
+        visits
+    }
+
     /// Looks for a read whose result in a sequential run makes the failure disappear. `circumstances` are the
     /// explanations that have already been found.
     fn compare_with_serial_run(&self, circumstances: &[String]) -> Vec<String> {
-        let place = |outcome: &Outcome| outcome.mistake.as_ref().map(|blame| blame.mistake.place.clone());
         let order = "the visits run sequentially on one client, without faults";
 
         let mut sentences = Vec::new();
@@ -362,7 +388,7 @@ impl<'a> Inquiry<'a> {
                     sentences.push(format!("The run passes if {order}"));
                 }
             }
-            Some(serial) if place(serial) == place(self.failed) => {
+            Some(serial) if is_same_failure(self.failed, serial, self.definition) => {
                 sentences.push(format!("It also fails if {order}"));
             }
             _ => {}
@@ -425,6 +451,6 @@ impl<'a> Inquiry<'a> {
 fn answers_like<'a>(access: &Access, all: &'a [Access]) -> Vec<&'a Answer> {
     let reads = all
         .iter()
-        .filter(|other| other.is_read() && other.who == access.who && other.key == access.key);
+        .filter(|other| other.is_read() && other.has_same_sender(access) && other.key == access.key);
     reads.filter_map(Access::answer).collect()
 }

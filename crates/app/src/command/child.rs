@@ -1,12 +1,13 @@
 //! The program's processes, and what they print.
 
 use std::collections::VecDeque;
+use std::fs;
 use std::io::{self, Read, Write};
 use std::os::unix::process::CommandExt;
 use std::process::{self, Command, ExitStatus, Stdio};
 use std::sync::{Arc, Mutex};
 use std::thread;
-use std::time::Duration;
+use std::time::{Duration, Instant};
 
 use super::Options;
 use crate::story::one_line;
@@ -14,10 +15,12 @@ use crate::story::one_line;
 pub const PORT_VARIABLE: &str = "CARTWHEEL_FUZZ_PORT";
 const TAIL_BYTES_MAX: usize = 2_000;
 const EXIT_POLL: Duration = Duration::from_millis(10);
-const EXIT_POLLS_MAX: usize = 100;
+const EXIT_WAIT: Duration = Duration::from_secs(1);
 
 /// A running program. Dropping it kills its process group.
 pub struct Child {
+    /// How long the program gets to exit by itself.
+    pub exit_wait: Duration,
     program: process::Child,
     /// A shell that kills the group when its input closes, which also happens if this process is killed.
     guard: process::Child,
@@ -45,6 +48,7 @@ impl Child {
             .process_group(guard.id().cast_signed())
             .spawn()?;
         let child = Self {
+            exit_wait: EXIT_WAIT,
             program,
             guard,
             tail: Arc::default(),
@@ -60,9 +64,14 @@ impl Child {
         self.program.try_wait().ok().flatten()
     }
 
-    /// Gives the program a second to exit.
+    /// Returns whether any thread of the program has work to do, or `None` if the system does not tell.
+    pub fn is_busy(&self) -> Option<bool> {
+        is_busy(&self.program.id().to_string())
+    }
+
     pub fn await_exit(&mut self) -> Option<ExitStatus> {
-        for _ in 0..EXIT_POLLS_MAX {
+        let began = Instant::now();
+        while began.elapsed() < self.exit_wait {
             thread::sleep(EXIT_POLL);
             if let Some(status) = self.status() {
                 return Some(status);
@@ -82,6 +91,27 @@ impl Child {
             format!("{message}\n\nIts last output:\n  {}", lines.join("\n  "))
         }
     }
+}
+
+/// Returns whether a thread of this process or of a descendant is running, or waits for a disk.
+fn is_busy(pid: &str) -> Option<bool> {
+    for thread in fs::read_dir(format!("/proc/{pid}/task")).ok()?.flatten() {
+        // The thread may have just ended.
+        let read = |name| fs::read_to_string(thread.path().join(name)).unwrap_or_default();
+
+        let stat = read("stat");
+        let is_running = stat
+            .rsplit_once(") ")
+            .is_some_and(|(_, state)| state.starts_with(['R', 'D']));
+        if is_running
+            || read("children")
+                .split_whitespace()
+                .any(|child| is_busy(child) == Some(true))
+        {
+            return Some(true);
+        }
+    }
+    Some(false)
 }
 
 /// Reads `output` until it closes, keeps its end in `tail`, and copies all of it to `echo`.

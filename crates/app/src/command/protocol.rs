@@ -3,8 +3,19 @@
 
 use crate::program::{CHECK, Definition, SETUP};
 
-const VERSION: &str = "1";
 const QUOTED_CHARS_MAX: usize = 200;
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Version {
+    /// The program may rely on a response to every request.
+    One,
+    Two,
+}
+
+pub struct Greeting {
+    pub version: Version,
+    pub definition: Definition,
+}
 
 /// What a program says about a running visit.
 #[derive(Debug, PartialEq, Eq)]
@@ -29,14 +40,13 @@ fn unexpected(line: &str, expected: &str) -> String {
 }
 
 /// Reads the lines up to `visits`.
-pub fn greeting(mut next_line: impl FnMut() -> Result<String, String>) -> Result<Definition, String> {
+pub fn greeting(mut next_line: impl FnMut() -> Result<String, String>) -> Result<Greeting, String> {
     let line = next_line()?;
-    if split_word(&line) != ("version", VERSION) {
-        return Err(unexpected(
-            &line,
-            &format!("`version {VERSION}`, the only version of this release"),
-        ));
-    }
+    let version = match split_word(&line) {
+        ("version", "1") => Version::One,
+        ("version", "2") => Version::Two,
+        _ => return Err(unexpected(&line, "`version 2` or `version 1`")),
+    };
 
     let mut definition = Definition {
         is_command: true,
@@ -61,7 +71,7 @@ pub fn greeting(mut next_line: impl FnMut() -> Result<String, String>) -> Result
                 }
                 // The names may come from a hash table, and their order must not change a seed's visits.
                 definition.visits.sort();
-                return Ok(definition);
+                return Ok(Greeting { version, definition });
             }
             _ => return Err(unexpected(&line, "`type NAME JSON` or `visits NAME...`")),
         }
@@ -99,6 +109,7 @@ mod tests {
     fn greet(text: &str) -> Result<Definition, String> {
         let mut lines = text.split('\n');
         greeting(|| lines.next().map(String::from).ok_or_else(String::new))
+            .map(|greeting| greeting.definition)
     }
 
     #[test]
@@ -112,7 +123,7 @@ mod tests {
 
     #[test]
     fn a_later_version_is_refused() {
-        assert!(greet("version 2\nvisits a").unwrap_err().contains("`version 1`"));
+        assert!(greet("version 3\nvisits a").unwrap_err().contains("`version 1`"));
     }
 
     #[test]

@@ -14,10 +14,8 @@ use tokio::time::timeout;
 
 use super::Options;
 use super::child::{Child, PORT_VARIABLE};
-use super::ports::{self, Arrival, Call, Ports};
-use super::protocol::{self, Line};
-use crate::program::{Definition, Task};
-use crate::story::one_line;
+use super::ports::{self, Arrival, Ports};
+use super::protocol::{self, Greeting};
 
 /// A program may compile itself when it starts, so it gets this multiple of the usual time.
 const START_FACTOR: u32 = 6;
@@ -29,36 +27,35 @@ const ARRIVALS_MAX: usize = 64;
 const LOOKOUT: Duration = Duration::from_millis(25);
 const LOOKOUTS_MAX: u32 = 3;
 const LOOKOUT_STEPS_MAX: u32 = 8;
-
-const OUT_OF_TURN: &str = "The program sent a request out of turn, probably in parallel with another. A \
-    visit must send one request at a time, to the ports in its own `visit` line, and wait for each \
-    response before it goes on or ends. Background tasks cannot send requests.";
+/// Enough to accept a connection, and to read a request from it.
+const POLLS_PER_REQUEST: u32 = 4;
+/// One check can miss a thread that another has just woken.
+const IDLE_CHECKS: u32 = 2;
+const BUSY_POLL: Duration = Duration::from_micros(100);
+/// A program can have a thread that is never idle.
+const BUSY_WAIT_MAX: Duration = Duration::from_millis(50);
+/// The wait on a system that does not tell whether a process is idle.
+const BLIND_WAIT: Duration = Duration::from_millis(5);
+const QUICK_EXIT_WAIT: Duration = Duration::from_millis(20);
 
 pub struct Session {
     control: OwnedWriteHalf,
     sender: mpsc::Sender<Arrival>,
     arrivals: mpsc::Receiver<Arrival>,
     ports: Vec<Ports>,
-    patience: Duration,
     is_stopped: fn() -> bool,
     /// How often each step of each visit has been reached.
     lookouts: BTreeMap<(String, u32), u32>,
-    /// Whether a visit other than the setup and the check has ever sent a request.
-    pub has_contact: bool,
+    /// Whether any request of this process has failed, which its client may remember.
+    pub has_seen_failure: bool,
     runtime: Runtime,
     /// Dropped last, so that the program first sees its connections close.
     child: Child,
 }
 
-/// What a visit does when it has its turn.
-pub enum Turn {
-    Says(Line),
-    Sends(Call),
-}
-
 impl Session {
     /// Starts the program, waits for it to connect, and reads its greeting.
-    pub fn start(options: &Options) -> Result<(Self, Definition), String> {
+    pub fn start(options: &Options) -> Result<(Self, Greeting), String> {
         let cannot_start =
             |error: io::Error| format!("cannot start {}: {error}", options.command[0].display());
         let runtime = Builder::new_current_thread()
@@ -82,24 +79,24 @@ impl Session {
             sender,
             arrivals,
             ports: Vec::new(),
-            patience: options.patience,
             is_stopped: options.is_stopped,
             lookouts: BTreeMap::new(),
-            has_contact: false,
+            has_seen_failure: false,
             runtime,
             child,
         };
 
-        let mut definition = protocol::greeting(|| match session.receive(options.patience) {
+        let mut greeting = protocol::greeting(|| match session.receive(options.patience) {
             Some(Arrival::Line(line)) => Ok(line),
-            Some(other) => Err(session.complaint(other)),
+            Some(Arrival::Invalid(why)) => Err(why),
+            Some(_) => Err(session.explain_exit()),
             None => Err(session.child.with_output(
                 "The program has connected, but not sent its `version` and `visits` lines. End and \
                  flush each line.",
             )),
         })?;
-        definition.allows_invalid_requests = options.allows_invalid_requests;
-        Ok((session, definition))
+        greeting.definition.allows_invalid_requests = options.allows_invalid_requests;
+        Ok((session, greeting))
     }
 
     /// Sends a line. If that fails, the next turn reports the end of the connection.
@@ -120,49 +117,61 @@ impl Session {
         Ok(self.ports[client])
     }
 
-    /// Waits for the turn of `task`, which has sent `requests`, while `others` more visits are in progress.
-    pub fn turn(&mut self, task: &Task, requests: u32, others: usize) -> Result<Turn, String> {
-        let turn = match self.receive(self.patience) {
-            Some(Arrival::Request(call)) if call.client == task.client => Turn::Sends(call),
-            Some(Arrival::Line(text)) => match protocol::parse(&one_line(text.replace('\t', " ").trim()))? {
-                (id, _) if id != task.id => return Err(self.complaint(Arrival::Line(text))),
-                (_, note @ Line::Note(_)) => return Ok(Turn::Says(note)),
-                (_, line) => Turn::Says(line),
-            },
-            Some(other) => return Err(self.complaint(other)),
-            None if self.child.status().is_some() => return Err(self.complaint(Arrival::Closed)),
-            None if (self.is_stopped)() => {
-                return Err(format!(
-                    "The test was stopped while it waited for {}.",
-                    task.label()
-                ));
-            }
-            None => return Err(self.hang(task, others)),
-        };
+    /// Ends the program without waiting long for it, because another run is to follow.
+    pub fn end_quickly(mut self) {
+        self.child.exit_wait = QUICK_EXIT_WAIT;
+    }
 
-        match self.look_out(task, requests) {
-            Some(extra) => Err(self.complaint(extra)),
-            None => Ok(turn),
-        }
+    /// Returns whether a visit with this name has rarely got to this number of requests.
+    pub fn is_new_step(&mut self, (name, requests): (String, u32)) -> bool {
+        let times = self
+            .lookouts
+            .entry((name, requests.min(LOOKOUT_STEPS_MAX)))
+            .or_default();
+        *times = times.saturating_add(1);
+        *times <= LOOKOUTS_MAX
     }
 
     /// Returns anything that arrives after a visit has used its turn. Waiting costs real time, so it only
     /// waits the first few times that a step is reached.
-    fn look_out(&mut self, task: &Task, requests: u32) -> Option<Arrival> {
-        let times = self
-            .lookouts
-            .entry((task.name.clone(), requests.min(LOOKOUT_STEPS_MAX)))
-            .or_default();
-        *times = times.saturating_add(1);
-
-        if *times <= LOOKOUTS_MAX {
+    pub fn look_out(&mut self, step: Option<(String, u32)>) -> Option<Arrival> {
+        if step.is_some_and(|step| self.is_new_step(step)) {
             self.receive(LOOKOUT)
         } else {
             self.arrivals.try_recv().ok()
         }
     }
 
-    fn receive(&mut self, within: Duration) -> Option<Arrival> {
+    /// Returns the next arrival, or `None` once the program is idle.
+    pub fn receive_while_busy(&mut self) -> Option<Arrival> {
+        let began = Instant::now();
+        let mut idle_checks = 0;
+        loop {
+            let arrival = self.poll();
+            if arrival.is_some() || idle_checks == IDLE_CHECKS || began.elapsed() >= BUSY_WAIT_MAX {
+                return arrival;
+            }
+
+            match self.child.is_busy() {
+                Some(false) => idle_checks += 1,
+                Some(true) => {
+                    idle_checks = 0;
+                    std::thread::sleep(BUSY_POLL);
+                }
+                None => return self.receive(BLIND_WAIT),
+            }
+        }
+    }
+
+    /// Serves the sockets without waiting. A timer would take a millisecond or two.
+    fn poll(&mut self) -> Option<Arrival> {
+        for _ in 0..POLLS_PER_REQUEST {
+            self.runtime.block_on(tokio::task::yield_now());
+        }
+        self.arrivals.try_recv().ok()
+    }
+
+    pub fn receive(&mut self, within: Duration) -> Option<Arrival> {
         let began = Instant::now();
         loop {
             let next = async { timeout(within.min(STOP_POLL), self.arrivals.recv()).await };
@@ -174,45 +183,26 @@ impl Session {
         }
     }
 
-    fn hang(&self, task: &Task, others: usize) -> String {
-        let advice = if others > 0 {
-            "Other visits are waiting for their responses, so each visit needs its own thread or task, and \
-             must not wait for a lock or a connection that another holds."
-        } else {
-            "Flush each line, and use `sleep` instead of a real timer."
-        };
+    pub fn explain_silence(&mut self, who: &str, patience: Duration) -> String {
+        if self.child.status().is_some() {
+            return self.explain_exit();
+        }
         self.child.with_output(&format!(
-            "The program hangs: {} has neither ended nor sent more than pings for {:?}. {advice} If it \
-             is just slow, raise --patience.",
-            task.label(),
-            self.patience
+            "The program hangs: {who} has neither ended nor sent more than pings for {patience:?}. Flush \
+             each line, report each exception, and use `sleep` instead of a real timer. If it is just \
+             slow, raise --patience."
         ))
     }
 
-    /// Explains an arrival that the protocol does not allow now.
-    fn complaint(&mut self, arrival: Arrival) -> String {
-        match arrival {
-            Arrival::Request(_) => OUT_OF_TURN.into(),
-            Arrival::Invalid(why) => format!("The program cannot be simulated. {why}"),
-            Arrival::Line(line) => match protocol::parse(&line) {
-                Ok((id, _)) => format!(
-                    "The program sent {:?} out of turn: visit {id} is not running, or has not got its \
-                     response yet. Wait for each request, without a short real timeout.",
-                    line.trim()
-                ),
-                Err(error) => error,
-            },
-            Arrival::Closed => {
-                let how = match self.child.await_exit() {
-                    Some(status) => format!("exited ({status})"),
-                    None => "closed its connection".into(),
-                };
-                self.child.with_output(&format!(
-                    "The program has {how} during the test. It must report each exception with `fail` or \
-                     `error`, and run until its connection closes."
-                ))
-            }
-        }
+    pub fn explain_exit(&mut self) -> String {
+        let how = match self.child.await_exit() {
+            Some(status) => format!("exited ({status})"),
+            None => "closed its connection".into(),
+        };
+        self.child.with_output(&format!(
+            "The program has {how} during the test. It must report each exception with `fail` or `error`, \
+             and run until its connection closes."
+        ))
     }
 }
 
@@ -242,6 +232,12 @@ async fn accept(listener: &TcpListener, child: &mut Child, options: &Options) ->
 async fn read_lines(stream: OwnedReadHalf, arrivals: mpsc::Sender<Arrival>) {
     let mut stream = BufReader::new(stream);
     let last = loop {
+        // A program without `TCP_NODELAY` holds back each line until the previous one is acknowledged.
+        #[cfg(target_os = "linux")]
+        {
+            _ = stream.get_ref().as_ref().set_quickack(true);
+        }
+
         let mut line = Vec::new();
         let mut limited = (&mut stream).take(LINE_BYTES_MAX);
         match limited.read_until(b'\n', &mut line).await {

@@ -1,41 +1,56 @@
 //! The visits of one run of a program.
 
-use std::collections::BTreeMap;
-use std::sync::MutexGuard;
+mod requests;
+mod turns;
 
-use cartwheel_riak::pb::code;
+use std::collections::{BTreeMap, BTreeSet};
+use std::sync::MutexGuard;
+use std::time::Duration;
+
 use cartwheel_sim::internal::application::{EPOCH_NS, Ticket};
 use cartwheel_sim::streams::Draws;
-use http::header::CONTENT_TYPE;
-use http::{HeaderValue, StatusCode};
 
+use self::requests::Sent;
 use super::Command;
-use super::ports::{Call, Ports};
-use super::protocol::Line;
-use super::session::{Session, Turn};
+use super::habits::Habits;
+use super::ports::Ports;
+use super::protocol::{self, Line, Version};
+use super::session::Session;
 use crate::clocks::Clock;
-use crate::met::Met;
-use crate::program::{Action, CHECK, Ending, Event, Mistake, Program, Reply, Start, Task};
+use crate::program::{Action, CHECK, Ending, Event, Mistake, PROTOCOL, Program, Reply, Start, Task};
+use crate::story::one_line;
 
-/// The default timeout of Cartwheel's own clients.
-const TIMEOUT_NS: u64 = 30_000_000_000;
 /// A visit that sends this many requests after losing the cluster is taken to retry forever.
 const CUT_OFF_REQUESTS_MAX: u32 = 32;
-/// Bounds a visit that loops while little or no simulated time passes.
-const TURNS_MAX: u32 = 10_000;
-/// The setup and the check may go through many keys.
-const SETUP_TURNS_MAX: u32 = 100_000;
+/// The check waits this long, and this often, for background requests to reach all replicas.
+const CHECK_DELAY_NS: u64 = 1_000_000_000;
+const CHECK_DELAYS_MAX: u32 = 5;
 
 pub struct Visits<'a> {
     command: &'a Command<'a>,
+    habits: &'a Habits,
     session: MutexGuard<'a, Option<Session>>,
     seed: u64,
     nodes: Vec<Vec<u32>>,
     clocks: Vec<Clock>,
     crashes: f64,
     now_ns: u64,
+    /// The visits that have begun and not ended, by ID.
+    running: BTreeMap<u64, Visit>,
+    /// All visits that have begun, by ID. Their background tasks can outlast them.
+    tasks: BTreeMap<u64, Task>,
+    /// The visit that has just been started or resumed, until it reacts.
+    turn: Option<u64>,
+    /// The name of the visit that reacted last, and its number of requests until then.
+    last_step: Option<(String, u32)>,
+    background_turns: u32,
+    /// How long the check has waited for its client to use the nodes again.
+    recovery: Duration,
     last_ticket: Ticket,
-    waiting: BTreeMap<Ticket, Visit>,
+    pending: BTreeMap<Ticket, Pending>,
+    /// The clients whose ports have delivered a reply.
+    used_ports: BTreeSet<usize>,
+    actions: Vec<Action>,
     /// How the last visit other than the setup and the check ended.
     last_ending: Option<Ending>,
 }
@@ -46,19 +61,44 @@ struct Visit {
     turns: u32,
     requests: u32,
     has_failed_request: bool,
-    /// The request that the visit waits for, or `None` if it sleeps.
-    call: Option<Call>,
-    /// The nodes that have not been tried for that request.
-    nodes_left: Vec<u32>,
+    /// Whether its latest reply was a closed connection.
+    has_lost_response: bool,
+    /// If the visit has crashed, the request with which it is reconnected.
+    cut_off_until: Option<u32>,
+}
+
+/// Something that waits for the simulator.
+enum Pending {
+    Request(Sent),
+    Sleep { visit: u64 },
+    Check { task: Task, delays: u32 },
+}
+
+impl Pending {
+    fn visit(&self) -> Option<u64> {
+        match self {
+            Self::Request(sent) => sent.sender.visit,
+            Self::Sleep { visit } => Some(*visit),
+            Self::Check { .. } => None,
+        }
+    }
+}
+
+impl Visit {
+    /// Refuses the visit's further requests, which to the cluster looks like a crash.
+    fn cut_off(&mut self) {
+        self.cut_off_until = Some(self.requests + CUT_OFF_REQUESTS_MAX);
+    }
 }
 
 impl<'a> Visits<'a> {
     pub fn new(command: &'a Command<'a>, start: &Start) -> Self {
-        let mut session = command.session.lock().expect("no thread panics with the lock");
-        if session.is_none() && command.breakdown.get().is_none() {
+        let habits = command.habits;
+        let mut session = command.session();
+        if session.is_none() && habits.breakdown.get().is_none() {
             match Session::start(command.options) {
                 Ok((started, _)) => *session = Some(started),
-                Err(why) => _ = command.breakdown.set(why),
+                Err(why) => _ = habits.breakdown.set(why),
             }
         }
         if let Some(session) = session.as_mut() {
@@ -67,6 +107,7 @@ impl<'a> Visits<'a> {
 
         Self {
             command,
+            habits,
             session,
             seed: start.seed,
             nodes: start.nodes.clone(),
@@ -77,14 +118,22 @@ impl<'a> Visits<'a> {
                 0.0
             },
             now_ns: 0,
+            running: BTreeMap::new(),
+            tasks: BTreeMap::new(),
+            turn: None,
+            last_step: None,
+            background_turns: 0,
+            recovery: Duration::ZERO,
             last_ticket: 0,
-            waiting: BTreeMap::new(),
+            pending: BTreeMap::new(),
+            used_ports: BTreeSet::new(),
+            actions: Vec::new(),
             last_ending: None,
         }
     }
 
     fn session(&mut self) -> Result<&mut Session, String> {
-        match self.command.breakdown.get() {
+        match self.habits.breakdown.get() {
             Some(why) => Err(why.clone()),
             None => Ok(self.session.as_mut().expect("the program has started")),
         }
@@ -99,36 +148,68 @@ impl<'a> Visits<'a> {
         (EPOCH_NS + self.now_ns).saturating_add_signed(error_ns) / 1_000_000
     }
 
-    fn begin(&mut self, task: Task) -> Result<Vec<Action>, String> {
-        if task.name == CHECK {
-            self.require_contact()?;
-        }
+    fn wait(&mut self, pending: Pending) -> Ticket {
+        self.last_ticket += 1;
+        self.pending.insert(self.last_ticket, pending);
+        self.last_ticket
+    }
 
+    fn is_waiting(&self, id: u64) -> bool {
+        self.pending.values().any(|pending| pending.visit() == Some(id))
+    }
+
+    fn handle(&mut self, event: Event) -> Result<(), String> {
+        match event {
+            Event::Begin(task) if task.name == CHECK => self.begin_check(task, 0)?,
+            Event::Begin(task) => self.begin(task)?,
+            Event::Reply(ticket, reply) => self.on_reply(ticket, reply)?,
+        }
+        self.run_program()
+    }
+
+    fn begin(&mut self, task: Task) -> Result<(), String> {
         let time = self.wall_ms(&task);
         let session = self.session()?;
         let Ports { http, pb } = session.ports_of(task.client)?;
-        let Task { id, name, .. } = &task;
+        let id = task.id;
         // The seed fits a signed 32-bit integer.
         let seed = task.seed >> 1;
-        session.send(&format!("visit {id} {name} {seed} {time} {http} {pb}"));
+        session.send(&format!("visit {id} {} {seed} {time} {http} {pb}", task.name));
 
-        let draws = Draws::from(u64::from(task.seed) << 16 | task.client as u64);
-        self.run(Visit {
+        self.tasks.insert(id, task.clone());
+        self.turn = Some(id);
+        let visit = Visit {
+            draws: Draws::from(u64::from(task.seed) << 16 | task.client as u64),
             task,
-            draws,
             turns: 0,
             requests: 0,
             has_failed_request: false,
-            call: None,
-            nodes_left: Vec::new(),
-        })
+            has_lost_response: false,
+            cut_off_until: None,
+        };
+        match self.running.insert(id, visit) {
+            Some(_) => Err(format!("The scenario has two visits with the ID {id}.")),
+            None => Ok(()),
+        }
+    }
+
+    /// Starts the check, unless background requests are still arriving.
+    fn begin_check(&mut self, task: Task, delays: u32) -> Result<(), String> {
+        self.await_background()?;
+        if !self.pending.is_empty() && delays < CHECK_DELAYS_MAX {
+            let ticket = self.wait(Pending::Check { task, delays });
+            self.actions.push(Action::Sleep(ticket, CHECK_DELAY_NS));
+            return Ok(());
+        }
+
+        self.require_contact()?;
+        self.begin(task)
     }
 
     /// Refuses to judge a program whose visits may have used a real cluster.
-    fn require_contact(&mut self) -> Result<(), String> {
-        let has_contact = self.session()?.has_contact;
+    fn require_contact(&self) -> Result<(), String> {
         let last = match &self.last_ending {
-            Some(_) if has_contact => return Ok(()),
+            Some(_) if self.habits.has_contact.is_set() => return Ok(()),
             None => return Ok(()),
             Some(Ending::Error(message) | Ending::Failed(Mistake { message, .. })) => {
                 format!(" The last one said: {message}")
@@ -141,235 +222,159 @@ impl<'a> Visits<'a> {
         ))
     }
 
-    fn on_reply(&mut self, ticket: Ticket, reply: Reply) -> Result<Vec<Action>, String> {
-        let mut visit = self.waiting.remove(&ticket).expect("each ticket gets one reply");
-        let is_refused = matches!(reply, Reply::Refused);
-        if is_refused && !visit.nodes_left.is_empty() {
-            return Ok(vec![self.send(visit)]);
-        }
-
-        let client = visit.task.client;
-        let mut actions = Vec::new();
-        if is_refused {
-            actions.push(Action::Met {
-                client,
-                met: Met::Unreachable,
-            });
-        }
-        if let Some(text) = withheld(&reply) {
-            actions.push(Action::Note {
-                client,
-                text: text.into(),
-            });
-        }
-
-        self.resume(&mut visit, reply)?;
-        actions.extend(self.run(visit)?);
-        Ok(actions)
-    }
-
-    /// Delivers `reply` to the visit's request, or wakes the visit if it sleeps.
-    fn resume(&mut self, visit: &mut Visit, reply: Reply) -> Result<(), String> {
-        let time = self.wall_ms(&visit.task);
-        match visit.call.take() {
-            Some(call) => {
-                visit.has_failed_request |= is_failure(&reply);
-                _ = call.reply.send(reply);
-            }
-            None => self.session()?.send(&format!("wake {} {time}", visit.task.id)),
+    fn on_reply(&mut self, ticket: Ticket, reply: Reply) -> Result<(), String> {
+        match self.pending.remove(&ticket).expect("each ticket gets one reply") {
+            Pending::Request(sent) => self.on_response(sent, reply),
+            Pending::Sleep { visit } => self.wake(visit)?,
+            Pending::Check { task, delays } => self.begin_check(task, delays + 1)?,
         }
         Ok(())
     }
 
-    /// Returns the visit's next line, or `None` if it has sent a request instead.
-    fn turn(&mut self, visit: &mut Visit) -> Result<Option<Line>, String> {
-        visit.turns += 1;
-        let turns_max = if visit.task.is_setup_or_check() {
-            SETUP_TURNS_MAX
-        } else {
-            TURNS_MAX
-        };
-        if visit.turns > turns_max {
-            return Err(format!(
-                "The program loops: {} has not ended after {turns_max} requests and lines.",
-                visit.task.label()
-            ));
-        }
-
-        let others = self.waiting.len();
-        let session = self.session()?;
-        match session.turn(&visit.task, visit.requests, others)? {
-            Turn::Says(line) => Ok(Some(line)),
-            Turn::Sends(call) => {
-                session.has_contact |= !visit.task.is_setup_or_check();
-                visit.requests += 1;
-                visit.call = Some(call);
-                Ok(None)
-            }
-        }
+    fn wake(&mut self, id: u64) -> Result<(), String> {
+        let time = self.wall_ms(&self.tasks[&id]);
+        self.session()?.send(&format!("wake {id} {time}"));
+        self.turn = Some(id);
+        Ok(())
     }
 
-    /// Runs `visit` until it waits for the simulator, or ends.
-    fn run(&mut self, mut visit: Visit) -> Result<Vec<Action>, String> {
-        let client = visit.task.client;
-        let mut actions = Vec::new();
-        let ending = loop {
-            match self.turn(&mut visit)? {
-                Some(Line::Note(text)) => actions.push(Action::Note { client, text }),
-                Some(Line::Ok) => break Ending::Done,
-                Some(Line::Error(text)) if visit.has_failed_request => break Ending::Error(text),
-                Some(Line::Error(message)) => {
-                    break Ending::Failed(Mistake {
-                        place: "an error that no failed request explains".into(),
-                        message,
-                    });
-                }
-                Some(Line::Fail(message)) => {
-                    break Ending::Failed(Mistake {
-                        place: format!("an assertion in `{}`", visit.task.name),
-                        message,
-                    });
-                }
-                Some(Line::Sleep { ms }) => {
-                    actions.push(Action::Sleep(self.wait(visit), ms.saturating_mul(1_000_000)));
-                    return Ok(actions);
-                }
-                None => {
-                    // A visit that keeps retrying while it is cut off cannot crash, so it carries on.
-                    if self.draw_crash(&mut visit) && self.cut_off(&mut visit)? {
-                        break Ending::Crashed;
-                    }
+    fn on_line(&mut self, text: &str) -> Result<(), String> {
+        let text = one_line(text.replace('\t', " ").trim());
+        let (id, line) = protocol::parse(&text)?;
+        let not_running = || format!("The program sent {text:?}, but visit {id} is not running.");
+        let client = self.tasks.get(&id).ok_or_else(not_running)?.client;
+        self.count_turn(Some(id))?;
+        if !matches!(line, Line::Note(_)) {
+            self.use_turn(Some(id));
+        }
 
-                    let nodes = &self.nodes[client];
-                    visit.nodes_left.clone_from(nodes);
-                    visit.nodes_left.rotate_left(visit.draws.index(nodes.len()));
-                    actions.push(self.send(visit));
-                    return Ok(actions);
-                }
+        let is_cut_off = self
+            .running
+            .get(&id)
+            .is_some_and(|visit| visit.cut_off_until.is_some());
+        match line {
+            Line::Note(_) if is_cut_off => {}
+            Line::Note(text) => self.actions.push(Action::Note { client, text }),
+            Line::Sleep { .. } if is_cut_off => self.wake(id)?,
+            Line::Sleep { ms } => {
+                let ticket = self.wait(Pending::Sleep { visit: id });
+                self.actions
+                    .push(Action::Sleep(ticket, ms.saturating_mul(1_000_000)));
             }
+            Line::Fail(message) if !self.running.contains_key(&id) => {
+                self.actions
+                    .push(Action::Fail(assertion(&self.tasks[&id], message)));
+            }
+            Line::Ok | Line::Error(_) | Line::Fail(_) => {
+                let visit = self.running.remove(&id).ok_or_else(not_running)?;
+                self.end(&visit, line)?;
+            }
+        }
+        Ok(())
+    }
+
+    fn end(&mut self, visit: &Visit, line: Line) -> Result<(), String> {
+        let task = &visit.task;
+        // A client may avoid a node that has failed for a while, in real time.
+        let may_avoid_nodes = visit.requests == 0 && self.session()?.has_seen_failure;
+        if let Line::Error(text) = &line
+            && may_avoid_nodes
+            && !visit.has_failed_request
+        {
+            self.habits.error_without_request.get_or_init(|| text.clone());
+            self.habits.needs_isolation.set();
+            if task.name == CHECK && self.await_recovery()? {
+                return self.begin(task.clone());
+            }
+        }
+
+        let ending = match line {
+            _ if visit.cut_off_until.is_some() => Ending::Crashed,
+            Line::Error(text) if may_avoid_nodes => Ending::Error(text),
+            // A visit that gives up on a request has a timeout of its own.
+            Line::Error(text) if visit.has_failed_request || self.is_waiting(task.id) => Ending::Error(text),
+            Line::Error(message) => Ending::Failed(Mistake {
+                place: "an error that no failed request explains".into(),
+                message,
+            }),
+            Line::Fail(message) if self.is_unprepared(visit) => {
+                self.habits.excused_failure.get_or_init(|| message.clone());
+                Ending::Error(message)
+            }
+            Line::Fail(message) => Ending::Failed(assertion(task, message)),
+            _ => Ending::Done,
         };
 
-        if !visit.task.is_setup_or_check() {
+        if !task.is_setup_or_check() {
             self.last_ending = Some(ending.clone());
         }
         if let Ending::Failed(_) = ending {
             self.require_contact()?;
         }
-        actions.push(Action::End { client, ending });
-        Ok(actions)
+        let client = task.client;
+        self.actions.push(Action::End { client, ending });
+        Ok(())
     }
 
-    /// Decides whether `visit` crashes before its latest request reaches a node.
-    fn draw_crash(&self, visit: &mut Visit) -> bool {
-        let is_drawn = (visit.draws.below(1_000_000) as f64) < self.crashes * 1e6;
-        is_drawn && !visit.task.is_setup_or_check() && visit.requests > 1
+    /// Returns whether `visit` has just met a closed connection, which version 1 need not handle.
+    fn is_unprepared(&self, visit: &Visit) -> bool {
+        visit.has_lost_response && self.command.version == Version::One
     }
 
-    fn wait(&mut self, visit: Visit) -> Ticket {
-        self.last_ticket += 1;
-        self.waiting.insert(self.last_ticket, visit);
-        self.last_ticket
-    }
-
-    fn send(&mut self, mut visit: Visit) -> Action {
-        let client = visit.task.client;
-        let node = visit.nodes_left.pop().expect("a node is left");
-        let call = visit.call.as_ref().expect("the visit has sent a request");
-        let request = call.request.clone();
-        Action::Send {
-            ticket: self.wait(visit),
-            client,
-            node,
-            request,
-            timeout_ns: Some(TIMEOUT_NS),
+    /// Ends the visits that a failure has interrupted. Returns `true` if nothing is left that could disturb
+    /// the next run.
+    fn end_visits(&mut self) -> Result<bool, String> {
+        for visit in self.running.values_mut() {
+            visit.cut_off();
         }
-    }
 
-    /// Refuses all further requests of a waiting visit, which to the cluster looks like a crash. Returns
-    /// `true` if the visit has ended, and `false` if it is still retrying.
-    fn cut_off(&mut self, visit: &mut Visit) -> Result<bool, String> {
-        let last_request = visit.requests + CUT_OFF_REQUESTS_MAX;
-        self.resume(visit, Reply::Refused)?;
-        loop {
-            match self.turn(visit)? {
-                Some(Line::Ok | Line::Error(_) | Line::Fail(_)) => return Ok(true),
-                Some(Line::Note(_)) => {}
-                None if visit.requests >= last_request => return Ok(false),
-                Some(Line::Sleep { .. }) | None => self.resume(visit, Reply::Refused)?,
-            }
-        }
-    }
-
-    /// Ends the visits that a failure has interrupted, so that they cannot disturb the next run.
-    fn end_visits(&mut self) -> Result<(), String> {
-        while let Some((_, mut visit)) = self.waiting.pop_first() {
-            if !self.cut_off(&mut visit)? {
-                // The visit will not end, so the next run needs a new process.
-                *self.session = None;
+        for ticket in Vec::from_iter(self.pending.keys().copied()) {
+            if !self.is_in_step() {
                 break;
             }
+            match self.pending.remove(&ticket) {
+                Some(Pending::Request(sent)) => self.refuse(sent.call, sent.sender),
+                Some(Pending::Sleep { visit }) => self.wake(visit)?,
+                _ => {}
+            }
+            self.run_program()?;
         }
-        Ok(())
+        Ok(self.is_in_step() && self.running.is_empty())
     }
 
     /// Records that the program can no longer be simulated. Only the first reason is kept.
     fn break_down(&self, why: &str) -> Mistake {
-        let message = self
-            .command
-            .breakdown
-            .get_or_init(|| format!("{why}\n\nThis happened in seed {}.", self.seed));
+        let breakdown = &self.habits.breakdown;
+        let message = breakdown.get_or_init(|| format!("{why}\n\nThis happened in seed {}.", self.seed));
         Mistake {
-            place: "the protocol".into(),
+            place: PROTOCOL.into(),
             message: message.clone(),
         }
+    }
+}
+
+fn assertion(task: &Task, message: String) -> Mistake {
+    Mistake {
+        place: format!("an assertion in `{}`", task.name),
+        message,
     }
 }
 
 impl Program for Visits<'_> {
     fn step(&mut self, now_ns: u64, event: Event) -> Vec<Action> {
         self.now_ns = now_ns;
-        let actions = match event {
-            Event::Begin(task) => self.begin(task),
-            Event::Reply(ticket, reply) => self.on_reply(ticket, reply),
-        };
-        match actions {
-            Ok(actions) => actions,
-            Err(why) => vec![Action::Fail(self.break_down(&why))],
+        if let Err(why) = self.handle(event) {
+            self.actions.push(Action::Fail(self.break_down(&why)));
         }
+        std::mem::take(&mut self.actions)
     }
 
     fn finish(&mut self) -> Option<Mistake> {
-        match self.end_visits() {
-            Ok(()) => None,
-            Err(why) => Some(self.break_down(&why)),
+        // The run is over, so whatever goes wrong now only costs a new process.
+        let is_reusable = !self.habits.needs_isolation.is_set() && self.end_visits() == Ok(true);
+        if !is_reusable && let Some(session) = self.session.take() {
+            session.end_quickly();
         }
-    }
-}
-
-/// Returns whether `reply` is an error. A 406 is not, because only the program can cause it.
-fn is_failure(reply: &Reply) -> bool {
-    match reply {
-        Reply::Http(response) => matches!(response.status().as_u16(), 400..=405 | 407..),
-        Reply::Frames(frames) => frames.get(size_of::<u32>()) == Some(&code::ERROR_RESP),
-        _ => true,
-    }
-}
-
-/// Returns a note if the response omits the values that the node read. The story shows those values, so it
-/// would otherwise suggest that the program had received them.
-fn withheld(reply: &Reply) -> Option<&'static str> {
-    let Reply::Http(response) = reply else { return None };
-    let content_type = response
-        .headers()
-        .get(CONTENT_TYPE)
-        .map_or(&[][..], HeaderValue::as_bytes);
-    match response.status() {
-        StatusCode::NOT_ACCEPTABLE => {
-            Some("the response is a 406 without the value; send `Accept: multipart/mixed, */*;q=0.5`")
-        }
-        StatusCode::MULTIPLE_CHOICES if !content_type.starts_with(b"multipart") => Some(
-            "the response has only the siblings' tags; `Accept: multipart/mixed, */*;q=0.5` gets the values",
-        ),
-        _ => None,
+        None
     }
 }

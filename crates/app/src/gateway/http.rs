@@ -1,12 +1,17 @@
-//! The HTTP API of a simulated node. Listings are returned in one piece.
+//! The HTTP API of a simulated node.
 
 use bytes::Bytes;
-use cartwheel_riak::http::{Call, Refusal, Response, ResponseForm, pong, refused, request_id};
-use cartwheel_riak::limits::{HEADER_BYTES_MAX, HEADERS_MAX, UNSTREAMED_BYTES_MAX};
+use cartwheel_core::listing::{ENTRIES_PER_PAGE_MAX, Entry, ListingError};
+use cartwheel_riak::ErrorCode;
+use cartwheel_riak::http::{Call, Refusal, Response, pong, refused, request_id};
+use cartwheel_riak::limits::{HEADER_BYTES_MAX, HEADERS_MAX};
+use cartwheel_riak::serve::http::ListingCall;
 use cartwheel_riak::serve::{Node, http as serve};
 use http::{Request, StatusCode};
 
 use super::node::{SimulatedNode, needs_stream};
+
+pub type Chunks = Vec<Bytes>;
 
 pub async fn serve(node: &SimulatedNode, request: Request<Bytes>) -> Response {
     if request.headers().len() > HEADERS_MAX || head_bytes(&request) > HEADER_BYTES_MAX {
@@ -62,9 +67,6 @@ async fn respond(node: &SimulatedNode, request: Request<Bytes>) -> Result<Respon
 
     let id = request_id(&head.headers)?.unwrap_or_else(|| node.new_request_id());
     let either = |result: Result<Response, Box<Response>>| result.unwrap_or_else(|response| *response);
-    let too_long = Refusal::ListTooLong {
-        limit: UNSTREAMED_BYTES_MAX,
-    };
 
     Ok(match Call::parse(&head, node.defaults())? {
         Call::Ping => pong(),
@@ -73,30 +75,50 @@ async fn respond(node: &SimulatedNode, request: Request<Bytes>) -> Result<Respon
         Call::Put(put) => either(serve::put(node, id, &put, body).await),
         Call::Delete(delete) => either(serve::delete(node, id, &delete).await),
         Call::DataType(call) => either(serve::data_type(node, id, &call, async { Ok(Box::new(body)) }).await),
-        Call::Props(call) => {
-            serve::props(node, &call, async { call.props(&body) }, |response, _| response).await?
-        }
-        Call::List(list) => match node.list(list.listing(), None).await {
-            Ok(entries)
-                if !matches!(list.form, ResponseForm::Stream | ResponseForm::Nothing)
-                    && needs_stream(&entries) =>
-            {
-                return Err(too_long);
-            }
-            Ok(entries) => list.whole(list.all(None, entries.iter())),
-            Err(error) => list
-                .refusal(&error)
-                .unwrap_or_else(|| list.whole(list.error(&error))),
-        },
-        Call::Index(index) => {
-            let entries = node.list(index.listing.clone(), index.term_filter()?).await;
-            if !index.is_streamed && !index.is_head && entries.as_deref().is_ok_and(needs_stream) {
-                return Err(too_long);
-            }
-            match entries {
-                Ok(entries) => index.whole(&entries),
-                Err(error) => index.failed(&error),
-            }
-        }
+        Call::Props(call) => serve::props(node, &call, async { call.props(&body) }).await?,
+        Call::List(names) => either(list(node, ListingCall::of_names(node, names).await).await),
+        Call::Index(index) => either(list(node, ListingCall::of_index(index, id.0)).await),
     })
+}
+
+async fn list(
+    node: &SimulatedNode,
+    call: Result<ListingCall, Box<Response>>,
+) -> Result<Response, Box<Response>> {
+    let mut call = call?;
+    let result = node.list(call.listing.clone(), call.filter.take()).await;
+    let mut response = match &result {
+        _ if call.is_streamed() => stream(&mut call, &result)?,
+        Ok(entries) if needs_stream(entries) => ListingCall::too_long(),
+        Ok(entries) => call.whole(entries),
+        Err(error) => call.failed(error),
+    };
+
+    // As in Riak, a failed listing can have the status 200.
+    if let Err(error) = &result {
+        response.extensions_mut().insert(ErrorCode::from(error));
+    }
+    Ok(response)
+}
+
+/// Returns a response whose body is the whole stream, and that has its [`Chunks`] as an extension.
+fn stream(
+    call: &mut ListingCall,
+    result: &Result<Vec<Entry>, ListingError>,
+) -> Result<Response, Box<Response>> {
+    let (mut head, opening) = call.begin_stream(result)?.into_parts();
+    let mut chunks = Chunks::from_iter(opening);
+    match result {
+        Ok(entries) if !entries.is_empty() => {
+            for part in entries.chunks(ENTRIES_PER_PAGE_MAX) {
+                chunks.extend(call.chunk(&Ok(part.to_vec())));
+            }
+        }
+        _ => chunks.extend(call.chunk(result)),
+    }
+    chunks.extend(call.last_chunks());
+
+    let body = chunks.concat().into();
+    head.extensions.insert(chunks);
+    Ok(Response::from_parts(head, body))
 }

@@ -8,9 +8,10 @@ use std::task::Poll;
 use cartwheel_core::id::RequestId;
 use cartwheel_core::listing::{Entry, Listing, ListingError};
 use cartwheel_core::membership::PlanError;
-use cartwheel_core::{AdminOp, ClientError};
+use cartwheel_core::{AdminOp, ClientError, Key};
 use cartwheel_riak::http::Defaults;
 use cartwheel_riak::limits::{BODY_BYTES_MAX, UNSTREAMED_BYTES_MAX};
+use cartwheel_riak::pb::message::RpbBucketKeyPreflistItem;
 use cartwheel_riak::props::{Owner, OwnerProps};
 use cartwheel_riak::serve::{ChangeError, Failure, Node, Reply, Step, Unavailable};
 use cartwheel_riak::{ContextFormat, TermFilter};
@@ -25,6 +26,7 @@ const WRONG_ANSWER: &str = "each question gets an answer of its kind";
 pub enum Question {
     Execute(Step),
     Props(Owner),
+    PreferenceList(Key),
     List(Listing),
     Change(AdminOp),
 }
@@ -36,6 +38,7 @@ pub enum Answered {
         props: Option<Box<OwnerProps>>,
         is_serving: bool,
     },
+    PreferenceList(Vec<RpbBucketKeyPreflistItem>),
     Listed(Result<Vec<Entry>, ListingError>),
     Changed(Result<(), PlanError>),
 }
@@ -86,6 +89,13 @@ impl SimulatedNode {
     async fn ask(&self, question: Question) -> Answered {
         self.question.set(Some(question));
         poll_fn(|_| self.answer.take().map_or(Poll::Pending, Poll::Ready)).await
+    }
+
+    pub async fn preference_list(&self, key: Key) -> Vec<RpbBucketKeyPreflistItem> {
+        let Answered::PreferenceList(list) = self.ask(Question::PreferenceList(key)).await else {
+            unreachable!("{WRONG_ANSWER}")
+        };
+        list
     }
 
     /// Returns the entries that match `filter`.

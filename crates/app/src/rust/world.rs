@@ -271,7 +271,7 @@ impl AsyncRead for Stream {
             let Ok(Reply::Frames(frames)) = reply else {
                 return Poll::Ready(Err(ErrorKind::ConnectionReset.into()));
             };
-            self.received = frames;
+            self.received = frames.with_error_code();
         }
 
         let length = room.remaining().min(self.received.len());

@@ -6,7 +6,7 @@ use cartwheel_core::version::Value;
 use cartwheel_core::{Answer, ClientOp, Key};
 use cartwheel_sim::internal::application::{AttemptFailure, operation_in_words};
 
-use super::{answer_in_words, entries_in_words, query_in_words, value_in_words};
+use super::{ANONYMOUS, answer_in_words, entries_in_words, query_in_words, value_in_words};
 
 /// One attempt of a get or a put.
 #[derive(Clone, Debug)]
@@ -56,6 +56,10 @@ impl Listed {
 impl Access {
     pub fn is_read(&self) -> bool {
         matches!(self.op, ClientOp::Get(_))
+    }
+
+    pub fn has_same_sender(&self, other: &Self) -> bool {
+        self.who == other.who && self.who != ANONYMOUS
     }
 
     pub fn answer(&self) -> Option<&Answer> {

@@ -1,11 +1,15 @@
 //! Describes requests, responses and values for a failure report.
 
+use std::collections::BTreeSet;
+
+use bytes::Bytes;
 use cartwheel_core::datatype::MergedValue;
 use cartwheel_core::id::RequestId;
-use cartwheel_core::listing::{Entry, Query};
+use cartwheel_core::listing::{Entry, Query, Span};
 use cartwheel_core::version::Value;
 use cartwheel_core::{Answer, ClientOp, Quorum};
 use cartwheel_riak::content::Content;
+use cartwheel_riak::index::Kind;
 use cartwheel_sim::trace::data_type_in_words;
 
 const SIBLINGS_MAX: usize = 6;
@@ -98,10 +102,38 @@ pub fn answer_in_words(answer: &Answer) -> String {
 pub(super) fn query_in_words(query: &Query) -> String {
     match query {
         Query::Buckets { .. } => "the buckets".into(),
-        Query::Keys { bucket, .. } => format!("the keys of {}", bytes_in_words(&bucket.name)),
-        Query::Index { bucket, field, .. } => {
-            format!("{} of {}", bytes_in_words(field), bytes_in_words(&bucket.name))
+        Query::Keys { bucket, span } => format!(
+            "the keys of {}{}",
+            bytes_in_words(&bucket.name),
+            span_in_words(b"", span)
+        ),
+        Query::Index { bucket, field, span } => {
+            let range = span_in_words(field, span);
+            format!(
+                "{} of {}{range}",
+                bytes_in_words(field),
+                bytes_in_words(&bucket.name)
+            )
         }
+    }
+}
+
+fn span_in_words(field: &[u8], span: &Span) -> String {
+    let from = term_in_words(field, &span.from);
+    match &span.to {
+        None if span.from.is_empty() => String::new(),
+        None => format!(" from {from}"),
+        Some(to) if *to == span.from => format!(" for {from}"),
+        Some(to) => format!(" from {from} to {}", term_in_words(field, to)),
+    }
+}
+
+pub fn term_in_words(field: &[u8], term: &Bytes) -> String {
+    let term = Kind::of(field).unwrap_or(Kind::Bin).decode(term);
+    match std::str::from_utf8(&term) {
+        Ok("") => "``".into(),
+        Ok(_) => format!("`{}`", bytes_in_words(&term)),
+        Err(_) => format!("`{}`", term[..term.len().min(VALUE_LETTERS_MAX)].escape_ascii()),
     }
 }
 
@@ -146,4 +178,21 @@ pub fn one_line(text: &str) -> String {
             }
         })
         .collect()
+}
+
+/// Splits a text into its alphanumeric tokens, so that texts can be compared without knowing their format.
+pub fn tokens(text: &str) -> BTreeSet<String> {
+    text.split(|letter: char| !letter.is_alphanumeric())
+        .filter(|token| !token.is_empty())
+        .map(String::from)
+        .collect()
+}
+
+pub fn value_tokens(value: &Value) -> BTreeSet<String> {
+    match value {
+        Value::Data(data) if let Ok(content) = Content::from_data(data) => {
+            tokens(&String::from_utf8_lossy(&content.value))
+        }
+        _ => BTreeSet::new(),
+    }
 }

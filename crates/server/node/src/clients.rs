@@ -2,7 +2,6 @@
 
 pub(crate) mod api;
 pub(crate) mod connection;
-pub(crate) mod ignored_props;
 pub(crate) mod linger;
 pub(crate) mod listing;
 pub(crate) mod pace;

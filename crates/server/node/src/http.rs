@@ -11,6 +11,7 @@ pub(crate) mod health;
 mod listings;
 mod pages;
 mod recipient;
+pub mod simulated;
 mod stream;
 mod types;
 mod web_pages;
@@ -25,7 +26,7 @@ use std::time::Duration;
 pub(crate) use admin::ROUTES;
 use cartwheel_riak::http::{Call, Refusal, Response, pong, refused, request_id};
 use cartwheel_riak::limits::HEADERS_MAX;
-use cartwheel_riak::serve::http as serve;
+use cartwheel_riak::serve::http::{self as serve, ListingCall};
 use http::Request;
 use http::request::Parts;
 use hyper::body::Incoming;
@@ -40,7 +41,6 @@ use self::stream::{ApiResponse, ResponseBody};
 use crate::admin::error::AdminError;
 use crate::clients::api::{ClientApi, new_request_id};
 use crate::clients::connection::ClientConnection;
-use crate::clients::ignored_props::with_warning;
 use crate::clients::linger::discard_input;
 use crate::clients::write_timeout::{WriteTimeout, WriteTimeoutStream};
 use crate::runtime;
@@ -298,10 +298,16 @@ impl ClientApi {
             Call::DataType(call) => serve::data_type(client, id, &call, self.bodies.read_json(body)).await?,
             Call::Props(call) => {
                 let props = async { call.props(&self.bodies.read_json(body).await?.bytes) };
-                serve::props(client, &call, props, with_warning).await?
+                serve::props(client, &call, props).await?
             }
-            Call::List(list) => return self.list(list, reauthorization()).await,
-            Call::Index(index) => return self.index(*index, reauthorization()).await,
+            Call::List(list) => {
+                let call = ListingCall::of_names(client, list).await?;
+                return self.list(call, reauthorization()).await;
+            }
+            Call::Index(index) => {
+                let call = ListingCall::of_index(index, u128::from_le_bytes(runtime::random()))?;
+                return self.list(call, reauthorization()).await;
+            }
             Call::Put(put) => {
                 let body = self.bodies.read(body).await?;
                 serve::put(client, id, &put, body.bytes.clone()).await?

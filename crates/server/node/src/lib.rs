@@ -49,8 +49,8 @@ pub use admin::report::{
     BackgroundReport, BackupReport, BackupRequest, HintReport, NodeInfo, PartitionReport, PeerReport, Report,
 };
 pub use admin::types::{TypeReport, TypeRequest};
+pub use cartwheel_riak::props::ignored::describe_ignored_props;
 pub use cartwheel_store::{LOG_FILTER, Novelty, create_private_directory, raise_open_file_limit};
-pub use clients::ignored_props::describe_ignored_props;
 pub use config::endpoint::Endpoint;
 pub use config::{
     ClientTls, ConfigError, ConfigFile, FlightValues, LogFormat, Member, PeerTls, QuorumSetting,
@@ -58,6 +58,7 @@ pub use config::{
 };
 pub use error::FileError;
 pub use health::{CheckReport, CheckState, HealthReport};
+pub use http::simulated;
 pub use lifecycle::degraded;
 pub use lifecycle::restore::{
     RestoreError, RestoreTarget, preview_read_back, read_back, restore, restore_as_empty,

@@ -19,7 +19,7 @@ use prometheus_client::metrics::family::Family;
 use prometheus_client::metrics::gauge::Gauge;
 use prometheus_client::metrics::histogram::{Histogram, exponential_buckets};
 use prometheus_client::registry::{Registry, Unit};
-pub(crate) use riak::{RIAK_VERSION, stats};
+pub(crate) use riak::{stats, stats_without_requests};
 use tokio::time::Instant;
 
 use self::collector::{DegradedCollector, ReportCollector};

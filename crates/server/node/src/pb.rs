@@ -6,11 +6,10 @@
 //! - `incoming` reads frames, and limits their size, time and memory.
 //! - `outgoing` writes to potentially slow clients.
 //! - `session` tracks whether the client still has to start TLS or log in.
-//! - `dispatch` routes each request to its handler.
+//! - `dispatch` runs each request.
 
 mod dispatch;
 mod incoming;
-mod listings;
 mod outgoing;
 mod session;
 

@@ -32,3 +32,6 @@ pub use cartwheel_wire::{ContextFormat, decode_context};
 pub use error_code::ErrorCode;
 pub use pb::message::Fill;
 pub use term_filter::TermFilter;
+
+/// The Riak release that nodes are compatible with.
+pub const RIAK_VERSION: &str = "3.2.3";

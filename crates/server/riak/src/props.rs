@@ -10,6 +10,7 @@
 //! send back the properties that it has read.
 
 mod error;
+pub mod ignored;
 mod message;
 mod read;
 mod render;

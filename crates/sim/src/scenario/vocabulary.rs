@@ -17,7 +17,7 @@ const SETTINGS: &[(&str, &str, &[&str])] = &[
     ("cluster", "w", &["write_quorum"]),
     ("cluster", "partitions", &["ring_size", "ring_creation_size"]),
     ("cluster", "hints", &["hinted_handoff"]),
-    ("cluster", "allow_mult", &[]),
+    ("cluster", "allow_mult", &["riak_defaults"]),
     ("cluster", "last_write_wins", &[]),
     ("workload", "strict", &["sloppy_quorum", "strict_quorum"]),
     ("workload", "primary", &[]),
@@ -104,9 +104,10 @@ pub(super) fn translate(document: &mut DeTable<'_>) -> Result<(), KeyError> {
 
 /// Converts the value of `name` for the key that it stands for. The error says what is allowed.
 fn convert<'i>(name: &str, value: Spanned<DeValue<'i>>) -> Result<Spanned<DeValue<'i>>, &'static str> {
-    if name == "sloppy_quorum" {
-        let is_sloppy = value.get_ref().as_bool().ok_or("true or false")?;
-        return Ok(unspanned(DeValue::Boolean(!is_sloppy)));
+    // These say the opposite of their keys.
+    if matches!(name, "sloppy_quorum" | "riak_defaults") {
+        let is_on = value.get_ref().as_bool().ok_or("true or false")?;
+        return Ok(unspanned(DeValue::Boolean(!is_on)));
     }
     if !name.ends_with("_ms") {
         return Ok(value);

@@ -1,13 +1,17 @@
 //! Finds the write that a listing or an index query should have reflected.
 
-use cartwheel_core::version::Siblings;
+use std::collections::BTreeSet;
+
+use bytes::Bytes;
+use cartwheel_core::listing::{Entry, Query};
+use cartwheel_core::version::{Siblings, Value};
 
 use super::reads::{as_siblings, concurrency_in_words};
 use super::writes::Write;
 use super::{Finding, Inquiry, SUSPECTS_MAX};
 use crate::gateway::entries_of;
 use crate::run::Variation;
-use crate::story::{Listed, entries_in_words};
+use crate::story::{Listed, entries_in_words, term_in_words};
 
 impl Inquiry<'_> {
     /// Examines the listings that satisfy `is_wanted`, latest first.
@@ -19,47 +23,122 @@ impl Inquiry<'_> {
             let own = self.accesses.iter().filter(|access| access.who == listed.who);
             let used_until_ns = own.map(|access| access.ended_ns).fold(listed.ended_ns, u64::max);
 
-            for write in self.writes.iter().rev() {
-                let matters_until_ns = if write.first.who == listed.who {
+            let matters = |write: &&Write<'_>| {
+                let until_ns = if write.first.who == listed.who {
                     listed.at_ns
                 } else {
                     used_until_ns
                 };
-                if write.has_taken_effect()
-                    && write.first.at_ns < matters_until_ns
-                    && let Some(finding) = self.unlisted_write(index, listed, write)
-                {
-                    return Some(finding);
-                }
+                write.first.at_ns < until_ns && !self.is_redone(write)
+            };
+            let (stored, failed): (Vec<_>, Vec<_>) = self
+                .writes
+                .iter()
+                .rev()
+                .filter(matters)
+                .partition(|write| write.has_taken_effect());
+
+            let finding = stored
+                .iter()
+                .find_map(|write| self.unlisted(index, listed, &[write]))
+                .or_else(|| self.unlisted_failure(index, listed, failed))
+                .or_else(|| self.unmatched_key(index, listed, &stored));
+            if finding.is_some() {
+                return finding;
             }
         }
         None
     }
 
-    /// Tests whether the failure goes away if the listing shows a key as `write` has left it.
-    fn unlisted_write(&self, index: usize, listed: &Listed, write: &Write<'_>) -> Option<Finding> {
-        let state: Siblings = match write.first.value() {
-            Some(value) => as_siblings([value].into_iter(), Default::default()),
-            None => write.acknowledgement()?.siblings.clone(),
-        };
+    /// Tests whether the failure goes away if the listing shows keys as `writes` have left them, and blames the first.
+    fn unlisted(&self, index: usize, listed: &Listed, writes: &[&Write<'_>]) -> Option<Finding> {
         let mut entries = listed.entries.clone();
-        let (shown, wanted) = entries_of(&listed.listing, &entries, write.key(), &state);
-        if shown == wanted {
-            return None;
+        let mut blamed = None;
+        for write in writes.iter().rev() {
+            let Some(state) = state_after(write) else { continue };
+            let (shown, wanted) = entries_of(&listed.listing, &entries, write.key(), &state);
+            if shown != wanted {
+                entries.retain(|entry| !shown.contains(entry));
+                entries.extend(wanted);
+                entries.sort();
+                blamed = Some(write);
+            }
         }
 
-        entries.retain(|entry| !shown.contains(entry));
-        entries.extend(wanted);
-        entries.sort();
-        let proof = format!("If it returns {}, the run passes", entries_in_words(&entries));
-        if !self.passes(Variation::Listing(index, entries)) {
-            return None;
-        }
-
+        let write = blamed?;
+        let proof = self.proof(index, entries)?;
         Some(Finding::new(
             write.key(),
             [listed.in_words(), self.why_unlisted(listed, write), proof],
         ))
+    }
+
+    /// Looks for failed writes that the application has taken for successful.
+    fn unlisted_failure(
+        &self,
+        index: usize,
+        listed: &Listed,
+        mut failed: Vec<&Write<'_>>,
+    ) -> Option<Finding> {
+        failed.truncate(SUSPECTS_MAX);
+        if let Some(finding) = failed
+            .iter()
+            .find_map(|write| self.unlisted(index, listed, &[write]))
+        {
+            return Some(finding);
+        }
+
+        // The listing may lack several keys. The shortest list that suffices needs its first write.
+        (0..failed.len())
+            .rev()
+            .find_map(|first| self.unlisted(index, listed, &failed[first..]))
+    }
+
+    /// Looks for the one key that the application expects, although the query does not match it. `stored` has
+    /// the latest write first.
+    fn unmatched_key(&self, index: usize, listed: &Listed, stored: &[&Write<'_>]) -> Option<Finding> {
+        let (Query::Keys { bucket, span } | Query::Index { bucket, span, .. }) = &listed.listing.query else {
+            return None;
+        };
+        let term = match listed.listing.query {
+            Query::Index { .. } => span.from.clone(),
+            _ => Bytes::new(),
+        };
+
+        let mut known: BTreeSet<&[u8]> = listed.entries.iter().map(|entry| &entry.key[..]).collect();
+        let mut findings = Vec::new();
+        for write in stored
+            .iter()
+            .filter(|write| bucket.contains(write.key()))
+            .take(SUSPECTS_MAX)
+        {
+            if !known.insert(write.key().key()) {
+                continue;
+            }
+            let Some(why) = why_unmatched(listed, write) else {
+                continue;
+            };
+
+            let mut entries = listed.entries.clone();
+            entries.push(Entry {
+                term: term.clone(),
+                key: Bytes::copy_from_slice(write.key().key()),
+            });
+            if let Some(proof) = self.proof(index, entries) {
+                let wrote = format!("{}, {why}", write.first.in_words());
+                findings.push(Finding::new(write.key(), [listed.in_words(), wrote, proof]));
+            }
+        }
+
+        // A check that only counts passes with any key.
+        if findings.len() == 1 { findings.pop() } else { None }
+    }
+
+    /// Says that the run passes if the listing returns `entries`, if it does.
+    fn proof(&self, index: usize, mut entries: Vec<Entry>) -> Option<String> {
+        entries.sort();
+        let proof = format!("If it returns {}, the run passes", entries_in_words(&entries));
+        self.passes(Variation::Listing(index, entries)).then_some(proof)
     }
 
     fn why_unlisted(&self, listed: &Listed, write: &Write<'_>) -> String {
@@ -69,7 +148,14 @@ impl Inquiry<'_> {
                 .filter(|other| other.has_taken_effect() && other.first.at_ns < listed.ended_ns)
         };
 
-        if write.acknowledgement().is_none() {
+        if !write.has_taken_effect() {
+            let result = if write.last.ended_ns > listed.ended_ns {
+                "which had not arrived yet"
+            } else {
+                "but got an error, and the write has not taken effect"
+            };
+            format!("{wrote}, {result}")
+        } else if write.acknowledgement().is_none() {
             format!("{wrote}, and got an error. The write took effect, but the result does not show it")
         } else if write.last.ended_ns > listed.at_ns {
             format!("{wrote}, which had not been acknowledged when the query began. A query is not a lock")
@@ -92,4 +178,47 @@ impl Inquiry<'_> {
             )
         }
     }
+}
+
+fn state_after(write: &Write<'_>) -> Option<Siblings> {
+    match write.first.value() {
+        Some(value) => Some(as_siblings([value].into_iter(), Default::default())),
+        None => Some(write.acknowledgement()?.siblings.clone()),
+    }
+}
+
+/// Says why the listing rightly omits the value of `write`, if it does.
+fn why_unmatched(listed: &Listed, write: &Write<'_>) -> Option<String> {
+    let Some(Value::Data(data)) = write.first.value() else {
+        return None;
+    };
+    let state = state_after(write)?;
+    let matches = |entries| {
+        !entries_of(&listed.listing, entries, write.key(), &state)
+            .1
+            .is_empty()
+    };
+    if matches(&listed.entries) {
+        return None;
+    }
+    if matches(&[]) {
+        return Some("but that key is on a later page of the result".into());
+    }
+
+    let Query::Index { field, .. } = &listed.listing.query else {
+        return Some("but that key is outside the range".into());
+    };
+    let mut terms = Vec::new();
+    for (name, term) in cartwheel_riak::index::entries(data) {
+        if name == field {
+            terms.push(term_in_words(field, &term));
+        }
+    }
+    if terms.is_empty() {
+        return Some("without an entry in that index".into());
+    }
+    Some(format!(
+        "indexed under {}, which is outside the range",
+        terms.join(" and ")
+    ))
 }

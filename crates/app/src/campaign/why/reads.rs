@@ -6,13 +6,12 @@ use cartwheel_core::Answer;
 use cartwheel_core::id::{NodeId, RequestId, StoreId};
 use cartwheel_core::time::WallTime;
 use cartwheel_core::version::{Actor, Dot, Expiry, Policy, Siblings, Value, Version, VersionVector};
-use cartwheel_riak::content::Content;
 
 use super::writes::Write;
 use super::{Finding, Inquiry};
 use crate::gateway::Replacement;
 use crate::run::Variation;
-use crate::story::{Access, answer_in_words, value_in_words};
+use crate::story::{Access, answer_in_words, value_in_words, value_tokens};
 
 /// How many of a key's latest writes a search tries.
 const WRITES_MAX: usize = 24;
@@ -76,6 +75,7 @@ impl<'a> Inquiry<'a> {
         let answer = read.answer()?;
         let is_earlier_put = |write: &&Write<'_>| write.index < index && write.first.value().is_some();
         let mut puts: Vec<&Write<'_>> = self.writes_of(&read.key).filter(is_earlier_put).collect();
+        puts.retain(|write| !self.is_redone(write));
         puts.drain(..puts.len().saturating_sub(WRITES_MAX));
 
         if let Some((write, proof)) = self.missing_value(index, answer, &puts) {
@@ -125,6 +125,7 @@ impl<'a> Inquiry<'a> {
         for write in puts.iter().rev() {
             // A check can pass with less data even though the key is intact, so passing alone proves nothing.
             if self.is_undone(write, answer)
+                && self.may_be_missed(index, write)
                 && self.passes_with(index, as_siblings(write.first.value().into_iter(), written_at))
             {
                 return self.explain_write(read, write, &format!("returns only {}", text_of(write)));
@@ -133,13 +134,30 @@ impl<'a> Inquiry<'a> {
         None
     }
 
+    /// Returns whether the read at `index` could have needed the value of `write`. That is doubtful if the write
+    /// stored nothing: a check for duplicates passes with its value, but also with none at all.
+    fn may_be_missed(&self, index: usize, write: &Write<'a>) -> bool {
+        let written = tokens_of(write);
+        let mut replaced = self.writes_of(write.key()).filter(|old| write.replaces(old));
+        let removes = replaced.any(|old| !tokens_of(old).is_subset(&written));
+        write.has_taken_effect() || removes || !self.passes_with(index, Siblings::default())
+    }
+
+    /// Returns whether `write` stored nothing, and its visit made up for that with another write.
+    pub(super) fn is_redone(&self, write: &Write<'_>) -> bool {
+        !write.has_taken_effect()
+            && self
+                .writes_of(write.key())
+                .any(|later| later.is_retry_of(write) && later.has_taken_effect())
+    }
+
     /// Returns, as a heuristic, whether `answer` lacks a token that `write` wrote or has one that it removed.
     fn is_undone(&self, write: &Write<'a>, answer: &Answer) -> bool {
         if values_in(answer).eq(write.first.value()) {
             return false;
         }
 
-        let present: BTreeSet<String> = values_in(answer).flat_map(tokens).collect();
+        let present: BTreeSet<String> = values_in(answer).flat_map(value_tokens).collect();
         let written = tokens_of(write);
         let replaced = self.writes_of(write.key()).filter(|old| write.replaces(old));
         let mut removed = replaced.flat_map(tokens_of).filter(|old| !written.contains(old));
@@ -154,6 +172,8 @@ impl<'a> Inquiry<'a> {
         let replacing = self
             .writes_of(&read.key)
             .find(|write| write.is_applied() && write.replaces(wanted));
+
+        finding.is_ordinary = wanted.has_unmet_condition() && !wanted.has_taken_effect();
 
         if wanted.is_among(answer) && !shows_value_of(answer, wanted) {
             finding.say(format!("{wrote}. Its time to live had ended, so it had expired"));
@@ -288,19 +308,5 @@ fn text_of(write: &Write<'_>) -> String {
 }
 
 fn tokens_of(write: &Write<'_>) -> BTreeSet<String> {
-    write.first.value().map(tokens).unwrap_or_default()
-}
-
-/// Splits a value into its alphanumeric tokens, so that values can be compared without knowing their format.
-fn tokens(value: &Value) -> BTreeSet<String> {
-    let text = match value {
-        Value::Data(data) => Content::from_data(data)
-            .map(|content| String::from_utf8_lossy(&content.value).into_owned())
-            .unwrap_or_default(),
-        Value::Tombstone | Value::DataType(_) => String::new(),
-    };
-    text.split(|letter: char| !letter.is_alphanumeric())
-        .filter(|token| !token.is_empty())
-        .map(String::from)
-        .collect()
+    write.first.value().map(value_tokens).unwrap_or_default()
 }

@@ -125,7 +125,7 @@ impl Write<'_> {
     /// Returns whether this looks like the application's own retry of `earlier`: the same visit does the same
     /// kind of write to the key again, or stores the same value under another key.
     pub fn is_retry_of(&self, earlier: &Write<'_>) -> bool {
-        if self.index <= earlier.index || self.first.who != earlier.first.who {
+        if self.index <= earlier.index || !self.first.has_same_sender(earlier.first) {
             return false;
         }
 

@@ -31,6 +31,9 @@ pub struct ProgramArgs {
     /// Do not fail if a visit sends a request that nodes reject.
     #[arg(long, requires = "command")]
     allow_invalid_requests: bool,
+    /// Start the program anew for each run, if it cannot forget its state on `reset`.
+    #[arg(long, requires = "command")]
+    isolate: bool,
     /// Copy all that the program prints to standard error.
     #[arg(long, requires = "command")]
     show_output: bool,
@@ -63,6 +66,7 @@ pub fn run(args: &Args) -> CommandResult {
         crashes: program.crashes,
         allows_invalid_requests: program.allow_invalid_requests,
         patience: program.patience,
+        isolates_runs: program.isolate,
         shows_output: program.show_output,
         is_stopped: || watch::signal().is_some(),
     };

@@ -21,7 +21,6 @@ use tokio::time::timeout;
 use crate::admin::cluster::AdminAnswer;
 use crate::admin::error::{AdminError, AdminErrorKind};
 use crate::clients::connection::ClientConnection;
-use crate::clients::ignored_props;
 use crate::config::web_origin::WebOrigin;
 use crate::health::Health;
 use crate::metrics::Metrics;
@@ -148,7 +147,7 @@ impl ClientApi {
     pub async fn change(&self, op: impl Into<OperatorOp>) -> Result<AdminAnswer, AdminError> {
         let op = op.into();
         let warning = match &op {
-            OperatorOp::Core(op) => ignored_props::warning(op),
+            OperatorOp::Core(op) => cartwheel_riak::props::ignored::warning(op),
             _ => None,
         };
 

@@ -53,7 +53,7 @@ static SPELLINGS: LazyLock<[(usize, Extensions); 3]> = LazyLock::new(|| {
 });
 
 /// Makes hyper send the response's header names as Riak spells them.
-pub(super) fn spell<B>(mut response: Response<B>) -> Response<B> {
+pub fn spell<B>(mut response: Response<B>) -> Response<B> {
     *response.extensions_mut() = spellings_of(response.headers()).unwrap_or_default();
     response
 }

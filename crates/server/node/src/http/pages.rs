@@ -30,6 +30,8 @@ use crate::metrics::{self, OPEN_METRICS};
 use crate::security::{Access, Action, Scope};
 use crate::server::NodeRequest;
 
+pub(super) const READY: &str = "ready\n";
+
 pub(super) const TEXT: HeaderValue = HeaderValue::from_static("text/plain; charset=utf-8");
 const HTML: HeaderValue = HeaderValue::from_static("text/html; charset=utf-8");
 pub(super) const JSON: HeaderValue = HeaderValue::from_static("application/json");
@@ -93,7 +95,7 @@ impl ClientApi {
     async fn ready(&self) -> Result<Response, AdminError> {
         let report = self.send_request(NodeRequest::Status).await?;
         if report.serves {
-            return Ok(render(StatusCode::OK, TEXT, "ready\n"));
+            return Ok(render(StatusCode::OK, TEXT, READY));
         }
 
         let code = if report.is_starting {

@@ -4,13 +4,13 @@ use cartwheel_core::AdminOp;
 use cartwheel_core::bucket::{Props, TypeError};
 use cartwheel_core::membership::PlanError;
 use cartwheel_riak::props;
+use cartwheel_riak::props::ignored::with_warning;
 
 use super::Response;
 use super::admin::json;
 use crate::admin::error::{AdminError, AdminErrorKind};
 use crate::admin::types::TypeRequest;
 use crate::clients::api::ClientApi;
-use crate::clients::ignored_props::with_warning;
 use crate::security::means_any_type;
 
 impl ClientApi {

@@ -3,6 +3,7 @@
 
 use std::time::Duration;
 
+use cartwheel_riak::RIAK_VERSION;
 use hdrhistogram::Histogram;
 use serde_json::{Map, Value, json};
 use tokio::time::Instant;
@@ -174,7 +175,6 @@ pub(crate) fn stats(metrics: &Metrics, report: &Report, cluster: &ClusterReport)
     let hints: u64 = report.hints.iter().map(|hint| hint.keys).sum();
 
     let rest = json!({
-        "nodename": report.about.node,
         "connected_nodes": connected,
         "ring_members": members,
         "ring_num_partitions": cluster.ring.owners.len(),
@@ -191,6 +191,23 @@ pub(crate) fn stats(metrics: &Metrics, report: &Report, cluster: &ClusterReport)
         "pbc_connects_total": metrics.pb_connects.get(),
         "riak_core_handoffs_open": report.handoff_open,
         "hinted_handoff_keys": hints,
+    });
+    if let Value::Object(rest) = rest {
+        stats.extend(rest);
+    }
+    with_identity(stats, &report.about.node)
+}
+
+/// Returns the statistics that do not depend on a cluster, for a node that has served no request.
+pub(crate) fn stats_without_requests(node: &str) -> Value {
+    let mut stats = Map::new();
+    Requests::default().add_stats(Instant::now(), &mut stats);
+    with_identity(stats, node)
+}
+
+fn with_identity(mut stats: Map<String, Value>, node: &str) -> Value {
+    let identity = json!({
+        "nodename": node,
         // Riak's Python client parses the version to decide which requests the server supports.
         "riak_kv_version": RIAK_VERSION,
         "riak_api_version": RIAK_VERSION,
@@ -199,14 +216,11 @@ pub(crate) fn stats(metrics: &Metrics, report: &Report, cluster: &ClusterReport)
         "sys_system_architecture": std::env::consts::ARCH,
         "cpu_nprocs": std::thread::available_parallelism().map_or(1, std::num::NonZero::get),
     });
-    if let Value::Object(rest) = rest {
-        stats.extend(rest);
+    if let Value::Object(identity) = identity {
+        stats.extend(identity);
     }
     Value::Object(stats)
 }
-
-/// The Riak release that this node is compatible with.
-pub(crate) const RIAK_VERSION: &str = "3.2.3";
 
 #[cfg(test)]
 mod tests {

@@ -19,7 +19,7 @@ const BATCH_BYTES: usize = 64 << 10;
 /// responses. Sending fails if the client reads nothing for too long.
 pub(super) struct ResponseWriter<'a> {
     stream: &'a mut WriteTimeoutStream,
-    buffer: BytesMut,
+    pub buffer: BytesMut,
 }
 
 impl<'a> ResponseWriter<'a> {
@@ -33,6 +33,10 @@ impl<'a> ResponseWriter<'a> {
     /// Sends a response, or one message of a streamed response.
     pub async fn send<M: CodedMessage>(&mut self, message: &M) -> io::Result<()> {
         frame::put(&mut self.buffer, message);
+        self.write_if_full().await
+    }
+
+    pub async fn write_if_full(&mut self) -> io::Result<()> {
         if self.buffer.len() >= BATCH_BYTES {
             self.write().await
         } else {

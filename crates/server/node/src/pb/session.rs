@@ -10,8 +10,9 @@ use std::sync::Arc;
 
 use bytes::Bytes;
 use cartwheel_riak::pb::frame::{Frame, FrameError};
-use cartwheel_riak::pb::message::{RpbAuthReq, RpbErrorResp, RpbGetClientIdResp};
+use cartwheel_riak::pb::message::{RpbAuthReq, RpbErrorResp};
 use cartwheel_riak::pb::{Refusal, Request, code};
+use cartwheel_riak::serve::pb::Connection;
 use tokio::io::AsyncWriteExt;
 use tokio::time::error::Elapsed;
 use tokio::time::{Duration, timeout};
@@ -27,8 +28,6 @@ use crate::tls::{Proof, Stream, Transport};
 use crate::util::connection_limiter::{ConnectionState, EVICTED};
 
 const FAILED_LOGINS_MAX: u8 = 3;
-/// A generous limit, since Riak's own client IDs are four bytes long.
-const CLIENT_ID_BYTES_MAX: usize = 1_024;
 /// The timeout for shutting down the write side. With TLS, that sends a message, which the client has to
 /// read.
 const SHUTDOWN_TIMEOUT: Duration = Duration::from_secs(1);
@@ -36,8 +35,7 @@ const SHUTDOWN_TIMEOUT: Duration = Duration::from_secs(1);
 pub(super) struct Session<'a> {
     pub client: ClientConnection,
     tls: &'a Transport,
-    /// Chosen by the client.
-    client_id: Bytes,
+    connection: Connection,
     user: Option<Login>,
     failed_logins: u8,
     wants_error_codes: bool,
@@ -52,9 +50,9 @@ enum NextAction {
 impl<'a> Session<'a> {
     pub fn new(client: ClientConnection, tls: &'a Transport) -> Self {
         Self {
+            connection: Connection::new(&client.api.node),
             client,
             tls,
-            client_id: Bytes::from_static(&[0; 4]),
             user: None,
             failed_logins: 0,
             wants_error_codes: false,
@@ -271,25 +269,8 @@ impl<'a> Session<'a> {
             _ => {}
         }
 
-        match Request::read(frame.clone())? {
-            Request::GetClientId => {
-                out.send(&RpbGetClientIdResp {
-                    client_id: self.client_id.clone(),
-                })
-                .await?;
-            }
-            // Copy the ID, because a slice would keep the entire message in memory.
-            Request::SetClientId(id) if id.client_id.len() <= CLIENT_ID_BYTES_MAX => {
-                self.client_id = Bytes::copy_from_slice(&id.client_id);
-                out.send_bare(code::SET_CLIENT_ID_RESP);
-            }
-            Request::SetClientId(_) => {
-                return Err(
-                    Refusal::Invalid(format!("client id: the limit is {CLIENT_ID_BYTES_MAX} bytes")).into(),
-                );
-            }
-            request => dispatch::run(&self.client, &principal, request, out).await?,
-        }
+        let request = Request::read(frame.clone())?;
+        dispatch::run(&self.client, &mut self.connection, &principal, request, out).await?;
         Ok(NextAction::Request)
     }
 

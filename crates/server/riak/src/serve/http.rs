@@ -1,5 +1,7 @@
 //! Serves objects, data types and properties over HTTP. Errors are returned as responses too.
 
+mod listing;
+
 use bytes::Bytes;
 use cartwheel_core::bucket::Props;
 use cartwheel_core::id::RequestId;
@@ -9,9 +11,11 @@ use cartwheel_core::version::Context;
 use cartwheel_core::{AdminOp, Answer, ClientOp};
 use http::HeaderName;
 
+pub use self::listing::ListingCall;
 use super::{Failure, Node, Reply, Step, read, read_for_delete, update};
 use crate::http::{BucketProps, DataType, Delete, Get, PropsVerb, Put, Refusal, Response, refused};
 use crate::props::Owner;
+use crate::props::ignored::with_warning;
 
 fn boxed_response(refusal: &Refusal) -> Box<Response> {
     Box::new(refused(refusal))
@@ -157,13 +161,11 @@ pub async fn data_type<B: AsRef<Bytes>>(
     Ok(written.mark(call.render(&bucket_data_type, &key, &written.result)))
 }
 
-/// Shows, sets or resets properties. Awaits `new_props` only to set them, and on success passes the response
-/// through `annotate`.
+/// Shows, sets or resets properties. Awaits `new_props` only to set them.
 pub async fn props(
     node: &impl Node,
     call: &BucketProps,
     new_props: impl Future<Output = Result<Props, Refusal>>,
-    annotate: fn(Response, &Props) -> Response,
 ) -> Result<Response, Refusal> {
     let owner = &call.owner;
     let result = match (call.verb, owner) {
@@ -184,7 +186,7 @@ pub async fn props(
             let props = new_props.await?;
             node.change_props(owner, owner.op_to_set(props.clone()))
                 .await
-                .map(|()| annotate(call.done(), &props))
+                .map(|()| with_warning(call.done(), &props))
         }
     };
 

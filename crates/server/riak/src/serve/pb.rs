@@ -1,10 +1,15 @@
 //! Serves objects, data types and properties over protocol buffers.
 
+mod dispatch;
+mod listing;
+
 use bytes::Bytes;
 use cartwheel_core::AdminOp;
 use cartwheel_core::bucket::{Bucket, EffectiveProps};
 use cartwheel_core::id::RequestId;
 
+pub use self::dispatch::{Connection, Dispatched, dispatch};
+pub use self::listing::ListingCall;
 use super::{Node, Reply, Step, read, read_for_delete};
 use crate::limits::UNSTREAMED_BYTES_MAX;
 use crate::pb::message::{

@@ -3,8 +3,9 @@
 
 use cartwheel_core::AdminOp;
 use cartwheel_core::bucket::Props;
-use cartwheel_riak::http::Response;
 use http::HeaderValue;
+
+use crate::http::Response;
 
 /// The properties that have an effect.
 const EFFECTIVE: [&str; 15] = [
@@ -37,7 +38,7 @@ const SHOWN: [&str; 8] = [
 ];
 
 /// Returns a log message if `op` sets a property that has no effect.
-pub(crate) fn warning(op: &AdminOp) -> Option<String> {
+pub fn warning(op: &AdminOp) -> Option<String> {
     let (owner, props) = match op {
         AdminOp::SetProps { bucket, props } => (format!("bucket {bucket}"), props),
         AdminOp::CreateType { name, props } | AdminOp::SetTypeProps { name, props } => {
@@ -49,7 +50,7 @@ pub(crate) fn warning(op: &AdminOp) -> Option<String> {
 }
 
 /// Adds a header to `response` if any of `props` has no effect.
-pub(crate) fn with_warning(mut response: Response, props: &Props) -> Response {
+pub fn with_warning(mut response: Response, props: &Props) -> Response {
     if let Some(Ok(warning)) = describe_ignored_props(props).map(HeaderValue::try_from) {
         response.headers_mut().insert("x-cartwheel-warning", warning);
     }

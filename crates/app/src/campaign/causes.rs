@@ -1,0 +1,137 @@
+//! Finds out what a failure depends on, by repeating its run with changes.
+
+use std::time::{Duration, Instant};
+
+use cartwheel_sim::internal::cause::{Cause, Effort, Suspects};
+use cartwheel_sim::internal::{Observers, Scenario};
+
+use super::repeats::{RERUNS, Recurrence};
+use super::verdict::Kind;
+use super::{Campaign, why};
+use crate::run::{Blame, Outcome, Variation};
+use crate::story::Story;
+
+/// An application can be slow, and shrinking may have stopped early.
+const TIME_MAX: Duration = Duration::from_secs(20);
+/// If runs do not repeat exactly, a change must make this many in a row pass.
+const PASSES_MIN: u32 = 4;
+
+impl Campaign<'_> {
+    pub(super) fn why(&self, outcome: &Outcome, recurrence: Option<Recurrence>) -> Cause {
+        self.progress.set("testing what the failure depends on".into());
+        let report = &outcome.report;
+        // A run that passes says nothing about a change, unless the unchanged one always fails.
+        let is_testable =
+            recurrence.is_none_or(|recurrence| recurrence.failures >= recurrence.runs.max(RERUNS));
+
+        let mut cause = Cause::default();
+        if let Some(Kind::Store(symptom) | Kind::KnownLimit(symptom)) = Kind::of(outcome) {
+            if recurrence.is_none() {
+                cause = Cause::of_repeated_run(report, symptom, |on_recording| {
+                    let scenario = &outcome.expanded.clone().into_variant();
+                    let mut observers = Observers::default();
+                    observers.on_recording = Some(on_recording);
+                    self.run_observed(scenario, report.seed, observers);
+                });
+            }
+        } else if let Some(Blame { who, mistake }) = &outcome.mistake {
+            let place = outcome.story.place.as_ref().unwrap_or(&mistake.place);
+            cause.say(format!("{who} fails at {place}"));
+            if is_testable && outcome.invalid.is_none() {
+                self.test_requests(outcome, who, &mut cause);
+            }
+        }
+
+        if is_testable {
+            self.test_suspects(outcome, &mut cause);
+        } else {
+            cause.say("The run does not always fail, so Cartwheel cannot test what the failure depends on");
+        }
+        cause
+    }
+
+    fn passes_needed(&self) -> u32 {
+        if self.is_exact() { 1 } else { PASSES_MIN }
+    }
+
+    fn test_requests(&self, failed: &Outcome, who: &str, cause: &mut Cause) {
+        let end = Instant::now() + TIME_MAX;
+        let run = |scenario: &Scenario, story, variation: &Variation| {
+            if Instant::now() >= end || self.subject.is_stopped() {
+                return None;
+            }
+            let outcome = self.run_in(
+                self.subject,
+                scenario,
+                failed.report.seed,
+                story,
+                variation.clone(),
+            );
+            (self.is_exact() || hits_same_request(variation, &failed.story, &outcome.story))
+                .then_some(outcome)
+        };
+
+        let repeat = |scenario: &Scenario, story, variation| {
+            let mut outcome = run(scenario, story, &variation)?;
+            for _ in 1..self.passes_needed() {
+                if outcome.mistake.is_none() {
+                    outcome = run(scenario, Story::recording(), &variation)?;
+                }
+            }
+            Some(outcome)
+        };
+        why::explain(failed, who, self.subject.definition(), &repeat, cause);
+    }
+
+    fn test_suspects(&self, outcome: &Outcome, cause: &mut Cause) {
+        // Removing faults is shrinking too, and the runs of a command can be slow.
+        let time = match Duration::try_from_secs_f64(self.settings.shrink_seconds) {
+            Ok(time) if self.subject.definition().is_command => time.min(TIME_MAX),
+            _ => TIME_MAX,
+        };
+        let end = Instant::now() + time;
+        let effort = Effort {
+            seeds: None,
+            threads: self.settings.threads,
+            may_continue: &|| Instant::now() < end && !self.subject.is_stopped(),
+        };
+        let kind = Kind::of(outcome);
+        let fails = |scenario: &Scenario, seed| {
+            (0..self.passes_needed()).any(|_| Kind::of(&self.run(scenario, seed, Story::default())) == kind)
+        };
+
+        let mut extended = cause.clone();
+        let suspects = Suspects {
+            scenario: &outcome.expanded,
+            events: outcome.report.events,
+            fails: &fails,
+            loses_write: false,
+            effort: &effort,
+        };
+        suspects.ask(&mut extended);
+        if self.subject.breakdown().is_none() {
+            *cause = extended;
+        }
+    }
+}
+
+/// Returns whether `variation`, which counts requests, has changed the one that it means in `original`.
+fn hits_same_request(variation: &Variation, original: &Story, changed: &Story) -> bool {
+    match variation {
+        Variation::None | Variation::NoCrashes => true,
+        Variation::Request(replacement) => {
+            let meant = &original.accesses[replacement.index];
+            changed.accesses.get(replacement.index).is_some_and(|hit| {
+                // A random key has another name in each run.
+                let is_new_key = original.accesses.iter().all(|access| access.key != hit.key);
+                hit.who == meant.who
+                    && hit.is_read() == meant.is_read()
+                    && (hit.key == meant.key || is_new_key)
+            })
+        }
+        Variation::Listing(index, _) => {
+            let hit = changed.listings.get(*index);
+            hit.is_some_and(|hit| hit.who == original.listings[*index].who)
+        }
+    }
+}
