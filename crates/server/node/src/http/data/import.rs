@@ -29,36 +29,25 @@ impl ClientConnection {
         };
 
         let mut outcomes = Vec::new();
-        let mut merges = Vec::new();
         for batch in incoming.chunks(CALLS_MAX) {
-            // Each batch is read while the disks sync the previous one.
-            let (merged, planned) = tokio::join!(
-                self.run_all(merges),
-                self.plan_batch(batch, deletes, &mut outcomes)
-            );
-            merged?;
-            merges = planned?;
+            outcomes.extend(self.import_batch(batch, deletes).await?);
             if ends_with_refusal(&outcomes) {
-                break;
+                return Ok(outcomes);
             }
         }
-        self.run_all(merges).await?;
 
-        if let Some(why) = refusal
-            && !ends_with_refusal(&outcomes)
-        {
+        if let Some(why) = refusal {
             outcomes.push(ImportOutcome::Refused(why));
         }
         Ok(outcomes)
     }
 
-    /// Decides the outcomes of keys up to the first one that is refused, and returns the merges that they need.
-    async fn plan_batch(
+    /// Imports keys up to the first one that is refused.
+    async fn import_batch(
         &self,
         batch: &[Incoming],
         deletes: Deletes,
-        outcomes: &mut Vec<ImportOutcome>,
-    ) -> Result<Vec<(Key, ClientOp)>, AdminError> {
+    ) -> Result<Vec<ImportOutcome>, AdminError> {
         let keys: Vec<Key> = batch.iter().map(|line| line.key.clone()).collect();
         let targets = self
             .api
@@ -66,6 +55,7 @@ impl ClientConnection {
             .await?;
         let reads = self.read_targets(&keys, &targets).await?;
 
+        let mut outcomes = Vec::new();
         let mut merges = Vec::new();
         for ((incoming, target), (held, homes)) in batch.iter().zip(targets).zip(reads) {
             let (outcome, state) = target.decide(&incoming.state, (&held, homes), deletes);
@@ -74,12 +64,13 @@ impl ClientConnection {
                 merges.push((incoming.key.clone(), ClientOp::Merge { siblings, options }));
             }
             outcomes.push(report(&incoming.key, outcome));
-            if ends_with_refusal(outcomes) {
+            if ends_with_refusal(&outcomes) {
                 break;
             }
         }
 
-        Ok(merges)
+        self.run_all(merges).await?;
+        Ok(outcomes)
     }
 
     /// Reads the keys, and returns with each answer whether it is from all homes or from a majority.
