@@ -231,9 +231,8 @@ impl Background {
     /// Returns how many times the usual number of records the step after `last` may have.
     pub fn step_scale(&self, now: Instant, last: Option<LastStep>) -> u32 {
         match (&self.0, last) {
-            (Some(control), Some(last)) if control.rate >= UNLIMITED_RATE => {
-                last.next_scale(now, control.requests)
-            }
+            // Even under load, a short step can fall between two requests.
+            (Some(control), Some(last)) if self.is_quiet() => last.next_scale(now, control.requests),
             _ => 1,
         }
     }
@@ -404,6 +403,26 @@ mod tests {
         floor: 100,
         ceiling: 10_000,
     };
+
+    #[test]
+    fn a_gap_between_the_requests_of_a_busy_node_allows_no_large_step() {
+        for (requests, scale) in [(QUIET_REQUESTS_MAX, IDLE_SCALE), (QUIET_REQUESTS_MAX + 1, 1)] {
+            let limits = Limits {
+                ceiling: UNLIMITED_RATE,
+                ..LIMITS
+            };
+            let mut background = Background(Some(Control::new(limits, Duration::from_secs(60))));
+            for _ in 0..requests {
+                background.note_request();
+            }
+
+            let last = LastStep {
+                requests,
+                began: Instant(0),
+            };
+            assert_eq!(background.step_scale(Instant(MS), Some(last)), scale);
+        }
+    }
 
     #[test]
     fn without_a_ceiling_the_limit_follows_the_speed_of_the_machine_until_the_clients_are_gone() {
