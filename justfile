@@ -204,7 +204,7 @@ ci-optimized:
 
 # Run CI, and then the checks that take too long for it. Each part also runs alone.
 [group("ci")]
-ci-full $CARGO_INCREMENTAL="0": ci ci-optimized ci-macos ci-libraries ci-docs ci-sim ci-disks ci-real
+ci-full $CARGO_INCREMENTAL="0": ci ci-optimized ci-macos ci-arm ci-libraries ci-docs ci-sim ci-disks ci-real
     {{just_executable()}} drills
     {{just_executable()}} drawn-drills 0..2000
     ci/dist.sh
@@ -213,6 +213,11 @@ ci-full $CARGO_INCREMENTAL="0": ci ci-optimized ci-macos ci-libraries ci-docs ci
 [group("ci")]
 ci-macos:
     ci/lint/macos.sh
+
+# Build for ARM Linux, and run a scenario, 100 digests and a cluster under QEMU.
+[group("ci")]
+ci-arm:
+    ci/real/arm.sh
 
 # Run the libraries' slow tests and long histories, and lint the other workspaces.
 [group("ci")]
@@ -229,6 +234,8 @@ ci-docs $CARGO_INCREMENTAL="0": _release
     ci/test.sh --no-run
     ci/docs/outputs.py target/release/cartwheel README.md docs/tutorial.md
     ci/docs/commands.sh
+    ci/docs/machines.sh target/release/cartwheel ci/docs/walkthrough.py docs/operate/three-machines.md
+    ci/docs/machines.sh target/release/cartwheel ci/real/compose.sh
     {{optimized}} --test examples -- --ignored
     ci/site/playground.sh clippy
     ci/site/build.sh

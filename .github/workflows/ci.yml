@@ -22,3 +22,11 @@ jobs:
       - run: sudo sysctl -w kernel.apparmor_restrict_unprivileged_userns=0
       # Root installs the system's packages, and creates network namespaces.
       - run: sudo --preserve-env env "PATH=$PATH" "HOME=$HOME" ${{ matrix.script }}
+  macos:
+    runs-on: macos-15
+    timeout-minutes: 60
+    steps:
+      - uses: actions/checkout@v5
+      - run: rustup toolchain install 1.95 --profile minimal && rustup default 1.95
+      - run: cargo test --workspace --locked --no-fail-fast
+      - run: target/debug/cartwheel fuzz --seeds 0..100 --digests | cmp <(head -n 100 ci/sim/digests.txt) -

@@ -1,5 +1,5 @@
 # Builds a wheel and a binary for each platform, and tests the wheel there. Also builds the container image.
-# The results are artifacts of the run: nothing is published.
+# For a tag, it attaches them all to its release, with their checksums.
 name: release
 on:
   push:
@@ -57,7 +57,8 @@ jobs:
         run: |
           mkdir release
           cp python/dist/*.whl release
-          tar -czf "release/cartwheel-$TARGET.tar.gz" LICENSE -C "$(dirname "$(command -v cartwheel)")" cartwheel
+          tar -czf "release/cartwheel-$TARGET.tar.gz" LICENSE README.md docs deploy \
+            -C "$(dirname "$(command -v cartwheel)")" cartwheel
       - uses: actions/upload-artifact@v5
         with:
           name: cartwheel-${{ matrix.target }}
@@ -77,9 +78,27 @@ jobs:
       - name: Build the image
         run: |
           docker build -f deploy/docker/Dockerfile --build-arg PROFILE=dist --build-arg CARTWHEEL_COMMIT -t cartwheel .
-          docker save cartwheel | gzip >cartwheel-image.tar.gz
+          docker save cartwheel | gzip >cartwheel-image-${{ matrix.platform }}.tar.gz
       - uses: actions/upload-artifact@v5
         with:
           name: cartwheel-image-${{ matrix.platform }}
-          path: cartwheel-image.tar.gz
+          path: cartwheel-image-*.tar.gz
           if-no-files-found: error
+  publish:
+    if: github.ref_type == 'tag'
+    needs: [build, image]
+    runs-on: ubuntu-24.04
+    permissions:
+      contents: write
+    env:
+      GH_TOKEN: ${{ github.token }}
+      GH_REPO: ${{ github.repository }}
+    steps:
+      - uses: actions/download-artifact@v6
+        with:
+          merge-multiple: true
+      - run: |
+          sha256sum cartwheel-* >SHA256SUMS
+          gh release view "$GITHUB_REF_NAME" >/dev/null ||
+            gh release create "$GITHUB_REF_NAME" --verify-tag --notes "docs/operate/upgrades.md lists the changes."
+          gh release upload "$GITHUB_REF_NAME" --clobber cartwheel-* SHA256SUMS

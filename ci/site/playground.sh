@@ -5,7 +5,8 @@
 set -euo pipefail
 cd "$(dirname "$0")/../.."
 wasm=wasm32-unknown-unknown
-target=$(realpath -m "${CARGO_TARGET_DIR:-target}")
+mkdir -p "${CARGO_TARGET_DIR:-target}"
+target=$(cd "${CARGO_TARGET_DIR:-target}" && pwd)
 
 if [ ! -d "$(rustc --print target-libdir --target $wasm)" ]; then
   command -v micromamba >/dev/null || { echo "Rust cannot build for $wasm; run: rustup target add $wasm"; exit 1; }

@@ -4,16 +4,15 @@
 # (docs/operate/security.md) before publishing them elsewhere. Keys must then be readable by user 65532; mount
 # their directory, not individual files.
 #
-# Start the nodes from this directory: docker compose up
+# Start the nodes from this directory: docker compose build && docker compose up
 # Then write a value:
 #   curl -X PUT -H 'Content-Type: text/plain' -d milk http://127.0.0.1:8098/buckets/carts/keys/alice
 name: cartwheel
 
 x-node: &node
   image: cartwheel
-  build:
-    context: ../..
-    dockerfile: deploy/docker/Dockerfile
+  # n1 builds the image, which is in no registry.
+  pull_policy: never
   # Docker backs off between failed starts, up to a minute.
   restart: unless-stopped
   stop_grace_period: 30s
@@ -21,6 +20,9 @@ x-node: &node
 services:
   n1:
     <<: *node
+    build:
+      context: ../..
+      dockerfile: deploy/docker/Dockerfile
     environment: { CARTWHEEL_SET_NODE: n1 }
     ports: ["127.0.0.1:8098:8098", "127.0.0.1:8087:8087"]
     volumes: ["./node.toml:/etc/cartwheel/node.toml:ro", "n1:/data"]

@@ -1,7 +1,6 @@
 # Backs up the cluster of cartwheel.yaml every night, and keeps seven backups: kubectl apply -f backup.yaml
 #
-# With security on, use the https port, and set CARTWHEEL_CA, CARTWHEEL_USER and CARTWHEEL_PASSWORD.
-# docs/operate/backup.md lists the permissions.
+# kustomization.yaml has the variant with security on.
 apiVersion: v1
 kind: PersistentVolumeClaim
 metadata:

@@ -2,16 +2,7 @@
 #
 # It has NO SECURITY: no TLS and no users. Anyone who can reach a port can read and change all data and
 # administer the cluster. The NetworkPolicy below admits only pods in the same namespace, but only if your
-# network plugin enforces it; otherwise every pod has access. To turn on security, see
-# docs/operate/security.md and change this file as follows:
-#   - Mount the keys from a Secret, and select each node's files in variables after CARTWHEEL_SET_NODE. For
-#     example, set CARTWHEEL_SET_TLS__KEY to /etc/keys/$(CARTWHEEL_SET_NODE).key
-#   - Add the `https` port to the `cartwheel` Service and to the NetworkPolicy's second rule.
-#   - Give the `preStop` hook the credentials of a user with cartwheel.admin. Otherwise it fails, and the pod
-#     stops immediately.
-#   - Keep `http` on 0.0.0.0, because the probes use the pod's address. With security on, it serves only
-#     health checks.
-#   - Run `cartwheel admin security enable`, which covers every member, whatever files it has mounted.
+# network plugin enforces it; otherwise every pod has access. kustomization.yaml turns security on.
 #
 # The founding members are cartwheel-0, cartwheel-1 and cartwheel-2. To add a node, increase `replicas`, wait
 # for the pod to run, and join it. The pod becomes ready only after joining:

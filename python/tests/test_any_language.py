@@ -104,10 +104,8 @@ def test_a_bad_setting_or_command_is_bad_input():
 
 def test_no_process_outlives_a_killed_test():
     def is_gone(pid):
-        try:
-            return Path(f"/proc/{pid}/stat").read_text().split()[2] == "Z"
-        except OSError:
-            return True
+        state = subprocess.run(["ps", "-o", "stat=", "-p", pid], capture_output=True, text=True, check=False).stdout
+        return state.strip()[:1] in ("", "Z")
 
     with subprocess.Popen(command("hangs", "--patience=10m")) as process:
         wait_until(lambda: Path("pid").exists() and Path("pid").read_text())

@@ -37,6 +37,7 @@ def test_both_clients_have_the_same_methods():
 
 def test_the_examples_of_the_manual_run(cluster):
     manual = (Path(__file__).parents[2] / "docs/use/python.md").read_text().partition("## Runs and sweeps")[0]
+    manual += (Path(__file__).parents[2] / "docs/use/retries.md").read_text()
     blocks = [block for block in re.findall(r"```python\n(.*?)```", manual, re.DOTALL) if "ca_file" not in block]
     code, clients = re.subn(r"Client\(\[.*?\]\)", "Client(nodes)", "".join(blocks))
     assert clients == 2

@@ -45,7 +45,8 @@ pub fn with_groups(root: Command, audiences: &[Audience]) -> Command {
         .collect();
     root.help_template(format!(
         "{{about}}\n\n{{usage-heading}} {{usage}}\n\n{groups}{heading}Options:{heading:#}\n{{options}}\n\n\
-         {heading}First steps:{heading:#}\n  {FIRST_STEPS}"
+         {heading}First steps:{heading:#}\n  {FIRST_STEPS}\n\n\
+         Pages such as docs/tutorial.md are in the source tree, and in the archive of a release."
     ))
 }
 

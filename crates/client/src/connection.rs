@@ -16,7 +16,7 @@ use prost::Message;
 use rustls::ClientConfig;
 use rustls::pki_types::ServerName;
 use tokio::io::{AsyncRead, AsyncReadExt, AsyncWrite, AsyncWriteExt, ReadBuf};
-use tokio::net::{TcpStream, lookup_host};
+use tokio::net::lookup_host;
 use tokio::runtime::{self, Handle};
 use tokio::time::Instant;
 use tokio_rustls::TlsConnector;
@@ -117,7 +117,7 @@ impl Connection {
         credentials: Option<&Credentials>,
         timeouts: Timeouts,
     ) -> Result<Self, ConnectError> {
-        let tcp = TcpStream::connect(resolved).await?;
+        let tcp = cartwheel_dial::connect(resolved).await?;
         tcp.set_nodelay(true)?;
         #[cfg(target_os = "linux")]
         let _ = socket2::SockRef::from(&tcp).set_tcp_notsent_lowat(UNSENT_BYTES_MAX);

@@ -17,7 +17,7 @@ def serve(visits, reset=lambda: None, errors=(OSError,), greeting="version 2"):
             line = f"ok {number}"
         except errors as error:
             line = f"error {number} {error!r}"
-        except Exception as error:
+        except Exception as error:  # noqa: BLE001
             line = f"fail {number} {error!r}"
         control.sendall(f"{line}\n".encode())
 

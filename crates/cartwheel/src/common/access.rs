@@ -36,10 +36,22 @@ pub struct Args {
     #[arg(long, global = true, env = "CARTWHEEL_USER", value_name = "NAME")]
     user: Option<String>,
     /// Client certificate to authenticate with (PEM file).
-    #[arg(long, global = true, requires = "key", value_name = "FILE")]
+    #[arg(
+        long,
+        global = true,
+        env = "CARTWHEEL_CERTIFICATE",
+        requires = "key",
+        value_name = "FILE"
+    )]
     certificate: Option<PathBuf>,
     /// Private key for --certificate (PEM file).
-    #[arg(long, global = true, requires = "certificate", value_name = "FILE")]
+    #[arg(
+        long,
+        global = true,
+        env = "CARTWHEEL_CERTIFICATE_KEY",
+        requires = "certificate",
+        value_name = "FILE"
+    )]
     key: Option<PathBuf>,
 }
 

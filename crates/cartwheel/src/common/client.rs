@@ -21,7 +21,6 @@ use http::uri::Authority;
 use http::{Method, Request, Response};
 use serde::Serialize;
 use serde::de::DeserializeOwned;
-use tokio::net::TcpStream;
 use tokio::runtime::{Builder, Runtime};
 use tokio::time::timeout;
 
@@ -465,7 +464,7 @@ impl Client {
     }
 
     async fn connect(&self, addresses: &[SocketAddr]) -> Result<Stream, NoResponse> {
-        let stream = TcpStream::connect(addresses).await;
+        let stream = cartwheel_dial::connect(addresses).await;
         let stream = stream.map_err(|error| {
             let mut failure = self.unsent(&format!("cannot connect: {error}"));
             if error.kind() == ErrorKind::ConnectionRefused && !self.is_discovered {

@@ -27,7 +27,7 @@ pub enum Command {
     },
     /// Print the effective settings, including environment overrides and defaults.
     Show(ConfigPath),
-    /// Print an example file that documents every setting and its default.
+    /// Print a short file to start from. `config show` then lists all other settings, with their defaults.
     Example,
 }
 
@@ -57,6 +57,12 @@ fn check(path: &Path) -> Result<String> {
     cartwheel_node::check_files(&settings).map_err(|error| anyhow!("{path}: {error}"))?;
 
     let file = settings.file;
+    if let Some(why) = file.why_unreachable() {
+        return Ok(format!(
+            "{path}: valid, but the cluster will not form without a proxy: {why}"
+        ));
+    }
+
     let node = &file.node;
     let cluster = &file.cluster;
     let founders = counted(file.members.len(), "founding member");

@@ -1,8 +1,9 @@
 //! `cartwheel restore` restores the data of a node from a backup.
 
+use std::io::ErrorKind;
 use std::path::{Path, PathBuf};
 
-use anyhow::{Result, bail};
+use anyhow::{Result, anyhow, bail};
 use cartwheel_core::membership::base_name;
 use cartwheel_node::{RestoreTarget, Settings};
 
@@ -50,6 +51,14 @@ pub fn run(args: &Args) -> CommandResult {
         Some(name) => RestoreTarget::Another(name),
         None => RestoreTarget::Itself,
     };
+
+    if std::fs::read_dir(&args.backup).is_err_and(|error| error.kind() == ErrorKind::PermissionDenied) {
+        return Err(anyhow!(
+            "cannot read {}: a backup is private to the user who made it. Give a copy to the node's user, \
+             with `chown -R cartwheel:` for systemd, or `chown -R 65532:65532` for containers",
+            args.backup.display()
+        ));
+    }
 
     // Only a folder from `backup create` has a manifest. Any other backup is that of a single node.
     let mut backup = args.backup.clone();

@@ -59,7 +59,9 @@ pub fn run(args: &Args) -> CommandResult {
     if let Some(warning) = slowness() {
         tracing::warn!("{warning}");
     }
-    raise_file_limit(settings.file.connections_max);
+    if let Some(why) = settings.file.why_unreachable() {
+        tracing::warn!("{why}");
+    }
 
     let runtime = build_runtime().map_err(|error| anyhow!("cannot start: {error}"))?;
     Ok(runtime.block_on(serve(settings, args.stop_with_input)))
@@ -84,23 +86,6 @@ const NETWORK_THREADS: &str = "TOKIO_WORKER_THREADS";
 /// recorder. With fewer threads, more requests stay on one thread, which makes them cheaper.
 fn network_threads() -> usize {
     std::thread::available_parallelism().map_or(1, |cores| cores.get().saturating_sub(2).max(1))
-}
-
-/// Raises the open file limit to the system's maximum, because each connection uses a file descriptor.
-fn raise_file_limit(connections_max: u32) {
-    /// File descriptors reserved for peer connections and the store.
-    const OTHER_FILES: u64 = 2_000;
-
-    let limit = cartwheel_node::raise_open_file_limit();
-    let wanted = u64::from(connections_max) + OTHER_FILES;
-    if let Some(allowed) = limit.filter(|allowed| *allowed < wanted) {
-        tracing::warn!(
-            allowed,
-            wanted,
-            "the system allows fewer open files than connections_max needs: raise the limit (ulimit \
-             -n), or lower connections_max"
-        );
-    }
 }
 
 /// What to do after the node has stopped, or has failed to start.

@@ -89,7 +89,7 @@ fn nodes_write_only_to_the_folder_of_their_service() {
     }
 }
 
-/// Creates the certificates as `deploy/systemd/node.toml` describes, and checks that file with them.
+/// Creates the certificates as the manual describes, and checks `deploy/systemd/node.toml` with them.
 #[test]
 fn the_configuration_for_systemd_is_valid_and_turns_security_on() {
     let dir = tempfile::tempdir().expect("a directory");
@@ -220,15 +220,17 @@ fn the_health_check_of_the_image_works_with_users() {
 #[test]
 fn alerts_use_existing_metrics_and_are_documented() {
     let alerts = read(&deploy("prometheus/alerts.yaml"));
-    let operations = read(&deploy("../docs/operate/monitoring.md"));
+    let incidents = read(&deploy("../docs/operate/incidents.md"));
     let names = alerts
         .lines()
         .filter_map(|line| line.trim().strip_prefix("- alert: "));
     for name in names {
         assert!(
-            operations.contains(&format!("| `{name}` |")),
+            incidents.contains(&format!("### {name}\n")),
             "{name} is not explained"
         );
+        let link = format!("incidents.md#{}\n", name.to_lowercase());
+        assert!(alerts.contains(&link), "{name} does not link to its entry");
     }
     let cluster = Cluster::of_three();
     // Histograms have samples only after a request. The metrics for hints have samples only while there are

@@ -1,6 +1,7 @@
 use std::fmt;
-use std::net::{SocketAddr, ToSocketAddrs};
+use std::net::{SocketAddr, TcpStream, ToSocketAddrs};
 use std::str::FromStr;
+use std::time::Duration;
 
 use crate::session::SessionFactory;
 
@@ -76,6 +77,14 @@ fn resolve(node: &str) -> Result<SocketAddr, String> {
     let mut resolved = node
         .to_socket_addrs()
         .map_err(|error| format!("{node:?} is not HOST:PORT: {error}"))?;
+
+    // Of several addresses, one may be silent.
+    let answers = |address: &SocketAddr| TcpStream::connect_timeout(address, Duration::from_secs(1)).is_ok();
+    if resolved.len() > 1
+        && let Some(address) = resolved.clone().find(answers)
+    {
+        return Ok(address);
+    }
     resolved.next().ok_or_else(|| format!("{node:?} has no address"))
 }
 

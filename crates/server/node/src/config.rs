@@ -11,6 +11,7 @@ mod first_ring;
 mod notation;
 mod paths;
 mod quorum;
+mod reachability;
 pub(crate) mod reload;
 mod tls;
 pub(crate) mod web_origin;
@@ -398,7 +399,13 @@ impl ConfigFile {
 fn parse(text: &str) -> Result<ConfigFile, ConfigError> {
     notation::parse(text).map_err(|mistake| match mistake {
         Mistake::Syntax { line, message } => syntax_error(text, line, message),
-        Mistake::Value { path, message } => TomlError::at_key(text, path, message).into(),
+        Mistake::Value { path, mut message } => {
+            // A line at the end of a file belongs to its last table.
+            if path.contains(['.', '[']) && message.starts_with("unknown field") {
+                message += "; a setting of the node must be above the first table";
+            }
+            TomlError::at_key(text, path, message).into()
+        }
     })
 }
 
@@ -506,11 +513,11 @@ mod tests {
         assert_eq!(format!("{:?}", again.core), format!("{:?}", settings.core));
     }
 
-    /// Returns the names of the settings in the first TOML example of a page.
+    /// Returns the names of the settings in the last TOML example of a page.
     fn settings_in(page: &str) -> impl Iterator<Item = &str> {
         let example = page
             .split("```toml\n")
-            .nth(1)
+            .last()
             .and_then(|rest| rest.split("```").next());
         let lines = example.expect("an example").lines();
         lines.filter_map(|line| Some(line.trim_start_matches("# ").split_once(" = ")?.0))

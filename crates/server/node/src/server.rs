@@ -348,7 +348,8 @@ impl Server {
             NodeRequest::LackOfData(answer) => drop(answer.send(self.report().lack_of_data())),
             NodeRequest::Health(settings, answer) => drop(answer.send(self.health_facts(&settings))),
             NodeRequest::Cluster(answer) => {
-                drop(answer.send(ClusterReport::of(&self.about.cluster, &self.node)));
+                let report = ClusterReport::of(&self.about.cluster, &self.node, |node| self.peers.name(node));
+                drop(answer.send(report));
             }
             NodeRequest::Directory(answer) => drop(answer.send(self.directory())),
             NodeRequest::Place(key, answer) => drop(answer.send(self.place_of(&key))),
@@ -483,6 +484,10 @@ impl Server {
             }
         }
         self.out = out;
+
+        if self.security.is_awaited() && self.node.status().serves() {
+            self.security.set_awaited(false);
+        }
     }
 
     /// Sends a reply to its client. `not_applied` is a call whose write is known to have had no effect.

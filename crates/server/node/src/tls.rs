@@ -9,6 +9,7 @@ mod error_text;
 mod expiry;
 mod files;
 mod proof;
+mod renewal;
 mod transport;
 
 use tokio::io::{AsyncRead, AsyncWrite};

@@ -88,9 +88,14 @@ async fn wait_for_verdict(client: &Client, args: Args) -> Result<Verdict> {
 
         if obstacles.is_empty() && check.has_too_few_homes(&member) && !args.allow_few_homes {
             let homes = counted(check.homes_min.into(), "home");
+            let ring = &survey.cluster.ring;
+            let which = match &ring.lowest_n_val_of {
+                Some(owner) if check.homes_min < ring.n => format!(" (those of {owner}, if it has any)"),
+                _ => String::new(),
+            };
             bail!(
-                "some keys have {homes} and lose their quorum if any home stops; use --allow-few-homes to \
-                 accept that"
+                "some keys have {homes}{which} and lose their quorum if any home stops; use \
+                 --allow-few-homes to accept that"
             );
         }
         if obstacles.is_empty() || !args.wait || gives_up {

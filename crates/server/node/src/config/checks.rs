@@ -1,5 +1,6 @@
 //! Validation of a parsed configuration file, and the allowed range of each numeric setting.
 
+use std::net::SocketAddr;
 use std::ops::RangeInclusive;
 
 use cartwheel_core::Quorum;
@@ -79,7 +80,7 @@ impl ConfigFile {
             };
             if let Some(&(other, _)) = listeners[..index]
                 .iter()
-                .find(|(_, other)| *other == Some(address))
+                .find(|(_, other)| other.is_some_and(|other| overlap(address, other)))
             {
                 return Err(ConfigError::ListenerConflict { key, address, other });
             }
@@ -292,4 +293,10 @@ fn check_name(key: &'static str, name: &str) -> Result<(), ConfigError> {
         });
     }
     Ok(())
+}
+
+/// Returns whether two listeners would need the same port of some interface.
+fn overlap(one: SocketAddr, other: SocketAddr) -> bool {
+    let has_wildcard = one.ip().is_unspecified() || other.ip().is_unspecified();
+    one == other || (has_wildcard && one.port() == other.port() && one.is_ipv4() == other.is_ipv4())
 }

@@ -27,18 +27,18 @@ pub(crate) struct ClientPort {
     pub tls: Transport,
     /// Shared by all client ports.
     pub limiter: Arc<ConnectionLimiter>,
+    /// The maximum number of accepted connections that wait for a permit. Further ones stay in the
+    /// kernel's backlog, where the node cannot inspect their requests.
+    pub waiting_max: usize,
 }
 
-/// The maximum number of accepted connections per port that wait for a permit. Further ones stay in the
-/// kernel's backlog, where the node cannot inspect their requests.
-const WAITING_MAX: usize = 500;
 /// The maximum number of connections admitted beyond the limit because their first request is a health check.
-const PROBES_MAX: u32 = 8;
+pub(super) const PROBES_MAX: u32 = 8;
 
 impl ClientPort {
     /// Serves connections until the stop signal, then waits for busy connections to send their responses.
     pub async fn serve(self, api: Arc<ClientApi>, mut stop: StopSignal) {
-        let waiting = Arc::new(Semaphore::new(WAITING_MAX));
+        let waiting = Arc::new(Semaphore::new(self.waiting_max));
         let queue = Arc::new(Queue {
             limiter: Arc::clone(&self.limiter),
             turn: Mutex::default(),
@@ -163,6 +163,7 @@ mod tests {
             listener,
             tls: Transport::default(),
             limiter,
+            waiting_max: 500,
         };
         let (_stop, stop) = StopSignal::channel();
         tokio::spawn(port.serve(Arc::clone(&node.api), stop));

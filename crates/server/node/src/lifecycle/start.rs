@@ -21,6 +21,7 @@ use tokio::sync::{Semaphore, mpsc, watch};
 use tokio::task::{JoinError, JoinHandle};
 use tokio::time::timeout;
 
+use super::file_budget::FileBudget;
 use crate::admin::report::NodeInfo;
 use crate::clients::api::{BodyLimits, ClientApi};
 use crate::config::Settings;
@@ -250,6 +251,10 @@ fn client_ports(
     tls: Transport,
     connections_max: u32,
 ) -> [Option<ClientPort>; 3] {
+    let FileBudget {
+        connections_max,
+        waiting_max,
+    } = FileBudget::of_process(connections_max);
     let limiter = ConnectionLimiter::new(connections_max, connections_max as usize);
     let port = |protocol, listener: Option<TcpListener>, tls| {
         listener.map(|listener| ClientPort {
@@ -257,6 +262,7 @@ fn client_ports(
             listener,
             tls,
             limiter: Arc::clone(&limiter),
+            waiting_max,
         })
     };
     [
@@ -496,6 +502,7 @@ fn server(
     let node = Node::start(settings.core.clone(), boot.clone(), now, &mut out);
 
     // Publish users and grants before the node answers its first client.
+    security.set_awaited(true);
     security.publish(node.status().cluster(), &settings.file.data);
 
     let status = boot

@@ -9,6 +9,7 @@ use std::io;
 use std::sync::Arc;
 
 use bytes::Bytes;
+use cartwheel_riak::ErrorCode;
 use cartwheel_riak::pb::frame::{Frame, FrameError};
 use cartwheel_riak::pb::message::{RpbAuthReq, RpbErrorResp};
 use cartwheel_riak::pb::{Refusal, Request, code};
@@ -319,6 +320,10 @@ impl<'a> Session<'a> {
                     return Err(Refusal::TooManyPasswordChecks.into());
                 }
                 self.failed_logins += 1;
+                if reason == DenialReason::UsersAwaited {
+                    // After any other code, released clients do not try to log in at another node.
+                    return Err(Refusal::Other(ErrorCode::Overloaded, reason.to_string()).into());
+                }
                 Err(Refusal::AuthenticationFailed.into())
             }
         }

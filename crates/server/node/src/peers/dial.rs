@@ -5,7 +5,7 @@ use std::pin::pin;
 use std::time::Duration;
 
 use cartwheel_link::{CONNECT_TIMEOUT, HANDSHAKE_TIMEOUT};
-use tokio::net::{TcpStream, lookup_host};
+use tokio::net::lookup_host;
 use tokio::time::timeout;
 
 use crate::config::endpoint::Endpoint;
@@ -95,7 +95,7 @@ async fn connect_to(
         .await
         .map_err(FrameError::Io)?
         .collect();
-    let stream = with_timeout(CONNECT_TIMEOUT, "connecting", TcpStream::connect(&addresses[..])).await?;
+    let stream = with_timeout(CONNECT_TIMEOUT, "connecting", cartwheel_dial::connect(&addresses)).await?;
     let reached = stream.peer_addr().ok();
     stream.set_nodelay(true).map_err(FrameError::Io)?;
     runtime::limit_unsent(&stream, cartwheel_link::UNSENT_BYTES_MAX);

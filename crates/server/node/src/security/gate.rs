@@ -67,6 +67,8 @@ pub(crate) enum DenialReason {
     /// The password was not checked, so this is not a failed login.
     #[error("too many passwords wait for their check")]
     TooManyChecks,
+    #[error("this node has not received the cluster's users yet")]
+    UsersAwaited,
     #[error("unknown user {user:?}")]
     UnknownUser { user: String },
     #[error("no source admits user {user:?} from {address}")]
@@ -206,6 +208,10 @@ impl Gate {
                 refusal: Refusal::TooManyPasswordChecks,
                 reason,
             }),
+            Err(reason @ DenialReason::UsersAwaited) => Err(Denial {
+                refusal: Refusal::UsersAwaited,
+                reason,
+            }),
             Err(reason) => Err(Denial::unauthenticated(reason)),
         }
     }
@@ -278,6 +284,21 @@ impl Gate {
     }
 
     async fn authenticate(
+        &self,
+        policy: &Policy,
+        origin: &Origin,
+        name: String,
+        password: String,
+    ) -> Result<String, DenialReason> {
+        // Read this first, because the users can arrive while the password is checked.
+        let is_awaited = self.shared.is_awaited();
+        match self.check_credentials(policy, origin, name, password).await {
+            Err(_) if is_awaited => Err(DenialReason::UsersAwaited),
+            result => result,
+        }
+    }
+
+    async fn check_credentials(
         &self,
         policy: &Policy,
         origin: &Origin,

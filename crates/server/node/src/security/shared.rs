@@ -6,6 +6,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::path::Path;
+use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Arc, PoisonError, RwLock};
 
 use cartwheel_core::membership::{Cluster, Metadata};
@@ -20,11 +21,14 @@ pub(super) const ALL: &str = "all";
 
 /// The policy from the cluster state, shared between clones.
 #[derive(Clone, Default)]
-pub(crate) struct SharedPolicy(Arc<RwLock<Arc<Policy>>>);
+pub(crate) struct SharedPolicy {
+    policy: Arc<RwLock<Arc<Policy>>>,
+    is_awaited: Arc<AtomicBool>,
+}
 
 impl SharedPolicy {
     pub fn load(&self) -> Arc<Policy> {
-        Arc::clone(&self.0.read().unwrap_or_else(PoisonError::into_inner))
+        Arc::clone(&self.policy.read().unwrap_or_else(PoisonError::into_inner))
     }
 
     /// Puts the policy in `cluster` into effect, and updates the marker in the data directory `data`.
@@ -32,11 +36,23 @@ impl SharedPolicy {
         let mut policy = policy_of(&cluster.metadata);
         marker::reconcile(data, &mut policy);
         self.replace(policy);
+        if !entries(&cluster.metadata).is_empty() {
+            self.set_awaited(false);
+        }
+    }
+
+    /// Returns whether the node has started without users, and may still receive some from its peers.
+    pub fn is_awaited(&self) -> bool {
+        self.is_awaited.load(Ordering::Acquire)
+    }
+
+    pub fn set_awaited(&self, is_awaited: bool) {
+        self.is_awaited.store(is_awaited, Ordering::Release);
     }
 
     pub(super) fn replace(&self, policy: Policy) {
         let policy = Arc::new(policy);
-        *self.0.write().unwrap_or_else(PoisonError::into_inner) = policy;
+        *self.policy.write().unwrap_or_else(PoisonError::into_inner) = policy;
     }
 }
 

@@ -14,6 +14,7 @@ use rustls::{CertificateError, ClientConfig, Error, ServerConfig};
 use super::Proof;
 use super::expiry::Expiry;
 use super::files::{TlsFileError, authorities, chain, key, mismatch, provider};
+use super::renewal::ServerCertificate;
 use crate::config::reload::FileContent;
 use crate::error::FileError;
 
@@ -24,6 +25,8 @@ pub(super) struct Configs {
     pub expiry: Expiry,
     /// Only set for peers, because the node cannot know which authorities and names clients expect.
     own_certificate: Option<OwnCertificate>,
+    /// Only set for clients.
+    server_certificate: Option<ServerCertificate>,
 }
 
 impl Configs {
@@ -101,7 +104,10 @@ impl Configs {
         server.alpn_protocols = vec![b"http/1.1".to_vec()];
 
         let expiry = Expiry::read(certificate, client_ca.first(), "clients")?;
-        Ok(Self::new(server, None, expiry))
+        Ok(Self {
+            server_certificate: Some(ServerCertificate::read(certificate, client_ca.first())?),
+            ..Self::new(server, None, expiry)
+        })
     }
 
     /// Disables session resumption, so that every connection is verified against the current certificates.
@@ -113,7 +119,15 @@ impl Configs {
             client: client.map(Arc::new),
             expiry,
             own_certificate: None,
+            server_certificate: None,
         }
+    }
+
+    /// Returns why clients that accept the `previous` certificate may reject this one.
+    pub fn problem_after(&self, previous: &Self) -> Option<FileError<TlsFileError>> {
+        self.server_certificate
+            .as_ref()?
+            .problem_after(previous.server_certificate.as_ref()?)
     }
 
     /// Returns why the other side would currently reject the certificate, if it would.

@@ -35,6 +35,17 @@ pub enum TlsFileError {
     Expired,
     #[error("it is not valid yet")]
     NotValidYet,
+    #[error(
+        "it lacks {}, so clients that use that address would reject it; renew it with `--host`, or restart \
+         the node if no client does",
+        .0.join(", ")
+    )]
+    LacksNames(Vec<String>),
+    #[error(
+        "unlike the previous one, it is not a server certificate from an authority in `client_ca`, so \
+         clients may reject it; renew it, or, if both clients and peers accept it, restart the node"
+    )]
+    OtherAuthority,
     #[error("peers will not accept it: {}", describe_refusal(error, node))]
     RejectedByPeers { node: String, error: rustls::Error },
     #[error(transparent)]

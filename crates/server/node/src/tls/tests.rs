@@ -10,7 +10,8 @@ use tokio::io::{AsyncReadExt, AsyncWriteExt};
 use tokio::net::{TcpListener, TcpStream};
 
 use super::{Proof, TlsError, Transport};
-use crate::config::PeerTls;
+use crate::config::{ClientTls, PeerTls};
+use crate::health::verdict::FileFacts;
 
 struct Authority {
     dir: TempDir,
@@ -314,4 +315,39 @@ fn every_certificate_of_the_chain_is_reported() {
         (reports[1].subject.as_str(), reports[1].days_left),
         ("CN=middle", 5)
     );
+}
+
+#[test]
+fn a_renewed_certificate_that_would_lock_clients_out_is_reported() {
+    let authority = Authority::new();
+    let other = Authority::new();
+    let install = |from: &Authority, name: &str| {
+        from.certify(name, 90);
+        for end in ["pem", "key"] {
+            std::fs::copy(
+                from.path(&format!("{name}.{end}")),
+                authority.path(&format!("own.{end}")),
+            )
+            .expect("copied");
+        }
+    };
+    install(&authority, "192.0.2.1");
+    let settings = ClientTls {
+        certificate: authority.path("own.pem"),
+        key: authority.path("own.key"),
+        client_ca: Some(authority.path("ca.pem")),
+    };
+    let node = Transport::for_clients(Some(&settings)).expect("good files");
+
+    let problems_after = |from, name| {
+        install(from, name);
+        node.reload();
+        node.reload();
+        let mut facts = FileFacts::default();
+        node.check(&mut facts);
+        String::from_iter(facts.not_reloaded)
+    };
+    assert!(problems_after(&authority, "n1").contains("it lacks 192.0.2.1"));
+    assert!(problems_after(&other, "192.0.2.1").contains("`client_ca`"));
+    assert_eq!(problems_after(&authority, "192.0.2.1"), "");
 }

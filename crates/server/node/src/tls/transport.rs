@@ -171,6 +171,12 @@ impl Transport {
 /// current certificate has a problem too, the new one is no worse, and peers may trust more authorities than
 /// this node does.
 fn check_replacement(new: &Configs, present: Option<&Configs>) -> Result<(), FileError<TlsFileError>> {
+    if let Some(problem) = present.and_then(|present| new.problem_after(present))
+        && new.problem().is_none()
+    {
+        return Err(problem);
+    }
+
     let Some(problem) = new.problem() else {
         return Ok(());
     };

@@ -44,6 +44,8 @@ pub enum Refusal {
     Replicas { asked: String, n: u8 },
     #[error("too many passwords wait for their check; try again later\n")]
     TooManyPasswordChecks,
+    #[error("this node has not received the cluster's users yet; try another\n")]
+    UsersAwaited,
     #[error("Bad timeout value \"{0}\"\n")]
     Timeout(String),
     /// The timeout is zero or negative, so it has already expired.
@@ -123,6 +125,7 @@ impl Refusal {
             Self::Precondition(_) => ErrorCode::PreconditionFailed,
             Self::TimedOut | Self::Body(_) => ErrorCode::Timeout,
             Self::BodiesTooLarge { .. } | Self::TooManyPasswordChecks => ErrorCode::Overloaded,
+            Self::UsersAwaited => ErrorCode::NotServing,
             Self::TlsRequired | Self::Unauthenticated | Self::Forbidden(_) => ErrorCode::Denied,
             _ => ErrorCode::Invalid,
         }
@@ -135,9 +138,10 @@ impl Refusal {
             Self::MethodNotAllowed { .. } => StatusCode::METHOD_NOT_ALLOWED,
             Self::Precondition(status) => *status,
             Self::NotAcceptable => StatusCode::NOT_ACCEPTABLE,
-            Self::TimedOut | Self::BodiesTooLarge { .. } | Self::TooManyPasswordChecks => {
-                StatusCode::SERVICE_UNAVAILABLE
-            }
+            Self::TimedOut
+            | Self::BodiesTooLarge { .. }
+            | Self::TooManyPasswordChecks
+            | Self::UsersAwaited => StatusCode::SERVICE_UNAVAILABLE,
             Self::TlsRequired => StatusCode::UPGRADE_REQUIRED,
             Self::Unauthenticated => StatusCode::UNAUTHORIZED,
             Self::Forbidden(_) => StatusCode::FORBIDDEN,

@@ -49,6 +49,9 @@ pub struct RingReport {
     /// The lowest `n_val` of any bucket or bucket type that overrides it.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub lowest_n_val: Option<u8>,
+    /// A bucket or bucket type that has it, in words.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub lowest_n_val_of: Option<String>,
     /// The owner of each partition, in order.
     pub owners: Vec<String>,
     /// The owners after the current ring change.
@@ -104,9 +107,13 @@ impl ClusterReport {
         describe_loss(self.lost_partitions.as_ref()?.len(), self.ring.owners.len())
     }
 
-    pub(crate) fn of(cluster_name: &str, reporter: &Node) -> Self {
+    pub(crate) fn of(
+        cluster_name: &str,
+        reporter: &Node,
+        configured_name: impl Fn(NodeId) -> String,
+    ) -> Self {
         let status = reporter.status();
-        let cluster = status.cluster();
+        let cluster = &with_names(status.cluster(), configured_name);
         let me = status.node();
         let down = status.down();
         let suspected = status.suspected();
@@ -149,9 +156,23 @@ impl ClusterReport {
     }
 }
 
+/// Adds the names of the founding members that have never been in contact, which only the configuration has.
+fn with_names(cluster: &Cluster, configured_name: impl Fn(NodeId) -> String) -> Cluster {
+    let mut named = cluster.clone();
+    for (node, member) in cluster.members.iter() {
+        if member.contact.value.name.is_empty() {
+            named
+                .members
+                .update(*node, |member| member.contact.value.name = configured_name(*node));
+        }
+    }
+    named
+}
+
 impl RingReport {
     fn of(cluster: &Cluster) -> Self {
         let names = Names(cluster);
+        let (lowest_n_val, lowest_n_val_of) = lowest_n_val(cluster).unzip();
         let ring = &cluster.ring;
         let homes = (0..ring.partitions()).map(|partition| {
             let list = ring.partition_preference_list(Partition(partition), cluster.homes_per_key());
@@ -164,7 +185,8 @@ impl RingReport {
             phase: ring.phase().into(),
             n: cluster.homes_per_get(),
             next_n: Some(cluster.wanted_n()).filter(|n| *n != cluster.homes_per_get()),
-            lowest_n_val: lowest_n_val(cluster),
+            lowest_n_val,
+            lowest_n_val_of,
             owners: names.all(ring.owners()),
             next_owners: ring.next_owners().map(|owners| names.all(owners)),
             homes: homes.collect(),
@@ -197,14 +219,18 @@ fn transfers(cluster: &Cluster) -> BTreeMap<NodeId, TransferReport> {
     transfers
 }
 
-fn lowest_n_val(cluster: &Cluster) -> Option<u8> {
-    let of_types = cluster.types.values().map(|bucket_type| &bucket_type.props);
-    cluster
+fn lowest_n_val(cluster: &Cluster) -> Option<(u8, String)> {
+    let of_types = cluster.types.iter().filter_map(|(name, bucket_type)| {
+        Some((
+            bucket_type.props.value.n_val?,
+            format!("bucket type {}", name.escape_ascii()),
+        ))
+    });
+    let of_buckets = cluster
         .props
-        .values()
-        .chain(of_types)
-        .filter_map(|props| props.value.n_val)
-        .min()
+        .iter()
+        .filter_map(|(bucket, props)| Some((props.value.n_val?, format!("bucket {bucket}"))));
+    of_types.chain(of_buckets).min_by_key(|(n_val, _)| *n_val)
 }
 
 fn member_report(

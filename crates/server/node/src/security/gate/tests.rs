@@ -393,3 +393,15 @@ async fn without_a_grant_a_request_is_refused_with_riaks_message() {
         "Permission denied: User 'alice' does not have 'cartwheel.admin'"
     );
 }
+
+#[tokio::test]
+async fn no_login_is_called_wrong_before_the_users_have_arrived() {
+    let gate = gate();
+    let origin = from([127, 0, 0, 1], Proof::NoCertificate);
+    for (is_awaited, status) in [(true, 503), (false, 401)] {
+        gate.shared.set_awaited(is_awaited);
+        let refused = authenticate(&gate, &origin, Some("carol:tea")).await;
+        assert_eq!(refused.expect_err("not in the file").0, status);
+        assert!(authenticate(&gate, &origin, Some("alice:milk")).await.is_ok());
+    }
+}
