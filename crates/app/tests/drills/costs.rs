@@ -74,12 +74,12 @@ impl Case<'_> {
         } = self.layout;
         let usual: u64 = sites.iter().sum();
         let nodes = usual + u64::from(self.event == "leave" && usual == 3);
-        // The clients of the distant node would hide what the others wait for.
-        let avoided = if *name == "far" {
-            [self.node, 3]
-        } else {
-            [self.node; 2]
-        };
+        // The clients of the distant node would hide what the others wait for. So would those of the spare,
+        // which joins the site of the affected node.
+        let mut avoided = vec![self.node, nodes + 1];
+        if *name == "far" {
+            avoided.push(3);
+        }
         let mut zones = String::new();
         let mut numbers = 1..;
         for (site, count) in sites.iter().enumerate().filter(|_| sites.len() > 1) {

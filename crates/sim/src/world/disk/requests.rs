@@ -7,7 +7,7 @@ use std::sync::Arc;
 use cartwheel_core::Key;
 use cartwheel_core::anti_entropy::{Leaf, MerkleTree, TreeHash, TreeNode};
 use cartwheel_core::id::NodeId;
-use cartwheel_core::internal::{Change, Record, StorageCompletion, StorageOp, Update};
+use cartwheel_core::internal::{Change, Record, RequestLog, StorageCompletion, StorageOp, Update};
 use cartwheel_core::listing::{EntryPage, Indexer, Scan};
 use cartwheel_core::membership::{Cluster, Member};
 use cartwheel_core::replica::UpdateError;
@@ -66,17 +66,29 @@ impl Limits {
             return true;
         }
 
-        // A lowered limit is a scale model, in which values shrink but request logs keep their real size. The
-        // encoder applies the real limit to the whole record.
-        let logs: usize = versions.iter().map(request_log_bytes).sum();
-        encode_record(record).is_ok_and(|bytes| bytes.len() <= self.record_bytes_max + logs)
+        let Ok(whole) = encode_record(record) else {
+            return false;
+        };
+        if whole.len() <= self.record_bytes_max {
+            return true;
+        }
+
+        // A lowered limit is a scale model, in which values shrink but request logs keep their real size.
+        encode_record(&without_request_logs(record)).is_ok_and(|bytes| bytes.len() <= self.record_bytes_max)
     }
 }
 
-fn request_log_bytes(version: &Version) -> usize {
-    match &version.value {
-        Value::DataType(value) => value.request_log().bytes() as usize,
-        _ => 0,
+fn without_request_logs(record: &Record) -> Record {
+    let mut versions = record.siblings.versions().to_vec();
+    for version in &mut versions {
+        if let Value::DataType(value) = &mut version.value {
+            *value = Arc::new(value.as_ref().clone().with_request_log(RequestLog::default()));
+        }
+    }
+
+    Record {
+        siblings: Siblings::from_versions(versions),
+        ..record.clone()
     }
 }
 
