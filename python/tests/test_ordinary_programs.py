@@ -44,9 +44,10 @@ def test_a_program_that_is_not_deterministic_gets_a_verdict(style):
     assert "an item is lost" in report and "of 10 runs of the saved case" in report
 
 
-def test_one_client_for_all_visits_replays_exactly():
-    assert "replaced all that it had read" in fuzz("add faulty one-client", 1, shrink="20s")
-    assert "with the same digest" in fuzz("add faulty one-client", 1)
+@pytest.mark.parametrize("style", ["one-client", "latest-port"])
+def test_one_client_for_all_visits_replays_exactly(style):
+    assert "replaced all that it had read" in fuzz(f"add faulty {style}", 1, shrink="20s")
+    assert "with the same digest" in fuzz(f"add faulty {style}", 1)
 
 
 def test_a_failure_that_never_recurs_is_reported_without_a_cause():
@@ -62,6 +63,10 @@ def test_shrinking_keeps_the_assertion():
 def test_state_that_outlasts_a_reset_needs_isolation():
     assert "--isolate" in fuzz("log no-reset", 1)
     fuzz("log no-reset", 0, "--isolate", seeds=5)
+
+
+def test_a_client_may_avoid_failed_nodes_for_a_while():
+    assert "gave up without sending any" in fuzz("add breaker one-client", 0, seeds=8)
 
 
 def test_a_404_excuses_nothing():

@@ -102,7 +102,7 @@ fn fuzz_with(
     Ok(match (result, command.breakdown()) {
         (result, None) => result,
         (Err(mut failure), Some(why)) if failure.seed.is_some() => {
-            failure.story += &format!("\n\nA later run went wrong in another way. {why}");
+            failure.story += &format!("\n\nThe search for its cause has ended early. {why}");
             Err(failure)
         }
         (_, Some(why)) => Err(why.into()),

@@ -18,6 +18,8 @@ FAULTY = "faulty" in STYLE
 BUCKET = f"/buckets/{'-'.join(sys.argv[1:])}"
 promised = []
 ports = []
+latest = []
+is_tripped = threading.Event()
 lock = threading.Lock() if "lock" in STYLE else contextlib.nullcontext()
 
 
@@ -28,8 +30,30 @@ class Unavailable(Exception):
 FAILURES = (OSError, Unavailable)
 
 
-def call(port, method, path, body=None, headers=None):
+def probe(port):
+    while is_tripped.is_set():
+        time.sleep(0.3)
+        with contextlib.suppress(*FAILURES):
+            send(port, "GET", "/keys/probe")
+            is_tripped.clear()
+
+
+def call(port, *request):
+    if is_tripped.is_set():
+        raise Unavailable("all nodes are down")
+    try:
+        return send(port, *request)
+    except OSError:
+        if "breaker" in STYLE:
+            is_tripped.set()
+            threading.Thread(target=probe, args=[port], daemon=True).start()
+        raise
+
+
+def send(port, method, path, body=None, headers=None):
     ports.append(port)
+    if "latest-port" in STYLE:
+        port = latest[-1]
     headers = {"Content-Type": "text/plain", "Accept": "multipart/mixed, */*;q=0.5", **(headers or {})}
     connection = http.client.HTTPConnection("127.0.0.1", ports[0] if "one-client" in STYLE else port)
     with lock, contextlib.closing(connection):
@@ -50,6 +74,7 @@ def keys(port, path="/keys?keys=true"):
 
 
 def add(number, port):
+    latest.append(port)
     if "parallel" in STYLE:
         with ThreadPoolExecutor(2) as pool:
             list(pool.map(lambda key: call(port, "GET", f"/keys/{key}"), "ab"))

@@ -45,7 +45,7 @@ impl Campaign<'_> {
         if is_testable {
             self.test_suspects(outcome, &mut cause);
         } else {
-            cause.say("The run does not always fail, so Cartwheel cannot test what the failure depends on");
+            cause.say("It has not failed ten times in a row, so Cartwheel cannot test what it depends on");
         }
         cause
     }

@@ -27,8 +27,12 @@ pub struct Habits {
     pub out_of_step: OnceLock<&'static str>,
     /// A visit other than the setup and the check has sent a request.
     pub has_contact: Flag,
-    /// One run has used the ports of several clients, so a port tells who sent a request.
-    pub uses_own_ports: Flag,
+    /// One run has used the ports of several clients.
+    pub uses_several_ports: Flag,
+    /// A visit has used the port of another's client.
+    pub shares_ports: Flag,
+    /// A crashed visit has retried until it was reconnected.
+    pub outlasts_crashes: Flag,
     /// The program keeps state across `reset`.
     pub needs_isolation: Flag,
     /// A program of version 1 hangs or exits after a closed connection.
@@ -42,6 +46,11 @@ pub struct Habits {
 }
 
 impl Habits {
+    /// Returns whether a port tells who sent a request.
+    pub fn uses_own_ports(&self) -> bool {
+        self.uses_several_ports.is_set() && !self.shares_ports.is_set()
+    }
+
     pub fn warnings(&self) -> Vec<Warning> {
         let mut warnings = Vec::new();
         let mut warn = |label, text| warnings.push(Warning { label, text });
@@ -66,6 +75,10 @@ impl Habits {
                 "EXCUSED",
                 format!("after failed requests, visits gave up without sending any: {error}"),
             );
+        }
+        if self.outlasts_crashes.is_set() {
+            let text = "a visit that retries 32 times cannot crash. To test crashes, let it give up sooner";
+            warn("UNTESTED", text.into());
         }
         if let Some(path) = self.unsimulated.get() {
             warn(

@@ -94,8 +94,9 @@ pub fn parse(line: &str) -> Result<(u64, Line), String> {
         "error" => Line::Error(text.into()),
         "fail" => Line::Fail(text.into()),
         "note" => Line::Note(text.into()),
-        "sleep" => Line::Sleep {
-            ms: text.parse().map_err(|_| invalid())?,
+        "sleep" => match text.parse::<f64>() {
+            Ok(ms) if ms >= 0.0 => Line::Sleep { ms: ms.ceil() as u64 },
+            _ => return Err(invalid()),
         },
         _ => return Err(invalid()),
     };
@@ -129,6 +130,7 @@ mod tests {
     #[test]
     fn a_line_needs_a_verb_and_an_id() {
         assert_eq!(parse("fail 7 an  item\r"), Ok((7, Line::Fail("an  item".into()))));
+        assert_eq!(parse("sleep 7 1.5"), Ok((7, Line::Sleep { ms: 2 })));
         for line in ["ok", "7 ok", "sleep 7 -1", "sleep 7", "at Shop.main"] {
             assert!(parse(line).unwrap_err().contains(line));
         }

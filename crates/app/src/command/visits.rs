@@ -22,9 +22,12 @@ use crate::story::one_line;
 
 /// A visit that sends this many requests after losing the cluster is taken to retry forever.
 const CUT_OFF_REQUESTS_MAX: u32 = 32;
+/// Those retries took no time, but may have grown its backoff to years.
+const RECONNECTED_SLEEP_MS_MAX: u64 = 10_000;
 /// The check waits this long, and this often, for background requests to reach all replicas.
 const CHECK_DELAY_NS: u64 = 1_000_000_000;
 const CHECK_DELAYS_MAX: u32 = 5;
+const RECOVERY_DELAY_NS: u64 = 50_000_000;
 
 pub struct Visits<'a> {
     command: &'a Command<'a>,
@@ -60,11 +63,13 @@ struct Visit {
     draws: Draws,
     turns: u32,
     requests: u32,
+    has_reply: bool,
     has_failed_request: bool,
     /// Whether its latest reply was a closed connection.
     has_lost_response: bool,
     /// If the visit has crashed, the request with which it is reconnected.
     cut_off_until: Option<u32>,
+    is_reconnected: bool,
 }
 
 /// Something that waits for the simulator.
@@ -98,6 +103,9 @@ impl<'a> Visits<'a> {
         if session.is_none() && habits.breakdown.get().is_none() {
             match Session::start(command.options) {
                 Ok((started, _)) => *session = Some(started),
+                Err(_) if (command.options.is_stopped)() => {
+                    _ = habits.breakdown.set("The test was stopped.".into())
+                }
                 Err(why) => _ = habits.breakdown.set(why),
             }
         }
@@ -183,9 +191,11 @@ impl<'a> Visits<'a> {
             task,
             turns: 0,
             requests: 0,
+            has_reply: false,
             has_failed_request: false,
             has_lost_response: false,
             cut_off_until: None,
+            is_reconnected: false,
         };
         match self.running.insert(id, visit) {
             Some(_) => Err(format!("The scenario has two visits with the ID {id}.")),
@@ -197,13 +207,17 @@ impl<'a> Visits<'a> {
     fn begin_check(&mut self, task: Task, delays: u32) -> Result<(), String> {
         self.await_background()?;
         if !self.pending.is_empty() && delays < CHECK_DELAYS_MAX {
-            let ticket = self.wait(Pending::Check { task, delays });
-            self.actions.push(Action::Sleep(ticket, CHECK_DELAY_NS));
+            self.delay_check(task, delays, CHECK_DELAY_NS);
             return Ok(());
         }
 
         self.require_contact()?;
         self.begin(task)
+    }
+
+    fn delay_check(&mut self, task: Task, delays: u32, ns: u64) {
+        let ticket = self.wait(Pending::Check { task, delays });
+        self.actions.push(Action::Sleep(ticket, ns));
     }
 
     /// Refuses to judge a program whose visits may have used a real cluster.
@@ -256,7 +270,10 @@ impl<'a> Visits<'a> {
             Line::Note(_) if is_cut_off => {}
             Line::Note(text) => self.actions.push(Action::Note { client, text }),
             Line::Sleep { .. } if is_cut_off => self.wake(id)?,
-            Line::Sleep { ms } => {
+            Line::Sleep { mut ms } => {
+                if self.running.get(&id).is_some_and(|visit| visit.is_reconnected) {
+                    ms = ms.min(RECONNECTED_SLEEP_MS_MAX);
+                }
                 let ticket = self.wait(Pending::Sleep { visit: id });
                 self.actions
                     .push(Action::Sleep(ticket, ms.saturating_mul(1_000_000)));
@@ -276,15 +293,17 @@ impl<'a> Visits<'a> {
     fn end(&mut self, visit: &Visit, line: Line) -> Result<(), String> {
         let task = &visit.task;
         // A client may avoid a node that has failed for a while, in real time.
-        let may_avoid_nodes = visit.requests == 0 && self.session()?.has_seen_failure;
+        let may_avoid_nodes = !visit.has_reply && self.session()?.has_seen_failure;
         if let Line::Error(text) = &line
             && may_avoid_nodes
-            && !visit.has_failed_request
+            && (!visit.has_failed_request || task.name == CHECK)
         {
             self.habits.error_without_request.get_or_init(|| text.clone());
             self.habits.needs_isolation.set();
             if task.name == CHECK && self.await_recovery()? {
-                return self.begin(task.clone());
+                // Simulated time must pass too, for the requests with which the client probes the nodes.
+                self.delay_check(task.clone(), 0, RECOVERY_DELAY_NS);
+                return Ok(());
             }
         }
 

@@ -33,6 +33,11 @@ pub(super) struct Sender {
 
 impl Visits<'_> {
     pub(super) fn on_request(&mut self, call: Call) -> Result<(), String> {
+        let with_turn = self.turn.and_then(|id| self.running.get(&id));
+        if self.is_in_step() && with_turn.is_some_and(|visit| visit.task.client != call.client) {
+            self.habits.shares_ports.set();
+        }
+
         let sender = self.sender_of(&call);
         self.count_turn(sender.visit)?;
         self.use_turn(sender.visit);
@@ -47,6 +52,9 @@ impl Visits<'_> {
             if sender.is_known && visit.is_crashed(self.crashes) {
                 self.refuse(call, sender);
                 return Ok(());
+            }
+            if visit.is_reconnected {
+                self.habits.outlasts_crashes.set();
             }
             first = visit.draws.index(nodes_left.len());
         }
@@ -63,7 +71,7 @@ impl Visits<'_> {
     /// Finds out who sent a request: by its port if the program uses each visit's own, and else by its time.
     fn sender_of(&self, call: &Call) -> Sender {
         let mut running = self.running.values();
-        let uses_own_ports = self.habits.uses_own_ports.is_set();
+        let uses_own_ports = self.habits.uses_own_ports();
         let with_turn = self.turn.and_then(|id| self.running.get(&id));
         let visit = if uses_own_ports {
             running.find(|visit| visit.task.client == call.client)
@@ -145,7 +153,7 @@ impl Visits<'_> {
     fn deliver(&mut self, call: Call, sender: Sender, mut reply: Reply) {
         self.used_ports.insert(call.client);
         if self.used_ports.len() > 1 {
-            self.habits.uses_own_ports.set();
+            self.habits.uses_several_ports.set();
         }
 
         let is_lost = replies::is_lost(&reply);
@@ -155,10 +163,11 @@ impl Visits<'_> {
         }
 
         // Such visits can share a connection, a circuit breaker, or the result of one request.
-        let affects_all = !self.is_in_step() || !self.habits.uses_own_ports.is_set();
+        let affects_all = !self.is_in_step() || !self.habits.uses_own_ports();
         for (id, visit) in &mut self.running {
             let is_sender = sender.visit == Some(*id);
             if is_sender {
+                visit.has_reply = true;
                 visit.has_lost_response = is_lost;
             }
             visit.has_failed_request |= is_failure && (is_sender || affects_all);
@@ -180,7 +189,10 @@ impl Visit {
     fn is_crashed(&mut self, probability: f64) -> bool {
         if self.cut_off_until.is_some() {
             // A visit that keeps retrying cannot crash, so it carries on.
-            self.cut_off_until.take_if(|until| self.requests >= *until);
+            self.is_reconnected |= self
+                .cut_off_until
+                .take_if(|until| self.requests >= *until)
+                .is_some();
         } else {
             let is_drawn = (self.draws.below(1_000_000) as f64) < probability * 1e6;
             if is_drawn && !self.task.is_setup_or_check() && self.requests > 1 {

@@ -22,7 +22,7 @@ pub struct ProgramArgs {
     /// Without a scenario, each seed generates outages, wrong clocks and bursts of the program's visits.
     #[arg(last = true, conflicts_with_all = ["swarm", "keep_going", "flaw", "corpus", "digests", "triage", "details", "WhyArgs"])]
     pub command: Vec<OsString>,
-    /// Probability that a visit is cut off for good before each request but its first, as if it had crashed.
+    /// Probability that a visit is cut off before each request but its first, as if it had crashed.
     #[arg(long, requires = "command", default_value = "0.05", value_name = "P", value_parser = probability)]
     crashes: f64,
     /// Real time that a visit may take between two requests; the program gets six times as long to start.
