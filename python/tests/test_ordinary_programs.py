@@ -66,7 +66,7 @@ def test_state_that_outlasts_a_reset_needs_isolation():
 
 
 def test_a_client_may_avoid_failed_nodes_for_a_while():
-    assert "gave up without sending any" in fuzz("add breaker one-client", 0, seeds=8)
+    assert "the requests of others had failed" in fuzz("add breaker one-client", 0, seeds=8)
 
 
 def test_a_404_excuses_nothing():

@@ -39,7 +39,7 @@ pub struct Habits {
     pub needs_responses: Flag,
     /// The first `fail` with which a program of version 1 has reacted to a closed connection.
     pub excused_failure: OnceLock<String>,
-    /// The first `error` of a visit that sent no request, after those of other visits had failed.
+    /// The first `error` of a visit without a failed request, after those of other visits had failed.
     pub error_without_request: OnceLock<String>,
     /// The first request for something that only a real node has.
     pub unsimulated: OnceLock<String>,
@@ -49,6 +49,12 @@ impl Habits {
     /// Returns whether a port tells who sent a request.
     pub fn uses_own_ports(&self) -> bool {
         self.uses_several_ports.is_set() && !self.shares_ports.is_set()
+    }
+
+    /// Returns whether the failed requests of one visit may keep others from sending theirs.
+    pub fn may_share_circuit_breaker(&self) -> bool {
+        let has_shared_state = self.out_of_step.get().is_some() || self.error_without_request.get().is_some();
+        has_shared_state && !self.uses_own_ports()
     }
 
     pub fn warnings(&self) -> Vec<Warning> {
@@ -73,7 +79,7 @@ impl Habits {
         if let Some(error) = self.error_without_request.get() {
             warn(
                 "EXCUSED",
-                format!("after failed requests, visits gave up without sending any: {error}"),
+                format!("visits gave up after the requests of others had failed: {error}"),
             );
         }
         if self.outlasts_crashes.is_set() {

@@ -293,7 +293,9 @@ impl<'a> Visits<'a> {
     fn end(&mut self, visit: &Visit, line: Line) -> Result<(), String> {
         let task = &visit.task;
         // A client may avoid a node that has failed for a while, in real time.
-        let may_avoid_nodes = !visit.has_reply && self.session()?.has_seen_failure;
+        // If visits share the client, that can begin between two requests of one of them.
+        let is_exposed = !task.is_setup_or_check() && self.habits.may_share_circuit_breaker();
+        let may_avoid_nodes = (!visit.has_reply || is_exposed) && self.session()?.has_seen_failure;
         if let Line::Error(text) = &line
             && may_avoid_nodes
             && (!visit.has_failed_request || task.name == CHECK)
