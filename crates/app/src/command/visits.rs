@@ -104,7 +104,7 @@ impl<'a> Visits<'a> {
             match Session::start(command.options) {
                 Ok((started, _)) => *session = Some(started),
                 Err(_) if (command.options.is_stopped)() => {
-                    _ = habits.breakdown.set("The test was stopped.".into())
+                    _ = habits.breakdown.set("The test was stopped.".into());
                 }
                 Err(why) => _ = habits.breakdown.set(why),
             }
