@@ -49,7 +49,7 @@ allow cartwheel-node "cartwheel-core cartwheel-wire cartwheel-link cartwheel-sto
 allow cartwheel-bulk "cartwheel-core cartwheel-node cartwheel-riak cartwheel-tables"
 allow cartwheel-real "cartwheel-core cartwheel-check cartwheel-wire cartwheel-http cartwheel-sim cartwheel-node cartwheel-riak"
 # The feature `testing` also depends on the node, but it is off here.
-allow cartwheel-client "cartwheel-core cartwheel-riak"
+allow cartwheel-client "cartwheel-core cartwheel-riak cartwheel-dial"
 if cargo tree --locked -p cartwheel-sim --edges normal --prefix none | grep -q '^tokio '; then
   echo "crates/sim must not see tokio"
   exit 1

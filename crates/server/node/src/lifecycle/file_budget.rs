@@ -18,7 +18,7 @@ pub(super) struct FileBudget {
 impl FileBudget {
     /// Raises the process's limit on open files, and lowers `connections_max` if that is not enough.
     pub fn of_process(connections_max: u32) -> Self {
-        let allowed = crate::raise_open_file_limit().unwrap_or(u64::MAX);
+        let allowed = cartwheel_store::raise_open_file_limit().unwrap_or(u64::MAX);
         let budget = Self::within(allowed, connections_max);
         if budget.connections_max < connections_max {
             tracing::warn!(
