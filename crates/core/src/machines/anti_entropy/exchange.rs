@@ -61,6 +61,7 @@ const DOUBLINGS_MAX: u32 = 7;
 
 /// The maximum number of fetches from distant peers at a time.
 const FETCHES_MAX: usize = 16;
+/// The number of fetches that overlap on a quiet node, however near its peers are.
 const QUIET_FETCHES_MAX: usize = 4;
 
 /// The exchanges that this node leads. They run one at a time, unless they are fetches that mostly wait for
