@@ -97,6 +97,8 @@ pub struct Sender {
     backoff: Duration,
     /// Whether the peer has shown signs of life, so that the next failure skips the backoff.
     has_returned: bool,
+    /// Whether the queued messages have outlived the last failed attempt. None outlives two.
+    has_kept_queue: bool,
     /// The outcome of the last connection attempt.
     last_attempt: LinkMessage,
     /// The longest recent round-trip time, and when it was measured.
@@ -122,6 +124,7 @@ impl Sender {
             },
             backoff: BACKOFF_MIN,
             has_returned: false,
+            has_kept_queue: false,
             last_attempt: LinkMessage::Connected(true),
             peak: Default::default(),
             reported_round_trip: Duration::ZERO,
@@ -196,6 +199,7 @@ impl Sender {
             heard_at: now,
         };
         self.backoff = BACKOFF_MIN;
+        self.has_kept_queue = false;
         self.report_attempt(LinkMessage::Connected(true));
     }
 
@@ -222,8 +226,12 @@ impl Sender {
         if let Connection::Open { .. } = self.connection {
             self.queue.interrupt_transfers();
         } else {
-            // By the time the peer is reachable again, no request will be waiting for these messages.
-            self.queue.clear();
+            // By the time the peer is reachable again, no request will be waiting for these messages. But if
+            // it has returned during this attempt, the core is already sending it new work, such as hints.
+            self.has_kept_queue = self.has_returned && !self.has_kept_queue;
+            if !self.has_kept_queue {
+                self.queue.clear();
+            }
             self.report_attempt(outcome);
         }
 

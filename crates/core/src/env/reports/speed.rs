@@ -13,6 +13,8 @@ use crate::model::membership::Feature;
 
 /// The shortest delay that is worth avoiding.
 pub(crate) const NOTABLE_DELAY: Duration = Duration::from_millis(10);
+/// How many times larger the messages of a small forwarded put are than a question and its report.
+const QUESTIONS_PER_FORWARD: u32 = 4;
 
 impl Cx<'_> {
     /// Measures `node` if a reply that `took` this long, or an earlier measurement, shows that it is slow.
@@ -92,11 +94,10 @@ impl Cx<'_> {
     /// Returns how long a put of this node should take if `node` coordinates it.
     pub fn put_time_at(&self, node: NodeId) -> Duration {
         if node != self.me() {
-            // Forwarding a put takes two round trips.
             let reported = self.env.reports.report_of(node).map(|report| report.put_time);
             return reported
                 .unwrap_or_default()
-                .saturating_add(2 * self.round_trip_to(node));
+                .saturating_add(self.forwarding_time_to(node));
         }
 
         // This node's own put waits for its store and for other replicas, for which the median peer stands
@@ -109,6 +110,24 @@ impl Cx<'_> {
             .copied()
             .unwrap_or_default();
         median + self.env.pending_storage.updates.usual_wait(self.time())
+    }
+
+    /// Returns how long the two round trips of a forwarded put should take.
+    fn forwarding_time_to(&self, node: NodeId) -> Duration {
+        let mut round_trip = self.round_trip_to(node);
+
+        // Within a zone, a delay is not distance, so it may grow with the size of a message. A narrow link
+        // would otherwise look usable whenever it is idle, and the forwards would congest it again.
+        if self.is_in_own_zone(node) {
+            round_trip += (QUESTIONS_PER_FORWARD - 1) * round_trip.saturating_sub(NOTABLE_DELAY);
+        }
+        2 * round_trip
+    }
+
+    pub fn is_in_own_zone(&self, node: NodeId) -> bool {
+        let members = &self.env.cluster.members;
+        let zone_of = |node: NodeId| members.get(&node).map(|member| &member.share.value.zone);
+        zone_of(node) == zone_of(self.me())
     }
 
     /// Moves the nodes that are clearly slower than the fastest available one to the end. The others keep

@@ -141,3 +141,16 @@ fn frames_that_contradict_the_protocol_end_the_connection() {
     frame::put(&mut acknowledgement, Kind::Ack, |out| out.put_u64(1));
     assert!(path().sender.on_bytes(Instant(0), &mut acknowledgement).is_err());
 }
+
+#[test]
+fn messages_for_a_peer_that_has_returned_outlive_one_failed_attempt() {
+    let mut sender = Sender::new(Limits::default());
+    sender.push(PING, Foreground);
+
+    for queued in [1, 0] {
+        sender.on_connecting();
+        sender.on_peer_returned();
+        sender.on_failed(Instant(1), 0);
+        assert_eq!(sender.queued(), queued);
+    }
+}

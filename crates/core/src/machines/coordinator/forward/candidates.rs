@@ -50,7 +50,7 @@ pub(super) fn candidates(cx: &mut Cx, put: &PutRequest) -> Vec<NodeId> {
 /// whose clock is never pruned, or for a site that never has a home of the key.
 fn turn_of_stand_in(cx: &Cx, put: &PutRequest, homes: &[NodeId]) -> Option<usize> {
     let may_stand_in = homes.iter().any(|home| is_distant(cx, *home))
-        && homes.iter().any(|home| is_local(cx, *home))
+        && homes.iter().any(|home| cx.is_in_own_zone(*home))
         && put.needs.sloppy
         && matches!(put.write.value, WriteContent::Value(_))
         && cx.effective_props(&put.key).datatype.is_none()
@@ -72,7 +72,7 @@ fn keeps_history_short(cx: &Cx, put: &PutRequest, homes: &[NodeId]) -> bool {
     // A home that is down takes no handoff, so this node keeps its copy, and with it its actor.
     if homes
         .iter()
-        .all(|home| !is_local(cx, *home) || cx.env.is_unavailable(*home))
+        .all(|home| !cx.is_in_own_zone(*home) || cx.env.is_unavailable(*home))
     {
         return true;
     }
@@ -83,17 +83,6 @@ fn keeps_history_short(cx: &Cx, put: &PutRequest, homes: &[NodeId]) -> bool {
     cx.policy(&put.key) == Policy::KeepSiblings && own_actors < STAND_IN_ACTORS_MAX
 }
 
-fn is_local(cx: &Cx, node: NodeId) -> bool {
-    let zone_of = |node: NodeId| {
-        cx.env
-            .cluster
-            .members
-            .get(&node)
-            .map(|member| &member.share.value.zone)
-    };
-    zone_of(node) == zone_of(cx.me())
-}
-
 fn is_distant(cx: &Cx, node: NodeId) -> bool {
-    !is_local(cx, node) && cx.distance_to(node) >= NOTABLE_DELAY
+    !cx.is_in_own_zone(node) && cx.distance_to(node) >= NOTABLE_DELAY
 }
