@@ -1,0 +1,328 @@
+//! Generators for a node's inputs and settings.
+
+use super::*;
+
+fn any_quorum(g: &mut Gen) -> Quorum {
+    *g.choose(&[
+        Quorum::Default,
+        Quorum::One,
+        Quorum::Majority,
+        Quorum::All,
+        Quorum::Count(3),
+    ])
+    .expect("the list is not empty")
+}
+
+fn client_op(g: &mut Gen) -> ClientOp {
+    if any(g) {
+        return ClientOp::Get(ReadOptions {
+            r: any_quorum(g),
+            pr: option(g, any_quorum),
+            node_confirms: option(g, any),
+            notfound_ok: option(g, any),
+            basic_quorum: option(g, any),
+            sloppy: any(g),
+            n: option(g, any),
+        });
+    }
+    let condition = |g: &mut Gen| {
+        if any(g) {
+            Condition::NoneMatch
+        } else {
+            Condition::NotModified(context(g))
+        }
+    };
+    let options = WriteOptions {
+        w: any_quorum(g),
+        pw: option(g, any_quorum),
+        dw: option(g, any_quorum),
+        node_confirms: option(g, any),
+        sloppy: any(g),
+        n: option(g, any),
+        condition: option(g, condition),
+        ttl: option(g, any),
+    };
+    if any(g) {
+        let Mutation { op, context } = mutation(g);
+        return ClientOp::Update { op, context, options };
+    }
+    if any(g) {
+        return ClientOp::Merge {
+            siblings: siblings(g),
+            options,
+        };
+    }
+    ClientOp::Put {
+        context: context(g),
+        value: value(g),
+        options,
+    }
+}
+
+fn admin_op(g: &mut Gen) -> AdminOp {
+    let bucket = |g: &mut Gen| Bucket {
+        bucket_type: any(g),
+        name: any(g),
+    };
+    let plan = |g: &mut Gen| Plan {
+        changes: list(g, change).into_iter().collect(),
+        before: list(g, node),
+        after: list(g, node),
+        ring: ring(g),
+    };
+    match below(g, 10) {
+        6 => AdminOp::CreateType {
+            name: any(g),
+            props: props_of_bucket(g, 3),
+        },
+        7 => AdminOp::ActivateType { name: any(g) },
+        8 => AdminOp::SetTypeProps {
+            name: any(g),
+            props: props_of_bucket(g, 3),
+        },
+        9 => AdminOp::SetMetadata {
+            changes: list(g, |g| (any(g), option(g, opaque))),
+        },
+        0 => {
+            let (node, change) = change(g);
+            AdminOp::Stage { node, change }
+        }
+        1 => AdminOp::Clear,
+        2 => AdminOp::Plan,
+        3 => AdminOp::Commit {
+            shown: option(g, plan),
+        },
+        4 => {
+            let n = any::<u8>(g).max(1);
+            let bucket_type = if any(g) {
+                Key::DEFAULT_TYPE.to_vec()
+            } else {
+                any(g)
+            };
+            let bucket = Bucket {
+                bucket_type,
+                name: any(g),
+            };
+            // Operators can request anything, including properties that the core rejects.
+            AdminOp::SetProps {
+                bucket,
+                props: Props {
+                    n_val: option(g, any),
+                    ..props_of_bucket(g, n)
+                },
+            }
+        }
+        _ => AdminOp::ResetProps { bucket: bucket(g) },
+    }
+}
+
+fn result<T>(g: &mut Gen, make: impl Fn(&mut Gen) -> T) -> Result<T, StorageError> {
+    match below(g, 4) {
+        0 => Err(StorageError::Failed),
+        1 => Err(StorageError::Corrupt),
+        _ => Ok(make(g)),
+    }
+}
+
+fn completion(g: &mut Gen) -> StorageCompletion {
+    let ticket = Ticket(number(g));
+    let held = |g: &mut Gen| (key(g), siblings(g));
+    let applied = |g: &mut Gen| match below(g, 7) {
+        0 => Err(UpdateError::NotFound),
+        1 => Err(UpdateError::MovedOn),
+        2 => Err(UpdateError::Mutation(refusal(g))),
+        3 => Err(UpdateError::Spent),
+        4 => Err(UpdateError::SiblingsTooLarge { bytes: any(g) }),
+        _ => {
+            let (dot, stamp) = dot_or_stamp(g);
+            Ok(RecordChange {
+                siblings: siblings(g),
+                dot,
+                stamp,
+                newly_owed: list(g, node),
+            })
+        }
+    };
+    let name = |g: &mut Gen| RecordSummary {
+        digest: option(g, |g| Digest(any(g))),
+        is_owed: any(g),
+    };
+    match below(g, 12) {
+        10 => StorageCompletion::Found {
+            ticket,
+            result: result(g, found),
+        },
+        0 => StorageCompletion::Read {
+            ticket,
+            result: result(g, siblings),
+        },
+        1 | 2 => StorageCompletion::Applied {
+            ticket,
+            result: result(g, applied),
+        },
+        3 => StorageCompletion::Hints {
+            ticket,
+            result: result(g, |g| list(g, held)),
+        },
+        4 => StorageCompletion::TreeHashes {
+            ticket,
+            result: result(g, |g| list(g, |g| TreeHash(any(g)))),
+        },
+        5 => StorageCompletion::LeafKeys {
+            ticket,
+            result: result(g, |g| list(g, named_key)),
+        },
+        6 => {
+            let page = |g: &mut Gen| Page {
+                records: list(g, held),
+                next: option(g, key),
+            };
+            StorageCompletion::Page {
+                ticket,
+                result: result(g, page),
+            }
+        }
+        7 => StorageCompletion::Names {
+            ticket,
+            result: result(g, |g| list(g, name)),
+        },
+        8 => StorageCompletion::Saved {
+            ticket,
+            result: result(g, |_| ()),
+        },
+        9 => StorageCompletion::Occupied {
+            ticket,
+            result: result(g, |g| list(g, |g| Partition(any(g)))),
+        },
+        _ if any(g) => StorageCompletion::SyncFailed,
+        _ => StorageCompletion::Synced { through: ticket },
+    }
+}
+
+fn input(g: &mut Gen) -> Input {
+    let call = CallId(number(g));
+    match below(g, 11) {
+        10 => Input::Coverage(ListingRequest {
+            call,
+            op: listing_op(g),
+        }),
+        0..3 => Input::Client(ClientRequest {
+            call,
+            request: request(g),
+            key: key(g),
+            op: client_op(g),
+            timeout: option(g, |g| Duration::from_nanos(any(g))),
+        }),
+        3..5 => Input::Peer {
+            from: node(g),
+            message: message(g),
+        },
+        5..8 => Input::Storage(completion(g)),
+        8 => Input::Timeout,
+        _ => Input::Admin(AdminRequest {
+            call,
+            op: admin_op(g),
+        }),
+    }
+}
+
+pub(super) fn node_input(g: &mut Gen) -> Input {
+    match input(g) {
+        Input::Client(request) if below(g, 4) == 0 => Input::GetForWrite(request),
+        Input::Timeout if any(g) => {
+            let asked = Now {
+                monotonic: Instant(any(g)),
+                wall: WallTime(any(g)),
+            };
+            Input::Clock(ClockReading::new(node(g), asked, WallTime(any(g))))
+        }
+        input => input,
+    }
+}
+
+pub(super) fn node_config(g: &mut Gen) -> NodeConfig {
+    let mut config = NodeConfig::from(config(g));
+    config.fallbacks_fill_reads = any(g);
+    config.founding_wait = span(g);
+    config.storage_wait_max = option(g, span);
+    config.tombstone_retention = option(g, span);
+    config.announces_features = any(g);
+    config.keeps_inventory = any(g);
+    config.compares_clocks = any(g);
+    config
+}
+
+fn span(g: &mut Gen) -> Duration {
+    Duration::from_nanos(any(g))
+}
+
+fn config(g: &mut Gen) -> Config {
+    let policies = [Policy::KeepSiblings, Policy::LastWriteWins, Policy::OneValue];
+    Config {
+        node: node(g),
+        contact: contact(g),
+        founders: list(g, node),
+        ring: ring(g),
+        shares: list(g, |g| (node(g), share(g))).into_iter().collect(),
+        n: any(g),
+        r: any_quorum(g),
+        w: any_quorum(g),
+        policy: *g.choose(&policies).expect("the list is not empty"),
+        read_policy: option(g, |g| option(g, span).filter(|after| !after.is_zero()))
+            .map_or(ReadPolicy::AllAtOnce, |after| ReadPolicy::Hedged { after }),
+        request_timeout: span(g),
+        replica_timeout: span(g),
+        forward_timeout: span(g),
+        suspect_after: any(g),
+        swim_interval: span(g),
+        probe_interval: span(g),
+        hint_interval: span(g),
+        hint_batch_max: any(g),
+        hint_bytes_max: any(g),
+        anti_entropy_interval: span(g),
+        gossip_interval: span(g),
+        start_wait: span(g),
+        handoff_interval: span(g),
+        handoff_batch_max: any(g),
+        reap_after: option(g, span),
+        background_latency_target: option(g, span),
+        background_window: span(g),
+        background_rate_min: any(g),
+        background_rate_max: any(g),
+        background_pause_factor: any(g),
+        past_entries_max: any(g),
+        requests_max: any(g),
+        storage_inflight_max: any(g),
+        request_memory_max: any(g),
+        siblings_bytes_max: option(g, any),
+        data_type_bytes_max: option(g, any),
+        digest_reply_bytes_min: option(g, any),
+        healing: RepairMechanisms {
+            anti_entropy: any(g),
+            read_repair: any(g),
+            hints: any(g),
+        },
+        flaw: None,
+        expiry_interval: option(g, any).map(Duration::from_nanos),
+    }
+}
+
+pub(super) fn boot(g: &mut Gen) -> Boot {
+    let hint = |g: &mut Gen| {
+        (
+            node(g),
+            HintTotal {
+                keys: any(g),
+                bytes: any(g),
+            },
+        )
+    };
+    Boot {
+        store: StoreId(any(g)),
+        number: any(g),
+        continuous_since: any(g),
+        owed: list(g, hint),
+        cluster: option(g, |g| Arc::new(cluster(g))),
+        seed: core::array::from_fn(|_| any(g)),
+    }
+}
