@@ -8,6 +8,9 @@
 //! not replied may still have one, which would delete the imported versions. In that case they get new dots.
 //! Even a get from all homes is not a snapshot, because a repair can move the tombstone past it. So a missing
 //! key also gets new dots if this cluster wrote its versions, or recently reaped it.
+//!
+//! A stale disk hides both deletes and reapings. So a node imports only once a majority of the members has
+//! confirmed its disk. That majority can be stale too, so a missing key gets new dots until all have.
 
 #[cfg(test)]
 mod laws;
@@ -21,6 +24,10 @@ use crate::model::bucket::quorum::Quorum;
 use crate::model::id::StoreId;
 use crate::model::time::WallTime;
 use crate::model::version::{Policy, SIBLINGS_MAX, Siblings, Value, Version};
+
+/// What a node adds to its fence for a renaming, if that fence may be stale. The original disk may have used
+/// the renamings of the next fences.
+const STALE_FENCE_MARGIN: u64 = 1 << 24;
 
 /// The facts that a node gathers before reading a key for an import
 /// ([`Status::import_target`](crate::Status::import_target)).
@@ -36,6 +43,15 @@ pub struct Target {
     pub(crate) was_reaped_lately: bool,
     /// The stores of all current and former members.
     pub(crate) stores: Vec<StoreId>,
+    pub(crate) confirmed_by: ConfirmedBy,
+}
+
+/// The members that have confirmed, since a node started, that its disk is not stale.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) enum ConfirmedBy {
+    Minority,
+    Majority,
+    All,
 }
 
 /// The homes that replied to the get that precedes an import.
@@ -91,11 +107,15 @@ pub enum Outcome {
 }
 
 impl Target {
+    /// Returns whether the node may import. If not, its disk may be stale, and the caller must get a new
+    /// target later.
+    pub fn is_ready(&self) -> bool {
+        self.confirmed_by != ConfirmedBy::Minority
+    }
+
     /// Returns the homes to ask first. If not all of them reply, a majority will do.
     pub fn homes_to_read(&self) -> Homes {
-        // With a fence of 0, the cluster has never reaped, so there is no partly reaped tombstone to look
-        // for.
-        if self.fence == 0 || self.has_suspected_home {
+        if !self.may_have_reaped() || self.has_suspected_home {
             Homes::Majority
         } else {
             Homes::All
@@ -195,15 +215,25 @@ impl Target {
     }
 
     fn with_new_dots(&self, state: &Siblings) -> Siblings {
-        let renamed = Renaming::unused(&state.context(), self.fence).apply(state);
+        let mut fence = self.fence;
+        if self.confirmed_by != ConfirmedBy::All {
+            fence += STALE_FENCE_MARGIN;
+        }
+
+        let renamed = Renaming::unused(&state.context(), fence).apply(state);
         self.with_times(&renamed, |version| version.written_at.max(self.now))
     }
 
     /// Returns whether a partly reaped tombstone may cover `exported`, although a get from `homes` did not
     /// return it.
     fn may_have_unseen_tombstone(&self, exported: &Siblings, homes: Homes) -> bool {
-        let may_have_reaped = self.fence > 0;
-        may_have_reaped && (homes != Homes::All || self.was_reaped_lately || self.has_written(exported))
+        self.may_have_reaped()
+            && (homes != Homes::All || self.was_reaped_lately || self.has_written(exported))
+    }
+
+    /// Returns `false` if the cluster has never reaped, so that no partly reaped tombstone can exist.
+    fn may_have_reaped(&self) -> bool {
+        self.fence > 0 || self.confirmed_by != ConfirmedBy::All
     }
 
     /// Returns whether a store of this cluster appears in the causal history of `state`.

@@ -100,6 +100,7 @@ impl<'a> Status<'a> {
                 4 * self.node.env.config.request_timeout,
                 now.monotonic,
             ),
+            confirmed_by: self.node.startup.disk_confirmed_by(&self.node.env),
             has_suspected_home: self.homes_among(key, &[self.suspected(), self.down()].concat()) > 0,
         }
     }

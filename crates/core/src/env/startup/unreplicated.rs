@@ -11,6 +11,7 @@ use alloc::vec::Vec;
 
 use super::Startup;
 use crate::env::cx::Env;
+use crate::io::import::ConfirmedBy;
 use crate::model::id::NodeId;
 use crate::model::key::Key;
 use crate::model::membership::Cluster;
@@ -58,6 +59,18 @@ impl Startup {
 
     pub fn note_heard(&mut self, member: NodeId) {
         self.unreplicated.unheard.remove(&member);
+    }
+
+    pub fn disk_confirmed_by(&self, env: &Env) -> ConfirmedBy {
+        if !self.is_serving() {
+            ConfirmedBy::Minority
+        } else if self.unreplicated.unheard.is_empty() {
+            ConfirmedBy::All
+        } else if self.trusts_disk(env) {
+            ConfirmedBy::Majority
+        } else {
+            ConfirmedBy::Minority
+        }
     }
 
     pub fn on_members_changed(&mut self, cluster: &Cluster) {

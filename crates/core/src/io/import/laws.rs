@@ -158,6 +158,7 @@ impl History {
             now,
             fence: self.now,
             has_suspected_home: false,
+            confirmed_by: ConfirmedBy::All,
             was_reaped_lately: self.has_reaped,
             stores: self.stores.clone(),
         };
@@ -377,6 +378,7 @@ fn an_import_does_not_revive_a_counter_whose_expiry_no_home_has_stored() {
         now: WallTime(30),
         fence: 1,
         has_suspected_home: false,
+        confirmed_by: ConfirmedBy::All,
         was_reaped_lately: false,
         stores: Vec::new(),
     };
@@ -386,4 +388,32 @@ fn an_import_does_not_revive_a_counter_whose_expiry_no_home_has_stored() {
         history.content(&stored.merge(&state.unwrap(), history.policy)),
         "1"
     );
+}
+
+#[test]
+fn an_import_survives_the_deletes_that_a_majority_of_stale_disks_has_forgotten() {
+    let mut history = History::new(0);
+    let exported = history.write(&Siblings::default(), 0);
+    let nothing = Answer::new(&Siblings::default(), history.policy, None, Vec::new());
+    let import = |fence, confirmed_by| {
+        let target = Target {
+            policy: history.policy,
+            now: WallTime(30),
+            fence,
+            has_suspected_home: true,
+            was_reaped_lately: false,
+            stores: Vec::new(),
+            confirmed_by,
+        };
+        let (_, state) = target.decide(&exported, (&nothing, Homes::Majority), Deletes::Keep);
+        state.unwrap()
+    };
+
+    for stale_fence in 0..3 {
+        let dot = import(stale_fence, ConfirmedBy::Majority).versions()[0].dot;
+        for fence in 0..5 {
+            let deleted = import(fence, ConfirmedBy::All).context();
+            assert!(!deleted.0.contains(dot), "{stale_fence}, {fence}");
+        }
+    }
 }

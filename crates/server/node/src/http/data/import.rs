@@ -1,16 +1,22 @@
 //! Merging of exported keys into the cluster, following the rules in [`cartwheel_core::import`].
 
+use std::time::Duration;
+
 use cartwheel_core::bucket::{Bucket, EffectiveProps};
 use cartwheel_core::import::{Deletes, Homes, Outcome, Target};
 use cartwheel_core::version::{SIBLINGS_MAX, Siblings};
 use cartwheel_core::{Answer, ClientOp, Key, WriteOptions};
 use cartwheel_riak::props::Owner;
+use tokio::time::{Instant, sleep};
 
 use super::{CALLS_MAX, no_type};
 use crate::admin::data::{ImportOutcome, ImportRequest, KeyLine};
-use crate::admin::error::AdminError;
+use crate::admin::error::{AdminError, AdminErrorKind};
 use crate::clients::connection::ClientConnection;
 use crate::server::NodeRequest;
+
+const CONFIRMATION_TIMEOUT: Duration = Duration::from_secs(5);
+const CONFIRMATION_POLL_INTERVAL: Duration = Duration::from_millis(100);
 
 /// A decoded line, with the properties that its bucket has in this cluster.
 pub(super) struct Incoming {
@@ -49,10 +55,7 @@ impl ClientConnection {
         deletes: Deletes,
     ) -> Result<Vec<ImportOutcome>, AdminError> {
         let keys: Vec<Key> = batch.iter().map(|line| line.key.clone()).collect();
-        let targets = self
-            .api
-            .send_request(|answer| NodeRequest::ImportTargets(keys.clone(), answer))
-            .await?;
+        let targets = self.wait_for_targets(&keys).await?;
         let reads = self.read_targets(&keys, &targets).await?;
 
         let mut outcomes = Vec::new();
@@ -71,6 +74,25 @@ impl ClientConnection {
 
         self.run_all(merges).await?;
         Ok(outcomes)
+    }
+
+    /// Returns the targets of `keys`, once the members have confirmed this node's disk.
+    async fn wait_for_targets(&self, keys: &[Key]) -> Result<Vec<Target>, AdminError> {
+        let deadline = Instant::now() + CONFIRMATION_TIMEOUT;
+        while Instant::now() < deadline {
+            let targets = self
+                .api
+                .send_request(|answer| NodeRequest::ImportTargets(keys.to_vec(), answer))
+                .await?;
+            if targets.iter().all(Target::is_ready) {
+                return Ok(targets);
+            }
+            sleep(CONFIRMATION_POLL_INTERVAL).await;
+        }
+
+        let message = "this node has not heard from a majority of the members since it started, so its disk \
+                       may be stale; start the other members, and import again";
+        Err(AdminError::new(AdminErrorKind::Unavailable, message.to_owned()))
     }
 
     /// Reads the keys, and returns with each answer whether it is from all homes or from a majority.
