@@ -88,8 +88,8 @@ struct Machines {
     failure_detector: FailureDetector,
     /// The client requests that arrived before this node could serve them.
     waiting_clients: Vec<ClientCall>,
-    /// Set while those requests wait for readings of the peers' clocks.
-    clocks_timer_at: Option<Instant>,
+    /// When the first of those requests stops waiting.
+    waiting_timer_at: Option<Instant>,
     /// The timers of background work that expired before this node was serving.
     postponed: Vec<Timer>,
     /// The version of the ring that the state machines have reacted to.
@@ -133,7 +133,7 @@ impl Node {
             gossip: Gossip::default(),
             failure_detector: FailureDetector::new(&env.config, env.boot.number, seed),
             waiting_clients: Vec::new(),
-            clocks_timer_at: None,
+            waiting_timer_at: None,
             postponed: Vec::new(),
             ring: env.cluster.ring.version(),
         };

@@ -34,8 +34,8 @@ pub(crate) enum Timer {
     Hedge(OpId),
     /// The sweeper looks for expired values.
     Expiry,
-    /// Client requests that are waiting for clock readings may be served.
-    Clocks,
+    /// Client requests that are waiting for the start or for clock readings may be served, or have timed out.
+    WaitingClients,
     CopyCheck(OpId),
     Reports,
     ReapDue,

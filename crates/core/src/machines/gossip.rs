@@ -474,7 +474,8 @@ impl Gossip {
         }
 
         let is_lost = cx.startup.lacks_data(cx.env, theirs);
-        let is_recovering_stale_disk = cx.startup.keeps_stale_data() && cx.env.cluster.is_lost(cx.me());
+        let was_lost = cx.env.cluster.is_lost(cx.me());
+        let is_recovering_stale_disk = cx.startup.keeps_stale_data() && was_lost;
         cx.startup.note_compared(cx.env, from, theirs);
 
         let differs = *theirs != *cx.env.cluster;
@@ -486,11 +487,13 @@ impl Gossip {
             self.change(cx, Cluster::void_stamps);
         }
         if is_lost || is_recovering_stale_disk {
-            // This must come after the merge. The peers' state may contain this node's earlier contact, and
-            // its report of an earlier loss, with higher counts than this node had. Those must not replace
-            // the new ones.
+            // This must come after the merge. The peers' state may contain this node's earlier contact, with
+            // a higher count than this node had. That must not replace the new one.
             self.update_own_entry(cx);
             cx.env.needs_recovery |= is_lost;
+        }
+        // Only this process knows when it has recovered. Any peer may still bring the report of an earlier one.
+        if (is_lost || was_lost) && !cx.env.cluster.is_lost(cx.me()) {
             self.set_lost(cx, true);
         }
 

@@ -2,6 +2,7 @@
 
 use super::Machines;
 use crate::env::cx::{Caller, Cx};
+use crate::env::deadlines::Timer;
 use crate::env::overload::Work;
 use crate::env::startup::Stage;
 use crate::io::boundary::ClientRequest;
@@ -51,9 +52,16 @@ impl Machines {
                 self.serve(cx, client);
             }
         } else if cx.startup.stage() == Stage::Checking && cx.env.cluster.is_active(cx.me()) {
+            self.wake_waiting_clients(cx, client.expires_at);
             self.waiting_clients.push(client);
         } else {
             cx.reply(client.request.call, Err(ClientError::NotAMember));
+        }
+    }
+
+    pub(super) fn wake_waiting_clients(&mut self, cx: &mut Cx, ends_at: Instant) {
+        if self.waiting_timer_at.is_none_or(|at| at > ends_at) {
+            cx.rearm(&mut self.waiting_timer_at, ends_at, Timer::WaitingClients);
         }
     }
 

@@ -44,9 +44,7 @@ impl Machines {
             return false;
         }
 
-        if self.clocks_timer_at.is_none_or(|at| at > ends_at) {
-            cx.rearm(&mut self.clocks_timer_at, ends_at, Timer::Clocks);
-        }
+        self.wake_waiting_clients(cx, ends_at);
         true
     }
 
@@ -54,8 +52,8 @@ impl Machines {
         cx.env.add_clock_reading(reading, cx.now.monotonic);
 
         // A reading must not cause outputs, so the timer serves the waiting requests.
-        if self.clocks_timer_at.is_some() {
-            cx.rearm(&mut self.clocks_timer_at, cx.time(), Timer::Clocks);
+        if self.waiting_timer_at.is_some() {
+            cx.rearm(&mut self.waiting_timer_at, cx.time(), Timer::WaitingClients);
         }
     }
 }

@@ -66,8 +66,8 @@ impl Machines {
             Timer::ReapMore => self.reaper.on_budget(cx),
             Timer::ReapDue => self.reaper.on_due(cx),
             Timer::Expiry => self.sweeper.on_timer(cx),
-            Timer::Clocks => {
-                self.clocks_timer_at = None;
+            Timer::WaitingClients => {
+                self.waiting_timer_at = None;
                 self.serve_waiting_clients(cx);
             }
             Timer::Rebuild => self.rebuilder.on_timer(cx),

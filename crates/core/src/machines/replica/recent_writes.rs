@@ -6,6 +6,7 @@
 
 use alloc::collections::{BTreeMap, BTreeSet, VecDeque};
 use alloc::sync::Arc;
+use alloc::vec::Vec;
 
 use crate::env::cx::Cx;
 use crate::model::id::NodeId;
@@ -14,7 +15,11 @@ use crate::model::membership::Cluster;
 use crate::model::time::Instant;
 
 #[derive(Debug, Default)]
-pub(crate) struct RecentWrites(BTreeMap<NodeId, PeerWrites>);
+pub(crate) struct RecentWrites {
+    peers: BTreeMap<NodeId, PeerWrites>,
+    /// The keys that wait for their repair.
+    orphans: BTreeSet<Key>,
+}
 
 #[derive(Debug)]
 struct PeerWrites {
@@ -24,7 +29,7 @@ struct PeerWrites {
     cluster: Arc<Cluster>,
 }
 
-/// Returns the number of keys that are remembered for one peer, and repaired at once.
+/// Returns the number of keys that are remembered for one peer, and that may wait for their repair.
 fn keys_max(cx: &Cx) -> usize {
     cx.env.config.requests_max as usize / 16
 }
@@ -35,7 +40,7 @@ impl RecentWrites {
             keys: VecDeque::new(),
             cluster: Arc::clone(&cx.env.cluster),
         };
-        let keys = &mut self.0.entry(from).or_insert_with(new).keys;
+        let keys = &mut self.peers.entry(from).or_insert_with(new).keys;
 
         keys.push_back((cx.time(), key.clone()));
         if keys.len() > keys_max(cx) {
@@ -43,23 +48,30 @@ impl RecentWrites {
         }
     }
 
-    /// Returns the keys of the peers that are suspected or have restarted, and forgets the writes that the
+    /// Returns the next keys to repair. More at once would make slow disks reject the clients' reads.
+    pub fn take_orphans(&mut self, cx: &Cx) -> Vec<Key> {
+        self.collect_orphans(cx);
+        let room = cx.env.pending_storage.reads.room_for_background().max(1);
+        core::iter::from_fn(|| self.orphans.pop_first())
+            .take(room)
+            .collect()
+    }
+
+    /// Collects the keys of the peers that are suspected or have restarted, and forgets the writes that the
     /// other peers have had time to finish.
-    pub fn take_orphans(&mut self, cx: &Cx) -> BTreeSet<Key> {
-        let mut orphans = BTreeSet::new();
-        for (peer, PeerWrites { keys, cluster }) in &mut self.0 {
+    fn collect_orphans(&mut self, cx: &Cx) {
+        for (peer, PeerWrites { keys, cluster }) in &mut self.peers {
             let boots_before = cluster.members.get(peer).map(|member| &member.boots);
             let boots_now = cx.env.cluster.members.get(peer).map(|member| &member.boots);
             if cx.env.is_unavailable(*peer) || boots_before != boots_now {
-                let count = keys.len().min(keys_max(cx) - orphans.len());
-                orphans.extend(keys.drain(..count).map(|(_, key)| key));
+                let count = keys.len().min(keys_max(cx) - self.orphans.len());
+                self.orphans.extend(keys.drain(..count).map(|(_, key)| key));
             } else {
                 let heard_at = cx.env.liveness.last_heard(*peer);
                 keys.retain(|(at, _)| heard_at.since(*at) < 4 * cx.env.config.replica_timeout);
             }
         }
 
-        self.0.retain(|_, writes| !writes.keys.is_empty());
-        orphans
+        self.peers.retain(|_, writes| !writes.keys.is_empty());
     }
 }

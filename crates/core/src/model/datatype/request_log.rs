@@ -213,7 +213,8 @@ impl RequestLog {
         self.increments_bytes
     }
 
-    pub(crate) fn contains(&self, request: RequestId) -> bool {
+    /// Returns whether the log has an attempt of `request`.
+    pub fn contains(&self, request: RequestId) -> bool {
         let RequestHash(request) = RequestHash::of(request);
         self.entries.iter().any(|entry| entry.request == request)
     }

@@ -21,7 +21,9 @@ impl Gets {
             .iter()
             .filter(|home| self.is_rejecting(cx, key, **home))
             .count();
-        if are_too_many(rejections, needs) {
+        // A single peer may only have been starting up.
+        let is_load = rejections > 1 || !cx.admits_read(key);
+        if is_load && are_too_many(rejections, needs) {
             Err(cx.overloaded_error(Overload::Storage))
         } else {
             Ok(())

@@ -49,6 +49,10 @@ impl DataType {
             // The limit can fall during an outage. The log then keeps the length that it had before `edit`.
             let before = counted.iter().filter(|entry| entry.dot != edit.dot).count();
             forgotten.extend(excess(&counted, latest, limit.max(before), &pinned));
+            assert!(
+                forgotten.is_empty() || counted.len() > limit,
+                "a log with room forgets an increment during an outage"
+            );
             forgotten.extend(excess(&others, latest, 2 * latest, &pinned));
         } else {
             forgotten.extend(excess(&counted, latest, latest, &pinned));
