@@ -40,6 +40,8 @@ struct Peer {
     /// Since when the link has been unable to connect. The peer's own connection may still work.
     unconnected_since: Option<Instant>,
     refuses_connections: bool,
+    /// When the peer last said that it was not serving yet.
+    starting_at: Option<Instant>,
     is_suspected: bool,
     /// How often the peer has been pinged since it became suspected.
     pings: u32,
@@ -91,6 +93,16 @@ impl Liveness {
             .iter()
             .filter(|(_, peer)| peer.missed_requests > 0 && !peer.is_suspected)
             .count() as u32
+    }
+
+    pub fn note_starting(&mut self, node: NodeId, now: Instant) {
+        if let Some(peer) = self.peers.get_mut(node) {
+            peer.starting_at = Some(now);
+        }
+    }
+
+    pub fn starting_at(&self, node: NodeId) -> Option<Instant> {
+        self.peers.get(node)?.starting_at
     }
 
     /// Returns the time of the last message from `node`, or 0 if there was none.

@@ -122,6 +122,12 @@ impl Cx<'_> {
         self.try_spend_retry_budget()
     }
 
+    /// Returns whether `node` has just said that it is not serving yet. Its rejections are then no sign of load.
+    pub fn is_starting(&self, node: NodeId) -> bool {
+        let said_at = self.env.liveness.starting_at(node);
+        said_at.is_some_and(|at| self.time().since(at) < self.env.config.gossip_interval)
+    }
+
     /// Returns the time since the last message from `node`.
     pub fn silence_of(&self, node: NodeId) -> Duration {
         self.time().since(self.env.liveness.last_heard(node))

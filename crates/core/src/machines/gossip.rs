@@ -431,6 +431,10 @@ impl Gossip {
         cx.startup.note_heard(from);
 
         let ready = data != PeerData::Undecided;
+        if !ready {
+            cx.env.liveness.note_starting(from, cx.now.monotonic);
+        }
+
         if digest != cx.env.cluster_digest {
             // A node that is starting on an empty disk has only assumptions about the cluster. A serving peer
             // knows better, and sends its state as soon as it hears from this node.

@@ -21,9 +21,7 @@ impl Gets {
             .iter()
             .filter(|home| self.is_rejecting(cx, key, **home))
             .count();
-        // A single peer may only have been starting up.
-        let is_load = rejections > 1 || !cx.admits_read(key);
-        if is_load && are_too_many(rejections, needs) {
+        if are_too_many(rejections, needs) {
             Err(cx.overloaded_error(Overload::Storage))
         } else {
             Ok(())
@@ -35,6 +33,10 @@ impl Gets {
     fn is_rejecting(&self, cx: &Cx, key: &Key, home: NodeId) -> bool {
         if home == cx.me() {
             return !cx.admits_read(key);
+        }
+
+        if cx.is_starting(home) {
+            return false;
         }
 
         let hold_time = cx.env.config.storage_wait_max.unwrap_or_default() / 8;
@@ -50,13 +52,14 @@ impl Get {
         let rejecting = self
             .reads
             .iter()
-            .filter(|read| read.role == Role::Home && read.reply == Some(Err(ReplicaError::Overloaded)));
+            .filter(|read| read.role == Role::Home && read.reply == Some(Err(ReplicaError::Overloaded)))
+            .filter(|read| !cx.is_starting(read.node));
         let rejections = rejecting.clone().count();
         if self.tally.is_met() || !are_too_many(rejections, self.tally.needs()) || !cx.has_backlog() {
             return false;
         }
 
-        // A single home may only be starting up. And if the local disk hangs, its backlog is no sign of load.
+        // A single home may only have yet to compare states. And if the local disk hangs, its backlog is no sign of load.
         let may_use_fallback = if cx.storage_is_stalled() {
             rejecting.filter(|read| read.node != cx.me()).count() <= 1
         } else {

@@ -188,6 +188,11 @@ impl Put {
     /// Returns whether some node could still provide a missing copy. It may only be slow, or wrongly
     /// suspected.
     pub fn awaits_vote(&self, cx: &Cx) -> bool {
+        // If an increase of N was cancelled, those homes will never exist. Waiting would block the next ring change.
+        if self.request.needs.homes_min() > cx.n() && self.is_overdue(cx) {
+            return false;
+        }
+
         let Shortfall { quorum, .. } = self.tally.missed(QuorumKind::W, QuorumKind::Pw);
         let takes_fallbacks = self.request.needs.sloppy && quorum == QuorumKind::W;
         cx.env.cluster.active().any(|node| {

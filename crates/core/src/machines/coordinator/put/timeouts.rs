@@ -221,7 +221,7 @@ impl Put {
     }
 
     /// Returns whether the put has run for the default request timeout, whatever its callers' own deadlines.
-    fn is_overdue(&self, cx: &Cx) -> bool {
+    pub fn is_overdue(&self, cx: &Cx) -> bool {
         cx.time().since(self.started_at) >= cx.env.config.request_timeout
     }
 
