@@ -3,7 +3,7 @@ use std::time::Duration;
 
 use cartwheel_core::bucket::{Bucket, Props};
 use cartwheel_core::id::OpId;
-use cartwheel_core::internal::Message;
+use cartwheel_core::internal::{LinkMessage, Message};
 use cartwheel_core::listing::{Entry, Listing, ListingError, ListingMessage, ListingOp, Query, Scan, Span};
 use cartwheel_core::message::ReplicaMessage;
 use cartwheel_core::ring::Partition;
@@ -483,6 +483,22 @@ fn no_listing_relies_on_a_home_that_is_owed_hints() {
             assert_eq!(carts_at(&mut cluster, node), Ok(even_names(100)), "n{node}");
         }
     }
+}
+
+#[test]
+fn a_node_that_was_cut_off_lists_nothing_after_one_link_has_merely_connected() {
+    let mut cluster = TestCluster::new(4);
+    fill(&mut cluster, 4);
+    cluster.cut.insert(3);
+    assert!(carts_at(&mut cluster, 3).is_err());
+    cluster.advance(LONG);
+
+    cluster.cut.clear();
+    cluster.deliver(4, 3, Message::Link(LinkMessage::Connected(true)));
+    assert!(matches!(
+        carts_at(&mut cluster, 3),
+        Err(ListingError::Uncovered { .. })
+    ));
 }
 
 #[test]

@@ -191,10 +191,11 @@ impl Homes {
     }
 
     fn is_in_minority(&self, cx: &Cx) -> bool {
+        // A suspected member counts even if its link has just connected, because nothing was heard from it yet.
         // A member that refuses connections is not running, and so acknowledges no writes.
         let unreachable = cx
             .active_peers()
-            .filter(|peer| is_down(cx, *peer) || self.silent.contains_key(peer))
+            .filter(|peer| cx.env.is_unavailable(*peer) || self.silent.contains_key(peer))
             .filter(|peer| !cx.env.liveness.refuses_connections(*peer));
         2 * unreachable.count() > cx.env.cluster.active().count()
     }
