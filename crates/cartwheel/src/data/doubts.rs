@@ -10,8 +10,8 @@ use crate::common::survey::{NodeSurvey, members};
 const HINT_WAIT_MAX: Duration = Duration::from_secs(20);
 const POLL_INTERVAL: Duration = Duration::from_millis(250);
 
-/// Returns the reasons why a listing could currently miss acknowledged keys. A listing queries only one
-/// replica of each key, which may be behind.
+/// Returns the reasons why a listing could currently miss acknowledged keys. A listing does not query
+/// fallbacks, which may have the only copies.
 pub async fn doubts_about_listings(client: &Client) -> Vec<String> {
     let began = Instant::now();
     let bar = spinner("waiting for hints to be delivered");
@@ -31,6 +31,17 @@ pub async fn doubts_about_listings(client: &Client) -> Vec<String> {
         bar.tick();
         tokio::time::sleep(POLL_INTERVAL).await;
     }
+}
+
+/// Returns a warning for each member whose deletes an `import --undelete` could not see.
+pub async fn unseen_deletes(client: &Client) -> Vec<String> {
+    let nodes = match members(client).await {
+        Ok(nodes) => nodes,
+        Err(why) => return vec![format!("cannot check whether all members are up ({why})")],
+    };
+
+    let silent = nodes.iter().filter(|node| node.report.is_none());
+    silent.map(|node| format!("{} does not respond, and may know of deletes that were not undone; repeat the import when it is back", node.name)).collect()
 }
 
 fn pending_hints(nodes: &[NodeSurvey]) -> Vec<String> {

@@ -186,6 +186,12 @@ pub async fn run(client: &Client, args: &Args, input: Input, json: bool) -> Resu
             ExitCode::FAILURE
         }
     };
+
+    if args.undelete && summary.error.is_none() {
+        summary
+            .warnings
+            .extend(super::doubts::unseen_deletes(client).await);
+    }
     print_outcome(&summary, json);
     Ok(status)
 }
