@@ -20,6 +20,8 @@ pub struct Internals {
     /// Periods in which long queues had an external cause: more load than a disk can handle, or a fault and
     /// its backlog.
     pub strains: Vec<RangeInclusive<u64>>,
+    /// Periods in which a link delayed or dropped messages because clients sent more than it can carry.
+    pub congestions: Vec<Outage>,
     /// Periods in which the first node of a link suspected the second. Each ends when a message arrives.
     pub suspicions: Vec<Outage>,
     /// Message latencies, excluding those that count as an outage.

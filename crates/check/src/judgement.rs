@@ -253,7 +253,7 @@ macro_rules! excuses {
 excuses! {
     /// Why a check did not apply to a case. Unlike an [`Exemption`], it is no limit of a guarantee.
     Skip, reason;
-    Unreachable = "unreachable": "A fault or the clients' load kept the needed nodes out of reach",
+    Unreachable = "unreachable": "A fault kept the needed nodes out of reach",
     TooFewVoters = "too_few_voters": "Too few members were serving, or had the data for the request's \
         options",
     NoResponse = "no_response": "A write's client crashed or could not connect, or its request could not \

@@ -64,11 +64,14 @@ use self::requests::deadlines::DeadlineOracle;
 use self::requests::fences::FenceOracle;
 use self::requests::listing::ListingOracle;
 use self::requests::overlap::OverlapOracle;
+pub(crate) use self::requests::progress::Attempts;
+use self::requests::progress::ProgressOracle;
 use self::requests::quorum::QuorumOracle;
 pub(crate) use self::requests::quorum::needs::requested_needs;
 use self::requests::recovery::RecoveryOracle;
 use self::requests::regular_reads::RegularOracle;
 use self::requests::saved_state::SavedStateOracle;
+use self::requests::timeouts::TimeoutOracle;
 use self::versions::applied_writes::AppliedWrites;
 use self::versions::change_log::ChangeLog;
 use self::versions::contexts::ContextOracle;
@@ -131,10 +134,12 @@ pub(crate) struct Oracle {
     fences: FenceOracle,
     listing: ListingOracle,
     overlap: OverlapOracle,
+    pub progress: ProgressOracle,
     quorums: QuorumOracle,
     recovery: RecoveryOracle,
     regular_reads: RegularOracle,
     saved_state: SavedStateOracle,
+    timeouts: TimeoutOracle,
 
     // Repair
     handoff: HandoffOracle,
@@ -207,6 +212,7 @@ impl Oracle {
         self.facts.on_stop(snapshot.at_ns, node);
         self.old_copies.on_stop(id);
 
+        self.timeouts.on_crash(id);
         self.quorums.on_crash(id);
         self.regular_reads.on_crash(id);
         self.overlap.on_crash(id);

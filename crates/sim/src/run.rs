@@ -336,7 +336,7 @@ impl<'a> Simulator<'a> {
                 &self.operator,
             ),
             Event::NemesisFault => self.inject_random_fault(),
-            Event::CoincidingFault { node, peer } => self.inject_coinciding_fault(node, peer),
+            Event::CoincidingFault { node, peer, hazard } => self.inject_coinciding_fault(node, peer, hazard),
             Event::FaultEnd(end) => self.end_fault(end),
             Event::AllFaultsEnd => self.end_all_faults(),
             Event::CheckConvergence => self.check_convergence(),

@@ -42,10 +42,23 @@ pub(super) struct Timetables<'a> {
     suspicions: Timetable,
     delays: Delays,
     internals: Option<&'a Internals>,
+    /// The same run, as if its congested links were faulty. `None` if it has none.
+    with_congestion: Option<Box<Self>>,
 }
 
 impl<'a> Timetables<'a> {
     pub fn of(observations: &'a Observations) -> Self {
+        let mut timetables = Self::with_outages(observations, &[]);
+        if let Some(internals) = &observations.internals
+            && !internals.congestions.is_empty()
+        {
+            timetables.with_congestion =
+                Some(Box::new(Self::with_outages(observations, &internals.congestions)));
+        }
+        timetables
+    }
+
+    fn with_outages(observations: &'a Observations, more: &[Outage]) -> Self {
         let Observations {
             outages,
             delays,
@@ -54,13 +67,14 @@ impl<'a> Timetables<'a> {
         } = observations;
         let of_internals = |list: fn(&Internals) -> &[Outage]| Timetable::of(internals.iter().flat_map(list));
         Self {
-            any: Timetable::of(outages.iter()),
+            any: Timetable::of(outages.iter().chain(more)),
             total: Timetable::of(outages.iter().filter(|outage| outage.is_total)),
             disk_faults: of_internals(|internals| &internals.disk_faults),
             long_queues: of_internals(|internals| &internals.long_queues),
             suspicions: of_internals(|internals| &internals.suspicions),
             delays: *delays,
             internals: internals.as_ref(),
+            with_congestion: None,
         }
     }
 }
@@ -134,6 +148,8 @@ impl<'a> Case<'a> {
             Some(Exemption::ShortTimeout)
         } else if any_coordinator(Self::may_not_have_detected_recovery) {
             Some(Exemption::DetectionTime)
+        } else if self.needs_congested_link() {
+            Some(Exemption::Overloaded)
         } else {
             None
         }
@@ -334,6 +350,14 @@ impl<'a> Case<'a> {
         let mut strains = self.run.internals.iter().flat_map(|internals| &internals.strains);
         self.run.long_queues.touches(Part::Node(node), began_ns, ended_ns)
             && strains.any(|strain| *strain.start() <= ended_ns && *strain.end() >= began_ns)
+    }
+
+    fn needs_congested_link(&self) -> bool {
+        let Some(run) = &self.run.with_congestion else {
+            return false;
+        };
+        let case = Case { run, ..*self };
+        case.excuse().is_some()
     }
 
     /// Returns whether the attempt needed a busy disk.

@@ -101,7 +101,7 @@ impl Oracle {
     /// but nothing else.
     pub(super) fn on_old_data_kept(&mut self, snapshot: &ClusterSnapshot<'_>, node: NodeId) {
         if self.stale_disks.contains(node) && self.is_disk_needed(snapshot, node) {
-            self.excuse_whole_disk(snapshot, node);
+            self.excuse_keys(snapshot, node, |_| true);
         }
     }
 
@@ -141,10 +141,13 @@ impl Oracle {
 
         // After a restart, a node knows only the buckets of its imports.
         let start = snapshot.process(node).starts;
-        let has_imported = |state| self.stale_disks.has_imported_before(node, start, state);
-        if has_imported(DiskState::Stale) || (lone_boots.is_some() && has_imported(DiskState::Current)) {
-            self.excuse_whole_disk(snapshot, node);
+        let mut buckets = self.stale_disks.earlier_imports(node, start, DiskState::Stale);
+        if lone_boots.is_some() {
+            buckets.extend(self.stale_disks.earlier_imports(node, start, DiskState::Current));
         }
+        self.excuse_keys(snapshot, node, |key| {
+            buckets.iter().any(|bucket| bucket.contains(key))
+        });
 
         if let Some(first) = lone_boots {
             self.excuse_reaped_writes(snapshot, node, |_, actor| {
@@ -153,9 +156,10 @@ impl Oracle {
         }
     }
 
-    fn excuse_whole_disk(&mut self, snapshot: &ClusterSnapshot<'_>, node: NodeId) {
-        self.excuse_reaped_writes(snapshot, node, |_, _| true);
-        self.ledger.on_old_data_kept(snapshot, node, &mut self.findings);
+    fn excuse_keys(&mut self, snapshot: &ClusterSnapshot<'_>, node: NodeId, is_kept: impl Fn(&Key) -> bool) {
+        self.excuse_reaped_writes(snapshot, node, |key, _| is_kept(key));
+        self.ledger
+            .on_old_data_kept(snapshot, node, is_kept, &mut self.findings);
     }
 
     /// Allows the deleted writes on `node`'s stale disk to reappear, if their tombstones were reaped and they

@@ -433,3 +433,19 @@ fn a_dropped_copy_is_excused_only_if_a_home_has_since_lost_its_own() {
         assert!(!never_stored.holds(snapshot, losses));
     });
 }
+
+#[test]
+fn only_an_operation_that_is_slow_itself_stalls_a_disk_and_only_until_it_ends() {
+    let scenario = Fixture::new().scenario;
+    let is_stalled = |takes_ns, second: u64| {
+        let node = NodeIndex::from_number(1);
+        let mut facts = Facts::new(&scenario);
+        facts.on_disk_work(0, node, None, 2 * SECOND, takes_ns);
+        facts.had_disk_fault(second * SECOND, node)
+    };
+
+    assert_eq!(
+        [is_stalled(SECOND, 3), is_stalled(SECOND, 4), is_stalled(1, 0)],
+        [true, false, false]
+    );
+}

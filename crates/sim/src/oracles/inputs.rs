@@ -21,7 +21,8 @@ impl Oracle {
 
         let node = node.id();
         self.watch_input(snapshot, node, input);
-        self.stale_disks.on_input(snapshot, node, input);
+        self.stale_disks
+            .on_input(node, snapshot.process(node).starts, self.settled_ring.n(), input);
 
         match input {
             Input::GetForWrite(_) | Input::Clock(_) => unreachable!("oracles get the traced form of inputs"),
@@ -99,6 +100,7 @@ impl Oracle {
                 op,
                 result: Err(ReplicaError::Recovering),
             } => (op, ReplicaReply::Recovering),
+            ReplicaMessage::ReadReply { op, result: Err(_) } => (op, ReplicaReply::Error),
             ReplicaMessage::DigestReply { op, digest } => (op, ReplicaReply::Digest(*digest)),
             _ => return,
         };

@@ -42,7 +42,15 @@ impl Oracle {
                 _ => {}
             },
             Output::Storage(request) => match &request.op {
-                StorageOp::Apply { key, .. } => self.findings.one_value.on_use(snapshot, node, key),
+                StorageOp::Apply { key, update } => {
+                    self.findings.one_value.on_use(snapshot, node, key);
+                    if let Some(write) = update.write() {
+                        let request = snapshot.truth.own_request_of(write.request, &write.value);
+                        let attempt = write.context.0.attempt_of(write.request);
+                        self.once_per_request
+                            .on_submitted(snapshot.at_ns, node, request, attempt);
+                    }
+                }
                 StorageOp::Read { key } if !self.local_reads.is_serving_peer() => {
                     self.ledger.on_read(node, key);
                     self.local_reads
@@ -239,14 +247,16 @@ impl Oracle {
             });
         }
 
+        let of_voters =
+            answer.and_then(|answer| self.quorums.without_abstainers(call, answer, &self.known.losses));
         let reaped = &self.known.reaped_tombstones;
         let findings = &mut self.findings;
         self.quorums
-            .on_get_response(snapshot, call, answer, &self.known.losses, findings);
+            .check_read(snapshot, call, &reply.result, &self.known.losses, findings);
         self.regular_reads
-            .on_get_response(snapshot, call, answer, reaped, findings);
+            .on_get_response(snapshot, call, of_voters.as_ref().or(answer), reaped, findings);
         self.overlap
-            .on_get_response(snapshot, call, answer, reaped, findings);
+            .on_get_response(snapshot, call, of_voters.as_ref().or(answer), reaped, findings);
         self.contexts.on_response(snapshot, call, answer, findings);
         if let Some(answer) = answer {
             self.expiry

@@ -27,6 +27,11 @@ impl Oracle {
     }
 
     fn watch_request(&mut self, snapshot: &ClusterSnapshot<'_>, node: NodeId, request: &ClientRequest) {
+        if let Some(timeout) = request.timeout {
+            self.timeouts
+                .on_request(node, request.call, snapshot.monotonic_time(node) + timeout);
+        }
+
         let context = match &request.op {
             ClientOp::Put { context, .. } => Some(context),
             ClientOp::Update { context, .. } => context.as_ref(),
@@ -97,6 +102,18 @@ impl Oracle {
         let findings = &mut self.findings;
 
         match output {
+            Output::Reply(reply) => {
+                let at_ns = snapshot.at_ns;
+                let up_since_ns = snapshot.process(node).up_since(at_ns).unwrap_or(at_ns);
+                let running = Duration::from_nanos(at_ns - up_since_ns);
+                self.timeouts.on_response(
+                    at_ns,
+                    (node, reply.call),
+                    snapshot.monotonic_time(node),
+                    running,
+                    findings,
+                );
+            }
             Output::Send { to, message } => {
                 self.codecs.on_message(origin, message, findings);
                 self.watch_sent(snapshot, node, *to, message);

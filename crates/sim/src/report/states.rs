@@ -50,6 +50,9 @@ pub enum State {
     PartitionReceived,
     PartitionRecovered,
     RecordHandedOver,
+    ReadBeforeWrite,
+    LeavesFetched,
+    PartitionScanned,
     // These occur in few runs, or only briefly.
     HintRefused,
     HintRedirected,

@@ -78,6 +78,7 @@ impl Simulator<'_> {
                 node,
                 key: ask.key.clone(),
                 needs: None,
+                had_notfound_ok: true,
                 ring: None,
                 is_get: matches!(ask.op, ClientOp::Get(_)),
                 sent_ns: self.queue.now(),

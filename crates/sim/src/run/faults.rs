@@ -22,7 +22,7 @@ use crate::streams::Streams;
 use crate::util::node_index::NodeIndex;
 use crate::world::event_queue::{Event, EventQueue, Origin};
 use crate::world::nemesis::Nemesis;
-use crate::world::nemesis::coinciding::Beginning;
+use crate::world::nemesis::coinciding::{Beginning, Hazard};
 
 const NO_SUCH_NODE: Strike = Err("the node had not been started yet, or was destroyed");
 
@@ -146,7 +146,14 @@ impl Faults {
             && let Some(nemesis) = &mut self.nemesis
             && let Some(delay_ns) = nemesis.delay_of_coinciding(beginning)
         {
-            queue.schedule(delay_ns, Event::CoincidingFault { node, peer });
+            queue.schedule(
+                delay_ns,
+                Event::CoincidingFault {
+                    node,
+                    peer,
+                    hazard: beginning.hazard,
+                },
+            );
         }
     }
 
@@ -156,6 +163,7 @@ impl Faults {
         census: &Census,
         node: NodeIndex,
         peer: Option<NodeIndex>,
+        hazard: Option<Hazard>,
     ) -> Option<(Origin, Fault)> {
         if !queue.is_fault_phase() {
             return None;
@@ -164,6 +172,7 @@ impl Faults {
         let (kind, fault) = nemesis.draw_coinciding(
             node.number(),
             peer.map(NodeIndex::number),
+            hazard,
             &census.up,
             census.down,
         )?;

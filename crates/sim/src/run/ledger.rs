@@ -7,6 +7,7 @@
 //!
 //! *Shared* keys have several owners and no imports, so the specification can judge them.
 
+use cartwheel_check::Skip;
 use cartwheel_core::datatype::{Kind, Op};
 use cartwheel_core::id::{CallId, RequestId};
 use cartwheel_core::import::{Deletes, Homes, Outcome, Target};
@@ -275,7 +276,7 @@ impl Owner {
         write
     }
 
-    /// Plans the import of the owner's export. Returns `None` if there is nothing to merge.
+    /// Plans the import of the owner's export. Returns `None` if the node refuses, or has nothing to merge.
     fn plan_import(
         &mut self,
         oracle: &Oracle,
@@ -283,6 +284,10 @@ impl Owner {
         read: &Answer,
         homes: Homes,
     ) -> Option<PlannedWrite> {
+        if !target.is_ready() {
+            return None;
+        }
+
         let export = self.export.as_ref()?;
         let deletes = if self.stream.one_in(2) {
             Deletes::Keep
@@ -455,6 +460,9 @@ impl Simulator<'_> {
         let Some(write) = write else { return };
 
         let key = owner.key.clone();
+        if let Intent::DoubtfulImport(..) = write.intent {
+            self.oracle.findings.skip(Skip::ClusterChanged);
+        }
         if let Intent::ForeignImport(_) = write.intent {
             self.note_state(node, State::ForeignKeyImported, None);
         }

@@ -65,9 +65,13 @@ impl Simulator<'_> {
             begins_ns = begins_ns.max(self.nodes[node].disk_free_at);
         }
         let took = self.disk_speeds.took_ns(node.number(), begins_ns, took);
-        self.oracle
-            .facts
-            .on_disk_work(self.queue.now(), node, Some(&request.op), took);
+        self.oracle.facts.on_disk_work(
+            self.queue.now(),
+            node,
+            Some(&request.op),
+            begins_ns - self.queue.now(),
+            took,
+        );
 
         let process = &mut self.nodes[node];
         if let StorageOp::Read { .. } = request.op {
@@ -266,7 +270,9 @@ impl Simulator<'_> {
             let mut draws = self.queue.disk_draws(node, DiskWork::Sync, Subject::NONE);
             let took = self.scenario.disk.sync.sample(&mut draws);
             let took = self.disk_speeds.took_ns(node.number(), self.queue.now(), took);
-            self.oracle.facts.on_disk_work(self.queue.now(), node, None, took);
+            self.oracle
+                .facts
+                .on_disk_work(self.queue.now(), node, None, 0, took);
             self.queue.schedule(took, Event::Synced { node, start });
         }
     }
@@ -364,7 +370,9 @@ impl Simulator<'_> {
         } else {
             None
         };
-        self.oracle.facts.on_disk_work(self.queue.now(), node, op, took);
+        self.oracle
+            .facts
+            .on_disk_work(self.queue.now(), node, op, 0, took);
         if let Some(StorageOp::Read { .. }) = op {
             self.nodes[node].read_took_ns = took;
         }

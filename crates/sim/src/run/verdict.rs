@@ -5,7 +5,7 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use cartwheel_check::{
     Copies, Copy, Delays, DivergedKey, History, Judgement, KeyHistory, KeyKind, LostWrite, Observations,
-    Outage, Outcome, Part, ServiceLog, Verdict, Violation, ViolationKind, judge_guarantees, judge_service,
+    Outage, Outcome, ServiceLog, Verdict, Violation, ViolationKind, judge_guarantees, judge_service,
 };
 use cartwheel_core::Key;
 use cartwheel_core::version::{Policy, Siblings};
@@ -22,7 +22,7 @@ use crate::scenario::promise::Promise;
 use crate::util::node_index::NodeIndex;
 use crate::workload::Clients;
 use crate::world::event_queue::EventQueue;
-use crate::world::network::{LinkFault, Network};
+use crate::world::network::Network;
 use crate::world::nodes::Nodes;
 
 /// The state of a run, borrowed for checking. Checking may complete and trim the run's records, but cannot
@@ -278,17 +278,19 @@ impl Evidence<'_> {
         internals.recounted = recounted
             .filter_map(|request| self.clients.log.change_of(*request))
             .collect();
+        internals.congestions = self
+            .network
+            .outages
+            .congestions
+            .iter()
+            .map(Outage::from)
+            .collect();
         internals.message_times = self.network.outages.times.clone();
 
         observations.outages = self.oracle.node_outages.until(self.queue.now());
-        for outage in self.network.outages.iter() {
-            let (from, to) = outage.link;
-            observations.outages.push(Outage {
-                part: Part::Link(from.number(), to.number()),
-                period: outage.from_ns..=outage.until_ns,
-                is_total: outage.fault == Some(LinkFault::Cut),
-            });
-        }
+        observations
+            .outages
+            .extend(self.network.outages.iter().map(Outage::from));
         observations
     }
 

@@ -189,7 +189,7 @@ impl Promise {
             Self::NewHomesWhole => "Gets switched to a new home that lacks data of the old ones",
             Self::Expires => "A value expired too early or too late, or came back after it had expired",
             Self::LinksFlow => "The link between two nodes delayed or dropped a message unnecessarily",
-            Self::Deadline => "A node started a write after its timeout",
+            Self::Deadline => "A node started a write, or responded, after its timeout",
             Self::JournalTruth => {
                 "A journal returned different data than was written, or misreported its damage"
             }

@@ -101,12 +101,19 @@ fn draw(seed: u64, data_type: Option<TypeSpec>) -> Scenario {
 }
 
 /// Sometimes gives `scenario` a hot key, large values, the link layer of real nodes, or their settings.
+/// Then varies what does not depend on those.
 fn with_variants(seed: u64, mut scenario: Scenario) -> Scenario {
     let streams = Streams::new(seed);
     small_limits::draw_hot_key(&mut streams.of_swarm_subject(21), &mut scenario);
     small_limits::draw_large_values(&mut streams.of_swarm_subject(22), &mut scenario);
     connections::draw(&mut streams.of_swarm_subject(23), &mut scenario);
     shipped::draw(&mut streams.of_swarm_subject(27), &mut scenario);
+
+    machines::draw_access_times(&mut streams.of_swarm_subject(28), &mut scenario);
+    network::draw_client_distance(&mut streams.of_swarm_subject(29), &mut scenario.network);
+    resurrections::draw_echoes(&mut streams.of_swarm_subject(32), &mut scenario);
+    load::draw_length(&mut streams.of_swarm_subject(30), &mut scenario);
+    workload::draw_request_options(&mut streams.of_swarm_subject(31), &mut scenario);
     scenario
 }
 

@@ -82,6 +82,11 @@ pub(super) fn blind_change(of: TypeSpec, request: RequestId) -> Op {
         TypeSpec::Set => Op::Set(adds),
         // `drawn % ELEMENTS` picks the element, so divide it out to pick the field independently.
         TypeSpec::Map => match drawn / ELEMENTS % 4 {
+            // The protocol lets an operation list a field more than once.
+            0 if amount % 2 == 0 => Op::Map(MapOp {
+                removes: Vec::new(),
+                updates: vec![(name(COUNTER), FieldOp::Counter(amount / 2)); 2],
+            }),
             0 => update(COUNTER, FieldOp::Counter(amount)),
             1 => update(SET, FieldOp::Set(adds)),
             2 => update(REGISTER, FieldOp::Register(Bytes::from(drawn.to_string()))),
@@ -179,10 +184,12 @@ fn map_effect(path: Path, op: &MapOp) -> Option<Effect> {
         return Some(Effect::Remove(path, None));
     }
 
+    // Further updates repeat the first.
+    let times = op.updates.len() as i64;
     let (name, op) = op.updates.first()?;
     let path = [path, vec![field_name(name)?]].concat();
     match op {
-        FieldOp::Counter(amount) => Some(Effect::Count(path, *amount)),
+        FieldOp::Counter(amount) => Some(Effect::Count(path, amount.saturating_mul(times))),
         FieldOp::Register(value) => Some(Effect::Assign(path, value.clone())),
         FieldOp::Map(op) => map_effect(path, op),
         FieldOp::Set(op) => set_effect(path, op),

@@ -333,6 +333,8 @@ impl Disk {
     /// part.
     pub fn kill(&mut self) -> Loss {
         self.is_in_page_cache = true;
+        // A flush can finish before the next batch is synced.
+        self.log.finish_flush();
         self.reopen(self.log.directory(), self.log.synced())
     }
 

@@ -16,6 +16,7 @@ use crate::scenario::file::Scenario;
 use crate::streams::{Draws, Streams};
 use crate::util::node_index::NodeIndex;
 use crate::workload::application::AppInput;
+use crate::world::nemesis::coinciding::Hazard;
 use crate::world::network::LinkFault;
 
 /// A scheduled event. One with a `start` field is ignored if the node has restarted since.
@@ -102,6 +103,7 @@ pub(crate) enum Event {
     CoincidingFault {
         node: NodeIndex,
         peer: Option<NodeIndex>,
+        hazard: Option<Hazard>,
     },
     FaultEnd(FaultEnd),
     /// The fault phase ends. No fault starts after this.

@@ -282,3 +282,41 @@ fn settings_that_no_run_can_have_are_refused() {
         assert!(error.contains(message), "{error}");
     }
 }
+
+#[test]
+fn load_excuses_some_failed_writes_of_a_run_without_faults_but_not_all() {
+    let run = |value_bytes: u32| {
+        let timeout = "{ timeout.fixed.value = '1s' }";
+        let tables = format!(
+            "[network]\nconnections = true\nbandwidth_kib = 100
+            [workload]\nvalue_bytes = {value_bytes}
+            registers = {{ keys = 1000, clients = 20, rate = 10, read = 0.0, retries = 0, requests = {timeout} }}"
+        );
+        scenario("duration = '2s'\nsettle = '10m'", &tables).run(1)
+    };
+
+    let busy = run(40_000);
+    assert!(busy.expectations_hold, "{busy}");
+    assert!(busy.judgement.exemptions[&Exemption::Overloaded] > 0);
+
+    let useless = run(120_000);
+    assert_eq!(useless.verdict, "red");
+    assert!(
+        useless
+            .judgement
+            .violations
+            .iter()
+            .any(|found| found.sentence.starts_with("no write succeeded"))
+    );
+}
+
+#[test]
+fn a_disk_that_is_always_too_slow_is_no_fault() {
+    let tables = format!("[disk]\nread.fixed.value = '200ms'\n{CARTS}requests.timeout.fixed.value = '100ms'");
+    let report = scenario("duration = '1s'\nsettle = '1m'", &tables).run(1);
+    let mut violations = report.judgement.violations.iter();
+    assert!(
+        violations.any(|found| found.sentence.starts_with("no get succeeded")),
+        "{report}"
+    );
+}

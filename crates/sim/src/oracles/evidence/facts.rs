@@ -141,8 +141,15 @@ impl Facts {
         self.on_disturbance(now_ns, until_ns);
     }
 
-    /// Records that `op` takes `takes_ns`, excluding time in the queue. `op` is `None` for a sync.
-    pub fn on_disk_work(&mut self, now_ns: u64, node: NodeIndex, op: Option<&StorageOp>, takes_ns: u64) {
+    /// Records that `op` takes `takes_ns`, after `queued_ns` in the queue. `op` is `None` for a sync.
+    pub fn on_disk_work(
+        &mut self,
+        now_ns: u64,
+        node: NodeIndex,
+        op: Option<&StorageOp>,
+        queued_ns: u64,
+        takes_ns: u64,
+    ) {
         let access = match op {
             Some(StorageOp::Read { .. }) => Some(Access::Read),
             Some(StorageOp::Apply { .. }) => Some(Access::Update),
@@ -152,7 +159,7 @@ impl Facts {
         };
 
         if takes_ns > self.hang_ns {
-            self.on_stall(node, now_ns, now_ns + takes_ns);
+            self.on_stall(node, now_ns, now_ns + queued_ns + takes_ns);
         } else {
             self.queues.on_work(now_ns, node, access, takes_ns);
         }

@@ -4,6 +4,7 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use cartwheel_check::WriteId;
 use cartwheel_core::ClientOp;
+use cartwheel_core::bucket::Bucket;
 use cartwheel_core::id::NodeId;
 use cartwheel_core::internal::{Input, Message};
 use cartwheel_core::message::ReplicaMessage;
@@ -16,9 +17,11 @@ pub struct StaleDisks {
     nodes: BTreeSet<NodeId>,
     /// The writes that each restored disk held when it was restored.
     restored_writes: BTreeMap<NodeId, BTreeSet<WriteId>>,
-    /// How often each node had been started when it first received an import. Imports to a stale disk and to
-    /// a current one are tracked separately.
-    first_imports: BTreeMap<(NodeId, DiskState), u32>,
+    /// How often each node had been started when it first received an import into a bucket. Imports to a stale
+    /// disk and to a current one are tracked separately.
+    first_imports: BTreeMap<(NodeId, DiskState, Bucket), u32>,
+    /// The nodes whose restored disk has a ring with one home for each key.
+    restored_with_one_home: BTreeSet<NodeId>,
 }
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
@@ -43,6 +46,7 @@ impl StaleDisks {
     pub fn on_disk_lost(&mut self, node: NodeId) {
         self.nodes.remove(&node);
         self.restored_writes.remove(&node);
+        self.restored_with_one_home.remove(&node);
     }
 
     pub fn on_disk_restored(&mut self, snapshot: &ClusterSnapshot<'_>, node: NodeId) {
@@ -50,6 +54,13 @@ impl StaleDisks {
         let writes = states.flat_map(|(_, state)| snapshot.truth.of_siblings(state));
         self.restored_writes.insert(node, writes.collect());
         self.nodes.insert(node);
+
+        let saved = snapshot.disk(node).cluster.as_ref();
+        if saved.is_some_and(|cluster| cluster.homes_per_key() == 1) {
+            self.restored_with_one_home.insert(node);
+        } else {
+            self.restored_with_one_home.remove(&node);
+        }
     }
 
     /// Called when all disks are replaced at once.
@@ -66,21 +77,17 @@ impl StaleDisks {
     }
 
     /// Records when `node` is first left with versions that it has not created: by an import, or by a
-    /// fallback if N is 1.
-    pub fn on_input(&mut self, snapshot: &ClusterSnapshot<'_>, node: NodeId, input: &Input) {
-        let is_import = match input {
-            Input::Client(request) => matches!(request.op, ClientOp::Merge { .. }),
+    /// fallback if N is 1. `n` is the cluster's true N, but two restored disks may share an earlier one.
+    pub fn on_input(&mut self, node: NodeId, start: u32, n: u8, input: &Input) {
+        let has_one_home = |node| n == 1 || self.restored_with_one_home.contains(node);
+        let key = match input {
+            Input::Client(request) if matches!(request.op, ClientOp::Merge { .. }) => &request.key,
             Input::Peer {
-                message: Message::Replica(ReplicaMessage::Write { .. }),
-                ..
-            } => snapshot
-                .status(node)
-                .is_some_and(|status| status.cluster().homes_per_key() == 1),
-            _ => false,
+                from,
+                message: Message::Replica(ReplicaMessage::Write { key, .. }),
+            } if has_one_home(&node) && has_one_home(from) => key,
+            _ => return,
         };
-        if !is_import {
-            return;
-        }
 
         let disk = if self.contains(node) {
             DiskState::Stale
@@ -88,14 +95,17 @@ impl StaleDisks {
             DiskState::Current
         };
         self.first_imports
-            .entry((node, disk))
-            .or_insert(snapshot.process(node).starts);
+            .entry((node, disk, Bucket::of(key)))
+            .or_insert(start);
     }
 
-    pub fn has_imported_before(&self, node: NodeId, start: u32, state: DiskState) -> bool {
+    /// Returns the buckets into which `node` has imported before this `start`, on a disk in this `state`.
+    pub fn earlier_imports(&self, node: NodeId, start: u32, state: DiskState) -> Vec<Bucket> {
         self.first_imports
-            .get(&(node, state))
-            .is_some_and(|first| *first < start)
+            .iter()
+            .filter(|((importer, disk, _), first)| *importer == node && *disk == state && **first < start)
+            .map(|((_, _, bucket), _)| bucket.clone())
+            .collect()
     }
 }
 
@@ -123,5 +133,45 @@ impl NodesInDoubt {
             .filter(|node| **node != observer)
             .filter_map(|node| status.cluster().members.get(node))
             .any(|member| member.lost.value)
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use cartwheel_core::id::OpId;
+
+    use super::*;
+    use crate::oracles::test_history::{key, siblings};
+
+    #[test]
+    fn a_replicated_write_excuses_only_its_bucket_and_only_if_both_nodes_had_one_home() {
+        let excused = |n, restored: &[u64]| {
+            let mut disks = StaleDisks {
+                nodes: [NodeId(1)].into(),
+                restored_with_one_home: restored.iter().copied().map(NodeId).collect(),
+                ..StaleDisks::default()
+            };
+            let message = Message::Replica(ReplicaMessage::Write {
+                op: OpId(1),
+                key: key(),
+                siblings: siblings(&[]),
+                owed: None,
+                fence: 0,
+            });
+            disks.on_input(
+                NodeId(1),
+                1,
+                n,
+                &Input::Peer {
+                    from: NodeId(2),
+                    message,
+                },
+            );
+            disks.earlier_imports(NodeId(1), 2, DiskState::Stale)
+        };
+
+        assert_eq!(excused(1, &[]), [Bucket::of(&key())]);
+        assert_eq!(excused(3, &[1, 2]), [Bucket::of(&key())]);
+        assert_eq!(excused(3, &[1]), []);
     }
 }

@@ -3,21 +3,24 @@
 //! For a put, each listed node durably holds the write or a later version at the time of the response. For a
 //! get, each was asked after the get started, and the result contains what they returned and nothing else. A
 //! fallback or a recovering home without the key counts only together with an intact home or a node that has
-//! a copy.
+//! a copy. The same replies must justify the outcome of a [conditional put](conditions).
 
+mod conditions;
 mod gets;
 pub(crate) mod needs;
 
 use std::collections::BTreeMap;
 use std::ops::RangeInclusive;
+use std::time::Duration;
 
-use cartwheel_check::ViolationKind;
+use cartwheel_check::{Skip, ViolationKind};
 use cartwheel_core::id::{CallId, NodeId, OpId, RequestId};
+use cartwheel_core::internal::ClientError;
 use cartwheel_core::version::{Digest, Dot, Policy, Siblings};
 use cartwheel_core::{Answer, ClientOp, ClientRequest, Key, Quorum};
 
 use self::gets::{PendingGet, find_get_problem};
-use self::needs::{QuorumNeeds, find_quorum_problem, needs_of};
+use self::needs::{QuorumNeeds, default_w, find_quorum_problem, needs_of};
 use super::durable::Claim;
 use crate::oracles::Findings;
 use crate::oracles::evidence::NodeKnowledge;
@@ -45,6 +48,7 @@ pub enum ReplicaReply<'a> {
     State(&'a Siblings),
     Digest(Digest),
     Recovering,
+    Error,
 }
 
 #[derive(Debug, Default)]
@@ -58,6 +62,7 @@ pub struct QuorumOracle {
     forwards: Lookup<(NodeId, OpId), PendingPut>,
     /// The responses already seen for each put, since nodes may forward and resend them.
     responses: Lookup<RequestId, Vec<(Dot, Vec<NodeId>)>>,
+    /// The gets, including those with which conditional puts start.
     gets: BTreeMap<(NodeId, CallId), PendingGet>,
 }
 
@@ -79,19 +84,11 @@ impl QuorumOracle {
             self.waiting.insert((node, request.call), request.op.clone());
         }
 
-        let (needs, notfound_ok) = needs_of(&request.op, &status, &key);
-        if let ClientOp::Get(_) = request.op {
-            let get = PendingGet {
-                at_ns,
-                key,
-                needs,
-                notfound_ok,
-                answers: Vec::new(),
-                digests: Vec::new(),
-                recovering: Vec::new(),
-            };
+        if let Some(get) = PendingGet::of(at_ns, &request.op, &status, &key) {
             self.gets.insert((node, request.call), get);
-        } else {
+        }
+        if !matches!(request.op, ClientOp::Get(_)) {
+            let (needs, _) = needs_of(&request.op, &status, &key);
             self.first_received.get_or_insert_with(id, || at_ns);
             let put = PendingPut {
                 at_ns,
@@ -119,8 +116,11 @@ impl QuorumOracle {
         for (call, op) in started {
             if let Some(put) = self.puts.get_mut(&call) {
                 (put.needs, _) = needs_of(&op, &status, &put.key);
-            } else if let Some(get) = self.gets.get_mut(&call) {
-                (get.needs, get.notfound_ok) = needs_of(&op, &status, &get.key);
+            }
+            if let Some(get) = self.gets.get_mut(&call)
+                && let Some(started) = PendingGet::of(get.at_ns, &op, &status, &get.key)
+            {
+                *get = started;
             }
         }
     }
@@ -145,6 +145,7 @@ impl QuorumOracle {
                 ReplicaReply::State(held) => get.answers.push((from, held.clone())),
                 ReplicaReply::Digest(digest) => get.digests.push((from, digest)),
                 ReplicaReply::Recovering => get.recovering.push(from),
+                ReplicaReply::Error => get.failed.push(from),
             }
         }
     }
@@ -158,6 +159,11 @@ impl QuorumOracle {
     ) -> Option<PendingPut> {
         self.waiting.remove(&(node, call));
         let mut put = self.puts.remove(&(node, call))?;
+        // The condition of a retry may have been checked for another attempt, at any node.
+        if snapshot.truth.is_repeated(put.request) && self.gets.remove(&(node, call)).is_some() {
+            findings.skip(Skip::Retried);
+        }
+
         put.needs.relax_for(snapshot.replicas(node, &put.key), findings);
         Some(put)
     }
@@ -234,26 +240,53 @@ impl QuorumOracle {
         true
     }
 
-    pub fn on_get_response(
+    /// Returns `answer` without the nodes that only count as fallbacks, if a get has any.
+    pub fn without_abstainers(
+        &self,
+        call: (NodeId, CallId),
+        answer: &Answer,
+        losses: &Losses,
+    ) -> Option<Answer> {
+        let get = self.gets.get(&call).filter(|get| !get.recovering.is_empty())?;
+        let mut answer = answer.clone();
+        answer.by.retain(|node| !get.has_abstained(*node, losses));
+        Some(answer)
+    }
+
+    /// Checks the response to a get, or to a conditional put, against the replies of the replicas.
+    pub fn check_read(
         &mut self,
         snapshot: &ClusterSnapshot<'_>,
         (node, call): (NodeId, CallId),
-        answer: Option<&Answer>,
+        result: &Result<Answer, ClientError>,
         losses: &Losses,
         findings: &mut Findings,
     ) {
         let Some(mut get) = self.gets.remove(&(node, call)) else {
             return;
         };
-        let Some(answer) = answer else { return };
+        if let Some(condition) = get.condition.take() {
+            conditions::check(snapshot, node, get, &condition, result, findings);
+            return;
+        }
+        let Ok(answer) = result else { return };
         findings.count(Promise::QuorumTruth, 1);
+        let mut early = None;
+        if !get.notfound_ok
+            && answer.siblings.is_empty()
+            && let Some(status) = snapshot.status(node)
+        {
+            let w = default_w(&status, &get.key, get.needs.n);
+            early = get.find_early_not_found(node, w, &silent_nodes(snapshot, node, get.at_ns));
+        }
+
         get.needs
             .relax_for(snapshot.replicas_of_get(node, &get.key), findings);
 
         let homes = snapshot.first_homes(&get.key, get.needs.n);
         let keeps_one_value = findings.one_value.contains(&get.key);
-        if let Some(problem) = find_get_problem(losses, snapshot.truth, &get, &homes, answer, keeps_one_value)
-        {
+        let problem = find_get_problem(losses, snapshot.truth, &get, &homes, answer, keeps_one_value);
+        if let Some(problem) = problem.or(early) {
             let facts = found(ViolationKind::ShortReadQuorum, node, snapshot.at_ns)
                 .key(&get.key)
                 .detail(&problem);
@@ -273,6 +306,25 @@ impl QuorumOracle {
         self.puts.retain(|(other, _), _| *other != node);
         self.gets.retain(|(other, _), _| *other != node);
     }
+}
+
+/// Returns the nodes that `node` may regard as silent, if it has waited for them since `asked_ns`.
+fn silent_nodes(snapshot: &ClusterSnapshot<'_>, node: NodeId, asked_ns: u64) -> Vec<NodeId> {
+    let Some(status) = snapshot.status(node) else {
+        return Vec::new();
+    };
+    let cluster = status.cluster();
+    let unavailable = [status.suspected(), status.down()].concat();
+
+    // Half of the timeout allows for a fast clock.
+    let is_overdue =
+        Duration::from_nanos(snapshot.at_ns - asked_ns) >= snapshot.process(node).config.replica_timeout / 2;
+    cluster
+        .members
+        .keys()
+        .copied()
+        .filter(|member| is_overdue || unavailable.contains(member) || cluster.is_gone(*member))
+        .collect()
 }
 
 fn calls_of(node: NodeId) -> RangeInclusive<(NodeId, CallId)> {
@@ -375,188 +427,4 @@ pub fn check_n_in_force(
 }
 
 #[cfg(test)]
-mod tests {
-    use super::*;
-    use crate::oracles::test_history::{dot, key, siblings, version};
-
-    const HOMES: [NodeId; 3] = [NodeId(1), NodeId(2), NodeId(3)];
-
-    fn needs(total: usize, homes: usize, sloppy: bool) -> QuorumNeeds {
-        QuorumNeeds {
-            n: 3,
-            total,
-            homes,
-            sloppy,
-        }
-    }
-
-    #[test]
-    fn a_quorum_is_never_larger_than_the_number_of_homes() {
-        let needs_for = |n| needs::quorum_needs(n, Quorum::Default, Quorum::Count(2), Quorum::All, true);
-        assert_eq!((needs_for(3).total, needs_for(3).homes), (2, 3));
-        assert_eq!((needs_for(1).total, needs_for(1).homes), (1, 1));
-    }
-
-    fn problem(needs: QuorumNeeds, by: &[u64]) -> Option<String> {
-        let by: Vec<NodeId> = by.iter().copied().map(NodeId).collect();
-        find_quorum_problem(needs, &HOMES, &by)
-    }
-
-    #[test]
-    fn each_node_counts_once_and_fallbacks_do_not_count_as_homes() {
-        assert_eq!(problem(needs(2, 0, true), &[1, 4]), None);
-        assert_eq!(
-            problem(needs(2, 0, true), &[1, 1]).unwrap(),
-            "n1 is counted twice"
-        );
-        assert_eq!(
-            problem(needs(2, 0, true), &[1]).unwrap(),
-            "the request needs 2 nodes"
-        );
-        assert_eq!(
-            problem(needs(2, 2, true), &[1, 4]).unwrap(),
-            "the request needs 2 homes, not 1"
-        );
-        assert_eq!(
-            problem(needs(2, 0, false), &[1, 4]).unwrap(),
-            "one of them is not a home of the key"
-        );
-    }
-
-    fn get(notfound_ok: bool, answers: &[(u64, &Siblings)]) -> PendingGet {
-        let answers = answers
-            .iter()
-            .map(|(node, held)| (NodeId(*node), (*held).clone()))
-            .collect();
-        let needs = needs(2, 0, true);
-        let digests = Vec::new();
-        PendingGet {
-            at_ns: 0,
-            key: key(),
-            needs,
-            notfound_ok,
-            answers,
-            digests,
-            recovering: Vec::new(),
-        }
-    }
-
-    fn read(get: &PendingGet, siblings: &Siblings, by: &[u64]) -> Option<String> {
-        let by = by.iter().copied().map(NodeId).collect();
-        find_get_problem(
-            &Losses::default(),
-            &Truth::default(),
-            get,
-            &HOMES,
-            &Answer {
-                siblings: siblings.clone(),
-                seen: None,
-                dot: None,
-                by,
-            },
-            false,
-        )
-    }
-
-    #[test]
-    fn a_get_must_contain_what_the_listed_nodes_returned() {
-        let old = siblings(&[version(dot(1, 1), &[], 1)]);
-        let none = Siblings::default();
-        let new = siblings(&[version(dot(1, 2), &[dot(1, 1)], 2)]);
-        let both = get(true, &[(1, &old), (2, &new)]);
-        assert_eq!(read(&both, &new, &[1, 2]), None);
-        let hidden = "n2 has sent no reply that the response contains";
-        assert_eq!(read(&both, &old, &[1, 2]).unwrap(), hidden);
-        let mut one = get(true, &[(1, &new)]);
-        one.digests.push((NodeId(2), old.digest()));
-        assert_eq!(
-            read(&one, &new, &[1, 2]).unwrap(),
-            hidden,
-            "no node has sent the state with this digest"
-        );
-        one.digests.push((NodeId(2), new.digest()));
-        assert_eq!(read(&one, &new, &[1, 2]), None);
-        let invented = get(true, &[(1, &none), (2, &none)]);
-        assert_eq!(
-            read(&invented, &old, &[1, 2]).unwrap(),
-            "no node has sent it n1.1.1:1"
-        );
-    }
-
-    #[test]
-    fn a_recovering_home_counts_only_beside_an_intact_one_and_not_towards_pr() {
-        let none = Siblings::default();
-        let mut get = get(true, &[(1, &none)]);
-        get.recovering = vec![NodeId(2), NodeId(3)];
-        assert_eq!(read(&get, &none, &[1, 2]), None);
-        assert!(read(&get, &none, &[2, 3]).is_some());
-
-        get.needs = needs(2, 2, true);
-        assert!(read(&get, &none, &[1, 2]).is_some());
-    }
-
-    #[test]
-    fn a_response_may_lack_a_state_only_if_its_node_has_also_said_that_it_is_recovering() {
-        let none = Siblings::default();
-        let held = siblings(&[version(dot(2, 1), &[], 1)]);
-        let mut get = get(true, &[(1, &none), (2, &held)]);
-        assert!(read(&get, &none, &[1, 2]).is_some());
-
-        get.recovering = vec![NodeId(2), NodeId(3)];
-        assert_eq!(read(&get, &none, &[1, 2]), None);
-        assert!(read(&get, &none, &[2, 3]).is_some());
-    }
-
-    #[test]
-    fn a_single_value_may_be_earlier_only_than_superseded_replies() {
-        let shown = version(dot(1, 1), &[], 1);
-        let mut later = version(dot(2, 1), &[], 2);
-        later.written_at.0 += 1;
-        let problem = |past_of_hidden: &[_]| {
-            let both = siblings(&[shown.clone(), version(dot(3, 1), past_of_hidden, 3)]);
-            let get = get(true, &[(1, &both), (2, &siblings(std::slice::from_ref(&later)))]);
-            let siblings = siblings(std::slice::from_ref(&shown));
-            let answer = Answer {
-                siblings,
-                seen: None,
-                dot: None,
-                by: HOMES[..2].to_vec(),
-            };
-            find_get_problem(&Losses::default(), &Truth::default(), &get, &HOMES, &answer, true)
-        };
-        assert_eq!(problem(&[later.dot]), None);
-        assert_eq!(
-            problem(&[]).unwrap(),
-            "n2 has sent no reply that the response contains"
-        );
-    }
-
-    #[test]
-    fn the_response_to_a_put_must_contain_the_write() {
-        let state = siblings(&[version(dot(1, 2), &[dot(1, 1)], 2)]);
-        let problem = |dot| find_missing_write(&Truth::default(), RequestId(1), dot, &state);
-        assert_eq!((problem(dot(1, 2)), problem(dot(1, 1))), (None, None));
-        assert_eq!(
-            problem(dot(2, 1)).unwrap(),
-            "the response has neither this write nor a later one"
-        );
-    }
-
-    #[test]
-    fn an_empty_reply_of_a_fallback_counts_only_with_a_home_or_a_copy() {
-        let some = siblings(&[version(dot(1, 1), &[], 1)]);
-        let none = Siblings::default();
-        let stand_in = get(true, &[(1, &some), (4, &none)]);
-        assert_eq!(read(&stand_in, &some, &[1, 4]), None);
-        assert!(read(&get(true, &[(4, &none), (5, &none)]), &none, &[4, 5]).is_some());
-        let home = get(true, &[(1, &some), (2, &none)]);
-        assert_eq!(read(&home, &some, &[1, 2]), None);
-        let strict = get(false, &[(1, &some), (2, &none)]);
-        assert!(read(&strict, &some, &[1, 2]).is_some(), "notfound_ok is off");
-        assert_eq!(
-            read(&get(false, &[(1, &none)]), &none, &[]),
-            None,
-            "no home has the key"
-        );
-    }
-}
+mod tests;

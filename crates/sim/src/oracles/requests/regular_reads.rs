@@ -7,7 +7,7 @@
 //! The exceptions are:
 //!
 //! - Fallbacks are not checked, because they hand their copies off to the homes.
-//! - Nor is a home that has stopped serving from a stale disk, if the response does not count it as a home.
+//! - Nor is a home that has lost data, and has replied that it cannot know the key.
 //! - If a fault destroyed a home's copy, its earlier acknowledgements do not count.
 //! - Gets need not return what the client of a reaped delete had seen.
 
@@ -101,11 +101,7 @@ impl RegularOracle {
 
         // A node that is no longer a home answers like a fallback.
         let asked = snapshot.read_homes(node, &get.key);
-        let has_answered = |home: &NodeId| {
-            answer.by.contains(home)
-                && asked.contains(home)
-                && !has_only_filled(snapshot, node, &get.key, *home)
-        };
+        let has_answered = |home: &NodeId| answer.by.contains(home) && asked.contains(home);
         if !get.acked.iter().any(|(home, _)| has_answered(home)) {
             return;
         }
@@ -163,15 +159,6 @@ impl RegularOracle {
     pub fn on_crash(&mut self, node: NodeId) {
         self.gets.retain(|(other, _), _| *other != node);
     }
-}
-
-/// Returns whether `home` shows nothing of its disk, and `coordinator` tells its client so. It can then
-/// complete a sloppy read like an empty fallback.
-fn has_only_filled(snapshot: &ClusterSnapshot<'_>, coordinator: NodeId, key: &Key, home: NodeId) -> bool {
-    snapshot.status(home).is_some_and(|status| !status.serves())
-        && snapshot
-            .status(coordinator)
-            .is_some_and(|status| status.homes_among(key, &[home]) == 0)
 }
 
 #[cfg(test)]

@@ -4,7 +4,7 @@ use cartwheel_check::WriteId;
 use cartwheel_core::Key;
 use cartwheel_core::internal::Change;
 use cartwheel_core::replica::{Write, WriteContent};
-use cartwheel_core::version::{Dot, Siblings, Version};
+use cartwheel_core::version::{Dot, Siblings, Value, Version};
 
 use super::coordinator_time;
 use crate::oracles::Oracle;
@@ -98,7 +98,9 @@ impl Oracle {
             held.map(|version| version.dot)
         };
 
-        let has_skipped = self.once_per_request.skips_an_attempt(node, request, attempt);
+        let has_overtaken = self
+            .once_per_request
+            .overtakes_an_attempt(issued.at_ns, node, request, attempt);
         let keeps_one_value = self.findings.one_value.contains(key);
         let is_forgotten = |since_ns| {
             self.known.losses.is_lost_since(since_ns, node, key)
@@ -106,7 +108,8 @@ impl Oracle {
                 || id.is_some_and(|id| self.siblings.may_return(id))
                 || keeps_one_value
                 || is_renewal
-                || has_skipped
+                || has_overtaken
+                || renews_logged_attempt(write, before)
         };
 
         let is_retried = truth.is_repeated(request);
@@ -165,6 +168,18 @@ impl Oracle {
         self.version_drops
             .record(snapshot.truth, at_ns, node, before, &[created], after);
     }
+}
+
+/// Returns whether a data type in `state` has logged an attempt of `write`, but does not know the previous one.
+/// The update is then applied again, in place of the logged one.
+fn renews_logged_attempt(write: &Write, state: &Siblings) -> bool {
+    let attempt = write.context.0.attempt_of(write.request);
+    let is_logged = |version: &Version| matches!(&version.value, Value::DataType(value) if value.request_log().contains(write.request));
+    let versions = state.versions();
+    versions
+        .iter()
+        .all(|version| is_renewal(version.past.attempt_of(write.request), attempt))
+        && versions.iter().any(is_logged)
 }
 
 /// Returns whether the update from `before` to `after` issued `dot`, instead of recognizing a retry.

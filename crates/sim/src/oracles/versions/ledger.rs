@@ -179,7 +179,11 @@ impl LedgerOracle {
             return;
         };
         if let Update::Merge { siblings, .. } = update {
+            let latest = account.claims.latest;
             account.on_merge(siblings);
+            if account.claims.latest != latest && findings.one_value.contains(key) {
+                findings.skip(Skip::OneValue);
+            }
         }
 
         let Some(write) = update.write() else { return };
@@ -197,7 +201,7 @@ impl LedgerOracle {
             return;
         };
         if write.expiry != Expiry::NEVER {
-            account.on_expiring_update(entries::of(after));
+            account.on_expiring_update(entries::of(after), findings);
         }
         if matches!(mutation.op, Op::Counter(_) | Op::GSet(_) | Op::Hll { .. }) {
             account.on_grow_only_update(snapshot, node, key, entries::of(before), findings);
@@ -268,9 +272,10 @@ impl LedgerOracle {
         &mut self,
         snapshot: &ClusterSnapshot<'_>,
         node: NodeId,
+        is_kept: impl Fn(&Key) -> bool,
         findings: &mut Findings,
     ) {
-        for (key, account) in &mut self.0 {
+        for (key, account) in self.0.iter_mut().filter(|(key, _)| is_kept(key)) {
             let kept = entries::of(snapshot.disk(node).read(key));
             if account.was_reaped {
                 account.revived |= kept;
@@ -421,8 +426,8 @@ impl Account {
                 self.imported |= exported;
                 // If a value still exists somewhere, the import may race with an in-flight delete.
                 let is_deleted = !self.is_in_doubt && !snapshot.all_copies(key).any(Siblings::is_found);
-                let is_whole = (read.siblings.is_empty() && !self.has_hidden_delete(snapshot, key, read))
-                    || matches!(intent, Intent::Import(_, Outcome::Undeleted));
+                let is_whole =
+                    read.siblings.is_empty() || matches!(intent, Intent::Import(_, Outcome::Undeleted));
                 self.pending.present = if is_deleted && is_whole { exported } else { 0 };
             }
             Intent::DoubtfulImport(exported, _) => {
@@ -444,12 +449,6 @@ impl Account {
         if self.is_data_type {
             self.claims.present = 0;
         }
-    }
-
-    /// An empty `read` may have missed a tombstone if only stale disks replied, and some copy exists.
-    fn has_hidden_delete(&self, snapshot: &ClusterSnapshot<'_>, key: &Key, read: &Answer) -> bool {
-        read.by.iter().all(|node| self.stale_disks.contains(node))
-            && snapshot.all_copies(key).any(|copy| !copy.is_empty())
     }
 
     /// If the coordinator's copy had missed a delete, the entries that it `held` survive along with a new
@@ -474,10 +473,12 @@ impl Account {
             let is_alone = snapshot
                 .status(node)
                 .is_some_and(|status| status.cluster().ring.members() == [node]);
-            if !is_alone {
+            if !is_alone || !self.stale_disks.contains(&node) {
                 return;
             }
             findings.exempt(Exemption::OldDataKept);
+        } else if self.claims.absent & held != 0 {
+            findings.skip(Skip::MayReturn);
         }
 
         self.claims.absent &= !held;
@@ -485,8 +486,10 @@ impl Account {
 
     /// A data type expires as a whole by the TTL of its last update. If that update had an unknown outcome,
     /// it can be applied after later ones without a TTL, and then their entries expire with it.
-    fn on_expiring_update(&mut self, covered: Entries) {
-        if self.expiring & self.repeated != 0 {
+    fn on_expiring_update(&mut self, covered: Entries, findings: &mut Findings) {
+        let claimed = self.claims.present | self.pending.present;
+        if self.expiring & self.repeated != 0 && claimed & covered != 0 {
+            findings.exempt(Exemption::RepeatedByClient);
             self.claims.present &= !covered;
             self.pending.present &= !covered;
         }
@@ -552,263 +555,4 @@ fn held_by_members(snapshot: &ClusterSnapshot<'_>, key: &Key) -> Siblings {
 }
 
 #[cfg(test)]
-mod tests {
-    use cartwheel_core::id::RequestId;
-    use cartwheel_core::replica::Write;
-    use cartwheel_core::time::WallTime;
-    use cartwheel_core::version::Context;
-
-    use super::*;
-    use crate::oracles::test_history::{TestHistory, dot, key, siblings, version};
-    use crate::run::{Observers, Simulator};
-    use crate::scenario::file::Scenario;
-
-    #[test]
-    fn a_deleted_entry_may_be_written_again_only_by_a_retried_request() {
-        let stays_deleted = |is_repeated| {
-            let entry = entries::entry(3);
-            let claims = Claims {
-                absent: entry,
-                ..Claims::default()
-            };
-            let account = Account {
-                claims,
-                written: entry,
-                ..Account::default()
-            };
-            let mut oracle = LedgerOracle([(key(), account)].into());
-            if is_repeated {
-                oracle.on_unknown_outcome(&key());
-            }
-            let value = Value::Data(vec![3_u8].into());
-            let after = siblings(&[Version {
-                value: value.clone(),
-                ..version(dot(1, 1), &[], 1)
-            }]);
-            let write = Write {
-                request: RequestId(1),
-                context: Context::EMPTY,
-                value: value.into(),
-                written_at: WallTime(1),
-                expiry: Expiry::NEVER,
-            };
-            let update = Update::Coordinate {
-                write: write.into(),
-                made: None,
-                mint: dot(1, 1).actor,
-                continuous_since: 1,
-                past_entries_max: 10,
-                owed: None,
-                policy: Policy::KeepSiblings,
-                flaw: None,
-            };
-            let history = TestHistory::new(3);
-            oracle.on_update(
-                &history.snapshot(0),
-                NodeId(1),
-                &key(),
-                &update,
-                (&siblings(&[]), &after),
-                &mut Findings::default(),
-            );
-            oracle.0[&key()].claims.absent == entry
-        };
-        assert!(stays_deleted(false));
-        assert!(!stays_deleted(true));
-    }
-
-    #[test]
-    fn only_a_tombstone_that_the_last_write_has_not_seen_may_replace_it() {
-        let must_stay = |value: Value, counter| {
-            let mut account = Account {
-                claims: Claims {
-                    latest: 1,
-                    ..Claims::default()
-                },
-                ..Account::default()
-            };
-            account.seen.insert(dot(1, 1));
-            account.on_merge(&siblings(&[Version {
-                value,
-                ..version(dot(1, counter), &[], 1)
-            }]));
-            account.claims.latest == 1
-        };
-        assert!(!must_stay(Value::Tombstone, 2));
-        assert!(must_stay(Value::Tombstone, 1));
-        assert!(must_stay(Value::Data("old".into()), 2));
-    }
-
-    #[test]
-    fn only_a_late_update_with_a_ttl_may_make_permanent_entries_expire() {
-        let first = entries::entry(1);
-        let second = entries::entry(2);
-        let must_stay = |expiring, repeated, covered| {
-            let claims = Claims {
-                present: second,
-                ..Claims::default()
-            };
-            let mut account = Account {
-                claims,
-                expiring,
-                repeated,
-                ..Account::default()
-            };
-            account.on_expiring_update(covered);
-            account.claims.present == second
-        };
-        assert!(!must_stay(first, first, first | second));
-        assert!(must_stay(first, first, first), "the update did not see the entry");
-        assert!(
-            must_stay(first, 0, first | second),
-            "the update was acknowledged in time"
-        );
-        assert!(must_stay(0, first, first | second), "the client asked for no TTL");
-    }
-
-    #[test]
-    fn a_home_with_a_hint_may_skip_its_read_only_if_it_knows_no_other_member() {
-        let stays_deleted = |nodes: u8| {
-            let text = format!(
-                "name = 'ledger'\nabout = ''\nduration = '100ms'\nsettle = '60s'
-                cluster = {{ nodes = {nodes}, n = {nodes}, r = 1, w = 1 }}
-                workload.registers = {{ keys = 1, clients = 1, rate = 100 }}"
-            );
-            let scenario = Scenario::parse("ledger", &text).unwrap();
-            let mut simulator = Simulator::new(&scenario, 1, Observers::default());
-            simulator.run();
-            let holder = simulator.nodes.iter_mut().last().unwrap();
-            holder.disk.hint_index.entry(NodeId(1)).or_default().insert(key());
-            let mut account = Account {
-                claims: Claims {
-                    absent: 1,
-                    ..Claims::default()
-                },
-                ..Account::default()
-            };
-            simulator.inform(|_, snapshot| {
-                account.on_grow_only_update(snapshot, NodeId(1), &key(), 1, &mut Findings::default());
-            });
-            account.claims.absent == 1
-        };
-        assert!(!stays_deleted(1));
-        assert!(stays_deleted(2));
-    }
-
-    #[test]
-    fn after_a_loss_only_a_stored_tombstone_keeps_an_entry_deleted() {
-        let value = Value::Data(vec![3_u8].into());
-        let old = siblings(&[Version {
-            value,
-            ..version(dot(1, 1), &[], 1)
-        }]);
-        let deleted = siblings(&[Version {
-            value: Value::Tombstone,
-            ..version(dot(1, 2), &[dot(1, 1)], 2)
-        }]);
-        assert_eq!(
-            entries_that_may_remain(&old, [&deleted].into_iter()),
-            entries::entry(3)
-        );
-        assert_eq!(entries_that_may_remain(&deleted, [&old].into_iter()), 0);
-    }
-
-    #[test]
-    fn entries_that_vanish_without_a_fault_are_found() {
-        let text = "name = 'ledger'\nabout = ''\nduration = '2s'\nsettle = '60s'\ncluster.nodes = 3
-            [workload]\nledger_every = '100ms'\nregisters = { keys = 1, clients = 1, rate = 1 }";
-        let scenario = Scenario::parse("ledger", text).unwrap();
-        for is_wiped in [false, true] {
-            let mut simulator = Simulator::new(&scenario, 1, Observers::default());
-            simulator.run();
-            simulator
-                .nodes
-                .iter_mut()
-                .filter(|_| is_wiped)
-                .for_each(|process| process.disk = process.new_disk());
-            let mut findings = Findings::default();
-            simulator.inform(|oracle, snapshot| oracle.ledger.finish(snapshot, usize::MAX, &mut findings));
-            assert_eq!(findings.examples(Promise::DurableAck).is_empty(), !is_wiped);
-        }
-    }
-
-    #[test]
-    fn a_fault_excuses_a_replaced_entry_only_if_it_was_imported() {
-        let entry = entries::entry(3);
-        let value = Value::Data(vec![3_u8].into());
-        let old = siblings(&[Version {
-            value,
-            ..version(dot(1, 1), &[], 1)
-        }]);
-        let deleted = siblings(&[Version {
-            value: Value::Tombstone,
-            ..version(dot(1, 2), &[dot(1, 1)], 2)
-        }]);
-        assert_eq!(entries_that_must_remain(&[&old, &deleted], entry), 0);
-        assert_eq!(entries_that_must_remain(&[&old, &deleted], 0), entry);
-        assert_eq!(entries_that_must_remain(&[&old], entry), entry);
-    }
-
-    #[test]
-    fn the_copy_on_a_members_outdated_disk_must_remain() {
-        crate::oracles::test_history::with_running_cluster(|snapshot| {
-            let key = snapshot
-                .disks()
-                .flat_map(Disk::keys)
-                .next()
-                .expect("a key was written");
-            let all = snapshot.statuses().map(|status| status.node()).collect();
-            let usable = snapshot.usable_copies(key, &all);
-            assert!(!usable.is_empty());
-            assert_eq!(usable, Vec::from_iter(snapshot.readable_copies(key)));
-        });
-    }
-
-    #[test]
-    fn an_import_may_miss_a_delete_only_if_all_replies_came_from_outdated_disks() {
-        crate::oracles::test_history::with_running_cluster(|snapshot| {
-            let stored = snapshot
-                .disks()
-                .flat_map(Disk::keys)
-                .next()
-                .expect("a key was written");
-            let account = Account {
-                stale_disks: [NodeId(1)].into(),
-                ..Account::default()
-            };
-            let read = |by: &[NodeId]| Answer {
-                siblings: Siblings::default(),
-                seen: None,
-                dot: None,
-                by: by.to_vec(),
-            };
-            assert!(account.has_hidden_delete(snapshot, stored, &read(&[NodeId(1)])));
-            assert!(!account.has_hidden_delete(snapshot, stored, &read(&[NodeId(1), NodeId(2)])));
-            assert!(!account.has_hidden_delete(snapshot, &Key::new(b"no", b"copy"), &read(&[NodeId(1)])));
-        });
-    }
-
-    #[test]
-    fn an_entry_may_count_twice_only_if_it_was_both_undeleted_and_revived() {
-        let account = Account {
-            imported: 0b01_01_01_01,
-            undeleted: 0b01_01_00_01,
-            revived: 0b10_01_01_00,
-            ..Account::default()
-        };
-        assert_eq!(account.revived_beside_undelete(), 0b10_10_00_00);
-    }
-
-    #[test]
-    fn a_retry_may_count_twice_only_if_it_was_applied_apart_and_its_id_was_displaced() {
-        let all = 0b01_01_01_01;
-        let account = Account {
-            applied: all,
-            repeated: 0b01_01_01_00,
-            applied_apart: 0b01_01_00_01,
-            ..Account::default()
-        };
-        assert_eq!(account.forgotten_retries(1), 0b00_10_00_00);
-        assert_eq!(account.forgotten_retries(2), 0);
-    }
-}
+mod tests;

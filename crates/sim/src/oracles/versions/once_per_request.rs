@@ -25,11 +25,14 @@ use crate::scenario::promise::Promise;
 use crate::util::lookup::Lookup;
 use crate::util::node_index::NodeIndex;
 use crate::util::words::seconds;
+use crate::workload::changes::has_seen;
 
 #[derive(Debug, Default)]
 pub struct OncePerRequestOracle {
-    /// The number of the last attempt to which each node gave a dot.
-    last_attempts: Lookup<(RequestId, NodeId), u64>,
+    /// The number of the last attempt to which each node gave a dot, and when it did.
+    last_attempts: Lookup<(RequestId, NodeId), (u64, u64)>,
+    /// When each node first passed an attempt with this number to its store.
+    submitted_ns: Lookup<(RequestId, NodeId, u64), u64>,
     /// The limits, if the scenario lowered them.
     puts_max: Option<u32>,
     retries_max: Option<u32>,
@@ -244,12 +247,29 @@ impl OncePerRequestOracle {
         None
     }
 
-    /// Records that `node` gives a dot to `attempt`, and returns whether another attempt lies between this
-    /// and its last one. If the last was still queued for the store, the node could not know that it would be
-    /// replaced.
-    pub fn skips_an_attempt(&mut self, node: NodeId, request: RequestId, attempt: u64) -> bool {
-        let last = self.last_attempts.get_or_insert_with((request, node), || attempt);
-        is_renewal(std::mem::replace(last, attempt), attempt)
+    /// Called when `node` passes an attempt to its store.
+    pub fn on_submitted(&mut self, at_ns: u64, node: NodeId, request: RequestId, attempt: u64) {
+        if is_renewal(0, attempt) {
+            self.submitted_ns
+                .get_or_insert_with((request, node, attempt), || at_ns);
+        }
+    }
+
+    /// Records that `node` gives a dot to `attempt`. Returns whether it had to, because another attempt lies
+    /// between this and its last one, which was still queued for the store when this one was submitted.
+    pub fn overtakes_an_attempt(
+        &mut self,
+        at_ns: u64,
+        node: NodeId,
+        request: RequestId,
+        attempt: u64,
+    ) -> bool {
+        let last = self
+            .last_attempts
+            .get_or_insert_with((request, node), || (attempt, at_ns));
+        let (last_attempt, applied_ns) = std::mem::replace(last, (attempt, at_ns));
+        let submitted_ns = self.submitted_ns.get(&(request, node, attempt));
+        is_renewal(last_attempt, attempt) && submitted_ns.is_some_and(|ns| *ns <= applied_ns)
     }
 
     pub fn on_numbered_attempt(&mut self, request: RequestId, dot: Dot, number: u64) {
@@ -257,7 +277,7 @@ impl OncePerRequestOracle {
     }
 
     /// Returns a version in `state`, and a later attempt of the same request that `state` has seen.
-    pub fn find_earlier_attempt(&self, state: &Siblings) -> Option<(Dot, Dot)> {
+    pub fn find_earlier_attempt(&self, state: &Siblings, findings: &mut Findings) -> Option<(Dot, Dot)> {
         if state.versions().len() < 2 {
             return None;
         }
@@ -272,9 +292,13 @@ impl OncePerRequestOracle {
                 .map_or(0, |(_, number)| *number);
 
             for &(dot, number) in attempts {
-                if number > own && self.remembers_attempt(state, version.request, dot, number) {
+                if number <= own || !has_seen(state, dot) {
+                    continue;
+                }
+                if self.remembers_attempt(state, version.request, dot, number) {
                     return Some((version.dot, dot));
                 }
+                findings.skip(Skip::Retried);
             }
         }
         None
@@ -314,6 +338,7 @@ impl OncePerRequestOracle {
         self.numbered
             .retain(|request, _| !is_old(*request) || may_be_held(*request));
         self.last_attempts.retain(|(request, _), _| !is_old(*request));
+        self.submitted_ns.retain(|(request, ..), _| !is_old(*request));
         self.by_clients.retain(|(request, _), ()| !is_old(*request));
         self.times_asked.retain(|(request, _), _| !is_old(*request));
 
@@ -449,8 +474,18 @@ mod tests {
     #[test]
     fn the_very_next_attempt_may_not_get_another_dot() {
         let mut oracle = OncePerRequestOracle::default();
-        let skips = [2, 3, 3, 5].map(|attempt| oracle.skips_an_attempt(NodeId(1), RequestId(9), attempt));
-        assert_eq!(skips, [false, false, false, true]);
+        for (attempt, submitted_ns, applied_ns, is_excused) in [
+            (2, 0, 10, false),
+            (3, 5, 20, false),
+            (5, 15, 30, true),
+            (7, 35, 40, false),
+        ] {
+            oracle.on_submitted(submitted_ns, NodeId(1), RequestId(9), attempt);
+            assert_eq!(
+                oracle.overtakes_an_attempt(applied_ns, NodeId(1), RequestId(9), attempt),
+                is_excused
+            );
+        }
     }
 
     #[test]
@@ -468,7 +503,12 @@ mod tests {
                 successor,
                 version(dot(3, 1), &[dot(2, 1)], 3),
             ]);
-            assert_eq!(oracle.find_earlier_attempt(&state).is_some(), is_reported);
+            let mut findings = Findings::default();
+            assert_eq!(
+                oracle.find_earlier_attempt(&state, &mut findings).is_some(),
+                is_reported
+            );
+            assert_eq!(findings.skipped.is_empty(), is_reported);
         }
     }
 }

@@ -6,7 +6,7 @@
 //! needs two of the key's homes. This file records the quorum and the nodes that could count towards it. The
 //! checkers compare them with the outages.
 
-use cartwheel_check::{Attempt, Exemption, FailedGet, Failure, Outcome, Violation};
+use cartwheel_check::{Attempt, Exemption, FailedGet, Failure, Outcome, Violation, ViolationKind};
 use cartwheel_core::id::NodeId;
 use cartwheel_core::internal::ClientError;
 use cartwheel_core::membership::{Cluster, MemberStatus};
@@ -14,6 +14,7 @@ use cartwheel_core::ring::{Ring, RingEpoch};
 use cartwheel_core::version::{Siblings, Value};
 use cartwheel_core::{ClientOp, ClientRequest, Key, Needs, ReadOptions, Status};
 
+use crate::oracles::Attempts;
 use crate::oracles::evidence::disk_queues::Access;
 use crate::oracles::evidence::facts::KeyFact;
 use crate::oracles::requested_needs;
@@ -56,6 +57,7 @@ impl Simulator<'_> {
 
         if let Some(call) = self.calls.get_mut(request.call) {
             call.needs = Some(needs);
+            call.had_notfound_ok = status.effective_props_of_key(&request.key).notfound_ok;
             call.ring = Some(ring.clone());
         }
     }
@@ -64,6 +66,20 @@ impl Simulator<'_> {
         let service = &mut self.oracle.facts.service;
         service.log.gets_succeeded += u64::from(call.is_get);
         service.count(call.sent_ns, Ok(()));
+
+        // Links lose their bandwidth limit when the cluster starts to settle.
+        if self.queue.is_fault_phase() || self.scenario.network.bandwidth_kib == 0 {
+            self.attempts_like(call).on_success();
+        }
+    }
+
+    fn attempts_like(&mut self, call: &Call) -> &mut Attempts {
+        let progress = &mut self.oracle.progress;
+        if call.is_get {
+            &mut progress.gets
+        } else {
+            &mut progress.writes
+        }
     }
 
     /// Records a failed attempt. `error` is `None` if the connection broke.
@@ -96,12 +112,14 @@ impl Simulator<'_> {
             self.clients.explain_failure(call.client, failure);
         }
 
+        let facts = Violation::of(ViolationKind::FailedRequest)
+            .key(&call.key)
+            .client(call.client as u32 + 1)
+            .node(call.node.number())
+            .at_ns(self.queue.now());
+        self.attempts_like(call).on_failure(facts.clone());
         if shows_load {
-            let facts = Violation::default()
-                .key(&call.key)
-                .client(call.client as u32 + 1)
-                .node(call.node.number());
-            self.oracle.facts.service.log.last_failure = Some(facts.at_ns(self.queue.now()));
+            self.oracle.facts.service.log.last_failure = Some(facts);
             self.oracle.facts.service.count(call.sent_ns, Err(()));
         }
     }
@@ -111,7 +129,7 @@ impl Simulator<'_> {
     fn note_failed_conditional_put(&mut self, call: &Call, failure: Failure, error: Option<&ClientError>) {
         let notfound_ok = self.nodes[call.node]
             .status()
-            .map(|status| status.effective_props_of_key(&call.key).notfound_ok);
+            .map(|status| call.had_notfound_ok && status.effective_props_of_key(&call.key).notfound_ok);
         let options = ReadOptions {
             notfound_ok,
             ..ReadOptions::default()

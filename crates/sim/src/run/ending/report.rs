@@ -79,6 +79,12 @@ impl Simulator<'_> {
             let log = std::mem::take(&mut evidence.oracle.facts.service.log);
             judgement.add(&evidence.judge_service(&log));
         }
+        let scenario = self.scenario;
+        let has_faults =
+            !scenario.fault.is_empty() || scenario.nemesis.is_some() || scenario.network.loss.value() > 0.0;
+        if checks_service && !has_faults {
+            judgement.add(&self.oracle.progress.judge());
+        }
         judgement.add(&earlier);
         judgement.violations.extend(violations);
 

@@ -14,6 +14,7 @@ use crate::util::node_index::NodeIndex;
 use crate::world::disk::Disk;
 use crate::world::disk::errors::DiskErrors;
 use crate::world::event_queue::{CopyEvent, Event, FaultEnd, Origin};
+use crate::world::nemesis::coinciding::Hazard;
 use crate::world::network::{LinkFailure, Network};
 use crate::world::nodes::process::{Downtime, Process};
 
@@ -34,9 +35,17 @@ impl Simulator<'_> {
         }
     }
 
-    pub fn inject_coinciding_fault(&mut self, node: NodeIndex, peer: Option<NodeIndex>) {
+    pub fn inject_coinciding_fault(
+        &mut self,
+        node: NodeIndex,
+        peer: Option<NodeIndex>,
+        hazard: Option<Hazard>,
+    ) {
         let census = self.census();
-        if let Some((origin, fault)) = self.faults.draw_coinciding(&self.queue, &census, node, peer) {
+        if let Some((origin, fault)) = self
+            .faults
+            .draw_coinciding(&self.queue, &census, node, peer, hazard)
+        {
             self.meter.count(Counter::CoincidingFaults);
             self.inject(origin, &fault);
         }

@@ -2,7 +2,8 @@
 
 use cartwheel_core::id::NodeId;
 use cartwheel_core::internal::{
-    ClientError, Event, ForwardMessage, KeptIds, Message, Output, ReportMessage, StorageOp, Update,
+    ClientError, DotsMessage, Event, ForwardMessage, KeptIds, Message, Output, ReportMessage, StorageOp,
+    Update,
 };
 use cartwheel_core::listing::ListingMessage;
 use cartwheel_core::membership::NotReadyReason;
@@ -12,7 +13,7 @@ use cartwheel_core::{Purpose, Status};
 use strum::VariantArray;
 
 use crate::report::states::{ReachedStates, Situation, State};
-use crate::world::nemesis::coinciding::Beginning;
+use crate::world::nemesis::coinciding::{Beginning, Hazard};
 use crate::world::nodes::process::Process;
 
 /// A state counts as entered again if no node has been in it for this long.
@@ -54,8 +55,21 @@ impl States {
         self.reached.insert(state, situation);
         Some(Beginning {
             rarity: state.rarity() + situation.rarity(),
+            hazard: hazard_of(state),
             count: earlier.beginnings,
         })
+    }
+}
+
+fn hazard_of(state: State) -> Option<Hazard> {
+    match state {
+        State::ReadBeforeWrite | State::LeavesFetched | State::PartitionScanned | State::WriteRescued => {
+            Some(Hazard::DiskError)
+        }
+        State::ReapingProposed | State::ReapingAgreed | State::TombstoneStamped | State::TombstoneReaped => {
+            Some(Hazard::Restart)
+        }
+        _ => None,
     }
 }
 
@@ -121,6 +135,7 @@ fn of_message(message: &Message, status: Status<'_>) -> Option<State> {
         Message::Forward(ForwardMessage::Declined { .. }) => State::OfferDeclined,
         Message::Forward(ForwardMessage::Withdraw { .. }) => State::OfferWithdrawn,
         Message::Forward(ForwardMessage::Ended { .. }) => State::ForwardEnded,
+        Message::Dots(DotsMessage::Ask { .. }) => State::ReadBeforeWrite,
         Message::Reap(ReapMessage::Ask { .. }) => State::ReapingProposed,
         Message::Reap(ReapMessage::Agree { keys, .. }) if !keys.is_empty() => State::ReapingAgreed,
         Message::Coverage(ListingMessage::Answer { result: Ok(_), .. }) => State::ListingAnswered,
@@ -159,6 +174,8 @@ fn of_replica_message(message: &ReplicaMessage, status: Status<'_>) -> Option<St
 fn of_storage(op: &StorageOp) -> Option<State> {
     Some(match op {
         StorageOp::SaveCluster { .. } => State::ClusterSaved,
+        StorageOp::LeafKeys { .. } => State::LeavesFetched,
+        StorageOp::ScanPartition { .. } => State::PartitionScanned,
         StorageOp::Apply { update, .. } => match update {
             Update::KeepingNames(_, KeptIds::Logged(None)) => State::WriteCoordinated,
             Update::KeepingNames(..) => State::CounterKeptNames,

@@ -1,6 +1,7 @@
 //! Random client routing, backoff, value sizes, rate changes and slow disks.
 
 use super::pick;
+use super::small_limits::is_light;
 use crate::scenario::file::Scenario;
 use crate::scenario::{ArrivalSpec, KindSpec, RateChange, Routing, SlowDisk, Span};
 use crate::streams::Stream;
@@ -44,5 +45,25 @@ pub(super) fn draw(stream: &mut Stream, scenario: &mut Scenario) {
             at,
             lasts,
         }]);
+    }
+}
+
+/// Makes a few runs with only random faults several times as long, and their faults too. Nodes then forget
+/// requests, declare each other down, and finish one ring change before the next.
+pub(super) fn draw_length(stream: &mut Stream, scenario: &mut Scenario) {
+    let is_suitable = scenario.fault.is_empty()
+        && is_light(scenario)
+        && scenario.workload.clients <= 8
+        && scenario.further.workload.value_bytes.is_none();
+    if stream.below(16) != 0 || !is_suitable {
+        return;
+    }
+    let Some(nemesis) = &mut scenario.nemesis else {
+        return;
+    };
+
+    let factor = pick(stream, &[2, 3, 6]);
+    for span in [&mut scenario.duration, &mut nemesis.every, &mut nemesis.lasts] {
+        *span = Span::from_ns(factor * span.ns());
     }
 }

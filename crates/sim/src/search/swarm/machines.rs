@@ -26,6 +26,25 @@ pub(super) fn draw_store(stream: &mut Stream, disk: &mut DiskSpec) {
     disk.scanned_entries_max = pick(stream, &[disk.scanned_entries_max, 2, 7, 30]);
 }
 
+/// Gives half of the default disks slower updates or reads, so that either can overtake the other.
+pub(super) fn draw_access_times(stream: &mut Stream, scenario: &mut Scenario) {
+    let disk = &mut scenario.disk;
+    let usual = DiskSpec::default();
+    if stream.below(2) == 0 || disk.device.is_some() || disk.read != usual.read || disk.write != usual.write {
+        return;
+    }
+
+    let mut latency = |medians_us: &[u64]| Latency::LogNormal {
+        median: Span::from_us(pick(stream, medians_us)),
+        sigma: pick(stream, &[0.3, 1.0, 1.5]),
+    };
+    disk.write = latency(&[50, 300, 1_500]);
+
+    // A run can end only while no node scans for tombstones.
+    let scans_us = scenario.cluster.reap_after.ns() / 1_000 / u64::from(scenario.cluster.nodes);
+    disk.read = latency(&[20, 100, 1_000, 5_000].map(|us| us.min(20 + scans_us / 10)));
+}
+
 pub(super) fn draw_clock(stream: &mut Stream) -> ClockSpec {
     ClockSpec {
         offset_max: Span::from_ms(pick(stream, &[0, 10, 10_000])),

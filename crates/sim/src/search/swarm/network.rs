@@ -31,3 +31,12 @@ pub(super) fn draw(stream: &mut Stream) -> NetworkSpec {
 pub(super) fn draw_bandwidth(stream: &mut Stream, scenario: &mut Scenario) {
     scenario.network.bandwidth_kib = pick(stream, &[0, 0, 100, 10_000]);
 }
+
+/// Sometimes puts the clients much nearer to the nodes than those are to each other, so that a request
+/// overtakes the replication of the one before it. Sometimes puts them much farther.
+pub(super) fn draw_client_distance(stream: &mut Stream, network: &mut NetworkSpec) {
+    if stream.below(4) == 0 && network.client.is_none() {
+        let median = Span::from_us(pick(stream, &[20, 20, 20_000]));
+        network.client = Some(Latency::LogNormal { median, sigma: 0.5 });
+    }
+}

@@ -1,9 +1,10 @@
 //! Settings and faults that make deleted records likely to come back.
 
+use super::small_limits::is_light;
 use super::{pick, tenths};
 use crate::scenario::file::Scenario;
 use crate::scenario::nemesis::NemesisSpec;
-use crate::scenario::{Probability, Span};
+use crate::scenario::{Latency, Probability, Span};
 use crate::streams::Stream;
 
 /// For one seed in five, makes deleted records likely to come back: clients delete often, nodes reap
@@ -54,6 +55,43 @@ pub(super) fn draw_without_other_faults(stream: &mut Stream, scenario: &mut Scen
     scenario.cluster.reap_after = soon;
     scenario.cluster.gossip_interval = Span::from_ms(100);
     scenario.workload.delete = tenths(3);
+}
+
+/// For some runs that reap early, delivers writes again much later, to nodes that restart often. A node must
+/// reject those, although it has forgotten which keys it agreed to reap.
+pub(super) fn draw_echoes(stream: &mut Stream, scenario: &mut Scenario) {
+    let reaps_early =
+        scenario.cluster.reap_after <= Span::from_ms(300) && scenario.workload.delete.value() > 0.0;
+    let is_suitable = reaps_early
+        && scenario.fault.is_empty()
+        && is_light(scenario)
+        && scenario.further.network.connections.is_none();
+    if stream.below(3) != 0 || !is_suitable {
+        return;
+    }
+    let Some(nemesis) = &mut scenario.nemesis else {
+        return;
+    };
+
+    *nemesis = NemesisSpec {
+        restart: 1,
+        crash: 1,
+        every: Span::from_ms(300),
+        lasts: Span::from_ms(30),
+        ..NemesisSpec::default()
+    };
+    scenario.cluster.gossip_interval = Span::from_ms(100);
+    scenario.cluster.reap_after = Span::from_ms(100);
+    scenario.cluster.replica_timeout = Span::from_ms(50);
+    scenario.further.cluster.tombstone_retention = None;
+    scenario.network.duplication = tenths(2);
+    scenario.network.reordering = tenths(1);
+    scenario.network.reordering_delay = Latency::Exponential {
+        min: Span::default(),
+        mean: Span::from_ms(800),
+    };
+    scenario.workload.keys = scenario.workload.keys.max(30);
+    scenario.workload.delete = tenths(6);
 }
 
 /// For half of the seeds, retains tombstones: for less than the age of most stale disks, for longer, or for a

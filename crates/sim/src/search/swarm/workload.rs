@@ -1,12 +1,15 @@
 //! Random clients, keys and requests.
 
+use cartwheel_core::Quorum;
+
+use super::small_limits::is_light;
 use super::{DATA_TYPES, pick, tenths};
 use crate::scenario::faults::Fault;
 use crate::scenario::file::Scenario;
 use crate::scenario::latency::Share;
 use crate::scenario::{
-    ArrivalSpec, KindSpec, Latency, ListingSpec, Mix, PopularitySpec, Probability, RequestMix, Span,
-    TypeSpec, TypeStep, WorkloadSpec,
+    ArrivalSpec, KindSpec, Latency, ListingSpec, Mix, PopularitySpec, Probability, QuorumSpec, RequestMix,
+    Span, TypeSpec, TypeStep, WorkloadSpec,
 };
 use crate::streams::Stream;
 
@@ -166,6 +169,30 @@ pub(super) fn draw_conditions(stream: &mut Stream, scenario: &mut Scenario) {
     // The load on disks with queues leaves no room for additional gets.
     scenario.further.workload.conditional_every =
         (stream.below(5) == 0 && scenario.disk.device.is_none()).then_some(every);
+}
+
+/// For one light scenario in eight, gives all requests an option that overrides the bucket's setting.
+pub(super) fn draw_request_options(stream: &mut Stream, scenario: &mut Scenario) {
+    if stream.below(8) != 0 || !is_light(scenario) || scenario.nemesis.is_none() {
+        return;
+    }
+
+    let quorum = Some(QuorumSpec(pick(
+        stream,
+        &[Quorum::One, Quorum::Majority, Quorum::All],
+    )));
+    let keys = &mut scenario.further.workload;
+    match stream.below(6) {
+        0 => keys.dw = quorum,
+        1 => keys.pw = quorum,
+        2 => keys.pr = quorum,
+        // A listed fault may lower the number of homes.
+        3 if scenario.fault.is_empty() => keys.node_confirms = Some(scenario.cluster.n),
+        _ => {
+            keys.notfound_ok = Some(false);
+            keys.basic_quorum = Some(stream.below(2) == 0);
+        }
+    }
 }
 
 /// For one seed in four, adds the ledger to the workload if the scenario allows it. Half of these seeds also

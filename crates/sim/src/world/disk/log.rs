@@ -293,13 +293,8 @@ impl Log {
 
     /// Flushes updates to tables once the journal has enough batches. A later call removes the old segments.
     fn flush_if_needed(&mut self) {
-        if let Some(Flush { segment, through }) = self.flushing {
-            self.in_tables = through;
-            self.batches.forget_through(through.batch);
-            let in_tables = self
-                .recent
-                .partition_point(|recent| recent.number <= through.update);
-            self.recent.drain(..in_tables);
+        if let Some(Flush { segment, .. }) = self.flushing {
+            self.finish_flush();
 
             // This fails on a full disk. The segments then remain, and the next call retries.
             if self.journal_mut().retire(segment).is_ok() {
@@ -314,6 +309,20 @@ impl Log {
                 self.flushing = Some(Flush { segment, through });
             }
         }
+    }
+
+    /// Moves the checkpoint to the end of the flush in progress, if there is one.
+    pub fn finish_flush(&mut self) {
+        let Some(Flush { through, .. }) = self.flushing else {
+            return;
+        };
+
+        self.in_tables = through;
+        self.batches.forget_through(through.batch);
+        let in_tables = self
+            .recent
+            .partition_point(|recent| recent.number <= through.update);
+        self.recent.drain(..in_tables);
     }
 
     pub fn set_full(&mut self, is_full: bool) {
@@ -394,7 +403,7 @@ impl Log {
             updates.extend(numbers);
         })
         .expect("files in memory can be read");
-        let replay = self.batches.check_replay(&replayed, &damage);
+        let mut replay = self.batches.check_replay(&replayed, &damage);
 
         let last_update = in_tables.update.max(updates.last().copied().unwrap_or(0));
         self.continue_after(journal, last_update);
@@ -402,6 +411,8 @@ impl Log {
         if !self.journal().is_durable() {
             self.before_doubtful_batch = Some(before_last_batch);
             self.synced = self.applied.min(synced_max);
+        } else if last_update > synced_max {
+            replay = Err("the journal takes a batch for durable that was never synced".into());
         }
 
         // If the disk is full, the acknowledgement fails, and the next restart reports the loss again.

@@ -19,7 +19,8 @@ impl Nemesis {
             return None;
         }
 
-        let one_in = 3_u64.pow(RARITY_MAX.saturating_sub(beginning.rarity)) * u64::from(beginning.count);
+        let rarity = beginning.rarity + u32::from(beginning.hazard.is_some());
+        let one_in = 3_u64.pow(RARITY_MAX.saturating_sub(rarity)) * u64::from(beginning.count);
         let is_injected = self.stream.below(one_in) == 0 && self.stream.happens(self.spec.coincide.chance());
         if !is_injected {
             return None;
@@ -35,6 +36,7 @@ impl Nemesis {
         &mut self,
         node: u32,
         peer: Option<u32>,
+        hazard: Option<Hazard>,
         up: &[u32],
         down: usize,
     ) -> Option<(FaultKind, Fault)> {
@@ -47,6 +49,12 @@ impl Nemesis {
 
         let mut kinds = self.aimed_kinds();
         kinds.extend([FaultKind::ReadErrors, FaultKind::WriteErrors, FaultKind::LateLink]);
+        if let Some(hazard) = hazard
+            && self.stream.below(3) > 0
+        {
+            kinds = hazard.kinds();
+        }
+
         for _ in 0..ATTEMPTS_MAX {
             let kind = self.pick(&kinds);
             if let Ok(fault) = self.draw_within_budget(kind, target, down) {
@@ -71,4 +79,21 @@ pub(crate) struct Beginning {
     pub rarity: u32,
     /// How many times the state has been entered in this situation, including this time.
     pub count: u32,
+    pub hazard: Option<Hazard>,
+}
+
+/// The kind of fault that tests a state best, and that hits it most of the time.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
+pub(crate) enum Hazard {
+    DiskError,
+    Restart,
+}
+
+impl Hazard {
+    fn kinds(self) -> Vec<FaultKind> {
+        match self {
+            Self::DiskError => vec![FaultKind::ReadErrors, FaultKind::WriteErrors],
+            Self::Restart => vec![FaultKind::Crash, FaultKind::Kill, FaultKind::Restart],
+        }
+    }
 }

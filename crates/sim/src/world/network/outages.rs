@@ -4,19 +4,32 @@
 use std::collections::BTreeMap;
 use std::ops::Range;
 
+use cartwheel_check::{Outage, Part};
+
 use cartwheel_check::Peaks;
 
 use super::LinkFault;
 use crate::util::node_index::NodeIndex;
 
 #[derive(Clone, Copy, Debug)]
-pub struct LinkOutage {
+pub(crate) struct LinkOutage {
     pub link: (NodeIndex, NodeIndex),
     /// The fault, or `None` for a single lost or late message.
     pub fault: Option<LinkFault>,
     pub from_ns: u64,
     /// `u64::MAX` while the fault lasts.
     pub until_ns: u64,
+}
+
+impl From<&LinkOutage> for Outage {
+    fn from(outage: &LinkOutage) -> Self {
+        let (from, to) = outage.link;
+        Self {
+            part: Part::Link(from.number(), to.number()),
+            period: outage.from_ns..=outage.until_ns,
+            is_total: outage.fault == Some(LinkFault::Cut),
+        }
+    }
 }
 
 #[derive(Debug, Default)]
@@ -30,6 +43,8 @@ pub struct LinkOutages {
     pub last_disruption_ns: Option<u64>,
     /// For each pair of nodes, until when something other than their own queues has held up their connections.
     hindered_until_ns: BTreeMap<(NodeIndex, NodeIndex), u64>,
+    /// The messages that were late or lost only because of the clients' load, which is no fault.
+    pub congestions: Vec<LinkOutage>,
     ended: Vec<LinkOutage>,
     lasting: BTreeMap<(NodeIndex, NodeIndex), Vec<LinkOutage>>,
 }
@@ -86,6 +101,16 @@ impl LinkOutages {
         });
     }
 
+    pub fn on_congestion(&mut self, link: (NodeIndex, NodeIndex), period: Range<u64>) {
+        self.last_disruption_ns = self.last_disruption_ns.max(Some(period.end));
+        self.congestions.push(LinkOutage {
+            link,
+            fault: None,
+            from_ns: period.start,
+            until_ns: period.end,
+        });
+    }
+
     /// Records that the messages sent between two nodes until `until_ns` may be late or lost.
     pub fn hinder(&mut self, (from, to): (NodeIndex, NodeIndex), until_ns: u64) {
         let known_ns = self
@@ -101,6 +126,7 @@ impl LinkOutages {
 
     pub fn forget_before(&mut self, at_ns: u64) {
         self.ended.retain(|outage| outage.until_ns >= at_ns);
+        self.congestions.retain(|outage| outage.until_ns >= at_ns);
         self.times.forget_before(at_ns);
     }
 

@@ -3,8 +3,9 @@
 //!
 //! The checkers excuse a failed request if a link was faulty. But a link's own send queue is code under test,
 //! so a message that it delays or drops counts as an outage only shortly after an outside cause: a fault, a
-//! late segment, a reset, or more client data than even an ideal link could carry. For example, a backlog
-//! just after a partition is excused, and the same backlog on a healthy, lightly loaded link is not.
+//! late segment or a reset. For example, a backlog just after a partition is excused, and the same backlog on
+//! a healthy, lightly loaded link is not. More client data than even an ideal link could carry is no outage,
+//! but *congestion*, for which the checkers need the exemption `overloaded`.
 
 use std::ops::Range;
 
@@ -163,8 +164,8 @@ impl Network {
         let took_ns = period.end - period.start;
         let on_time_ns = self.on_time_ns(ends);
         if took_ns > on_time_ns {
-            let is_outage = self.excuse(ends, period.clone(), faults_ns);
-            if is_outage {
+            let is_explained = self.excuse(ends, period.clone(), faults_ns);
+            if is_explained {
                 return;
             }
         }
@@ -177,21 +178,24 @@ impl Network {
         self.excuse(ends, period, faults_ns);
     }
 
-    /// Counts a late or lost message as an outage, unless the link has only itself to blame. Returns whether
-    /// it counts.
+    /// Counts a late or lost message as an outage or as congestion, unless the link has only itself to blame.
+    /// Returns whether it counts.
     fn excuse(&mut self, ends: Ends, period: Range<u64>, faults_ns: Option<u64>) -> bool {
-        let cause_ns = faults_ns
-            .max(self.strained_until_ns)
-            .max(self.outages.hindered_until_ns(ends));
-        let Some(cause_ns) = cause_ns else { return false };
-        let drained_ns = cause_ns.saturating_add(self.drain_ns);
-        if drained_ns < period.start {
-            return false;
-        }
+        let explained_by = |cause_ns: Option<u64>| {
+            let drained_ns = cause_ns?.saturating_add(self.drain_ns);
+            (drained_ns >= period.start).then(|| period.start..period.end.min(drained_ns))
+        };
+        let outage = explained_by(faults_ns.max(self.outages.hindered_until_ns(ends)));
+        let congestion = explained_by(self.strained_until_ns);
+        let is_explained = outage.is_some() || congestion.is_some();
 
-        self.outages
-            .on_disruption(ends, period.start..period.end.min(drained_ns));
-        true
+        if let Some(period) = outage {
+            self.outages.on_disruption(ends, period);
+        }
+        if let Some(period) = congestion {
+            self.outages.on_congestion(ends, period);
+        }
+        is_explained
     }
 
     pub(super) fn faults_of(&self, ends: Ends) -> &[LinkFault] {
@@ -219,11 +223,16 @@ mod tests {
             let mut network = Network::of(&Scenario::parse("links", text).unwrap(), 3, Streams::new(1));
             network.note_demand(10 * SECOND, value_bytes);
             network.note_time_on_link(ends, 10 * SECOND..60 * SECOND, faults_ns);
-            network.outages.last_disruption_ns.map(|ns| ns / SECOND)
+            assert_eq!(network.outages.congestions.is_empty(), value_bytes == 100);
+            network
+                .outages
+                .iter()
+                .map(|outage| outage.until_ns / SECOND)
+                .max()
         };
         assert_eq!(outage_until(100, None), None);
         assert_eq!(outage_until(100, Some(SECOND)), None);
         assert_eq!(outage_until(100, Some(20 * SECOND)), Some(23));
-        assert_eq!(outage_until(100 << 10, None), Some(15));
+        assert_eq!(outage_until(100 << 10, None), None);
     }
 }

@@ -191,8 +191,13 @@ impl Process {
 
     /// Returns the newest copy of the disk made at or before `at_ns`, falling back to the oldest copy.
     pub fn copy_of(&self, at_ns: u64) -> Option<Disk> {
-        let taken_before = self.copies.iter().rev().find(|(taken, _)| *taken <= at_ns);
-        taken_before.or(self.copies.first()).map(|(_, copy)| copy.clone())
+        // No real disk has records without a commit, so a node would take such a copy for empty.
+        let is_only_preloaded =
+            |copy: &Disk| copy.cluster.is_none() && copy.log.synced() == 0 && copy.keys().next().is_some();
+        let mut copies = self.copies.iter().filter(|(_, copy)| !is_only_preloaded(copy));
+
+        let taken_before = copies.clone().rfind(|(taken, _)| *taken <= at_ns);
+        taken_before.or(copies.next()).map(|(_, copy)| copy.clone())
     }
 }
 

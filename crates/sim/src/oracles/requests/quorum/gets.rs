@@ -4,12 +4,14 @@
 //! example, if n1 replied with a value and n2 with its successor, a response with the old value may not list
 //! n2.
 
+use std::collections::BTreeSet;
+
 use cartwheel_core::id::NodeId;
 use cartwheel_core::time::WallTime;
 use cartwheel_core::version::{Digest, Siblings, Version, VersionVector};
-use cartwheel_core::{Answer, Key};
+use cartwheel_core::{Answer, ClientOp, Condition, Key, ReadOptions, Status};
 
-use super::needs::{QuorumNeeds, find_quorum_problem};
+use super::needs::{QuorumNeeds, find_quorum_problem, needs_of};
 use crate::oracles::evidence::losses::Losses;
 use crate::oracles::requests::durable::covers;
 use crate::workload::Truth;
@@ -20,11 +22,16 @@ pub(super) struct PendingGet {
     pub key: Key,
     pub needs: QuorumNeeds,
     pub notfound_ok: bool,
+    pub basic_quorum: bool,
+    /// The condition of the put that waits for this get.
+    pub condition: Option<Condition>,
     pub answers: Vec<(NodeId, Siblings)>,
     /// The nodes that sent only a digest of their state.
     pub digests: Vec<(NodeId, Digest)>,
     /// The nodes that replied that they cannot know whether the key exists.
     pub recovering: Vec<NodeId>,
+    /// The nodes that replied with another error.
+    pub failed: Vec<NodeId>,
 }
 
 /// Describes what is wrong with the response to a get. If the bucket `keeps_one_value`, the response may
@@ -92,6 +99,68 @@ pub(super) fn find_get_problem(
 }
 
 impl PendingGet {
+    /// Returns the get that `op` is or starts with, if its result decides the response.
+    pub fn of(at_ns: u64, op: &ClientOp, status: &Status<'_>, key: &Key) -> Option<Self> {
+        let (options, condition) = match op {
+            ClientOp::Get(options) => (*options, None),
+            ClientOp::Put { options, .. } => {
+                let condition = options.condition.clone()?;
+                (
+                    ReadOptions {
+                        n: options.n,
+                        ..ReadOptions::default()
+                    },
+                    Some(condition),
+                )
+            }
+            ClientOp::Update { .. } | ClientOp::Merge { .. } => return None,
+        };
+
+        let (needs, notfound_ok) = needs_of(&ClientOp::Get(options), status, key);
+        let basic_quorum = !notfound_ok
+            && options
+                .basic_quorum
+                .unwrap_or_else(|| status.effective_props_of_key(key).basic_quorum);
+        Some(Self {
+            at_ns,
+            key: key.clone(),
+            needs,
+            notfound_ok,
+            basic_quorum,
+            condition,
+            answers: Vec::new(),
+            digests: Vec::new(),
+            recovering: Vec::new(),
+            failed: Vec::new(),
+        })
+    }
+
+    /// Describes the problem if a get without `notfound_ok` finds nothing, although it has to await more
+    /// replies. The errors of its own `node` are not recorded, so that one always counts as having replied.
+    pub fn find_early_not_found(&self, node: NodeId, w: usize, silent: &[NodeId]) -> Option<String> {
+        let n = usize::from(self.needs.n);
+        let mut nodes: BTreeSet<NodeId> = self.answers.iter().map(|(node, _)| *node).collect();
+        let replies = nodes.len();
+        if self.basic_quorum && replies > n / 2 {
+            return None;
+        }
+
+        nodes.extend(self.recovering.iter().chain(&self.failed));
+        // Silent homes can be ignored if they are too few to have acknowledged a write.
+        let may_ignore_silence = replies.saturating_add(w) > n;
+        if may_ignore_silence {
+            nodes.extend(silent);
+        }
+        nodes.insert(node);
+        (replies == 0 || nodes.len() < n)
+            .then(|| format!("notfound_ok is off, and only {replies} of {n} homes have replied"))
+    }
+
+    /// Returns whether `node` has replied that it cannot know the key, and a fault has given it a reason to.
+    pub fn has_abstained(&self, node: NodeId, losses: &Losses) -> bool {
+        self.recovering.contains(&node) && losses.has_lost(node)
+    }
+
     /// Returns whether `node` has replied with a copy of the key, or with the digest of one.
     fn has_copy(&self, node: NodeId) -> bool {
         self.answers
@@ -101,7 +170,7 @@ impl PendingGet {
     }
 
     /// Returns the states that `node` has sent, and those of other nodes that match its digest.
-    fn states_of(&self, node: NodeId) -> impl Iterator<Item = &Siblings> {
+    pub fn states_of(&self, node: NodeId) -> impl Iterator<Item = &Siblings> {
         self.answers
             .iter()
             .filter(move |(from, held)| *from == node || self.has_sent_digest(node, held))

@@ -3,7 +3,8 @@
 use cartwheel_check::Skip;
 use cartwheel_core::bucket::EffectiveProps;
 use cartwheel_core::id::NodeId;
-use cartwheel_core::{ClientOp, Key, Needs, Quorum, Status};
+use cartwheel_core::version::Siblings;
+use cartwheel_core::{ClientOp, Key, Needs, Quorum, Status, WriteOptions};
 
 use crate::oracles::Findings;
 
@@ -85,6 +86,19 @@ pub(super) fn needs_of(op: &ClientOp, status: &Status<'_>, key: &Key) -> (Quorum
     let node_confirms = node_confirms.unwrap_or(props.node_confirms.min(needs.n));
     needs.total = needs.total.max(node_confirms.into());
     (needs, notfound_ok)
+}
+
+/// Returns the number of nodes that a write without options needs, if `key` has `n` homes.
+pub(super) fn default_w(status: &Status<'_>, key: &Key, n: u8) -> usize {
+    let write = ClientOp::Merge {
+        siblings: Siblings::default(),
+        options: WriteOptions {
+            n: Some(n),
+            ..WriteOptions::default()
+        },
+    };
+    let (needs, _) = needs_of(&write, status, key);
+    needs.total
 }
 
 fn or_default(requested: Option<Quorum>, default: Quorum) -> Quorum {

@@ -1,0 +1,125 @@
+//! Checks `if_none_match` and `if_not_modified` against the replies that the put's node actually received.
+//!
+//! A condition is not atomic. It promises only that the merged replies of R nodes met it, or for a rejection,
+//! that they did not. The response does not name those nodes, so any R will do.
+
+use std::collections::BTreeSet;
+
+use cartwheel_check::{Skip, ViolationKind};
+use cartwheel_core::boundary::UnmetCondition;
+use cartwheel_core::id::NodeId;
+use cartwheel_core::internal::ClientError;
+use cartwheel_core::version::{Expiry, Policy, Siblings, Value};
+use cartwheel_core::{Answer, Condition};
+
+use super::gets::PendingGet;
+use crate::oracles::Findings;
+use crate::oracles::findings::found;
+use crate::scenario::promise::Promise;
+use crate::util::words::seconds;
+use crate::world::cluster_snapshot::ClusterSnapshot;
+
+pub(super) fn check(
+    snapshot: &ClusterSnapshot<'_>,
+    node: NodeId,
+    mut get: PendingGet,
+    condition: &Condition,
+    result: &Result<Answer, ClientError>,
+    findings: &mut Findings,
+) {
+    let unmet = match result {
+        Ok(_) => None,
+        Err(ClientError::Unfit(unmet)) => Some(*unmet),
+        Err(_) => return,
+    };
+    if findings.one_value.contains(&get.key) {
+        findings.skip(Skip::OneValue);
+        return;
+    }
+
+    findings.count(Promise::QuorumTruth, 1);
+    get.needs
+        .relax_for(snapshot.replicas_of_get(node, &get.key), findings);
+    if is_justified(&get, condition, unmet) {
+        return;
+    }
+
+    let facts = found(ViolationKind::Other, node, snapshot.at_ns).key(&get.key);
+    findings.add(Promise::QuorumTruth, facts, || {
+        let at = seconds(snapshot.at_ns);
+        let outcome = unmet.map_or("accepted".into(), |unmet| format!("rejected ({unmet:?})"));
+        format!(
+            "{node} {outcome} a conditional put of {} at {at}, but no quorum of replies gives that result",
+            get.key
+        )
+    });
+}
+
+/// Returns whether some quorum of the replies violates `condition` in this way, or for `None`, meets it.
+pub(super) fn is_justified(get: &PendingGet, condition: &Condition, unmet: Option<UnmetCondition>) -> bool {
+    // The merges of all subsets of the replies. Few differ, because most replies supersede each other.
+    let mut merges = vec![Siblings::default()];
+    let is_witness = |merged: &Siblings| allows(condition, merged, unmet) && has_quorum(get, merged);
+    if is_witness(&merges[0]) {
+        return true;
+    }
+
+    for (_, reply) in &get.answers {
+        for index in 0..merges.len() {
+            let merged = merges[index].merge(reply, Policy::KeepSiblings);
+            if merges.contains(&merged) {
+                continue;
+            }
+            if is_witness(&merged) {
+                return true;
+            }
+            merges.push(merged);
+        }
+    }
+    false
+}
+
+/// Returns whether enough nodes have sent a state that adds nothing to `merged`.
+fn has_quorum(get: &PendingGet, merged: &Siblings) -> bool {
+    let mut nodes: BTreeSet<NodeId> = get.answers.iter().map(|(node, _)| *node).collect();
+    nodes.extend(get.digests.iter().map(|(node, _)| *node));
+    nodes.retain(|node| {
+        get.states_of(*node)
+            .any(|held| merged.merge(held, Policy::KeepSiblings).is_same_set(merged))
+    });
+
+    // Without `notfound_ok`, R does not apply to a missing key.
+    let needed = if merged.is_empty() && !get.notfound_ok {
+        1
+    } else {
+        get.needs.total
+    };
+    nodes.len() >= needed
+}
+
+/// Returns whether a read of `state` can have this outcome. A value with a TTL may or may not have expired.
+fn allows(condition: &Condition, state: &Siblings, unmet: Option<UnmetCondition>) -> bool {
+    let mut values = state
+        .versions()
+        .iter()
+        .filter(|version| version.value != Value::Tombstone);
+    let may_be_missing = values.all(|version| version.expiry != Expiry::NEVER);
+
+    match (condition, unmet) {
+        (Condition::NoneMatch, None) | (Condition::NotModified(_), Some(UnmetCondition::NotFound)) => {
+            may_be_missing
+        }
+        (Condition::NoneMatch, Some(UnmetCondition::Found)) => state.is_found(),
+        (Condition::NotModified(seen), None) => {
+            state.is_found()
+                && state
+                    .versions()
+                    .iter()
+                    .all(|version| seen.0.contains(version.dot))
+        }
+        (Condition::NotModified(seen), Some(UnmetCondition::Modified)) => {
+            state.is_found() && *seen != state.context()
+        }
+        _ => false,
+    }
+}

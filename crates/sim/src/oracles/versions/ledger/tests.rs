@@ -1,0 +1,239 @@
+use cartwheel_core::id::RequestId;
+use cartwheel_core::replica::Write;
+use cartwheel_core::time::WallTime;
+use cartwheel_core::version::Context;
+
+use super::*;
+use crate::oracles::test_history::{TestHistory, dot, key, siblings, version};
+use crate::run::{Observers, Simulator};
+use crate::scenario::file::Scenario;
+
+#[test]
+fn a_deleted_entry_may_be_written_again_only_by_a_retried_request() {
+    let stays_deleted = |is_repeated| {
+        let entry = entries::entry(3);
+        let claims = Claims {
+            absent: entry,
+            ..Claims::default()
+        };
+        let account = Account {
+            claims,
+            written: entry,
+            ..Account::default()
+        };
+        let mut oracle = LedgerOracle([(key(), account)].into());
+        if is_repeated {
+            oracle.on_unknown_outcome(&key());
+        }
+        let value = Value::Data(vec![3_u8].into());
+        let after = siblings(&[Version {
+            value: value.clone(),
+            ..version(dot(1, 1), &[], 1)
+        }]);
+        let write = Write {
+            request: RequestId(1),
+            context: Context::EMPTY,
+            value: value.into(),
+            written_at: WallTime(1),
+            expiry: Expiry::NEVER,
+        };
+        let update = Update::Coordinate {
+            write: write.into(),
+            made: None,
+            mint: dot(1, 1).actor,
+            continuous_since: 1,
+            past_entries_max: 10,
+            owed: None,
+            policy: Policy::KeepSiblings,
+            flaw: None,
+        };
+        let history = TestHistory::new(3);
+        oracle.on_update(
+            &history.snapshot(0),
+            NodeId(1),
+            &key(),
+            &update,
+            (&siblings(&[]), &after),
+            &mut Findings::default(),
+        );
+        oracle.0[&key()].claims.absent == entry
+    };
+    assert!(stays_deleted(false));
+    assert!(!stays_deleted(true));
+}
+
+#[test]
+fn only_a_tombstone_that_the_last_write_has_not_seen_may_replace_it() {
+    let must_stay = |value: Value, counter| {
+        let mut account = Account {
+            claims: Claims {
+                latest: 1,
+                ..Claims::default()
+            },
+            ..Account::default()
+        };
+        account.seen.insert(dot(1, 1));
+        account.on_merge(&siblings(&[Version {
+            value,
+            ..version(dot(1, counter), &[], 1)
+        }]));
+        account.claims.latest == 1
+    };
+    assert!(!must_stay(Value::Tombstone, 2));
+    assert!(must_stay(Value::Tombstone, 1));
+    assert!(must_stay(Value::Data("old".into()), 2));
+}
+
+#[test]
+fn only_a_late_update_with_a_ttl_may_make_permanent_entries_expire() {
+    let first = entries::entry(1);
+    let second = entries::entry(2);
+    let must_stay = |expiring, repeated, covered| {
+        let claims = Claims {
+            present: second,
+            ..Claims::default()
+        };
+        let mut account = Account {
+            claims,
+            expiring,
+            repeated,
+            ..Account::default()
+        };
+        let mut findings = Findings::default();
+        account.on_expiring_update(covered, &mut findings);
+        let is_claimed = account.claims.present == second;
+        assert_eq!(findings.exemptions.is_empty(), is_claimed);
+        is_claimed
+    };
+    assert!(!must_stay(first, first, first | second));
+    assert!(must_stay(first, first, first), "the update did not see the entry");
+    assert!(
+        must_stay(first, 0, first | second),
+        "the update was acknowledged in time"
+    );
+    assert!(must_stay(0, first, first | second), "the client asked for no TTL");
+}
+
+#[test]
+fn a_home_with_a_hint_may_skip_its_read_only_if_it_knows_no_other_member() {
+    let stays_deleted = |nodes: u8, stale: u64| {
+        let text = format!(
+            "name = 'ledger'\nabout = ''\nduration = '100ms'\nsettle = '60s'
+                cluster = {{ nodes = {nodes}, n = {nodes}, r = 1, w = 1 }}
+                workload.registers = {{ keys = 1, clients = 1, rate = 100 }}"
+        );
+        let scenario = Scenario::parse("ledger", &text).unwrap();
+        let mut simulator = Simulator::new(&scenario, 1, Observers::default());
+        simulator.run();
+        let holder = simulator.nodes.iter_mut().last().unwrap();
+        holder.disk.hint_index.entry(NodeId(1)).or_default().insert(key());
+        let mut account = Account {
+            claims: Claims {
+                absent: 1,
+                ..Claims::default()
+            },
+            stale_disks: [NodeId(stale)].into(),
+            ..Account::default()
+        };
+        simulator.inform(|_, snapshot| {
+            account.on_grow_only_update(snapshot, NodeId(1), &key(), 1, &mut Findings::default());
+        });
+        account.claims.absent == 1
+    };
+    assert!(!stays_deleted(1, 1));
+    assert!(stays_deleted(1, 2), "its disk is not stale");
+    assert!(stays_deleted(2, 1));
+}
+
+#[test]
+fn after_a_loss_only_a_stored_tombstone_keeps_an_entry_deleted() {
+    let value = Value::Data(vec![3_u8].into());
+    let old = siblings(&[Version {
+        value,
+        ..version(dot(1, 1), &[], 1)
+    }]);
+    let deleted = siblings(&[Version {
+        value: Value::Tombstone,
+        ..version(dot(1, 2), &[dot(1, 1)], 2)
+    }]);
+    assert_eq!(
+        entries_that_may_remain(&old, [&deleted].into_iter()),
+        entries::entry(3)
+    );
+    assert_eq!(entries_that_may_remain(&deleted, [&old].into_iter()), 0);
+}
+
+#[test]
+fn entries_that_vanish_without_a_fault_are_found() {
+    let text = "name = 'ledger'\nabout = ''\nduration = '2s'\nsettle = '60s'\ncluster.nodes = 3
+            [workload]\nledger_every = '100ms'\nregisters = { keys = 1, clients = 1, rate = 1 }";
+    let scenario = Scenario::parse("ledger", text).unwrap();
+    for is_wiped in [false, true] {
+        let mut simulator = Simulator::new(&scenario, 1, Observers::default());
+        simulator.run();
+        simulator
+            .nodes
+            .iter_mut()
+            .filter(|_| is_wiped)
+            .for_each(|process| process.disk = process.new_disk());
+        let mut findings = Findings::default();
+        simulator.inform(|oracle, snapshot| oracle.ledger.finish(snapshot, usize::MAX, &mut findings));
+        assert_eq!(findings.examples(Promise::DurableAck).is_empty(), !is_wiped);
+    }
+}
+
+#[test]
+fn a_fault_excuses_a_replaced_entry_only_if_it_was_imported() {
+    let entry = entries::entry(3);
+    let value = Value::Data(vec![3_u8].into());
+    let old = siblings(&[Version {
+        value,
+        ..version(dot(1, 1), &[], 1)
+    }]);
+    let deleted = siblings(&[Version {
+        value: Value::Tombstone,
+        ..version(dot(1, 2), &[dot(1, 1)], 2)
+    }]);
+    assert_eq!(entries_that_must_remain(&[&old, &deleted], entry), 0);
+    assert_eq!(entries_that_must_remain(&[&old, &deleted], 0), entry);
+    assert_eq!(entries_that_must_remain(&[&old], entry), entry);
+}
+
+#[test]
+fn the_copy_on_a_members_outdated_disk_must_remain() {
+    crate::oracles::test_history::with_running_cluster(|snapshot| {
+        let key = snapshot
+            .disks()
+            .flat_map(Disk::keys)
+            .next()
+            .expect("a key was written");
+        let all = snapshot.statuses().map(|status| status.node()).collect();
+        let usable = snapshot.usable_copies(key, &all);
+        assert!(!usable.is_empty());
+        assert_eq!(usable, Vec::from_iter(snapshot.readable_copies(key)));
+    });
+}
+
+#[test]
+fn an_entry_may_count_twice_only_if_it_was_both_undeleted_and_revived() {
+    let account = Account {
+        imported: 0b01_01_01_01,
+        undeleted: 0b01_01_00_01,
+        revived: 0b10_01_01_00,
+        ..Account::default()
+    };
+    assert_eq!(account.revived_beside_undelete(), 0b10_10_00_00);
+}
+
+#[test]
+fn a_retry_may_count_twice_only_if_it_was_applied_apart_and_its_id_was_displaced() {
+    let all = 0b01_01_01_01;
+    let account = Account {
+        applied: all,
+        repeated: 0b01_01_01_00,
+        applied_apart: 0b01_01_00_01,
+        ..Account::default()
+    };
+    assert_eq!(account.forgotten_retries(1), 0b00_10_00_00);
+    assert_eq!(account.forgotten_retries(2), 0);
+}
