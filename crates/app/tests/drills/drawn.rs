@@ -4,7 +4,9 @@ mod application;
 mod budgets;
 mod excuses;
 mod findings;
+mod loads;
 mod plan;
+mod probes;
 mod sharing;
 
 use std::collections::BTreeMap;
@@ -35,6 +37,8 @@ fn run(plan: &Plan) -> Findings {
             budgets::check(plan, &report, &mut findings);
         }
     }
+
+    loads::run(plan.seed, &mut findings);
     findings
 }
 

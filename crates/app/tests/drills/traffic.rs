@@ -50,6 +50,8 @@ pub struct Worker {
     pub repeats_writes: bool,
     /// Whether some values expire within seconds.
     pub uses_short_ttl: bool,
+    /// Whether half of the steps are queries.
+    pub prefers_queries: bool,
     bucket: String,
     random: Random,
     keys: Vec<Key>,
@@ -99,6 +101,7 @@ impl Worker {
             is_read_only: false,
             repeats_writes: false,
             uses_short_ttl: true,
+            prefers_queries: false,
             bucket,
             random: Random(seed),
             keys,
@@ -109,7 +112,7 @@ impl Worker {
 
     /// Performs one random operation. Fails if a call does, or if an answer is wrong.
     pub async fn step(&mut self, client: &Client) -> Result<(), Problem> {
-        if self.random.below(10) == 0 {
+        if self.random.below(if self.prefers_queries { 2 } else { 10 }) == 0 {
             let parity = Some(self.random.below(4) as i64).filter(|parity| *parity < 2);
             let any_key = &self.keys[self.random.below(self.keys.len() as u64) as usize];
             return self

@@ -13,6 +13,7 @@ use tokio::time::Instant;
 use super::excuses::Lack;
 use super::findings::{Failure, Findings};
 use super::plan::{PROPS_CHANGE_MS, Plan, TAIL_MS};
+use super::probes;
 use super::sharing::{self, Sharer};
 use crate::traffic::problem::Symptom;
 use crate::traffic::{DATA_TYPES, Worker};
@@ -28,6 +29,7 @@ pub struct State {
     workers: RefCell<VecDeque<Worker>>,
     sharers: RefCell<VecDeque<Sharer>>,
     has_changed_props: Cell<bool>,
+    has_probed: Cell<bool>,
 }
 
 /// One visit, with what it needs to judge its answers.
@@ -79,6 +81,7 @@ impl State {
         Self {
             workers: RefCell::new(workers.collect()),
             sharers: RefCell::new((0..plan.sharers).map(Sharer::new).collect()),
+            has_probed: Cell::new(false),
             has_changed_props: Cell::new(false),
             plan,
             findings,
@@ -94,6 +97,8 @@ impl State {
             self.set_props(&client, n_val, 2 * DAY_S)
                 .await
                 .expect("the cluster is calm");
+        } else if visit.now() >= probes::START && !self.has_probed.replace(true) {
+            probes::run(&turn).await.expect("the cluster is calm");
         } else if visit.random(2) == 0 {
             self.work(&turn).await;
         } else {
@@ -120,6 +125,8 @@ impl State {
             // The simulator stops expiry with the traffic, which would leave a value on only some of its
             // homes.
             worker.uses_short_ttl = began < Duration::from_millis(self.plan.event_ms.end + TAIL_MS / 2);
+            worker.prefers_queries = self.plan.is_catching_up(began);
+
             let Err(problem) = worker.step(turn.client).await else {
                 continue;
             };

@@ -14,6 +14,7 @@ pub enum Failure {
     WrongFinalValue,
     BytesStored,
     BytesWritten,
+    SlowDuringEvent,
     SlowAfterwards,
     SlowCatchUp,
     /// A violation that the simulator's own checks report.

@@ -3,6 +3,7 @@
 use std::collections::BTreeSet;
 use std::fmt;
 use std::ops::Range;
+use std::time::Duration;
 
 use cartwheel_sim::internal::Scenario;
 use cartwheel_sim::streams::Draws;
@@ -137,7 +138,13 @@ impl Plan {
         Scenario::parse_for_application("drawn", &text).unwrap_or_else(|error| panic!("{error}\n{text}"))
     }
 
-    /// Returns the visits in this second. Races need many as a fault starts, and long faults must stay cheap.
+    /// Returns whether the event has just ended, so that a node may be reachable but behind.
+    pub fn is_catching_up(&self, now: Duration) -> bool {
+        let end = Duration::from_millis(self.event_ms.end);
+        (end..end + Duration::from_secs(2)).contains(&now)
+    }
+
+    /// Returns the visits in this second. Races need many at both ends of a fault, and its middle must stay cheap.
     fn rate(&self, second: u64) -> u64 {
         let now_ms = second * 1_000;
         let is_near = |edge_ms: u64, after_ms: u64| (edge_ms - 2_000..edge_ms + after_ms).contains(&now_ms);
@@ -147,7 +154,9 @@ impl Plan {
             .map(|(_, ms)| ms)
             .filter(|ms| ms.start >= self.event_ms.start);
 
-        if periods.clone().any(|ms| is_near(ms.start, 1_000)) {
+        if periods.clone().any(|ms| is_near(ms.start, 1_000))
+            || self.is_catching_up(Duration::from_secs(second + 1))
+        {
             60
         } else if now_ms < self.event_ms.start
             || periods.any(|ms| is_near(ms.start, TAIL_MS) || is_near(ms.end, TAIL_MS))
@@ -365,8 +374,6 @@ fn plans_are_valid_scenarios_and_cover_every_dimension() {
 
 #[test]
 fn one_event_excuses_nothing_if_keys_have_three_homes_or_more() {
-    use std::time::Duration;
-
     let lacks = [Lack::Majority, Lack::Home, Lack::Quorum];
     for plan in (0..400)
         .map(Plan::draw)

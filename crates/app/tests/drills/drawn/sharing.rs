@@ -5,7 +5,7 @@
 
 use std::time::Duration;
 
-use cartwheel_client::{Bucket, Client, DataType, Error, Kind};
+use cartwheel_client::{Bucket, Client, DataType, Error, Fate, Kind};
 
 use super::application::Turn;
 use super::budgets;
@@ -26,8 +26,12 @@ pub struct Sharer {
     prefix: String,
     /// Its contribution to each of [`TYPES`].
     shares: [Share; 3],
+    /// Whether the map has a disabled flag of this sharer, which still takes space.
+    has_flag: bool,
     /// The plain values that it has put. They need no read, so they continue while the workers only read.
     new_keys: Vec<String>,
+    /// The keys whose only put has failed with the promise that nothing was done.
+    refused_keys: Vec<String>,
 }
 
 #[derive(Default)]
@@ -83,17 +87,13 @@ impl Sharer {
                 of_counter.store(turn, counter.increment(amount)).await;
                 of_counter.add("count".into(), amount);
             }
-            7 => {
-                let put = turn.client.bucket(KEY).put(element.clone(), "new");
-                persist(turn, async || put.clone().await.map(drop)).await;
-                self.new_keys.push(element);
-            }
+            7 => self.put(turn, element).await,
             choice => self.read(turn, usize::from(choice == 9)).await,
         }
     }
 
-    /// Waits until just before the event, if that is near and there are many sharers, and then updates the set
-    /// or the map without pausing. The fault thus hits many updates of one key, without the cost of a high
+    /// Waits until just before the event, if that is near and there are many sharers, and then writes
+    /// without pausing. The fault thus hits many updates of one key, without the cost of a high
     /// rate.
     async fn join_crowd(&mut self, turn: &Turn<'_>) {
         let event = Duration::from_millis(turn.plan.event_ms.start);
@@ -104,20 +104,44 @@ impl Sharer {
 
         let lead = Duration::from_millis(turn.visit.random(20 + 20 * turn.plan.layout.distance_ms));
         turn.visit.sleep(event.saturating_sub(now + lead)).await;
-        let increments = turn.visit.random(4) == 0;
+        let choice = turn.visit.random(6);
         for round in 0..CROWD_ROUNDS {
-            if increments {
-                let mut map = bucket(turn.client, "map").map(KEY);
-                map.edit().counter("f0").increment(1);
-                self.shares[1].store(turn, &mut map).await;
-                self.shares[1].add("f0".into(), 1);
-                continue;
-            }
-
             let element = format!("{}{}-{round}", self.prefix, turn.visit.id());
-            let mut set = bucket(turn.client, "set").set(KEY);
-            self.shares[0].store(turn, set.add(element.clone())).await;
-            self.shares[0].store(turn, set.remove(element)).await;
+            let [of_set, of_map, _] = &mut self.shares;
+            let mut map = bucket(turn.client, "map").map(KEY);
+            match choice {
+                0 => {
+                    map.edit().counter("f0").increment(1);
+                    of_map.store(turn, &mut map).await;
+                    of_map.add("f0".into(), 1);
+                }
+                1 | 2 => {
+                    map.edit().flag(self.prefix.clone()).enable();
+                    of_map.store(turn, &mut map).await;
+                    map.edit().flag(self.prefix.clone()).disable();
+                    of_map.store(turn, &mut map).await;
+                    self.has_flag = true;
+                }
+                3 => self.put(turn, element).await,
+                _ => {
+                    let mut set = bucket(turn.client, "set").set(KEY);
+                    of_set.store(turn, set.add(element.clone())).await;
+                    of_set.store(turn, set.remove(element)).await;
+                }
+            }
+        }
+    }
+
+    async fn put(&mut self, turn: &Turn<'_>, key: String) {
+        let began = turn.visit.now();
+        match turn.client.bucket(KEY).put(key.clone(), "new").await {
+            Ok(_) => self.new_keys.push(key),
+            Err(error) => {
+                judge_failed_write(turn, began, &error);
+                if error.fate() == Fate::NotDone {
+                    self.refused_keys.push(key);
+                }
+            }
         }
     }
 
@@ -194,7 +218,12 @@ pub async fn verify(turn: &Turn<'_>, sharers: &[Sharer]) -> Result<(), Error> {
             .max()
             .unwrap_or(0);
         let counters = [0, turn.plan.fields, 1][index];
-        let bytes_max = budgets::stored_bytes_max(turn.plan, found.len() as u64, counters, total.updates);
+        let flags = sharers
+            .iter()
+            .filter(|sharer| sharer.has_flag && bucket_type == "map")
+            .count();
+        let bytes_max =
+            budgets::stored_bytes_max(turn.plan, (found.len() + flags) as u64, counters, total.updates);
         turn.findings().updated_bytes_max += total.updates * bytes_max;
         if bytes > bytes_max {
             let text = format!("the {bucket_type} takes {bytes} bytes, the budget is {bytes_max}");
@@ -207,6 +236,11 @@ pub async fn verify(turn: &Turn<'_>, sharers: &[Sharer]) -> Result<(), Error> {
             turn.fail(Failure::WrongFinalValue, &format!("the key {key} is missing"));
         }
     }
+    for key in sharers.iter().flat_map(|sharer| &sharer.refused_keys) {
+        if turn.client.bucket(KEY).get(key.clone()).await?.is_found() {
+            turn.fail(Failure::WrongFinalValue, &format!("the refused key {key} exists"));
+        }
+    }
     Ok(())
 }
 
@@ -215,13 +249,17 @@ async fn persist(turn: &Turn<'_>, mut write: impl AsyncFnMut() -> Result<(), Err
     loop {
         let began = turn.visit.now();
         let Err(error) = write().await else { return };
-        if !turn.excuse(&[Lack::Quorum], began) {
-            turn.fail(
-                Failure::SharedKey(Symptom::FailedCall),
-                &format!("a write of {began:.3?}: {error}"),
-            );
-        }
+        judge_failed_write(turn, began, &error);
         turn.visit.sleep(RETRY_PAUSE).await;
+    }
+}
+
+fn judge_failed_write(turn: &Turn<'_>, began: Duration, error: &Error) {
+    if !turn.excuse(&[Lack::Quorum], began) {
+        turn.fail(
+            Failure::SharedKey(Symptom::FailedCall),
+            &format!("a write of {began:.3?}: {error}"),
+        );
     }
 }
 

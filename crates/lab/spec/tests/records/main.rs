@@ -91,6 +91,11 @@ fn short_histories_follow_the_specification() {
     check_all(seeds_or(0..1_500), steps::short_history);
 }
 
+#[test]
+fn short_histories_of_one_field_follow_the_specification() {
+    check_all(seeds_or(0..1_000), steps::focused_history);
+}
+
 /// Only about one short history in 30,000 hits this case.
 #[test]
 fn a_retry_at_a_node_that_has_missed_an_expiry_does_not_bring_the_replaced_value_back() {

@@ -8,6 +8,24 @@ pub const PRECISION: u8 = 8;
 pub const ELEMENTS: [&str; 4] = ["milk", "tea", "rice", "eggs"];
 pub const FLAG_IS_ON: &str = "on";
 
+/// Pairs of choices for [`change`] that concern the same element or field.
+pub const CONFLICTS: [(Kind, [u8; 2]); 7] = [
+    // Increments, alone and with the removal of their field.
+    (Kind::Counter, [0, 0]),
+    (Kind::Map, [0, 0]),
+    (Kind::Map, [0, 120]),
+    // An assignment, and the removal of its field.
+    (Kind::Map, [8, 128]),
+    // A flag that is enabled and disabled.
+    (Kind::Map, [20, 24]),
+    // An element that is added and removed.
+    (Kind::Map, [28, 36]),
+    (Kind::Set, [0, 4]),
+];
+
+/// A choice that builds on a version without touching the elements, flag or register of [`CONFLICTS`].
+pub const BYSTANDER: u8 = 1;
+
 /// A `choice` of 0 always adds something. `unique` must differ for each request.
 pub fn change(kind: Kind, choice: u8, unique: u64) -> (Action, Op) {
     let element = ELEMENTS[usize::from(choice) % ELEMENTS.len()];
@@ -86,7 +104,13 @@ fn map_change(name: &'static str, change: Change, op: FieldOp, variant: usize) -
     const INNER: &str = "inner";
     let update = |name: &'static str, op| MapOp {
         removes: Vec::new(),
-        updates: vec![(name.into(), op)],
+        updates: match op {
+            // The protocol lets an operation list a field more than once.
+            FieldOp::Counter(amount) if amount % 2 == 0 => {
+                vec![(name.into(), FieldOp::Counter(amount / 2)); 2]
+            }
+            op => vec![(name.into(), op)],
+        },
     };
     let remove = |name: &'static str, kind| MapOp {
         removes: vec![Field {

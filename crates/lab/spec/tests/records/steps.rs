@@ -5,6 +5,8 @@ use cartwheel_core::version::Policy;
 use rand_chacha::ChaCha8Rng;
 use rand_core::{Rng, SeedableRng};
 
+use crate::requests::{BYSTANDER, CONFLICTS};
+
 pub const HOMES: usize = 3;
 /// The index of the fallback, which drops its record after handing it off.
 pub const FALLBACK: usize = HOMES;
@@ -214,6 +216,35 @@ pub fn short_history(seed: u64) -> (Setup, Vec<Step>) {
         dice.weights[at] *= dice.pick(&[0, 1, 1, 2]);
     }
     (dice.setup(subject), (0..40).map(|_| dice.step()).collect())
+}
+
+/// Returns 30 steps that mostly concern one element or field, and so conflict far more often.
+pub fn focused_history(seed: u64) -> (Setup, Vec<Step>) {
+    let mut dice = Dice::new(seed);
+    let (kind, [one, other]) = dice.pick(&CONFLICTS);
+    let choices = [one, other, dice.pick(&[one, BYSTANDER])];
+    dice.ttl_quarters = 0;
+    dice.weights = [
+        3,
+        6,
+        0,
+        0,
+        dice.pick(&[0, 3, 3]),
+        dice.pick(&[3, 8]),
+        0,
+        0,
+        dice.pick(&[0, 1]),
+        0,
+        0,
+    ];
+
+    let mut steps: Vec<Step> = (0..30).map(|_| dice.step()).collect();
+    for step in &mut steps {
+        if let Step::Write { what, .. } = step {
+            *what = What::Usual(dice.pick(&choices));
+        }
+    }
+    (dice.setup(Subject::DataType(kind)), steps)
 }
 
 /// Returns many short episodes on the same records. Restarts are rare, nothing is reaped, and one home is

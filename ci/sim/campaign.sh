@@ -1,0 +1,29 @@
+#!/usr/bin/env bash
+# Runs the nightly campaign: rounds of new seeds for the swarm, the drawn drills and the histories of one key,
+# until one fails or the time is up.
+#
+#   ci/sim/campaign.sh [FIRST_SEED [MINUTES]]
+set -euo pipefail
+cd "$(dirname "$0")/../.."
+first=${1:-0}
+minutes=${2:-50}
+
+# The swarms take about half of a round, and the drills most of the rest.
+histories=5000
+swarm_seeds=400
+data_type_seeds=150
+drills=20
+
+cargo build --release --locked
+ci/test.sh --release --test drills --test records --no-run
+cartwheel=${CARGO_TARGET_DIR:-target}/release/cartwheel
+
+end=$((SECONDS + 60 * minutes))
+for ((round = 0; round == 0 || SECONDS < end; round++)); do
+  seed=$((first + round * histories))
+  CARTWHEEL_HISTORIES="$seed..$((seed + histories))" ci/test.sh --quiet --release --test records -- short_histories
+  "$cartwheel" fuzz --seeds "$seed..$((seed + swarm_seeds))" --junit fuzz-failures/junit.xml
+  "$cartwheel" fuzz --data-types --seeds "$seed..$((seed + data_type_seeds))" --junit fuzz-failures/junit.xml
+  CARTWHEEL_DRILL_SEEDS="$seed..$((seed + drills))" ci/test.sh --quiet --release --test drills -- --ignored drawn::campaign
+done
+echo "green on $((round * (swarm_seeds + data_type_seeds))) swarm seeds and $((round * drills)) drawn drills"
