@@ -23,7 +23,7 @@ mod outputs;
 mod repair;
 mod requests;
 #[cfg(test)]
-mod test_history;
+pub(crate) mod test_history;
 mod updates;
 pub(crate) mod versions;
 mod watch;

@@ -40,8 +40,16 @@ pub async fn unseen_deletes(client: &Client) -> Vec<String> {
         Err(why) => return vec![format!("cannot check whether all members are up ({why})")],
     };
 
-    let silent = nodes.iter().filter(|node| node.report.is_none());
-    silent.map(|node| format!("{} does not respond, and may know of deletes that were not undone; repeat the import when it is back", node.name)).collect()
+    let mut warnings = Vec::new();
+    for NodeSurvey { name, report, .. } in nodes {
+        if report.is_none() {
+            warnings.push(format!(
+                "{name} does not respond, and may know of deletes that were not undone; repeat the import \
+                 when it is back"
+            ));
+        }
+    }
+    warnings
 }
 
 fn pending_hints(nodes: &[NodeSurvey]) -> Vec<String> {

@@ -296,6 +296,22 @@ fn an_import_names_a_bad_line_and_can_be_repeated() {
 }
 
 #[test]
+fn an_undelete_warns_of_a_member_that_is_down() {
+    let mut cluster = Cluster::of_three();
+    let file = path_in(&cluster, "export");
+    run(&cluster.nodes[0], &["put", "b", "k", "v", "-w", "all"], 0);
+    run(&cluster.nodes[0], &["export", &file], 0);
+    let warns = |cluster: &Cluster| {
+        let (_, errors) = run(&cluster.nodes[0], &["import", &file, "--undelete"], 0);
+        errors.contains("n3 does not respond")
+    };
+    assert!(!warns(&cluster));
+
+    cluster.nodes[2].kill();
+    assert!(warns(&cluster));
+}
+
+#[test]
 fn an_import_keeps_later_writes_and_deletes_unless_it_is_told_to_undelete() {
     let cluster = Cluster::of_three_with(&["reap_after_ms = 0"]);
     let node = &cluster.nodes[0];

@@ -86,6 +86,11 @@ impl Cx<'_> {
         self.admits(&self.env.pending_storage.updates, key, work)
     }
 
+    /// Returns whether this node rejects a new put of `key`, even one that no other node has accepted.
+    pub fn is_too_busy_for_put(&self, key: &Key) -> bool {
+        self.storage_is_far_behind() || !self.admits_update(key, Work::New)
+    }
+
     /// Any work on a key of which this node is not a home counts as fallback work.
     fn admits(&self, queue: &StoreQueue, key: &Key, work: Work) -> bool {
         queue.admits(self.time(), Work::Fallback) || (queue.admits(self.time(), work) && self.is_home(key))

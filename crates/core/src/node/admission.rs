@@ -112,8 +112,7 @@ impl Machines {
     ) {
         let Some((caller, put)) = returned_put else { return };
 
-        let is_overloaded = cx.storage_is_far_behind() || !cx.admits_update(&put.key, Work::New);
-        if is_overloaded && !self.puts.knows(&put) {
+        if cx.is_too_busy_for_put(&put.key) && !self.puts.knows(&put) {
             put.refuse(cx, caller, cx.overloaded_error(Overload::Storage));
         } else {
             self.coordinate(cx, caller, put);

@@ -48,7 +48,7 @@ pub fn siblings(versions: &[Version]) -> Siblings {
     Siblings::from_versions(versions.to_vec())
 }
 
-fn scenario() -> Scenario {
+pub fn scenario() -> Scenario {
     let text = "name = 'test'\nabout = ''\nduration = '100ms'\nsettle = '60s'\ncluster.nodes = 3
         workload.registers = { keys = 1, clients = 1, rate = 100 }";
     Scenario::parse("test", text).unwrap()

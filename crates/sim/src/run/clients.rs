@@ -9,6 +9,7 @@ mod preload;
 use cartwheel_core::id::CallId;
 use cartwheel_core::internal::{ClientError, Input};
 use cartwheel_core::listing::{ListingOp, ListingRequest};
+use cartwheel_core::version::Value;
 use cartwheel_core::{Answer, ClientOp, ClientRequest};
 
 use self::application::CallEnd;
@@ -81,6 +82,13 @@ impl Simulator<'_> {
                 had_notfound_ok: true,
                 ring: None,
                 is_get: matches!(ask.op, ClientOp::Get(_)),
+                is_delete: matches!(
+                    ask.op,
+                    ClientOp::Put {
+                        value: Value::Tombstone,
+                        ..
+                    }
+                ),
                 sent_ns: self.queue.now(),
                 concurrent: self.calls.count(),
                 has_reached_node: false,

@@ -32,7 +32,6 @@ use super::put::{PutRequest, answer_caller};
 use crate::env::cx::{Caller, Cx};
 use crate::env::deadlines::Timer;
 use crate::env::invariants::{Inspection, ends};
-use crate::env::overload::Work;
 use crate::env::peer_requests::Requester;
 use crate::io::boundary::Answer;
 use crate::io::boundary::event::Event;
@@ -413,13 +412,8 @@ impl ForwardedPuts {
     fn try_next(&mut self, cx: &mut Cx, op: OpId) -> ReturnedPut {
         let forward = self.running.get_mut(&op)?;
 
-        // If it is this node's turn, but it would reject the put, let the following candidate go first.
-        if let [.., next, last] = &mut forward.candidates[..]
-            && *last == cx.me()
-            && !cx.env.is_unavailable(*next)
-            && !cx.admits_update(&forward.put.key, Work::New)
-        {
-            core::mem::swap(next, last);
+        if forward.candidates.last() == Some(&cx.me()) && cx.is_too_busy_for_put(&forward.put.key) {
+            forward.postpone_own_turn(cx);
         }
 
         match forward.candidates.pop() {
@@ -541,6 +535,19 @@ impl ForwardedPut {
             offer
         };
         cx.send(to, Message::Forward(message));
+    }
+
+    /// Lets another available node go before this one: the following candidate, or else one that has yet to
+    /// answer its offer.
+    fn postpone_own_turn(&mut self, cx: &Cx) {
+        let is_available = |node: &NodeId| !cx.env.is_unavailable(*node);
+        if let [.., next, me] = &mut self.candidates[..]
+            && is_available(next)
+        {
+            core::mem::swap(next, me);
+        } else if let Some(undecided) = self.undecided.iter().copied().find(is_available) {
+            self.candidates.push(undecided);
+        }
     }
 
     fn inform_lagging_nodes(&mut self, cx: &mut Cx) {

@@ -37,7 +37,7 @@ pub fn wrong(trail: &Trail, violation: &Violation, cause: &mut Cause) -> Option<
     };
     cause.add(
         request.or_else(|| trail.nearest(violation)),
-        format!("A listing reads each partition from one node; for the partition of {key}, {node} {source}"),
+        format!("For the partition of {key}, {node} {source}"),
     );
     tell_held_state(trail, asked, arrival, cause)
 }

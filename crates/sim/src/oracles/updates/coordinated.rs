@@ -174,7 +174,10 @@ impl Oracle {
 /// The update is then applied again, in place of the logged one.
 fn renews_logged_attempt(write: &Write, state: &Siblings) -> bool {
     let attempt = write.context.0.attempt_of(write.request);
-    let is_logged = |version: &Version| matches!(&version.value, Value::DataType(value) if value.request_log().contains(write.request));
+    let is_logged = |version: &Version| match &version.value {
+        Value::DataType(value) => value.request_log().contains(write.request),
+        _ => false,
+    };
     let versions = state.versions();
     versions
         .iter()
@@ -188,4 +191,45 @@ fn is_new(dot: Dot, before: &Siblings, after: &Siblings) -> bool {
     // earlier dots.
     let was_known = before.counter(dot.actor) >= dot.counter;
     !was_known || (version_with(after, dot).is_some() && version_with(before, dot).is_none())
+}
+
+#[cfg(test)]
+mod tests {
+    use std::sync::Arc;
+
+    use cartwheel_core::datatype::{DataType, Kind};
+    use cartwheel_core::id::RequestId;
+    use cartwheel_core::internal::{LoggedRequest, RequestLog};
+    use cartwheel_core::time::WallTime;
+    use cartwheel_core::version::{Context, Expiry};
+    use xxhash_rust::xxh3::xxh3_64;
+
+    use super::*;
+    use crate::oracles::test_history::{dot, siblings, version};
+
+    #[test]
+    fn only_a_logged_request_whose_previous_attempt_is_unknown_may_get_another_dot() {
+        let logged = RequestId(7);
+        let log = RequestLog::new(vec![Arc::new(LoggedRequest {
+            dot: dot(1, 1),
+            request: xxh3_64(&logged.0.to_le_bytes()),
+            second: 0,
+            effect: Arc::default(),
+        })]);
+        let state = siblings(&[Version {
+            value: Value::DataType(DataType::new(Kind::Set).with_request_log(log).into()),
+            ..version(dot(1, 2), &[dot(1, 1)], 8)
+        }]);
+        let retry = |request, earlier_attempts| Write {
+            request,
+            context: Context::default().with_attempt(request, earlier_attempts),
+            value: WriteContent::Value(Value::Tombstone),
+            written_at: WallTime(0),
+            expiry: Expiry::NEVER,
+        };
+
+        assert!(renews_logged_attempt(&retry(logged, 2), &state));
+        assert!(!renews_logged_attempt(&retry(logged, 1), &state));
+        assert!(!renews_logged_attempt(&retry(RequestId(9), 2), &state));
+    }
 }

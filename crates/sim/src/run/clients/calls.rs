@@ -32,6 +32,7 @@ pub(crate) struct Call {
     /// The node's ring when the request arrived.
     pub ring: Option<Ring>,
     pub is_get: bool,
+    pub is_delete: bool,
     pub sent_ns: u64,
     /// The number of other calls in flight when this one was sent.
     pub concurrent: usize,

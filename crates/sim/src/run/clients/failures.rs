@@ -69,7 +69,7 @@ impl Simulator<'_> {
 
         // Links lose their bandwidth limit when the cluster starts to settle.
         if self.queue.is_fault_phase() || self.scenario.network.bandwidth_kib == 0 {
-            self.attempts_like(call).on_success();
+            self.attempts_like(call).on_success(call.is_delete);
         }
     }
 
@@ -117,7 +117,7 @@ impl Simulator<'_> {
             .client(call.client as u32 + 1)
             .node(call.node.number())
             .at_ns(self.queue.now());
-        self.attempts_like(call).on_failure(facts.clone());
+        self.attempts_like(call).on_failure(call.is_delete, facts.clone());
         if shows_load {
             self.oracle.facts.service.log.last_failure = Some(facts);
             self.oracle.facts.service.count(call.sent_ns, Err(()));
@@ -127,18 +127,7 @@ impl Simulator<'_> {
     /// Records a failed conditional put. It starts with a get that cannot be a sloppy read, so it must
     /// succeed only if all homes can answer that get.
     fn note_failed_conditional_put(&mut self, call: &Call, failure: Failure, error: Option<&ClientError>) {
-        let notfound_ok = self.nodes[call.node]
-            .status()
-            .map(|status| call.had_notfound_ok && status.effective_props_of_key(&call.key).notfound_ok);
-        let options = ReadOptions {
-            notfound_ok,
-            ..ReadOptions::default()
-        };
-        let get = self.failed_get(call, &options, failure.clone());
-
-        let homes = failure.homes.concat();
-        let can_all_answer = homes.iter().all(|home| get.fillers.contains(home));
-        if !can_all_answer || matches!(error, Some(ClientError::Unfit(_))) {
+        if !self.can_all_homes_answer(call, &failure) || matches!(error, Some(ClientError::Unfit(_))) {
             return;
         }
 
@@ -151,6 +140,21 @@ impl Simulator<'_> {
             ..failure
         };
         self.clients.explain_failure(call.client, failure);
+    }
+
+    /// Returns whether the reply of every home counts for the get of a conditional put, even a "not found".
+    fn can_all_homes_answer(&self, call: &Call, failure: &Failure) -> bool {
+        let notfound_ok = self.nodes[call.node]
+            .status()
+            .map(|status| call.had_notfound_ok && status.effective_props_of_key(&call.key).notfound_ok);
+        let options = ReadOptions {
+            notfound_ok,
+            ..ReadOptions::default()
+        };
+        let get = self.failed_get(call, &options, failure.clone());
+
+        let homes = failure.homes.concat();
+        homes.iter().all(|home| get.fillers.contains(home))
     }
 
     /// Describes what the failed attempt needed. Returns `None` if that is unknown, for example because all
@@ -392,5 +396,54 @@ fn needs_of(status: &Status<'_>, key: &Key, op: &ClientOp) -> Option<Needs> {
     match op {
         ClientOp::Merge { .. } => None,
         _ => requested_needs(status, key, op),
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::oracles::test_history::{key, scenario};
+    use crate::run::Observers;
+    use crate::world::event_queue::event_seeds::{EventPlace, Subject};
+
+    #[test]
+    fn a_conditional_put_of_a_new_key_may_fail_only_if_it_began_without_notfound_ok() {
+        let scenario = scenario();
+        let mut simulator = Simulator::new(&scenario, 1, Observers::default());
+        simulator.run();
+
+        let node = NodeIndex::from_position(0);
+        let seed = simulator.queue.seed(EventPlace::Request { node }, Subject::NONE);
+        let status = simulator.nodes[node].status().unwrap();
+        let call = |had_notfound_ok| Call {
+            client: 0,
+            node,
+            key: key(),
+            needs: needs_of(&status, &key(), &ClientOp::Get(ReadOptions::default())),
+            had_notfound_ok,
+            ring: Some(status.cluster().ring.clone()),
+            is_get: false,
+            is_delete: false,
+            sent_ns: simulator.queue.now(),
+            concurrent: 0,
+            has_reached_node: true,
+            is_not_applied: true,
+            expires_ns: u64::MAX,
+            seed,
+        };
+        let failure = Failure {
+            error: "timeout".into(),
+            limit: None,
+            timeout_ns: 1,
+            w: 2,
+            pw: 0,
+            members: vec![1, 2, 3],
+            offered_to: Vec::new(),
+            full_fallbacks: Vec::new(),
+            homes: vec![vec![1, 2, 3]],
+        };
+
+        assert!(simulator.can_all_homes_answer(&call(true), &failure));
+        assert!(!simulator.can_all_homes_answer(&call(false), &failure));
     }
 }

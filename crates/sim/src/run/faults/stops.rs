@@ -25,7 +25,7 @@ struct Backup {
 impl Simulator<'_> {
     /// Simulates `cartwheel restore` on every node. `empty` holds one-based node numbers.
     pub fn restore_cluster(&mut self, lasts: Span, back: Span, empty: &[u32]) -> Strike {
-        let backups = self.newest_backups(self.queue.now().saturating_sub(back.ns()), empty);
+        let backups = self.newest_complete_backup(self.queue.now().saturating_sub(back.ns()), empty);
         if !back.is_zero() && backups.is_empty() {
             return Err("no node had a backup");
         }
@@ -50,6 +50,25 @@ impl Simulator<'_> {
         }
         self.meter.count(Counter::ClusterRestores);
         Ok(())
+    }
+
+    /// Returns the newest copies from `backup_ns` or earlier that were all made at once.
+    ///
+    /// A hint that is delivered between the copy of its home and that of its fallback is in neither, so
+    /// `cartwheel backup create` never completes a backup with an older copy of a member that is down.
+    fn newest_complete_backup(&self, backup_ns: u64, empty: &[u32]) -> Vec<Backup> {
+        let mut backups = self.newest_backups(backup_ns, empty);
+        while let Some(oldest_ns) = backups.iter().map(|backup| backup.taken_ns).min()
+            && backups.iter().any(|backup| backup.taken_ns > oldest_ns)
+        {
+            let earlier = self.newest_backups(oldest_ns, empty);
+            if earlier.len() < backups.len() {
+                // These nodes were never copied together, so the operator has nothing better.
+                break;
+            }
+            backups = earlier;
+        }
+        backups
     }
 
     /// Skips the nodes in `empty`, and those without a copy from `backup_ns` or earlier.

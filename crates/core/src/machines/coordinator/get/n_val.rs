@@ -8,12 +8,14 @@
 //!   acknowledged. So the get needs enough replies for every `n_val` that the key may have had.
 //!
 //! In neither case does it wait for a node that is suspected, or silent for
-//! [`Config::replica_timeout`](crate::Config).
+//! [`Config::replica_timeout`](crate::Config). The exception is the get of a listing, which knows that some
+//! home has the key. It repeats its reads for half of its time, so that a lost reply does not hide the key.
 
 use alloc::vec::Vec;
 use core::ops::RangeInclusive;
 
-use super::Get;
+use super::replica_read::ReplicaRead;
+use super::{Get, GetCaller};
 use crate::env::cx::Cx;
 use crate::io::quorum::Role;
 use crate::model::flaw::Flaw;
@@ -111,7 +113,15 @@ impl Get {
         let mut reads = self.reads.iter().filter(|read| homes.contains(&read.node));
         // If a majority of these homes has acknowledged a write, any half of them includes one that has it.
         let replies = reads.clone().filter(|read| read.state().is_some()).count();
-        replies < usize::from(count.div_ceil(2)) && reads.any(|read| read.may_reply(cx))
+        replies < usize::from(count.div_ceil(2)) && reads.any(|read| self.awaits_home(cx, read))
+    }
+
+    fn awaits_home(&self, cx: &Cx, read: &ReplicaRead) -> bool {
+        if matches!(self.caller, Some(GetCaller::Listing(_))) && !self.is_urgent(cx) {
+            read.reply.is_none() && !read.is_suspected(cx)
+        } else {
+            read.may_reply(cx)
+        }
     }
 
     /// Reads from those of the partition's first `count` homes that are available and have not been asked

@@ -59,7 +59,8 @@ impl Get {
             return false;
         }
 
-        // A single home may only have yet to compare states. And if the local disk hangs, its backlog is no sign of load.
+        // A single home may only have yet to compare states. And if the local disk hangs, its backlog is no
+        // sign of load.
         let may_use_fallback = if cx.storage_is_stalled() {
             rejecting.filter(|read| read.node != cx.me()).count() <= 1
         } else {
