@@ -215,7 +215,7 @@ impl Simulator<'_> {
     /// Reads `1 / checks` of the keys. Each key is always read through the same node, like a client that
     /// knows only one node.
     fn read_keys(&mut self, checks: u64) {
-        let allowance = self.rest.pace.allowance(self.queue.now(), &self.scenario.cluster);
+        let allowance = self.rest.pace.allowance(self.queue.now(), self.scenario);
         let count = (self.clients.keys().len() as u64)
             .div_ceil(checks)
             .min(allowance as u64);
@@ -264,7 +264,7 @@ impl Simulator<'_> {
 
     /// Starts more final reads, and returns whether all keys have been read.
     fn continue_final_reads(&mut self) -> bool {
-        let allowance = self.rest.pace.allowance(self.queue.now(), &self.scenario.cluster);
+        let allowance = self.rest.pace.allowance(self.queue.now(), self.scenario);
         let keys = self.rest.final_reads.next_keys(&self.clients, allowance);
         let nodes = if keys.is_empty() {
             Vec::new()

@@ -132,7 +132,7 @@ fn neither_a_long_backoff_nor_a_very_slow_disk_outlasts_the_faults() {
 #[test]
 #[ignore = "second tier: slow"]
 fn a_healthy_run_misses_no_visit_of_its_last_moment() {
-    let busy = scenario(1, "[workload.cart]\nclients = 20\ncarts = 200\nrate = 1500");
+    let busy = scenario(1, "[workload.cart]\nclients = 14\ncarts = 200\nrate = 1500");
     let (report, late) = rows(&busy, |row| row.start_us < 1_000_000 && row.sent_us > 1_000_000);
     assert!(late.contains(&true) && report.availability == 1.0, "{report}");
 }

@@ -40,11 +40,15 @@ fn check_shrinking(flaw: Flaw, scenario: Scenario, seed: u64, runs_max: u64) {
 #[test]
 #[ignore = "second tier: slow"]
 fn a_failing_seed_shrinks_to_a_small_file_that_needs_the_planted_bug() {
-    let mut scenario = swarm::scenario(2);
-    // This seed fails in the intended way only without kills and without the `further` keys.
-    scenario.further = Default::default();
-    scenario.nemesis.get_or_insert_default().kill = 0;
-    check_shrinking(Flaw::AmnesiaReusesActor, scenario, 2, 600);
+    let flaw = Flaw::AmnesiaReusesActor;
+    let fails = |seed: &u64| {
+        !swarm::scenario(*seed)
+            .with_flaw(Some(flaw))
+            .run(*seed)
+            .expectations_hold
+    };
+    let seed = (0..200).find(fails).expect("the swarm finds the bug");
+    check_shrinking(flaw, swarm::scenario(seed), seed, 600);
 }
 
 /// The failure requires a lost record, a read, a delete and a late message to coincide. Many unrelated faults
