@@ -126,9 +126,10 @@ fn certificates_are_replaced_while_the_node_runs() {
     let mut cluster = configure_cluster(&dir, &old, &["n1"]);
     let (n1, https) = &mut cluster[0];
     n1.start();
-    let ping = |authority: &Authority| Client::new(authority, None).send(*https, "GET", "/ping", None, "");
-    assert_eq!(ping(&old).expect("answered").status, 200);
-    assert!(ping(&new).is_err());
+    let [old_client, new_client] = [&old, &new].map(|authority| Client::new(authority, None));
+    let ping = |client: &Client| client.send(*https, "GET", "/ping", None, "");
+    assert_eq!(ping(&old_client).expect("answered").status, 200);
+    assert!(ping(&new_client).is_err());
 
     // This key does not match the certificate, so the node keeps the old files.
     let other = dir.path().join("other");
@@ -137,13 +138,21 @@ fn certificates_are_replaced_while_the_node_runs() {
     wait_until("the error is logged", || {
         has_logged(n1, "n1.key: is not the key of the certificate in")
     });
-    assert_eq!(ping(&old).expect("answered").status, 200);
+    assert_eq!(ping(&old_client).expect("answered").status, 200);
 
+    // The certificate would lock out clients and peers, until its authority is in their CA file.
     std::fs::copy(other.join("n1.pem"), n1.dir().join("n1.pem")).expect("copied");
-    wait_until("the new certificate is presented", || {
-        ping(&new).is_ok_and(|response| response.status == 200)
+    wait_until("the unknown authority is logged", || {
+        has_logged(n1, "not a server certificate from an authority in `client_ca`")
     });
-    assert!(ping(&old).is_err());
+    assert_eq!(ping(&old_client).expect("answered").status, 200);
+
+    let both = [&old, &new].map(|authority| std::fs::read(authority.ca()).expect("a certificate"));
+    std::fs::write(old.ca(), both.concat()).expect("written");
+    wait_until("the new certificate is presented", || {
+        ping(&new_client).is_ok_and(|response| response.status == 200)
+    });
+    assert!(ping(&old_client).is_err());
     let shown_to =
         |status: &serde_json::Value, index: usize| status["certificates"][index]["shown_to"].clone();
     let status = n1.status();
