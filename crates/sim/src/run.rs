@@ -172,7 +172,7 @@ impl<'a> Simulator<'a> {
             host: None,
             operator: Operator::new(scenario),
             faults: Faults::new(scenario, streams),
-            rest: RestPhase::default(),
+            rest: RestPhase::new(&scenario.disk),
             oracle: Oracle::new(scenario),
             checkpoints: Checkpoints::default(),
             meter: Meter::default(),

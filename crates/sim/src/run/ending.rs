@@ -21,6 +21,7 @@ use self::final_reads::FinalReads;
 use self::pace::Pace;
 use self::pending_work::{Work, WorkKind, work_in_cluster};
 use super::Simulator;
+use crate::scenario::DiskSpec;
 use crate::util::node_index::NodeIndex;
 use crate::world::event_queue::Event;
 
@@ -54,6 +55,13 @@ pub(crate) struct RestPhase {
 }
 
 impl RestPhase {
+    pub fn new(disk: &DiskSpec) -> Self {
+        Self {
+            pace: Pace::new(disk),
+            ..Self::default()
+        }
+    }
+
     /// Starts `settle` again if the total of `repairs` has grown. Returns `true` if it was extended.
     pub fn try_extend(&mut self, repairs: u64) -> bool {
         /// Nodes that repair each other forever must not keep the run from ending.
@@ -215,7 +223,7 @@ impl Simulator<'_> {
     /// Reads `1 / checks` of the keys. Each key is always read through the same node, like a client that
     /// knows only one node.
     fn read_keys(&mut self, checks: u64) {
-        let allowance = self.rest.pace.allowance(self.queue.now(), self.scenario);
+        let allowance = self.rest.pace.allowance(self.queue.now(), &self.scenario.cluster);
         let count = (self.clients.keys().len() as u64)
             .div_ceil(checks)
             .min(allowance as u64);
@@ -264,7 +272,7 @@ impl Simulator<'_> {
 
     /// Starts more final reads, and returns whether all keys have been read.
     fn continue_final_reads(&mut self) -> bool {
-        let allowance = self.rest.pace.allowance(self.queue.now(), self.scenario);
+        let allowance = self.rest.pace.allowance(self.queue.now(), &self.scenario.cluster);
         let keys = self.rest.final_reads.next_keys(&self.clients, allowance);
         let nodes = if keys.is_empty() {
             Vec::new()

@@ -7,7 +7,7 @@ use std::collections::BTreeSet;
 
 use cartwheel_core::id::CallId;
 
-use crate::scenario::file::Scenario;
+use crate::scenario::{ClusterSpec, DiskSpec};
 
 const FIRST_ROUND: usize = 8;
 const ROUND_MAX: usize = 256;
@@ -42,10 +42,17 @@ impl Default for Pace {
 }
 
 impl Pace {
-    /// Returns the number of reads that may start now, which is 0 while a round is in progress.
-    pub fn allowance(&mut self, now_ns: u64, scenario: &Scenario) -> usize {
-        let cluster = &scenario.cluster;
+    pub fn new(disk: &DiskSpec) -> Self {
+        // A device serves one read at a time, so only a single read shows the latency without queueing.
+        let size = if disk.device.is_some() { 1 } else { FIRST_ROUND };
+        Self {
+            size,
+            ..Self::default()
+        }
+    }
 
+    /// Returns the number of reads that may start now, which is 0 while a round is in progress.
+    pub fn allowance(&mut self, now_ns: u64, cluster: &ClusterSpec) -> usize {
         // A stopped node never responds, so a round can time out.
         if !self.running.is_empty() && now_ns - self.began_ns <= cluster.request_timeout.ns() {
             return 0;
@@ -60,12 +67,9 @@ impl Pace {
         self.quickest_ns = self.quickest_ns.min(median_ns);
 
         let has_queued = median_ns - self.quickest_ns > QUEUE_NS_MAX.min(cluster.replica_timeout.ns() / 4);
-        // A device serves one read at a time, so twice as many reads take twice as long.
-        let slowest_ns = self.took_ns.last().copied().unwrap_or(0);
-        let may_double = scenario.disk.device.is_none() || 2 * slowest_ns < cluster.replica_timeout.ns();
         if has_queued || self.has_failed || !self.running.is_empty() {
             self.size = self.size.div_ceil(2);
-        } else if may_double && self.took_ns.len() == self.size {
+        } else if self.took_ns.len() == self.size {
             self.size = ROUND_MAX.min(2 * self.size);
         }
 
