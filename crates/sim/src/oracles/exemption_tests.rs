@@ -15,6 +15,8 @@ use cartwheel_core::version::{Context, Expiry, Policy, Value, Version};
 
 use super::evidence::one_value::Missing;
 use super::requests::durable::Claim;
+use super::requests::quorum::PendingPut;
+use super::requests::quorum::needs::QuorumNeeds;
 use super::test_history::{TestHistory, dot, key, siblings, version};
 use super::*;
 use crate::oracles::evidence::limits::is_too_large;
@@ -190,6 +192,45 @@ fn a_lost_copy_must_have_mattered_and_excuses_nothing_after_its_repair() {
         (0..3).for_each(|place| fixture.store(place, None));
     };
     assert_eq!(Fixture::new().excuse_of_stale_get(lose_and_repair), None);
+}
+
+#[test]
+fn a_write_that_is_gone_when_acknowledged_counts_as_destroyed_only_if_a_fault_hit_it_in_flight() {
+    let is_destroyed = |sent_second: u64, place| {
+        let mut fixture = Fixture::new();
+        fixture.lose_key(place);
+        fixture.at(20, |oracle, now| {
+            oracle.inspect(now);
+        });
+
+        let put = PendingPut {
+            at_ns: sent_second * SECOND,
+            request: RequestId(1),
+            key: key(),
+            needs: QuorumNeeds {
+                n: 3,
+                total: 1,
+                homes: 0,
+                sloppy: true,
+            },
+        };
+        let coordinator = fixture.nodes[0];
+        let answer = Answer {
+            siblings: siblings(&[version(dot(1, 1), &[], 1)]),
+            seen: None,
+            dot: Some(dot(1, 1)),
+            by: vec![coordinator],
+        };
+        fixture.at(22, |oracle, now| {
+            oracle.on_put_acknowledged(now, coordinator, put, &answer);
+            oracle.inspect(now);
+        });
+        fixture.oracle.destroyed.writes().contains(&fixture.write)
+    };
+
+    assert!(is_destroyed(19, 0));
+    assert!(!is_destroyed(21, 0), "the fault came before the put");
+    assert!(!is_destroyed(19, 3), "the fault hit a node without a copy");
 }
 
 #[test]

@@ -264,7 +264,7 @@ impl Oracle {
         }
     }
 
-    fn on_put_acknowledged(
+    pub(super) fn on_put_acknowledged(
         &mut self,
         snapshot: &ClusterSnapshot<'_>,
         node: NodeId,

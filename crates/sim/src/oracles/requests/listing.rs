@@ -631,6 +631,7 @@ fn matches_query(query: &Query, key: &Key) -> bool {
 mod tests {
     use super::*;
     use crate::oracles::test_history::{TestHistory, key};
+    use crate::run::{Observers, Simulator};
 
     #[test]
     fn a_suspicion_excuses_only_the_keys_of_that_first_home_at_that_coordinator() {
@@ -665,6 +666,33 @@ mod tests {
         assert!(is_required_after(call.0, other));
         assert!(is_required_after(other, first));
         assert!(!is_required_after(call.0, first));
+    }
+
+    #[test]
+    fn the_keys_of_first_homes_are_required_once_a_change_of_properties_has_replaced_n_val() {
+        let required_after = |change| {
+            let text = format!(
+                "name = 'test'\nabout = ''\nduration = '300ms'\nsettle = '60s'\ncluster.nodes = 3
+                workload.registers = {{ keys = 1, clients = 1, rate = 100 }}
+                [[fault]]\nset_props = {{ at = '100ms', node = 1, bucket = 0, n_val = 2 }}
+                [[fault]]\nset_props = {{ at = '200ms', node = 1, bucket = 0, {change} }}"
+            );
+            let scenario = Scenario::parse("test", &text).unwrap();
+            let mut simulator = Simulator::new(&scenario, 1, Observers::default());
+            simulator.run();
+
+            let mut required = BTreeSet::new();
+            simulator.inform(|_, snapshot| {
+                let keys = snapshot.disks().flat_map(|disk| disk.keys()).cloned().collect();
+                let durable = DurableKeys::of(snapshot);
+                required =
+                    keys_of_first_homes(snapshot, NodeId(1), &keys, &durable, &mut Findings::default());
+            });
+            required.len()
+        };
+
+        assert_eq!(required_after("n_val = 3"), 1);
+        assert_eq!(required_after("n_val = 2, node_confirms = 1"), 0);
     }
 
     #[test]
