@@ -146,17 +146,17 @@ impl Schedule {
 
         let lost: Vec<Partition> = cx.env.recovering.iter().copied().collect();
         for partition in lost {
-            let homes = cx.env.cluster.ring.read_homes(partition, n).to_vec();
-            let others = homes
-                .into_iter()
-                .filter(|home| *home != me && !cx.env.cluster.is_gone(*home));
-            let fetches = others.map(|peer| Task {
-                partition,
-                peer,
-                purpose: Purpose::Recover,
-            });
-            let new: Vec<Task> = fetches.filter(|fetch| !self.fetches.contains(fetch)).collect();
-            self.fetches.extend(new);
+            // During a ring change, the only other copy of a write can be on a home that gets do not ask.
+            for &peer in ring.write_home_sets(partition, n).flatten() {
+                let fetch = Task {
+                    partition,
+                    peer,
+                    purpose: Purpose::Recover,
+                };
+                if peer != me && !cx.env.cluster.is_gone(peer) && !self.fetches.contains(&fetch) {
+                    self.fetches.push_back(fetch);
+                }
+            }
             self.finish_partition_if_fetched(cx, partition);
         }
     }
