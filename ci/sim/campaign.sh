@@ -12,6 +12,7 @@ minutes=${2:-50}
 histories=5000
 swarm_seeds=400
 data_type_seeds=150
+large_data_type_seeds=50
 drills=20
 
 cargo build --release --locked
@@ -24,6 +25,7 @@ for ((round = 0; round == 0 || SECONDS < end; round++)); do
   CARTWHEEL_HISTORIES="$seed..$((seed + histories))" ci/test.sh --quiet --release --test records -- short_histories
   "$cartwheel" fuzz --seeds "$seed..$((seed + swarm_seeds))" --junit fuzz-failures/junit.xml
   "$cartwheel" fuzz --data-types --seeds "$seed..$((seed + data_type_seeds))" --junit fuzz-failures/junit.xml
+  "$cartwheel" fuzz --large-data-types --seeds "$seed..$((seed + large_data_type_seeds))" --junit fuzz-failures/junit.xml
   CARTWHEEL_DRILL_SEEDS="$seed..$((seed + drills))" ci/test.sh --quiet --release --test drills -- --ignored drawn::campaign
 done
-echo "green on $((round * (swarm_seeds + data_type_seeds))) swarm seeds and $((round * drills)) drawn drills"
+echo "green on $((round * (swarm_seeds + data_type_seeds + large_data_type_seeds))) swarm seeds and $((round * drills)) drawn drills"

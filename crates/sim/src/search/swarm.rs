@@ -114,6 +114,7 @@ fn with_variants(seed: u64, mut scenario: Scenario) -> Scenario {
     resurrections::draw_echoes(&mut streams.of_swarm_subject(32), &mut scenario);
     load::draw_length(&mut streams.of_swarm_subject(30), &mut scenario);
     workload::draw_request_options(&mut streams.of_swarm_subject(31), &mut scenario);
+    plans::draw_death_during_change(&mut streams.of_swarm_subject(33), &mut scenario);
     scenario
 }
 

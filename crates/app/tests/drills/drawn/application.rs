@@ -62,6 +62,7 @@ pub fn new(plan: &Plan, findings: &Arc<Mutex<Findings>>) -> App<State> {
     let plan = plan.clone();
     let findings = Arc::clone(findings);
     let app = App::new(move || State::new(plan.clone(), Arc::clone(&findings)))
+        .bucket_type(probes::PLAIN_TYPE, &Props::default())
         .setup(async |visit, state| state.set_props(visit.client(), 2, DAY_S).await)
         .visit("step", async |visit, state| {
             state.step(visit).await;

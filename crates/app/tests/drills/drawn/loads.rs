@@ -1,32 +1,70 @@
-//! Drills that only measure a cost, with more keys or requests than the exact model can afford.
+//! Drills that only measure figures, with more keys or requests than the exact model can afford.
 
-use cartwheel_sim::internal::Scenario;
+use cartwheel_sim::Report;
+use cartwheel_sim::internal::{Counter, Scenario};
+use cartwheel_sim::report::Traffic;
 use cartwheel_sim::streams::{Draws, mix};
 
 use super::findings::{Failure, Findings};
 use crate::plan::pick;
+use crate::traffic::problem::Symptom;
 
-/// A scenario, and the limit for one figure of its report.
+const LOADS: [fn(&mut Draws) -> Load; 9] = [
+    small_queues,
+    hung_disk,
+    refill,
+    hints_after_load,
+    refill_beside_clients,
+    refill_beside_stale_home,
+    refill_with_read_errors,
+    listings_at_last_node,
+    wrong_clock_in_isolation,
+];
+
+/// A scenario, and its limits beside the simulator's own checks.
 struct Load {
     tables: String,
-    figure: &'static str,
-    limit: u64,
-    failure: Failure,
+    limits: Vec<(Figure, u64)>,
 }
 
-/// Runs a load for half of the seeds.
+#[derive(Clone, Copy, Debug)]
+enum Figure {
+    /// The time from the end of the faults until all homes agree.
+    CatchUpMs,
+    PutP99Ms,
+    GetMedianMs,
+    Bytes(Traffic),
+    StaleReads,
+    FailedListings,
+}
+
+impl Figure {
+    /// Returns the figure, and what it means if that is too high.
+    fn measure(self, report: &Report) -> (u64, Failure) {
+        let json = serde_json::to_value(report).unwrap();
+        let ms = |pointer| json.pointer(pointer).unwrap().as_u64().unwrap() / 1_000;
+
+        match self {
+            Self::CatchUpMs => (ms("/converge_us"), Failure::SlowCatchUp),
+            Self::PutP99Ms => (ms("/puts/latency/p99_us"), Failure::SlowDuringEvent),
+            Self::GetMedianMs => (ms("/gets/latency/p50_us"), Failure::SlowDuringEvent),
+            Self::Bytes(traffic) => (report.measurements.bytes[&traffic], Failure::BytesWritten),
+            Self::StaleReads => (
+                report.count_of(Counter::StaleReads),
+                Failure::SharedKey(Symptom::WrongAnswer),
+            ),
+            Self::FailedListings => (
+                report.count_of(Counter::ListingsFailed),
+                Failure::SharedKey(Symptom::FailedQuery),
+            ),
+        }
+    }
+}
+
+/// Runs one of the loads. Consecutive seeds take turns.
 pub fn run(seed: u64, findings: &mut Findings) {
     let draws = &mut Draws::from(mix(seed, 1));
-    let Load {
-        tables,
-        figure,
-        limit,
-        failure,
-    } = match draws.below(4) {
-        0 => transfer(draws),
-        1 => hung_disk(draws),
-        _ => return,
-    };
+    let Load { tables, limits } = LOADS[(seed % LOADS.len() as u64) as usize](draws);
 
     let text = format!("name = 'load'\nabout = ''\nduration = '7s'\nsettle = '10m'\n{tables}");
     let report = Scenario::parse("load", &text).unwrap().run(seed);
@@ -35,18 +73,19 @@ pub fn run(seed: u64, findings: &mut Findings) {
         return;
     }
 
-    let report = serde_json::to_value(report).unwrap();
-    let measured = report.pointer(figure).unwrap().as_u64().unwrap();
-    if measured > limit {
-        findings.fail(
-            failure,
-            format!("{figure} is {measured}, the budget is {limit}\n{text}"),
-        );
+    for (figure, limit) in limits {
+        let (measured, failure) = figure.measure(&report);
+        if measured > limit {
+            findings.fail(
+                failure,
+                format!("{figure:?} is {measured}, the budget is {limit}\n{text}"),
+            );
+        }
     }
 }
 
 /// An idle cluster fills a new disk or delivers hints, through send queues that an operator has made small.
-fn transfer(draws: &mut Draws) -> Load {
+fn small_queues(draws: &mut Draws) -> Load {
     let (messages_max, bytes_max, value_bytes) = pick(draws, &[(32, 4 << 20, 100), (256, 128 << 10, 10_000)]);
     let fault = pick(
         draws,
@@ -68,9 +107,7 @@ fn transfer(draws: &mut Draws) -> Load {
     );
     Load {
         tables,
-        figure: "/converge_us",
-        limit: 8_000_000,
-        failure: Failure::SlowCatchUp,
+        limits: vec![(Figure::CatchUpMs, 8_000)],
     }
 }
 
@@ -86,8 +123,158 @@ fn hung_disk(draws: &mut Draws) -> Load {
     );
     Load {
         tables,
-        figure: "/puts/latency/p99_us",
-        limit: 2_000_000,
-        failure: Failure::SlowDuringEvent,
+        limits: vec![(Figure::PutP99Ms, 2_000)],
+    }
+}
+
+/// An idle cluster fills a new disk. Its fetches overlap, but each key is compared and sent only once.
+fn refill(draws: &mut Draws) -> Load {
+    let distance_ms = pick(draws, &[0, 0, 20, 40, 75]);
+
+    let tables = format!(
+        "cluster = {{ defaults = 'real', nodes = 3, partitions = 32 }}
+         zone = [{{ name = 'near', nodes = [1, 2] }}, {{ name = 'far', nodes = [3] }}]
+         network.between_zones = '{distance_ms}ms'
+         disk.sync = '10ms'
+         fault = [{{ wipe_disk = {{ at = '6s', lasts = '1s', node = 3 }} }}]
+         [workload]
+         preload = 3000
+         rate_changes = [{{ at = '4s', rate = 0 }}]
+         registers = {{ keys = 3000, clients = 20, rate = 50, read = 0.0 }}"
+    );
+    Load {
+        tables,
+        limits: vec![
+            (Figure::CatchUpMs, 1_500 + 100 * 2 * distance_ms),
+            (Figure::Bytes(Traffic::MerkleTrees), 3_000 * 900),
+            (Figure::Bytes(Traffic::AntiEntropy), 3_000 * 330),
+        ],
+    }
+}
+
+/// Requests that have ended must not slow hints down. Each of about 64 small pages waits for two syncs.
+fn hints_after_load(draws: &mut Draws) -> Load {
+    let sync_ms = draws.between(5, 20);
+
+    let tables = format!(
+        "cluster = {{ defaults = 'real', nodes = 3, partitions = 8 }}
+         network.peer_queue_max = 32
+         disk.sync = '{sync_ms}ms'
+         fault = [{{ kill = {{ at = '1s', lasts = '6s', node = 3 }} }}]
+         [workload]
+         rate_changes = [{{ at = '4s', rate = 0 }}]
+         registers = {{ keys = 100000, clients = 20, rate = 250, read = 0.0 }}"
+    );
+    Load {
+        tables,
+        limits: vec![(Figure::CatchUpMs, 1_500 + 64 * 2 * sync_ms)],
+    }
+}
+
+/// A refill could keep slow disks busy. It must yield, so that most gets meet the default latency target.
+fn refill_beside_clients(draws: &mut Draws) -> Load {
+    let rate = draws.between(60, 100);
+
+    let tables = format!(
+        "cluster = {{ defaults = 'real', nodes = 3, partitions = 8 }}
+         disk = {{ read = '1ms', device = {{ scanned = '2ms', kib = '10us' }} }}
+         fault = [{{ wipe_disk = {{ at = '1s', lasts = '100ms', node = 3 }} }}]
+         [workload]
+         preload = 3000
+         warmup = '3s'
+         registers = {{ keys = 3000, clients = 100, rate = {rate}, read = 0.5 }}"
+    );
+    Load {
+        tables,
+        limits: vec![(Figure::GetMedianMs, 50)],
+    }
+}
+
+/// Gets must wait for the one home that has every write, although the other two are nearer.
+fn refill_beside_stale_home(draws: &mut Draws) -> Load {
+    Load {
+        tables: one_complete_home(draws, ""),
+        limits: vec![(Figure::StaleReads, 0)],
+    }
+}
+
+/// A fetch must not count as complete if the one home that has every write fails to read some.
+fn refill_with_read_errors(draws: &mut Draws) -> Load {
+    let one_in = draws.between(10, 40);
+    let errors = format!("{{ read_errors = {{ at = '4s', lasts = '3s', node = 2, one_in = {one_in} }} }}");
+    Load {
+        tables: one_complete_home(draws, &errors),
+        limits: Vec::new(),
+    }
+}
+
+/// Returns a scenario in which n3 misses writes, and n1 loses its disk and its hints just as n3 returns.
+fn one_complete_home(draws: &mut Draws, more_faults: &str) -> String {
+    let distance_ms = draws.between(5, 40);
+    format!(
+        "cluster = {{ defaults = 'real', nodes = 3, partitions = 8 }}
+         zone = [{{ name = 'near', nodes = [1, 3] }}, {{ name = 'far', nodes = [2] }}]
+         network.between_zones = '{distance_ms}ms'
+         fault = [
+             {{ restart = {{ at = '1s', lasts = '3s', node = 3 }} }},
+             {{ wipe_disk = {{ at = '4s', lasts = '100ms', node = 1 }} }},
+             {more_faults}
+         ]
+         [workload]
+         preload = 300
+         registers = {{ keys = 300, clients = 100, rate = 200, read = 0.5 }}"
+    )
+}
+
+/// A node whose peers have stopped is not cut off, and so must still list its keys.
+fn listings_at_last_node(draws: &mut Draws) -> Load {
+    let [first, second] = [(); 2].map(|()| pick(draws, &["kill", "restart"]));
+
+    let tables = format!(
+        "cluster = {{ defaults = 'real', nodes = 3, partitions = 8 }}
+         listing.every = '200ms'
+         expect.happened.listings = 10
+         fault = [
+             {{ {first} = {{ at = '1s', lasts = '6s', node = 2 }} }},
+             {{ {second} = {{ at = '1s', lasts = '6s', node = 3 }} }},
+         ]
+         [workload]
+         preload = 20
+         registers = {{ keys = 20, clients = 2, rate = 5, read = 1.0 }}"
+    );
+    Load {
+        tables,
+        limits: vec![(Figure::FailedListings, 0)],
+    }
+}
+
+/// A node restarts while it is cut off, and so knows no clock but its own. It must not let values expire early.
+fn wrong_clock_in_isolation(draws: &mut Draws) -> Load {
+    let by_ms = pick(draws, &[-86_400_000, 60_000, 86_400_000]);
+
+    let tables = format!(
+        "cluster = {{ defaults = 'real', nodes = 3, partitions = 8 }}
+         expiry.write_ttls = [30]
+         fault = [
+             {{ partition = {{ at = '2s', lasts = '5s', side = [3] }} }},
+             {{ restart = {{ at = '2500ms', lasts = '100ms', node = 3 }} }},
+             {{ clock_jump = {{ at = '2550ms', node = 3, by_ms = {by_ms} }} }},
+         ]
+         workload.registers = {{ keys = 20, clients = 5, rate = 20, read = 0.5 }}"
+    );
+    Load {
+        tables,
+        limits: Vec::new(),
+    }
+}
+
+#[test]
+#[ignore = "second tier: slow"]
+fn every_load_meets_its_budget() {
+    let seeds = std::env::var("CARTWHEEL_DRILL_SEEDS").map_or(0..36, |text| crate::parse_seeds(&text));
+    for seed in seeds {
+        let mut findings = Findings::default();
+        run(seed, &mut findings);
+        assert!(findings.failures.is_empty(), "seed {seed}: {findings}");
     }
 }

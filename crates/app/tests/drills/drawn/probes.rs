@@ -11,6 +11,9 @@ use crate::traffic::problem::Symptom;
 /// By then the nodes know each other's features and clocks, and the first fault is far off.
 pub const START: Duration = Duration::from_secs(4);
 
+/// A bucket type without a data type, which only the probes use.
+pub const PLAIN_TYPE: &str = "plain";
+
 pub async fn run(turn: &Turn<'_>) -> Result<(), Error> {
     // A node applies its own change of properties at once.
     let client = Client::builder().build(["n1:1"])?;
@@ -58,25 +61,34 @@ async fn change_ttl(turn: &Turn<'_>, client: &Client) -> Result<(), Error> {
     Ok(())
 }
 
-/// A key must be found while only its first home has it.
+/// A key must be found while only its first home has it, whether its bucket or its type had `n_val = 1`.
 async fn raise_n_val(turn: &Turn<'_>, client: &Client) -> Result<(), Error> {
     if !turn.plan.raises_n_val {
         return Ok(());
     }
 
-    let bucket = client.bucket("n_val");
-    let with_homes = |count: u64| Props {
-        n_val: count.try_into().ok(),
-        ..Props::default()
+    let bucket_type = client.bucket_type(PLAIN_TYPE);
+    let bucket = bucket_type.bucket("n_val");
+    let is_of_type = turn.visit.random(2) == 0;
+    let set_homes = async |count: u64| {
+        let props = Props {
+            n_val: count.try_into().ok(),
+            ..Props::default()
+        };
+        if is_of_type {
+            bucket_type.set_props(&props).await
+        } else {
+            bucket.set_props(&props).await
+        }
     };
     let keys = ["a", "b", "c", "d"];
 
-    bucket.set_props(&with_homes(1)).await?;
+    set_homes(1).await?;
     for key in keys {
         bucket.put(key, "old").await?;
     }
 
-    bucket.set_props(&with_homes(turn.plan.n)).await?;
+    set_homes(turn.plan.n).await?;
     for key in keys {
         let object = bucket.get(key).await?;
         if !object.is_found() {
@@ -126,7 +138,7 @@ async fn change_index_term(turn: &Turn<'_>, client: &Client) -> Result<(), Error
     Ok(())
 }
 
-/// A value that replaces siblings must live as long as any of them.
+/// A value that replaces siblings must expire exactly with the last of them. A later put has its own expiry.
 async fn merge_expiries(turn: &Turn<'_>, client: &Client) -> Result<(), Error> {
     let bucket = client.bucket("siblings").keep_metadata(true);
     let days = [turn.visit.random(3), turn.visit.random(3)];
@@ -136,14 +148,29 @@ async fn merge_expiries(turn: &Turn<'_>, client: &Client) -> Result<(), Error> {
             .ttl(Duration::from_secs(days * 86_400))
             .await?;
     }
+    let siblings = bucket.get("key").await?;
+    let last = siblings.values().filter_map(Content::expires).max();
 
+    // The remaining time must not be a whole number of seconds, which a TTL could express too.
+    turn.visit
+        .sleep(Duration::from_millis(turn.visit.random(1_000)))
+        .await;
     bucket.update("key", |_| "merged").await?;
     let object = bucket.get("key").await?;
-    let expires = object.value()?.map(|value| value.expires().is_some());
-    if expires != Some(!days.contains(&0)) {
+    let expected = if days.contains(&0) { None } else { last };
+    if object.value()?.map(Content::expires) != Some(expected) || (days != [0, 0] && last.is_none()) {
         turn.fail(
             Failure::OwnKey(Symptom::WrongAnswer),
-            &format!("siblings with TTLs of {days:?} days became {object:?}"),
+            &format!("{siblings:?}, with TTLs of {days:?} days, became {object:?}"),
+        );
+    }
+
+    bucket.put("key", "permanent").context(object.context).await?;
+    let object = bucket.get("key").await?;
+    if object.value()?.is_none_or(|value| value.expires().is_some()) {
+        turn.fail(
+            Failure::OwnKey(Symptom::WrongAnswer),
+            &format!("a put without a TTL became {object:?}"),
         );
     }
     Ok(())

@@ -13,7 +13,7 @@ use std::collections::BTreeMap;
 use std::ops::RangeInclusive;
 use std::time::Duration;
 
-use cartwheel_check::{Skip, ViolationKind};
+use cartwheel_check::ViolationKind;
 use cartwheel_core::id::{CallId, NodeId, OpId, RequestId};
 use cartwheel_core::internal::ClientError;
 use cartwheel_core::version::{Digest, Dot, Policy, Siblings};
@@ -159,9 +159,10 @@ impl QuorumOracle {
     ) -> Option<PendingPut> {
         self.waiting.remove(&(node, call));
         let mut put = self.puts.remove(&(node, call))?;
-        // The condition of a retry may have been checked for another attempt, at any node.
-        if snapshot.truth.is_repeated(put.request) && self.gets.remove(&(node, call)).is_some() {
-            findings.skip(Skip::Retried);
+        if snapshot.truth.is_repeated(put.request)
+            && let Some(get) = self.gets.get_mut(&(node, call))
+        {
+            get.retried = Some(put.request);
         }
 
         put.needs.relax_for(snapshot.replicas(node, &put.key), findings);

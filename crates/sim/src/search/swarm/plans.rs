@@ -6,10 +6,12 @@ use super::cluster::settle;
 use super::pick;
 use super::service::draw_plain_cluster;
 use super::shapes::{has_rollback, resize, speed_up};
+use super::small_limits::is_light;
 use crate::scenario::faults::Fault;
 use crate::scenario::file::Scenario;
 use crate::scenario::{QuorumSpec, Span};
 use crate::streams::Stream;
+use crate::world::nemesis::Budget;
 
 /// For about one seed in eight, has one or two nodes join. An operator then raises N, cancels the change, or
 /// does both.
@@ -78,6 +80,38 @@ fn adopt_if_valid(scenario: &mut Scenario, mut drawn: Scenario) {
     drawn.settle = Span::from_ns(2 * drawn.settle.max(settle(&drawn.cluster)).ns());
     if drawn.check().is_ok() {
         *scenario = drawn;
+    }
+}
+
+/// A node joins. While data is moving, that node or a member is destroyed, and an operator removes it.
+pub(super) fn draw_death_during_change(stream: &mut Stream, scenario: &mut Scenario) {
+    let is_suitable = scenario.fault.is_empty() && is_light(scenario) && !scenario.cluster.old_ring;
+    if stream.below(12) != 0 || !is_suitable {
+        return;
+    }
+
+    let mut drawn = scenario.clone();
+    let cluster = &mut drawn.cluster;
+    cluster.spares += 1;
+    let newcomer = cluster.nodes + cluster.spares;
+    let member = stream.between(1, cluster.nodes.into()) as u32;
+
+    // Each step of a ring change takes about one round of gossip.
+    let joins_at = Span::from_ms(draw_ms_in_first_half(stream, drawn.duration));
+    let dies_after_ns = stream.below(3 * cluster.gossip_interval.ns());
+    drawn.fault = vec![
+        Fault::Join {
+            at: joins_at,
+            node: newcomer,
+        },
+        Fault::Remove {
+            at: Span::from_ns(joins_at.ns() + dies_after_ns),
+            node: pick(stream, &[newcomer, newcomer, member]),
+        },
+    ];
+
+    if Budget::of(&drawn).covers(&drawn) {
+        adopt_if_valid(scenario, drawn);
     }
 }
 

@@ -2,6 +2,8 @@
 //!
 //! A condition is not atomic. It promises only that the merged replies of R nodes met it, or for a rejection,
 //! that they did not. The response does not name those nodes, so any R will do.
+//!
+//! A retry that finds its own earlier attempt has succeeded, so such replies justify no rejection.
 
 use std::collections::BTreeSet;
 
@@ -28,6 +30,11 @@ pub(super) fn check(
     findings: &mut Findings,
 ) {
     let unmet = match result {
+        // The condition of a retry may have been checked for another attempt, at any node.
+        Ok(_) if get.retried.is_some() => {
+            findings.skip(Skip::Retried);
+            return;
+        }
         Ok(_) => None,
         Err(ClientError::Unfit(unmet)) => Some(*unmet),
         Err(_) => return,
@@ -59,7 +66,9 @@ pub(super) fn check(
 pub(super) fn is_justified(get: &PendingGet, condition: &Condition, unmet: Option<UnmetCondition>) -> bool {
     // The merges of all subsets of the replies. Few differ, because most replies supersede each other.
     let mut merges = vec![Siblings::default()];
-    let is_witness = |merged: &Siblings| allows(condition, merged, unmet) && has_quorum(get, merged);
+    let is_witness = |merged: &Siblings| {
+        allows(condition, merged, unmet) && !get.finds_own_attempt(merged) && has_quorum(get, merged)
+    };
     if is_witness(&merges[0]) {
         return true;
     }

@@ -6,9 +6,9 @@
 
 use std::collections::BTreeSet;
 
-use cartwheel_core::id::NodeId;
+use cartwheel_core::id::{NodeId, RequestId};
 use cartwheel_core::time::WallTime;
-use cartwheel_core::version::{Digest, Siblings, Version, VersionVector};
+use cartwheel_core::version::{Digest, Siblings, Value, Version, VersionVector};
 use cartwheel_core::{Answer, ClientOp, Condition, Key, ReadOptions, Status};
 
 use super::needs::{QuorumNeeds, find_quorum_problem, needs_of};
@@ -25,6 +25,10 @@ pub(super) struct PendingGet {
     pub basic_quorum: bool,
     /// The condition of the put that waits for this get.
     pub condition: Option<Condition>,
+    /// The value of that put.
+    pub value: Option<Value>,
+    /// The request of that put, if its client has sent it more than once.
+    pub retried: Option<RequestId>,
     pub answers: Vec<(NodeId, Siblings)>,
     /// The nodes that sent only a digest of their state.
     pub digests: Vec<(NodeId, Digest)>,
@@ -101,17 +105,15 @@ pub(super) fn find_get_problem(
 impl PendingGet {
     /// Returns the get that `op` is or starts with, if its result decides the response.
     pub fn of(at_ns: u64, op: &ClientOp, status: &Status<'_>, key: &Key) -> Option<Self> {
-        let (options, condition) = match op {
-            ClientOp::Get(options) => (*options, None),
-            ClientOp::Put { options, .. } => {
+        let (options, condition, value) = match op {
+            ClientOp::Get(options) => (*options, None, None),
+            ClientOp::Put { options, value, .. } => {
                 let condition = options.condition.clone()?;
-                (
-                    ReadOptions {
-                        n: options.n,
-                        ..ReadOptions::default()
-                    },
-                    Some(condition),
-                )
+                let options = ReadOptions {
+                    n: options.n,
+                    ..ReadOptions::default()
+                };
+                (options, Some(condition), Some(value.clone()))
             }
             ClientOp::Update { .. } | ClientOp::Merge { .. } => return None,
         };
@@ -128,6 +130,8 @@ impl PendingGet {
             notfound_ok,
             basic_quorum,
             condition,
+            value,
+            retried: None,
             answers: Vec::new(),
             digests: Vec::new(),
             recovering: Vec::new(),
@@ -154,6 +158,15 @@ impl PendingGet {
         nodes.insert(node);
         (replies == 0 || nodes.len() < n)
             .then(|| format!("notfound_ok is off, and only {replies} of {n} homes have replied"))
+    }
+
+    /// Returns whether `state` has the version of another attempt of the put that waits for this get.
+    pub fn finds_own_attempt(&self, state: &Siblings) -> bool {
+        state.versions().iter().any(|version| {
+            self.retried == Some(version.request)
+                && self.value.as_ref() == Some(&version.value)
+                && !version.has_expired()
+        })
     }
 
     /// Returns whether `node` has replied that it cannot know the key, and a fault has given it a reason to.

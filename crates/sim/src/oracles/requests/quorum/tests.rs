@@ -63,6 +63,8 @@ fn get(notfound_ok: bool, answers: &[(u64, &Siblings)]) -> PendingGet {
         failed: Vec::new(),
         basic_quorum: false,
         condition: None,
+        value: None,
+        retried: None,
     }
 }
 
@@ -233,6 +235,30 @@ fn the_outcome_of_a_condition_needs_a_quorum_of_replies_that_gives_it() {
     assert_eq!(allowed(&unchanged, &[&old, &none]), [None]);
     assert_eq!(allowed(&unchanged, &[&old, &new]), [Some(Modified)]);
     assert_eq!(allowed(&unchanged, &[&old, &old, &new]), [None, Some(Modified)]);
+}
+
+#[test]
+fn a_retry_may_not_be_rejected_because_of_its_own_earlier_attempt() {
+    use cartwheel_core::Condition;
+    use cartwheel_core::boundary::UnmetCondition::Found;
+    use cartwheel_core::version::{Value, Version};
+
+    let stored = siblings(&[Version {
+        value: Value::Data("milk".into()),
+        ..version(dot(1, 1), &[], 1)
+    }]);
+    let may_reject = |request, value: &'static str| {
+        let get = PendingGet {
+            retried: Some(RequestId(request)),
+            value: Some(Value::Data(value.into())),
+            ..get(true, &[(1, &stored), (2, &stored)])
+        };
+        conditions::is_justified(&get, &Condition::NoneMatch, Some(Found))
+    };
+
+    assert!(!may_reject(1, "milk"));
+    assert!(may_reject(2, "milk"));
+    assert!(may_reject(1, "tea"));
 }
 
 #[test]
