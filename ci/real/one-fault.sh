@@ -22,4 +22,4 @@ if [ -z "${PYTHON:-}" ]; then
   "$PYTHON" -m pip install --quiet h11 urllib3
 fi
 export OLD_BINARY CARTWHEEL_BINARY PYTHON
-ci/test.sh --test real one_fault_trial -- --ignored --nocapture
+TEST_TIME_LIMIT=1h ci/test.sh --test real one_fault_trial -- --ignored --nocapture
