@@ -317,7 +317,9 @@ fn a_node_takes_no_more_puts_while_too_many_values_wait_for_its_disk() {
         assert!(cluster.reply(put).expect("the put avoids the hung disk").is_ok());
     }
     assert_eq!(cluster.reply(waiting), None);
-    cluster.cut.extend(2..=5);
+
+    // A peer that is merely silent may still accept its offer, so these have to decline.
+    cluster.broken.extend(2..=5);
     let put = cluster.put(1, "bread", Context::EMPTY);
     cluster.advance(5 * SHORT);
     assert_eq!(
