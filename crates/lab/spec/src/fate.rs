@@ -426,6 +426,9 @@ impl History {
 
     /// Returns whether the coordinator of `one` may forget the request ID before it learns of `other`.
     fn may_count_twice(&self, one: Id, other: Id) -> bool {
+        if self.writes.len() <= self.names_remembered {
+            return false;
+        }
         let between = self.writes_between(one, other);
 
         // Nodes remember a request ID for longer once they have a numbered attempt. A node with only the
@@ -456,14 +459,49 @@ impl History {
             .collect()
     }
 
-    /// Returns the other writes that neither precede both `one` and `other` nor follow both.
+    /// Returns the other writes that neither precede both `one` and `other`, nor follow their meeting.
     fn writes_between(&self, one: Id, other: Id) -> Vec<Id> {
         let both = [one, other];
+        let mut before_revival = self.writes_before_revival(one, other);
+        before_revival.union_with(&self.writes_before_revival(other, one));
+
         let is_before = |id: Id| both.iter().all(|&attempt| self.writes[attempt].base.contains(id));
         let is_after = |id: Id| both.iter().all(|&attempt| self.writes[id].base.contains(attempt));
         self.ids()
-            .filter(|&id| !both.contains(&id) && !is_before(id) && !is_after(id))
+            .filter(|&id| !both.contains(&id) && !is_before(id))
+            .filter(|&id| !is_after(id) || before_revival.contains(id))
             .collect()
+    }
+
+    /// Returns the writes up to those that find `attempt` removed, or withdrawn in favour of the `other`
+    /// attempt, and that lack a concurrent change which brings it back.
+    ///
+    /// The nodes of these writes see no increment that is counted twice, so they let its request ID age. The two
+    /// attempts meet only when that change arrives.
+    fn writes_before_revival(&self, attempt: Id, other: Id) -> Seen {
+        let is_earlier = self.writes[attempt].attempt < self.writes[other].attempt;
+        let ends_attempt = |id: Id| {
+            let write = &self.writes[id];
+            let is_whole = |part: Part<'_>| part.is_none_or(|(_, change)| *change == Change::RemoveField);
+            let withdraws = id == other && is_earlier && self.may_be_withdrawn(attempt, other);
+            withdraws || (write.seen.contains(attempt) && removing_parts(write).any(is_whole))
+        };
+
+        let mut found = Seen::new();
+        for end in self.ids().filter(|&id| ends_attempt(id)) {
+            let revivals: Seen = self
+                .ids()
+                .filter(|&id| self.writes[id].is_change() && self.writes[id].base.contains(attempt))
+                .filter(|&id| !self.includes(id, end))
+                .collect();
+            for (id, write) in self.writes.iter().enumerate() {
+                if self.includes(id, end) && !revivals.is_subset(&write.base) {
+                    found.union_with(&write.base);
+                    found.grow_and_insert(id);
+                }
+            }
+        }
+        found
     }
 }
 

@@ -96,6 +96,11 @@ fn short_histories_of_one_field_follow_the_specification() {
     check_all(seeds_or(0..1_000), steps::focused_history);
 }
 
+#[test]
+fn short_histories_of_many_retries_follow_the_specification() {
+    check_all(seeds_or(0..1_000), steps::retried_history);
+}
+
 /// Only about one short history in 30,000 hits this case.
 #[test]
 fn a_retry_at_a_node_that_has_missed_an_expiry_does_not_bring_the_replaced_value_back() {
@@ -145,6 +150,13 @@ fn a_remove_covers_content_that_had_expired_for_its_read_and_was_renewed_since()
 #[test]
 fn a_counter_remembers_a_retry_that_it_knows_only_from_a_delete() {
     check_seed(18_670);
+}
+
+#[test]
+fn a_retry_that_stands_for_another_add_is_not_withdrawn() {
+    check_seed(130_318);
+    check_all(179_271..179_272, steps::focused_history);
+    check_all(4_421..4_422, steps::retried_history);
 }
 
 #[test]

@@ -139,6 +139,69 @@ fn an_increment_counts_twice_only_if_its_name_may_be_forgotten() {
 }
 
 #[test]
+fn a_node_that_has_both_attempts_may_forget_them_only_while_it_lacks_a_change_that_revives_the_first() {
+    enum Revival {
+        None,
+        Known,
+        Missed,
+    }
+
+    for (revival, retries, may_count_twice) in [
+        (Revival::Missed, 2, true),
+        (Revival::Missed, 1, false),
+        (Revival::Known, 2, false),
+        (Revival::None, 2, false),
+    ] {
+        let history = &mut History::default();
+        history.names_remembered = 2;
+        history.retries_remembered = 2;
+        let count = |amount| Action::Change(Vec::new(), Change::Count(amount));
+        let first = write(history, count(1), &[], |_| {});
+        let retry = write(history, count(1), &[], |write| {
+            write.name = 0;
+            write.attempt = 1;
+        });
+
+        let mut known = vec![first, retry];
+        match revival {
+            Revival::None => {}
+            Revival::Known => known.push(write(history, count(0), &[first], |_| {})),
+            Revival::Missed => _ = write(history, count(0), &[first], |_| {}),
+        }
+        for number in 0..2 {
+            let attempt = u32::from(number < retries);
+            known.push(write(history, count(0), &known, |write| write.attempt = attempt));
+        }
+
+        assert!(allows(history, &[], 1));
+        assert_eq!(allows(history, &[], 2), may_count_twice);
+    }
+}
+
+#[test]
+fn a_removed_attempt_counts_beside_its_retry_only_if_it_comes_back_after_the_retry_is_forgotten() {
+    for (is_removed, others, may_count_twice) in [(true, 3, true), (true, 0, false), (false, 3, false)] {
+        let history = &mut History::default();
+        history.names_remembered = 3;
+        let count = |amount| Action::Change(Vec::new(), Change::Count(amount));
+        let first = write(history, count(1), &[], |_| {});
+        let retry = write(history, count(1), &[], |write| write.name = 0);
+
+        let mut known = vec![first, retry];
+        if is_removed {
+            known.push(write(history, Action::Delete, &[first], |_| {}));
+        }
+        for _ in 0..others {
+            known.push(write(history, count(0), &known, |_| {}));
+        }
+        write(history, count(0), &[first], |_| {});
+
+        assert!(allows(history, &[], 1));
+        assert_eq!(allows(history, &[], 2), may_count_twice);
+    }
+}
+
+#[test]
 fn a_removed_retry_takes_its_first_attempt_along_unless_another_change_has_built_on_that() {
     for (attempt, is_built_on, may_return) in [(1, false, false), (0, false, true), (1, true, true)] {
         let history = &mut History::default();

@@ -247,6 +247,27 @@ pub fn focused_history(seed: u64) -> (Setup, Vec<Step>) {
     (dice.setup(Subject::DataType(kind)), steps)
 }
 
+/// Returns 30 steps on one element or field, most of them retries, so that a request has many attempts that
+/// overwrite those of others.
+pub fn retried_history(seed: u64) -> (Setup, Vec<Step>) {
+    let mut dice = Dice::new(seed);
+    let (kind, [one, other]) = dice.pick(&CONFLICTS);
+    dice.ttl_quarters = 0;
+    dice.weights = [2, 5, dice.pick(&[0, 1]), 0, 14, dice.pick(&[1, 3]), 0, 0, 0, 0, 0];
+
+    let mut steps: Vec<Step> = (0..30).map(|_| dice.step()).collect();
+    for step in &mut steps {
+        if let Step::Write {
+            what: What::Usual(choice),
+            ..
+        } = step
+        {
+            *choice = dice.pick(&[one, one, other, BYSTANDER]);
+        }
+    }
+    (dice.setup(Subject::DataType(kind)), steps)
+}
+
 /// Returns many short episodes on the same records. Restarts are rare, nothing is reaped, and one home is
 /// down a fifth of the time.
 pub fn long_history(seed: u64, length: usize) -> (Setup, Vec<Step>) {

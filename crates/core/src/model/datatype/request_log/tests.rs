@@ -21,9 +21,9 @@ struct Replica {
     kept: KeptIds,
 }
 
-fn replicas() -> [Replica; 2] {
-    [1, 2].map(|node| Replica {
-        node,
+fn replicas<const N: usize>() -> [Replica; N] {
+    core::array::from_fn(|index| Replica {
+        node: index as u64 + 1,
         record: Record::default(),
         second: 1,
         kept: KeptIds::Logged(None),
@@ -189,6 +189,60 @@ fn an_attempt_stays_as_long_as_it_stands_for_an_add_that_no_retry_has_replaced()
         b.receive(&a);
         assert_eq!(b.elements(), expected);
     }
+}
+
+#[test]
+fn a_retry_stays_as_long_as_it_stands_for_an_add_that_its_first_attempt_overwrote() {
+    for (has_seen_add, expected) in [(false, &["milk", "tea"][..]), (true, &["tea"])] {
+        let [mut a, mut b] = replicas();
+        a.apply(1, 0, add("milk"));
+        if has_seen_add {
+            b.receive(&a);
+        }
+        a.apply(2, 0, add("milk"));
+        a.apply(2, 2, add("milk"));
+        a.apply(3, 0, add("tea"));
+        b.apply(2, 3, add("milk"));
+        b.apply(4, 0, remove("milk"));
+
+        b.receive(&a);
+        assert_eq!(b.elements(), expected);
+    }
+}
+
+#[test]
+fn an_attempt_does_not_stand_for_an_add_that_was_deleted() {
+    let [mut a, mut b] = replicas();
+    a.apply(1, 0, add("milk"));
+    b.receive(&a);
+    b.write(2, b.record.siblings.context(), Value::Tombstone.into());
+    a.apply(3, 0, add("milk"));
+    a.apply(4, 0, add("tea"));
+    b.apply(3, 1, add("milk"));
+    b.apply(5, 0, remove("milk"));
+
+    b.receive(&a);
+    assert_eq!(b.elements(), ["tea"]);
+}
+
+#[test]
+fn two_retries_are_not_withdrawn_in_favour_of_each_other() {
+    let [mut a, mut b, mut c] = replicas();
+    a.apply(1, 0, add("milk"));
+    b.receive(&a);
+    a.apply(2, 0, add("milk"));
+    b.apply(3, 0, add("milk"));
+    a.apply(3, 1, add("milk"));
+    b.apply(2, 1, add("milk"));
+    a.receive(&b);
+    a.apply(4, 0, add("tea"));
+
+    c.apply(2, 2, add("milk"));
+    c.apply(3, 2, add("milk"));
+    c.apply(5, 0, remove("milk"));
+
+    c.receive(&a);
+    assert_eq!(c.elements(), ["milk", "tea"]);
 }
 
 #[test]

@@ -10,10 +10,15 @@
 //! a later attempt of the same request. So the dot `A:1` is *withdrawn*, and the tea stays.
 //!
 //! An add overwrites the earlier dots of its element, and from then on stands for those adds too. So **an
-//! attempt is withdrawn only if each dot that it overwrote was seen by the retry, or is withdrawn itself.**
-//! Otherwise, another client's acknowledged add would be lost with it.
+//! attempt is withdrawn only if each dot that it overwrote was seen by the retry, is deleted, or is withdrawn
+//! itself.** Otherwise, another client's acknowledged add would be lost with it.
+//!
+//! A retry can have a later attempt too. Other attempts may have been withdrawn in its favour, which leaves
+//! it as the only one that stands for what they overwrote. So **a retry is withdrawn only if the later attempt
+//! has also seen what the withdrawn dots under it had overwritten.**
 
 use alloc::collections::{BTreeMap, BTreeSet};
+use alloc::vec;
 use alloc::vec::Vec;
 
 use super::{LoggedRequest, RequestLog};
@@ -46,7 +51,7 @@ impl DataType {
             return None;
         }
 
-        let dots = self.log.withdrawable(&earlier);
+        let dots = self.log.withdrawable(&earlier, &deleted);
         let mut counts = Vec::new();
         for (entry, _) in &earlier {
             for path in entry.effect.counters.paths() {
@@ -156,7 +161,11 @@ impl RequestLog {
     }
 
     /// Returns the dots of those `earlier` attempts that can be withdrawn, and have not been yet.
-    fn withdrawable(&self, earlier: &[(&LoggedRequest, Retry<'_>)]) -> BTreeSet<Dot> {
+    fn withdrawable(
+        &self,
+        earlier: &[(&LoggedRequest, Retry<'_>)],
+        deleted: &VersionVector,
+    ) -> BTreeSet<Dot> {
         let marked = self.entries.iter().filter(|entry| entry.effect.is_withdrawn);
         let before: BTreeSet<Dot> = marked.map(|entry| entry.dot).collect();
 
@@ -165,17 +174,8 @@ impl RequestLog {
         loop {
             let count = withdrawn.len();
             for (entry, retry) in earlier {
-                let effect = &entry.effect;
-                if effect
-                    .replaced_earlier
-                    .entries()
-                    .iter()
-                    .all(|dot| retry.seen.contains(*dot))
-                    && effect
-                        .replaced
-                        .iter()
-                        .all(|dot| retry.seen.contains(*dot) || withdrawn.contains(dot))
-                {
+                let is_covered = |dot| retry.seen.contains(dot) || deleted.contains(dot);
+                if !withdrawn.contains(&entry.dot) && self.may_withdraw(entry, is_covered, &withdrawn) {
                     withdrawn.insert(entry.dot);
                 }
             }
@@ -183,6 +183,44 @@ impl RequestLog {
                 return &withdrawn - &before;
             }
         }
+    }
+
+    /// Returns whether no add is lost if `attempt` gives way to a later one. An add `is_covered` if that one has
+    /// seen it, or if it was deleted.
+    fn may_withdraw(
+        &self,
+        attempt: &LoggedRequest,
+        is_covered: impl Fn(Dot) -> bool,
+        withdrawn: &BTreeSet<Dot>,
+    ) -> bool {
+        let is_retry = attempt.effect.attempt > 0;
+        let mut visited = BTreeSet::new();
+        let mut pending = vec![attempt];
+
+        while let Some(LoggedRequest { effect, .. }) = pending.pop() {
+            if !effect
+                .replaced_earlier
+                .entries()
+                .iter()
+                .all(|dot| is_covered(*dot))
+            {
+                return false;
+            }
+            for &dot in effect.replaced.iter().filter(|dot| !is_covered(**dot)) {
+                if !withdrawn.contains(&dot) {
+                    return false;
+                }
+                if is_retry && visited.insert(dot) {
+                    pending.extend(self.entry(dot));
+                }
+            }
+        }
+        true
+    }
+
+    fn entry(&self, dot: Dot) -> Option<&LoggedRequest> {
+        let index = self.entries.binary_search_by_key(&dot, |entry| entry.dot).ok()?;
+        Some(&self.entries[index])
     }
 }
 
