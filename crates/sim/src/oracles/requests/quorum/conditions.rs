@@ -11,7 +11,7 @@ use cartwheel_check::{Skip, ViolationKind};
 use cartwheel_core::boundary::UnmetCondition;
 use cartwheel_core::id::NodeId;
 use cartwheel_core::internal::ClientError;
-use cartwheel_core::version::{Expiry, Policy, Siblings, Value};
+use cartwheel_core::version::{Digest, Expiry, Policy, Siblings, Value};
 use cartwheel_core::{Answer, Condition};
 
 use super::gets::PendingGet;
@@ -65,40 +65,53 @@ pub(super) fn check(
 /// Returns whether some quorum of the replies violates `condition` in this way, or for `None`, meets it.
 pub(super) fn is_justified(get: &PendingGet, condition: &Condition, unmet: Option<UnmetCondition>) -> bool {
     // The merges of all subsets of the replies. Few differ, because most replies supersede each other.
-    let mut merges = vec![Siblings::default()];
-    let is_witness = |merged: &Siblings| {
-        allows(condition, merged, unmet) && !get.finds_own_attempt(merged) && has_quorum(get, merged)
-    };
-    if is_witness(&merges[0]) {
-        return true;
-    }
-
+    let mut merges = vec![Merge::default()];
     for (_, reply) in &get.answers {
         for index in 0..merges.len() {
-            let merged = merges[index].merge(reply, Policy::KeepSiblings);
-            if merges.contains(&merged) {
-                continue;
+            let state = merges[index].state.merge(reply, Policy::KeepSiblings);
+            let mut replies = merges[index].replies.clone();
+            replies.insert(reply.digest());
+
+            match merges.iter_mut().find(|known| known.state == state) {
+                Some(known) => known.replies.extend(replies),
+                None => merges.push(Merge { state, replies }),
             }
-            if is_witness(&merged) {
-                return true;
-            }
-            merges.push(merged);
         }
     }
-    false
+
+    merges.iter().any(|merge| {
+        allows(condition, &merge.state, unmet)
+            && !get.finds_own_attempt(&merge.state)
+            && has_quorum(get, merge)
+    })
 }
 
-/// Returns whether enough nodes have sent a state that adds nothing to `merged`.
-fn has_quorum(get: &PendingGet, merged: &Siblings) -> bool {
+/// The result of merging some replies.
+#[derive(Default)]
+struct Merge {
+    state: Siblings,
+    /// A pruned causal history does not show all the replies that `state` has replaced.
+    replies: BTreeSet<Digest>,
+}
+
+impl Merge {
+    fn includes(&self, reply: &Siblings) -> bool {
+        self.replies.contains(&reply.digest())
+            || self
+                .state
+                .merge(reply, Policy::KeepSiblings)
+                .is_same_set(&self.state)
+    }
+}
+
+/// Returns whether enough nodes have sent a state that adds nothing to `merge`.
+fn has_quorum(get: &PendingGet, merge: &Merge) -> bool {
     let mut nodes: BTreeSet<NodeId> = get.answers.iter().map(|(node, _)| *node).collect();
     nodes.extend(get.digests.iter().map(|(node, _)| *node));
-    nodes.retain(|node| {
-        get.states_of(*node)
-            .any(|held| merged.merge(held, Policy::KeepSiblings).is_same_set(merged))
-    });
+    nodes.retain(|node| get.states_of(*node).any(|held| merge.includes(held)));
 
     // Without `notfound_ok`, R does not apply to a missing key.
-    let needed = if merged.is_empty() && !get.notfound_ok {
+    let needed = if merge.state.is_empty() && !get.notfound_ok {
         1
     } else {
         get.needs.total

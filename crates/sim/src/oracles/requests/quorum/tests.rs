@@ -238,6 +238,34 @@ fn the_outcome_of_a_condition_needs_a_quorum_of_replies_that_gives_it() {
 }
 
 #[test]
+fn a_reply_counts_for_a_condition_although_the_latest_version_has_pruned_it() {
+    use cartwheel_core::Condition;
+    use cartwheel_core::boundary::UnmetCondition::Modified;
+    use cartwheel_core::version::{Value, Version};
+
+    let state = |node, past: &[Dot]| {
+        siblings(&[Version {
+            value: Value::Data("milk".into()),
+            ..version(dot(node, 1), past, node.into())
+        }])
+    };
+    let first = state(1, &[]);
+    let second = state(2, &[dot(1, 1)]);
+    let third = state(3, &[dot(2, 1)]);
+    let is_justified = |quorum, unmet| {
+        let get = PendingGet {
+            needs: needs(quorum, 0, true),
+            ..get(true, &[(1, &first), (2, &second), (3, &third)])
+        };
+        conditions::is_justified(&get, &Condition::NotModified(second.context()), unmet)
+    };
+
+    assert!(is_justified(3, Some(Modified)));
+    assert!(!is_justified(3, None));
+    assert!(!is_justified(4, Some(Modified)));
+}
+
+#[test]
 fn a_retry_may_not_be_rejected_because_of_its_own_earlier_attempt() {
     use cartwheel_core::Condition;
     use cartwheel_core::boundary::UnmetCondition::Found;
