@@ -165,6 +165,19 @@ fn is_indispensable(name: &String, nodes: &[NodeTransfers], ring: &RingReport) -
         && remaining.count() < usize::from(ring.n)
 }
 
+/// Returns the commands that end the wait for a member that will not return.
+fn remedy_for_dead(name: &String, nodes: &[NodeTransfers], ring: &RingReport) -> String {
+    let others = nodes
+        .iter()
+        .filter(|node| node.status == MemberState::Member && node.node != *name);
+
+    if others.count() >= usize::from(ring.n) {
+        "`remove` it and `commit`".to_owned()
+    } else {
+        format!("start another node, `replace {name} NEW --dead` and `commit`")
+    }
+}
+
 fn next_step(member: &MemberReport, nodes: &[NodeTransfers], ring: &RingReport) -> Option<String> {
     let name = &member.name;
     let node = nodes.iter().find(|node| node.node == member.name)?;
@@ -172,16 +185,20 @@ fn next_step(member: &MemberReport, nodes: &[NodeTransfers], ring: &RingReport) 
     // A member that this command cannot reach may still be running, in which case the other members see it as
     // alive.
     let is_missing = node.silent.is_some() && !member.seen.is_alive();
-    let alternative = if ring.phase == RingPhase::Copying {
+
+    // A cancellation waits for the added nodes to hand over their copies.
+    let is_added = !ring.homes.iter().any(|homes| homes.contains(name));
+    let alternative = if ring.phase == RingPhase::Copying && !is_added {
         ", or `cancel` the change"
     } else {
         ""
     };
 
     let step = if is_missing {
+        let remedy = remedy_for_dead(name, nodes, ring);
         format!(
-            "{name} does not answer: start it{alternative}; if it is dead, `remove` it and `commit`, \
-             which loses any writes that only it has"
+            "{name} does not answer: start it{alternative}; if it is dead, {remedy}, which loses any writes \
+             that only it has"
         )
     } else if member.seen == Liveness::Down {
         format!(

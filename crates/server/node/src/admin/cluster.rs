@@ -342,6 +342,9 @@ pub(crate) fn refusal(cluster: &Cluster, error: &PlanError, requested: Option<&C
         }
         PlanError::OldRelease(node) => format!("{} {}", names.of(*node), PlanError::OLD_RELEASE),
         PlanError::Departs(node) => format!("{} {}", names.of(*node), PlanError::DEPARTS),
+        PlanError::TooFewMembers { .. } => {
+            format!("{error}; `join` another node too, or `replace` the member instead")
+        }
         other => other.to_string(),
     };
 
