@@ -28,6 +28,12 @@ impl Survey {
     pub fn member(&self, name: &str) -> Option<&MemberReport> {
         self.cluster.members.iter().find(|member| member.name == name)
     }
+
+    /// Returns how many exchanges the nodes still need to check the copies of keys with an earlier `n_val`.
+    pub fn n_val_exchanges(&self) -> usize {
+        let reports = self.nodes.iter().filter_map(|node| node.report.as_ref());
+        reports.map(|report| report.n_val_exchanges).sum()
+    }
 }
 
 #[derive(Serialize)]

@@ -194,6 +194,42 @@ fn a_delete_without_a_context_needs_no_read_quorum() {
 }
 
 #[test]
+fn a_node_is_not_ok_to_stop_until_a_raised_n_val_has_given_its_keys_more_copies() {
+    let mut cluster = Cluster::of_three();
+    let n1 = cluster.http(0);
+    let set_homes = |n_val: u8| {
+        let json = [("Content-Type", "application/json")];
+        let props = format!(r#"{{"props": {{"n_val": {n_val}}}}}"#);
+        let response = crate::http::send(n1, "PUT", "/buckets/carts/props", &json, &props);
+        response.expect("answered").status
+    };
+    wait_until("n_val is 1", || set_homes(1) == 204);
+    for key in 0..KEYS {
+        let response = put(cluster.http(0), &path(key), None, "milk").expect("answered");
+        assert_eq!(response.status, 204);
+    }
+
+    // The round cannot finish while a home is down.
+    cluster.nodes[2].kill();
+    assert_eq!(set_homes(3), 204);
+    let early = cluster.nodes[0].cluster_command(&["ok-to-stop", "n2"]);
+    assert!(String::from_utf8_lossy(&early.stdout).contains("an n_val has changed"));
+    cluster.nodes[2].start();
+    cluster.nodes[0].cluster_command_output(&["ok-to-stop", "n2", "--wait"]);
+
+    cluster.nodes[1].kill();
+    for key in 0..KEYS {
+        let response = get(cluster.http(0), &path(key)).expect("answered");
+        assert_eq!(response.values(), ["milk"], "{key}");
+    }
+
+    wait_until("transfers names a remedy that three members allow", || {
+        let output = cluster.nodes[0].cluster_command(&["transfers"]);
+        String::from_utf8_lossy(&output.stdout).contains("`replace n2 NEW --dead`")
+    });
+}
+
+#[test]
 #[ignore = "second tier: slow"]
 fn a_node_is_ok_to_stop_only_while_the_others_hold_everything() {
     let mut cluster = Cluster::of_three();

@@ -3,6 +3,7 @@
 
 mod answer;
 mod exchange;
+mod new_copies;
 mod schedule;
 
 pub(crate) use self::answer::ExchangeServer;

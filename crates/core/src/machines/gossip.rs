@@ -270,6 +270,9 @@ impl Gossip {
         if after.ring.phase() == Some(Phase::Copying) && after.replica_counts() != before.replica_counts() {
             cx.env.replica_counts_changed = true;
         }
+        if !after.n_val_changes().eq(before.n_val_changes()) {
+            cx.env.n_val_changed = true;
+        }
 
         if before.ring.version() != after.ring.version() {
             if after.ring.epoch() == before.ring.epoch() {

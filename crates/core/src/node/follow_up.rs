@@ -50,6 +50,10 @@ impl Machines {
             self.exchanges.on_ring_changed(cx);
         }
 
+        if core::mem::take(&mut cx.env.n_val_changed) {
+            self.exchanges.schedule.check_new_copies(cx);
+        }
+
         // This precedes the reports, which allow the old homes to give up their copies.
         if let Some(inventory) = &mut self.inventory {
             inventory.follow_up(cx, &mut self.gossip, &mut self.exchanges);

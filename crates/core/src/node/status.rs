@@ -221,6 +221,12 @@ impl<'a> Status<'a> {
         self.node.machines.exchanges.schedule.fetches()
     }
 
+    /// Returns the number of exchanges that this node still has to lead before the keys that were written under
+    /// an earlier `n_val` are known to be on all their homes.
+    pub fn n_val_exchanges(&self) -> usize {
+        self.node.machines.exchanges.schedule.new_copies.exchanges_left()
+    }
+
     /// Returns the number of keys that differed in the exchanges that this node has initiated since it
     /// started.
     pub fn keys_repaired(&self) -> u64 {

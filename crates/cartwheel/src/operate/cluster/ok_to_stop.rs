@@ -47,7 +47,8 @@ pub struct Args {
     /// is shutting down. For example, 90 (seconds) or 5m.
     #[arg(long, value_name = "TIME", value_parser = seconds::<u64>, requires = "wait")]
     give_up_after: Option<u64>,
-    /// Allow keys with fewer than three primary replicas (homes) to lose their quorum or their last copy.
+    /// Allow keys with fewer than three primary replicas (homes) to lose their quorum or their last copy,
+    /// including keys that were written before their n_val was raised.
     #[arg(long)]
     allow_few_homes: bool,
 }
@@ -97,6 +98,10 @@ async fn wait_for_verdict(client: &Client, args: Args) -> Result<Verdict> {
                 "some keys have {homes}{which} and lose their quorum if any home stops; use \
                  --allow-few-homes to accept that"
             );
+        }
+
+        if !args.allow_few_homes && !check.has_too_few_homes(&member) {
+            obstacles.extend(n_val_obstacle(&survey, &check, &member));
         }
         if obstacles.is_empty() || !args.wait || gives_up {
             return Ok(Verdict {
@@ -188,6 +193,21 @@ fn health_obstacles(survey: &Survey, check: &StopCheck, stopping: &str) -> Vec<S
         }
     }
     obstacles
+}
+
+/// Returns why keys that were written under a lower `n_val` may have no other copy than that on `stopping`.
+fn n_val_obstacle(survey: &Survey, check: &StopCheck, stopping: &str) -> Option<String> {
+    // A member that is not serving has no copy to take away, and no exchange with it would ever complete.
+    let serves = matches!(check.members.get(stopping), Some(Ok(condition)) if condition.held_back.is_none());
+    if !serves || survey.n_val_exchanges() == 0 {
+        return None;
+    }
+
+    Some(format!(
+        "an n_val has changed, and anti-entropy has not yet checked that older keys are on all their homes \
+         (`{}` shows the progress; --allow-few-homes skips this)",
+        next_command("cluster anti-entropy")
+    ))
 }
 
 /// Returns whether a member other than `stopping` does not respond at all. A node that is opening its store

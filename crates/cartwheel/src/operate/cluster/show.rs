@@ -270,7 +270,14 @@ pub fn anti_entropy(survey: &Survey) -> String {
         let comparing = if *anti_entropy_idle { "no" } else { "yes" };
         table.row(&[&node.name, &comparing, keys_repaired, fetches, recovering]);
     }
-    with_unreachable_nodes(table.to_string(), &survey.nodes)
+
+    let mut shown = table.to_string();
+    let left = survey.n_val_exchanges();
+    if left > 0 {
+        let exchanges = counted(left, "more exchange");
+        shown += &format!("\nafter {exchanges}, keys written under an earlier n_val are on all their homes");
+    }
+    with_unreachable_nodes(shown, &survey.nodes)
 }
 
 pub fn with_unreachable_nodes(mut shown: String, nodes: &[NodeSurvey]) -> String {

@@ -101,6 +101,9 @@ struct Exchange {
     open_question: Option<OpId>,
     /// Whether some key could not be read or written, so that the node may still lack data of the partition.
     is_incomplete: bool,
+    /// The round of [`NewCopies`](super::new_copies::NewCopies) in which this exchange began. `None` once a key
+    /// has failed to reach the peer.
+    round: Option<u64>,
     /// Whether a fetch has reached its last step, waiting until everything it has compared is durable.
     has_awaited_sync: bool,
     nodes_sent: Vec<TreeNode>,
@@ -392,6 +395,7 @@ impl Exchanges {
                 && has_complete_copy(cx, peer, partition),
             open_question: None,
             is_incomplete,
+            round: Some(self.schedule.new_copies.round),
             has_awaited_sync: false,
             nodes_sent: Vec::new(),
             nodes_left: alloc::vec![TreeNode::ROOT],
@@ -545,6 +549,9 @@ impl Exchanges {
             return;
         };
         exchange.repairs.local_reads.remove(&key);
+        if result.is_err() {
+            exchange.round = None;
+        }
 
         if let Ok(siblings) = result
             && !siblings.is_empty()
@@ -616,6 +623,9 @@ impl Exchanges {
         if let Some(exchange) = self.running.get_mut(&op)
             && exchange.repairs.writes.remove(&write).is_some()
         {
+            if result.is_err() {
+                exchange.round = None;
+            }
             exchange.repairs.has_peer_failed |= result == Err(ReplicaError::Storage(StorageError::Failed));
             self.await_peer(cx, op);
             self.continue_if_repaired(cx, op);
@@ -752,10 +762,16 @@ impl Exchanges {
         }
 
         if let Some(exchange) = self.stop(cx, op)
-            && exchange.is_fetch()
             && !exchange.is_incomplete
         {
-            self.record_fetched(cx, &exchange);
+            if let Some(round) = exchange.round {
+                self.schedule
+                    .new_copies
+                    .on_compared(round, exchange.partition, exchange.peer);
+            }
+            if exchange.is_fetch() {
+                self.record_fetched(cx, &exchange);
+            }
         }
 
         self.schedule_next(cx);

@@ -6,6 +6,7 @@ use alloc::collections::{BTreeSet, VecDeque};
 use alloc::vec::Vec;
 use core::time::Duration;
 
+use super::new_copies::NewCopies;
 use crate::env::cx::Cx;
 use crate::io::boundary::event::Event;
 use crate::model::id::NodeId;
@@ -45,6 +46,7 @@ pub(crate) struct Schedule {
     prefetched: BTreeSet<(Partition, NodeId)>,
     /// The partitions that this node has fully fetched as a new home, but not yet reported to membership.
     pub received: Vec<Partition>,
+    pub new_copies: NewCopies,
 }
 
 impl Schedule {
@@ -60,6 +62,7 @@ impl Schedule {
         }
 
         self.schedule_comparisons(cx);
+        self.check_new_copies(cx);
 
         self.fetches.clear();
         self.receiving.clear();
@@ -87,6 +90,13 @@ impl Schedule {
                 let higher = homes.iter().filter(|&&home| home > me);
                 self.pairs.extend(higher.map(|&home| (partition, home)));
             }
+        }
+    }
+
+    /// Starts to count the comparisons anew, if some keys may have been written with fewer homes.
+    pub fn check_new_copies(&mut self, cx: &Cx) {
+        if cx.env.cluster.n_val_changes().next().is_some() {
+            self.new_copies.start_round(self.pairs.iter().copied());
         }
     }
 

@@ -104,6 +104,22 @@ impl Cluster {
             || self.had_competing_homes(bucket_type, bucket)
     }
 
+    /// Returns the properties of those bucket types and buckets that may have had another `n_val`.
+    pub(crate) fn n_val_changes(&self) -> impl Iterator<Item = &Register<Props>> {
+        let types = self
+            .types
+            .iter()
+            .map(|(name, of_type)| (&name[..], &b""[..], &of_type.props));
+        let buckets = self
+            .props
+            .iter()
+            .map(|(bucket, props)| (&bucket.bucket_type[..], &bucket.name[..], props));
+        types
+            .chain(buckets)
+            .filter(|(bucket_type, bucket, props)| self.may_have_changed_homes(bucket_type, bucket, props))
+            .map(|(_, _, props)| props)
+    }
+
     /// Records whether the properties `after`, which are about to replace `before`, keep its `n_val`.
     pub(crate) fn record_props_change(
         &mut self,

@@ -55,6 +55,10 @@ pub struct Report {
     /// releases.
     #[serde(default)]
     pub records_fetched: Option<u64>,
+    /// The number of exchanges that the node has yet to lead before the keys that were written under an earlier
+    /// `n_val` are known to be on all their homes.
+    #[serde(default)]
+    pub n_val_exchanges: usize,
     /// The number of partitions still to be recovered after a disk loss.
     pub recovering: usize,
     /// The number of partitions whose Merkle trees are still being built after startup. Other homes cannot

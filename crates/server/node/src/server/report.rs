@@ -35,6 +35,7 @@ impl Server {
             anti_entropy_idle: status.anti_entropy_idle(),
             keys_repaired: status.keys_repaired(),
             fetches: status.fetches(),
+            n_val_exchanges: status.n_val_exchanges(),
             records_fetched: Some(status.records_fetched()),
             recovering: status.recovering(),
             trees_missing: self.store.trees_missing(),
