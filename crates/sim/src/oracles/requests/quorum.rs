@@ -345,7 +345,12 @@ fn describe(at_ns: u64, node: NodeId, key: &Key, dot: Option<Dot>, answer: &Answ
 
 /// Describes the problem if `state` neither contains the write nor has seen it.
 fn find_missing_write(truth: &Truth, request: RequestId, dot: Dot, state: &Siblings) -> Option<String> {
-    if has_seen(state, dot) {
+    // A numbered retry replaces the earlier attempts without listing their dots.
+    let has_seen_retry = state
+        .versions()
+        .iter()
+        .any(|version| version.past.attempt_of(request) > 0);
+    if has_seen(state, dot) || has_seen_retry {
         return None;
     }
 

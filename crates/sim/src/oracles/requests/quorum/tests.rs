@@ -170,6 +170,19 @@ fn the_response_to_a_put_must_contain_the_write() {
 }
 
 #[test]
+fn the_response_to_a_put_may_contain_the_successor_of_another_attempt_but_not_of_another_request() {
+    use cartwheel_core::version::{Context, Version};
+
+    let state = siblings(&[Version {
+        past: Context::EMPTY.with_attempt(RequestId(1), 1).0,
+        ..version(dot(1, 1), &[], 3)
+    }]);
+    let problem = |request| find_missing_write(&Truth::default(), RequestId(request), dot(2, 1), &state);
+    assert!(problem(1).is_none());
+    assert!(problem(2).is_some());
+}
+
+#[test]
 fn an_empty_reply_of_a_fallback_counts_only_with_a_home_or_a_copy() {
     let some = siblings(&[version(dot(1, 1), &[], 1)]);
     let none = Siblings::default();
