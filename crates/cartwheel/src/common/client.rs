@@ -44,6 +44,13 @@ const RESPONSE_BYTES_MAX: usize = 1 << 30;
 const PAGE_TIMEOUT: Duration = Duration::from_mins(5);
 /// Delays between retries of a page request, in seconds.
 const PAGE_PAUSES: [u64; 3] = [1, 2, 4];
+
+/// The last response to a request that may have been sent several times.
+pub struct Repeatable {
+    pub response: Response<Bytes>,
+    /// Whether an earlier attempt failed. It may have done a part of the work.
+    pub was_repeated: bool,
+}
 const OPENING_PAUSE: Duration = Duration::from_millis(200);
 const OPENING_ATTEMPTS_MAX: u32 = 150;
 
@@ -263,13 +270,14 @@ impl Client {
 
     /// Requests a page of data, retrying a few times while the cluster is overloaded or cannot reach a
     /// quorum.
-    pub async fn send_repeatable(&self, path: &str, body: Bytes) -> Result<Response<Bytes>> {
+    pub async fn send_repeatable(&self, path: &str, body: Bytes) -> Result<Repeatable> {
         let client = Self {
             response_timeout: PAGE_TIMEOUT,
             ..self.clone()
         };
 
         let mut response = client.send(Method::POST, path, body.clone()).await?;
+        let was_repeated = response.status() == 503;
         for pause in PAGE_PAUSES {
             if response.status() != 503 {
                 break;
@@ -277,7 +285,10 @@ impl Client {
             tokio::time::sleep(Duration::from_secs(pause)).await;
             response = client.send(Method::POST, path, body.clone()).await?;
         }
-        Ok(response)
+        Ok(Repeatable {
+            response,
+            was_repeated,
+        })
     }
 
     /// Sends a request that the node may reject. A rejection is returned as the inner error.

@@ -270,6 +270,7 @@ async fn import(
     if let File::Plain(reader) = &import.file {
         import.summary.warnings.extend(reader.omissions());
     }
+    import.summary.warn_of_repeated_batches();
     sent?;
     if let Some(window) = args.window() {
         import.check_age_of_file(window);

@@ -34,7 +34,11 @@ impl<'a> Pages<'a> {
             return Ok(None);
         };
 
-        let response = self.client.send_repeatable(&self.path, to_json(&request)).await?;
+        let response = self
+            .client
+            .send_repeatable(&self.path, to_json(&request))
+            .await?
+            .response;
         let Page { found, next } = self.client.decode_with(&response, parse)?;
         self.request = next.map(|after| PageRequest {
             after: Some(after),

@@ -1,5 +1,7 @@
 //! Tests undoing a bad deploy from a backup.
 
+use std::io::{BufRead, BufReader, Read, Write};
+use std::net::{SocketAddr, TcpListener};
 use std::ops::Range;
 use std::time::SystemTime;
 
@@ -98,7 +100,16 @@ fn a_bad_deploy_is_undone_and_good_writes_stay() {
     ];
     for expected in [[400, 200, 100, 10, 10, 1], [0, 0, 100, 10, 610, 1]] {
         let counts = run_json(node, &rollback, 0);
-        assert_eq!(names.map(|name| &counts[name]), expected);
+        let found = names.map(|name| counts[name].as_u64().unwrap());
+        if counts["warnings"].to_string().contains("sent again") {
+            // On a busy machine, the first attempt of a batch can time out after some of its writes.
+            let merged = |[replaced, undeleted, later, earlier, unchanged, not_in_file]: [u64; 6]| {
+                [replaced + undeleted + unchanged, later, earlier, not_in_file]
+            };
+            assert_eq!(merged(found), merged(expected));
+        } else {
+            assert_eq!(found, expected);
+        }
     }
     in_parallel(720, |key| {
         let found = get(cluster.http(1), &path(key)).unwrap();
@@ -108,6 +119,63 @@ fn a_bad_deploy_is_undone_and_good_writes_stay() {
             _ => assert_eq!((found.status, &*found.body), (200, "old"), "{key}"),
         }
     });
+}
+
+/// Starts a proxy for `node` that turns the response to the first batch into a 503. Returns its URL.
+fn proxy_that_fails_the_first_batch(node: SocketAddr) -> String {
+    let listener = TcpListener::bind("127.0.0.1:0").unwrap();
+    let url = format!("http://{}", listener.local_addr().unwrap());
+    std::thread::spawn(move || {
+        let mut has_failed = false;
+        for stream in listener.incoming() {
+            let mut stream = BufReader::new(stream.unwrap());
+            let lines = stream.by_ref().lines().map(Result::unwrap);
+            let head: Vec<String> = lines.take_while(|line| !line.is_empty()).collect();
+            let length = head.iter().find_map(|line| line.strip_prefix("content-length: "));
+            let mut body = vec![0; length.map_or(0, |length| length.parse().unwrap())];
+            stream.read_exact(&mut body).unwrap();
+
+            let words: Vec<&str> = head[0].split(' ').collect();
+            let body = String::from_utf8(body).unwrap();
+            let mut response = send(node, words[0], words[1], &[JSON], &body).unwrap();
+            if words[1].ends_with("/replace") && !has_failed {
+                has_failed = true;
+                response.status = 503;
+            }
+
+            let text = format!(
+                "HTTP/1.1 {} -\r\nContent-Length: {}\r\nConnection: close\r\n\r\n{}",
+                response.status,
+                response.body.len(),
+                response.body
+            );
+            stream.get_mut().write_all(text.as_bytes()).unwrap();
+        }
+    });
+    url
+}
+
+#[test]
+fn a_rollback_says_that_it_may_have_written_the_unchanged_keys_of_a_repeated_batch() {
+    let cluster = Cluster::of_size(1, |_| String::new());
+    let node = &cluster.nodes[0];
+    run(node, &["put", "carts", "alice", "good"], 0);
+    let file = export_from_new_backup(&cluster, "monday");
+    let since = now();
+    run(node, &["delete", "carts", "alice"], 0);
+
+    let proxy = proxy_that_fails_the_first_batch(node.http);
+    let rollback = ["import", &file, "--rollback", "--since", &since, "--until", "now"];
+    let counts = run_json(node, &[&rollback[..], &["--node", &proxy]].concat(), 0);
+    assert_eq!(counts["unchanged"], 1, "{counts}");
+    assert!(
+        counts["warnings"].to_string().contains("may have written 1 key"),
+        "{counts}"
+    );
+
+    let counts = run_json(node, &rollback, 0);
+    assert_eq!(counts["unchanged"], 1, "{counts}");
+    assert!(!counts["warnings"].to_string().contains("sent again"), "{counts}");
 }
 
 #[test]

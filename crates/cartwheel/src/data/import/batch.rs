@@ -9,12 +9,13 @@ use cartwheel_node::data::{ImportOutcome, ImportRequest, KeyLine, ReplaceOutcome
 use tokio::task::JoinHandle;
 
 use super::{File, Import, Stop};
+use crate::common::client::Repeatable;
 use crate::common::output::counted;
 
 pub struct SentBatch {
     line_numbers: Vec<u64>,
     lines: Vec<KeyLine>,
-    response: JoinHandle<Result<http::Response<bytes::Bytes>>>,
+    response: JoinHandle<Result<Repeatable>>,
 }
 
 impl Import<'_> {
@@ -79,14 +80,22 @@ impl Import<'_> {
             return Ok(());
         };
         let stopped = |why| anyhow!("{why}; stopped at line {}", line_numbers[0]);
-        let response = response.await.map_err(Error::from)?.map_err(stopped)?;
+        let Repeatable {
+            response,
+            was_repeated,
+        } = response.await.map_err(Error::from)?.map_err(stopped)?;
 
         let counted_before = self.summary.keys();
+        let unchanged_before = self.summary.unchanged;
         let accepted = if self.summary.replacing.is_none() {
             self.count_all_merged(self.client.decode(&response).map_err(stopped)?)
         } else {
             self.count_all_replaced(&lines, self.client.decode(&response).map_err(stopped)?)
         };
+
+        if was_repeated && !self.args.dry_run {
+            self.summary.maybe_written += self.summary.unchanged - unchanged_before;
+        }
 
         // Lines are counted in order, so the first uncounted one is the one that was refused or unanswered.
         if let Some(&number) = line_numbers.get(self.summary.keys() - counted_before) {

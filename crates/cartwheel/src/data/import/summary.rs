@@ -28,7 +28,10 @@ const ROLLBACK_COUNTS: [&str; 9] = [
 #[derive(Default, Serialize)]
 pub struct Summary {
     imported: usize,
-    unchanged: usize,
+    pub unchanged: usize,
+    /// The `unchanged` keys that a failed attempt of their batch may have written.
+    #[serde(skip)]
+    pub maybe_written: usize,
     outdated: usize,
     deleted: usize,
     undeleted: usize,
@@ -192,6 +195,15 @@ impl Summary {
         replacing.count_in_bucket(line, "not_in_file");
         if written.is_some_and(Period::touches_window) {
             replacing.not_in_file_in_window += 1;
+        }
+    }
+
+    pub fn warn_of_repeated_batches(&mut self) {
+        if self.maybe_written > 0 {
+            self.warnings.push(format!(
+                "some batches were sent again, so this run may have written {} that it counts as already present",
+                counted(self.maybe_written, "key")
+            ));
         }
     }
 
