@@ -40,7 +40,8 @@ mod tests {
 
     #[test]
     fn an_exchange_that_began_before_the_change_does_not_count() {
-        let (partition, peer) = (Partition(0), NodeId(2));
+        let partition = Partition(0);
+        let peer = NodeId(2);
         let mut copies = NewCopies::default();
         let earlier = copies.round;
         copies.start_round([(partition, peer)].into_iter());
