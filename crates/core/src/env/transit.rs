@@ -52,8 +52,8 @@ impl Cx<'_> {
         (is_silent && !self.is_rejoining()) || self.env.cluster.is_gone(node)
     }
 
-    /// Returns whether this node was cut off from all peers until a moment ago. Its connections return one by
-    /// one, so the silence of a peer means nothing yet.
+    /// Returns whether this node was cut off, alone or with others, until a moment ago. Its connections return
+    /// one by one, so the silence of a peer means nothing yet.
     pub fn is_rejoining(&self) -> bool {
         let rejoined_at = self.env.liveness.rejoined_at;
         rejoined_at.is_some_and(|at| self.time().since(at) < self.env.config.request_timeout / 2)

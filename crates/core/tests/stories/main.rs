@@ -14,6 +14,7 @@ mod long_timeouts;
 mod lost_data;
 mod old_copies;
 mod outgrown_copies;
+mod overlap;
 mod props;
 mod props_changes;
 mod puts;

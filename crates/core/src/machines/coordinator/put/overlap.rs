@@ -62,8 +62,7 @@ impl Put {
     /// more likely this node's own network, so they get some time after it has proved to work. The delete of a
     /// data type waits until they must have [noticed](crate::env::reports) that they may be behind.
     fn awaits_majority(&mut self, cx: &mut Cx, op: OpId) -> bool {
-        let missing = self.homes_missing();
-        if missing == 0 {
+        if !self.lacks_overlap() {
             return false;
         }
 
@@ -80,7 +79,7 @@ impl Put {
             .homes_without_copy()
             .filter(|home| self.may_still_store(cx, *home, waited))
             .collect();
-        if homes.len() < missing && !awaits_unaware_home {
+        if !self.can_gain_overlap(|home| homes.contains(&home)) && !awaits_unaware_home {
             return false;
         }
 
@@ -127,16 +126,20 @@ impl Put {
             .count()
     }
 
-    /// Returns how many more homes should have the write: W of them in all, but no more than a majority. The
-    /// delete of a data type needs a majority whatever its W.
-    fn homes_missing(&self) -> usize {
-        if self.deletes_data_type {
-            return self.slots.homes_missing_for_majority();
-        }
+    /// Returns whether too few homes have the write for every read to find it.
+    fn lacks_overlap(&self) -> bool {
+        self.can_gain_overlap(|_| true)
+    }
 
-        let needs = self.request.needs;
-        let majority = needs.n / 2 + 1;
-        usize::from(needs.total.min(majority)).saturating_sub(self.homes_with_copy())
+    /// Returns whether more homes should have the write, and enough of them `may_store` it. W homes are
+    /// enough, and so is a majority. The delete of a data type needs a majority whatever its W.
+    fn can_gain_overlap(&self, may_store: impl Fn(NodeId) -> bool) -> bool {
+        let copies_max = if self.deletes_data_type {
+            usize::MAX
+        } else {
+            usize::from(self.request.needs.total)
+        };
+        self.slots.can_gain_overlap(copies_max, may_store)
     }
 }
 
@@ -146,7 +149,7 @@ impl Puts {
         self.running.values().any(|put| {
             put.deletes_data_type
                 && put.met_sloppily_at.is_some()
-                && put.homes_missing() > 0
+                && put.lacks_overlap()
                 && put.slots.homes_without_copy().any(|other| other == home)
         })
     }

@@ -238,16 +238,26 @@ impl Slots {
         missing.min(replacements)
     }
 
-    /// Returns how many more homes must store the write until a majority of each set has it.
-    pub fn homes_missing_for_majority(&self) -> usize {
-        let [first, second] = [HomeSet::First, HomeSet::Second].map(|set| {
-            let homes = self.slots_in(set);
-            let count = homes.clone().count();
-            let majority = (count / 2 + 1).min(count);
-            let with_copy = homes.filter(|slot| slot.voter == Some(slot.home)).count();
-            majority.saturating_sub(with_copy)
-        });
-        first.max(second)
+    /// Returns whether some set of homes has too few copies, but would have enough if the homes that
+    /// `may_store` the write did so. Enough is a majority of the set, or `copies_max` if that is less.
+    ///
+    /// Each set counts by itself, because a read asks the homes of only one.
+    pub fn can_gain_overlap(&self, copies_max: usize, may_store: impl Fn(NodeId) -> bool) -> bool {
+        [HomeSet::First, HomeSet::Second].into_iter().any(|set| {
+            let homes = self.slots_in(set).count();
+            let enough = (homes / 2 + 1).min(copies_max);
+
+            let mut with_copy = 0;
+            let mut expected = 0;
+            for slot in self.slots_in(set) {
+                if slot.voter == Some(slot.home) {
+                    with_copy += 1;
+                } else if may_store(slot.home) {
+                    expected += 1;
+                }
+            }
+            with_copy < enough && with_copy + expected >= enough
+        })
     }
 
     fn slots_in(&self, set: HomeSet) -> impl Iterator<Item = &Slot> + Clone {

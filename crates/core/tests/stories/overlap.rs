@@ -1,0 +1,81 @@
+//! A put that has met W waits for the homes without which a read could miss it.
+
+use std::time::Duration;
+
+use cartwheel_core::id::{CallId, NodeId};
+use cartwheel_core::internal::Message;
+use cartwheel_core::membership::{Change, Share};
+use cartwheel_core::version::{Context, Value};
+use cartwheel_core::{AdminOp, Key};
+
+use crate::lab::TestCluster;
+use crate::{GRACE, LONG};
+
+#[test]
+fn a_joining_node_does_not_replace_an_old_home_that_is_merely_slow() {
+    let mut cluster = TestCluster::new(3);
+    cluster.put(1, "milk", Context::EMPTY);
+    cluster.start_new_node(4);
+    cluster.advance(LONG);
+
+    // The copying never ends, so reads keep using the old homes.
+    cluster.is_delayed = |_, _, message| matches!(message, Message::AntiEntropy(_));
+    let join = AdminOp::Stage {
+        node: NodeId(4),
+        change: Change::Join(Share::default()),
+    };
+    cluster.administer(1, join);
+    cluster.administer(1, AdminOp::Commit { shown: None });
+    cluster.advance(LONG);
+    cluster.cut.insert(2);
+    cluster.advance(LONG);
+
+    cluster.is_delayed = |_, to, message| to == 1 || matches!(message, Message::AntiEntropy(_));
+    let mut puts: Vec<CallId> = Vec::new();
+    for number in 0..20_u8 {
+        let key = Key::typed(Key::DEFAULT_TYPE, b"carts", &[number]);
+        puts.push(cluster.put_key(3, key, Value::Data("eggs".into())));
+    }
+    for put in &puts {
+        assert_eq!(cluster.reply(*put), None, "a read of n1 and n2 would miss it");
+    }
+
+    cluster.end_delays();
+    for put in &puts {
+        assert_eq!(cluster.values(*put), ["eggs"]);
+    }
+}
+
+/// Cuts off all but n1 and the fallback n5, and returns as soon as n1 has heard the other fallback again.
+fn partition_that_begins_to_heal() -> TestCluster {
+    let mut cluster = TestCluster::new(5);
+    cluster.cut.extend([2, 3, 4]);
+    cluster.advance(2 * LONG);
+    let put = cluster.put(1, "milk", Context::EMPTY);
+    assert_eq!(cluster.values(put), ["milk"], "no home is expected back");
+
+    cluster.cut.remove(&4);
+    cluster.advance(GRACE);
+    cluster
+}
+
+#[test]
+fn a_node_that_was_cut_off_with_others_waits_for_the_homes_after_the_first_peer_is_back() {
+    let mut cluster = partition_that_begins_to_heal();
+    let put = cluster.put(1, "eggs", Context::EMPTY);
+    assert_eq!(cluster.reply(put), None, "a read of n2 and n3 would miss it");
+
+    cluster.cut.clear();
+    cluster.advance(2 * GRACE);
+    let answer = cluster.reply(put).unwrap().as_ref().unwrap();
+    let homes = answer.by.iter().filter(|node| node.0 <= 3).count();
+    assert!(homes >= 2, "{:?}", answer.by);
+}
+
+#[test]
+fn a_put_succeeds_if_the_homes_do_not_follow_the_first_peer() {
+    let mut cluster = partition_that_begins_to_heal();
+    let put = cluster.put(1, "eggs", Context::EMPTY);
+    cluster.advance(Duration::from_secs(3));
+    assert!(matches!(cluster.reply(put), Some(Ok(_))));
+}
