@@ -25,9 +25,9 @@ pub(crate) struct Liveness {
     /// When any peer was last heard.
     last_contact: Option<Instant>,
     /// When this node last heard a peer after it had heard none for a while.
-    pub isolation_ended_at: Option<Instant>,
-    /// Like `isolation_ended_at`, but also if this node was cut off together with others, such as its zone.
     pub rejoined_at: Option<Instant>,
+    /// When this node last heard one of many suspected peers, whether or not it had heard others meanwhile.
+    pub healed_at: Option<Instant>,
 }
 
 #[derive(Clone, Copy, Debug, Default)]
@@ -58,8 +58,8 @@ impl Liveness {
             peers: peers.collect(),
             is_probing: false,
             last_contact: None,
-            isolation_ended_at: None,
             rejoined_at: None,
+            healed_at: None,
         }
     }
 
@@ -139,16 +139,15 @@ impl Liveness {
         let silence = now.since(self.last_contact.unwrap_or(now));
         self.last_contact = Some(now);
 
-        let ends_partition = self.is_suspected(from)
-            && self.suspects_many()
-            && now.since(self.last_heard(from)) >= config.replica_timeout;
-        // The failure detector gets an answer from some peer in almost every interval.
-        let ends_isolation =
-            silence >= 2 * config.swim_interval || (ends_partition && silence >= config.replica_timeout);
-        if ends_isolation {
-            self.isolation_ended_at = Some(now);
+        let ends_partition = self.is_suspected(from) && self.suspects_many();
+        if ends_partition {
+            self.healed_at = Some(now);
         }
-        if ends_isolation || ends_partition {
+
+        // The failure detector gets an answer from some peer in almost every interval.
+        let was_cut_off =
+            silence >= 2 * config.swim_interval || (ends_partition && silence >= config.replica_timeout);
+        if was_cut_off {
             self.rejoined_at = Some(now);
         }
     }

@@ -52,11 +52,22 @@ impl Cx<'_> {
         (is_silent && !self.is_rejoining()) || self.env.cluster.is_gone(node)
     }
 
-    /// Returns whether this node was cut off, alone or with others, until a moment ago. Its connections return
-    /// one by one, so the silence of a peer means nothing yet.
+    /// Returns whether this node was cut off from all peers until a moment ago. Its connections return one by
+    /// one, so the silence of a peer means nothing yet.
     pub fn is_rejoining(&self) -> bool {
-        let rejoined_at = self.env.liveness.rejoined_at;
-        rejoined_at.is_some_and(|at| self.time().since(at) < self.env.config.request_timeout / 2)
+        self.is_recent(self.env.liveness.rejoined_at)
+    }
+
+    /// Returns whether a partition may have ended a moment ago, also one that had other nodes on this side.
+    ///
+    /// Unlike after [rejoining](Self::is_rejoining), W nodes may have been reachable all along. So this
+    /// justifies a wait only in the first half of a request's time.
+    pub fn is_healing(&self) -> bool {
+        self.is_recent(self.env.liveness.healed_at)
+    }
+
+    fn is_recent(&self, at: Option<Instant>) -> bool {
+        at.is_some_and(|at| self.time().since(at) < self.env.config.request_timeout / 2)
     }
 
     /// Returns whether a time in which this node was cut off has ended after `started_at`. A request that has

@@ -122,11 +122,11 @@ impl Machines {
 
     /// Returns for how long this node has had writes that others lack.
     fn lags(&self, cx: &Cx) -> Lags {
-        // Nobody has acknowledged what this node stored while it was cut off from all its peers.
-        let isolation_ended_at = cx.env.liveness.isolation_ended_at.unwrap_or_default();
+        // Nobody has acknowledged what this node stored while it was cut off.
+        let rejoined_at = cx.env.liveness.rejoined_at.unwrap_or_default();
         let mut lags = Lags::new();
         for (node, since) in self.hints.waiting_since(cx).chain(self.puts.overdue_homes(cx)) {
-            raise_lag(&mut lags, node, cx.time().since(since.max(isolation_ended_at)));
+            raise_lag(&mut lags, node, cx.time().since(since.max(rejoined_at)));
         }
         lags
     }

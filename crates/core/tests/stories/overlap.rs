@@ -5,8 +5,9 @@ use std::time::Duration;
 use cartwheel_core::id::{CallId, NodeId};
 use cartwheel_core::internal::Message;
 use cartwheel_core::membership::{Change, Share};
+use cartwheel_core::message::LivenessMessage;
 use cartwheel_core::version::{Context, Value};
-use cartwheel_core::{AdminOp, Key};
+use cartwheel_core::{AdminOp, Key, Quorum};
 
 use crate::lab::TestCluster;
 use crate::{GRACE, LONG};
@@ -55,8 +56,15 @@ fn partition_that_begins_to_heal() -> TestCluster {
     assert_eq!(cluster.values(put), ["milk"], "no home is expected back");
 
     cluster.cut.remove(&4);
-    cluster.advance(GRACE);
+    hear_fallbacks(&mut cluster);
     cluster
+}
+
+/// n5 comes first, so that n1 does not take itself for having been alone.
+fn hear_fallbacks(cluster: &mut TestCluster) {
+    for fallback in [5, 4] {
+        cluster.deliver(fallback, 1, Message::Liveness(LivenessMessage::Ping));
+    }
 }
 
 #[test]
@@ -77,5 +85,39 @@ fn a_put_succeeds_if_the_homes_do_not_follow_the_first_peer() {
     let mut cluster = partition_that_begins_to_heal();
     let put = cluster.put(1, "eggs", Context::EMPTY);
     cluster.advance(Duration::from_secs(3));
+    assert!(matches!(cluster.reply(put), Some(Ok(_))));
+}
+
+#[test]
+fn a_get_waits_for_the_homes_after_the_first_peer_is_back() {
+    let mut cluster = partition_that_begins_to_heal();
+    let get = cluster.get(1, Quorum::Default);
+    assert_eq!(cluster.reply(get), None, "n2 and n3 may have a later write");
+
+    cluster.advance(Duration::from_secs(3));
+    assert_eq!(cluster.values(get), ["milk"]);
+}
+
+#[test]
+fn a_get_whose_quorum_is_met_with_fallbacks_succeeds_after_that_wait() {
+    let mut cluster = partition_that_begins_to_heal();
+    cluster.put(1, "eggs", Context::EMPTY);
+    let get = cluster.get(1, Quorum::Default);
+    cluster.advance(Duration::from_secs(3));
+    assert_eq!(cluster.values(get).len(), 2);
+}
+
+/// Old messages of a dead node can keep arriving over a slow link.
+#[test]
+fn a_peer_that_returns_again_and_again_delays_a_put_by_half_its_timeout_at_most() {
+    let mut cluster = partition_that_begins_to_heal();
+    cluster.cut.insert(4);
+    let put = cluster.put(1, "eggs", Context::EMPTY);
+    for _ in 0..3 {
+        cluster.advance(Duration::from_secs(1));
+        cluster.cut.remove(&4);
+        hear_fallbacks(&mut cluster);
+        cluster.cut.insert(4);
+    }
     assert!(matches!(cluster.reply(put), Some(Ok(_))));
 }

@@ -70,12 +70,20 @@ impl Get {
 
         let is_slow = self.has_late_reply();
         let is_expected = |read: &ReplicaRead| match read.role {
-            Role::Home => read.reply.is_none() && (is_slow || !read.is_unreachable(cx)),
+            Role::Home => {
+                self.awaits_healing(cx, read)
+                    || (read.reply.is_none() && (is_slow || !read.is_unreachable(cx)))
+            }
             Role::Fallback => read.may_reply(cx),
         };
         if self.must_settle(cx) || (self.hedging.has_sent_all() && !self.reads.iter().any(is_expected)) {
             self.count_empty_nodes(cx);
         }
+    }
+
+    /// Returns whether `read` is worth waiting for, because a partition is just healing.
+    pub(super) fn awaits_healing(&self, cx: &Cx, read: &ReplicaRead) -> bool {
+        read.reply.is_none() && cx.is_healing() && !self.is_urgent(cx) && !cx.env.cluster.is_gone(read.node)
     }
 
     /// Returns whether the homes have had enough time, so that the get makes do with other replies.
@@ -224,7 +232,8 @@ impl Get {
         // An update can do without its read, so it does not wait for nodes that ignore pings.
         let is_impatient = self.is_read_before_update() && !cx.is_rejoining();
         let is_awaited = |read: &ReplicaRead| {
-            read.may_reply_late(cx) && !(is_impatient && cx.env.liveness.ignores_pings(read.node))
+            self.awaits_healing(cx, read)
+                || (read.may_reply_late(cx) && !(is_impatient && cx.env.liveness.ignores_pings(read.node)))
         };
         if self.reads.iter().any(is_awaited) {
             return None;

@@ -52,7 +52,9 @@ impl Get {
             read.may_reply_late(cx) && (self.has_late_reply() || !read.is_unreachable(cx))
         };
         let mut homes = self.reads.iter().filter(|read| read.role == Role::Home);
-        homes.any(|read| read.may_reply(cx) || (is_slow(read) && !self.must_settle(cx)))
+        homes.any(|read| {
+            read.may_reply(cx) || self.awaits_healing(cx, read) || (is_slow(read) && !self.must_settle(cx))
+        })
     }
 
     /// Returns whether the quorum is met, but only with fallbacks or homes that have lost their disks.

@@ -103,11 +103,18 @@ impl Put {
 
     /// Returns whether `home` is still worth waiting for. `waited` is the time since W was met.
     fn may_still_store(&self, cx: &Cx, home: NodeId, waited: Duration) -> bool {
+        if self.slots.has_refused(home) || cx.env.cluster.is_gone(home) {
+            return false;
+        }
+        if cx.is_healing() && !self.is_urgent(cx) {
+            return true;
+        }
+
         let liveness = &cx.env.liveness;
         let has_time = waited < 2 * cx.env.config.replica_timeout + cx.patience_with(home)
             && !liveness.ignores_pings(home)
             && !liveness.refuses_connections(home);
-        (has_time || cx.is_rejoining()) && !self.slots.has_refused(home) && !cx.is_unreachable(home)
+        (has_time || cx.is_rejoining()) && !cx.is_unreachable(home)
     }
 
     fn was_delayed_by_cut(&self, cx: &Cx) -> bool {
