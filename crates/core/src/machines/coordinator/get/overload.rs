@@ -21,7 +21,7 @@ impl Gets {
             .iter()
             .filter(|home| self.is_rejecting(cx, key, **home))
             .count();
-        if are_too_many(rejections, needs) {
+        if are_too_many(rejections, needs) && !may_be_replaced(rejections, needs) {
             Err(cx.overloaded_error(Overload::Storage))
         } else {
             Ok(())
@@ -59,12 +59,11 @@ impl Get {
             return false;
         }
 
-        // A single home may only have yet to compare states. And if the local disk hangs, its backlog is no
-        // sign of load.
+        // If the local disk hangs, its backlog is no sign of load.
         let may_use_fallback = if cx.storage_is_stalled() {
             rejecting.filter(|read| read.node != cx.me()).count() <= 1
         } else {
-            rejections == 1 && self.tally.needs().n > 1 && cx.try_spend_retry_budget()
+            may_be_replaced(rejections, self.tally.needs()) && cx.try_spend_retry_budget()
         };
         !may_use_fallback
     }
@@ -73,4 +72,10 @@ impl Get {
 /// Returns whether the homes cannot meet `needs` if this many of them reject the read.
 fn are_too_many(rejections: usize, needs: Needs) -> bool {
     rejections > usize::from(needs.n.saturating_sub(needs.total.max(needs.homes)))
+}
+
+/// Returns whether a fallback may stand in if this many homes reject the read. One of several may only have yet
+/// to compare states, or a disk that has just begun to hang. A key's only home has the data that fallbacks lack.
+fn may_be_replaced(rejections: usize, needs: Needs) -> bool {
+    rejections == 1 && needs.n > 1
 }
