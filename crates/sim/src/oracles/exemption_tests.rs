@@ -297,6 +297,30 @@ fn a_handoff_needs_all_homes_of_the_moment_when_it_was_requested() {
 }
 
 #[test]
+fn a_tombstone_must_stay_while_a_member_that_is_no_home_has_the_deleted_value() {
+    let violations = |has_value| {
+        let mut fixture = Fixture::new();
+        let node = fixture.nodes[0];
+        fixture.history.write(&[fixture.write]);
+        let state = siblings(&[version(dot(1, 2), &[dot(1, 1)], 2)]);
+        if has_value {
+            fixture.store(3, None);
+        }
+        fixture.at(20, |oracle, now| {
+            let removal = repair::handoff::Removal {
+                node,
+                key: &key(),
+                state: &state,
+                requested_ns: now.at_ns,
+            };
+            HandoffOracle::on_reaped(now, removal, |_| false, &[].into(), &mut oracle.findings);
+        });
+        fixture.oracle.findings.violations(Promise::HandoffSafe).count
+    };
+    assert_eq!([violations(false), violations(true)], [0, 1]);
+}
+
+#[test]
 fn a_write_without_a_ttl_may_expire_only_as_an_attempt_of_a_retried_request() {
     let violations = |is_repeated, written_at| {
         let mut fixture = Fixture::new();

@@ -6,7 +6,8 @@
 //!   durably hold a state that covers the record. The homes may be those of any ring version that was in use
 //!   when the node decided.
 //! - *Hint delivery* deletes a hint. At that moment, the home must durably hold the hinted state.
-//! - *Reaping* drops a tombstone from a home. At that moment, no disk may hold anything it superseded.
+//! - *Reaping* drops a tombstone from a home. At that moment, no member's disk may hold anything it
+//!   superseded.
 //!
 //! The last durable copy of an acknowledged write must never be dropped, except by reaping a tombstone.
 //!
@@ -160,7 +161,7 @@ impl HandoffOracle {
         let superseded = snapshot.superseded_by(removal.state);
 
         for (holder, held) in snapshot.copies(removal.key) {
-            if holder == removal.node {
+            if holder == removal.node || has_departed(snapshot, holder, removal.node) {
                 continue;
             }
             // Until it has rejoined, a node can still detect that its disk is stale.
@@ -215,6 +216,15 @@ impl HandoffOracle {
             removal.report(snapshot, Missing::Write(write), &problem, findings);
         }
     }
+}
+
+/// Returns whether both nodes know that `node` is no longer a member. It then sends no more data.
+fn has_departed(snapshot: &ClusterSnapshot<'_>, node: NodeId, home: NodeId) -> bool {
+    [node, home].into_iter().all(|observer| {
+        snapshot
+            .status(observer)
+            .is_some_and(|status| status.cluster().is_gone(node))
+    })
 }
 
 fn has_rejoined(snapshot: &ClusterSnapshot<'_>, node: NodeId, home: NodeId) -> bool {

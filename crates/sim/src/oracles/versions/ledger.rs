@@ -398,7 +398,8 @@ impl Account {
     /// `is_current` means that `seen` covers every stored version, and that no write is in doubt.
     fn replace_shown(&mut self, read: &Answer, seen: &VersionVector, is_current: bool) {
         let shown = entries::of(&read.siblings);
-        self.claims.present &= !shown;
+        // An entry that was counted twice has its higher bit set instead.
+        self.claims.present &= !(shown | (shown & DOUBLED) >> 1);
         // A stale context can cover an imported entry that its read does not return.
         if !seen.is_empty() {
             self.claims.present &= !self.imported;

@@ -7,7 +7,7 @@ use super::pick;
 use super::service::draw_plain_cluster;
 use super::shapes::{has_rollback, resize, speed_up};
 use super::small_limits::is_light;
-use crate::scenario::faults::Fault;
+use crate::scenario::faults::{Fault, Trigger};
 use crate::scenario::file::Scenario;
 use crate::scenario::{QuorumSpec, Span};
 use crate::streams::Stream;
@@ -187,7 +187,18 @@ pub(super) fn draw_sole_founder(stream: &mut Stream, scenario: &mut Scenario) {
     scenario.further.cluster.founding_wait = Some(Span::from_ms(2_500));
 
     let grows_at = Span::from_ms(2_600);
-    let at = Span::from_ms(8_000);
+    let loss = vec![
+        Fault::WipeDisk {
+            at: Span::default(),
+            lasts: Span::from_ms(stream.between(10, 1_000)),
+            node: 1,
+        },
+        Fault::Partition {
+            at: Span::default(),
+            lasts: Span::from_ms(stream.between(10, 1_500)),
+            side: vec![1],
+        },
+    ];
     scenario.fault = vec![
         Fault::Join {
             at: grows_at,
@@ -198,15 +209,12 @@ pub(super) fn draw_sole_founder(stream: &mut Stream, scenario: &mut Scenario) {
             node: 3,
         },
         Fault::RaiseN { at: grows_at, n: 3 },
-        Fault::WipeDisk {
-            at,
-            lasts: Span::from_ms(stream.between(10, 1_000)),
-            node: 1,
-        },
-        Fault::Partition {
-            at,
-            lasts: Span::from_ms(stream.between(10, 1_500)),
-            side: vec![1],
+        // Until the others have received the data, which slow disks can delay, the node has the only copy.
+        Fault::After {
+            at: Span::from_ms(8_000),
+            event: Trigger::Healed,
+            node: None,
+            then: loss,
         },
     ];
     scenario.nemesis = None;

@@ -82,11 +82,12 @@ pub fn end_time(state: &Siblings) -> Time {
         .versions()
         .iter()
         .filter(|version| matches!(version.value, Value::DataType(_)));
-    let first_expiry = values
+    // Concurrent versions expire together, with the last of them.
+    let expiry = values
         .map(|version| version.expiry)
-        .min()
+        .max()
         .unwrap_or(Expiry::NEVER);
-    first_expiry.0.0.saturating_sub(1).max(latest_expiry(state))
+    expiry.0.0.saturating_sub(1).max(latest_expiry(state))
 }
 
 /// Builds a history from executions, which must be added in order.
@@ -145,5 +146,27 @@ impl HistoryBuilder {
             }
         }
         seen
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use std::sync::Arc;
+
+    use cartwheel_core::datatype::{DataType, Kind};
+    use cartwheel_core::time::WallTime;
+
+    use super::*;
+    use crate::oracles::test_history::{dot, siblings, version};
+
+    #[test]
+    fn a_value_shows_that_the_last_expiry_of_its_versions_has_not_come() {
+        let expiring = |node, time| Version {
+            value: Value::DataType(Arc::new(DataType::new(Kind::Set))),
+            expiry: Expiry(WallTime(time)),
+            ..version(dot(node, 1), &[], node.into())
+        };
+        assert_eq!(end_time(&siblings(&[expiring(1, 100)])), 99);
+        assert_eq!(end_time(&siblings(&[expiring(1, 100), expiring(2, 300)])), 299);
     }
 }

@@ -1,3 +1,4 @@
+use cartwheel_core::datatype::{DataType, Kind, Mutation};
 use cartwheel_core::id::RequestId;
 use cartwheel_core::replica::Write;
 use cartwheel_core::time::WallTime;
@@ -236,4 +237,30 @@ fn a_retry_may_count_twice_only_if_it_was_applied_apart_and_its_id_was_displaced
     };
     assert_eq!(account.forgotten_retries(1), 0b00_10_00_00);
     assert_eq!(account.forgotten_retries(2), 0);
+}
+
+#[test]
+fn a_delete_replaces_an_entry_that_its_read_counted_twice_but_no_other() {
+    let shown = entries::entry(1);
+    let other = entries::entry(2);
+    let mutation = Mutation {
+        op: Op::Counter(2 * shown as i64),
+        context: None,
+    };
+    let mut counter = DataType::new(Kind::Counter);
+    counter.apply(&mutation, dot(1, 1), RequestId(1)).unwrap();
+    let read = Answer {
+        siblings: siblings(&[Version {
+            value: Value::DataType(counter.into()),
+            ..version(dot(1, 1), &[], 1)
+        }]),
+        seen: None,
+        dot: None,
+        by: Vec::new(),
+    };
+
+    let mut account = Account::default();
+    account.claims.present = entries::entry(0) | shown | other;
+    account.replace_shown(&read, &read.context().0, true);
+    assert_eq!(account.claims.present, entries::entry(0) | other);
 }
