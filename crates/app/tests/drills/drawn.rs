@@ -31,7 +31,7 @@ fn run(plan: &Plan) -> Findings {
             findings.fail(Failure::Incomplete, text);
         }
         Ok(report) => {
-            if let Err(text) = check_exemptions(&report, plan.excuses.exemptions()) {
+            if let Err(text) = check_exemptions(&report, &plan.exemptions()) {
                 findings.fail(Failure::Exemption, text);
             }
             budgets::check(plan, &report, &mut findings);

@@ -105,6 +105,22 @@ impl Plan {
         plan
     }
 
+    /// Returns the exemptions that the simulator's own checks may use.
+    pub fn exemptions(&self) -> Vec<&'static str> {
+        let mut exemptions = self.excuses.exemptions().to_vec();
+
+        // Until a reply arrives, a node cannot know that its partition has ended, and refuses writes at once.
+        // The call must still succeed, on another node.
+        if self
+            .faults
+            .iter()
+            .any(|(fault, _)| fault.starts_with("partition "))
+        {
+            exemptions.push("detection_time");
+        }
+        exemptions
+    }
+
     /// Returns whether the printed plan has all the words of `filter`, such as `event=kill n=3`.
     pub fn matches(&self, filter: &str) -> bool {
         let printed = self.to_string();
@@ -384,4 +400,15 @@ fn one_event_excuses_nothing_if_keys_have_three_homes_or_more() {
             "{plan}"
         );
     }
+}
+
+#[test]
+fn only_a_node_that_was_cut_off_may_refuse_an_attempt_after_the_fault() {
+    let allows_refusal = |event| {
+        let plan = (0..400).map(Plan::draw).find(|plan| plan.event == event);
+        plan.unwrap().exemptions().contains(&"detection_time")
+    };
+    assert!(allows_refusal("cut-node"));
+    assert!(!allows_refusal("kill"));
+    assert!(!allows_refusal("rolling-restart"));
 }
