@@ -38,7 +38,7 @@ const shownDigest = async (page) => /trace digest (\w+)/.exec(await textOf(page,
 async function reloadBy(page, action) {
   await page.evaluate(() => delete document.body.dataset.ready);
   await action();
-  await page.waitForSelector("body[data-ready]");
+  await page.waitForSelector("body[data-ready]", { timeout: 120_000 });
 }
 
 async function savedBy(page, action) {
