@@ -155,18 +155,43 @@ mod tests {
 
     use cartwheel_core::datatype::{DataType, Kind};
     use cartwheel_core::time::WallTime;
+    use cartwheel_spec::{Change, Reading};
 
     use super::*;
     use crate::oracles::test_history::{dot, siblings, version};
 
-    #[test]
-    fn a_value_shows_that_the_last_expiry_of_its_versions_has_not_come() {
-        let expiring = |node, time| Version {
+    /// Returns whether a set may still show an element beside a deferred remove, if the add and the remove
+    /// are siblings with these expiries.
+    fn may_show_removed_element(add_expiry: Expiry, remove_expiry: Expiry) -> bool {
+        let sibling = |node, expiry| Version {
             value: Value::DataType(Arc::new(DataType::new(Kind::Set))),
-            expiry: Expiry(WallTime(time)),
+            expiry,
             ..version(dot(node, 1), &[], node.into())
         };
-        assert_eq!(end_time(&siblings(&[expiring(1, 100)])), 99);
-        assert_eq!(end_time(&siblings(&[expiring(1, 100), expiring(2, 300)])), 299);
+        let state = siblings(&[sibling(1, add_expiry), sibling(2, remove_expiry)]);
+
+        let write = |name, change, expiry: Expiry| {
+            let mut write = cartwheel_spec::Write::new(name, Action::Change(Vec::new(), change), 10);
+            write.expires = expiry.time().map(|time| time.0);
+            write
+        };
+        let mut history = History::default();
+        let add = history.push(write(1, Change::Add("milk".into()), add_expiry));
+        let mut remove = write(2, Change::Remove("milk".into()), remove_expiry);
+        remove.seen.grow_and_insert(add);
+        history.push(remove);
+
+        let mut reading = Reading::default();
+        let set = reading.parts.entry(Vec::new()).or_default();
+        set.elements.insert("milk".into());
+        history.check(&reading, &(0..=end_time(&state))).is_empty()
+    }
+
+    #[test]
+    fn a_removed_element_may_return_only_if_the_value_can_have_outlasted_an_expiry() {
+        let at = |time| Expiry(WallTime(time));
+        assert!(may_show_removed_element(Expiry::NEVER, at(100)));
+        assert!(!may_show_removed_element(at(100), at(100)));
+        assert!(!may_show_removed_element(Expiry::NEVER, Expiry::NEVER));
     }
 }
