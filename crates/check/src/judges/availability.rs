@@ -371,15 +371,9 @@ impl<'a> Case<'a> {
             return true;
         }
 
-        // No fallback stands in for the only home of a get: at best, it has a copy by chance.
-        let Failure { members, homes, .. } = self.failure;
-        let is_only_home_busy = |homes: &Vec<u32>| matches!(homes[..], [home] if self.is_busy(home));
-        if self.get.is_some() && homes.iter().any(is_only_home_busy) {
-            return true;
-        }
-
         // Fallbacks must stand in for one busy home, but not if several nodes are busy, which would spread
         // the overload.
+        let Failure { members, homes, .. } = self.failure;
         let busy_nodes = members.iter().filter(|node| self.is_busy(**node)).count();
         let has_busy_home = homes.iter().flatten().any(|home| self.is_busy(*home));
         busy_nodes > 1 && has_busy_home && !self.has_quorum(|to| is_free(to) && self.is_home(to))

@@ -179,21 +179,6 @@ fn an_overload_needs_long_queues_at_the_homes_and_a_cause_that_lasts() {
 }
 
 #[test]
-fn a_busy_home_excuses_a_get_only_if_it_is_the_only_one() {
-    let mut fixture = Fixture::new();
-    fixture.failure.w = 1;
-    fixture.failure.timeout_ns = 5_000 * MS;
-    fixture.internals.strains = vec![0..=6_000 * MS];
-    fixture.failure.homes = vec![vec![2]];
-    assert!(fixture.is_get_a_violation(&[2, 3], &[]));
-
-    fixture.internals.long_queues = vec![outage(Part::Node(2), 1_000, 9_000)];
-    assert!(!fixture.is_get_a_violation(&[2, 3], &[]));
-    fixture.failure.homes = vec![vec![2, 3]];
-    assert!(fixture.is_get_a_violation(&[2, 3], &[]));
-}
-
-#[test]
 fn a_get_must_succeed_with_one_witness_and_enough_fillers() {
     let mut fixture = Fixture::new();
     fixture.outages = vec![outage(Part::Node(2), 0, 9_000), outage(Part::Node(3), 0, 9_000)];
