@@ -107,17 +107,14 @@ fn a_get_whose_quorum_is_met_with_fallbacks_succeeds_after_that_wait() {
     assert_eq!(cluster.values(get).len(), 2);
 }
 
-/// Old messages of a dead node can keep arriving over a slow link.
 #[test]
-fn a_peer_that_returns_again_and_again_delays_a_put_by_half_its_timeout_at_most() {
+fn the_wait_after_a_partition_takes_half_of_the_timeout_at_most() {
     let mut cluster = partition_that_begins_to_heal();
-    cluster.cut.insert(4);
+    cluster.timeout = Some(Duration::from_secs(2));
     let put = cluster.put(1, "eggs", Context::EMPTY);
-    for _ in 0..3 {
-        cluster.advance(Duration::from_secs(1));
-        cluster.cut.remove(&4);
-        hear_fallbacks(&mut cluster);
-        cluster.cut.insert(4);
-    }
+    cluster.advance(Duration::from_millis(900));
+    assert_eq!(cluster.reply(put), None);
+
+    cluster.advance(Duration::from_millis(200));
     assert!(matches!(cluster.reply(put), Some(Ok(_))));
 }
