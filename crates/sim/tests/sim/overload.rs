@@ -9,6 +9,9 @@ use crate::lab::with_rows;
 
 const STALL: &str = include_str!("../../../../sim-scenarios/tests/faults/stall-under-load.toml");
 
+const SLOW_DISK: &str =
+    include_str!("../../../../sim-scenarios/tests/regressions/one-slow-disk-needs-no-budget.toml");
+
 /// The most requests per second that five disks can serve at 4 ms for each of a request's three accesses.
 const CAPACITY: usize = 416;
 
@@ -55,6 +58,21 @@ fn at_twice_the_capacity_the_cluster_serves_most_of_it_and_refuses_the_rest_quic
         "{served} served and {refused} refused of {}",
         rows.len()
     );
+}
+
+#[test]
+fn a_single_node_refuses_the_gets_that_it_cannot_serve_at_once() {
+    let text = SLOW_DISK
+        .replace("nodes = 4\nr = 3", "nodes = 1\nn = 1\nr = 1\nw = 1")
+        .replace("availability_min = 1.0", "availability_min = 0.0");
+    let mut failures = outcomes(&text.parse().unwrap(), &(1..3));
+    failures.retain(|(outcome, _)| *outcome != "ok");
+
+    assert!(failures.len() > 100, "{failures:?}");
+    for (outcome, latency_us) in failures {
+        assert_eq!(outcome, "overloaded");
+        assert!(latency_us < 10_000, "{latency_us} µs");
+    }
 }
 
 #[test]

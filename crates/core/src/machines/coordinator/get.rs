@@ -168,6 +168,11 @@ impl Gets {
         };
 
         get.send_first_reads(cx, op, list.homes());
+        // If this node is the only home and has rejected the read, no reply will advance the get.
+        if get.reads.iter().all(|read| read.reply.is_some()) {
+            get.timing.timer_at = cx.time();
+        }
+
         cx.arm(get.timing.timer_at, Timer::Get(op));
         self.running.insert(op, Box::new(get));
     }

@@ -8,6 +8,10 @@ use crate::io::quorum::{Needs, Role};
 use crate::model::id::NodeId;
 use crate::model::key::Key;
 
+/// The number of rejecting homes that fallbacks stand in for, so that one slow disk fails no get. This cannot
+/// prolong an overload, because busy nodes reject work as a fallback first.
+const REPLACED_HOMES_MAX: usize = 1;
+
 impl Gets {
     /// Rejects a get if this node has a backlog and too many homes are rejecting reads. Reading from the
     /// others would be wasted work.
@@ -21,7 +25,7 @@ impl Gets {
             .iter()
             .filter(|home| self.is_rejecting(cx, key, **home))
             .count();
-        if are_too_many(rejections, needs) && !may_be_replaced(rejections, needs) {
+        if are_too_many(rejections, needs) && rejections > REPLACED_HOMES_MAX {
             Err(cx.overloaded_error(Overload::Storage))
         } else {
             Ok(())
@@ -48,34 +52,29 @@ impl Gets {
 
 impl Get {
     /// Returns whether the get should fail, instead of passing the load of overloaded homes on to fallbacks.
-    pub(super) fn must_shed_load(&self, cx: &mut Cx) -> bool {
-        let rejecting = self
-            .reads
+    pub(super) fn must_shed_load(&self, cx: &Cx) -> bool {
+        // If the local disk hangs, its backlog is no sign of load.
+        let is_sign_of_load = |home: &NodeId| *home != cx.me() || !cx.storage_is_stalled();
+        self.is_overloaded(cx)
+            && self.rejecting_homes(cx).filter(is_sign_of_load).count() > REPLACED_HOMES_MAX
+    }
+
+    /// Returns whether this node has a backlog, and too many homes have rejected the read to meet the quorum.
+    pub(super) fn is_overloaded(&self, cx: &Cx) -> bool {
+        let rejections = self.rejecting_homes(cx).count();
+        !self.tally.is_met() && are_too_many(rejections, self.tally.needs()) && cx.has_backlog()
+    }
+
+    fn rejecting_homes(&self, cx: &Cx) -> impl Iterator<Item = NodeId> {
+        self.reads
             .iter()
             .filter(|read| read.role == Role::Home && read.reply == Some(Err(ReplicaError::Overloaded)))
-            .filter(|read| !cx.is_starting(read.node));
-        let rejections = rejecting.clone().count();
-        if self.tally.is_met() || !are_too_many(rejections, self.tally.needs()) || !cx.has_backlog() {
-            return false;
-        }
-
-        // If the local disk hangs, its backlog is no sign of load.
-        let may_use_fallback = if cx.storage_is_stalled() {
-            rejecting.filter(|read| read.node != cx.me()).count() <= 1
-        } else {
-            may_be_replaced(rejections, self.tally.needs()) && cx.try_spend_retry_budget()
-        };
-        !may_use_fallback
+            .map(|read| read.node)
+            .filter(|home| !cx.is_starting(*home))
     }
 }
 
 /// Returns whether the homes cannot meet `needs` if this many of them reject the read.
 fn are_too_many(rejections: usize, needs: Needs) -> bool {
     rejections > usize::from(needs.n.saturating_sub(needs.total.max(needs.homes)))
-}
-
-/// Returns whether a fallback may stand in if this many homes reject the read. One of several may only have yet
-/// to compare states, or a disk that has just begun to hang. A key's only home has the data that fallbacks lack.
-fn may_be_replaced(rejections: usize, needs: Needs) -> bool {
-    rejections == 1 && needs.n > 1
 }

@@ -238,7 +238,12 @@ impl Get {
         if self.reads.iter().any(is_awaited) {
             return None;
         }
-        Some(Err(self.unmet_quorum()))
+
+        if self.is_overloaded(cx) {
+            Some(Err(cx.overloaded_error(Overload::Storage)))
+        } else {
+            Some(Err(self.unmet_quorum()))
+        }
     }
 
     /// Returns whether Riak's *basic quorum* is met: a majority of the homes lacks the key, and no node has
