@@ -33,7 +33,8 @@ impl Get {
             .reads
             .iter()
             .any(|read| read.node == cx.me() && read.state().is_some());
-        !has_own_copy || 2 * self.intact_homes(cx) < usize::from(cx.props_of_get(&self.key).n)
+        let majority = usize::from(cx.props_of_get(&self.key).n / 2 + 1);
+        !has_own_copy || self.intact_homes(cx) < majority
     }
 
     pub(super) fn majority_suffices(&self, cx: &Cx) -> bool {

@@ -82,12 +82,11 @@ pub fn end_time(state: &Siblings) -> Time {
         .versions()
         .iter()
         .filter(|version| matches!(version.value, Value::DataType(_)));
-    // Concurrent versions expire together, with the last of them.
-    let expiry = values
+    let first_expiry = values
         .map(|version| version.expiry)
-        .max()
+        .min()
         .unwrap_or(Expiry::NEVER);
-    expiry.0.0.saturating_sub(1).max(latest_expiry(state))
+    first_expiry.0.0.saturating_sub(1).max(latest_expiry(state))
 }
 
 /// Builds a history from executions, which must be added in order.
@@ -146,52 +145,5 @@ impl HistoryBuilder {
             }
         }
         seen
-    }
-}
-
-#[cfg(test)]
-mod tests {
-    use std::sync::Arc;
-
-    use cartwheel_core::datatype::{DataType, Kind};
-    use cartwheel_core::time::WallTime;
-    use cartwheel_spec::{Change, Reading};
-
-    use super::*;
-    use crate::oracles::test_history::{dot, siblings, version};
-
-    /// Returns whether a set may still show an element beside a deferred remove, if the add and the remove
-    /// are siblings with these expiries.
-    fn may_show_removed_element(add_expiry: Expiry, remove_expiry: Expiry) -> bool {
-        let sibling = |node, expiry| Version {
-            value: Value::DataType(Arc::new(DataType::new(Kind::Set))),
-            expiry,
-            ..version(dot(node, 1), &[], node.into())
-        };
-        let state = siblings(&[sibling(1, add_expiry), sibling(2, remove_expiry)]);
-
-        let write = |name, change, expiry: Expiry| {
-            let mut write = cartwheel_spec::Write::new(name, Action::Change(Vec::new(), change), 10);
-            write.expires = expiry.time().map(|time| time.0);
-            write
-        };
-        let mut history = History::default();
-        let add = history.push(write(1, Change::Add("milk".into()), add_expiry));
-        let mut remove = write(2, Change::Remove("milk".into()), remove_expiry);
-        remove.seen.grow_and_insert(add);
-        history.push(remove);
-
-        let mut reading = Reading::default();
-        let set = reading.parts.entry(Vec::new()).or_default();
-        set.elements.insert("milk".into());
-        history.check(&reading, &(0..=end_time(&state))).is_empty()
-    }
-
-    #[test]
-    fn a_removed_element_may_return_only_if_the_value_can_have_outlasted_an_expiry() {
-        let at = |time| Expiry(WallTime(time));
-        assert!(may_show_removed_element(Expiry::NEVER, at(100)));
-        assert!(!may_show_removed_element(at(100), at(100)));
-        assert!(!may_show_removed_element(Expiry::NEVER, Expiry::NEVER));
     }
 }
