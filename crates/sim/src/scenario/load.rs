@@ -1,5 +1,7 @@
 //! The additional keys that shape the load: routing, backoff, value sizes, rates and slow disks.
 
+use std::ops::Range;
+
 use cartwheel_core::Quorum;
 use serde::{Deserialize, Serialize};
 
@@ -94,18 +96,32 @@ impl DiskSpeeds {
             .unwrap_or(usual_ns)
     }
 
+    /// Returns how many times slower than usual the disk of `node` is at `now_ns`.
+    pub fn factor(&self, node: u32, now_ns: u64) -> u64 {
+        self.slow
+            .iter()
+            .filter(|disk| disk.node == node && self.period_of(disk).contains(&now_ns))
+            .map(|disk| u64::from(disk.factor))
+            .fold(1, u64::max)
+    }
+
     /// Returns the duration of the work on `disk`, or `None` if that is not slow at `now_ns`.
     fn slowed_ns(&self, disk: &SlowDisk, now_ns: u64, usual_ns: u64) -> Option<u64> {
-        let end_ns = match disk.lasts {
-            Some(lasts) => disk.at.ns().saturating_add(lasts.ns()).min(self.end_ns),
-            None => self.end_ns,
-        };
-        if !(disk.at.ns()..end_ns).contains(&now_ns) {
+        let period = self.period_of(disk);
+        if !period.contains(&now_ns) {
             return None;
         }
 
         let slowed_ns = usual_ns.saturating_mul(disk.factor.into());
-        Some(slowed_ns.min((end_ns - now_ns).saturating_add(usual_ns)))
+        Some(slowed_ns.min((period.end - now_ns).saturating_add(usual_ns)))
+    }
+
+    fn period_of(&self, disk: &SlowDisk) -> Range<u64> {
+        let end_ns = match disk.lasts {
+            Some(lasts) => disk.at.ns().saturating_add(lasts.ns()).min(self.end_ns),
+            None => self.end_ns,
+        };
+        disk.at.ns()..end_ns
     }
 }
 

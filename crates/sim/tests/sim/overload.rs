@@ -64,8 +64,10 @@ fn at_twice_the_capacity_the_cluster_serves_most_of_it_and_refuses_the_rest_quic
 fn a_single_node_refuses_the_gets_that_it_cannot_serve_at_once() {
     let text = SLOW_DISK
         .replace("nodes = 4\nr = 3", "nodes = 1\nn = 1\nr = 1\nw = 1")
+        .replace("factor = 100", "factor = 20")
         .replace("availability_min = 1.0", "availability_min = 0.0");
-    let mut failures = outcomes(&text.parse().unwrap(), &(1..3));
+    // Earlier gets may time out, because the node admits them before it has measured the slow disk.
+    let mut failures = outcomes(&text.parse().unwrap(), &(2..3));
     failures.retain(|(outcome, _)| *outcome != "ok");
 
     assert!(failures.len() > 100, "{failures:?}");

@@ -1,7 +1,7 @@
 //! Measures disk queues, and decides whether a long one has an external cause.
 //!
-//! Each disk has an *ideal* twin that gets only the work clients ask for: one read or update at each home,
-//! plus a third for syncs and background work. A fault may fill its queue, but never beyond
+//! Each disk has an *ideal* twin of the same speed that gets only the work clients ask for: one read or update
+//! at each home, plus a third for syncs and background work. A fault may fill its queue, but never beyond
 //! `request_timeout`, because nobody waits for older work. The cluster is under *strain* from when an ideal
 //! queue becomes long until it drains. At any other time, a long real queue is self-inflicted.
 
@@ -11,6 +11,7 @@ use std::ops::RangeInclusive;
 use cartwheel_check::{Internals, Outage, Part, Peaks};
 use cartwheel_core::storage::Ticket;
 
+use crate::scenario::DiskSpeeds;
 use crate::scenario::file::Scenario;
 use crate::util::node_index::NodeIndex;
 
@@ -31,7 +32,8 @@ pub struct DiskQueues {
     /// Whether all operations share one queue. Otherwise only updates wait for each other.
     is_one_device: bool,
     disks: Vec<Queue>,
-    /// A moving average of the duration of each kind of [`Access`].
+    speeds: DiskSpeeds,
+    /// A moving average of the duration of each kind of [`Access`], on a disk that is not slowed down.
     costs_ns: [u64; 2],
     strains: Vec<RangeInclusive<u64>>,
     times: Peaks,
@@ -76,6 +78,7 @@ impl DiskQueues {
             long_ns: wait_max_ns / 8,
             is_one_device: scenario.disk.device.is_some(),
             disks: vec![Queue::default(); (cluster.nodes + cluster.spares) as usize],
+            speeds: DiskSpeeds::new(scenario.further.disk.slow.as_deref(), scenario.duration),
             ..Self::default()
         }
     }
@@ -109,11 +112,12 @@ impl DiskQueues {
         self.times.note(now_ns, takes_ns);
 
         if let Some(access) = access {
+            let usual_ns = takes_ns / self.speeds.factor(node.number(), now_ns);
             let cost_ns = &mut self.costs_ns[access as usize];
             *cost_ns = if *cost_ns == 0 {
-                takes_ns
+                usual_ns
             } else {
-                (*cost_ns * (AVERAGE_WINDOW - 1) + takes_ns) / AVERAGE_WINDOW
+                (*cost_ns * (AVERAGE_WINDOW - 1) + usual_ns) / AVERAGE_WINDOW
             };
         }
 
@@ -126,8 +130,9 @@ impl DiskQueues {
     pub fn on_demand(&mut self, now_ns: u64, home: NodeIndex, access: Access) {
         if self.is_one_device || matches!(access, Access::Update) {
             let begins_ns = self.disks[home.position()].ideal_empty_ns.max(now_ns);
+            let cost_ns = self.costs_ns[access as usize] * self.speeds.factor(home.number(), now_ns);
             // The additional third allows for syncs and background work.
-            let ends_ns = begins_ns + self.costs_ns[access as usize] * 4 / 3;
+            let ends_ns = begins_ns + cost_ns * 4 / 3;
             self.occupy(now_ns, home, ends_ns.min(now_ns + self.timeout_ns));
         }
     }
@@ -201,6 +206,7 @@ fn add_period(periods: &mut Vec<RangeInclusive<u64>>, from_ns: u64, until_ns: u6
 #[cfg(test)]
 mod tests {
     use super::*;
+    use crate::scenario::{SlowDisk, Span};
 
     const MS: u64 = 1_000_000;
 
@@ -226,5 +232,40 @@ mod tests {
         assert_eq!(end_of_strain(8, None), None);
         assert_eq!(end_of_strain(2, None), Some(20));
         assert_eq!(end_of_strain(8, Some(1_500)), Some(3));
+    }
+
+    /// Returns whether there is a strain if the first of two disks is three times slower than the other, and
+    /// clients request a 3 ms read from each of them at these intervals.
+    fn is_strained_with_slow_disk(intervals_ms: [u64; 2]) -> bool {
+        let slow_disk = SlowDisk {
+            node: 1,
+            factor: 3,
+            at: Span::default(),
+            lasts: None,
+        };
+        let mut queues = DiskQueues {
+            timeout_ns: 1_000 * MS,
+            long_ns: 25 * MS,
+            is_one_device: true,
+            disks: vec![Queue::default(); 2],
+            speeds: DiskSpeeds::new(Some(&[slow_disk]), Span::from_ms(5_000)),
+            ..DiskQueues::default()
+        };
+
+        for ms in 0..5_000 {
+            for (node, takes_ms) in NodeIndex::all(2).zip([9, 3]) {
+                if ms % intervals_ms[node.position()] == 0 {
+                    queues.on_demand(ms * MS, node, Access::Read);
+                    queues.on_work(ms * MS, node, Some(Access::Read), takes_ms * MS);
+                }
+            }
+        }
+        !queues.strains.is_empty()
+    }
+
+    #[test]
+    fn a_slow_disk_is_strained_only_by_more_work_than_it_can_do() {
+        assert!(is_strained_with_slow_disk([8, 5]));
+        assert!(!is_strained_with_slow_disk([13, 5]));
     }
 }

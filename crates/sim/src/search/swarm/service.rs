@@ -1,6 +1,8 @@
 //! Runs in which no data is lost but requests may still fail: disk queues under open-loop load, and slow
 //! links.
 
+use cartwheel_core::Quorum;
+
 use super::cluster::settle;
 use super::shapes::keep_harmless_faults;
 use super::{pick, tenths};
@@ -8,7 +10,7 @@ use crate::scenario::faults::{Fault, Stall};
 use crate::scenario::file::Scenario;
 use crate::scenario::{
     ArrivalSpec, ClusterSpec, DeviceSpec, DiskSpec, KindSpec, Latency, NetworkSpec, PopularitySpec,
-    Probability, RequestMix, Span,
+    Probability, QuorumSpec, RequestMix, SlowDisk, Span,
 };
 use crate::streams::Stream;
 
@@ -16,11 +18,12 @@ pub(super) fn draw_read_rule(stream: &mut Stream, scenario: &mut Scenario) {
     scenario.further.cluster.fallbacks_fill_reads = (stream.below(8) == 0).then_some(false);
 }
 
-/// Turns a few scenarios into runs with disk queues or slow links.
+/// Turns a few scenarios into runs with disk queues, one slow disk, or slow links.
 pub(super) fn draw(stream: &mut Stream, scenario: &mut Scenario) {
     match stream.below(240) {
         0..3 => draw_queues(stream, scenario),
         3..7 => draw_slow_links(stream, scenario),
+        7..9 => draw_slow_disk(stream, scenario),
         _ => {}
     }
 }
@@ -111,6 +114,24 @@ fn draw_queues(stream: &mut Stream, scenario: &mut Scenario) {
         .collect();
     scenario.nemesis = None;
     scenario.duration = Span::from_ms(if percent > 100 { 5_000 } else { 11_500 });
+}
+
+/// One disk cannot keep up with a steady load. Where the quorums are as large as N, fallbacks must replace it.
+fn draw_slow_disk(stream: &mut Stream, scenario: &mut Scenario) {
+    draw_queues(stream, scenario);
+    scenario.fault = Vec::new();
+    scenario.duration = Span::from_ms(4_000);
+    scenario.further.disk.slow = Some(vec![SlowDisk {
+        node: stream.between(1, scenario.cluster.nodes.into()) as u32,
+        factor: pick(stream, &[3, 5, 20]),
+        at: Span::from_ms(1_000),
+        lasts: None,
+    }]);
+
+    let cluster = &mut scenario.cluster;
+    cluster.n = pick(stream, &[2, 3, 3]);
+    cluster.r = QuorumSpec(pick(stream, &[Quorum::Majority, Quorum::All]));
+    cluster.w = QuorumSpec(pick(stream, &[Quorum::Majority, Quorum::All]));
 }
 
 /// A round trip takes up to five times `replica_timeout`, with the timeouts of real nodes.
