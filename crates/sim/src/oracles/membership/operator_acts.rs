@@ -7,6 +7,7 @@ use std::sync::Arc;
 use cartwheel_check::{Skip, ViolationKind};
 use cartwheel_core::id::{CallId, NodeId};
 use cartwheel_core::membership::{Change, Cluster, MemberStatus};
+use cartwheel_core::ring::{Phase, RingEpoch};
 use cartwheel_core::{AdminOp, AdminReply, AdminRequest};
 
 use crate::oracles::Findings;
@@ -22,6 +23,8 @@ pub struct OperatorActOracle {
     calls: BTreeSet<(NodeId, CallId)>,
     acknowledged: Vec<AcknowledgedAction>,
     was_cancel_tried: bool,
+    /// The epoch of the latest ring change that an operator has tried to cancel.
+    cancelled_epoch: RingEpoch,
     /// When a fault last destroyed the saved cluster state of each node.
     state_lost_ns: BTreeMap<NodeId, u64>,
     second_leaves: Vec<SecondLeave>,
@@ -47,20 +50,12 @@ struct SecondLeave {
 impl OperatorActOracle {
     pub fn on_request(&mut self, snapshot: &ClusterSnapshot<'_>, node: NodeId, request: &AdminRequest) {
         let AdminRequest { call, op } = request;
-        match (op, snapshot.status(node).map(|status| status.cluster())) {
-            (AdminOp::Cancel { .. }, _) => {
-                self.was_cancel_tried = true;
-                self.second_leaves.clear();
-            }
-            (AdminOp::Commit { .. }, Some(cluster)) if cluster.ring.phase().is_none() => {
-                for (&member, change) in &cluster.staged.value {
-                    if *change == Change::Leave && has_begun_to_leave(cluster, member) {
-                        self.second_leaves.push(SecondLeave {
-                            node,
-                            call: *call,
-                            member,
-                        });
-                    }
+        let cluster = snapshot.status(node).map(|status| status.cluster());
+        match op {
+            AdminOp::Cancel { .. } => self.on_cancel(cluster),
+            AdminOp::Commit { .. } => {
+                if let Some(cluster) = cluster {
+                    self.on_commit(node, *call, cluster);
                 }
             }
             _ => {}
@@ -72,6 +67,30 @@ impl OperatorActOracle {
         );
         if !is_planning {
             self.calls.insert((node, *call));
+        }
+    }
+
+    fn on_cancel(&mut self, cluster: Option<&Cluster>) {
+        self.was_cancel_tried = true;
+        self.second_leaves.clear();
+
+        if let Some(Cluster { ring, .. }) = cluster
+            && ring.phase() == Some(Phase::Copying)
+        {
+            self.cancelled_epoch = self.cancelled_epoch.max(ring.epoch());
+        }
+    }
+
+    fn on_commit(&mut self, node: NodeId, call: CallId, cluster: &Cluster) {
+        // A node that has not heard of a cancelled change may commit it again. The cancel applies to that too.
+        if cluster.ring.phase().is_some() || cluster.ring.epoch() < self.cancelled_epoch {
+            return;
+        }
+
+        for (&member, change) in &cluster.staged.value {
+            if *change == Change::Leave && has_begun_to_leave(cluster, member) {
+                self.second_leaves.push(SecondLeave { node, call, member });
+            }
         }
     }
 
@@ -230,6 +249,27 @@ mod tests {
             oracle.find_lost_action(&after, &before),
             Some("a membership change")
         );
+    }
+
+    #[test]
+    fn a_cancel_voids_a_later_commit_only_on_a_node_that_has_not_heard_of_the_change() {
+        let mut unaware = Cluster::new_node(&Ring::new(&[NodeId(1), NodeId(2)], 8, 1).unwrap(), 1);
+        unaware
+            .members
+            .update(NodeId(2), |member| member.status = MemberStatus::Leaving);
+        unaware.staged.value.insert(NodeId(2), Change::Leave);
+
+        let mut copying = unaware.clone();
+        copying.ring = unaware.ring.moving_to(vec![NodeId(1); 8]);
+        let mut aware = copying.clone();
+        aware.ring = copying.ring.advanced().advanced();
+
+        for (cluster, checked) in [(unaware, 0), (aware, 1)] {
+            let mut oracle = OperatorActOracle::default();
+            oracle.on_cancel(Some(&copying));
+            oracle.on_commit(NodeId(1), CallId(1), &cluster);
+            assert_eq!(oracle.second_leaves.len(), checked);
+        }
     }
 
     #[test]
