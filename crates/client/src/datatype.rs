@@ -362,6 +362,9 @@ impl<K: Kind> DataType<K> {
     async fn read_context(&mut self, client: &Client) -> Result<Option<Bytes>, Error> {
         let has_read_quorum = self.options.r.is_some() || self.options.pr.is_some();
         match self.read(client, Fill::Never).await {
+            // Fallbacks may have only the latest updates. With their context, the removal would succeed and
+            // do nothing.
+            Ok(()) if self.homes == Some(0) => Ok(None),
             Ok(()) => Ok(self.seen.context_for::<K>(&self.pending)),
             // A write needs no primary replicas. The node then removes whatever it finds.
             Err(Error::QuorumUnmet { .. }) if !has_read_quorum => Ok(None),

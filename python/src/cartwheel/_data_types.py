@@ -127,11 +127,12 @@ class _DataType:
 
     async def _current_context(self, call: Call) -> str | None:
         try:
-            found, _ = await self._read(call, "?fill=never")
+            found, homes = await self._read(call, "?fill=never")
         except (Denied, QuorumUnmet):
             # The write may still be possible. Without a context, the node removes whatever it finds.
             return None
-        return found.get("context")
+        # Fallbacks may have only the latest updates. With their context, the removal would succeed and do nothing.
+        return None if homes == 0 else found.get("context")
 
 
 def _body_of(change: Any, contexts: list[str]) -> bytes:

@@ -6,7 +6,7 @@ use cartwheel_core::id::{NodeId, StoreId};
 use cartwheel_core::version::{Actor, Context, Dot};
 use cartwheel_riak::ContextFormat;
 use cartwheel_riak::pb::code;
-use cartwheel_riak::pb::message::{DtUpdateReq, DtUpdateResp};
+use cartwheel_riak::pb::message::{DtFetchResp, DtType, DtUpdateReq, DtUpdateResp};
 use prost::Message;
 
 use crate::client;
@@ -67,4 +67,26 @@ async fn a_removal_needs_no_read_quorum_unless_it_sets_one() {
     set.clone().r(2).store().await.expect_err("the quorum is unmet");
     set.store().await.expect("stored");
     assert_eq!(last_context(&node), None);
+}
+
+#[tokio::test]
+async fn a_removal_takes_no_context_from_a_read_that_no_home_answered() {
+    for (homes, expected) in [(0, None), (1, Some(context(&[1])))] {
+        let node = ScriptedNode::start(move |earlier, _| {
+            if earlier > 0 {
+                return Reply::message(&DtUpdateResp::default());
+            }
+            Reply::message(&DtFetchResp {
+                data_type: DtType::Set as i32,
+                context: Some(context(&[1])),
+                homes: Some(homes),
+                ..DtFetchResp::default()
+            })
+        });
+        let node = node.await;
+
+        let mut set = client(&[&node]).bucket_type("sets").bucket("carts").set("alice");
+        set.remove("milk").store().await.expect("stored");
+        assert_eq!(last_context(&node), expected);
+    }
 }

@@ -119,6 +119,8 @@ impl Machines {
         let n = waiting.put.needs.n.min(cx.props_of_get(&key).n);
         let options = ReadOptions {
             n: Some(n),
+            // A fallback may have only the latest updates, so it cannot confirm that an element is missing.
+            sloppy: !matches!(waiting.purpose, ReadPurpose::Refused),
             ..ReadOptions::default()
         };
         let needs = GetNeeds::of(&options, &cx.props_of_get(&key)).map_err(ClientError::Invalid)?;
@@ -187,7 +189,7 @@ impl Machines {
     }
 
     /// Merges `read` into this node's copy, and then applies an operation to it.
-    fn change_after_read(&mut self, cx: &mut Cx, caller: Caller, mut put: PutRequest, read: Answer) {
+    fn change_after_read(&mut self, cx: &mut Cx, caller: Caller, put: PutRequest, read: Answer) {
         // Only a complete state may be merged.
         if read.seen.is_none() && !read.siblings.is_empty() {
             cx.merge(put.key.clone(), read.siblings, None, Waiter::Ignored);
@@ -197,7 +199,6 @@ impl Machines {
             }
         }
 
-        put.has_read = true;
         self.puts.start(cx, caller, put);
     }
 

@@ -242,6 +242,43 @@ fn an_element_can_be_removed_at_a_home_that_has_missed_it() {
 }
 
 #[test]
+fn a_fallback_does_not_report_that_an_element_of_an_unreachable_home_is_missing() {
+    let mut cluster = cluster_with_type(Datatype::Set);
+    let change = |cluster: &mut TestCluster, node, adds: &[&'static str], removes: &[&'static str]| {
+        let update = ClientOp::Update {
+            op: Op::Set(SetOp {
+                adds: adds.iter().map(|&element| element.into()).collect(),
+                removes: removes.iter().map(|&element| element.into()).collect(),
+            }),
+            context: None,
+            options: WriteOptions {
+                n: Some(1),
+                ..WriteOptions::default()
+            },
+        };
+        let changed = cluster.ask_key(node, key_in(b"carts", b"alice"), update);
+        cluster.advance(LONG);
+        cluster.reply(changed).cloned().unwrap()
+    };
+
+    let home = change(&mut cluster, 1, &["milk"], &[]).unwrap().by[0].0;
+    let fallback = if home == 1 { 2 } else { 1 };
+    cluster.cut.insert(home);
+    cluster.advance(LONG);
+    change(&mut cluster, fallback, &["tea"], &[]).unwrap();
+
+    let removed = change(&mut cluster, fallback, &[], &["milk"]);
+    assert!(
+        matches!(
+            removed,
+            Err(ClientError::QuorumUnmet { .. } | ClientError::Timeout { .. })
+        ),
+        "{removed:?}"
+    );
+    change(&mut cluster, fallback, &[], &["tea"]).expect("the fallback has this element");
+}
+
+#[test]
 fn a_driver_is_told_when_the_metadata_has_changed() {
     let mut cluster = TestCluster::new(5);
     let keep = |value: Option<MetadataValue>| AdminOp::SetMetadata {
