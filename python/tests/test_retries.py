@@ -57,6 +57,36 @@ def test_a_failed_node_gets_no_request_until_it_has_answered_a_ping() -> None:
     assert nodes_used_a_minute_later() == {0, 1}
 
 
+def test_a_call_tries_a_busy_node_before_it_returns_to_those_that_refuse() -> None:
+    world = Script(cartwheel.Overloaded, cartwheel.Overloaded)
+    client = cartwheel.Client(["n1", "n2", "n3"], backoff=0, _world=world)
+    send = world.send
+
+    def send_during_another_call(node: int, request: Request, timeout: float) -> Response:
+        world.send = send
+        client.get("b", "other")
+        return send(node, request, timeout)
+
+    world.send = send_during_another_call
+    client.get("b", "k")
+    assert [node for node, request in world.sent if "other" in request.path] == [1, 2, 0]
+
+
+@pytest.mark.parametrize(("homes", "has_context"), [("0", False), ("1", True)])
+def test_a_removal_takes_no_context_from_a_read_that_no_home_answered(homes: str, has_context: bool) -> None:
+    world = Script()
+    send = world.send
+
+    def send_to_set(node: int, request: Request, timeout: float) -> Response:
+        if request.method != "GET":
+            return send(node, request, timeout)
+        return Response(200, {"x-cartwheel-homes": homes}, b'{"type": "set", "value": ["tea"], "context": "seen"}')
+
+    world.send = send_to_set
+    world.client.set("b", "k", bucket_type="sets").remove("milk")
+    assert [b"context" in request.body for _, request in world.sent] == [has_context]
+
+
 @pytest.mark.parametrize(("request_id", "numbers"), [(None, [None, None, "1", "2"]), ("7" * 32, [None] * 4)])
 def test_attempts_in_doubt_are_counted_for_a_generated_id(request_id: str | None, numbers: list[str | None]) -> None:
     for write in [cartwheel.Client.put, cartwheel.Client.delete]:

@@ -111,12 +111,10 @@ impl ClientInner {
         let mut in_doubt = 0;
         let mut silences = 0;
         let mut attempt = 0;
-        let mut last_node = None;
+        let mut tried = Vec::new();
         loop {
             attempt += 1;
-            let index = pinned_node.unwrap_or_else(|| self.choose_node(last_node));
-            last_node = Some(index);
-
+            let index = pinned_node.unwrap_or_else(|| self.choose_node(&tried));
             let node = &self.nodes[index];
             let request = node.begin_request();
             let timeouts = self.attempt_timeouts(deadline, attempt, silences);
@@ -127,6 +125,7 @@ impl ClientInner {
                 Err(failure) => failure,
             };
 
+            tried.push(index);
             if is_silence(&error) {
                 silences += 1;
             }
@@ -178,9 +177,12 @@ impl ClientInner {
     }
 
     /// Selects the node for the next attempt: the available node with the fewest requests in flight, with
-    /// ties broken round-robin. Selects `avoid` only if no other node is available. If none is, selects the
-    /// node with the shortest backoff. Also pings the other failed nodes that are due.
-    fn choose_node(&self, avoid: Option<usize>) -> usize {
+    /// ties broken round-robin. If none is available, selects the node with the shortest backoff. Also pings
+    /// the other failed nodes that are due.
+    ///
+    /// The nodes that the call has `tried` come last, in that order, because one that refuses at once always
+    /// has the fewest requests.
+    fn choose_node(&self, tried: &[usize]) -> usize {
         let count = self.nodes.len();
         let first = self.selections.fetch_add(1, Ordering::Relaxed) % count;
         let candidates = (0..count).map(|step| (first + step) % count);
@@ -188,8 +190,8 @@ impl ClientInner {
             let node = &self.nodes[*index];
             let backoff = node.backoff();
             let has_failed = !backoff.is_zero();
-            let is_avoided = avoid == Some(*index);
-            (has_failed, is_avoided, backoff, node.load())
+            let last_attempt = tried.iter().rposition(|tried| tried == index);
+            (has_failed, last_attempt, backoff, node.load())
         };
         let chosen = candidates.min_by_key(rank).unwrap_or(0);
 

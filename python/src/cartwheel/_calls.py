@@ -74,9 +74,11 @@ class Call:
         nodes, retries = self._nodes.all, self._retries
         index, is_pinned, in_doubt, silences, attempt = -1, False, 0, 0, 0
         error: errors.Error | None = None
+        tried: dict[int, int] = {}
         while (seconds_left := self._deadline - self.world.now()) > 0:
             attempt += 1
-            index = index if is_pinned else self._nodes.choose(avoid=index)
+            index = index if is_pinned else self._nodes.choose(tried)
+            tried[index] = attempt
             self._ping_failed_nodes(but=index)
             timeout, connect_timeout = self._patience(attempt, silences)
             timed = Request(

@@ -30,12 +30,18 @@ class Nodes:
         self.all = [Node() for _ in range(count)]
         self._selections = 0
 
-    def choose(self, avoid: int) -> int:
-        """Selects the available node with the fewest requests, round-robin, or else the one with the least backoff."""
+    def choose(self, tried: dict[int, int]) -> int:
+        """Selects the available node with the fewest requests, round-robin, or else the one with the least backoff.
+
+        `tried` has the number of the call's last attempt at each node. Those nodes come last, because one that refuses
+        at once always has the fewest requests.
+        """
         nodes, first = self.all, self._selections % len(self.all)
         self._selections += 1
         node = nodes[first]
-        if first != avoid and not node.requests and not node.avoidance:
+        if first not in tried and not node.requests and not node.avoidance:
             return first
         turns: list[int] = [*range(first, len(nodes)), *range(first)]
-        return min(turns, key=lambda i: (nodes[i].avoidance > 0, i == avoid, nodes[i].avoidance, nodes[i].requests))
+        return min(
+            turns, key=lambda i: (nodes[i].avoidance > 0, tried.get(i, 0), nodes[i].avoidance, nodes[i].requests)
+        )

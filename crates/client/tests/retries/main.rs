@@ -650,3 +650,29 @@ async fn the_attempts_of_an_update_are_numbered_across_calls() {
     let attempts = updates.map(|body| DtUpdateReq::decode(body).expect("an update").attempt());
     assert_eq!(attempts.collect::<Vec<_>>(), [0, 1, 2, 3, 4, 5]);
 }
+
+#[tokio::test]
+async fn a_call_tries_a_busy_node_before_it_returns_to_those_that_refuse() {
+    let busy = ScriptedNode::start(|earlier, _| {
+        if earlier == 0 {
+            Reply::NoResponse
+        } else {
+            put_reply()
+        }
+    })
+    .await;
+    let first = ScriptedNode::start(|_, _| Reply::error("overload")).await;
+    let second = ScriptedNode::start(|_, _| Reply::error("overload")).await;
+    let bucket = client(&[&busy, &first, &second]).bucket("b");
+
+    let other_bucket = bucket.clone();
+    let unanswered = tokio::spawn(async move { other_bucket.put("other", "v").await });
+    while busy.requests(code::PUT_REQ).is_empty() {
+        tokio::task::yield_now().await;
+    }
+
+    bucket.put("k", "v").await.expect("written");
+    unanswered.abort();
+    let puts = [busy, first, second].map(|node| node.requests(code::PUT_REQ).len());
+    assert_eq!(puts, [2, 1, 1]);
+}
