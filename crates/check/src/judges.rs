@@ -184,7 +184,7 @@ fn why_no_cases(guarantee: Guarantee) -> &'static str {
     match guarantee {
         Guarantee::Writable => "no write could reach W nodes",
         Guarantee::Kept => "no value was acknowledged",
-        Guarantee::Once => "clients retried every write",
+        Guarantee::Once => "every write was retried, or would look the same if applied twice",
         Guarantee::AllShown => "no writes were concurrent where all versions are kept",
         Guarantee::StaysDeleted => "nothing was deleted or replaced",
     }
