@@ -58,18 +58,21 @@ def test_a_failed_node_gets_no_request_until_it_has_answered_a_ping() -> None:
 
 
 def test_a_call_tries_a_busy_node_before_it_returns_to_those_that_refuse() -> None:
-    world = Script(cartwheel.Overloaded, cartwheel.Overloaded)
+    world = Script()
     client = cartwheel.Client(["n1", "n2", "n3"], backoff=0, _world=world)
-    send = world.send
+    nodes = []
 
-    def send_during_another_call(node: int, request: Request, timeout: float) -> Response:
-        world.send = send
-        client.get("b", "other")
-        return send(node, request, timeout)
+    def send(node: int, request: Request, timeout: float) -> Response:
+        nodes.append(node)
+        if node > 0:
+            return Response(503, {"x-cartwheel-error-code": "not_serving"}, b"not a member")
+        if len(nodes) == 1:
+            client.get("b", "during the first call")
+        return Response(404, {}, b"not found")
 
-    world.send = send_during_another_call
+    world.send = send
     client.get("b", "k")
-    assert [node for node, request in world.sent if "other" in request.path] == [1, 2, 0]
+    assert nodes == [0, 1, 2, 0]
 
 
 @pytest.mark.parametrize(("homes", "has_context"), [("0", False), ("1", True)])
