@@ -125,7 +125,7 @@ impl Startup {
             boot.cluster = None;
         }
         let notes = match &mut boot.cluster {
-            Some(saved) => Cluster::take_rescue_notes(saved),
+            Some(saved) => Cluster::take_rescue_notes(saved, boot.store),
             None => RescueNotes::default(),
         };
 

@@ -89,7 +89,7 @@ struct UnansweredCall {
     revision: u64,
 }
 
-#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+#[derive(Debug, Default, PartialEq, Eq)]
 struct SavedState {
     digest: ClusterDigest,
     ring: RingVersion,
@@ -600,8 +600,9 @@ impl Gossip {
 
         let state = SavedState::of(cx, self.revision);
         if self.saving.is_none() && state != self.saved && cx.storage_has_room() {
+            let cluster =
+                Arc::clone(&cx.env.cluster).with_rescue_notes(&state.rescue_notes, cx.env.boot.store);
             self.saving = Some(state);
-            let cluster = Arc::clone(&cx.env.cluster).with_rescue_notes(state.rescue_notes);
             cx.storage(StorageOp::SaveCluster { cluster }, Waiter::ClusterSaved);
         }
     }
@@ -610,8 +611,8 @@ impl Gossip {
         if let Some(state) = self.saving.take()
             && is_saved
         {
+            cx.startup.on_notes_saved(state.rescue_notes.clone());
             self.saved = state;
-            cx.startup.on_notes_saved(state.rescue_notes);
         }
 
         let saved = self.saved.revision;

@@ -301,20 +301,69 @@ fn has_single_home(cx: &Cx, order: &RescueOrder, key: &Key) -> bool {
         && (order.cluster.n_val_of(key) == Some(1) || cx.env.cluster.n_val_of(key) == Some(1))
 }
 
-/// Returns the versions whose dots satisfy `is_new`.
-///
-/// If another version has such a dot in its causal history, this returns all versions, because a state must
-/// stay [closed](Siblings). That spreads no stale version: the node that wrote on top of the new one had
-/// already received the full state.
-fn new_versions(siblings: &Siblings, is_new: impl Fn(&Dot) -> bool + Copy) -> Siblings {
+/// Returns the versions whose dots satisfy `is_new`, or all versions if those alone would not be
+/// [closed](Siblings): another version has replaced an earlier write of one of their actors, which none of
+/// them has seen.
+fn new_versions(siblings: &Siblings, is_new: impl Fn(&Dot) -> bool) -> Siblings {
     let (new, others): (Vec<&Version>, Vec<&Version>) = siblings
         .versions()
         .iter()
         .partition(|version| is_new(&version.dot));
 
-    let builds_on_new = |version: &&Version| version.past.entries().iter().any(is_new);
-    if !new.is_empty() && others.iter().any(builds_on_new) {
-        return siblings.clone();
+    for version in &new {
+        let actor = version.dot.actor;
+        let last_seen_by = |versions: &[&Version]| {
+            let counters = versions.iter().map(|version| version.past.counter(actor));
+            counters.max().unwrap_or(0)
+        };
+        if last_seen_by(&others) > last_seen_by(&new) {
+            return siblings.clone();
+        }
     }
     Siblings::from_versions(new.into_iter().cloned().collect())
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::model::id::{RequestId, StoreId};
+    use crate::model::time::WallTime;
+    use crate::model::version::{Actor, Expiry, Policy, Value};
+
+    const ME: NodeId = NodeId(1);
+
+    /// Returns `state` after a write that `node` coordinates in `boot`, and whose client has read `read`.
+    fn write(state: &Siblings, node: NodeId, boot: u64, read: &Siblings) -> Siblings {
+        let actor = Actor {
+            node,
+            store: StoreId(node.0),
+            boot,
+            sequence: 0,
+        };
+        let counter = state.counter(actor) + 1;
+        let version = Version {
+            dot: Dot { actor, counter },
+            past: read.context().0,
+            value: Value::Data("value".into()),
+            request: RequestId((100 * node.0 + 10 * boot + counter).into()),
+            written_at: WallTime(0),
+            expiry: Expiry::NEVER,
+        };
+        state.with(version, Policy::KeepSiblings)
+    }
+
+    #[test]
+    fn a_peers_version_is_rescued_only_if_the_state_would_have_a_gap_without_it() {
+        let empty = Siblings::default();
+        let own = write(&empty, ME, 1, &empty);
+        let replaced = write(&own, NodeId(2), 1, &own);
+        let rescued_after_write = |boot, read| {
+            let state = write(&replaced, ME, boot, read);
+            new_versions(&state, |dot| dot.actor.node == ME).versions().len()
+        };
+
+        assert_eq!(rescued_after_write(1, &empty), 2);
+        assert_eq!(rescued_after_write(1, &own), 1);
+        assert_eq!(rescued_after_write(2, &empty), 1);
+    }
 }

@@ -12,6 +12,7 @@
 //! | the expiry that a client has fixed | a dot in its put's context | [`fixed_expiry`] |
 //! | cluster-wide protocol state | entries among the drivers' metadata | [`metadata`] |
 //! | a member's complete copies | such an entry | [`inventory`] |
+//! | what a node must rescue from a stale disk | such entries | `rescue_notes` |
 //! | a rescued write of a former member | a hint for its sender | `io/message/rescued_write.rs` |
 //! | the retention timestamp of a tombstone | a dot, or a merge | [`stamp`] |
 
@@ -21,4 +22,5 @@ pub mod context_time;
 pub mod fixed_expiry;
 pub(crate) mod inventory;
 pub mod metadata;
+mod rescue_notes;
 pub mod stamp;

@@ -10,7 +10,7 @@ use cartwheel_check::WriteId;
 use cartwheel_core::Key;
 use cartwheel_core::bucket::Bucket;
 use cartwheel_core::id::NodeId;
-use cartwheel_core::version::Actor;
+use cartwheel_core::version::{Actor, Siblings, Version};
 
 use super::Oracle;
 use super::evidence::destroyed_writes::HitKeys;
@@ -150,8 +150,9 @@ impl Oracle {
         });
 
         if let Some(first) = lone_boots {
-            self.excuse_reaped_writes(snapshot, node, |_, actor| {
-                actor.node == node && actor.boot >= first.count
+            let is_rescued = |actor: Actor| actor.node == node && actor.boot >= first.count;
+            self.excuse_reaped_writes(snapshot, node, |key, actor| {
+                is_rescued(actor) || has_gap_without_others(snapshot.disk(node).read(key), is_rescued)
             });
         }
     }
@@ -200,6 +201,21 @@ impl Oracle {
     }
 }
 
+/// Returns whether a rescued version of `state` cannot be sent without its siblings, because only they account
+/// for an earlier write of its actor.
+fn has_gap_without_others(state: &Siblings, is_rescued: impl Fn(Actor) -> bool) -> bool {
+    let (rescued, others): (Vec<&Version>, Vec<&Version>) = state
+        .versions()
+        .iter()
+        .partition(|version| is_rescued(version.dot.actor));
+
+    let mut replaced = others.iter().flat_map(|version| version.past.entries());
+    replaced.any(|dot| {
+        rescued.iter().any(|version| version.dot.actor == dot.actor)
+            && !rescued.iter().any(|version| version.past.contains(*dot))
+    })
+}
+
 /// Returns whether an operator has set `n_val = 1` for `key`. The cluster's N does not count, because a stale
 /// node may believe that it is still 1.
 fn has_one_home(snapshot: &ClusterSnapshot<'_>, key: &Key) -> bool {
@@ -207,4 +223,22 @@ fn has_one_home(snapshot: &ClusterSnapshot<'_>, key: &Key) -> bool {
         let of_bucket = cluster.props_of(&Bucket::of(key)).n_val;
         of_bucket.or_else(|| cluster.props_of_type(key.bucket_type())?.n_val) == Some(1)
     })
+}
+
+#[cfg(test)]
+mod tests {
+    use cartwheel_core::version::Dot;
+
+    use super::*;
+    use crate::oracles::test_history::{dot, siblings, version};
+
+    #[test]
+    fn a_peers_version_is_excused_only_if_a_rescued_one_has_not_seen_what_it_replaced() {
+        let has_gap = |past: &[Dot]| {
+            let state = siblings(&[version(dot(1, 2), past, 3), version(dot(2, 1), &[dot(1, 1)], 2)]);
+            has_gap_without_others(&state, |actor| actor.node == NodeId(1))
+        };
+        assert!(has_gap(&[]));
+        assert!(!has_gap(&[dot(1, 1)]));
+    }
 }

@@ -86,7 +86,7 @@ impl Startup {
             first_boot,
             first_hinted_boot,
             has_single_homes,
-            imports: self.unreplicated.earlier_imports,
+            imports: self.unreplicated.earlier_imports.clone(),
             written_since,
             receivers: self.serving_members(env, now.monotonic),
             cluster,
@@ -96,11 +96,12 @@ impl Startup {
     fn first_boots(&self, env: &Env, latest: &Cluster) -> FirstBoots {
         // Writes with W > 1 have other replicas. But if this node was removed, those may have been too.
         let was_removed = latest.is_gone(env.config.node);
-        let unreplicated = self
-            .unreplicated
-            .boots
-            .filter(|boots| !boots.are_shared || was_removed);
-        let first_unreplicated = unreplicated.map(|boots| boots.first);
+        let unreplicated = self.unreplicated.boots;
+        let first_unreplicated = if was_removed {
+            unreplicated.map(|boots| boots.first)
+        } else {
+            unreplicated.and_then(|boots| boots.first_with_w1)
+        };
         let first_unseen = self.fork(env).map(|fork| fork.first_boot);
         let earliest = first_unreplicated.into_iter().chain(first_unseen).min();
 

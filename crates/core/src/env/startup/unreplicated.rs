@@ -115,7 +115,9 @@ impl Startup {
 
     /// Returns whether this store has recorded a put with W = 1.
     pub fn has_unreplicated_writes(&self) -> bool {
-        self.unreplicated.boots.is_some_and(|boots| !boots.are_shared)
+        self.unreplicated
+            .boots
+            .is_some_and(|boots| boots.first_with_w1.is_some())
     }
 
     /// Asserts that a write which only this store has would be rescued. While a member may know that the disk
@@ -132,7 +134,7 @@ impl Startup {
             "a node forgets that it has the only copy of a write"
         );
         assert!(
-            unheard.is_empty() || saved.boots.is_some_and(|boots| !boots.are_shared),
+            unheard.is_empty() || saved.boots.is_some_and(|boots| boots.first_with_w1.is_some()),
             "a node acknowledges the only copy of a write before it has saved that it has one"
         );
     }
@@ -164,13 +166,12 @@ impl Startup {
 
 impl UnreplicatedWrites {
     pub fn new(saved: RescueNotes) -> Self {
-        let RescueNotes { boots, imports } = saved;
         Self {
-            boots,
-            imports,
-            earlier_imports: imports,
+            boots: saved.boots,
+            imports: saved.imports.clone(),
+            earlier_imports: saved.imports.clone(),
+            must_be_saved: saved.boots.is_some(),
             saved,
-            must_be_saved: boots.is_some(),
             ..Self::default()
         }
     }
@@ -178,30 +179,31 @@ impl UnreplicatedWrites {
     pub fn to_save(&self) -> RescueNotes {
         RescueNotes {
             boots: if self.must_be_saved { self.boots } else { None },
-            imports: self.imports,
+            imports: self.imports.clone(),
         }
     }
 
     pub fn record_write_quorum(&mut self, boot: u64, w: u8) {
         // Writes with W > 1 matter only if this node has been removed, which an unheard member may know.
-        if w > 1 && (self.unheard.is_empty() || self.to_save().boots.is_some()) {
+        if w > 1 && (self.unheard.is_empty() || (self.must_be_saved && self.boots.is_some())) {
             return;
         }
 
         let before = self.to_save();
-        // Both flags describe all recorded writes, so they start as `true`, and any write can clear them.
         let boots = self.boots.get_or_insert(UnreplicatedBoots {
             first: boot,
             were_heard: true,
-            are_shared: true,
+            first_with_w1: None,
         });
-        boots.are_shared &= w > 1;
+        if w <= 1 {
+            boots.first_with_w1.get_or_insert(boot);
+        }
 
         if !self.unheard.is_empty() {
             boots.were_heard &= self.is_known_to_majority;
             self.must_be_saved = true;
         }
-        self.save_if_changed(before);
+        self.save_if_changed(&before);
     }
 
     fn record_import(&mut self, boot: u64, key: &Key, dots: impl Iterator<Item = Dot>) {
@@ -210,13 +212,13 @@ impl UnreplicatedWrites {
         self.imported_dots.extend(dots);
         if self.imported_dots.len() > IMPORTED_DOTS_MAX {
             self.imported_dots = Vec::new();
-            self.earlier_imports = self.imports;
+            self.earlier_imports = self.imports.clone();
         }
-        self.save_if_changed(before);
+        self.save_if_changed(&before);
     }
 
-    fn save_if_changed(&mut self, before: RescueNotes) {
-        if self.to_save() != before {
+    fn save_if_changed(&mut self, before: &RescueNotes) {
+        if self.to_save() != *before {
             self.awaits_save = true;
             self.needs_save = true;
         }
@@ -224,7 +226,7 @@ impl UnreplicatedWrites {
 
     pub fn on_saved(&mut self, saved: RescueNotes) {
         self.saved = saved;
-        if saved == self.to_save() {
+        if self.saved == self.to_save() {
             self.awaits_save = false;
         }
     }
@@ -282,6 +284,20 @@ mod tests {
     }
 
     #[test]
+    fn a_write_with_w1_is_not_attributed_to_an_earlier_boot() {
+        let mut writes = UnreplicatedWrites {
+            unheard: [NodeId(2)].into(),
+            ..UnreplicatedWrites::default()
+        };
+        writes.record_write_quorum(4, 2);
+        writes.record_write_quorum(5, 1);
+        writes.record_write_quorum(6, 1);
+
+        let boots = writes.to_save().boots.unwrap();
+        assert_eq!((boots.first, boots.first_with_w1), (4, Some(5)));
+    }
+
+    #[test]
     fn writes_in_isolation_count_as_unheard_until_all_members_have_accepted_the_disk() {
         let mut writes = UnreplicatedWrites {
             unheard: [NodeId(2)].into(),
@@ -298,7 +314,7 @@ mod tests {
             Some(UnreplicatedBoots {
                 first: 4,
                 were_heard: false,
-                are_shared: false
+                first_with_w1: Some(4)
             })
         );
     }
@@ -308,7 +324,7 @@ mod tests {
         let boots = Some(UnreplicatedBoots {
             first: 4,
             were_heard: false,
-            are_shared: false,
+            first_with_w1: Some(4),
         });
         let mut writes = UnreplicatedWrites::new(RescueNotes {
             boots,
@@ -317,7 +333,7 @@ mod tests {
         let heard = Some(UnreplicatedBoots {
             first: 4,
             were_heard: true,
-            are_shared: false,
+            first_with_w1: Some(4),
         });
         writes.record_write_quorum(5, 1);
         writes.on_known_to_majority(true);

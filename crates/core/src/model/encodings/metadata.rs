@@ -2,19 +2,17 @@
 //! [`Metadata`](crate::model::membership::Metadata), which every release stores, merges and gossips without
 //! understanding it. No name here can be that of a user or a grant, because those are JSON lists.
 
-use alloc::sync::Arc;
 use alloc::vec;
 use alloc::vec::Vec;
 
 use xxhash_rust::xxh3::{xxh3_64, xxh3_64_with_seed};
 
+use super::rescue_notes;
 use crate::model::id::{ClusterId, NodeId, StoreId};
-use crate::model::membership::boots::{BootLog, Imports, LoggedBoot, RescueNotes, UnreplicatedBoots};
+use crate::model::membership::boots::{BootLog, LoggedBoot};
 use crate::model::membership::{Cluster, MetadataValue, Register};
 
 const ID_ENTRY: &[u8] = b"cluster-id";
-const UNREPLICATED_BOOTS_ENTRY: &[u8] = b"cluster-lone-boots";
-const IMPORTS_ENTRY: &[u8] = b"cluster-imports";
 /// Followed by the hash of a bucket.
 const COMPETING_HOMES_PREFIX: [u8; 8] = *b"cluster#";
 /// Followed by the ID of a store.
@@ -23,9 +21,7 @@ pub(super) const BOOT_LOG_PREFIX: [u8; 8] = *b"cluster@";
 const STAYS_PREFIX: [u8; 8] = *b"cluster=";
 
 /// The writer of entries that must be identical on every node.
-const ANY_NODE: NodeId = NodeId(0);
-/// As the writer of [`UNREPLICATED_BOOTS_ENTRY`], encodes [`UnreplicatedBoots::are_shared`].
-const SHARED: NodeId = NodeId(1);
+pub(super) const ANY_NODE: NodeId = NodeId(0);
 
 /// A number that only increases. It is encoded as the count of its entry, because a merge keeps the higher
 /// count.
@@ -82,16 +78,12 @@ impl RequestedN {
 
 /// Returns whether the entry `name` is protocol state that does not count towards the limits of the metadata.
 pub fn is_exempt_from_limits(name: &[u8]) -> bool {
-    let names = [
-        UNREPLICATED_BOOTS_ENTRY,
-        IMPORTS_ENTRY,
-        RequestedN::Staged.name(),
-        RequestedN::Committed.name(),
-    ];
+    let names = [RequestedN::Staged.name(), RequestedN::Committed.name()];
     let prefixes = [COMPETING_HOMES_PREFIX, BOOT_LOG_PREFIX, STAYS_PREFIX];
 
     Watermark::ALL.iter().any(|watermark| watermark.name() == name)
         || names.contains(&name)
+        || rescue_notes::ENTRIES.contains(&name)
         || prefixes.iter().any(|prefix| name.starts_with(prefix))
 }
 
@@ -267,69 +259,5 @@ impl Cluster {
                 value,
             },
         );
-    }
-
-    /// Removes and returns the notes of the node that saved this state. Unlike the other entries, they belong
-    /// only on that node's disk.
-    pub(crate) fn take_rescue_notes(self: &mut Arc<Self>) -> RescueNotes {
-        let boots = self
-            .take_entry(UNREPLICATED_BOOTS_ENTRY)
-            .map(|entry| UnreplicatedBoots {
-                first: entry.count,
-                were_heard: entry.value.is_some(),
-                are_shared: entry.by == SHARED,
-            });
-
-        let imports = self.take_entry(IMPORTS_ENTRY).and_then(|entry| {
-            let buckets = u128::from_be_bytes(entry.value?.0.try_into().ok()?);
-            Some(Imports {
-                last_boot: entry.count,
-                buckets,
-            })
-        });
-
-        RescueNotes {
-            boots,
-            imports: imports.unwrap_or_default(),
-        }
-    }
-
-    fn take_entry(self: &mut Arc<Self>, name: &[u8]) -> Option<Register<Option<MetadataValue>>> {
-        // A shared state is copied only if it has the entry.
-        if !self.metadata.contains_key(name) {
-            return None;
-        }
-        Arc::make_mut(self).metadata.remove(name)
-    }
-
-    /// Returns the state to save, which has `notes` in place of any earlier ones.
-    pub(crate) fn with_rescue_notes(mut self: Arc<Self>, notes: RescueNotes) -> Arc<Self> {
-        // The state may already have such entries, even another node's: an earlier release that is started
-        // on a disk with notes does not know that they are local, and gossips them.
-        self.take_rescue_notes();
-
-        if notes.imports != Imports::default() {
-            let value = Some(MetadataValue(notes.imports.buckets.to_be_bytes().into()));
-            let entry = Register {
-                count: notes.imports.last_boot,
-                by: ANY_NODE,
-                value,
-            };
-            Arc::make_mut(&mut self)
-                .metadata
-                .insert(IMPORTS_ENTRY.into(), entry);
-        }
-
-        if let Some(boots) = notes.boots {
-            let entry = Register {
-                count: boots.first,
-                by: if boots.are_shared { SHARED } else { ANY_NODE },
-                value: boots.were_heard.then(|| MetadataValue(Vec::new())),
-            };
-            Arc::make_mut(&mut self)
-                .metadata
-                .insert(UNREPLICATED_BOOTS_ENTRY.into(), entry);
-        }
-        self
     }
 }

@@ -1,5 +1,6 @@
 //! What a saved cluster state records about a store's boots, in case the disk turns out to be a stale copy.
 
+use alloc::collections::BTreeMap;
 use alloc::vec::Vec;
 
 use xxhash_rust::xxh3::{xxh3_64, xxh3_64_with_seed};
@@ -9,23 +10,36 @@ use crate::model::membership::Register;
 
 /// The buckets that a store has imported keys into. Imported versions keep their dots, so a rescue that
 /// does not know those cannot tell them from old ones, and has to send the buckets whole.
-#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub(crate) struct Imports {
-    /// The last boot that has coordinated an import.
-    pub last_boot: u64,
-    /// A Bloom filter. Its fixed size also limits how often a boot must save it.
-    pub buckets: u128,
+    /// A Bloom filter of buckets, in which each bit belongs to the last boot that has set it. The fixed number
+    /// of bits limits both the size of this map and how often a boot must save it.
+    pub bits_by_boot: BTreeMap<u64, u128>,
 }
 
 impl Imports {
     pub fn record(&mut self, boot: u64, key: &Key) {
-        self.last_boot = boot;
-        self.buckets |= bucket_bits(key);
+        let added = bucket_bits(key);
+        *self.bits_by_boot.entry(boot).or_default() |= added;
+
+        self.bits_by_boot.retain(|other, bits| {
+            if *other < boot {
+                *bits &= !added;
+            }
+            *bits != 0
+        });
     }
 
     /// Returns whether `first_boot` or a later one may have imported `key`.
-    pub fn may_include(self, key: &Key, first_boot: u64) -> bool {
-        self.last_boot >= first_boot && bucket_bits(key) & !self.buckets == 0
+    pub fn may_include(&self, key: &Key, first_boot: u64) -> bool {
+        bucket_bits(key) & !self.bits_since(first_boot) == 0
+    }
+
+    /// Returns the Bloom filter of `first_boot` and all later ones.
+    pub fn bits_since(&self, first_boot: u64) -> u128 {
+        self.bits_by_boot
+            .range(first_boot..)
+            .fold(0, |all, (_, bits)| all | bits)
     }
 }
 
@@ -44,13 +58,13 @@ pub(crate) struct UnreplicatedBoots {
     /// Whether a majority knew the boot at each such write, or all members have accepted the disk since.
     /// Other nodes then have most of the writes.
     pub were_heard: bool,
-    /// Whether all these writes had W > 1. They then need a rescue only if this node is a former member, as
-    /// its peers may be too.
-    pub are_shared: bool,
+    /// The first of these boots that has a write with W = 1. The writes of earlier ones need a rescue only if
+    /// this node is a former member, as its peers may be too.
+    pub first_with_w1: Option<u64>,
 }
 
 /// What a node saves with its cluster state, so that a later boot can rescue its writes.
-#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub(crate) struct RescueNotes {
     pub boots: Option<UnreplicatedBoots>,
     pub imports: Imports,
@@ -80,5 +94,35 @@ mod tests {
         assert!(imports.may_include(&Key::new(b"carts", b"bob"), 4));
         assert!(!imports.may_include(&Key::new(b"carts", b"alice"), 5));
         assert!(!imports.may_include(&Key::new(b"users", b"alice"), 4));
+    }
+
+    #[test]
+    fn a_later_import_does_not_make_another_bucket_new() {
+        let carts = Key::new(b"carts", b"alice");
+        let users = Key::new(b"users", b"alice");
+        let mut imports = Imports::default();
+        imports.record(1, &carts);
+        imports.record(2, &users);
+        assert!(imports.may_include(&users, 2));
+        assert!(imports.may_include(&carts, 1));
+        assert!(!imports.may_include(&carts, 2));
+    }
+
+    cartwheel_laws::laws! {
+        fn no_import_is_forgotten_and_no_bit_is_stored_twice(buckets_by_boot: Vec<Vec<u8>>) -> bool {
+            let mut imports = Imports::default();
+            let mut recorded = Vec::new();
+            for (boot, buckets) in (1..).zip(buckets_by_boot) {
+                for bucket in buckets {
+                    let key = Key::new(&[bucket], b"k");
+                    imports.record(boot, &key);
+                    recorded.push((boot, key));
+                }
+            }
+
+            let stored: u32 = imports.bits_by_boot.values().map(|bits| bits.count_ones()).sum();
+            stored == imports.bits_since(0).count_ones()
+                && recorded.iter().all(|(boot, key)| imports.may_include(key, *boot))
+        }
     }
 }
