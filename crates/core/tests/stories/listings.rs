@@ -322,6 +322,21 @@ fn after_a_bucket_gets_more_homes_a_stale_majority_does_not_outvote_the_first_ho
 }
 
 #[test]
+fn a_key_is_listed_although_its_only_holder_fails_after_sending_its_page() {
+    let mut cluster = TestCluster::new(5);
+    set_n_val(&mut cluster, "carts", 1);
+    cluster.is_delayed = |_, to, message| match message {
+        Message::AntiEntropy(_) => true,
+        Message::Replica(ReplicaMessage::Read { .. } | ReplicaMessage::ReadDigest { .. }) => to == 2,
+        _ => false,
+    };
+    fill(&mut cluster, 40);
+    set_n_val(&mut cluster, "carts", 3);
+
+    assert_eq!(carts_at(&mut cluster, 1), Ok(even_names(40)));
+}
+
+#[test]
 fn a_bucket_with_one_home_does_not_make_the_list_of_buckets_depend_on_every_node() {
     let mut cluster = TestCluster::new(5);
     fill(&mut cluster, 40);

@@ -26,8 +26,11 @@ pub(super) struct Cover {
 /// An entry that at least one home has.
 pub(super) enum Candidate {
     Agreed(Entry),
-    /// Another home lacks it, or may lack it, and either could be right.
-    Disputed(Entry),
+    /// Only the `holders` have it. Another home lacks it, or may lack it, and either could be right.
+    Disputed {
+        entry: Entry,
+        holders: Vec<NodeId>,
+    },
 }
 
 impl Cover {
@@ -75,11 +78,11 @@ impl Cover {
                 .filter_map(|stream| stream.entries.front())
                 .min()?
                 .clone();
-            let mut votes = 0;
+            let mut holders = Vec::new();
             for stream in &mut self.streams {
                 if stream.entries.front() == Some(&entry) {
                     stream.entries.pop_front();
-                    votes += 1;
+                    holders.push(stream.node);
                 }
             }
             if self.last.as_ref() >= Some(&entry) {
@@ -87,11 +90,12 @@ impl Cover {
             }
 
             self.last = Some(entry.clone());
+            let votes = holders.len();
             let is_agreed = votes >= self.homes.wanted() || votes >= self.readers_of(cx, &entry);
             return Some(if is_agreed {
                 Candidate::Agreed(entry)
             } else {
-                Candidate::Disputed(entry)
+                Candidate::Disputed { entry, holders }
             });
         }
         None

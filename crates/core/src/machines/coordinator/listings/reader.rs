@@ -5,7 +5,7 @@
 //! key.
 
 use alloc::boxed::Box;
-use alloc::collections::VecDeque;
+use alloc::collections::{BTreeMap, VecDeque};
 use alloc::vec::Vec;
 
 use super::cover::{Candidate, Cover};
@@ -15,7 +15,7 @@ use crate::io::boundary::Answer;
 use crate::io::quorum::GetNeeds;
 use crate::io::storage::request::{IndexMatch, StorageOp};
 use crate::model::bucket::Bucket;
-use crate::model::id::OpId;
+use crate::model::id::{NodeId, OpId};
 use crate::model::key::Key;
 use crate::model::listing::{ENTRIES_PER_PAGE_MAX, Entry, Query, Span};
 
@@ -35,7 +35,8 @@ pub(super) struct Reader {
     pub cover: Cover,
     /// The merged entries that have not been passed on, each with its check if that is running.
     queue: VecDeque<(Entry, Option<OpId>)>,
-    checks: Vec<OpId>,
+    /// The running checks, each with the homes that have listed its entry.
+    checks: BTreeMap<OpId, Vec<NodeId>>,
     /// The number of entries that have proved stale. Pages grow with it, or a short listing would crawl
     /// through a long run of them.
     stale: usize,
@@ -48,7 +49,7 @@ impl Reader {
         Self {
             cover,
             queue: VecDeque::new(),
-            checks: Vec::new(),
+            checks: BTreeMap::new(),
             stale: 0,
             probe: None,
         }
@@ -67,7 +68,7 @@ impl Reader {
 
     /// Returns the reader that waits for the page or check `op`: this one, or its probe.
     pub fn waiting_for(&mut self, op: OpId) -> Option<&mut Self> {
-        if self.checks.contains(&op) || self.cover.awaits(op) {
+        if self.checks.contains_key(&op) || self.cover.awaits(op) {
             return Some(self);
         }
         self.probe.as_mut()?.1.waiting_for(op)
@@ -97,7 +98,7 @@ impl Reader {
             }
             match self.cover.pop(cx) {
                 Some(Candidate::Agreed(entry)) => self.queue.push_back((entry, None)),
-                Some(Candidate::Disputed(entry)) => self.check(cx, entry, gets),
+                Some(Candidate::Disputed { entry, holders }) => self.check(cx, entry, holders, gets),
                 None => {
                     self.cover.request_pages(cx, wanted);
                     return None;
@@ -106,7 +107,7 @@ impl Reader {
         }
     }
 
-    fn check(&mut self, cx: &mut Cx, entry: Entry, gets: &mut Vec<ListingGet>) {
+    fn check(&mut self, cx: &mut Cx, entry: Entry, holders: Vec<NodeId>, gets: &mut Vec<ListingGet>) {
         if let Some(key) = self.cover.key_of(&entry) {
             let op = cx.next_op();
             gets.push(ListingGet {
@@ -114,7 +115,7 @@ impl Reader {
                 key,
                 needs: self.cover.needs_of_check(cx, &entry),
             });
-            self.checks.push(op);
+            self.checks.insert(op, holders);
             self.queue.push_back((entry, Some(op)));
             return;
         }
@@ -148,6 +149,16 @@ impl Reader {
 
     /// Continues the check `op` with the result of its get.
     pub fn on_read(&mut self, cx: &mut Cx, op: OpId, answer: Answer) {
+        // Homes that have nothing for the key, not even a tombstone, do not refute one that has not replied.
+        let has_heard_holder = self
+            .checks
+            .get(&op)
+            .is_some_and(|holders| holders.iter().any(|holder| answer.by.contains(holder)));
+        if answer.siblings.is_empty() && !has_heard_holder {
+            self.settle(op, true);
+            return;
+        }
+
         let siblings = answer.expired(|| cx.cluster_time().for_reads).siblings;
         if let Query::Index { field, .. } = &self.cover.query
             && siblings.is_found()
@@ -165,7 +176,7 @@ impl Reader {
     }
 
     pub fn settle(&mut self, op: OpId, is_listed: bool) {
-        self.checks.retain(|check| *check != op);
+        self.checks.remove(&op);
         let Some(index) = self.queue.iter().position(|(_, check)| *check == Some(op)) else {
             return;
         };
