@@ -299,14 +299,17 @@ fn is_lost_unheard(console: &Console<'_>, node: NodeIndex) -> bool {
 
 impl MembershipTask {
     /// Returns the first serving node that is not joining or leaving through this task. The last member can
-    /// be asked about its own leave.
+    /// be asked about its own join or leave.
     fn node_to_ask(&self, nodes: &Nodes) -> Option<NodeIndex> {
         let subject = self.node;
         let is_last = nodes[subject]
             .status()
             .is_some_and(|status| status.cluster().active().eq([subject.id()]));
-        let may_ask_subject =
-            matches!(self.change, Change::Reshare(_)) || (is_last && self.change == Change::Leave);
+        let may_ask_subject = match self.change {
+            Change::Reshare(_) => true,
+            Change::Join(_) | Change::Leave => is_last,
+            _ => false,
+        };
         nodes
             .serving()
             .into_iter()
