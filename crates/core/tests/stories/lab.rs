@@ -376,6 +376,13 @@ impl TestCluster {
         self.deliver_messages();
     }
 
+    /// Restarts one node on a copy of its disk.
+    pub fn roll_back(&mut self, copy: DiskCopy) {
+        self.disks.insert(copy.node, copy.records);
+        self.clusters.insert(copy.node, copy.cluster);
+        self.restart(copy.node);
+    }
+
     pub fn recovering(&self, node: u64) -> usize {
         self.nodes[&node].status().recovering()
     }

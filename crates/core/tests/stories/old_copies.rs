@@ -7,6 +7,7 @@ use cartwheel_core::bucket::{Bucket, Props};
 use cartwheel_core::id::{NodeId, OpId};
 use cartwheel_core::internal::{Event, Message};
 use cartwheel_core::message::ReapMessage;
+use cartwheel_core::ring::Partition;
 use cartwheel_core::version::{Context, Value};
 use cartwheel_core::{AdminOp, Quorum, WriteOptions};
 
@@ -237,4 +238,34 @@ fn a_bucket_that_had_one_home_keeps_only_its_own_keys_of_a_stale_copy() {
     assert_eq!(nodes_that_started_over(&cluster), ["n2"]);
     let reads = [cluster.get_key(2, single), cluster.get(2, Quorum::All)];
     assert_eq!(reads.map(|read| cluster.values(read)), [vec!["tea"], vec![]]);
+}
+
+#[test]
+fn a_stale_copy_is_not_kept_for_a_member_that_recovers_without_it() {
+    let mut cluster = TestCluster::new(5);
+    cluster.put(1, "milk", Context::EMPTY);
+    let copy = cluster.copy_disk(1);
+    delete_and_reap(&mut cluster);
+
+    let ring = cluster.status(1).cluster().ring.clone();
+    let elsewhere = (0..64)
+        .map(Partition)
+        .find(|partition| {
+            !ring
+                .partition_placement(*partition, 3)
+                .homes()
+                .contains(&NodeId(1))
+        })
+        .unwrap();
+    cluster.is_delayed = |_, _, message| matches!(message, Message::AntiEntropy(_));
+    cluster.damage_partition(ring.owner(elsewhere).0, elsewhere);
+    cluster.advance(Duration::from_millis(100));
+    cluster.roll_back(copy);
+    cluster.advance(Duration::from_millis(100));
+    assert_eq!(cluster.recovering(ring.owner(elsewhere).0), 1);
+
+    cluster.end_delays();
+    cluster.advance(3 * LONG);
+    assert_eq!(nodes_that_started_over(&cluster), ["n1"]);
+    assert!((1..=5).all(|node| cluster.records(node) == 0));
 }

@@ -4,6 +4,7 @@ use std::time::Duration;
 
 use cartwheel_core::datatype::Op;
 use cartwheel_core::id::NodeId;
+use cartwheel_core::internal::Message;
 use cartwheel_core::membership::{Change, Share};
 use cartwheel_core::version::{Context, Value};
 use cartwheel_core::{AdminOp, Answer, ClientOp, Key, Quorum, ReadOptions, WriteOptions};
@@ -307,4 +308,45 @@ fn a_put_that_began_on_a_lone_copy_succeeds_with_the_quorum_of_the_higher_n() {
             .map(|answer| answer.by.len()),
         Ok(2)
     );
+}
+
+#[test]
+fn founders_that_confirm_each_other_show_no_deleted_key_to_a_later_member() {
+    let story = Story {
+        founders: 2,
+        n: 2,
+        ..LONE
+    };
+    let mut cluster = TestCluster::with_n(story.founders, story.n);
+    cluster.advance(LONG);
+    let written = ask(&mut cluster, 1, "deleted by the cluster", put(Quorum::All));
+    let copies = vec![cluster.copy_disk(1), cluster.copy_disk(2)];
+    story.grow(&mut cluster);
+    ask(
+        &mut cluster,
+        3,
+        "deleted by the cluster",
+        delete(&written, Quorum::All),
+    );
+    cluster.advance(REAPING);
+
+    // The read overtakes the gossip that would reveal the stale disks.
+    cluster.is_delayed =
+        |from, to, message| (from <= 2) != (to <= 2) && matches!(message, Message::Membership(_));
+    cluster.cut.extend(1..=4);
+    for copy in copies {
+        cluster.roll_back(copy);
+    }
+    cluster.cut.retain(|node| *node > 2);
+    cluster.advance(LONG);
+    cluster.cut.clear();
+    cluster.advance(LONG);
+    assert!(cluster.status(1).serves() && cluster.status(2).serves());
+    let options = ReadOptions {
+        r: Quorum::All,
+        ..ReadOptions::default()
+    };
+    cluster.ask_key(3, key("deleted by the cluster"), ClientOp::Get(options));
+    cluster.advance(LONG);
+    assert_eq!([3, 4].map(|node| cluster.records(node)), [0, 0]);
 }

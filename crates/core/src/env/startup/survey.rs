@@ -11,7 +11,7 @@ use crate::env::cx::Env;
 use crate::model::flaw::Flaw;
 use crate::model::id::NodeId;
 use crate::model::membership::boots::BootLog;
-use crate::model::membership::{BootConflict, Cluster, Feature};
+use crate::model::membership::{BootConflict, Cluster, Feature, MemberStatus};
 use crate::model::ring::Phase;
 use crate::model::time::Instant;
 
@@ -359,20 +359,28 @@ impl Startup {
 
     /// Records whether the other members need this disk. Call this after each answer.
     pub fn note_if_data_is_needed(&mut self, env: &Env, now: Instant) {
-        if self.stage == Stage::Stale
-            && self.stale.needed_since.is_none()
-            && !self.is_only_behind(env)
-            && self.is_data_needed(env, now)
-        {
-            self.stale.needed_since = Some(now);
+        if self.stage != Stage::Stale {
+            return;
+        }
+
+        if !self.is_only_behind(env) && self.is_data_needed(env, now) {
+            self.stale.needed_since.get_or_insert(now);
+        } else if self.members_awaited(env, now) == 0 {
+            // A member that falls silent may still need the disk, but not one that has recovered without it.
+            self.stale.needed_since = None;
         }
     }
 
     /// Returns whether this node may show its data to `peer`, and adopt its fence. A node that started while
     /// members were silent may be stale without knowing it, so it first compares states with each that turns
     /// up.
+    ///
+    /// A majority's confirmation does not extend to a peer whose join this node has missed. The cluster may
+    /// have grown since the disks of that majority were copied.
     pub fn is_compared_with(&self, env: &Env, peer: NodeId) -> bool {
-        self.trusts_disk(env)
+        let has_joined = |status| status != MemberStatus::Joining;
+        env.boot.cluster.is_none()
+            || (self.is_known_to_majority && env.cluster.status(peer).is_some_and(has_joined))
             || self.survey.compared_with.contains(&peer)
             || self.kept_after_hearing.contains(&peer)
     }
