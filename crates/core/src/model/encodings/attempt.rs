@@ -41,6 +41,11 @@ impl Attempt {
         }
     }
 
+    /// Decodes an entry of a version vector. Returns `None` if it is a real dot.
+    pub(crate) fn of_entry(entry: Dot) -> Option<Self> {
+        is_attempt(&entry).then(|| Self::from_dot(&entry))
+    }
+
     fn from_dot(dot: &Dot) -> Self {
         Self {
             request: RequestHash(dot.actor.sequence),
@@ -48,6 +53,11 @@ impl Attempt {
             serial: dot.actor.boot,
         }
     }
+}
+
+#[inline]
+fn is_attempt(entry: &Dot) -> bool {
+    entry.actor.node == NodeId(0) && entry.actor.store == StoreId(0)
 }
 
 /// The attempts in a version vector, oldest first.
@@ -65,8 +75,7 @@ impl VersionVector {
     #[inline]
     pub fn attempt_entries(&self) -> &[Dot] {
         // Their node and store are 0, so they sort before all real actors.
-        let is_attempt = |dot: &&Dot| dot.actor.node == NodeId(0) && dot.actor.store == StoreId(0);
-        let count = self.entries().iter().take_while(is_attempt).count();
+        let count = self.entries().iter().take_while(|dot| is_attempt(dot)).count();
         &self.entries()[..count]
     }
 

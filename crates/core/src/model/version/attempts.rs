@@ -26,13 +26,19 @@
 //!   happen because an attempt may also replace versions that only its own coordinator had.
 //! - It is an operation on a data type. Another replica may have built on its content, just as one may have
 //!   renewed a value that has expired here.
+//!
+//! # Last-write-wins
+//!
+//! An earlier attempt can have the latest timestamp, and so discard other writes. If it were then replaced,
+//! they would have lost to an older version, perhaps even to the one that they overwrote. In two cases, it
+//! therefore competes by its timestamp: see [`Version::must_compete_with`].
 
 #[cfg(test)]
 mod laws;
 
 use alloc::vec::Vec;
 
-use super::{Context, Expiry, Siblings, Value, Version, VersionVector};
+use super::{Context, Dot, Expiry, Policy, Siblings, Value, Version, VersionVector};
 use crate::model::encodings::attempt::{Attempt, RequestHash};
 use crate::model::id::RequestId;
 use crate::model::time::WallTime;
@@ -151,6 +157,26 @@ impl Version {
         other.dot.actor.is_change_lane() && other_writes.all(|dot| self.past.contains_version_of(*dot))
     }
 
+    /// Returns whether, under last-write-wins, this earlier attempt is not simply replaced by `successor`.
+    ///
+    /// That matters only if it has discarded a write that `successor` has not seen. It then competes with its
+    /// own retry, which has the same value, and with a version that it has already won against. Such a
+    /// version knows of the retry only because it has won against that on another replica.
+    fn must_compete_with(&self, successor: &Self) -> bool {
+        if self.request != successor.request && !self.past.contains(successor.dot) {
+            return false;
+        }
+
+        let mut seen = successor.past.clone();
+        seen.insert(successor.dot);
+        self.past.actor_entries().iter().any(|dot| !seen.contains(*dot))
+    }
+
+    /// Returns whether `entry` of a causal history is an attempt of the request that wrote this version.
+    pub(super) fn is_own_attempt(&self, entry: Dot) -> bool {
+        Attempt::of_entry(entry).is_some_and(|attempt| attempt.request == RequestHash::of(self.request))
+    }
+
     fn covers_past_of(&self, other: &Self) -> bool {
         other
             .past
@@ -162,8 +188,8 @@ impl Version {
 
 impl Siblings {
     /// Returns both states without the earlier attempts of retried requests, or `None` if neither changes.
-    pub(super) fn without_earlier_attempts(&self, other: &Self) -> Option<[Self; 2]> {
-        let retries = Retries::find(self, other)?;
+    pub(super) fn without_earlier_attempts(&self, other: &Self, policy: Policy) -> Option<[Self; 2]> {
+        let retries = Retries::find(self, other, policy)?;
         if !retries.versions().any(|version| retries.must_change(version)) {
             return None;
         }
@@ -186,10 +212,11 @@ struct Retries<'a> {
     theirs: &'a Siblings,
     /// The requests that have an attempt entry in either state, sorted.
     requests: Vec<RequestHash>,
+    policy: Policy,
 }
 
 impl<'a> Retries<'a> {
-    fn find(ours: &'a Siblings, theirs: &'a Siblings) -> Option<Self> {
+    fn find(ours: &'a Siblings, theirs: &'a Siblings, policy: Policy) -> Option<Self> {
         let versions = ours.versions().iter().chain(theirs.versions());
         let mut requests: Vec<RequestHash> = versions
             .flat_map(|version| version.past.attempts().iter())
@@ -204,6 +231,7 @@ impl<'a> Retries<'a> {
             ours,
             theirs,
             requests,
+            policy,
         })
     }
 
@@ -213,7 +241,10 @@ impl<'a> Retries<'a> {
 
     /// Returns the versions that are, or have replaced, a later attempt of the request that wrote `old`.
     fn successors(&self, old: &Version) -> impl Iterator<Item = &'a Version> {
-        self.versions().filter(move |new| new.knows_later_attempt_of(old))
+        let is_last_write_wins = self.policy == Policy::LastWriteWins;
+        self.versions().filter(move |new| {
+            new.knows_later_attempt_of(old) && !(is_last_write_wins && old.must_compete_with(new))
+        })
     }
 
     fn is_earlier_attempt(&self, version: &Version) -> bool {

@@ -344,7 +344,7 @@ impl Siblings {
             return other.clone();
         }
 
-        if let Some([ours, theirs]) = self.without_earlier_attempts(other) {
+        if let Some([ours, theirs]) = self.without_earlier_attempts(other, policy) {
             return ours.merge(&theirs, policy);
         }
 
@@ -491,7 +491,8 @@ impl Siblings {
                 if dot.actor == latest.dot.actor {
                     dot.counter = dot.counter.min(latest.dot.counter - 1);
                 }
-                if dot.counter > 0 {
+                // An earlier attempt must remain one, so that a client that has read the retry replaces it.
+                if dot.counter > 0 && !latest.is_own_attempt(dot) {
                     winner.past.insert(dot);
                 }
             }

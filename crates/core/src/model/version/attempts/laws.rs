@@ -143,6 +143,68 @@ fn a_late_first_attempt_does_not_undo_a_later_write_under_any_policy() {
     }
 }
 
+/// Returns the state after a write to an empty replica, whose clock shows `time`.
+fn written_alone(time: u64, request: usize, context: Context) -> Siblings {
+    let mut record = Record::default();
+    coordinate(&mut record, time, request, context, Policy::LastWriteWins);
+    record.siblings
+}
+
+/// Returns the requests that can win once all `states` are merged. Each can be merged on several replicas.
+fn possible_winners(states: &[Siblings]) -> BTreeSet<usize> {
+    let mut reached: Vec<(Siblings, u32)> = states.iter().cloned().zip((0..).map(|bit| 1 << bit)).collect();
+    for _ in 0..3 {
+        let known = reached.clone();
+        for (ours, our_bits) in &known {
+            for (theirs, their_bits) in &known {
+                let merged = (ours.merge(theirs, Policy::LastWriteWins), our_bits | their_bits);
+                if !reached.contains(&merged) {
+                    reached.push(merged);
+                }
+            }
+        }
+    }
+
+    reached.retain(|(_, bits)| bits.count_ones() as usize == states.len());
+    assert!(reached.iter().all(|(state, _)| state.is_found()));
+    reached.iter().flat_map(|(state, _)| requests_in(state)).collect()
+}
+
+/// Runs `check` with every order of four timestamps in which the last write is later than the one at index
+/// `overwritten`, as its coordinator ensures.
+fn with_any_clocks(overwritten: usize, check: impl Fn([u64; 4])) {
+    for number in 0..4 * 4 * 4 * 4 {
+        let times = [1, 4, 16, 64].map(|place| 10 + 10 * (number / place % 4));
+        if BTreeSet::from(times).len() == 4 && times[3] > times[overwritten] {
+            check(times);
+        }
+    }
+}
+
+#[test]
+fn a_retry_does_not_bring_back_a_value_that_another_client_has_overwritten() {
+    with_any_clocks(2, |times| {
+        let first_attempt = written_alone(times[0], 1, Context::EMPTY);
+        let retry = written_alone(times[1], 1, Context::EMPTY.with_attempt(RequestId(1), 1));
+        let old = written_alone(times[2], 2, Context::EMPTY);
+        let new = written_alone(times[3], 3, old.context());
+        let winners = possible_winners(&[first_attempt, retry, old, new]);
+        assert!(!winners.is_empty() && !winners.contains(&2), "{times:?}");
+    });
+}
+
+#[test]
+fn a_concurrent_write_does_not_bring_back_a_retried_value_that_was_overwritten() {
+    with_any_clocks(1, |times| {
+        let first_attempt = written_alone(times[0], 1, Context::EMPTY);
+        let retry = written_alone(times[1], 1, Context::EMPTY.with_attempt(RequestId(1), 1));
+        let concurrent = written_alone(times[2], 2, Context::EMPTY);
+        let new = written_alone(times[3], 3, retry.context());
+        let winners = possible_winners(&[first_attempt, retry, concurrent, new]);
+        assert!(!winners.is_empty() && !winners.contains(&1), "{times:?}");
+    });
+}
+
 #[test]
 fn a_past_keeps_the_newest_attempt_entries() {
     let mut record = Record::default();
