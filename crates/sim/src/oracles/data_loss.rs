@@ -10,6 +10,7 @@ use cartwheel_check::WriteId;
 use cartwheel_core::Key;
 use cartwheel_core::bucket::Bucket;
 use cartwheel_core::id::NodeId;
+use cartwheel_core::membership::{MetadataValue, Register};
 use cartwheel_core::version::{Actor, Siblings, Version};
 
 use super::Oracle;
@@ -19,6 +20,11 @@ use crate::util::node_index::NodeIndex;
 use crate::workload::changes::has_seen;
 use crate::workload::{Clients, WriteSet};
 use crate::world::cluster_snapshot::ClusterSnapshot;
+
+/// Its count is the first boot with unreplicated writes, and its writer the first with W = 1, if later.
+type RescueNote = Register<Option<MetadataValue>>;
+/// The writer of a [`RescueNote`] if no write had W = 1.
+const NO_W1: NodeId = NodeId(1);
 
 impl Oracle {
     /// Records the acknowledged writes of which the latest faults left no readable copy.
@@ -136,25 +142,38 @@ impl Oracle {
             .on_old_copy(snapshot.at_ns, NodeIndex::from_id(node));
         self.excuse_reaped_writes(snapshot, node, |key, _| has_one_home(snapshot, key));
 
-        let saved = snapshot.disk(node).cluster.as_ref();
-        let lone_boots = saved.and_then(|cluster| cluster.metadata.get(&b"cluster-lone-boots"[..]));
-
         // After a restart, a node knows only the buckets of its imports.
         let start = snapshot.process(node).starts;
         let mut buckets = self.stale_disks.earlier_imports(node, start, DiskState::Stale);
-        if lone_boots.is_some() {
+        if rescue_note(snapshot, node).is_some() {
             buckets.extend(self.stale_disks.earlier_imports(node, start, DiskState::Current));
         }
         self.excuse_keys(snapshot, node, |key| {
             buckets.iter().any(|bucket| bucket.contains(key))
         });
 
-        if let Some(first) = lone_boots {
-            let is_rescued = |actor: Actor| actor.node == node && actor.boot >= first.count;
-            self.excuse_reaped_writes(snapshot, node, |key, actor| {
-                is_rescued(actor) || has_gap_without_others(snapshot.disk(node).read(key), is_rescued)
-            });
+        self.excuse_rescued_writes(snapshot, node);
+    }
+
+    /// Called when some node learns that `node` has left or was removed. If that one is waiting on a stale
+    /// disk, it now rescues more.
+    pub(super) fn on_member_gone(&mut self, snapshot: &ClusterSnapshot<'_>, node: NodeId) {
+        if self.stale_disks.contains(node) && snapshot.status(node).is_some_and(|status| !status.serves()) {
+            self.excuse_rescued_writes(snapshot, node);
         }
+    }
+
+    fn excuse_rescued_writes(&mut self, snapshot: &ClusterSnapshot<'_>, node: NodeId) {
+        let is_gone = snapshot.statuses().any(|status| status.cluster().is_gone(node));
+        let Some(first_boot) = rescue_note(snapshot, node).and_then(|note| first_rescued_boot(note, is_gone))
+        else {
+            return;
+        };
+
+        let is_rescued = |actor: Actor| actor.node == node && actor.boot >= first_boot;
+        self.excuse_reaped_writes(snapshot, node, |key, actor| {
+            is_rescued(actor) || has_gap_without_others(snapshot.disk(node).read(key), is_rescued)
+        });
     }
 
     fn excuse_keys(&mut self, snapshot: &ClusterSnapshot<'_>, node: NodeId, is_kept: impl Fn(&Key) -> bool) {
@@ -201,6 +220,23 @@ impl Oracle {
     }
 }
 
+/// Returns the note in which `node` has saved when it coordinated writes before it had heard from all members.
+fn rescue_note<'a>(snapshot: &'a ClusterSnapshot<'_>, node: NodeId) -> Option<&'a RescueNote> {
+    let saved = snapshot.disk(node).cluster.as_ref()?;
+    saved.metadata.get(&b"cluster-lone-boots"[..])
+}
+
+/// Returns the first boot whose writes a node rescues. Those with W > 1 matter only to a former member.
+fn first_rescued_boot(note: &RescueNote, is_gone: bool) -> Option<u64> {
+    if is_gone {
+        Some(note.count)
+    } else if note.by == NO_W1 {
+        None
+    } else {
+        Some(note.count.max(note.by.0))
+    }
+}
+
 /// Returns whether a rescued version of `state` cannot be sent without its siblings, because only they account
 /// for an earlier write of its actor.
 fn has_gap_without_others(state: &Siblings, is_rescued: impl Fn(Actor) -> bool) -> bool {
@@ -231,6 +267,19 @@ mod tests {
 
     use super::*;
     use crate::oracles::test_history::{dot, siblings, version};
+
+    #[test]
+    fn only_a_former_member_is_excused_for_boots_without_w1() {
+        let note = |by| RescueNote {
+            count: 3,
+            by,
+            value: None,
+        };
+        assert_eq!(first_rescued_boot(&note(NO_W1), false), None);
+        assert_eq!(first_rescued_boot(&note(NodeId(0)), false), Some(3));
+        assert_eq!(first_rescued_boot(&note(NodeId(5)), false), Some(5));
+        assert_eq!(first_rescued_boot(&note(NO_W1), true), Some(3));
+    }
 
     #[test]
     fn a_peers_version_is_excused_only_if_a_rescued_one_has_not_seen_what_it_replaced() {

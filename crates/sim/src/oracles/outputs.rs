@@ -60,6 +60,9 @@ impl Oracle {
             },
             Output::Event(Event::OldDataKept) => self.on_old_data_kept(snapshot, node),
             Output::Event(Event::OldCopy { .. }) => self.on_old_copy(snapshot, node),
+            Output::Event(Event::MemberChanged { node, status }) if status.is_gone() => {
+                self.on_member_gone(snapshot, *node);
+            }
             Output::Event(Event::HintRefused { home, key }) => {
                 self.on_hint_refused(snapshot, node, *home, key);
             }

@@ -21,6 +21,8 @@ use crate::world::cluster_snapshot::ClusterSnapshot;
 
 /// The number of hints delivered to one home at a time (`hint_batch_max`, which no scenario sets).
 const PAGE_KEYS_MAX: u64 = 64;
+/// A pass waits one second longer for its replies for each this many bytes of values, in case the link is slow.
+const PAGE_BYTES_PER_SECOND: u64 = 256 << 10;
 
 /// How long a deliverable hint may wait.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Default)]
@@ -28,6 +30,8 @@ pub struct DeliveryLimit {
     attempt_ns: u64,
     attempts: u64,
     page_ns: u64,
+    /// One second on the slowest clock.
+    second_ns: u64,
     /// The time per record while background work is throttled to its minimum rate, or zero without
     /// throttling.
     record_ns: u64,
@@ -73,14 +77,16 @@ impl DeliveryLimit {
             attempt_ns,
             attempts,
             page_ns: drifted(wait),
+            second_ns: drifted(1_000_000_000),
             record_ns: drifted(record_ns),
         }
     }
 
-    /// Returns the time limit for all hints of a home. The node stores `keys` hints for it, and `all` hints
-    /// in total.
-    pub fn ns(self, keys: usize, all: usize) -> u64 {
+    /// Returns the time limit for all hints of a home. The node stores `keys` hints for it, whose values have
+    /// `bytes`, and `all` hints in total.
+    pub fn ns(self, keys: usize, bytes: u64, all: usize) -> u64 {
         self.attempts * self.attempt_ns
+            + bytes / PAGE_BYTES_PER_SECOND * self.second_ns
             + (keys as u64).div_ceil(PAGE_KEYS_MAX) * self.page_ns
             + (all as u64 * BACKGROUND_SHARE + BACKGROUND_QUEUE) * self.record_ns
     }
@@ -132,7 +138,8 @@ impl HintOracle {
         for (holder, process) in NodeIndex::all(snapshot.processes.len()).zip(snapshot.processes) {
             for (&home, keys) in &process.disk.hint_index {
                 let deliverable_since = deliverable_since(snapshot, holder, NodeIndex::from_id(home));
-                let limit_ns = self.limit.ns(keys.len(), process.disk.hints());
+                let bytes = keys.iter().map(|key| process.disk.read(key).value_bytes()).sum();
+                let limit_ns = self.limit.ns(keys.len(), bytes, process.disk.hints());
                 for key in keys {
                     found.push(FoundHint {
                         holder: holder.id(),
@@ -231,6 +238,7 @@ mod tests {
         attempt_ns: 1_000_000_000,
         attempts: 4,
         page_ns: 500_000_000,
+        second_ns: 1_000_000_000,
         record_ns: 0,
     };
 
@@ -244,7 +252,7 @@ mod tests {
             key,
             state: Digest(state),
             deliverable_since,
-            limit_ns: LIMIT.ns(1, 1),
+            limit_ns: LIMIT.ns(1, 0, 1),
         }]
     }
 
@@ -289,8 +297,14 @@ mod tests {
     #[test]
     fn more_hints_get_more_time() {
         assert_eq!(
-            (LIMIT.ns(64, 64), LIMIT.ns(65, 65)),
+            (LIMIT.ns(64, 0, 64), LIMIT.ns(65, 0, 65)),
             (4_500_000_000, 5_000_000_000)
         );
+    }
+
+    #[test]
+    fn only_large_values_get_more_time() {
+        assert_eq!(LIMIT.ns(1, (256 << 10) - 1, 1), 4_500_000_000);
+        assert_eq!(LIMIT.ns(1, 1 << 20, 1), 8_500_000_000);
     }
 }
