@@ -76,7 +76,7 @@ drills seeds="0..20" name="":
 drawn-drills seeds="0..100" words="":
     TEST_TIME_LIMIT=4h CARTWHEEL_DRILLS={{quote(words)}} CARTWHEEL_DRILL_SEEDS={{quote(seeds)}} ci/test.sh --release --test drills -- --ignored drawn::campaign
 
-# Run the swarm, drawn drills and one key's histories in turns, as the nightly workflow does (docs/lab/fuzzing.md).
+# Run the swarm, drawn drills, regression scenarios and one key's histories, as the nightly workflow does (docs/lab/fuzzing.md).
 [group("simulate")]
 campaign first_seed="0" minutes="50":
     ci/sim/campaign.sh {{first_seed}} {{minutes}}
