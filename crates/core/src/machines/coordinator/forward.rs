@@ -445,6 +445,7 @@ impl ForwardedPuts {
             let write = Arc::make_mut(&mut put.write);
             write.context = write.context.with_forwarded_time(ForwardedTime(write.written_at));
         }
+        put.silent_candidates.extend(forward.undecided);
         Some((forward.caller, put))
     }
 

@@ -15,7 +15,7 @@ use crate::model::version::Policy;
 const STAND_IN_ACTORS_MAX: usize = 2;
 
 /// Returns the nodes that may coordinate the put, in reverse order. Slow homes are asked after the other homes,
-/// and suspected nodes last.
+/// nodes that have already ignored this put after the fallbacks, and suspected nodes last.
 pub(super) fn candidates(cx: &mut Cx, put: &PutRequest) -> Vec<NodeId> {
     let me = cx.me();
     let list = cx.preference_list(&put.key, put.needs.n);
@@ -37,8 +37,11 @@ pub(super) fn candidates(cx: &mut Cx, put: &PutRequest) -> Vec<NodeId> {
         candidates.push(me);
     }
 
-    // The sort is stable, and moves the suspected nodes to the end.
-    candidates.sort_by_key(|&node| node != me && cx.env.is_unavailable(node));
+    // The sort is stable, so it only moves nodes to the end.
+    candidates.sort_by_key(|&node| {
+        let is_suspected = node != me && cx.env.is_unavailable(node);
+        (is_suspected, put.silent_candidates.contains(&node))
+    });
     candidates.reverse();
     candidates
 }

@@ -2,6 +2,7 @@
 
 use alloc::boxed::Box;
 use alloc::sync::Arc;
+use alloc::vec::Vec;
 
 use crate::env::cx::{Caller, Cx};
 use crate::io::boundary::reply::ClientError;
@@ -45,6 +46,8 @@ pub(crate) struct PutRequest {
     /// Whether this node coordinates the put only if no other node accepts it. It then waits for its store,
     /// however slow.
     pub is_last_resort: bool,
+    /// The nodes that did not answer their offers before this node took the put back.
+    pub silent_candidates: Vec<NodeId>,
 }
 
 /// What the quorum of a put was computed from.
@@ -68,6 +71,7 @@ impl PutRequest {
             has_repeated_read: false,
             has_expired_values: false,
             is_last_resort: false,
+            silent_candidates: Vec::new(),
         }
     }
 
