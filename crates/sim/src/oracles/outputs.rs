@@ -200,6 +200,10 @@ impl Oracle {
             .replica_requests
             .on_message(snapshot.at_ns, node, message);
 
+        if let ReplicaMessage::Write { key, siblings, .. } = message {
+            self.hints.on_write_sent(snapshot, node, to, key, siblings);
+        }
+
         if let Some(op) = message.acknowledges()
             && let Some(request) = self.known.replica_requests.get(to, op)
             && let Some(state) = &request.state

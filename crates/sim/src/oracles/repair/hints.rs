@@ -9,7 +9,7 @@ use std::collections::BTreeMap;
 use cartwheel_check::{Skip, ViolationKind};
 use cartwheel_core::Key;
 use cartwheel_core::id::NodeId;
-use cartwheel_core::version::Digest;
+use cartwheel_core::version::{Digest, Siblings};
 
 use crate::oracles::Findings;
 use crate::oracles::findings::{found, number};
@@ -82,11 +82,11 @@ impl DeliveryLimit {
         }
     }
 
-    /// Returns the time limit for all hints of a home. The node stores `keys` hints for it, whose values have
-    /// `bytes`, and `all` hints in total.
-    pub fn ns(self, keys: usize, bytes: u64, all: usize) -> u64 {
+    /// Returns the time limit for all hints of a home. The node stores `keys` hints for it, and `all` hints
+    /// in total. The values in the largest page that it has sent there had `page_bytes`.
+    pub fn ns(self, keys: usize, page_bytes: u64, all: usize) -> u64 {
         self.attempts * self.attempt_ns
-            + bytes / PAGE_BYTES_PER_SECOND * self.second_ns
+            + page_bytes / PAGE_BYTES_PER_SECOND * self.second_ns
             + (keys as u64).div_ceil(PAGE_KEYS_MAX) * self.page_ns
             + (all as u64 * BACKGROUND_SHARE + BACKGROUND_QUEUE) * self.record_ns
     }
@@ -96,6 +96,27 @@ impl DeliveryLimit {
 pub struct HintOracle {
     limit: DeliveryLimit,
     pending: BTreeMap<HintId, PendingHint>,
+    /// By holder and home. A pass can still be waiting for a page whose keys have shrunk since.
+    pages: BTreeMap<(NodeId, NodeId), SentPages>,
+}
+
+/// The hinted states that a node has sent to one home. Those of one instant form a page.
+#[derive(Debug, Default)]
+struct SentPages {
+    last_at_ns: u64,
+    last_bytes: u64,
+    largest_bytes: u64,
+}
+
+impl SentPages {
+    fn add(&mut self, at_ns: u64, bytes: u64) {
+        if at_ns != self.last_at_ns {
+            self.last_at_ns = at_ns;
+            self.last_bytes = 0;
+        }
+        self.last_bytes += bytes;
+        self.largest_bytes = self.largest_bytes.max(self.last_bytes);
+    }
 }
 
 #[derive(Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
@@ -129,7 +150,22 @@ impl HintOracle {
     pub fn new(limit: DeliveryLimit) -> Self {
         Self {
             limit,
-            pending: BTreeMap::new(),
+            ..Self::default()
+        }
+    }
+
+    pub fn on_write_sent(
+        &mut self,
+        snapshot: &ClusterSnapshot<'_>,
+        from: NodeId,
+        to: NodeId,
+        key: &Key,
+        state: &Siblings,
+    ) {
+        let hinted = snapshot.disk(from).hint_index.get(&to);
+        if hinted.is_some_and(|keys| keys.contains(key)) {
+            let pages = self.pages.entry((from, to)).or_default();
+            pages.add(snapshot.at_ns, state.value_bytes());
         }
     }
 
@@ -138,8 +174,9 @@ impl HintOracle {
         for (holder, process) in NodeIndex::all(snapshot.processes.len()).zip(snapshot.processes) {
             for (&home, keys) in &process.disk.hint_index {
                 let deliverable_since = deliverable_since(snapshot, holder, NodeIndex::from_id(home));
-                let bytes = keys.iter().map(|key| process.disk.read(key).value_bytes()).sum();
-                let limit_ns = self.limit.ns(keys.len(), bytes, process.disk.hints());
+                let pages = self.pages.get(&(holder.id(), home));
+                let page_bytes = pages.map_or(0, |pages| pages.largest_bytes);
+                let limit_ns = self.limit.ns(keys.len(), page_bytes, process.disk.hints());
                 for key in keys {
                     found.push(FoundHint {
                         holder: holder.id(),
@@ -306,5 +343,15 @@ mod tests {
     fn only_large_values_get_more_time() {
         assert_eq!(LIMIT.ns(1, (256 << 10) - 1, 1), 4_500_000_000);
         assert_eq!(LIMIT.ns(1, 1 << 20, 1), 8_500_000_000);
+    }
+
+    #[test]
+    fn sending_a_page_again_gains_no_time() {
+        let mut pages = SentPages::default();
+        for at_ns in 1..10 {
+            pages.add(at_ns, 100);
+            pages.add(at_ns, 20);
+        }
+        assert_eq!(pages.largest_bytes, 120);
     }
 }

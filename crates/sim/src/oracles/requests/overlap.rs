@@ -112,6 +112,8 @@ impl OverlapOracle {
         // Copy on write: a pending get keeps the writes that were acknowledged when it started.
         let acked = Arc::make_mut(self.acked.get_or_default(key.clone()));
         if acked.n != n {
+            // A pending get would keep the earlier writes, but not their exemptions.
+            self.gets.retain(|_, get| get.key != *key);
             let by_homes = vec![WriteSet::default(); usize::from(n) + 1];
             *acked = AckedWrites {
                 n,
