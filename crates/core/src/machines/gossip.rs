@@ -385,6 +385,12 @@ impl Gossip {
 
         match message {
             MembershipMessage::Digest { digest, ready } => {
+                // A node sends its first digests before its store has reported a mark.
+                if !ready {
+                    self.marks.note_restart(from);
+                    self.tell_starting_peer(cx, from);
+                }
+
                 // This message does not say whether the peer has all its data, but the cluster state does.
                 let is_lost = cx.env.cluster.is_lost(from);
                 self.on_digest(cx, from, digest, PeerData::reported(ready, !is_lost), None);
@@ -397,10 +403,8 @@ impl Gossip {
                 yours,
             } => {
                 self.marks.note_boot(from, mine);
-                if !ready && cx.startup.is_serving() {
-                    // The peer is waiting to hear what others remember of its store. Send that even if the
-                    // digests differ, because `on_digest` then sends only the cluster state.
-                    self.send_digest(cx, from);
+                if !ready {
+                    self.tell_starting_peer(cx, from);
                 }
 
                 self.marks.note(from, mine);
@@ -419,6 +423,14 @@ impl Gossip {
                     self.declare_stale(cx, cx.env.boot.number);
                 }
             }
+        }
+    }
+
+    /// Sends `peer` what this node remembers of its store. That must arrive before the cluster state, with
+    /// which the peer may start to serve.
+    fn tell_starting_peer(&self, cx: &mut Cx, peer: NodeId) {
+        if cx.startup.is_serving() {
+            self.send_digest(cx, peer);
         }
     }
 
@@ -450,9 +462,6 @@ impl Gossip {
                 self.send_digest(cx, from);
             }
         } else {
-            if !ready && cx.startup.is_serving() {
-                self.send_digest(cx, from);
-            }
             cx.startup.note_compared(cx.env, from, &cx.env.cluster);
         }
 

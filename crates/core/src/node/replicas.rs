@@ -69,8 +69,8 @@ impl Machines {
         }
     }
 
-    /// Returns whether `message` may be handled, and replies with an error to a request that may not. A read
-    /// or its reply can also start a comparison of cluster states with `from`.
+    /// Returns whether `message` may be handled, and replies with an error to a request that may not. It can
+    /// also start a comparison of cluster states with `from`.
     fn admit_replica_message(&mut self, cx: &mut Cx, from: NodeId, message: &ReplicaMessage) -> bool {
         let is_serving = cx.startup.is_serving();
         match *message {
@@ -87,6 +87,17 @@ impl Machines {
             ReplicaMessage::Write { op, .. } | ReplicaMessage::Confirm { op, .. } if !is_serving => {
                 ReplicaServer::write_reply(cx, from, op, Err(ReplicaError::Overloaded));
                 false
+            }
+            // A peer whose join this node has missed suggests a stale disk. With one home per key, the write
+            // would then have to be rescued, which can bring back the deleted keys of its bucket.
+            ReplicaMessage::Write { op, .. }
+                if cx.env.cluster.homes_per_key() == 1 && !cx.env.cluster.has_joined(from) =>
+            {
+                let has_compared = self.gossip.ensure_compared_with(cx, from);
+                if !has_compared {
+                    ReplicaServer::write_reply(cx, from, op, Err(ReplicaError::Overloaded));
+                }
+                has_compared
             }
             // A get ignores a peer until the two have compared cluster states, and then asks it again. This
             // node's disk may be stale, with a value that has since been deleted and reaped. The peer's reply

@@ -393,6 +393,21 @@ impl TestCluster {
         self.deliver_messages();
     }
 
+    /// Restarts a node, whose store then reports `commits`, as a real one does.
+    pub fn restart_with_commits(&mut self, node: u64, commits: u64) {
+        self.start(node);
+        self.report_commits(node, commits);
+    }
+
+    pub fn report_commits(&mut self, node: u64, commits: u64) {
+        self.handle(node, Input::Storage(StorageCompletion::Holds { commits }));
+        self.deliver_messages();
+    }
+
+    pub fn lose_cluster_state(&mut self, node: u64) {
+        self.clusters.remove(&node);
+    }
+
     /// Restarts a node, and advances time until it has stopped waiting for unresponsive peers.
     pub fn restart_with_silent_peers(&mut self, node: u64) {
         self.restart(node);

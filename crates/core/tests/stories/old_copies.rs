@@ -269,3 +269,47 @@ fn a_stale_copy_is_not_kept_for_a_member_that_recovers_without_it() {
     assert_eq!(nodes_that_started_over(&cluster), ["n1"]);
     assert!((1..=5).all(|node| cluster.records(node) == 0));
 }
+
+#[test]
+fn a_copy_from_any_boot_is_detected_before_its_node_serves() {
+    for restarts in 0..3 {
+        let mut cluster = TestCluster::new(3);
+        for node in 1..=3 {
+            cluster.report_commits(node, 1);
+        }
+        for commits in 2..2 + restarts {
+            cluster.advance(LONG);
+            cluster.restart_with_commits(3, commits);
+        }
+        cluster.report_commits(3, 9);
+        cluster.advance(LONG);
+
+        cluster.restart_with_commits(3, 8);
+        let detections = cluster.count_events(|event| matches!(event, Event::OldCopy { .. }));
+        assert_eq!(detections, 1, "{restarts}");
+    }
+}
+
+#[test]
+fn a_disk_without_a_cluster_state_is_quarantined_only_if_the_cluster_has_reaped() {
+    for has_reaped in [false, true] {
+        let mut cluster = TestCluster::new(3);
+        cluster.put(1, "milk", Context::EMPTY);
+        let copy = cluster.copy_disk(3);
+        if has_reaped {
+            delete_and_reap(&mut cluster);
+        }
+
+        // After their restart, the peers no longer remember how much the disk contained.
+        cluster.cut.insert(3);
+        cluster.restart_all(vec![copy]);
+        cluster.advance(LONG);
+        cluster.lose_cluster_state(3);
+        cluster.cut.clear();
+        cluster.restart_with_commits(3, 1);
+        cluster.advance(3 * LONG);
+
+        assert_eq!(nodes_that_started_over(&cluster).len(), usize::from(has_reaped));
+        assert!((1..=3).all(|node| cluster.records(node) == usize::from(!has_reaped)));
+    }
+}

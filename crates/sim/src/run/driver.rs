@@ -105,7 +105,7 @@ impl Simulator<'_> {
 
     /// Tells a core that has just started how many commits its store holds, and where it has gaps.
     fn report_store_at_start(&mut self, node: NodeIndex) {
-        let commits = self.nodes[node].disk.log.written();
+        let commits = self.nodes[node].disk.commits_at_start();
         self.handle(node, Input::Storage(StorageCompletion::Holds { commits }));
         if let Some(gaps) = &self.nodes[node].disk.gaps {
             self.handle(node, Input::Storage(gaps.report()));

@@ -279,6 +279,15 @@ impl Disk {
         self.replace_record(key, record);
     }
 
+    /// Returns the number of commits that the store reports to a node that starts.
+    ///
+    /// No real disk has records without a commit. If a node has lost its cluster state, it would take a disk
+    /// with only preloaded records for empty.
+    pub fn commits_at_start(&self) -> u64 {
+        let has_remains = self.boots > 1 && self.cluster.is_none() && self.keys().next().is_some();
+        self.log.written().max(u64::from(has_remains))
+    }
+
     /// Replaces the record of `key`, and logs the update so that a crash can undo it.
     fn store(&mut self, ticket: Ticket, key: &Key, after: Option<Record>) {
         let before = self.replace_record(key, after.as_ref());

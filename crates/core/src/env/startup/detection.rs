@@ -117,11 +117,17 @@ impl Startup {
         !has_planted_bug && env.boot.cluster.is_none() && has_data
     }
 
-    /// Returns whether `theirs` newly shows that these remains belong to a store that served in the cluster.
-    pub fn has_remains_of_known_store(&self, env: &Env, theirs: &Cluster) -> bool {
-        self.data == LocalData::NoConclusion
-            && self.has_remains(env)
-            && last_boot_of_unknown_store(env, theirs).is_some()
+    /// Returns whether `theirs` newly shows that these remains may contain deleted values: they belong to
+    /// another store that served in the cluster, or it has reaped. Only the lost state could have shown that
+    /// the disk is not older than that reaping.
+    pub fn has_suspect_remains(&self, env: &Env, theirs: &Cluster) -> bool {
+        if self.data != LocalData::NoConclusion || !self.has_remains(env) {
+            return false;
+        }
+
+        let may_have_missed_reaping =
+            theirs.is_active(env.config.node) && theirs.reaping_fence() > env.cluster.fence;
+        may_have_missed_reaping || last_boot_of_unknown_store(env, theirs).is_some()
     }
 
     /// Returns whether this node must recover all its partitions, although it can keep its data: it has run

@@ -11,7 +11,7 @@ use crate::env::cx::Env;
 use crate::model::flaw::Flaw;
 use crate::model::id::NodeId;
 use crate::model::membership::boots::BootLog;
-use crate::model::membership::{BootConflict, Cluster, Feature, MemberStatus};
+use crate::model::membership::{BootConflict, Cluster, Feature};
 use crate::model::ring::Phase;
 use crate::model::time::Instant;
 
@@ -378,9 +378,8 @@ impl Startup {
     /// A majority's confirmation does not extend to a peer whose join this node has missed. The cluster may
     /// have grown since the disks of that majority were copied.
     pub fn is_compared_with(&self, env: &Env, peer: NodeId) -> bool {
-        let has_joined = |status| status != MemberStatus::Joining;
         env.boot.cluster.is_none()
-            || (self.is_known_to_majority && env.cluster.status(peer).is_some_and(has_joined))
+            || (self.is_known_to_majority && env.cluster.has_joined(peer))
             || self.survey.compared_with.contains(&peer)
             || self.kept_after_hearing.contains(&peer)
     }

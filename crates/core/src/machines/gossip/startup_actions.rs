@@ -79,7 +79,7 @@ impl Gossip {
             self.declare_stale(cx, cx.env.boot.number);
         }
 
-        if cx.startup.has_remains_of_known_store(cx.env, theirs) {
+        if cx.startup.has_suspect_remains(cx.env, theirs) {
             cx.startup.distrust_data(cx.now.monotonic);
             self.declare_stale(cx, cx.env.boot.number);
         }

@@ -185,6 +185,12 @@ impl Cluster {
         self.members.has_gone() && self.status(node).is_some_and(MemberStatus::is_gone)
     }
 
+    /// Returns whether `node` is a member, or was one.
+    pub(crate) fn has_joined(&self, node: NodeId) -> bool {
+        self.status(node)
+            .is_some_and(|status| status != MemberStatus::Joining)
+    }
+
     /// Returns whether `node` is known, and has neither left nor been removed.
     fn is_remaining(&self, node: NodeId) -> bool {
         self.status(node).is_some_and(|status| !status.is_gone())

@@ -53,6 +53,8 @@ pub(crate) struct StoreMarks(BTreeMap<NodeId, NodeMarks>);
 #[derive(Clone, Debug)]
 struct NodeMarks {
     last: StoreMark,
+    /// Whether the node has started since `last`, without reporting its new boot yet.
+    has_restarted: bool,
     /// The highest marks of the node. The marks of one store are from different boots, and each is higher
     /// than the one before.
     highest: Vec<StoreMark>,
@@ -69,9 +71,11 @@ impl StoreMarks {
     pub fn note(&mut self, node: NodeId, mark: StoreMark) {
         let known = self.0.entry(node).or_insert(NodeMarks {
             last: mark,
+            has_restarted: false,
             highest: Vec::new(),
         });
         known.last = mark;
+        known.has_restarted = false;
 
         let of_store = known
             .highest
@@ -91,16 +95,24 @@ impl StoreMarks {
     /// Records which boot a known store is in, so that [`of`](Self::of) chooses among all earlier ones.
     pub fn note_boot(&mut self, node: NodeId, mark: StoreMark) {
         if let Some(known) = self.0.get_mut(&node)
-            && known.last.store == mark.store
+            && known.highest.iter().any(|highest| highest.store == mark.store)
         {
             known.last = mark;
+            known.has_restarted = false;
+        }
+    }
+
+    /// Records that `node` has started, so that all its marks are from earlier boots.
+    pub fn note_restart(&mut self, node: NodeId) {
+        if let Some(known) = self.0.get_mut(&node) {
+            known.has_restarted = true;
         }
     }
 
     /// Forgets what `node` contained before its current boot. It knows that it has lost data, and may
     /// continue with the rest.
     pub fn forget_earlier_boots(&mut self, node: NodeId) {
-        if let Some(NodeMarks { last, highest }) = self.0.get_mut(&node) {
+        if let Some(NodeMarks { last, highest, .. }) = self.0.get_mut(&node) {
             *highest = alloc::vec![*last];
         }
     }
@@ -108,10 +120,14 @@ impl StoreMarks {
     /// Returns the mark that can prove to `node` that its disk is stale: the highest from before its current
     /// boot, or else the highest of all.
     pub fn of(&self, node: NodeId) -> Option<StoreMark> {
-        let NodeMarks { last, highest } = self.0.get(&node)?;
+        let NodeMarks {
+            last,
+            has_restarted,
+            highest,
+        } = self.0.get(&node)?;
         let of_store = || highest.iter().rev().filter(|mark| mark.store == last.store);
         of_store()
-            .find(|mark| mark.boot < last.boot)
+            .find(|mark| *has_restarted || mark.boot < last.boot)
             .or_else(|| of_store().next())
             .copied()
     }
@@ -246,11 +262,16 @@ impl fmt::Display for NotReadyReason {
                  stop one of the two"
             ),
             Self::OldCopy { awaited } => {
+                let members = if *awaited == 1 {
+                    "member is up and has all its"
+                } else {
+                    "members are up and have all their"
+                };
                 write!(
                     f,
                     "it is on a disk with less data than its peers remember; it quarantines that \
-                    data and fetches everything again once {awaited} more members are up and have all \
-                    their data, or keeps it if it is newer than all reaped tombstones, or if other \
+                    data and fetches everything again once {awaited} more {members} \
+                    data, or keeps it if it is newer than all reaped tombstones, or if other \
                     members turn out to lack data too"
                 )
             }
@@ -324,7 +345,7 @@ mod tests {
                 );
             }
             let stale_copy = mark(4, 50);
-            marks.note(N1, stale_copy);
+            marks.note_boot(N1, stale_copy);
             assert!(
                 marks.of(N1).is_some_and(|known| known.lacks(&stale_copy)),
                 "after {since:?}"

@@ -90,7 +90,7 @@ impl RingConvergeOracle {
     }
 
     /// Called when `node` quarantines its store as stale. Either it must have lost data, or another copy must
-    /// have been started more often.
+    /// have been started more often, or it must be unable to tell whether it has missed a reaping.
     pub fn on_store_quarantined(
         &self,
         snapshot: &ClusterSnapshot<'_>,
@@ -103,7 +103,9 @@ impl RingConvergeOracle {
             .starts
             .get(&disk.store)
             .is_some_and(|starts| *starts > disk.boots);
-        if !has_lost && !has_newer_copy {
+        let fences = snapshot.statuses().map(|status| status.cluster().fence);
+        let is_of_unknown_age = may_predate_reaping(disk.cluster.is_some(), fences.max().unwrap_or(0));
+        if !has_lost && !has_newer_copy && !is_of_unknown_age {
             let facts = found(ViolationKind::StorePutAside, node, snapshot.at_ns);
             findings.add(Promise::RingConverge, facts, || {
                 let at = seconds(snapshot.at_ns);
@@ -235,6 +237,11 @@ pub(crate) fn must_postpone_leave(cluster: &Cluster, node: NodeId) -> bool {
         && remaining.count() < usize::from(cluster.homes_per_key())
 }
 
+/// Returns whether nothing shows that a disk is newer than the last reaping, which raises the `fence` first.
+fn may_predate_reaping(has_cluster_state: bool, fence: u64) -> bool {
+    !has_cluster_state && fence > 0
+}
+
 #[cfg(test)]
 mod tests {
     use cartwheel_core::membership::{Change, LastBoot};
@@ -256,6 +263,13 @@ mod tests {
 
         one.merge(&other);
         assert!(members.iter().any(|node| must_postpone_leave(&one, *node)));
+    }
+
+    #[test]
+    fn a_current_disk_may_be_quarantined_only_without_its_state_and_after_a_reaping() {
+        assert!(may_predate_reaping(false, 1));
+        assert!(!may_predate_reaping(false, 0));
+        assert!(!may_predate_reaping(true, 1));
     }
 
     fn cluster(change: impl FnOnce(&mut Cluster)) -> Cluster {
