@@ -2,6 +2,7 @@
 
 use super::pick;
 use super::small_limits::is_light;
+use crate::scenario::faults::Fault;
 use crate::scenario::file::Scenario;
 use crate::scenario::{ArrivalSpec, KindSpec, RateChange, Routing, SlowDisk, Span};
 use crate::streams::Stream;
@@ -36,7 +37,7 @@ pub(super) fn draw(stream: &mut Stream, scenario: &mut Scenario) {
         keys.rate_changes = Some(vec![away, back]);
     }
 
-    if stream.below(10) == 0 {
+    if stream.below(10) == 0 && !must_raise_n_in_time(scenario) {
         let node = stream.between(1, scenario.cluster.nodes.into()) as u32;
         let lasts = pick(stream, &[None, Some(period)]);
         scenario.further.disk.slow = Some(vec![SlowDisk {
@@ -46,6 +47,15 @@ pub(super) fn draw(stream: &mut Stream, scenario: &mut Scenario) {
             lasts,
         }]);
     }
+}
+
+/// Returns whether a rollback at a fixed time would destroy the only copy of a write, should a slow disk delay
+/// the raise of N.
+fn must_raise_n_in_time(scenario: &Scenario) -> bool {
+    let faults = &scenario.fault;
+    scenario.cluster.n == 1
+        && faults.iter().any(|fault| matches!(fault, Fault::RaiseN { .. }))
+        && faults.iter().any(|fault| matches!(fault, Fault::RollBack { .. }))
 }
 
 /// Makes a few runs with only random faults several times as long, and their faults too. Nodes then forget
