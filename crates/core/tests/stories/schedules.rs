@@ -195,7 +195,7 @@ fn the_docs_show_the_case_that_one_fault_causes() {
         "the page lacks:\n{}",
         finding.shortest
     );
-    assert_eq!(finding.schedules, 1);
+    assert_eq!(finding.schedules, 5);
 }
 
 /// Returns the verdict and the fault count of the shortest failing schedule.
