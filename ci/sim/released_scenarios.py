@@ -14,7 +14,7 @@ from concurrent.futures import ThreadPoolExecutor
 from pathlib import Path
 
 ROOT = Path(__file__).resolve().parents[2]
-RELEASES = ["1991d120", "682b61df", "803ff86f", "a55af26b", "91872ac", "3bf0cfc"]
+RELEASES = ["be81804c", "1991d120", "682b61df", "803ff86f", "a55af26b", "91872ac", "3bf0cfc"]
 
 # The expectations that docs/operate/upgrades.md explains, by scenario.
 CORRECTED = {
