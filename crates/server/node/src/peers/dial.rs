@@ -80,7 +80,10 @@ async fn connect_to_first(
             Ok(connection) => Ok(connection),
             Err(error) => second.await.map_err(|_| error),
         },
-        Ok(connection) = &mut second => Ok(connection),
+        result = &mut second => match result {
+            Ok(connection) => Ok(connection),
+            Err(_) => first.await,
+        },
     }
 }
 
