@@ -126,6 +126,13 @@ fn the_data_the_backup_and_the_recording_of_1991d120_open_completely() {
     show_recording("1991d120", 6_347);
 }
 
+#[test]
+fn the_data_the_backup_and_the_recording_of_be81804c_open_completely() {
+    open_data("be81804c", assert_has_all_request_ids);
+    restore_backup("be81804c", assert_has_all_request_ids);
+    show_recording("be81804c", 6_087);
+}
+
 fn assert_has_all_request_ids(node: &Node) {
     assert_has_format_3(node);
     assert_keeps_the_stamp(node);
@@ -205,7 +212,7 @@ fn the_exports_of_all_releases_are_imported_completely() {
     import("a55af26b", 8);
     import("0.1.1", 8);
     assert_remembers_the_retry(&import("803ff86f", 9).nodes[0]);
-    for release in ["682b61df", "1991d120"] {
+    for release in ["682b61df", "1991d120", "be81804c"] {
         let cluster = import(release, 11);
         assert_remembers_the_retry(&cluster.nodes[0]);
         assert_has_retried_and_renewed_counters(&cluster.nodes[0]);
@@ -214,7 +221,9 @@ fn the_exports_of_all_releases_are_imported_completely() {
 
 #[test]
 fn a_bad_deploy_is_rolled_back_from_the_backups_of_all_releases() {
-    for release in ["1", "2", "a55af26b", "803ff86f", "682b61df", "1991d120"] {
+    for release in [
+        "1", "2", "a55af26b", "803ff86f", "682b61df", "1991d120", "be81804c",
+    ] {
         let cluster = Cluster::of_size(1, |_| String::new());
         let node = &cluster.nodes[0];
         unpack(&format!("{release}/backup.tar.gz"), cluster.dir.path());

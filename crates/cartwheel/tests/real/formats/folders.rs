@@ -1,4 +1,4 @@
-//! Tests the folders that `backup create` of release 1991d120 wrote, of three members with N = 3.
+//! Tests the folders that `backup create` of earlier releases wrote, of three members with N = 3.
 
 use std::path::Path;
 
@@ -9,25 +9,36 @@ use crate::cluster::{Cluster, Node, wait_until, wait_until_all_are_connected};
 use crate::data_commands::{run, run_json};
 use crate::http::get;
 
+const RELEASES: [&str; 2] = ["1991d120", "be81804c"];
 /// The number of keys named `key-1`, `key-2` and so on.
 const NUMBERED_KEYS: usize = 40;
 
 #[test]
 fn a_complete_folder_is_verified_exported_and_restored() {
-    assert_is_usable("complete", 0, assert_has_the_common_keys);
+    for release in RELEASES {
+        assert_is_usable(release, "complete", 0, assert_has_the_common_keys);
+    }
 }
 
 #[test]
 fn a_folder_that_lacks_one_member_of_three_is_verified_exported_and_restored() {
-    assert_is_usable("member-down", 3, |node| {
-        assert_has_the_common_keys(node);
-        assert_eq!(values(node, "owed"), ["owed"], "written while n3 was down");
-    });
+    for release in RELEASES {
+        assert_is_usable(release, "member-down", 3, |node| {
+            assert_has_the_common_keys(node);
+            assert_eq!(values(node, "owed"), ["owed"], "written while n3 was down");
+        });
+    }
 }
 
 #[test]
 fn the_folder_of_a_killed_command_is_refused() {
-    let dir = unpacked_folders();
+    for release in RELEASES {
+        assert_is_refused(release);
+    }
+}
+
+fn assert_is_refused(release: &str) {
+    let dir = unpacked_folders(release);
     let backup = dir.path().join("killed");
     let file = dir.path().join("export.jsonl");
     let [node, ..] = members(&dir);
@@ -46,8 +57,8 @@ fn the_folder_of_a_killed_command_is_refused() {
 }
 
 /// Verifies a folder, and applies `check` to an import of its export and to each restored member.
-fn assert_is_usable(folder: &str, export_status: i32, check: fn(&Node)) {
-    let dir = unpacked_folders();
+fn assert_is_usable(release: &str, folder: &str, export_status: i32, check: fn(&Node)) {
+    let dir = unpacked_folders(release);
     let backup = dir.path().join(folder);
     let file = dir.path().join("export.jsonl");
 
@@ -122,9 +133,9 @@ fn merkle_roots(node: &Node) -> Vec<serde_json::Value> {
         .collect()
 }
 
-fn unpacked_folders() -> TempDir {
+fn unpacked_folders(release: &str) -> TempDir {
     let dir = tempfile::tempdir().expect("a directory");
-    unpack("1991d120/folders.tar.gz", dir.path());
+    unpack(&format!("{release}/folders.tar.gz"), dir.path());
     dir
 }
 
