@@ -13,8 +13,8 @@ LAYERS = {
     "sim": "util streams scenario report workload world trace oracles run explain search compat",
     "server/store": "error system directory database engine worker lifecycle backup handle testing",
     "server/node": (
-        "error runtime planted_bugs util telemetry health config tls security peers admin metrics server clients"
-        " surveys http pb lifecycle fuzzing"
+        "error runtime tasks planted_bugs util telemetry health config tls security peers admin metrics server"
+        " clients surveys http pb lifecycle fuzzing"
     ),
 }
 DEFINED_AT_ROOT = {"BUILD", "COMMIT"}

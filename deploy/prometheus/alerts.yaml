@@ -21,6 +21,12 @@ groups:
         annotations:
           summary: "{{ $labels.instance }} cannot reach a quorum"
           runbook: docs/operate/incidents.md#cartwheelnoquorum
+      - alert: CartwheelLinkBroken
+        expr: cartwheel_health_check_failed{check="link_broken"} == 1
+        labels: { severity: warning }
+        annotations:
+          summary: "a link between {{ $labels.instance }} and a running member works one way, or not at all"
+          runbook: docs/operate/incidents.md#cartwheellinkbroken
       - alert: CartwheelDataLost
         expr: last_over_time(cartwheel_health_check_failed{check="data_lost"}[5m]) == 1
         labels: { severity: critical }
@@ -161,7 +167,7 @@ groups:
         for: 10m
         labels: { severity: warning }
         annotations:
-          summary: "the cluster considers a member down"
+          summary: "a node considers a member down"
           runbook: docs/operate/incidents.md#cartwheelmemberdown
       - alert: CartwheelSiblingsGrow
         expr: histogram_quantile(0.99, sum by (le, instance) (rate(cartwheel_siblings_bucket[15m]))) > 10

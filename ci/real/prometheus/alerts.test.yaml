@@ -32,6 +32,14 @@ tests:
         exp_samples: [{ labels: '{instance="bad"}', value: 1 }]
   - interval: 1m
     input_series:
+      - { series: 'cartwheel_health_check_failed{instance="bad",check="link_broken"}', values: 1x1 }
+      - { series: 'cartwheel_health_check_failed{instance="good",check="link_broken"}', values: 0x1 }
+    promql_expr_test:
+      - expr: count by (instance) (ALERTS{alertname="CartwheelLinkBroken",alertstate="firing"})
+        eval_time: 1m
+        exp_samples: [{ labels: '{instance="bad"}', value: 1 }]
+  - interval: 1m
+    input_series:
       - { series: 'cartwheel_health_check_failed{instance="bad",check="disk_hung"}', values: 1x1 }
       - { series: 'cartwheel_health_check_failed{instance="good",check="disk_hung"}', values: 0x1 }
     promql_expr_test:

@@ -46,15 +46,15 @@ fn is_hangup_ignored() -> bool {
         .is_some_and(|mask| mask & HANGUP != 0)
 }
 
-/// Logs SIGHUP instead of exiting. Must be called within the Tokio runtime.
-pub fn ignore_hangups() -> io::Result<()> {
+/// Keeps SIGHUP from ending the process, and returns a future that logs each one. Must be called within the
+/// Tokio runtime.
+pub fn ignore_hangups() -> io::Result<impl Future<Output = ()>> {
     let mut hangup = signal(SignalKind::hangup())?;
-    tokio::spawn(async move {
+    Ok(async move {
         while hangup.recv().await.is_some() {
             tracing::info!("SIGHUP is ignored; use SIGTERM to stop the node");
         }
-    });
-    Ok(())
+    })
 }
 
 /// Keeps SIGXFSZ from killing the process, so that a write beyond the file size limit (`ulimit -f`) returns

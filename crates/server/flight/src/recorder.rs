@@ -131,9 +131,10 @@ impl Recorder {
         });
         let writer = Writer::begin(dir, limits, origin, birth, Arc::clone(&gauges))?;
         let (queue, batches) = sync_channel(BATCHES_MAX);
+        #[expect(clippy::disallowed_methods, reason = "the node watches `has_lost_its_thread`")]
         let writer = std::thread::Builder::new()
             .name("flight".into())
-            .spawn(move || writer.run(&batches))?;
+            .spawn(move || tracing::debug_span!("task", task = "flight").in_scope(|| writer.run(&batches)))?;
 
         Ok(Self {
             values,
@@ -300,6 +301,11 @@ impl Recorder {
     /// Changes [`Limits::free_min`].
     pub fn keep_free(&self, bytes: u64) {
         self.gauges.free_min.store(bytes, Ordering::Relaxed);
+    }
+
+    /// Returns whether the writer thread has panicked.
+    pub fn has_lost_its_thread(&self) -> bool {
+        self.writer.as_ref().is_some_and(JoinHandle::is_finished) && self.gauges.failed.get().is_none()
     }
 
     pub fn gauges(&self) -> &Gauges {

@@ -44,6 +44,7 @@ use crate::config::addresses::Addresses;
 use crate::error::FileError;
 use crate::health::Health;
 use crate::planted_bugs::PlantedBug;
+use crate::runtime::Resolver;
 use crate::telemetry::rejections::Rejections;
 
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
@@ -224,6 +225,9 @@ pub struct Settings {
     /// For tests only.
     #[doc(hidden)]
     pub planted_bug: Option<PlantedBug>,
+    /// For tests only.
+    #[doc(hidden)]
+    pub resolver: Resolver,
 }
 
 pub type SettingsError = FileError<ConfigError>;
@@ -278,6 +282,7 @@ impl Settings {
             health: Health::default(),
             commit: None,
             planted_bug: None,
+            resolver: Resolver::default(),
         })
     }
 

@@ -7,9 +7,11 @@
 
 mod damping;
 pub(crate) mod disk_probe;
+pub(crate) mod links;
 pub(crate) mod verdict;
 
 use std::sync::{Arc, Mutex};
+use std::time::Duration;
 
 use serde::{Deserialize, Serialize};
 use tokio::time::Instant;
@@ -17,6 +19,9 @@ use tokio::time::Instant;
 use self::damping::DampedOutcome;
 use self::verdict::{Facts, Outcome, verdict};
 use crate::util::sync::lock;
+
+/// How long outcomes stay valid. The monitor takes at most six seconds to renew them.
+const AGE_MAX: Duration = Duration::from_secs(10);
 
 /// A health check, named after the problem that it detects.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -34,10 +39,11 @@ pub(crate) enum Check {
     ReloadFailed,
     SettingsDiffer,
     DataLost,
+    LinkBroken,
 }
 
 impl Check {
-    const ALL: [Self; 13] = [
+    const ALL: [Self; 14] = [
         Self::NotServing,
         Self::NoQuorum,
         Self::DiskHung,
@@ -51,6 +57,7 @@ impl Check {
         Self::ReloadFailed,
         Self::SettingsDiffer,
         Self::DataLost,
+        Self::LinkBroken,
     ];
 
     fn name(self) -> &'static str {
@@ -68,6 +75,7 @@ impl Check {
             Self::ReloadFailed => "reload_failed",
             Self::SettingsDiffer => "settings_differ",
             Self::DataLost => "data_lost",
+            Self::LinkBroken => "link_broken",
         }
     }
 }
@@ -161,11 +169,20 @@ impl HealthReport {
 
 /// The current outcome of each check. Shared between clones, so it outlives a node whose store has failed.
 #[derive(Clone, Debug)]
-pub(crate) struct Health(Arc<Mutex<[DampedOutcome; Check::ALL.len()]>>);
+pub(crate) struct Health(Arc<Mutex<Outcomes>>);
+
+#[derive(Debug)]
+struct Outcomes {
+    checks: [DampedOutcome; Check::ALL.len()],
+    updated_at: Instant,
+}
 
 impl Default for Health {
     fn default() -> Self {
-        Self(Arc::new(Mutex::new(Check::ALL.map(DampedOutcome::new))))
+        Self(Arc::new(Mutex::new(Outcomes {
+            checks: Check::ALL.map(DampedOutcome::new),
+            updated_at: Instant::now(),
+        })))
     }
 }
 
@@ -173,7 +190,9 @@ impl Health {
     /// Runs all checks against `facts`, and logs those that start or stop failing.
     pub fn update(&self, facts: &Facts) {
         let now = Instant::now();
-        for damped in lock(&self.0).iter_mut() {
+        let mut outcomes = lock(&self.0);
+        outcomes.updated_at = now;
+        for damped in &mut outcomes.checks {
             if damped.update(verdict(damped.check, facts), now) {
                 log_change(damped.check, &damped.shown);
             }
@@ -181,21 +200,34 @@ impl Health {
     }
 
     pub fn report(&self) -> HealthReport {
-        let report = |damped: &DampedOutcome| {
-            let (state, message) = match &damped.shown {
+        let outcomes = lock(&self.0);
+        let age = outcomes.updated_at.elapsed();
+
+        let mut checks = Vec::new();
+        for DampedOutcome { check, shown, .. } in &outcomes.checks {
+            let (state, message) = match at_age(*check, shown, age) {
                 Outcome::Passed => (CheckState::Passed, None),
-                Outcome::Failed(why) => (CheckState::Failed, Some(why.clone())),
-                Outcome::Unknown(why) => (CheckState::Unknown, Some((*why).to_owned())),
+                Outcome::Failed(why) => (CheckState::Failed, Some(why)),
+                Outcome::Unknown(why) => (CheckState::Unknown, Some(why.to_owned())),
             };
-            CheckReport {
-                name: damped.check.name().to_owned(),
+            checks.push(CheckReport {
+                name: check.name().to_owned(),
                 state,
                 message,
-            }
-        };
-        HealthReport {
-            checks: lock(&self.0).iter().map(report).collect(),
+            });
         }
+        HealthReport { checks }
+    }
+}
+
+/// Returns what an outcome still says after `age`. A node that has stopped checking itself is not healthy.
+fn at_age(check: Check, outcome: &Outcome, age: Duration) -> Outcome {
+    if age <= AGE_MAX || outcome.is_failed() {
+        outcome.clone()
+    } else if check == Check::NotServing {
+        Outcome::Failed(format!("its health checks have not run for {} s", age.as_secs()))
+    } else {
+        Outcome::Unknown("the last result is too old")
     }
 }
 
@@ -208,5 +240,41 @@ fn log_change(check: Check, outcome: &Outcome) {
         Outcome::Failed(why) => tracing::warn!(check, why, "health check fails"),
         Outcome::Passed => tracing::info!(check, "health check passes"),
         Outcome::Unknown(why) => tracing::info!(check, why, "health check cannot be run"),
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::verdict::{DiskFacts, NodeFacts};
+    use super::*;
+
+    #[tokio::test(start_paused = true)]
+    async fn a_verdict_that_has_grown_old_fails() {
+        let health = Health::default();
+        let facts = Facts::Running {
+            node: Some(NodeFacts::default()),
+            disk: DiskFacts::default(),
+            files: Box::default(),
+        };
+        health.update(&facts);
+        tokio::time::advance(AGE_MAX).await;
+        assert!(health.report().takes_traffic());
+
+        tokio::time::advance(Duration::from_secs(1)).await;
+        let report = health.report();
+        let failed: Vec<_> = report.failed().map(|check| check.describe("n1")).collect();
+        assert_eq!(
+            failed,
+            ["not_serving on n1: its health checks have not run for 11 s"]
+        );
+        assert!(
+            report
+                .checks
+                .iter()
+                .all(|check| check.state != CheckState::Passed)
+        );
+
+        health.update(&facts);
+        assert!(health.report().takes_traffic());
     }
 }

@@ -28,6 +28,7 @@ mod runtime;
 mod security;
 mod server;
 mod surveys;
+mod tasks;
 mod telemetry;
 mod tls;
 mod util;
@@ -59,21 +60,27 @@ pub use config::{
 pub use error::FileError;
 pub use health::{CheckReport, CheckState, HealthReport};
 pub use http::simulated;
-pub use lifecycle::degraded;
 pub use lifecycle::restore::{
     RestoreError, RestoreTarget, preview_read_back, read_back, restore, restore_as_empty,
 };
-pub use lifecycle::start::{RunningNode, StartError, check_files, rebuild, set_aside, start};
+pub use lifecycle::running::RunningNode;
+pub use lifecycle::serve::{ServeError, serve};
+pub use lifecycle::start::{check_files, start};
+pub use lifecycle::start_error::StartError;
 #[doc(hidden)]
 pub use planted_bugs::PlantedBug;
+#[doc(hidden)]
+pub use runtime::Resolver;
 pub use security::{
     Grant, GrantReport, PasswordHash, Role, RoleReport, SecurityFileError, SecurityReport, SecurityRequest,
     SourceReport, hash_password,
 };
 pub use server::error::RunError;
+pub use tasks::Crash;
 pub use telemetry::clock_offset::ClockReport;
 pub use telemetry::counters::Counters;
 pub use telemetry::machine::MemoryReport;
+pub use telemetry::panics::log_panics;
 pub use telemetry::rejections::RejectionReport;
 pub use telemetry::slow_requests::{SlowReport, SlowRequest, WaitReport};
 pub use tls::{ByteStream, CallerTls, CertificateReport, Stream, TlsFileError};

@@ -1,6 +1,7 @@
 //! Connections to all other nodes: those in the configuration, those in the cluster state, and a limited
 //! number of unknown nodes that have connected to this one.
 
+mod address_book;
 mod callers;
 pub(crate) mod clocks;
 pub(crate) mod common_settings;
@@ -13,6 +14,7 @@ pub(crate) mod listener;
 pub(crate) mod outgoing;
 mod roster;
 pub(crate) mod saved_cluster;
+mod timeouts;
 
 use std::collections::BTreeMap;
 use std::net::IpAddr;
@@ -23,8 +25,8 @@ use cartwheel_core::internal::Message;
 use cartwheel_core::membership::{Cluster, Contact, MemberStatus, base_name};
 use cartwheel_link::Priority;
 use tokio::sync::mpsc;
-use tokio::task::JoinHandle;
 
+use self::address_book::AddressBook;
 use self::handshake::{Caller, Credentials};
 use self::listener::PeerInput;
 use self::outgoing::Peer;
@@ -33,20 +35,15 @@ use crate::config::Settings;
 use crate::config::addresses::Addresses;
 use crate::config::endpoint::Endpoint;
 use crate::planted_bugs::PlantedBug;
-use crate::runtime::Clock;
+use crate::runtime::{Clock, Resolver};
+use crate::tasks::{Supervisor, Task};
 
-/// Another node, and the task that sends messages to it. Dropping the link aborts the task.
+/// Another node, and the tasks that send messages to it and read its clock.
 struct Link {
     peer: Arc<Peer>,
-    task: JoinHandle<()>,
+    _tasks: [Task; 2],
     /// The link's position in creation order. Among unknown nodes, the oldest link is dropped first.
     order: u64,
-}
-
-impl Drop for Link {
-    fn drop(&mut self) {
-        self.task.abort();
-    }
 }
 
 pub(crate) struct Peers {
@@ -59,6 +56,8 @@ pub(crate) struct Peers {
     peer_inputs: mpsc::Sender<PeerInput>,
     queue_max: usize,
     configured: BTreeMap<NodeId, Endpoint>,
+    resolver: Resolver,
+    supervisor: Supervisor,
     links_made: u64,
     /// The core must use this clock, because peer clock readings are relative to it.
     pub clock: Clock,
@@ -71,6 +70,7 @@ impl Peers {
         settings: &Settings,
         credentials: Arc<Credentials>,
         peer_inputs: mpsc::Sender<PeerInput>,
+        supervisor: Supervisor,
     ) -> Self {
         let file = &settings.file;
         let mut peers = Self {
@@ -85,6 +85,8 @@ impl Peers {
                 .iter()
                 .map(|member| (member.id(), member.peer.clone()))
                 .collect(),
+            resolver: settings.resolver.clone(),
+            supervisor,
             links_made: 0,
             clock: Clock::start(),
             clock_jumps: 0,
@@ -144,10 +146,14 @@ impl Peers {
             return;
         }
 
-        let mut peer = Peer::new(name.to_owned(), address, self.queue_max);
+        let first_generation = NodeId::from_name(base_name(name));
+        let configured = self
+            .configured
+            .get(&node)
+            .or(self.configured.get(&first_generation));
+        let addresses = AddressBook::new(address, configured.cloned(), self.resolver.clone());
+        let mut peer = Peer::new(name.to_owned(), addresses, self.queue_max);
         peer.planted_bug = self.planted_bug;
-        let configured = |name| self.configured.get(&NodeId::from_name(name));
-        peer.configured = configured(name).or_else(|| configured(base_name(name))).cloned();
         let peer = Arc::new(peer);
 
         let run = outgoing::run(
@@ -161,14 +167,17 @@ impl Peers {
             self.clock,
             self.peer_inputs.clone(),
         );
-        let task = tokio::spawn(async move { tokio::join!(run, watch).0 });
+        let tasks = [
+            self.supervisor.spawn("peer-link", run),
+            self.supervisor.spawn("peer-clock", watch),
+        ];
 
         self.links_made += 1;
         self.links.insert(
             node,
             Link {
                 peer,
-                task,
+                _tasks: tasks,
                 order: self.links_made,
             },
         );
@@ -236,9 +245,7 @@ impl Peers {
     }
 
     pub fn has_failed(&self, node: NodeId) -> bool {
-        self.links
-            .get(&node)
-            .is_some_and(|link| link.peer.has_failed.load(std::sync::atomic::Ordering::Relaxed))
+        self.links.get(&node).is_some_and(|link| link.peer.has_failed())
     }
 
     pub fn name(&self, node: NodeId) -> String {
@@ -286,7 +293,12 @@ mod tests {
         file.n = 2;
         let settings = Settings::new(file).expect("valid");
         let (peer_inputs, _) = mpsc::channel(1);
-        Peers::of(&settings, Arc::new(Credentials::plain("shop", "n1")), peer_inputs)
+        Peers::of(
+            &settings,
+            Arc::new(Credentials::plain("shop", "n1")),
+            peer_inputs,
+            Supervisor::default(),
+        )
     }
 
     fn caller(name: &str) -> Caller {
@@ -323,7 +335,8 @@ mod tests {
         let mut peers = peers();
         peers.on_caller(&caller("n2~2"), LOCALHOST);
         let peer = &peers.links[&NodeId::from_name("n2~2")].peer;
-        assert_eq!(peer.configured.as_ref().map(Endpoint::port), Some(3));
+        let candidates = peer.addresses.candidates().await.expect("addresses");
+        assert_eq!(candidates.all, [9, 3].map(|port| (LOCALHOST, port).into()));
     }
 
     #[tokio::test]

@@ -18,14 +18,17 @@ pub enum PlantedBug {
     CallsRenumbered,
     /// The node does not scan for stored hints at startup.
     HintScanSkipped,
+    /// The link to a peer panics if the address of its last call fails before its host name does.
+    DialAwaitedTwice,
 }
 
 impl PlantedBug {
-    pub const ALL: [Self; 4] = [
+    pub const ALL: [Self; 5] = [
         Self::LoneFrameUnflushed,
         Self::RefusedPeerForgotten,
         Self::CallsRenumbered,
         Self::HintScanSkipped,
+        Self::DialAwaitedTwice,
     ];
 
     pub const fn name(self) -> &'static str {
@@ -34,6 +37,7 @@ impl PlantedBug {
             Self::RefusedPeerForgotten => "refused-peer-forgotten",
             Self::CallsRenumbered => "calls-renumbered",
             Self::HintScanSkipped => "hint-scan-skipped",
+            Self::DialAwaitedTwice => "dial-awaited-twice",
         }
     }
 }

@@ -1,5 +1,5 @@
-//! The node's access to its machine: time, randomness, and the threads or tasks that run the store. This is
-//! the only module that knows whether the machine is simulated.
+//! The node's access to its machine: time, randomness, names, and the threads or tasks that run the store.
+//! This is the only module that knows whether the machine is simulated.
 //!
 //! With `--cfg madsim`, the `tokio` crate is madsim's. Tasks, timers and sockets are then simulated, and the
 //! simulation's seed determines the C library's clocks and randomness. That leaves this module to choose how
@@ -8,6 +8,7 @@
 
 #[cfg(not(madsim))]
 mod real;
+mod resolver;
 #[cfg(madsim)]
 mod simulated;
 
@@ -23,8 +24,11 @@ use std::time::{Duration, SystemTime};
 use cartwheel_core::time::{Instant, Now, WallTime};
 
 pub(crate) use machine::{
-    JoinSet, blocking, has_input_ended, keep_alive, limit_unsent, listen, peek, start_store, unique,
+    blocking, has_input_ended, keep_alive, limit_unsent, listen, peek, start_store, unique,
 };
+
+pub(crate) use resolver::Lookup;
+pub use resolver::Resolver;
 
 /// A clock whose monotonic time counts from the node's startup.
 #[derive(Clone, Copy, Debug)]

@@ -16,10 +16,11 @@ mod pause;
 mod plans;
 mod preference_list;
 mod report;
+pub(crate) mod stopped;
 mod types;
 
 use std::collections::{BTreeMap, VecDeque};
-use std::path::PathBuf;
+use std::panic::AssertUnwindSafe;
 use std::time::Duration;
 
 pub(crate) use admin::{AdminCall, AdminSender, OperatorOp};
@@ -39,18 +40,21 @@ use cartwheel_riak::pb::message::RpbBucketKeyPreflistItem;
 use cartwheel_riak::props::{Owner, OwnerProps};
 use cartwheel_riak::serve::{Failure, Reply, Step};
 use cartwheel_store::StoreHandle;
+use futures_util::FutureExt;
 pub(crate) use listings::{ListingCall, PartSender};
 pub(crate) use pause::PauseDetector;
 use tokio::sync::{mpsc, oneshot};
 
 use self::events::EventLog;
 use self::flight::Flight;
+use self::stopped::Stopped;
 use crate::admin::cluster::ClusterReport;
 use crate::admin::data::PropsLine;
 use crate::admin::error::AdminError;
 use crate::admin::replicas::KeyPlace;
 use crate::admin::report::{NodeInfo, Report};
 use crate::admin::types::TypeReport;
+use crate::health::links::LinkWatch;
 use crate::health::verdict::NodeFacts;
 use crate::metrics::outcome;
 use crate::peers::Peers;
@@ -62,12 +66,15 @@ use crate::runtime::{Alarm, Clock};
 use crate::security::SharedPolicy;
 use crate::server::current_defaults::CurrentDefaults;
 use crate::server::error::RunError;
+use crate::tasks::Crash;
 use crate::telemetry::Operation;
 use crate::telemetry::counters::CounterHistory;
 use crate::telemetry::slow_requests::SlowRequests;
 use crate::util::socket::SocketView;
 use crate::util::stop::StopSignal;
 
+/// The name of the task in the log.
+pub(crate) const TASK: &str = "server";
 /// The maximum number of inputs taken from one channel before the others get a turn.
 const BATCH_MAX: usize = 256;
 /// A node that serves a single client receives at most this many inputs per round. After a larger round, the
@@ -179,7 +186,7 @@ pub(crate) struct Server {
     pub has_heard_peer: bool,
     pub planted_bug: Option<PlantedBug>,
     pub security: SharedPolicy,
-    pub data: PathBuf,
+    pub links: LinkWatch,
     pub current_defaults: CurrentDefaults,
     /// Whether the node started with nothing that it would lose by joining as a new member.
     pub may_rejoin: bool,
@@ -189,8 +196,17 @@ pub(crate) struct Server {
 
 impl Server {
     /// Runs until the stop signal, then drains in-flight requests for at most [`DRAIN_MAX`]. Returns the
-    /// store for the caller to close.
-    pub async fn run(mut self, mut inputs: Inputs) -> Result<StoreHandle, RunError> {
+    /// files for the caller to close, even after a panic.
+    pub async fn run(mut self, inputs: Inputs) -> Stopped {
+        let result = AssertUnwindSafe(self.run_rounds(inputs)).catch_unwind().await;
+        Stopped {
+            result: result.unwrap_or_else(|_| Err(Crash::report(TASK).into())),
+            store: self.store,
+            flight: self.flight,
+        }
+    }
+
+    async fn run_rounds(&mut self, mut inputs: Inputs) -> Result<(), RunError> {
         self.execute_outputs();
         self.check_members();
 
@@ -207,7 +223,7 @@ impl Server {
         loop {
             self.finish_round();
             if drain_deadline.is_some_and(|at| self.is_drained(at)) {
-                return Ok(self.store);
+                return Ok(());
             }
 
             self.pauses.note_running(self.clock.instant(self.now.monotonic));
@@ -237,7 +253,7 @@ impl Server {
             round.fill(&mut inputs);
             was_busy = round.len() > QUIET_ROUND_MAX || self.calls.len() > 1;
             self.handle_round(&mut round)?;
-            if let Some(reason) = self.stop_reason {
+            if let Some(reason) = self.stop_reason.take() {
                 return Err(reason);
             }
         }
@@ -250,8 +266,11 @@ impl Server {
             has_sync_failed |= completion == StorageCompletion::SyncFailed;
             self.input(Input::Storage(completion));
         }
-        if has_sync_failed || self.store.displaced_path().is_some() {
-            return Err(self.store_error());
+        if has_sync_failed || self.store.displaced_path().is_some() || self.store.has_lost_a_thread() {
+            return Err(RunError::StoreFailed);
+        }
+        if self.flight.has_lost_its_thread() {
+            return Err(Crash::report("flight").into());
         }
 
         for input in round.peer_inputs.drain(..) {
@@ -282,18 +301,6 @@ impl Server {
         let pulse = Some(self.now.monotonic + pause::PULSE);
         let deadlines = [pulse, self.node.next_timeout(), self.flight.due(), drain_deadline];
         deadlines.into_iter().flatten().min()
-    }
-
-    /// Returns why the store has failed. May block on the disk, as dropping the store does.
-    fn store_error(&self) -> RunError {
-        // A flush or a read can fail on a missing file before any check has run.
-        self.store.inspector().check_in_place();
-        match self.store.displaced_path() {
-            Some(path) => RunError::Displaced {
-                path: path.to_owned(),
-            },
-            None => RunError::StoreFailed,
-        }
     }
 
     fn is_drained(&self, deadline: Instant) -> bool {
@@ -540,7 +547,7 @@ impl Server {
                 self.check_members();
             }
             Event::StoreStalled { ticket } => self.store.cancel(*ticket),
-            Event::MetadataChanged => self.security.publish(self.node.status().cluster(), &self.data),
+            Event::MetadataChanged => self.security.publish(self.node.status().cluster()),
             _ => {}
         }
 

@@ -5,10 +5,10 @@ mod capacity;
 mod own_state;
 
 use std::collections::BTreeMap;
-use std::sync::Arc;
 
 use cartwheel_core::Key;
 use cartwheel_core::id::NodeId;
+use futures_util::future::join_all;
 use serde_json::{Value, json};
 use tokio::time::timeout;
 
@@ -18,7 +18,6 @@ use crate::admin::health::MemberHealth;
 use crate::admin::replicas::{self, ObjectReport};
 use crate::clients::api::ClientApi;
 use crate::peers::inquiry::{Content, Directory, INQUIRY_TIMEOUT, InquiryError, Question, ask};
-use crate::runtime::JoinSet;
 use crate::server::NodeRequest;
 
 /// The maximum number of concurrent requests that fan out to all members. Any more have to wait.
@@ -29,25 +28,18 @@ impl ClientApi {
     pub async fn survey(&self, directory: &Directory, question: Question) -> BTreeMap<NodeId, Content> {
         let _permit = self.surveys.acquire().await;
 
-        let mut contents = BTreeMap::new();
-        let mut inquiries = JoinSet::new();
-        for (node, peer) in directory.members.iter().cloned() {
-            // This entry remains unless the result of an inquiry replaces it below.
-            contents.insert(node, Err(InquiryError::UnknownAddress));
-            let Some(peer) = peer else { continue };
-            let credentials = Arc::clone(&directory.credentials);
-            let question = question.clone();
-            inquiries.spawn(async move { (node, ask(&peer, &credentials, &question).await) });
-        }
+        let inquiries = join_all(directory.members.iter().map(|(node, peer)| async {
+            let content = match peer.as_deref() {
+                Some(peer) => ask(peer, &directory.credentials, &question).await,
+                None => Err(InquiryError::UnknownAddress),
+            };
+            (*node, content.map(|(content, _)| content))
+        }));
+        let own = timeout(INQUIRY_TIMEOUT, self.reply_to(question.clone()));
+        let (contents, own) = tokio::join!(inquiries, own);
 
-        let own = timeout(INQUIRY_TIMEOUT, self.reply_to(question)).await;
+        let mut contents = BTreeMap::from_iter(contents);
         contents.insert(directory.me, own.unwrap_or(Err(InquiryError::TimedOut)));
-
-        while let Some(joined) = inquiries.join_next().await {
-            if let Ok((node, result)) = joined {
-                contents.insert(node, result.map(|(content, _)| content));
-            }
-        }
         contents
     }
 

@@ -7,7 +7,7 @@ use std::io;
 use std::path::Path;
 use std::sync::Arc;
 use std::sync::mpsc::{self, SendError, Sender};
-use std::thread::{self, JoinHandle};
+use std::thread::JoinHandle;
 
 use cartwheel_core::internal::{StorageCompletion, StorageOp, StorageRequest};
 use cartwheel_core::ring::{Partition, Token};
@@ -22,9 +22,10 @@ use crate::error::CloseError;
 use crate::handle::inspector::Inspector;
 use crate::lifecycle::open::OpenedStore;
 use crate::system::queue::Queue;
+use crate::system::threads;
 use crate::worker::cancellations::Cancellations;
 use crate::worker::committer::{Committer, QueuedUpdate};
-use crate::worker::{Job, Worker, WorkerState, fail_on_panic};
+use crate::worker::{Job, Worker, WorkerState};
 
 /// The most reads in flight. SSDs and network disks need dozens to reach their full speed.
 const READERS: usize = 64;
@@ -86,18 +87,10 @@ impl OpenedStore {
         let boot = handle.boot;
         let completions = Arc::clone(&handle.completions);
         engine.scrub.expect_thread();
-        let scrub = move || fail_on_panic(&engine, &completions, || scrub::run(&engine, &boot, &completions));
-        handle
-            .threads
-            .push(thread::Builder::new().name("store-scrub".into()).spawn(scrub)?);
-
+        // If a thread fails to start, dropping the handle stops the earlier ones.
+        handle.spawn("store-scrub", move || scrub::run(&engine, &boot, &completions))?;
         for state in states.into_iter().flatten() {
-            let thread = thread::Builder::new()
-                .name(state.name.into())
-                .spawn(move || state.run())?;
-            // The handle is created first, so that if a thread fails to start, dropping the handle stops the
-            // earlier ones.
-            handle.threads.push(thread);
+            handle.spawn(state.name, move || state.run())?;
         }
         Ok(handle)
     }
@@ -182,6 +175,24 @@ impl StoreHandle {
             boot,
         };
         (handle, states)
+    }
+
+    /// Starts a thread. A panic leaves requests without a completion, so it fails the whole store.
+    fn spawn(&mut self, name: &'static str, work: impl FnOnce() + Send + 'static) -> io::Result<()> {
+        let engine = Arc::clone(&self.engine);
+        let completions = Arc::clone(&self.completions);
+        let fail = move || {
+            engine.fence();
+            completions(vec![StorageCompletion::SyncFailed]);
+        };
+        self.threads.push(threads::spawn(name, work, fail)?);
+        Ok(())
+    }
+
+    /// Returns whether a thread that flushes or merges has panicked, without blocking. The store must then be
+    /// reopened, but only its next sync would say so.
+    pub fn has_lost_a_thread(&self) -> bool {
+        self.engine.db.has_lost_a_thread()
     }
 
     /// Returns the completion of `request` if it needs no disk, like the read of a cached record. It then

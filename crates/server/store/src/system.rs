@@ -5,4 +5,5 @@ pub mod open_files;
 pub mod permissions;
 pub mod queue;
 pub mod sync;
+pub mod threads;
 pub mod yielding;

@@ -8,7 +8,6 @@ pub mod cancellations;
 pub mod committer;
 pub mod reader;
 
-use std::panic::{AssertUnwindSafe, catch_unwind, resume_unwind};
 use std::sync::mpsc::{Receiver, TryRecvError};
 use std::sync::{Arc, Mutex};
 
@@ -46,11 +45,7 @@ pub struct WorkerState {
 impl WorkerState {
     /// Executes the queued requests, and waits for more, until the queue is closed.
     pub fn run(mut self) {
-        let engine = Arc::clone(&self.engine);
-        let completions = Arc::clone(&self.completions);
-        fail_on_panic(&engine, &completions, || {
-            while self.step(IdlePolicy::Wait) != Step::Ended {}
-        });
+        while self.step(IdlePolicy::Wait) != Step::Ended {}
     }
 
     fn step(&mut self, when_idle: IdlePolicy) -> Step {
@@ -101,15 +96,6 @@ impl WorkerState {
                 if has_more { Step::Done } else { step }
             }
         }
-    }
-}
-
-/// Runs a thread's `work`. A panic leaves requests without a completion, so it fails the whole store.
-pub fn fail_on_panic(engine: &Engine, completions: &Completions, work: impl FnOnce()) {
-    if let Err(panic) = catch_unwind(AssertUnwindSafe(work)) {
-        engine.fence();
-        completions(vec![StorageCompletion::SyncFailed]);
-        resume_unwind(panic);
     }
 }
 

@@ -14,25 +14,46 @@ use tokio::time::timeout;
 /// How long an address is tried alone, before the next one is tried too.
 const HEAD_START: Duration = Duration::from_millis(250);
 
-/// Returns the first connection that succeeds, or the last error. The caller must limit the time.
+/// Returns the first connection that succeeds. The caller must limit the time.
+///
+/// A refusal is preferred to other errors, because it comes from the host itself.
 pub async fn connect(addresses: &[SocketAddr]) -> io::Result<TcpStream> {
-    let mut untried = alternate_families(addresses).into_iter();
+    let failures = match first_success(alternate_families(addresses), TcpStream::connect).await {
+        Ok((_, stream)) => return Ok(stream),
+        Err(failures) => failures,
+    };
+
+    let errors = failures.into_iter().map(|(_, error)| error);
+    let error = errors.max_by_key(|error| error.kind() == io::ErrorKind::ConnectionRefused);
+    Err(error.unwrap_or_else(|| io::Error::new(io::ErrorKind::InvalidInput, "the name has no address")))
+}
+
+/// Tries `addresses` in order, and returns the first success, or all errors. An attempt begins when another
+/// has failed, or when the previous one has had its head start.
+pub async fn first_success<T, E, F: Future<Output = Result<T, E>>>(
+    addresses: Vec<SocketAddr>,
+    attempt: impl Fn(SocketAddr) -> F,
+) -> Result<(SocketAddr, T), Vec<(SocketAddr, E)>> {
+    let mut untried = addresses.into_iter();
     let mut attempts = FuturesUnordered::new();
-    let mut last_error = io::Error::new(io::ErrorKind::InvalidInput, "the name has no address");
+    let mut failures = Vec::new();
 
     loop {
-        attempts.extend(untried.next().map(TcpStream::connect));
+        if let Some(address) = untried.next() {
+            let result = attempt(address);
+            attempts.push(async move { (address, result.await) });
+        }
         match timeout(HEAD_START, attempts.next()).await {
-            Ok(Some(Ok(stream))) => return Ok(stream),
-            Ok(Some(Err(error))) => last_error = error,
-            Ok(None) => return Err(last_error),
+            Ok(Some((address, Ok(success)))) => return Ok((address, success)),
+            Ok(Some((address, Err(error)))) => failures.push((address, error)),
+            Ok(None) => return Err(failures),
             Err(_) => {}
         }
     }
 }
 
 /// Interleaves IPv4 and IPv6, because all addresses of one family tend to fail together.
-fn alternate_families(addresses: &[SocketAddr]) -> Vec<SocketAddr> {
+pub fn alternate_families(addresses: &[SocketAddr]) -> Vec<SocketAddr> {
     let mut counts = [0; 2];
     let mut ranked = Vec::new();
     for address in addresses {
@@ -55,6 +76,16 @@ mod tests {
     fn the_second_attempt_uses_the_other_family() {
         let [a, b, c] = ["[::1]:1", "[::1]:2", "127.0.0.1:3"].map(|text| text.parse().unwrap());
         assert_eq!(alternate_families(&[a, b, c]), [a, c, b]);
+    }
+
+    #[tokio::test]
+    async fn an_address_without_a_route_does_not_hide_a_refusal() {
+        // TCP cannot connect to a multicast address, so nothing leaves the machine.
+        let [refusing, unroutable] = ["127.0.0.1:1", "[ff01::1]:1"].map(|text| text.parse().unwrap());
+        for addresses in [[refusing, unroutable], [unroutable, refusing]] {
+            let error = connect(&addresses).await.unwrap_err();
+            assert_eq!(error.kind(), io::ErrorKind::ConnectionRefused);
+        }
     }
 
     #[tokio::test]

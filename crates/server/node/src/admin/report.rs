@@ -40,7 +40,7 @@ pub struct Report {
     pub storage_in_flight: usize,
     /// The peers that this node suspects, and uses fallbacks for.
     pub suspected: Vec<String>,
-    /// The members that the cluster agrees are down.
+    /// The members that this node considers down. Other nodes may disagree.
     pub down: Vec<String>,
     /// Whether no hints are awaiting delivery. `false` right after startup, until the node has checked.
     pub hints_idle: bool,

@@ -36,11 +36,16 @@ use crate::tls::Certificates;
 /// How long to wait for the server task. A commit waits for the disk, so on a slow disk the operator can get
 /// a `timeout` error for a commit that later succeeds.
 const RESPONSE_TIMEOUT: Duration = Duration::from_secs(30);
+/// The most threads that operators' requests may occupy. Without a limit, a hung mount would leave none of
+/// Tokio's 512 for lookups, password checks and the stop.
+pub(crate) const DISK_THREADS_MAX: usize = 128;
 
 pub(crate) struct ClientApi {
     pub client_calls: mpsc::Sender<ClientCall>,
     pub node_requests: mpsc::Sender<NodeRequest>,
     pub inspector: Inspector,
+    /// The permits for [`Self::with_store`].
+    pub disk_threads: Arc<Semaphore>,
     /// Allows only one full scan of the store at a time.
     pub inspecting: Arc<Semaphore>,
     pub defaults: CurrentDefaults,
@@ -143,6 +148,26 @@ impl ClientApi {
         response.map_err(|_| AdminError::stopping())
     }
 
+    /// Runs `work` on a thread that may block on a disk. Fails if [`DISK_THREADS_MAX`] are doing so already.
+    pub async fn with_store<T: Send + 'static>(
+        &self,
+        work: impl FnOnce(&Inspector) -> T + Send + 'static,
+    ) -> Result<T, AdminError> {
+        let Ok(permit) = Arc::clone(&self.disk_threads).try_acquire_owned() else {
+            let message = format!(
+                "{DISK_THREADS_MAX} requests are waiting for a disk; check the mounts of `data` and `backups`"
+            );
+            return Err(AdminError::new(AdminErrorKind::Overloaded, message));
+        };
+
+        let inspector = self.inspector.clone();
+        let work = move || {
+            let _permit = permit;
+            work(&inspector)
+        };
+        Ok(crate::runtime::blocking(work).await)
+    }
+
     /// Applies an operator's change, and returns once it is on this node's disk.
     pub async fn change(&self, op: impl Into<OperatorOp>) -> Result<AdminAnswer, AdminError> {
         let op = op.into();
@@ -154,6 +179,9 @@ impl ClientApi {
         let answer = self
             .send_request(|answer| NodeRequest::Admin(op, answer))
             .await??;
+        // The change itself is durable, so it has succeeded even if the marker's disk hangs.
+        _ = timeout(RESPONSE_TIMEOUT, self.gate.shared.marker.wait_until_saved()).await;
+
         if let Some(warning) = warning {
             tracing::warn!("{warning}");
         }

@@ -69,7 +69,7 @@ mod tests {
         let (_stop, mut stop) = StopSignal::channel();
         for (pause, expected) in [(SILENCE_MAX / 2, TIME_MAX), (TIME_MAX, SILENCE_MAX)] {
             let (mut client, mut node) = tokio::io::duplex(100);
-            let sender = tokio::spawn(async move {
+            let sender = crate::tasks::spawn_for_test(async move {
                 while client.write_all(b"milk").await.is_ok() {
                     tokio::time::sleep(pause).await;
                 }

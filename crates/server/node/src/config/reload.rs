@@ -4,17 +4,21 @@
 //! once. An operator may replace several files one by one, so invalid content is only logged if it is
 //! unchanged at the next check.
 
+use std::convert::Infallible;
 use std::fmt::Display;
 use std::path::{Path, PathBuf};
 use std::sync::{Arc, Mutex, PoisonError, RwLock};
 use std::time::Duration;
 
+use tokio::time::Instant;
 use xxhash_rust::xxh3::xxh3_64;
 
 use crate::error::FileError;
 use crate::util::sync::lock;
 
 pub(crate) const RELOAD_INTERVAL: Duration = Duration::from_secs(2);
+/// A reload that takes this long counts as failed.
+const READ_TIMEOUT: Duration = Duration::from_secs(3);
 
 #[derive(Debug)]
 pub(crate) struct FileContent {
@@ -52,6 +56,7 @@ pub(crate) struct ReloadedFiles<T, E> {
     hashes: Mutex<ContentHashes>,
     /// Separate from `hashes`, which stays locked while the disk hangs.
     error: Mutex<Option<String>>,
+    reading_since: Mutex<Option<Instant>>,
 }
 
 struct ContentHashes {
@@ -96,6 +101,7 @@ impl<T: Send + Sync + 'static, E: Display + 'static> ReloadedFiles<T, E> {
             present,
             hashes,
             error: Mutex::default(),
+            reading_since: Mutex::default(),
         }))
     }
 
@@ -103,8 +109,16 @@ impl<T: Send + Sync + 'static, E: Display + 'static> ReloadedFiles<T, E> {
         Arc::clone(&self.present.read().unwrap_or_else(PoisonError::into_inner))
     }
 
-    /// Returns why the files' current content is not in use, if it is invalid.
+    /// Returns why the files' current content is not in use, if it is invalid or cannot be read.
     pub fn error(&self) -> Option<String> {
+        if lock(&self.reading_since).is_some_and(|since| since.elapsed() >= READ_TIMEOUT) {
+            let paths: Vec<_> = self.paths.iter().map(|path| path.to_string_lossy()).collect();
+            return Some(format!(
+                "the previous {} are still in use: reading {} hangs; check the mount",
+                self.subject,
+                paths.join(" or ")
+            ));
+        }
         lock(&self.error).clone()
     }
 
@@ -162,17 +176,14 @@ impl<T: Send + Sync + 'static, E: Display + 'static> ReloadedFiles<T, E> {
         *lock(&self.error) = Some(format!("the previous {} are still in use: {why}", self.subject));
     }
 
-    pub async fn watch(self: Arc<Self>) {
+    /// Reloads the files regularly. One read runs at a time, so a hung mount occupies only one thread.
+    pub async fn watch(self: Arc<Self>) -> Infallible {
         loop {
             tokio::time::sleep(RELOAD_INTERVAL).await;
             let this = Arc::clone(&self);
-            if crate::runtime::blocking(move || this.reload()).await.is_err() {
-                tracing::error!(
-                    what = self.subject,
-                    "checking the files for changes failed; they are no longer reloaded"
-                );
-                return;
-            }
+            *lock(&self.reading_since) = Some(Instant::now());
+            crate::runtime::blocking(move || this.reload()).await;
+            *lock(&self.reading_since) = None;
         }
     }
 }

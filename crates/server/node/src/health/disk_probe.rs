@@ -1,10 +1,11 @@
 //! Periodic test writes, so that even an idle node notices when its disk hangs, fails or disappears.
 
+use std::convert::Infallible;
 use std::fs::{self, File};
 use std::io;
 use std::os::unix::fs::FileExt;
 use std::path::{Path, PathBuf};
-use std::sync::Mutex;
+use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
 use cartwheel_store::Inspector;
@@ -52,8 +53,8 @@ impl DiskProbe {
         }
     }
 
-    /// Runs probes sequentially, so a hung disk ties up only one thread. Returns when the process shuts down.
-    pub async fn run(&self) {
+    /// Runs probes sequentially, so a hung disk ties up only one thread.
+    pub async fn run(self: Arc<Self>) -> Infallible {
         let mut file = None;
         loop {
             lock(&self.state).running_since = Some(Instant::now());
@@ -63,9 +64,7 @@ impl DiskProbe {
                 inspector.check_in_place();
                 (write(file, &path), measure_space(&inspector))
             };
-            let Ok((written, space)) = runtime::blocking(probe).await else {
-                return;
-            };
+            let (written, space) = runtime::blocking(probe).await;
 
             let write = written.as_ref().map(drop).map_err(classify);
             *lock(&self.state) = State {

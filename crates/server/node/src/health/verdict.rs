@@ -4,6 +4,7 @@ use std::collections::BTreeSet;
 use std::time::Duration;
 
 use super::Check;
+use super::links::Blocked;
 use crate::telemetry::clock_offset::ClockReport;
 
 /// A disk is considered hung if it has not completed a write for this long.
@@ -29,8 +30,8 @@ impl Outcome {
 
 #[derive(Clone, Debug)]
 pub(crate) enum Facts {
-    /// The node is opening its store.
-    Opening,
+    /// The node is starting, and this step takes long.
+    Starting(&'static str),
     /// The store has failed or cannot be opened, for the given reason.
     Degraded(String),
     /// `node` is `None` if the server task is unresponsive.
@@ -67,6 +68,7 @@ pub(crate) struct NodeFacts {
 pub(crate) struct PeerFacts {
     pub name: String,
     pub is_reachable: bool,
+    pub blocked: Option<Blocked>,
     pub clock: Option<ClockReport>,
     /// How its settings differ from this node's, or `None` if they were not compared.
     pub differences: Option<Vec<String>>,
@@ -118,7 +120,7 @@ impl Space {
 pub(super) fn verdict(check: Check, facts: &Facts) -> Outcome {
     let (node, disk, files) = match (facts, check) {
         (Facts::Running { node, disk, files }, _) => (node.as_ref(), disk, files),
-        (Facts::Opening, Check::NotServing) => return Outcome::Failed("it is opening its store".to_owned()),
+        (Facts::Starting(step), Check::NotServing) => return Outcome::Failed(format!("it is {step}")),
         (Facts::Degraded(why), Check::NotServing | Check::DiskFailing) => {
             return Outcome::Failed(format!("degraded: {why}"));
         }
@@ -142,6 +144,7 @@ pub(super) fn verdict(check: Check, facts: &Facts) -> Outcome {
         (Check::ReloadFailed, _) => fail_if_any(&files.not_reloaded),
         (Check::SettingsDiffer, Some(node)) => settings_differ(&node.peers),
         (Check::DataLost, Some(node)) => data_lost(node),
+        (Check::LinkBroken, Some(node)) => link_broken(node),
     }
 }
 
@@ -235,6 +238,23 @@ fn no_quorum(node: &NodeFacts) -> Outcome {
         node.quorum,
         unreachable.join(", ")
     ))
+}
+
+fn link_broken(node: &NodeFacts) -> Outcome {
+    if node.not_serving.is_some() {
+        return NOT_SERVING;
+    }
+
+    let mut problems = Vec::new();
+    for PeerFacts { name, blocked, .. } in &node.peers {
+        let Some(blocked) = blocked else { continue };
+        problems.push(match blocked {
+            Blocked::Outgoing => format!("one way only: it hears {name}, but cannot reach {name}"),
+            Blocked::Incoming => format!("one way only: it reaches {name}, but hears nothing from {name}"),
+            Blocked::Both => format!("it cannot reach {name}, although other members can"),
+        });
+    }
+    fail_if_any(&problems)
 }
 
 /// A clock is correct if it agrees with more than half of the known clocks, including itself. One wrong clock

@@ -196,8 +196,8 @@ impl ClientApi {
             inspector.partition_stats()
         };
         match runtime::blocking(read).await {
-            Ok(Ok(partition_stats)) => json(&PartitionReport::all(&partition_stats)),
-            _ => Err(AdminError::new(
+            Ok(partition_stats) => json(&PartitionReport::all(&partition_stats)),
+            Err(_) => Err(AdminError::new(
                 AdminErrorKind::StorageFailed,
                 "the store cannot be read",
             )),

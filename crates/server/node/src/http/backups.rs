@@ -59,17 +59,17 @@ impl ClientApi {
         };
 
         match runtime::blocking(back_up).await {
-            Ok(Ok(Backup { records, bytes })) => {
+            Ok(Backup { records, bytes }) => {
                 tracing::info!(path, records, bytes, "backup complete");
                 json(&BackupReport { path, records, bytes })
             }
-            Ok(Err(error @ BackupError::Name { .. })) => Err(AdminError::invalid(error.to_string())),
+            Err(error @ BackupError::Name { .. }) => Err(AdminError::invalid(error.to_string())),
             // With `keep=true`, the caller accepts an existing backup of this node under that name.
-            Ok(Err(BackupError::Exists { is_own: true, .. })) if query == Some("keep=true") => json(&()),
-            Ok(Err(error @ BackupError::Exists { .. })) => {
+            Err(BackupError::Exists { is_own: true, .. }) if query == Some("keep=true") => json(&()),
+            Err(error @ BackupError::Exists { .. }) => {
                 Err(AdminError::new(AdminErrorKind::Exists, error.to_string()))
             }
-            Ok(Err(error)) => {
+            Err(error) => {
                 let hint = if is_unwritable(&error) {
                     "; set `backups` in the node's configuration to a directory that it can write to"
                 } else {
@@ -80,7 +80,6 @@ impl ClientApi {
                     format!("{error}{hint}"),
                 ))
             }
-            Err(_) => Err(AdminError::stopping()),
         }
     }
 
@@ -138,9 +137,7 @@ impl ClientApi {
         &self,
         work: impl FnOnce(&Inspector) -> Result<T, E> + Send + 'static,
     ) -> Result<T, AdminError> {
-        let inspector = self.inspector.clone();
-        let result = runtime::blocking(move || work(&inspector)).await;
-        let result = result.map_err(|_| AdminError::stopping())?;
+        let result = self.with_store(work).await?;
         result.map_err(|error| AdminError::new(AdminErrorKind::StorageFailed, error.to_string()))
     }
 }

@@ -6,7 +6,7 @@ use cartwheel_riak::serve::http::ListingCall;
 use http::Response;
 
 use super::RequestFailure;
-use super::stream::{ApiResponse, chunk_channel};
+use super::stream::{ApiResponse, stream_chunks};
 use crate::clients::api::ClientApi;
 use crate::clients::listing::ListingParts;
 use crate::security::Reauthorization;
@@ -27,8 +27,7 @@ impl ClientApi {
 
         let first = parts.next().await?.unwrap_or(Ok(Vec::new()));
         let (head, opening) = call.begin_stream(&first)?.into_parts();
-        let (chunks, body) = chunk_channel();
-        chunks.clone().finish_after(async move {
+        let body = stream_chunks(|chunks| async move {
             for chunk in opening.into_iter().chain(call.chunk(&first)) {
                 chunks.send(chunk).await;
             }

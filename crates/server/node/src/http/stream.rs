@@ -20,6 +20,7 @@ use tokio::sync::mpsc;
 
 use super::Response;
 use crate::security::Denial;
+use crate::tasks::Task;
 use crate::util::connection_limiter::{ConnectionPermit, ConnectionState};
 
 const CHUNKS_MAX: usize = 2;
@@ -37,41 +38,43 @@ enum Chunk {
     End,
 }
 
-pub(super) struct ChunkReceiver(mpsc::Receiver<Chunk>);
-
-#[derive(Clone)]
-pub(super) struct ChunkSender(mpsc::Sender<Chunk>);
-
-pub(super) fn chunk_channel() -> (ChunkSender, ChunkReceiver) {
-    let (sender, chunks) = mpsc::channel(CHUNKS_MAX);
-    (ChunkSender(sender), ChunkReceiver(chunks))
+/// The chunks of a body, and the task that produces them, which thus ends when the client disconnects.
+pub(super) struct ChunkReceiver {
+    queue: mpsc::Receiver<Chunk>,
+    _producer: Task,
 }
+
+pub(super) struct ChunkSender(mpsc::Sender<Chunk>);
 
 impl ChunkSender {
     /// Sends a chunk, waiting while the channel is full. Drops the chunk if the client has disconnected.
     pub async fn send(&self, chunk: Bytes) {
         _ = self.0.send(Chunk::Data(chunk)).await;
     }
+}
 
-    /// Spawns `work`, which sends the chunks, and cancels it if the client disconnects. Completes the
-    /// response if `work` succeeds. Otherwise the response is cut off, so that the client can tell it is
-    /// incomplete.
-    pub fn finish_after(self, work: impl Future<Output = Result<(), Denial>> + Send + 'static) {
-        tokio::spawn(async move {
-            let result = tokio::select! {
-                result = work => result,
-                () = self.0.closed() => return,
-            };
-            match result {
-                Ok(()) => _ = self.0.send(Chunk::End).await,
-                Err(Denial { reason, .. }) => {
-                    tracing::warn!(
-                        reason = reason.to_string(),
-                        "a listing was cut off, because its user has lost the permission"
-                    );
-                }
+/// Spawns `produce`, which sends the chunks. Completes the response if it succeeds. Otherwise the response is
+/// cut off, so that the client can tell it is incomplete.
+pub(super) fn stream_chunks<F>(produce: impl FnOnce(ChunkSender) -> F) -> ChunkReceiver
+where
+    F: Future<Output = Result<(), Denial>> + Send + 'static,
+{
+    let (sender, queue) = mpsc::channel(CHUNKS_MAX);
+    let work = produce(ChunkSender(sender.clone()));
+    let producer = Task::spawn("listing", async move {
+        match work.await {
+            Ok(()) => _ = sender.send(Chunk::End).await,
+            Err(Denial { reason, .. }) => {
+                tracing::warn!(
+                    reason = reason.to_string(),
+                    "a listing was cut off, because its user has lost the permission"
+                );
             }
-        });
+        }
+    });
+    ChunkReceiver {
+        queue,
+        _producer: producer,
     }
 }
 
@@ -143,7 +146,7 @@ impl Body for StreamedBody {
             return Poll::Ready(None);
         }
 
-        let chunk = std::task::ready!(self.chunks.0.poll_recv(cx));
+        let chunk = std::task::ready!(self.chunks.queue.poll_recv(cx));
         self.has_ended = !matches!(chunk, Some(Chunk::Data(_)));
         Poll::Ready(match chunk {
             Some(Chunk::Data(bytes)) => Some(Ok(Frame::data(bytes))),
@@ -175,40 +178,33 @@ mod tests {
     use crate::security::DenialReason;
     use crate::util::connection_limiter::ConnectionLimiter;
 
-    async fn streamed_body() -> (ChunkSender, StreamedBody) {
+    async fn streamed_body(chunks: ChunkReceiver) -> StreamedBody {
         let permit = Arc::new(ConnectionLimiter::new(1, 1).acquire().await);
-        let (sender, chunks) = chunk_channel();
         permit.set_state(ConnectionState::Busy);
-        (
-            sender,
-            StreamedBody {
-                chunks,
-                has_ended: false,
-                permit,
-                state: ConnectionState::Idle,
-            },
-        )
+        StreamedBody {
+            chunks,
+            has_ended: false,
+            permit,
+            state: ConnectionState::Idle,
+        }
     }
 
     #[tokio::test]
     async fn a_streamed_body_is_complete_only_when_it_was_finished() {
-        let (sender, body) = streamed_body().await;
-        let chunks = sender.clone();
-        let permit = Arc::clone(&body.permit);
-        sender.finish_after(async move {
+        let chunks = stream_chunks(|chunks| async move {
             chunks.send("one".into()).await;
             chunks.send(" two".into()).await;
             Ok(())
         });
+        let body = streamed_body(chunks).await;
+        let permit = Arc::clone(&body.permit);
         assert_eq!(
             body.collect().await.expect("a complete body").to_bytes(),
             "one two"
         );
         assert_eq!(permit.state(), ConnectionState::Idle, "busy until the last byte");
 
-        let (sender, body) = streamed_body().await;
-        let chunks = sender.clone();
-        sender.finish_after(async move {
+        let chunks = stream_chunks(|chunks| async move {
             chunks.send("one".into()).await;
             Err(Denial {
                 refusal: Refusal::Unauthenticated,
@@ -216,16 +212,15 @@ mod tests {
             })
         });
         assert!(
-            body.collect().await.is_err(),
+            streamed_body(chunks).await.collect().await.is_err(),
             "a client must not mistake a partial list for a complete one"
         );
     }
 
     #[tokio::test]
     async fn sending_ends_after_the_client_has_disconnected() {
-        let (sender, body) = streamed_body().await;
         let (guard, dropped) = oneshot::channel::<()>();
-        sender.finish_after(async move {
+        let body = stream_chunks(|_| async move {
             let _guard = guard;
             pending().await
         });

@@ -7,10 +7,10 @@
 //! `/health` returns 200: a supervisor that killed the process would only make the node start over.
 
 use std::convert::Infallible;
-use std::pin::{Pin, pin};
+use std::pin::pin;
 use std::sync::Arc;
 use std::sync::atomic::Ordering;
-use std::time::{Duration, Instant};
+use std::time::Duration;
 
 use bytes::Bytes;
 use cartwheel_core::internal::ClientError;
@@ -24,6 +24,7 @@ use hyper::server::conn::http1;
 use hyper::service::service_fn;
 use hyper_util::rt::TokioIo;
 use tokio::net::{TcpListener, TcpStream};
+use tokio::time::{sleep, timeout};
 
 use crate::clients::linger::discard;
 use crate::config::Settings;
@@ -31,39 +32,17 @@ use crate::health::Health;
 use crate::health::verdict::Facts;
 use crate::lifecycle::monitor::watch_without_store;
 use crate::metrics::{self, OPEN_METRICS};
-use crate::runtime::{self, JoinSet};
+use crate::runtime;
+use crate::tasks::Connections;
 use crate::telemetry::rejections::Rejections;
+use crate::util::connection_limiter::ConnectionLimiter;
 
-/// The backoff before the first restart. It doubles with each failure, up to `RETRY_MAX`.
-const RETRY_MIN: Duration = Duration::from_millis(500);
-const RETRY_MAX: Duration = Duration::from_secs(15);
-/// How long the node must run after a backoff for the next one to be reset to `RETRY_MIN`.
-const RECOVERED_AFTER: Duration = Duration::from_mins(1);
-const CONNECTIONS_MAX: usize = 64;
+const CONNECTIONS_MAX: u32 = 64;
+const LISTEN_PAUSE: Duration = Duration::from_millis(100);
 /// How long a client has to send its request, so that silent clients cannot lock others out.
 const REQUEST_TIMEOUT: Duration = Duration::from_secs(5);
-/// How long clients of a starting node are kept waiting before their requests are rejected.
-const OPENING_PATIENCE: Duration = Duration::from_secs(1);
-
-/// The exponential backoff between attempts to restart the node.
-#[derive(Debug, Default)]
-pub struct Retries {
-    /// The length and end time of the last backoff.
-    last: Option<(Duration, Instant)>,
-}
-
-impl Retries {
-    /// Returns the backoff after a failure at `now`. It grows with each failure, unless the node has run for
-    /// a while in between.
-    pub fn pause(&mut self, now: Instant) -> Duration {
-        let pause = match self.last {
-            Some((length, end)) if now - end <= RECOVERED_AFTER => (length * 2).min(RETRY_MAX),
-            _ => RETRY_MIN,
-        };
-        self.last = Some((pause, now + pause));
-        pause
-    }
-}
+/// How long a step of a start or restart may take before clients are told about it.
+const PATIENCE: Duration = Duration::from_secs(1);
 
 /// Everything that the responses of a node without a store are built from.
 #[derive(Clone)]
@@ -89,71 +68,96 @@ impl Pages {
 }
 
 /// Answers clients on the node's `http` address until `work` completes, and returns its result. Everything
-/// except the health and metrics endpoints returns 503 with the reason `why`. If the address cannot be bound,
-/// this just waits for `work`.
-pub async fn serve_unavailable<T>(settings: &Settings, why: &str, work: impl Future<Output = T>) -> T {
+/// except the health and metrics endpoints returns 503 with the reason `why`.
+pub(super) async fn serve_unavailable<T>(settings: &Settings, why: &str, work: impl Future<Output = T>) -> T {
     let pages = Pages::new(
         ErrorCode::StorageFailed,
         format!("degraded: {why}; ask another node\n"),
         settings,
     );
     let serve = async {
-        match runtime::listen(settings.file.http).await {
-            Ok(listener) => answer_until(&listener, pages, work).await,
-            Err(_) => work.await,
+        loop {
+            match runtime::listen(settings.file.http).await {
+                Ok(listener) => return answer_all(&listener, pages).await,
+                Err(_) => sleep(LISTEN_PAUSE).await,
+            }
         }
     };
-    with_health(settings, Facts::Degraded(why.to_owned()), serve).await
+    serve_until(settings, Facts::Degraded(why.to_owned()), serve, work).await
 }
 
-/// Waits for `opening` to open the store, answering clients on `listener` if that takes long.
-pub(crate) async fn serve_while_opening<T>(
-    listener: &TcpListener,
-    settings: &Settings,
-    opening: impl Future<Output = T>,
-) -> T {
-    let mut opening = pin!(opening);
-    if let Ok(result) = tokio::time::timeout(OPENING_PATIENCE, opening.as_mut()).await {
+/// Like [`serve_unavailable`], for `work` that is normally too quick for clients to notice.
+pub(super) async fn serve_if_slow<T>(settings: &Settings, why: &str, work: impl Future<Output = T>) -> T {
+    let mut work = pin!(work);
+    if let Ok(result) = timeout(PATIENCE, work.as_mut()).await {
         return result;
     }
 
-    let why = format!(
-        "takes no requests: {}, and opens its store\n",
-        NotReadyReason::Starting
-    );
-    let serve = answer_until(listener, Pages::new(ErrorCode::Starting, why, settings), opening);
-    with_health(settings, Facts::Opening, serve).await
+    tracing::warn!("{why}");
+    serve_unavailable(settings, why, work).await
 }
 
-/// Derives the node's health from `facts` until `work` completes.
-async fn with_health<T>(settings: &Settings, facts: Facts, work: impl Future<Output = T>) -> T {
+/// A step of the start that waits for a disk.
+#[derive(Clone, Copy)]
+pub(super) enum StartStep {
+    ReadFiles,
+    OpenStore,
+}
+
+/// Waits for `work`, answering clients on `listener` if that takes long.
+pub(super) async fn serve_while_starting<T>(
+    listener: &TcpListener,
+    settings: &Settings,
+    step: StartStep,
+    work: impl Future<Output = T>,
+) -> T {
+    let mut work = pin!(work);
+    if let Ok(result) = timeout(PATIENCE, work.as_mut()).await {
+        return result;
+    }
+
+    let (does, doing) = match step {
+        StartStep::ReadFiles => (
+            "reads its certificates and users",
+            "reading its certificates and users",
+        ),
+        StartStep::OpenStore => ("opens its store", "opening its store"),
+    };
+    let why = format!("takes no requests: {}, and {does}\n", NotReadyReason::Starting);
+    let serve = answer_all(listener, Pages::new(ErrorCode::Starting, why, settings));
+    serve_until(settings, Facts::Starting(doing), serve, work).await
+}
+
+/// Runs `serve`, and derives the node's health from `facts`, until `work` completes.
+async fn serve_until<T>(
+    settings: &Settings,
+    facts: Facts,
+    serve: impl Future<Output = Infallible>,
+    work: impl Future<Output = T>,
+) -> T {
     tokio::select! {
         // The health must be up to date before the first client is answered.
         biased;
         never = watch_without_store(&settings.health, &facts) => match never {},
         result = work => result,
+        never = serve => match never {},
     }
 }
 
-async fn answer_until<T>(listener: &TcpListener, pages: Pages, work: impl Future<Output = T>) -> T {
-    let mut work = pin!(work);
-    let mut connections = JoinSet::new();
+async fn answer_all(listener: &TcpListener, pages: Pages) -> Infallible {
+    let limiter = ConnectionLimiter::new(CONNECTIONS_MAX, CONNECTIONS_MAX as usize);
+    let mut connections = Connections::default();
     loop {
-        tokio::select! {
-            result = work.as_mut() => return result,
-            Some(_) = connections.join_next() => {}
-            accepted = listener.accept(), if connections.len() < CONNECTIONS_MAX => {
-                let Ok((stream, _)) = accepted else { return work.await };
-                connections.spawn(answer(stream, pages.clone()));
+        let (stream, _, permit) = connections.wait_for(limiter.accept(listener)).await;
+        let answer = answer_once(stream, pages.clone());
+        connections.spawn("client-connection", async move {
+            tokio::select! {
+                biased;
+                () = answer => {}
+                () = permit.evicted() => {}
             }
-        }
+        });
     }
-}
-
-/// Answers one client. The future is boxed so that callers of [`serve_unavailable`] do not each compile an
-/// HTTP server.
-fn answer(stream: TcpStream, pages: Pages) -> Pin<Box<dyn Future<Output = ()> + Send>> {
-    Box::pin(answer_once(stream, pages))
 }
 
 async fn answer_once(mut stream: TcpStream, pages: Pages) {
@@ -169,7 +173,7 @@ async fn answer_once(mut stream: TcpStream, pages: Pages) {
 
     _ = server.serve_connection(TokioIo::new(&mut stream), service).await;
     // Closing a socket with unread input resets the connection, and the client could lose the response.
-    _ = tokio::time::timeout(REQUEST_TIMEOUT, discard(&mut stream, REQUEST_TIMEOUT)).await;
+    _ = timeout(REQUEST_TIMEOUT, discard(&mut stream, REQUEST_TIMEOUT)).await;
 }
 
 fn respond(path: &str, pages: &Pages) -> Response<Full<Bytes>> {
@@ -246,7 +250,7 @@ mod tests {
         })
         .expect("valid");
         settings.storage_failures.store(7, Ordering::Relaxed);
-        let work = serve_while_opening(&listener, &settings, opening);
+        let work = serve_while_starting(&listener, &settings, StartStep::OpenStore, opening);
         let (result, [health, ready, metrics]) = tokio::join!(work, client);
         assert_eq!(result, Ok(()));
         assert!(metrics.starts_with("HTTP/1.1 200 OK"), "{metrics}");
@@ -263,21 +267,5 @@ mod tests {
             "{ready}"
         );
         assert!(ready.contains("x-cartwheel-error-code: starting"), "{ready}");
-    }
-
-    #[test]
-    fn pauses_grow_until_the_node_has_worked_for_a_while() {
-        let mut retries = Retries::default();
-        let mut now = Instant::now();
-        let mut fail = |after: Duration| {
-            now += after;
-            let pause = retries.pause(now);
-            now += pause;
-            pause.as_millis()
-        };
-        let pauses = [(); 7].map(|()| fail(Duration::ZERO));
-        assert_eq!(pauses, [500, 1_000, 2_000, 4_000, 8_000, 15_000, 15_000]);
-        assert_eq!(fail(RECOVERED_AFTER), 15_000);
-        assert_eq!(fail(RECOVERED_AFTER + Duration::from_millis(1)), 500);
     }
 }

@@ -1,7 +1,6 @@
 //! The background task that keeps the health up to date, whether or not anyone queries it.
 
 use std::convert::Infallible;
-use std::path::PathBuf;
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -20,21 +19,14 @@ const INTERVAL_UNTIL_SERVING: Duration = Duration::from_millis(50);
 /// How long the server task may take before it is considered unresponsive.
 const SERVER_TIMEOUT: Duration = Duration::from_secs(5);
 
-/// Monitors a running node, whose data directory is `data`, until its server task exits.
-pub(crate) async fn watch_node(api: Arc<ClientApi>, data: PathBuf) {
-    let probe = DiskProbe::new(&data, api.inspector.clone());
-    tokio::select! {
-        () = probe.run() => {}
-        () = update_regularly(&api, &probe) => {}
-    }
-}
-
-async fn update_regularly(api: &ClientApi, probe: &DiskProbe) {
+/// Monitors a running node.
+pub(crate) async fn watch_node(api: Arc<ClientApi>, probe: Arc<DiskProbe>) -> Infallible {
     loop {
         let request = |answer| NodeRequest::Health(api.settings.with_security(&api.gate), answer);
         let node = match timeout(SERVER_TIMEOUT, api.send_request(request)).await {
             Ok(Ok(node)) => Some(node),
-            Ok(Err(_stopped)) => return,
+            // The owner of the server task knows why it has ended, and takes over.
+            Ok(Err(_stopped)) => return std::future::pending().await,
             Err(_timed_out) => None,
         };
 
@@ -42,7 +34,7 @@ async fn update_regularly(api: &ClientApi, probe: &DiskProbe) {
         api.health.update(&Facts::Running {
             node,
             disk: probe.facts(),
-            files: file_facts(api),
+            files: file_facts(&api),
         });
 
         let interval = if is_serving {

@@ -8,6 +8,7 @@ use tokio::sync::{Mutex, Semaphore};
 use crate::clients::api::ClientApi;
 use crate::clients::connection::ClientConnection;
 use crate::security::Origin;
+use crate::tasks::Connections;
 use crate::tls::{Proof, Transport};
 use crate::util::connection_limiter::{ConnectionLimiter, ConnectionPermit, accept};
 use crate::util::socket::ClientSocket;
@@ -46,13 +47,14 @@ impl ClientPort {
             probes: ConnectionLimiter::new(PROBES_MAX, PROBES_MAX as usize),
         });
 
+        let mut connections = Connections::default();
         loop {
             let accepted = async {
                 let slot = Arc::clone(&waiting).acquire_owned().await;
                 (accept(&self.listener).await, slot)
             };
             let ((mut stream, from), slot) = tokio::select! {
-                accepted = accepted => accepted,
+                accepted = connections.wait_for(accepted) => accepted,
                 () = stop.wait() => break,
             };
             let accepted_at = tokio::time::Instant::now();
@@ -63,7 +65,7 @@ impl ClientPort {
             let queue = Arc::clone(&queue);
             let protocol = self.protocol;
             let tls = self.tls.clone();
-            tokio::spawn(async move {
+            connections.spawn("client-connection", async move {
                 if permit.is_none() {
                     permit = queue.wait(&mut stream, stop.clone()).await;
                 }
@@ -90,7 +92,7 @@ impl ClientPort {
         }
 
         drop(self.listener);
-        self.limiter.wait_until_empty().await;
+        connections.join_all().await;
     }
 }
 
@@ -166,7 +168,7 @@ mod tests {
             waiting_max: 500,
         };
         let (_stop, stop) = StopSignal::channel();
-        tokio::spawn(port.serve(Arc::clone(&node.api), stop));
+        crate::tasks::spawn_for_test(port.serve(Arc::clone(&node.api), stop));
         let send = async |path: &str| {
             let mut stream = TcpStream::connect(address).await.expect("connected");
             let request = format!("GET {path} HTTP/1.1\r\nhost: {address}\r\nconnection: close\r\n\r\n");

@@ -9,7 +9,7 @@ use cartwheel_core::version::Policy;
 use cartwheel_store::{Identity, Novelty, OpenError, ReadBackError, Store};
 
 use crate::config::Settings;
-use crate::lifecycle::start::open_store;
+use crate::lifecycle::data_directory::open_store;
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum RestoreTarget<'a> {

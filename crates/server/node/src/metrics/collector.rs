@@ -132,7 +132,7 @@ impl ReportCollector {
             ),
             (
                 "peers_down",
-                "Members that the cluster considers dead",
+                "Members that this node considers down",
                 report.down.len() as f64,
             ),
         ] {

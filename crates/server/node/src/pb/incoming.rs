@@ -179,7 +179,7 @@ mod tests {
         for (bytes, arrives) in [(STEP_BYTES, true), (10, false)] {
             let bodies = BodyLimits::new(1 << 20, 1 << 20, TIMEOUT);
             let (mut client, mut node) = pair();
-            tokio::spawn(async move {
+            crate::tasks::spawn_for_test(async move {
                 _ = client.write_u32(8 * bytes as u32).await;
                 while client.write_all(&vec![1; bytes]).await.is_ok() {
                     tokio::time::sleep(TIMEOUT / 2).await;

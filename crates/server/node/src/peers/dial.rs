@@ -1,105 +1,92 @@
 //! Dialing a peer: finding a working address, then performing the TLS and peer handshakes.
 
+mod planted_bug;
+
 use std::io;
-use std::pin::pin;
-use std::time::Duration;
+use std::net::SocketAddr;
 
 use cartwheel_link::{CONNECT_TIMEOUT, HANDSHAKE_TIMEOUT};
-use tokio::net::lookup_host;
+use tokio::net::TcpStream;
 use tokio::time::timeout;
 
-use crate::config::endpoint::Endpoint;
+use crate::peers::address_book::Candidates;
 use crate::peers::frame::{FrameError, FrameReader};
 use crate::peers::handshake::{Credentials, HELLO_BYTES_MAX, HandshakeError, Intent};
 use crate::peers::outgoing::Peer;
+use crate::peers::timeouts::{timeout_error, with_timeout};
+use crate::planted_bugs::PlantedBug;
 use crate::runtime;
 use crate::tls::Stream;
-use crate::util::sync::lock;
-
-/// How long to wait for the first address before also trying a second one.
-const HEAD_START: Duration = Duration::from_millis(250);
 
 pub(crate) type Connection = (
     FrameReader<tokio::io::ReadHalf<Stream>>,
     tokio::io::WriteHalf<Stream>,
 );
 
-/// Connects to `peer`, and returns the connection and the protocol version. Tries the address that the peer
-/// advertised, then the one it last connected from, then the configured one. In each case, the handshake
+/// Connects to `peer`, and returns the connection and the protocol version. At each address, the handshake
 /// verifies that the right node answered.
 pub(crate) async fn connect(
     peer: &Peer,
     credentials: &Credentials,
     intent: Intent,
 ) -> Result<(Connection, u32), HandshakeError> {
-    // An inquiry would time out while waiting for a slow name server, so it reuses the resolved address of
-    // the open link.
-    let linked = *lock(&peer.link_address);
-    if let Some(address) = linked
-        && intent == Intent::Inquiry
+    let attempt = |address| connect_to(address, peer, credentials, intent);
+    if intent == Intent::Inquiry
         && peer.is_connected()
+        && let Some(address) = peer.addresses.last_reached()
     {
-        return connect_to(&address.into(), peer, credentials, intent).await;
+        return attempt(address).await;
+    }
+    if peer.planted_bug == Some(PlantedBug::DialAwaitedTwice)
+        && let Some(last_call) = peer.addresses.of_last_call()
+    {
+        return Box::pin(planted_bug::race(&peer.addresses, last_call, attempt)).await;
     }
 
-    let advertised = peer.address();
-    let last_call = peer.address_of_last_call(&advertised);
-    let error = match connect_to_first(&advertised, last_call, peer, credentials, intent).await {
-        Ok(connection) => return Ok(connection),
-        Err(error) => error,
-    };
-
-    match &peer.configured {
-        Some(configured) if *configured != advertised => connect_to(configured, peer, credentials, intent)
-            .await
-            .map_err(|_| error),
-        _ => Err(error),
+    let Candidates { all, trusted } = peer.addresses.candidates().await.map_err(FrameError::Io)?;
+    match cartwheel_dial::first_success(all, attempt).await {
+        Ok((_, connection)) => Ok(connection),
+        Err(failures) => Err(most_telling(failures, &trusted)),
     }
 }
 
-/// Connects to the `preferred` address, or to `other` if `preferred` fails or has not answered after
-/// [`HEAD_START`].
-async fn connect_to_first(
-    preferred: &Endpoint,
-    other: Option<Endpoint>,
-    peer: &Peer,
-    credentials: &Credentials,
-    intent: Intent,
-) -> Result<(Connection, u32), HandshakeError> {
-    let first = connect_to(preferred, peer, credentials, intent);
-    let Some(other) = other else { return first.await };
-    let second = async {
-        tokio::time::sleep(HEAD_START).await;
-        connect_to(&other, peer, credentials, intent).await
-    };
+/// What a failed attempt shows about the peer, from least to most.
+#[derive(PartialEq, Eq, PartialOrd, Ord)]
+enum Evidence {
+    OtherAddress,
+    NoRoute,
+    Silent,
+    NothingListens,
+    Answered,
+    /// The node must stop serving, whichever address has said so.
+    OwnNameInUse,
+}
 
-    let mut first = pin!(first);
-    let mut second = pin!(second);
-    tokio::select! {
-        result = &mut first => match result {
-            Ok(connection) => Ok(connection),
-            Err(error) => second.await.map_err(|_| error),
+/// Returns the error that stands for a whole attempt. It decides whether the peer counts as stopped or as cut
+/// off.
+fn most_telling(failures: Vec<(SocketAddr, HandshakeError)>, trusted: &[SocketAddr]) -> HandshakeError {
+    let most_telling = failures.into_iter().max_by_key(|(address, error)| match error {
+        HandshakeError::OwnNameInUse { .. } => Evidence::OwnNameInUse,
+        _ if !trusted.contains(address) => Evidence::OtherAddress,
+        HandshakeError::Connect(error) => match error.kind() {
+            io::ErrorKind::ConnectionRefused => Evidence::NothingListens,
+            io::ErrorKind::TimedOut => Evidence::Silent,
+            _ => Evidence::NoRoute,
         },
-        result = &mut second => match result {
-            Ok(connection) => Ok(connection),
-            Err(_) => first.await,
-        },
-    }
+        _ => Evidence::Answered,
+    });
+    most_telling.expect("at least one address was tried").1
 }
 
 async fn connect_to(
-    address: &Endpoint,
+    address: SocketAddr,
     peer: &Peer,
     credentials: &Credentials,
     intent: Intent,
 ) -> Result<(Connection, u32), HandshakeError> {
-    // The resolver has its own timeouts, and takes five seconds to pass over a dead name server.
-    let addresses: Vec<_> = lookup_host(address.host_and_port())
+    let stream = with_timeout(CONNECT_TIMEOUT, "connecting", TcpStream::connect(address))
         .await
-        .map_err(FrameError::Io)?
-        .collect();
-    let stream = with_timeout(CONNECT_TIMEOUT, "connecting", cartwheel_dial::connect(&addresses)).await?;
-    let reached = stream.peer_addr().ok();
+        .map_err(HandshakeError::Connect)?;
     stream.set_nodelay(true).map_err(FrameError::Io)?;
     runtime::limit_unsent(&stream, cartwheel_link::UNSENT_BYTES_MAX);
 
@@ -115,26 +102,47 @@ async fn connect_to(
             .call(&peer.name, intent, &mut reader, &mut writer)
             .await?;
         if intent == Intent::Messages {
-            *lock(&peer.link_address) = reached;
+            peer.addresses.set_last_reached(address);
         }
         Ok(((reader, writer), version))
     };
     timeout(HANDSHAKE_TIMEOUT, handshake)
         .await
-        .map_err(|_| timeout_error("the handshake"))?
+        .map_err(|_| FrameError::Io(timeout_error("the handshake")))?
 }
 
-pub(super) async fn with_timeout<T>(
-    limit: Duration,
-    what: &'static str,
-    work: impl Future<Output = io::Result<T>>,
-) -> Result<T, FrameError> {
-    Ok(timeout(limit, work).await.map_err(|_| timeout_error(what))??)
-}
+#[cfg(test)]
+mod tests {
+    use std::io::ErrorKind::{ConnectionRefused, NetworkUnreachable, TimedOut};
 
-fn timeout_error(what: &str) -> FrameError {
-    FrameError::Io(io::Error::new(
-        io::ErrorKind::TimedOut,
-        format!("{what} took too long"),
-    ))
+    use super::*;
+
+    /// Returns whether the peer counts as stopped after these `errors`, of which the first `trusted` are at
+    /// trusted addresses.
+    fn is_stopped(errors: [HandshakeError; 2], trusted: usize) -> bool {
+        let addresses = [1, 2].map(|host| SocketAddr::from(([192, 0, 2, host], 8099)));
+        let failures = addresses.into_iter().zip(errors).collect();
+        most_telling(failures, &addresses[..trusted]).is_refused_connection()
+    }
+
+    fn failed(kind: io::ErrorKind) -> HandshakeError {
+        HandshakeError::Connect(kind.into())
+    }
+
+    #[test]
+    fn an_address_that_cannot_be_reached_does_not_hide_a_refusal() {
+        for other in [NetworkUnreachable, TimedOut] {
+            assert!(is_stopped([ConnectionRefused, other].map(failed), 2));
+            assert!(is_stopped([other, ConnectionRefused].map(failed), 2));
+        }
+    }
+
+    #[test]
+    fn a_refusal_elsewhere_does_not_make_a_running_peer_count_as_stopped() {
+        assert!(!is_stopped([TimedOut, ConnectionRefused].map(failed), 1));
+        assert!(!is_stopped(
+            [HandshakeError::Closed, failed(ConnectionRefused)],
+            2
+        ));
+    }
 }

@@ -147,6 +147,9 @@ impl ActiveBoot {
 pub(crate) enum HandshakeError {
     #[error(transparent)]
     Frame(#[from] FrameError),
+    /// No TCP connection was established.
+    #[error(transparent)]
+    Connect(io::Error),
     #[error("closed before the handshake was complete")]
     Closed,
     #[error("speaks another protocol")]
@@ -216,7 +219,7 @@ pub(crate) enum Rejection {
 
 impl HandshakeError {
     pub fn is_refused_connection(&self) -> bool {
-        matches!(self, Self::Frame(FrameError::Io(error)) if error.kind() == io::ErrorKind::ConnectionRefused)
+        matches!(self, Self::Connect(error) if error.kind() == io::ErrorKind::ConnectionRefused)
     }
 }
 

@@ -1,5 +1,6 @@
 //! The peer port, which accepts connections from peers and reads their messages.
 
+use std::convert::Infallible;
 use std::net::{IpAddr, SocketAddr};
 use std::sync::Arc;
 
@@ -9,7 +10,7 @@ use cartwheel_core::id::NodeId;
 use cartwheel_core::internal::Message;
 use cartwheel_core::membership::Callee;
 use cartwheel_link::{HANDSHAKE_TIMEOUT, Priority, Received, Receiver};
-use tokio::io::{AsyncReadExt, AsyncWriteExt};
+use tokio::io::AsyncReadExt;
 use tokio::net::{TcpListener, TcpStream};
 use tokio::sync::{OwnedSemaphorePermit, mpsc};
 use tokio::time::timeout;
@@ -20,7 +21,9 @@ use crate::peers::frame::{FrameError, FrameReader};
 use crate::peers::handshake::{Caller, Credentials, HELLO_BYTES_MAX, HandshakeError, Intent};
 use crate::peers::inquiry::{self, INQUIRY_TIMEOUT, InquiryError, Responder};
 use crate::peers::roster::{Roster, UNKNOWN_CALLERS_MAX};
+use crate::peers::timeouts::write;
 use crate::runtime::Clock;
+use crate::tasks::Connections;
 use crate::telemetry::rejections::Rejections;
 use crate::util::connection_limiter::{ConnectionLimiter, ConnectionPermit, ConnectionState};
 
@@ -70,12 +73,13 @@ pub(crate) struct Inbox {
     pub responder: Responder,
 }
 
-pub(crate) async fn run(listener: TcpListener, inbox: Inbox) {
+pub(crate) async fn run(listener: TcpListener, inbox: Inbox) -> Infallible {
+    let mut connections = Connections::default();
     let limiter = ConnectionLimiter::new(PEER_CONNECTIONS_MAX, PENDING_MAX);
     loop {
-        let (stream, from, permit) = limiter.accept(&listener).await;
+        let (stream, from, permit) = connections.wait_for(limiter.accept(&listener)).await;
         let inbox = inbox.clone();
-        tokio::spawn(async move {
+        connections.spawn("peer-connection", async move {
             let Err(error) = serve_peer(stream, from, &permit, &inbox).await else {
                 return;
             };
@@ -137,11 +141,12 @@ async fn serve_peer(
             )
             .await
         }
-        Err(_) => Ok(STOPPING),
+        Err(_) => Ok(End::Stopping),
     };
 
     let reason = match ended {
-        Ok(reason) => reason.to_owned(),
+        Ok(End::Closed) => "closed".to_owned(),
+        Ok(End::Stopping) => "this node is stopping".to_owned(),
         Err(error) => error.to_string(),
     };
     tracing::info!(peer, from = %address, reason, "peer disconnected");
@@ -175,7 +180,11 @@ async fn handshake(stream: TcpStream, inbox: &Inbox) -> Result<(Caller, Connecti
     Ok((caller, (reader, writer)))
 }
 
-const STOPPING: &str = "this node is stopping";
+/// Why a link has ended without an error.
+enum End {
+    Closed,
+    Stopping,
+}
 
 /// Reads messages until the connection ends, and returns why it did.
 async fn read_messages(
@@ -185,7 +194,7 @@ async fn read_messages(
     callee: Callee,
     inbox: &Inbox,
     mut unknown_permit: Option<OwnedSemaphorePermit>,
-) -> Result<&'static str, FrameError> {
+) -> Result<End, FrameError> {
     let (mut reader, buffer) = reader.into_parts();
     let mut receiver = Receiver::with_buffer(buffer);
     let clock = Clock::start();
@@ -203,8 +212,8 @@ async fn read_messages(
 
         receiver.acknowledge(&mut acknowledgement);
         if !acknowledgement.is_empty() {
-            writer.write_all_buf(&mut acknowledgement).await?;
-            writer.flush().await?;
+            write(&mut writer, &acknowledgement).await?;
+            acknowledgement.clear();
         }
 
         if !inputs.is_empty() {
@@ -218,13 +227,14 @@ async fn read_messages(
         }
         for input in inputs.drain(..) {
             if inbox.peer_inputs.send(input).await.is_err() {
-                return Ok(STOPPING);
+                return Ok(End::Stopping);
             }
         }
 
         if reader.read_buf(receiver.buffer()).await? == 0 {
-            return Ok("closed");
+            return Ok(End::Closed);
         }
+        inbox.roster.on_heard(from);
     }
 }
 

@@ -5,11 +5,9 @@
 
 use std::collections::BTreeMap;
 use std::convert::Infallible;
-use std::io;
-use std::net::{IpAddr, SocketAddr};
+use std::net::IpAddr;
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 use std::sync::{Arc, Mutex};
-use std::time::Duration;
 
 use bytes::BytesMut;
 use cartwheel_core::id::NodeId;
@@ -23,31 +21,23 @@ use tokio::sync::{Notify, mpsc};
 use tokio::time::sleep_until;
 
 use crate::config::endpoint::Endpoint;
+use crate::peers::address_book::AddressBook;
 use crate::peers::common_settings::CommonSettings;
-use crate::peers::dial::{self, Connection, with_timeout};
+use crate::peers::dial::{self, Connection};
 use crate::peers::frame::FrameError;
 use crate::peers::handshake::{Credentials, HandshakeError, Intent};
 use crate::peers::listener::PeerInput;
+use crate::peers::timeouts::write;
 use crate::planted_bugs::PlantedBug;
 use crate::runtime::{self, Clock};
 use crate::telemetry::clock_offset::ClockReport;
 use crate::util::sync::lock;
 
-/// A connection is considered broken if its socket accepts no data for this long. This covers earlier
-/// releases, which send no acknowledgements.
-const WRITE_TIMEOUT: Duration = Duration::from_secs(10);
-
 /// The state of the link to one peer, shared between the server task and the task that sends to the peer.
 #[derive(Debug)]
 pub(crate) struct Peer {
     pub name: String,
-    address: Mutex<Endpoint>,
-    /// The configured address, if any, which is tried when `address` fails. If all of a cluster's addresses
-    /// change at once, no member can advertise the new ones.
-    pub configured: Option<Endpoint>,
-    last_call_from: Mutex<Option<IpAddr>>,
-    /// The resolved address of the last connection for messages.
-    pub(super) link_address: Mutex<Option<SocketAddr>>,
+    pub(super) addresses: AddressBook,
     link: Mutex<Link>,
     own_clock: Clock,
     /// Wakes the task when the sender may have something new to do.
@@ -57,8 +47,9 @@ pub(crate) struct Peer {
     clock: Mutex<Option<ClockReport>>,
     settings: Mutex<Option<CommonSettings>>,
     pub connects: AtomicU64,
-    /// Whether the last connection or attempt failed, with no success since.
-    pub has_failed: AtomicBool,
+    /// Why the last connection or attempt failed, unless one has succeeded since.
+    failure: Mutex<Option<String>>,
+    has_acknowledged: AtomicBool,
     pub planted_bug: Option<PlantedBug>,
 }
 
@@ -71,15 +62,12 @@ struct Link {
 }
 
 impl Peer {
-    pub fn new(name: String, address: Endpoint, queue_max: usize) -> Self {
+    pub fn new(name: String, addresses: AddressBook, queue_max: usize) -> Self {
         let mut limits = Limits::default();
         limits.messages_max = queue_max;
         Self {
             name,
-            address: Mutex::new(address),
-            configured: None,
-            last_call_from: Mutex::default(),
-            link_address: Mutex::default(),
+            addresses,
             link: Mutex::new(Link {
                 sender: Sender::new(limits),
                 dropped: BTreeMap::new(),
@@ -92,7 +80,8 @@ impl Peer {
             clock: Mutex::default(),
             settings: Mutex::default(),
             connects: AtomicU64::default(),
-            has_failed: AtomicBool::default(),
+            failure: Mutex::default(),
+            has_acknowledged: AtomicBool::default(),
             planted_bug: None,
         }
     }
@@ -154,21 +143,11 @@ impl Peer {
 
     /// Records that the peer has connected from `ip`, and retries immediately, since it is reachable again.
     pub fn on_call(&self, ip: IpAddr) {
-        *lock(&self.last_call_from) = Some(ip);
+        self.addresses.on_call(ip);
         // If this machine was paused along with both of its clocks, the new connection is the only sign of
         // it.
         self.doubt_clock();
         self.retry_now();
-    }
-
-    /// Returns the address that the peer last connected from, if it advertises a host name. DNS can keep
-    /// returning a restarted container's old address for a while.
-    pub(super) fn address_of_last_call(&self, advertised: &Endpoint) -> Option<Endpoint> {
-        let ip = (*lock(&self.last_call_from))?;
-        if advertised.ip().is_some() {
-            return None;
-        }
-        Some(SocketAddr::new(ip, advertised.port()).into())
     }
 
     /// Cuts the reconnect backoff short. Call this when the peer has connected to this node or responded
@@ -179,15 +158,14 @@ impl Peer {
     }
 
     pub fn address(&self) -> Endpoint {
-        lock(&self.address).clone()
+        self.addresses.advertised()
     }
 
     pub fn set_address(&self, address: Endpoint) {
-        let mut present = lock(&self.address);
-        if *present != address {
-            tracing::info!(peer = self.name, from = %*present, to = %address, "peer address changed");
-            *present = address;
-            drop(present);
+        let present = self.address();
+        if present != address {
+            tracing::info!(peer = self.name, from = %present, to = %address, "peer address changed");
+            self.addresses.set_advertised(address);
             self.reconnect();
         }
     }
@@ -201,6 +179,16 @@ impl Peer {
 
     pub fn is_connected(&self) -> bool {
         self.with_sender(|sender| sender.is_connected())
+    }
+
+    /// Returns whether the last connection or attempt failed, with no success since.
+    pub fn has_failed(&self) -> bool {
+        lock(&self.failure).is_some()
+    }
+
+    /// Returns whether the peer has acknowledged any bytes since the last call.
+    pub fn take_acknowledged(&self) -> bool {
+        self.has_acknowledged.swap(false, Ordering::Relaxed)
     }
 
     /// Triggers an immediate measurement of the peer's clock.
@@ -279,8 +267,7 @@ pub(crate) async fn run(
     peer: Arc<Peer>,
     credentials: Arc<Credentials>,
     peer_inputs: mpsc::Sender<PeerInput>,
-) {
-    let mut last_failure = String::new();
+) -> Infallible {
     loop {
         peer.wait_until_connection_is_due().await;
         peer.with_sender(Sender::on_connecting);
@@ -288,8 +275,7 @@ pub(crate) async fn run(
             Ok((connection, version)) => {
                 tracing::info!(peer = peer.name, address = %peer.address(), "connected");
                 peer.connects.fetch_add(1, Ordering::Relaxed);
-                peer.has_failed.store(false, Ordering::Relaxed);
-                last_failure.clear();
+                *lock(&peer.failure) = None;
                 peer.with_sender(|sender| sender.on_connected(peer.now(), version));
                 peer.report_attempt(&peer_inputs).await;
                 // The peer's clock may have changed while it was away.
@@ -308,7 +294,12 @@ pub(crate) async fn run(
                 sender.on_failed(now, random);
             }
         });
-        peer.has_failed.store(true, Ordering::Relaxed);
+
+        // Log a repeated failure only once, because a peer may be down for days.
+        let failure = reason.to_string();
+        if lock(&peer.failure).replace(failure.clone()).as_ref() != Some(&failure) {
+            tracing::warn!(peer = peer.name, address = %peer.address(), error = failure, "no connection; trying again");
+        }
         peer.report_attempt(&peer_inputs).await;
 
         if let HandshakeError::OwnNameInUse { occupied, .. } = reason {
@@ -317,14 +308,7 @@ pub(crate) async fn run(
             drop(peer_inputs.send(input).await);
         }
         if peer.planted_bug == Some(PlantedBug::RefusedPeerForgotten) && reason.is_refused_connection() {
-            return;
-        }
-
-        // Log a repeated failure only once, because a peer may be down for days.
-        let failure = reason.to_string();
-        if failure != last_failure {
-            tracing::warn!(peer = peer.name, address = %peer.address(), error = failure, "no connection; trying again");
-            last_failure = failure;
+            return std::future::pending().await;
         }
     }
 }
@@ -361,6 +345,7 @@ async fn read_acknowledgements(
         }
         peer.with_sender(|sender| sender.on_bytes(peer.now(), &mut buffer))
             .map_err(FrameError::Link)?;
+        peer.has_acknowledged.store(true, Ordering::Relaxed);
         peer.pass_reports(peer_inputs);
         peer.has_work.notify_one();
     }
@@ -397,21 +382,10 @@ async fn write_messages(
     }
 }
 
-/// Fails if the peer accepts no data for [`WRITE_TIMEOUT`]. Writing all of `out` may take longer on a slow
-/// link.
-async fn write<W: AsyncWrite + Unpin>(writer: &mut W, mut out: &[u8]) -> Result<(), FrameError> {
-    while !out.is_empty() {
-        let written = with_timeout(WRITE_TIMEOUT, "writing", writer.write(out)).await?;
-        if written == 0 {
-            return Err(FrameError::Io(io::ErrorKind::WriteZero.into()));
-        }
-        out = &out[written..];
-    }
-    with_timeout(WRITE_TIMEOUT, "writing", writer.flush()).await
-}
-
 #[cfg(test)]
 mod tests {
+    use std::time::Duration;
+
     use cartwheel_core::message::LivenessMessage;
     use tokio::net::{TcpListener, TcpStream};
     use tokio::time::timeout;
@@ -419,12 +393,21 @@ mod tests {
     use super::*;
     use crate::peers::frame::FrameReader;
     use crate::peers::handshake::HELLO_BYTES_MAX;
+    use crate::runtime::Resolver;
+    use crate::tasks::Task;
     use crate::tls::Proof;
 
     const PING: Message = Message::Liveness(LivenessMessage::Ping);
 
     fn credentials(node: &str) -> Arc<Credentials> {
         Arc::new(Credentials::plain("test", node))
+    }
+
+    fn link_to(address: Endpoint) -> (Arc<Peer>, Task<Infallible>) {
+        let addresses = AddressBook::new(address, None, Resolver::default());
+        let peer = Arc::new(Peer::new("n2".to_owned(), addresses, 10));
+        let link = run(Arc::clone(&peer), credentials("n1"), mpsc::channel(1).0);
+        (peer, Task::spawn("link", link))
     }
 
     async fn accept_message(listener: &TcpListener) -> (Message, TcpStream) {
@@ -450,8 +433,7 @@ mod tests {
     async fn the_node_reconnects_after_a_break_a_silence_and_a_change_of_address() {
         let listener = TcpListener::bind("127.0.0.1:0").await.expect("a port");
         let address = listener.local_addr().expect("an address");
-        let peer = Arc::new(Peer::new("n2".to_owned(), address.into(), 10));
-        let running = tokio::spawn(run(Arc::clone(&peer), credentials("n1"), mpsc::channel(1).0));
+        let (peer, _task) = link_to(address.into());
 
         peer.send(PING, Priority::Foreground);
         let (message, connection) = accept_message(&listener).await;
@@ -488,27 +470,6 @@ mod tests {
             .await
             .expect("a connection");
         assert_eq!(message, PING);
-        running.abort();
-    }
-
-    #[tokio::test(start_paused = true)]
-    async fn a_slow_peer_may_take_its_time_and_one_that_accepts_nothing_times_out() {
-        let (mut peer, mut node) = tokio::io::duplex(10_000);
-        let reader = tokio::spawn(async move {
-            for _ in 0..10 {
-                tokio::time::sleep(WRITE_TIMEOUT / 2).await;
-                peer.read_exact(&mut [0; 10_000])
-                    .await
-                    .expect("the stream has not ended");
-            }
-            peer
-        });
-        write(&mut node, &[0; 100_000]).await.expect("the peer reads");
-        let _silent = reader.await.expect("no panic");
-        let error = write(&mut node, &[0; 20_000])
-            .await
-            .expect_err("the peer reads nothing");
-        assert!(error.to_string().contains("writing took too long"), "{error}");
     }
 
     /// DNS still returns the previous address of a restarted peer. Only Linux has 127.0.0.2 by default.
@@ -519,14 +480,12 @@ mod tests {
         let listener = TcpListener::bind((ip, 0)).await.expect("a port");
         let port = listener.local_addr().expect("an address").port();
         let address = format!("localhost:{port}").parse().expect("an endpoint");
-        let peer = Arc::new(Peer::new("n2".to_owned(), address, 10));
-        let running = tokio::spawn(run(Arc::clone(&peer), credentials("n1"), mpsc::channel(1).0));
+        let (peer, _task) = link_to(address);
         peer.on_call(ip);
         peer.send(PING, Priority::Foreground);
         let (message, _connection) = timeout(Duration::from_secs(10), accept_message(&listener))
             .await
             .expect("a connection");
         assert_eq!(message, PING);
-        running.abort();
     }
 }

@@ -1,6 +1,7 @@
 //! The set of nodes that the cluster knows. All other callers share a small number of slots.
 
-use std::collections::BTreeSet;
+use std::collections::BTreeMap;
+use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Arc, PoisonError, RwLock};
 
 use cartwheel_core::id::NodeId;
@@ -13,7 +14,8 @@ pub(crate) const UNKNOWN_CALLERS_MAX: usize = 64;
 /// Clones share the same state.
 #[derive(Clone, Debug)]
 pub(crate) struct Roster {
-    known: Arc<RwLock<BTreeSet<NodeId>>>,
+    /// Each node, and whether it has sent anything since [`Self::take_heard`].
+    known: Arc<RwLock<BTreeMap<NodeId, AtomicBool>>>,
     unknown_callers: Arc<Semaphore>,
 }
 
@@ -31,14 +33,32 @@ impl Roster {
         self.known
             .read()
             .unwrap_or_else(PoisonError::into_inner)
-            .contains(&node)
+            .contains_key(&node)
     }
 
     pub fn add(&self, node: NodeId) {
         self.known
             .write()
             .unwrap_or_else(PoisonError::into_inner)
-            .insert(node);
+            .entry(node)
+            .or_default();
+    }
+
+    /// Records that bytes have arrived on a link from `node`.
+    pub fn on_heard(&self, node: NodeId) {
+        self.replace_heard(node, true);
+    }
+
+    /// Returns whether `node` has sent anything since the last call.
+    pub fn take_heard(&self, node: NodeId) -> bool {
+        self.replace_heard(node, false)
+    }
+
+    fn replace_heard(&self, node: NodeId, is_heard: bool) -> bool {
+        let known = self.known.read().unwrap_or_else(PoisonError::into_inner);
+        known
+            .get(&node)
+            .is_some_and(|heard| heard.swap(is_heard, Ordering::Relaxed))
     }
 
     /// Reserves one of the [`UNKNOWN_CALLERS_MAX`] slots for `node`. Returns `Ok(None)` for a known node,

@@ -12,9 +12,6 @@ use mio::unix::SourceFd;
 use mio::{Events, Interest, Poll, Token};
 use socket2::{SockRef, TcpKeepalive};
 use tokio::net::{TcpListener, TcpStream};
-pub(crate) use tokio::task::JoinSet;
-/// Runs blocking work on a separate thread. Fails if the work panics.
-pub(crate) use tokio::task::spawn_blocking as blocking;
 
 /// How long a connection must be idle before the operating system sends the first keepalive probe.
 const PROBE_AFTER: Duration = Duration::from_secs(30);
@@ -87,4 +84,15 @@ pub(crate) fn unique() -> u128 {
         }
         numbers.pop().expect("filled above")
     })
+}
+
+/// Runs blocking `work` on another thread. A panic continues in the calling task, whose owner handles it.
+#[expect(clippy::disallowed_methods, reason = "the calling task is the owner")]
+pub(crate) async fn blocking<T: Send + 'static>(work: impl FnOnce() -> T + Send + 'static) -> T {
+    match tokio::task::spawn_blocking(work).await {
+        Ok(result) => result,
+        Err(error) if error.is_panic() => std::panic::resume_unwind(error.into_panic()),
+        // The runtime is shutting down, and drops the calling task too.
+        Err(_) => std::future::pending().await,
+    }
 }

@@ -3,18 +3,15 @@
 //! The workers run the production code on real files. Between steps, they sleep for a random simulated time
 //! determined by the seed, so a crash or another request can fall between a commit and its sync.
 
-use std::future::{pending, poll_fn};
+use std::future::pending;
 use std::io;
 use std::net::SocketAddr;
-use std::pin::Pin;
-use std::task::Poll;
 use std::time::Duration;
 
 use cartwheel_core::internal::StorageCompletion;
 use cartwheel_store::{OpenedStore, Step, StoreHandle, Worker};
 use tokio::net::{TcpListener, TcpStream};
 use tokio::sync::watch;
-use tokio::task::{JoinError, JoinHandle};
 
 /// The maximum simulated time of one step. madsim's timers have a resolution of one millisecond.
 const STEP_MAX: Duration = Duration::from_millis(4);
@@ -49,6 +46,7 @@ pub(crate) fn start_store(
     let (notifier, notifications) = watch::channel(());
     let (store, workers) = opened.start_stepped(partitions, completions, move || notifier.send_replace(()));
     for worker in workers {
+        // A worker ends with its store, and a panic in it ends the simulation.
         tokio::spawn(work(worker, notifications.clone()));
     }
     Ok(store)
@@ -80,52 +78,7 @@ pub(crate) fn unique() -> u128 {
 }
 
 /// Runs blocking `work` inline. No simulated time passes, so no other task is delayed.
-pub(crate) async fn blocking<T: Send + 'static>(
-    work: impl FnOnce() -> T + Send + 'static,
-) -> Result<T, JoinError> {
+pub(crate) async fn blocking<T: Send + 'static>(work: impl FnOnce() -> T + Send + 'static) -> T {
     tokio::task::yield_now().await;
-    Ok(work())
-}
-
-/// A set of tasks that are aborted on drop. Stands in for Tokio's `JoinSet`, which madsim lacks.
-pub(crate) struct JoinSet<T>(Vec<JoinHandle<T>>);
-
-impl<T: Send + 'static> JoinSet<T> {
-    pub fn new() -> Self {
-        Self(Vec::new())
-    }
-
-    pub fn len(&self) -> usize {
-        self.0.len()
-    }
-
-    pub fn spawn(&mut self, task: impl Future<Output = T> + Send + 'static) {
-        self.0.push(tokio::spawn(task));
-    }
-
-    /// Waits for a task to finish, or returns `None` if the set is empty. Cancel-safe.
-    pub async fn join_next(&mut self) -> Option<Result<T, JoinError>> {
-        if self.0.is_empty() {
-            return None;
-        }
-
-        poll_fn(|cx| {
-            for index in 0..self.0.len() {
-                if let Poll::Ready(ended) = Pin::new(&mut self.0[index]).poll(cx) {
-                    drop(self.0.swap_remove(index));
-                    return Poll::Ready(Some(ended));
-                }
-            }
-            Poll::Pending
-        })
-        .await
-    }
-}
-
-impl<T> Drop for JoinSet<T> {
-    fn drop(&mut self) {
-        for task in &self.0 {
-            task.abort();
-        }
-    }
+    work()
 }

@@ -408,7 +408,7 @@ impl Gate {
             queue_slot.finish(is_correct);
             is_correct
         };
-        crate::runtime::blocking(work).await.unwrap_or(false)
+        crate::runtime::blocking(work).await
     }
 }
 

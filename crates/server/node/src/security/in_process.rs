@@ -68,6 +68,7 @@ impl Node {
             client_calls,
             node_requests,
             inspector: store.inspector(),
+            disk_threads: Arc::new(Semaphore::new(1)),
             damaged_files: Arc::default(),
             inspecting: Arc::new(Semaphore::new(1)),
             defaults: crate::server::current_defaults::CurrentDefaults::new(3),
@@ -113,7 +114,7 @@ impl Node {
     pub async fn pb(&self, user: Option<&str>) -> PbClient {
         let (client, node) = tokio::io::duplex(PIPE_BYTES);
         let api = Arc::clone(&self.api);
-        tokio::spawn(async move {
+        crate::tasks::spawn_for_test(async move {
             let (_stop, client) = connection(&api, ConnectionLimiter::new(1, 1).acquire().await);
             crate::pb::serve(Box::new(node), client, &Transport::default()).await;
         });
@@ -139,7 +140,7 @@ pub(super) async fn http(api: &Arc<ClientApi>, head: &str, user: Option<&str>) -
 async fn exchange(api: &Arc<ClientApi>, head: &str, user: Option<&str>, body: &str) -> String {
     let (mut client, node) = tokio::io::duplex(PIPE_BYTES);
     let (stop, connection) = connection(api, ConnectionLimiter::new(1, 1).acquire().await);
-    let server = tokio::spawn(serve_connection(Box::new(node), connection));
+    let server = crate::tasks::spawn_for_test(serve_connection(Box::new(node), connection));
     let credentials = user.map(|user| format!("authorization: Basic {}\r\n", STANDARD.encode(user)));
     let credentials = credentials.unwrap_or_default();
     let request = format!(

@@ -5,7 +5,6 @@
 //! JSON array, such as `["grant","alice","riak_kv.get","default","carts"]`, and its value is JSON too.
 
 use std::collections::{BTreeMap, BTreeSet};
-use std::path::Path;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Arc, PoisonError, RwLock};
 
@@ -13,7 +12,7 @@ use cartwheel_core::membership::{Cluster, Metadata};
 use ipnet::IpNet;
 use serde::{Deserialize, Serialize};
 
-use super::marker;
+use super::marker::Marker;
 use super::password::PasswordHash;
 use super::policy::{Grantee, Method, Permission, Policy, Scope, Source, User};
 
@@ -24,6 +23,7 @@ pub(super) const ALL: &str = "all";
 pub(crate) struct SharedPolicy {
     policy: Arc<RwLock<Arc<Policy>>>,
     is_awaited: Arc<AtomicBool>,
+    pub marker: Marker,
 }
 
 impl SharedPolicy {
@@ -31,10 +31,10 @@ impl SharedPolicy {
         Arc::clone(&self.policy.read().unwrap_or_else(PoisonError::into_inner))
     }
 
-    /// Puts the policy in `cluster` into effect, and updates the marker in the data directory `data`.
-    pub fn publish(&self, cluster: &Cluster, data: &Path) {
+    /// Puts the policy in `cluster` into effect, and updates the marker.
+    pub fn publish(&self, cluster: &Cluster) {
         let mut policy = policy_of(&cluster.metadata);
-        marker::reconcile(data, &mut policy);
+        self.marker.reconcile(&mut policy);
         self.replace(policy);
         if !entries(&cluster.metadata).is_empty() {
             self.set_awaited(false);

@@ -1,9 +1,9 @@
 use std::path::PathBuf;
 
 use cartwheel_store::CloseError;
-use tokio::task::JoinError;
 
 use crate::config::Member;
+use crate::tasks::Crash;
 
 /// Why a running node stopped on its own.
 #[derive(Debug, thiserror::Error)]
@@ -33,15 +33,13 @@ pub enum RunError {
     #[error("its name has left the cluster; it can join again as {name}")]
     Gone { name: String, members: Vec<Member> },
     /// The node hit a bug or a contract violation. Had it continued, it might have acknowledged writes that
-    /// are not durable.
+    /// are not durable, or looked healthy without doing its work.
     #[error("the node crashed: {0}")]
-    Crashed(JoinError),
-    #[error("the node crashed: it stopped without being told to")]
-    Exited,
+    Crashed(#[from] Crash),
     /// No acknowledged write is lost.
     #[error("the store was not closed cleanly: {0}")]
     Close(CloseError),
     /// No acknowledged write is lost.
-    #[error("the store was not closed cleanly: {0}")]
-    ClosePanicked(JoinError),
+    #[error("the store was not closed cleanly: the disk hangs; the next start recovers as after a crash")]
+    DiskHangs,
 }

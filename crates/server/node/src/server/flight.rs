@@ -1,5 +1,5 @@
 //! The node's flight recorder, which writes all of the core's inputs to `flight/` in the data directory. It
-//! is on by default. If it fails, the node continues without it.
+//! is on by default. If its disk fails, the node continues without it.
 
 use std::sync::atomic::Ordering;
 
@@ -119,6 +119,10 @@ impl Flight {
             }
             RecordOutcome::Yes | RecordOutcome::Dropped(_) | RecordOutcome::Failed => {}
         }
+    }
+
+    pub fn has_lost_its_thread(&self) -> bool {
+        self.recorder.as_ref().is_some_and(Recorder::has_lost_its_thread)
     }
 
     pub fn report(&self) -> Option<FlightReport> {

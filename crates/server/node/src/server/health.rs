@@ -1,5 +1,7 @@
 //! The health facts that come from the server task.
 
+use std::collections::BTreeMap;
+
 use cartwheel_core::id::NodeId;
 use cartwheel_core::internal::Message;
 use cartwheel_core::message::LivenessMessage;
@@ -7,6 +9,7 @@ use cartwheel_core::{Key, Quorum};
 use cartwheel_link::Priority;
 
 use super::Server;
+use crate::health::links::{Blocked, LinkState, Sample};
 use crate::health::verdict::{NodeFacts, PeerFacts};
 use crate::peers::common_settings::CommonSettings;
 
@@ -14,12 +17,14 @@ impl Server {
     pub(super) fn health_facts(&mut self, settings: &CommonSettings) -> NodeFacts {
         let store_failures = self.counters.take_new_storage_failures();
         self.ping_all_if_alone();
+        let broken_links = self.check_links();
 
         let status = self.node.status();
         let silent = [status.suspected(), status.unheard()].concat();
         let peer_facts = |node: NodeId| PeerFacts {
             name: self.peers.name(node),
             is_reachable: !silent.contains(&node) && !self.peers.has_failed(node),
+            blocked: broken_links.get(&node).copied(),
             clock: self.peers.get(node).and_then(|peer| peer.clock()),
             differences: self.compare_settings(node, settings),
         };
@@ -43,6 +48,43 @@ impl Server {
             partitions: status.cluster().ring.partitions() as usize,
             partitions_lost: status.cluster().lost_partitions().len(),
         }
+    }
+
+    /// Samples the links to all members, and returns those that are broken.
+    fn check_links(&mut self) -> BTreeMap<NodeId, Blocked> {
+        let status = self.node.status();
+        let mut broken = BTreeMap::new();
+        if !status.serves() {
+            return broken;
+        }
+
+        let down = status.down();
+        let others: Vec<_> = status
+            .cluster()
+            .active()
+            .filter(|node| *node != status.node())
+            .collect();
+        for &node in &others {
+            let Some(peer) = self.peers.get(node) else {
+                continue;
+            };
+            let has_received = self.peers.roster.take_heard(node);
+            let sample = Sample {
+                has_received,
+                // Releases before 0.1.2 acknowledge nothing.
+                has_delivered: peer.take_acknowledged() || (has_received && peer.is_connected()),
+                is_up_but_unreachable: peer.has_failed() && !down.contains(&node),
+            };
+
+            let state = self.links.update(node, others.len(), sample);
+            if state != LinkState::Normal {
+                peer.send(Message::Liveness(LivenessMessage::Ping), Priority::Foreground);
+            }
+            if let LinkState::Broken(blocked) = state {
+                broken.insert(node, blocked);
+            }
+        }
+        broken
     }
 
     /// Returns how a peer's settings differ from `ours`, or `None` if they cannot be compared yet.

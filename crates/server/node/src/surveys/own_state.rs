@@ -6,7 +6,7 @@ use std::time::Duration;
 
 use bytes::Bytes;
 use cartwheel_core::storage::StorageError;
-use cartwheel_store::BackupScope;
+use cartwheel_store::{BackupScope, Inspector};
 use serde_json::{Value, json};
 use tokio::time::timeout;
 
@@ -16,7 +16,6 @@ use crate::admin::report::Report;
 use crate::clients::api::ClientApi;
 use crate::health::{Check, CheckState};
 use crate::peers::inquiry::{Content, InquiryError, Question, REPLY_BYTES_MAX, Responder};
-use crate::runtime;
 use crate::server::NodeRequest;
 use crate::telemetry::machine::MemoryReport;
 
@@ -49,8 +48,7 @@ impl ClientApi {
 
     async fn own_record(&self, key: &[u8]) -> Content {
         let key = cartwheel_wire::decode_key(key)?;
-        let inspector = self.inspector.clone();
-        let record = match runtime::blocking(move || inspector.record(&key)).await {
+        let record = match self.with_store(move |store| store.record(&key)).await {
             Ok(Ok(Some(record))) => record,
             Ok(Ok(None)) => return Ok(Bytes::new()),
             Ok(Err(StorageError::Corrupt)) => return Err(InquiryError::CorruptRecord),
@@ -96,15 +94,14 @@ impl ClientApi {
             return None;
         }
 
-        let inspector = self.inspector.clone();
         let damaged_files = self.damaged_files.load(Ordering::Relaxed);
-        let read = move || {
+        let read = move |inspector: &Inspector| {
             Some(DiskReport {
                 backed_up_at: inspector.last_backup(BackupScope::Node).or(Some(0)),
                 cluster_backed_up_at: inspector.last_backup(BackupScope::Cluster).or(Some(0)),
                 ..DiskReport::of(inspector.health()?, inspector.key_counts(), damaged_files)
             })
         };
-        timeout(DISK_TIMEOUT, runtime::blocking(read)).await.ok()?.ok()?
+        timeout(DISK_TIMEOUT, self.with_store(read)).await.ok()?.ok()?
     }
 }

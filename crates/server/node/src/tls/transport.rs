@@ -1,5 +1,6 @@
 //! The node's side of TLS. Certificates can be replaced while the node runs.
 
+use std::convert::Infallible;
 use std::io;
 use std::path::PathBuf;
 use std::sync::Arc;
@@ -153,15 +154,17 @@ impl Transport {
     }
 
     /// Reloads the files when they change, and logs a warning before a certificate expires.
-    pub async fn watch(self) {
-        let Some(tls) = self.0 else { return };
+    pub async fn watch(self) -> Infallible {
+        let Some(tls) = self.0 else {
+            return std::future::pending().await;
+        };
         let remind = async {
             loop {
                 tokio::time::sleep(RELOAD_INTERVAL).await;
                 tls.reminder.remind(&tls.files.present().expiry);
             }
         };
-        tokio::join!(Arc::clone(&tls.files).watch(), remind);
+        tokio::join!(Arc::clone(&tls.files).watch(), remind).0
     }
 }
 

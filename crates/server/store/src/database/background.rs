@@ -12,8 +12,7 @@ mod merges;
 
 use std::collections::VecDeque;
 use std::ops::RangeInclusive;
-use std::panic::{AssertUnwindSafe, catch_unwind};
-use std::sync::atomic::{AtomicU64, Ordering};
+use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 use std::sync::{Arc, Condvar, Mutex, MutexGuard, PoisonError};
 use std::thread::{self, JoinHandle};
 use std::time::{Duration, Instant};
@@ -25,6 +24,7 @@ use super::lsm::STEP_TABLES_MAX;
 use super::memory::Generation;
 use super::{DatabaseState, EngineError, KEYSPACES, Keyspace};
 use crate::system::sync::lock;
+use crate::system::threads;
 
 /// The writer stalls while this many generations are waiting to be flushed.
 const FROZEN_MAX: usize = 2;
@@ -90,6 +90,7 @@ pub struct Tasks {
     publishing: Mutex<()>,
     /// The number of merges since the database was opened.
     pub merges: AtomicU64,
+    has_lost_a_thread: AtomicBool,
 }
 
 #[derive(Default)]
@@ -189,10 +190,9 @@ impl BackgroundThreads {
             ("store-survey", DatabaseState::survey_all),
         ];
         for (name, job) in jobs {
-            let shared = Arc::clone(shared);
-            let thread = thread::Builder::new()
-                .name(name.into())
-                .spawn(move || shared.run_job(job))?;
+            let working = Arc::clone(shared);
+            let failing = Arc::clone(shared);
+            let thread = threads::spawn(name, move || job(&working), move || failing.on_panic())?;
             upkeep.threads.push(thread);
         }
         Ok(upkeep)
@@ -209,6 +209,10 @@ impl Drop for BackgroundThreads {
 }
 
 impl super::Database {
+    pub fn has_lost_a_thread(&self) -> bool {
+        self.shared.tasks.has_lost_a_thread.load(Ordering::Relaxed)
+    }
+
     /// Runs the merges that an earlier process has left.
     pub fn resume_merges(&self) {
         self.shared.tasks.change(|state| state.merges_are_due = true);
@@ -226,12 +230,10 @@ impl DatabaseState {
         self.slack.set_closing(true);
     }
 
-    /// Runs a thread's `job`. After a panic, the next sync fails instead of waiting for this thread.
-    fn run_job(&self, job: fn(&Self)) {
-        if catch_unwind(AssertUnwindSafe(|| job(self))).is_err() {
-            tracing::error!("a storage engine thread panicked");
-            self.tasks.change(|state| state.has_failed = true);
-        }
+    /// Makes the next sync fail, instead of waiting for a thread that has panicked.
+    fn on_panic(&self) {
+        self.tasks.has_lost_a_thread.store(true, Ordering::Relaxed);
+        self.tasks.change(|state| state.has_failed = true);
     }
 
     pub fn limits(&self) -> Limits {

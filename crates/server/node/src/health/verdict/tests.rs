@@ -8,6 +8,7 @@ fn peer(is_reachable: bool, offset_s: Option<i64>) -> PeerFacts {
     PeerFacts {
         name: "n2".to_owned(),
         is_reachable,
+        blocked: None,
         clock,
         differences: None,
     }
@@ -148,10 +149,13 @@ fn no_check_passes_without_facts() {
         files: Box::default(),
     };
     let degraded = Facts::Degraded("the store failed".to_owned());
-    assert_eq!(failed_checks(&Facts::Opening), [Check::NotServing]);
+    assert_eq!(
+        failed_checks(&Facts::Starting("opening its store")),
+        [Check::NotServing]
+    );
     assert_eq!(failed_checks(&silent), [Check::NotServing]);
     assert_eq!(failed_checks(&degraded), [Check::NotServing, Check::DiskFailing]);
-    for facts in [Facts::Opening, silent, degraded] {
+    for facts in [Facts::Starting("opening its store"), silent, degraded] {
         assert!(
             Check::ALL
                 .iter()

@@ -9,9 +9,20 @@ use tokio::net::TcpStream;
 use tokio::time::timeout;
 
 use super::*;
+use crate::peers::address_book::AddressBook;
+use crate::peers::outgoing::Peer;
+use crate::runtime::Resolver;
 
 /// Far longer than any step of these tests takes.
 const TIMEOUT: Duration = Duration::from_secs(60);
+
+fn peer_at(name: &str, address: SocketAddr) -> Peer {
+    Peer::new(
+        name.to_owned(),
+        AddressBook::new(address.into(), None, Resolver::default()),
+        10,
+    )
+}
 
 fn credentials(node: &str) -> Credentials {
     Credentials {
@@ -33,7 +44,7 @@ async fn start_listener() -> (SocketAddr, mpsc::Receiver<PeerInput>, Arc<Rejecti
         peer_inputs,
         responder: Arc::new(|_| Box::pin(async { Err(InquiryError::Stopping) })),
     };
-    tokio::spawn(run(listener, inbox));
+    crate::tasks::spawn_for_test(run(listener, inbox));
     (address, inputs, rejections)
 }
 
@@ -61,7 +72,7 @@ async fn wait_until_closed(stream: &mut TcpStream) {
 #[tokio::test]
 async fn an_unknown_node_learns_nothing_by_an_inquiry() {
     let (address, mut inputs, _) = start_listener().await;
-    let n2 = crate::peers::outgoing::Peer::new("n2".to_owned(), address.into(), 1);
+    let n2 = peer_at("n2", address);
     let result = inquiry::ask(&n2, &credentials("n1"), &inquiry::Question::summary()).await;
     assert_eq!(
         result.expect_err("rejected").to_string(),
@@ -73,16 +84,12 @@ async fn an_unknown_node_learns_nothing_by_an_inquiry() {
 #[tokio::test]
 async fn a_call_for_another_generation_delivers_only_permitted_messages() {
     let (address, mut inputs, _) = start_listener().await;
-    let peer = Arc::new(crate::peers::outgoing::Peer::new(
-        "n2~2".to_owned(),
-        address.into(),
-        10,
-    ));
+    let peer = Arc::new(peer_at("n2~2", address));
     let result = inquiry::ask(&peer, &credentials("n1"), &inquiry::Question::summary()).await;
     assert!(result.is_err_and(|why| why.to_string().contains("was called here")));
     peer.send(Message::Liveness(LivenessMessage::Pong), Priority::Foreground);
     peer.send(Message::Liveness(LivenessMessage::Ping), Priority::Foreground);
-    tokio::spawn(crate::peers::outgoing::run(
+    crate::tasks::spawn_for_test(crate::peers::outgoing::run(
         peer,
         Arc::new(credentials("n1")),
         mpsc::channel(1).0,
@@ -173,22 +180,17 @@ async fn accepted_connections_use_keepalive() {
     assert_eq!(noticed, Duration::from_secs(60));
 }
 
-#[test]
-fn a_peer_is_reached_although_its_name_takes_longer_than_the_connect_timeout() {
-    let runtime = tokio::runtime::Builder::new_current_thread()
-        .max_blocking_threads(1)
-        .enable_all()
-        .build();
-    runtime.expect("a runtime").block_on(async {
-        let (address, _inputs, _) = start_listener().await;
-        let name = format!("localhost:{}", address.port())
-            .parse()
-            .expect("an endpoint");
-        let peer = crate::peers::outgoing::Peer::new("n2".to_owned(), name, 1);
-        // The lookup has to wait for the only blocking thread.
-        tokio::task::spawn_blocking(|| std::thread::sleep(cartwheel_link::CONNECT_TIMEOUT * 5 / 4));
-        let connected = crate::peers::dial::connect(&peer, &credentials("n1"), Intent::Messages).await;
-        connected.map(drop).expect("connected");
-        assert_eq!(*crate::util::sync::lock(&peer.link_address), Some(address));
+#[tokio::test]
+async fn a_peer_is_reached_although_its_name_takes_longer_than_the_connect_timeout() {
+    let (address, _inputs, _) = start_listener().await;
+    let resolver = Resolver::new(move |_, _| async move {
+        tokio::time::sleep(cartwheel_link::CONNECT_TIMEOUT * 5 / 4).await;
+        Ok(vec![address])
     });
+    let name = "n2.test:8099".parse().expect("an endpoint");
+    let peer = Peer::new("n2".to_owned(), AddressBook::new(name, None, resolver), 1);
+
+    let connected = crate::peers::dial::connect(&peer, &credentials("n1"), Intent::Messages).await;
+    connected.map(drop).expect("connected");
+    assert_eq!(peer.addresses.last_reached(), Some(address));
 }

@@ -28,7 +28,7 @@ fn create_database_that_merges() -> (TempDir, Database) {
     });
     shared.slack.set_closing(false);
     let flusher = Arc::clone(&shared);
-    let threads = vec![thread::spawn(move || flusher.flush_all())];
+    let threads = vec![threads::spawn("flush", move || flusher.flush_all(), || {}).expect("a thread")];
     let upkeep = BackgroundThreads {
         shared: Arc::clone(&shared),
         threads,
@@ -215,7 +215,7 @@ fn a_merge_stops_within_its_step_and_resumes_after_a_restart() {
 #[test]
 fn a_panic_in_the_background_fails_the_next_write() {
     let (_dir, db) = new_database(directory());
-    db.shared.run_job(|_| panic!("a planted bug"));
+    db.shared.on_panic();
     assert!(write_keys(&db, 0..1).is_err());
 }
 

@@ -1,0 +1,105 @@
+//! Opening and repairing the data directory. Everything here blocks on the disk, possibly for minutes.
+
+use std::sync::Arc;
+use std::time::Duration;
+
+use cartwheel_core::Boot;
+use cartwheel_core::internal::StorageCompletion;
+use cartwheel_core::membership::Cluster;
+use cartwheel_riak::index;
+use cartwheel_store::{
+    Identity, Indexing, OpenError, OpenedStore, RebuildReport, ScrubSettings, Store, StoreHandle,
+};
+use tokio::sync::mpsc;
+
+use super::start_error::StartError;
+use crate::config::Settings;
+use crate::planted_bugs::PlantedBug;
+use crate::runtime;
+
+pub(super) fn open_store(settings: &Settings) -> Result<OpenedStore, OpenError> {
+    let identity = Identity {
+        cluster: settings.file.cluster.clone(),
+        node: settings.file.node.clone(),
+    };
+    let indexing = Indexing {
+        version: index::INDEXER_VERSION,
+        indexer: index::entries,
+    };
+    let opened = Store::open_indexed(&settings.file.data, &identity, indexing)?;
+    opened.keep_free(settings.file.disk_reserve_bytes);
+    Ok(opened)
+}
+
+/// Opens the store and starts its workers. Also returns what the core needs to know about this boot.
+pub(super) fn open(
+    settings: &Settings,
+    completion_sender: mpsc::UnboundedSender<Vec<StorageCompletion>>,
+) -> Result<(Boot, StoreHandle), StartError> {
+    let mut opened = open_store(settings)?;
+    let interval = match settings.file.scrub_interval_ms {
+        0 => None,
+        ms => Some(Duration::from_millis(ms)),
+    };
+    opened.scrub_regularly(ScrubSettings {
+        interval,
+        bytes_per_second: settings.file.scrub_bytes_per_second,
+    });
+    opened.count_damage_in(Arc::clone(&settings.damaged_files));
+
+    let cluster = opened.cluster.take();
+    if let Some(cluster) = &cluster {
+        check_shape(settings, cluster)?;
+    }
+    if settings.planted_bug == Some(PlantedBug::HintScanSkipped) {
+        opened.hint_totals.clear();
+    }
+
+    let boot = Boot {
+        store: opened.store,
+        number: opened.number,
+        continuous_since: opened.continuous_since,
+        owed: opened.hint_totals.clone(),
+        cluster: cluster.map(Arc::new),
+        seed: runtime::random(),
+    };
+    let on_completions = move |completions| drop(completion_sender.send(completions));
+    let store = runtime::start_store(opened, settings.file.partitions, on_completions);
+    Ok((boot, store.map_err(StartError::Threads)?))
+}
+
+/// Checks that the configuration does not change a setting that was fixed when the cluster was bootstrapped.
+fn check_shape(settings: &Settings, cluster: &Cluster) -> Result<(), StartError> {
+    let file = &settings.file;
+    let kept = cluster.ring.partitions();
+    for (key, asked, kept) in [
+        ("partitions", file.partitions, kept),
+        ("n", file.n.into(), cluster.n.into()),
+    ] {
+        if asked != kept {
+            return Err(StartError::Shape { key, asked, kept });
+        }
+    }
+    Ok(())
+}
+
+/// Salvages the readable part of a stopped node's damaged data, and returns a human-readable summary. On its
+/// next start, the node is treated as having lost data, and fetches what it is missing. On error, the data is
+/// unchanged.
+pub(super) fn rebuild(settings: &Settings) -> Result<String, StartError> {
+    let settings = &settings.clone().of_data();
+    let identity = Identity {
+        cluster: settings.file.cluster.clone(),
+        node: settings.file.node.clone(),
+    };
+    let RebuildReport {
+        records,
+        gaps,
+        kept_as,
+    } = Store::rebuild(&settings.file.data, &identity)?;
+
+    let kept_as = kept_as.display();
+    Ok(format!(
+        "{records} records could be read, with {gaps} gaps; the damaged engine is kept as {kept_as}"
+    ))
+}

@@ -1,0 +1,65 @@
+use std::io;
+use std::net::SocketAddr;
+
+use cartwheel_store::OpenError;
+
+use crate::error::FileError;
+use crate::security::SecurityFileError;
+use crate::tls::TlsFileError;
+
+/// Why a node could not start. Its data is unchanged, unless the store's error says otherwise.
+#[derive(Debug, thiserror::Error)]
+pub enum StartError {
+    #[error("{key} = \"{address}\": cannot listen: {source}")]
+    Listen {
+        key: &'static str,
+        address: SocketAddr,
+        source: io::Error,
+    },
+    #[error("data: {0}")]
+    Store(OpenError),
+    /// [`serve`](crate::serve) recovers what can be read.
+    #[error("data: blocks of the engine fail their checksums")]
+    Damaged,
+    #[error(
+        "{key} = {asked}: this node's cluster was bootstrapped with {key} = {kept}, which cannot change{}",
+        raise_advice(key)
+    )]
+    Shape {
+        key: &'static str,
+        asked: u32,
+        kept: u32,
+    },
+    #[error("tls: {0}")]
+    Tls(FileError<TlsFileError>),
+    #[error("client_tls: {0}")]
+    ClientTls(FileError<TlsFileError>),
+    #[error("security: {0}")]
+    Security(FileError<SecurityFileError>),
+    #[error("cannot start the store's threads: {0}")]
+    Threads(io::Error),
+}
+
+fn raise_advice(key: &str) -> &'static str {
+    if key == "n" {
+        "; `cartwheel cluster raise-n` gives each key more copies"
+    } else {
+        ""
+    }
+}
+
+impl StartError {
+    /// Returns whether the disk is full or failing, in which case the node can start once the disk recovers.
+    pub fn is_disk_problem(&self) -> bool {
+        matches!(self, Self::Store(error) if error.is_disk_problem())
+    }
+}
+
+impl From<OpenError> for StartError {
+    fn from(error: OpenError) -> Self {
+        match error {
+            OpenError::Blocks { .. } => Self::Damaged,
+            other => Self::Store(other),
+        }
+    }
+}

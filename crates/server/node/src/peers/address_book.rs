@@ -1,0 +1,224 @@
+//! The addresses at which a peer may be found.
+//!
+//! A name server can be slow, silent or outdated, so a caller who knows any address hardly waits for it. A
+//! lookup that takes longer goes on, and serves a later attempt.
+
+use std::net::{IpAddr, SocketAddr};
+use std::sync::{Arc, Mutex};
+use std::time::Duration;
+use std::{fmt, io};
+
+use futures_util::future::join_all;
+use tokio::sync::Notify;
+use tokio::time::timeout;
+
+use crate::config::endpoint::Endpoint;
+use crate::runtime::{Lookup, Resolver};
+use crate::util::sync::lock;
+
+/// How long an attempt waits for lookups, if it has an address to try without them.
+pub(super) const LOOKUP_HEAD_START: Duration = Duration::from_millis(250);
+/// How much longer it waits if it has none. The resolver takes five seconds to pass over a dead name server.
+const LOOKUP_TIMEOUT: Duration = Duration::from_secs(6);
+
+#[derive(Debug)]
+pub(crate) struct AddressBook {
+    pub(super) resolver: Resolver,
+    known: Mutex<Known>,
+    /// Wakes the attempts that have no address to try.
+    learned: Notify,
+}
+
+#[derive(Debug)]
+struct Known {
+    advertised: Arc<Host>,
+    /// If all of a cluster's addresses change at once, no member can advertise the new ones.
+    configured: Option<Arc<Host>>,
+    last_call_from: Option<IpAddr>,
+    last_reached: Option<SocketAddr>,
+}
+
+/// The addresses for one attempt to connect.
+#[derive(Debug, Default)]
+pub(super) struct Candidates {
+    /// All addresses, in the order in which to try them.
+    pub all: Vec<SocketAddr>,
+    /// The addresses that are most surely the peer's. The others may belong to another machine by now.
+    pub trusted: Vec<SocketAddr>,
+}
+
+impl AddressBook {
+    pub fn new(advertised: Endpoint, configured: Option<Endpoint>, resolver: Resolver) -> Self {
+        Self {
+            resolver,
+            known: Mutex::new(Known {
+                advertised: Host::new(advertised),
+                configured: configured.map(Host::new),
+                last_call_from: None,
+                last_reached: None,
+            }),
+            learned: Notify::new(),
+        }
+    }
+
+    pub fn advertised(&self) -> Endpoint {
+        lock(&self.known).advertised.endpoint.clone()
+    }
+
+    pub fn set_advertised(&self, endpoint: Endpoint) {
+        lock(&self.known).advertised = Host::new(endpoint);
+        self.learned.notify_waiters();
+    }
+
+    /// Records that the peer has connected from `ip`.
+    pub fn on_call(&self, ip: IpAddr) {
+        lock(&self.known).last_call_from = Some(ip.to_canonical());
+        self.learned.notify_waiters();
+    }
+
+    pub(super) fn of_last_call(&self) -> Option<SocketAddr> {
+        lock(&self.known).of_last_call()
+    }
+
+    /// Returns the address of the last connection for messages.
+    pub(super) fn last_reached(&self) -> Option<SocketAddr> {
+        lock(&self.known).last_reached
+    }
+
+    pub(super) fn set_last_reached(&self, address: SocketAddr) {
+        lock(&self.known).last_reached = Some(address);
+    }
+
+    /// Looks the peer's names up, and returns at least one address.
+    pub(super) async fn candidates(&self) -> io::Result<Candidates> {
+        let hosts = lock(&self.known).hosts();
+        let lookups = join_all(hosts.iter().map(|host| async {
+            let result = host.look_up(&self.resolver).await;
+            self.learned.notify_waiters();
+            result
+        }));
+        let patience = async {
+            tokio::time::sleep(LOOKUP_HEAD_START).await;
+            _ = timeout(LOOKUP_TIMEOUT, self.wait_for_any_address()).await;
+        };
+        let error = tokio::select! {
+            biased;
+            results = lookups => results.into_iter().find_map(Result::err),
+            () = patience => Some(io::Error::new(io::ErrorKind::TimedOut, "the name server does not answer")),
+        };
+
+        let candidates = lock(&self.known).candidates();
+        if candidates.all.is_empty() {
+            return Err(error.unwrap_or_else(|| io::Error::other("the name has no address")));
+        }
+        Ok(candidates)
+    }
+
+    async fn wait_for_any_address(&self) {
+        loop {
+            let learned = self.learned.notified();
+            if !lock(&self.known).candidates().all.is_empty() {
+                return;
+            }
+            learned.await;
+        }
+    }
+}
+
+impl Known {
+    /// Returns the advertised host, and then the configured one if it differs.
+    fn hosts(&self) -> Vec<Arc<Host>> {
+        let mut hosts = vec![Arc::clone(&self.advertised)];
+        if let Some(configured) = &self.configured
+            && configured.endpoint != self.advertised.endpoint
+        {
+            hosts.push(Arc::clone(configured));
+        }
+        hosts
+    }
+
+    /// Returns the address that the peer last connected from, if it advertises a host name. DNS can keep
+    /// returning a restarted container's old address for a while.
+    fn of_last_call(&self) -> Option<SocketAddr> {
+        let advertised = &self.advertised.endpoint;
+        if advertised.ip().is_some() {
+            return None;
+        }
+        Some(SocketAddr::new(self.last_call_from?, advertised.port()))
+    }
+
+    fn candidates(&self) -> Candidates {
+        let mut sources: Vec<_> = self.hosts().iter().map(|host| host.addresses()).collect();
+        sources.insert(1, Vec::from_iter(self.of_last_call()));
+
+        let mut trusted = sources
+            .iter()
+            .find(|source| !source.is_empty())
+            .cloned()
+            .unwrap_or_default();
+        // A node may listen on only one of its host's addresses, and the others then always refuse.
+        if let Some(reached) = self.last_reached
+            && trusted.contains(&reached)
+        {
+            trusted = vec![reached];
+        }
+
+        let mut all = trusted.clone();
+        for address in sources.concat() {
+            if !all.contains(&address) {
+                all.push(address);
+            }
+        }
+        Candidates { all, trusted }
+    }
+}
+
+/// An endpoint, and what it resolves to.
+struct Host {
+    endpoint: Endpoint,
+    /// The answer to the last lookup that succeeded.
+    answer: Mutex<Vec<SocketAddr>>,
+    /// The unfinished lookup. There is at most one, because each occupies a thread.
+    lookup: tokio::sync::Mutex<Option<Lookup>>,
+}
+
+impl Host {
+    fn new(endpoint: Endpoint) -> Arc<Self> {
+        Arc::new(Self {
+            endpoint,
+            answer: Mutex::default(),
+            lookup: tokio::sync::Mutex::default(),
+        })
+    }
+
+    fn addresses(&self) -> Vec<SocketAddr> {
+        match self.endpoint.ip() {
+            Some(ip) => vec![SocketAddr::new(ip, self.endpoint.port())],
+            None => lock(&self.answer).clone(),
+        }
+    }
+
+    /// Updates the addresses. If this is cancelled, the next call continues the same lookup.
+    async fn look_up(&self, resolver: &Resolver) -> io::Result<()> {
+        if self.endpoint.ip().is_some() {
+            return Ok(());
+        }
+
+        let (host, port) = self.endpoint.host_and_port();
+        let mut lookup = self.lookup.lock().await;
+        let answer = lookup.get_or_insert_with(|| resolver.look_up(host, port)).await;
+        *lookup = None;
+
+        *lock(&self.answer) = cartwheel_dial::alternate_families(&answer?);
+        Ok(())
+    }
+}
+
+impl fmt::Debug for Host {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        write!(f, "{} at {:?}", self.endpoint, self.addresses())
+    }
+}
+
+#[cfg(test)]
+mod tests;
