@@ -15,6 +15,7 @@ from pathlib import Path
 import pytest
 
 import cartwheel
+import launcher
 from cartwheel._command import binary
 
 # A shell's background job ignores SIGINT, and so do its children. The Ctrl-C tests would then hang.
@@ -45,13 +46,8 @@ def is_free(port):
 def dev_cluster(directory, *options):
     ports = (random.randrange(20_000, 30_000) for _ in itertools.count())
     port = next(port for port in ports if all(map(is_free, range(port - 11, port + 23))))
-    command = [binary(), "dev", "--data", directory, "--http-port", str(port), *options]
-    with subprocess.Popen(command, stdout=subprocess.PIPE, text=True) as process:
-        try:
-            assert any(line.startswith("ready") for line in process.stdout), "the cluster did not start"
-            yield Cluster(directory, port)
-        finally:
-            process.terminate()
+    with launcher.dev_cluster([binary()], directory, port, *options):
+        yield Cluster(directory, port)
 
 
 def eventually(attempt):

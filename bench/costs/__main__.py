@@ -18,6 +18,8 @@ from programs import BenchmarkError, cartwheel_binary, executable
 from settings import FULL, QUICK, Settings
 from table import Row, format_table, show_progress
 
+from launcher import NodeError
+
 BENCHMARKS: dict[str, Callable[[Settings], Iterator[Row]]] = {
     "set": large_values.sets,
     "map": large_values.maps,
@@ -71,7 +73,7 @@ if __name__ == "__main__":
     signal.signal(signal.SIGTERM, signal.default_int_handler)
     try:
         main()
-    except BenchmarkError as error:
+    except (BenchmarkError, NodeError) as error:
         sys.exit(f"error: {error}")
     except KeyboardInterrupt:
         sys.exit(130)

@@ -13,9 +13,11 @@ from pathlib import Path
 from typing import Any
 
 import bulk_etcd
-from cluster import PB_OFFSET, PORT_STEP, wait_for_pids
+from cluster import PB_OFFSET, PORT_STEP
 from programs import BenchmarkError, cartwheel_binary, run, start
 from stopwatch import Stopwatch, fetch, wait_until
+
+from launcher import Node, NodeError, dev_cluster
 
 WRITING = "clients write the keys"
 GOALS = {
@@ -32,16 +34,16 @@ class Nodes:
     """Three nodes with default settings, which can be stopped one by one."""
 
     def __init__(self, binary: Path, folder: Path, port: int) -> None:
-        with start(binary, "dev", "--nodes", 3, "--data", folder, "--http-port", port) as dev:
-            wait_for_pids(dev)
+        # This writes the configuration files.
+        with dev_cluster([binary], folder, port):
+            pass
         self.binary = binary
         self.configs = sorted(folder.glob("*/node.toml"))
         self.ports = [port + node * PORT_STEP for node in range(3)]
         self.processes = [ExitStack() for _ in self.ports]
 
     def start(self, node: int) -> None:
-        log = self.configs[node].with_name("bulk.log")
-        self.processes[node].enter_context(start(self.binary, "serve", "--config", self.configs[node], log=log))
+        self.processes[node].callback(Node([self.binary], self.configs[node]).stop)
         wait_until(lambda: self.status(node))
 
     def stop(self, node: int) -> None:
@@ -134,5 +136,5 @@ def main() -> None:
 if __name__ == "__main__":
     try:
         main()
-    except BenchmarkError as error:
+    except (BenchmarkError, NodeError) as error:
         sys.exit(str(error))

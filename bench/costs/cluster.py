@@ -8,11 +8,12 @@ from collections.abc import Iterator, Sequence
 from contextlib import closing, contextmanager
 from dataclasses import dataclass
 from pathlib import Path
-from subprocess import Popen
 from typing import Any
 
 from clients import TIMEOUT_SECONDS, Clients, Request
-from programs import BenchmarkError, run, start
+from programs import BenchmarkError, run
+
+from launcher import dev_cluster
 
 PORT_STEP = 10
 PB_OFFSET = 11
@@ -63,21 +64,11 @@ class Cluster:
 def start_cluster(binary: Path, port: int, nodes: int = 3, config: str = "") -> Iterator[Cluster]:
     """Starts a cluster with `config` added to each node's configuration file."""
     with tempfile.TemporaryDirectory(prefix="cartwheel-costs-") as data:
-        command = [binary, "dev", "--nodes", nodes, "--data", data, "--http-port", port]
         if config:
             # The first start creates the files, and the second keeps our additions.
-            with start(*command) as dev:
-                wait_for_pids(dev)
+            with dev_cluster([binary], Path(data), port, "--nodes", nodes):
+                pass
             for file in Path(data).glob("*/node.toml"):
                 file.write_text(f"{config}\n{file.read_text()}")
-        with start(*command) as dev:
-            yield Cluster(binary, [port + node * PORT_STEP for node in range(nodes)], wait_for_pids(dev))
-
-
-def wait_for_pids(dev: Popen[str]) -> list[int]:
-    output = ""
-    for line in dev.stdout or []:
-        output += line
-        if line.startswith("ready"):
-            return [int(pid) for pid in re.findall(r" pid (\d+)$", output, re.MULTILINE)]
-    raise BenchmarkError(f"the cluster failed to start: {output}")
+        with dev_cluster([binary], Path(data), port, "--nodes", nodes) as pids:
+            yield Cluster(binary, [port + node * PORT_STEP for node in range(nodes)], pids)

@@ -9,9 +9,11 @@ from collections.abc import Callable, Iterator
 from contextlib import contextmanager
 from pathlib import Path
 
-from cluster import PORT_STEP, Cluster, wait_for_pids
+from cluster import PORT_STEP, Cluster
 from meter import cpu_seconds, peak_memory_bytes, written_bytes
-from programs import BenchmarkError, cartwheel_binary, run, start
+from programs import BenchmarkError, cartwheel_binary, run
+
+from launcher import dev_cluster
 
 PORT = 22198
 VALUE_BYTES = 10_000
@@ -49,9 +51,8 @@ class Store:
 
     @contextmanager
     def serve(self, *environment: str, nodes: int = 1) -> Iterator[Cluster]:
-        options = ["--nodes", nodes, "--data", self.folder / "dev", "--http-port", PORT]
-        with start("env", *environment, self.binary, "dev", *options) as dev:
-            yield Cluster(self.binary, [PORT + node * PORT_STEP for node in range(nodes)], wait_for_pids(dev))
+        with dev_cluster(["env", *environment, self.binary], self.folder / "dev", PORT, "--nodes", nodes) as pids:
+            yield Cluster(self.binary, [PORT + node * PORT_STEP for node in range(nodes)], pids)
 
     def send(self, node: Cluster, operation: str, count: int, clients: int = 64, keys: str = "uniform") -> float:
         """Returns the operations per second."""

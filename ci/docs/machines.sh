@@ -50,3 +50,7 @@ done
 own_directories operator
 install "$1" /usr/local/bin/cartwheel
 "${@:2}"
+
+for i in 1 2 3; do
+  if ssh "n$i" grep -rsH panicked /var/log; then echo "n$i has panicked" >&2 && exit 1; fi
+done

@@ -2,7 +2,7 @@
 // screenshots.
 
 import { spawn, spawnSync } from "node:child_process";
-import { existsSync, mkdtempSync, rmSync } from "node:fs";
+import { existsSync, mkdtempSync, readdirSync, readFileSync, rmSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { delimiter, join, resolve } from "node:path";
 import { createInterface } from "node:readline";
@@ -27,7 +27,7 @@ export function cartwheel(...args) {
   return stdout;
 }
 
-/** Starts a process that runs until `close`. @param {"inherit" | "ignore"} log @param {...string} args */
+/** Starts a process that runs until `close`. @param {"inherit" | import("node:stream").Stream} log @param {...string} args */
 export function start(log, ...args) {
   const server = spawn(BINARY, args, { cwd: work, stdio: ["ignore", "pipe", log] });
   servers.push(server);
@@ -85,5 +85,10 @@ export async function close() {
   await browser.close();
   const running = servers.filter((server) => server.exitCode === null && server.signalCode === null);
   await Promise.all(running.map((server) => new Promise((ended) => server.once("exit", ended).kill())));
+
+  const logs = readdirSync(work, { recursive: true, encoding: "utf8" }).filter((file) => file.endsWith("node.log"));
+  const lines = logs.flatMap((log) => readFileSync(join(work, log), "utf8").split("\n"));
   rmSync(work, { recursive: true, force: true });
+  const panic = lines.find((line) => line.includes("panicked"));
+  if (panic) throw new Error(`A node has panicked: ${panic}`);
 }

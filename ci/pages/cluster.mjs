@@ -1,7 +1,8 @@
 // A local cluster for the status page's test and screenshot.
 
+import { createWriteStream, openSync } from "node:fs";
 import { createInterface } from "node:readline";
-import { start } from "./browser.mjs";
+import { start, work } from "./browser.mjs";
 
 const PORT = process.env.PORT ?? "27098";
 
@@ -21,7 +22,11 @@ export async function startCluster(nodes) {
 }
 
 /** @param {string} name */
-export const restart = (name) => start("ignore", "serve", "--config", `cartwheel-dev/${name}/node.toml`);
+export function restart(name) {
+  const folder = `${work}/cartwheel-dev/${name}`;
+  const log = createWriteStream("", { fd: openSync(`${folder}/node.log`, "a") });
+  return start(log, "serve", "--config", `${folder}/node.toml`);
+}
 
 /** Stores a value, and returns the HTTP status. @param {string} key @param {string} body */
 export async function put(key, body, query = "") {

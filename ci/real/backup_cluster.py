@@ -1,16 +1,19 @@
 """The real nodes and the clients of backup_nights.py."""
 
-import http.client
 import json
 import os
 import random
 import shutil
+import signal
 import subprocess
 import threading
 import time
-from collections.abc import Callable, Iterable
+from collections.abc import Iterable
+from contextlib import ExitStack
 from pathlib import Path
 from typing import Any, NamedTuple
+
+from launcher import Node, Response, send, wait_until
 
 # Peers use 127.0.0.1, so removing this address cuts off only the clients and the backup.
 HTTP_HOST = "192.0.2.1"
@@ -19,40 +22,17 @@ KEYS = 1000
 WRITERS = 4
 
 
-class Response(NamedTuple):
-    status: int
-    context: str
-    body: bytes
-
-
 class Write(NamedTuple):
     key: str
     version: int
     acknowledged_at: float
 
 
-def wait_until(what: str, is_done: Callable[[], object]) -> None:
-    deadline = time.monotonic() + 180
-    while not is_done():
-        assert time.monotonic() < deadline, f"timed out waiting until {what}"
-        time.sleep(0.2)
-
-
 def request(node: int, method: str, path: str, body: str = "", context: str = "") -> Response:
-    """Sends one request. The status is 0 if there was no response."""
     headers = {"Content-Type": "text/plain", "Accept": "multipart/mixed, */*"}
     if context:
         headers["X-Riak-Vclock"] = context
-
-    connection = http.client.HTTPConnection(HTTP_HOST, 8000 + node, timeout=15)
-    try:
-        connection.request(method, path, body, headers)
-        response = connection.getresponse()
-        return Response(response.status, response.headers.get("X-Riak-Vclock", ""), response.read())
-    except (OSError, http.client.HTTPException):
-        return Response(0, "", b"")
-    finally:
-        connection.close()
+    return send(f"{HTTP_HOST}:{8000 + node}", method, path, body.encode(), headers, timeout=15)
 
 
 class Cluster:
@@ -62,7 +42,7 @@ class Cluster:
         self.binary = binary
         self.root = root
         self.members = list(FOUNDERS)
-        self.running: dict[int, subprocess.Popen[bytes]] = {}
+        self.running: dict[int, Node] = {}
 
     def folder(self, node: int) -> Path:
         return self.root / f"n{node}"
@@ -81,15 +61,12 @@ class Cluster:
 
     def start(self, nodes: Iterable[int]) -> None:
         for node in nodes:
-            config = self.config(node)
-            with open(self.folder(node) / "log", "ab") as log:
-                self.running[node] = subprocess.Popen([self.binary, "serve", "--config", config], stderr=log)
+            self.running[node] = Node([self.binary], self.config(node))
 
     def kill(self, nodes: Iterable[int]) -> None:
-        for node in list(nodes):
-            process = self.running.pop(node)
-            process.kill()
-            process.wait()
+        with ExitStack() as stops:
+            for node in list(nodes):
+                stops.callback(self.running.pop(node).stop, signal.SIGKILL)
 
     def wipe(self, node: int) -> None:
         shutil.rmtree(self.folder(node) / "data")

@@ -21,7 +21,8 @@ import tempfile
 import time
 from pathlib import Path
 
-from backup_cluster import FOUNDERS, HTTP_HOST, KEYS, Cluster, Load, request, wait_until
+from backup_cluster import FOUNDERS, HTTP_HOST, KEYS, Cluster, Load, request
+from launcher import wait_until
 
 CRON_JOB = Path(__file__).resolve().parents[2] / "deploy/kubernetes/backup.yaml"
 EVENTS = ["member down", "join", "leave", "new disk", "killed job", "network drop"]

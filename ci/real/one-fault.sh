@@ -3,7 +3,10 @@
 # or overlapping) into five real nodes, one at a time, while the Rust and Python clients send the traffic of
 # the drills, on keys of their own and on shared ones. Every call must succeed,
 # every key must behave as in a dictionary, and a query must reflect all writes older than 5 s. Prints a
-# timeline of faults and problems, and keeps the nodes' directories if there is a problem. Needs libfaketime.
+# timeline of faults and problems, and keeps the nodes' directories if there is a problem.
+#
+# The nodes have host names, TLS and users. During each fault, lookups are quick, slow or silent, a backup runs, and
+# a certificate is renewed. Needs libfaketime and user namespaces.
 #
 #   ci/real/one-fault.sh [OLD_BINARY]      starts the nodes on OLD_BINARY, and first does a rolling upgrade under load
 #
@@ -22,4 +25,10 @@ if [ -z "${PYTHON:-}" ]; then
   "$PYTHON" -m pip install --quiet h11 urllib3
 fi
 export OLD_BINARY CARTWHEEL_BINARY PYTHON
-TEST_TIME_LIMIT=1h ci/test.sh --test real one_fault_trial -- --ignored --nocapture
+
+# The trial has its own name server, on a network from which no registry can be reached.
+ci/test.sh --test real --no-run
+echo "nameserver 127.0.0.1" >"$target/resolv.conf"
+TEST_TIME_LIMIT=1h unshare --map-root-user --mount --net \
+  sh -c 'ip link set lo up && mount --bind "$0" /etc/resolv.conf && exec "$@"' "$target/resolv.conf" \
+  ci/test.sh --test real one_fault_trial -- --ignored --nocapture

@@ -1,6 +1,8 @@
 """Sends the traffic of `crates/app/tests/drills/traffic.rs` with the Python client, for `one_fault_trial/load.rs`.
 
-The arguments are the Unix time at which the trial began, and the nodes. Each line of the input is a command:
+The arguments are the Unix time at which the trial began, the CA file, the user, the password, and the nodes.
+
+Each line of the input is a command:
 `hurry`, `hold` (answered with `held` once only the shared keys have traffic) or `continue`. At the end of the input,
 the workers read every key. The exit status is 1 if a call has failed or an answer was wrong.
 
@@ -44,7 +46,7 @@ Parts = dict[str, int]
 """A number for each value, count, element or field of a key."""
 Handle = cartwheel.Counter | cartwheel.Set | cartwheel.Hll | cartwheel.Map
 
-client = cartwheel.Client(sys.argv[2:])
+client = cartwheel.Client(sys.argv[5:], ca_file=sys.argv[2], user=sys.argv[3], password=sys.argv[4])
 
 
 class Problem(Exception):

@@ -15,7 +15,6 @@ import argparse
 import collections
 import fcntl
 import hashlib
-import http.client
 import json
 import os
 import select
@@ -27,8 +26,11 @@ import threading
 import time
 from collections.abc import Callable
 from concurrent.futures import ThreadPoolExecutor
+from contextlib import ExitStack
 from pathlib import Path
 from typing import Any
+
+from launcher import Node, Response, send, wait_until
 
 QUEUE_MS = 500
 FOUNDERS = (1, 2, 3)
@@ -41,14 +43,6 @@ TUN_WITHOUT_HEADER = 0x1001
 
 def run(command: str) -> None:
     subprocess.run(command.split(), check=True, stdout=subprocess.DEVNULL)
-
-
-def wait_until(is_done: Callable[[], object], what: str, seconds: float = 60) -> None:
-    deadline = time.monotonic() + seconds
-    while not is_done():
-        if time.monotonic() > deadline:
-            sys.exit(f"no success in {seconds:.0f} s: {what}")
-        time.sleep(0.2)
 
 
 def make_network(mbit: int) -> dict[int, int]:
@@ -86,29 +80,20 @@ def delay_packets(devices: dict[int, int], delay: float, parent: int) -> None:
                 os.write(devices[packet[19]], packet)
 
 
-def ask(node: int, method: str, path: str, body: bytes | None = None) -> tuple[int, bytes]:
-    """Returns the status 0 if there is no response."""
-    connection = http.client.HTTPConnection(f"10.78.{node}.2", 8098, timeout=120)
-    try:
-        kind = "application/json" if "datatypes" in path else "text/plain"
-        connection.request(method, path, body, {"Content-Type": kind})
-        response = connection.getresponse()
-        return response.status, response.read()
-    except (OSError, http.client.HTTPException):
-        return 0, b""
-    finally:
-        connection.close()
+def ask(node: int, method: str, path: str, body: bytes | None = None) -> Response:
+    kind = "application/json" if "datatypes" in path else "text/plain"
+    return send(f"10.78.{node}.2:8098", method, path, body, {"Content-Type": kind}, timeout=120)
 
 
 def status(node: int) -> Any:
-    return json.loads(ask(node, "GET", "/cartwheel/status")[1])
+    return json.loads(ask(node, "GET", "/cartwheel/status").body)
 
 
 class Cluster:
     def __init__(self, folder: Path, binary: str) -> None:
         self.folder = folder
         self.binary = binary
-        self.processes: dict[int, subprocess.Popen[bytes]] = {}
+        self.processes: dict[int, Node] = {}
         self.command("cert", "authority", str(folder))
         members = "".join(f'[[member]]\nname = "n{node}"\npeer = "10.77.0.{node}:8099"\n' for node in FOUNDERS)
         for node in (*FOUNDERS, JOINER):
@@ -125,15 +110,10 @@ class Cluster:
         return result.returncode == 0
 
     def start(self, node: int, binary: str) -> None:
-        with open(self.folder / f"n{node}.log", "ab") as log:
-            config = str(self.folder / f"n{node}.toml")
-            words = ["ip", "netns", "exec", f"n{node}", binary, "serve", "--config", config]
-            self.processes[node] = subprocess.Popen(words, stdout=log, stderr=log)
+        self.processes[node] = Node(["ip", "netns", "exec", f"n{node}", binary], self.folder / f"n{node}.toml")
 
     def stop(self, node: int) -> None:
-        process = self.processes.pop(node)
-        process.terminate()
-        process.wait()
+        self.processes.pop(node).stop()
 
 
 class Load:
@@ -146,7 +126,7 @@ class Load:
 
     def write(self, kind: str, node: int, path: str, body: bytes) -> bool:
         began = time.monotonic()
-        code, text = ask(node, "POST" if path == SET_PATH else "PUT", path, body)
+        code, text, _ = ask(node, "POST" if path == SET_PATH else "PUT", path, body)
         self.latencies[kind].append(time.monotonic() - began)
         if code != 204:
             self.failures[f"{kind}: {code} {text[:60].decode(errors='replace').strip()}"] += 1
@@ -191,18 +171,18 @@ class Load:
 
     def count_missing(self) -> int:
         def is_missing(number: int, path: str) -> bool:
-            value = ask(FOUNDERS[number % len(FOUNDERS)], "GET", path + "?r=3")[1]
+            value = ask(FOUNDERS[number % len(FOUNDERS)], "GET", path + "?r=3").body
             return hashlib.sha256(value).digest() != self.digests[path]
 
         with ThreadPoolExecutor(24) as pool:
             values = sum(pool.map(is_missing, range(len(self.digests)), self.digests))
-        return values + len(self.elements - set(json.loads(ask(1, "GET", SET_PATH + "?r=3")[1])["value"]))
+        return values + len(self.elements - set(json.loads(ask(1, "GET", SET_PATH + "?r=3").body)["value"]))
 
 
 def join(cluster: Cluster, seconds: int) -> None:
     cluster.start(JOINER, cluster.binary)
-    wait_until(lambda: cluster.command("cluster", "join", f"n{JOINER}"), "the join")
-    wait_until(lambda: cluster.command("cluster", "commit"), "the commit")
+    wait_until("it can join", lambda: cluster.command("cluster", "join", f"n{JOINER}"))
+    wait_until("the plan is committed", lambda: cluster.command("cluster", "commit"))
     time.sleep(seconds)
 
 
@@ -217,10 +197,12 @@ def upgrade(cluster: Cluster, seconds: int) -> None:
 def measure(cluster: Cluster, options: argparse.Namespace) -> bool:
     for node in FOUNDERS:
         cluster.start(node, options.upgrade_from or cluster.binary)
-    wait_until(lambda: all(ask(node, "GET", "/ready")[0] == 200 for node in FOUNDERS), "the start")
+    wait_until("all serve", lambda: all(ask(node, "GET", "/ready").status == 200 for node in FOUNDERS))
     cluster.command("admin", "bucket-type", "create", "sets", '{"props": {"datatype": "set"}}')
     cluster.command("admin", "bucket-type", "activate", "sets")
-    wait_until(lambda: all(ask(node, "GET", "/types/sets/props")[0] == 200 for node in FOUNDERS), "the type")
+    wait_until(
+        "all know the type", lambda: all(ask(node, "GET", "/types/sets/props").status == 200 for node in FOUNDERS)
+    )
     load = Load()
     print("filling the set", flush=True)
     for _ in range(16):
@@ -246,7 +228,7 @@ def measure(cluster: Cluster, options: argparse.Namespace) -> bool:
         report = status(node)
         return bool(report["membership_idle"] and report["hints_idle"])
 
-    wait_until(lambda: all(map(is_settled, cluster.processes)), "the cluster settles", 900)
+    wait_until("the cluster settles", lambda: all(map(is_settled, cluster.processes)), 900)
     missing = load.count_missing()
     suspicions += sum(status(node)["counters"]["suspicions"] for node in cluster.processes)
     for kind, latencies in load.latencies.items():
@@ -283,8 +265,9 @@ def main() -> None:
         try:
             has_passed = measure(cluster, options)
         finally:
-            for node in list(cluster.processes):
-                cluster.stop(node)
+            with ExitStack() as stops:
+                for node in cluster.processes.values():
+                    stops.callback(node.stop)
             for log in () if has_passed else sorted(Path(folder).glob("*.log")):
                 print(f"the end of {log.name}:", *log.read_text().splitlines()[-15:], sep="\n  ")
     sys.exit(0 if has_passed else 1)

@@ -15,6 +15,7 @@ use rustix::process::{Pid, Signal, kill_process};
 use tempfile::TempDir;
 
 use crate::http;
+use crate::https::Login;
 
 /// Generous, because the machine may be busy with other work.
 pub const WAIT_MAX: Duration = Duration::from_secs(60);
@@ -80,6 +81,8 @@ pub struct Node {
     pub name: String,
     pub http: SocketAddr,
     pub peer: SocketAddr,
+    /// How the harness reaches the node if security is on.
+    pub login: Option<Login>,
     dir: PathBuf,
     child: Option<Child>,
 }
@@ -92,6 +95,7 @@ impl Node {
             name: name.to_owned(),
             http: free_address(),
             peer: free_address(),
+            login: None,
             dir,
             child: None,
         }
@@ -104,7 +108,7 @@ impl Node {
     /// Returns the log so far. A separate thread writes it, so a line may appear only after the event that it
     /// reports is visible elsewhere. Use [`Self::wait_until_logged`] to expect a line.
     pub fn log(&self) -> String {
-        fs::read_to_string(self.dir.join("log")).unwrap_or_default()
+        String::from_utf8_lossy(&fs::read(self.dir.join("log")).unwrap_or_default()).into_owned()
     }
 
     /// Waits until the log contains `text`, ignoring the escaping of quotes.
@@ -224,7 +228,7 @@ impl Node {
 
     pub fn wait_until_ready(&mut self) {
         let end = Instant::now() + WAIT_MAX;
-        while !http::get(self.http, "/ping").is_ok_and(|response| response.status == 200) {
+        while !self.get("/ping").is_ok_and(|response| response.status == 200) {
             let child = self.child.as_mut().expect("started");
             let ended = child.try_wait().expect("a child");
             assert!(ended.is_none(), "{} exited: {ended:?}\n{}", self.name, self.log());
@@ -302,8 +306,21 @@ impl Node {
     /// Sends SIGTERM and waits for the process to exit.
     pub fn terminate(&mut self) -> ExitStatus {
         self.signal(Signal::TERM);
-        let mut child = self.child.take().expect("the node is running");
-        child.wait().expect("the process has exited")
+        let child = self.child.as_mut().expect("the node is running");
+        let mut status = None;
+        wait_until(&format!("{} has stopped", self.name), || {
+            status = child.try_wait().expect("a child");
+            status.is_some()
+        });
+        self.child = None;
+        status.expect("the process has exited")
+    }
+
+    pub fn get(&self, path: &str) -> std::io::Result<http::Response> {
+        match &self.login {
+            Some(login) => login.get(path),
+            None => http::get(self.http, path),
+        }
     }
 
     pub fn status(&self) -> serde_json::Value {
@@ -315,7 +332,7 @@ impl Node {
     pub fn get_page<T: serde::de::DeserializeOwned>(&self, page: &str) -> T {
         let mut response = None;
         wait_until(&format!("{} answers", self.name), || {
-            response = http::get(self.http, &format!("/cartwheel/{page}")).ok();
+            response = self.get(&format!("/cartwheel/{page}")).ok();
             response.is_some()
         });
         let response = response.expect("answered");
@@ -323,8 +340,11 @@ impl Node {
     }
 
     pub fn cluster_command(&self, words: &[&str]) -> Output {
-        let url = format!("http://{}", self.http);
-        cartwheel()
+        let (mut command, url) = match &self.login {
+            Some(login) => (login.command(), login.url()),
+            None => (cartwheel(), format!("http://{}", self.http)),
+        };
+        command
             .arg("cluster")
             .args(words)
             .args(["--node", &url])
@@ -372,6 +392,14 @@ impl Drop for Node {
         if std::thread::panicking() {
             eprintln!("--- log of {}:\n{}", self.name, self.log());
         }
+        assert_no_panic(&self.log());
+    }
+}
+
+/// Fails if a node's `log` has a panic, which its clients may never notice.
+pub fn assert_no_panic(log: &str) {
+    if !std::thread::panicking() {
+        assert!(!log.contains("panicked"), "a node has panicked:\n{log}");
     }
 }
 

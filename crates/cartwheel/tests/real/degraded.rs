@@ -4,8 +4,11 @@
 use std::fs;
 use std::os::unix::fs::symlink;
 
+use rustix::process::{Resource, Rlimit, getrlimit, prlimit};
+
 use crate::cluster::{Cluster, Node, wait_until};
-use crate::http::{get, put};
+use crate::health::page;
+use crate::http::{connect, get, put};
 
 const KEYS: usize = 40;
 
@@ -93,4 +96,25 @@ fn a_node_that_finds_its_disk_full_starts_when_there_is_free_space() {
     fs::remove_file(&identity).expect("removed");
     node.wait_until_ready();
     wait_until("it serves", || node.status()["serves"] == true);
+}
+
+#[test]
+fn a_degraded_node_answers_again_after_it_has_run_out_of_files() {
+    let cluster = Cluster::of_size(1, |_| String::new());
+    let node = &cluster.nodes[0];
+    fs::rename(node.data(), node.dir().join("moved")).expect("moved");
+    wait_until("it is degraded", || {
+        page(node, "/ready").contains("was deleted, moved")
+    });
+
+    let none_left = Rlimit {
+        current: Some(3),
+        ..getrlimit(Resource::Nofile)
+    };
+    let usual = prlimit(Some(node.pid()), Resource::Nofile, none_left).expect("a limit");
+    let _waiting = connect(node.http).expect("the kernel accepts it");
+    node.wait_until_logged("cannot accept a connection");
+
+    prlimit(Some(node.pid()), Resource::Nofile, usual).expect("a limit");
+    assert_eq!(get(node.http, "/health").expect("answered").status, 200);
 }

@@ -5,12 +5,13 @@ use std::process::{Child, ChildStdout, Command, Stdio};
 
 use rustix::process::{Pid, Signal, kill_process};
 
-use crate::cluster::{cartwheel, command, free_ports as consecutive_free_ports, wait_until};
+use crate::cluster::{assert_no_panic, cartwheel, command, free_ports as consecutive_free_ports, wait_until};
 use crate::http::{get, put};
 use crate::pb::Client;
 
 struct DevCluster {
     process: Child,
+    dir: std::path::PathBuf,
     lines: Lines<BufReader<ChildStdout>>,
     nodes: Vec<(SocketAddr, Pid)>,
 }
@@ -36,6 +37,7 @@ impl DevCluster {
         let lines = BufReader::new(process.stdout.take().expect("piped")).lines();
         let mut dev = Self {
             process,
+            dir: command.get_current_dir().unwrap_or(".".as_ref()).join(data),
             lines,
             nodes: Vec::new(),
         };
@@ -71,6 +73,10 @@ impl Drop for DevCluster {
         if self.process.try_wait().is_ok_and(|ended| ended.is_none()) {
             signal(&self.process, Signal::TERM);
             drop(self.process.wait());
+        }
+        for node in ["n1", "n2", "n3", "n4"] {
+            let log = std::fs::read_to_string(self.dir.join(node).join("node.log"));
+            assert_no_panic(&log.unwrap_or_default());
         }
     }
 }
@@ -256,7 +262,7 @@ fn a_cluster_created_with_tls_keeps_using_it_also_on_new_nodes() {
     let config = format!("{data}/n4/node.toml");
     let mut n4 = cartwheel()
         .args(["serve", "--config", &config])
-        .stderr(Stdio::null())
+        .stderr(std::fs::File::create(format!("{data}/n4/node.log")).expect("a log"))
         .spawn()
         .expect("the binary");
     wait_until("n4 has contacted the cluster", || status(port + 2).contains("n4"));

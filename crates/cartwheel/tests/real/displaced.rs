@@ -1,9 +1,12 @@
 //! Tests a node whose data directory disappears while it runs.
 
 use std::fs;
+use std::io::{Read, Write};
+
+use rustix::process::Signal;
 
 use crate::cluster::{Cluster, Node, cartwheel, command, wait_until};
-use crate::http::{get, put};
+use crate::http::{connect, get, put};
 
 const REASON: &str = "was deleted, moved, replaced or unmounted while the node was running; stop the node";
 
@@ -48,6 +51,28 @@ fn an_idle_node_reports_its_deleted_directory_and_recovers_after_a_restart() {
     wait_until("n3 has both keys", || {
         cluster.nodes[2].status()["disk"]["keys"] == 2
     });
+}
+
+#[test]
+fn a_directory_that_is_moved_during_a_stop_is_reported() {
+    let mut cluster = Cluster::of_size(1, |_| String::new());
+    let node = &mut cluster.nodes[0];
+    // An unfinished upload keeps the node stopping.
+    let mut upload = connect(node.http).expect("connected");
+    let head = "PUT /buckets/b/keys/k HTTP/1.1\r\nHost: n1\r\nContent-Type: text/plain\r\n\
+                Content-Length: 4\r\nExpect: 100-continue\r\n\r\n";
+    upload.write_all(head.as_bytes()).expect("sent");
+    upload
+        .read_exact(&mut [0; 12])
+        .expect("the node asks for the body");
+
+    node.signal(Signal::TERM);
+    node.wait_until_logged("stopping");
+    fs::rename(node.data(), node.dir().join("moved")).expect("moved");
+    upload.write_all(b"milk").expect("sent");
+
+    assert_eq!(node.terminate().code(), Some(1));
+    node.wait_until_logged(REASON);
 }
 
 #[test]

@@ -11,7 +11,7 @@ use crate::fake_clock::{self, set_clock};
 use crate::http::{get, put};
 use crate::https::{Authority, client_tls_config};
 
-fn page(node: &Node, path: &str) -> String {
+pub fn page(node: &Node, path: &str) -> String {
     get(node.http, path)
         .map(|response| response.body)
         .unwrap_or_default()
@@ -97,10 +97,10 @@ fn wait_until_all_show(is_failed: bool, places: impl Fn() -> Vec<(&'static str, 
 }
 
 /// One check on one node, observed both there and through `asked`, which may be the same node.
-struct Watched<'a> {
-    node: &'a Node,
-    asked: &'a Node,
-    check: &'static str,
+pub struct Watched<'a> {
+    pub node: &'a Node,
+    pub asked: &'a Node,
+    pub check: &'static str,
 }
 
 impl Watched<'_> {
@@ -113,7 +113,7 @@ impl Watched<'_> {
     }
 
     /// Asserts that the fault from `inject` is shown until `remove` has run, with one log line per change.
-    fn shows_and_clears<T>(&self, inject: impl FnOnce() -> T, remove: impl FnOnce(T)) {
+    pub fn shows_and_clears<T>(&self, inject: impl FnOnce() -> T, remove: impl FnOnce(T)) {
         wait_until_all_show(false, || self.places());
         let earlier_lines = log_lines(self.node, self.check).len();
         let fault = inject();
@@ -143,20 +143,26 @@ fn assert_serves_clients(node: &Node) {
     assert!(get(node.http, path).expect("answered").body.contains("milk"));
 }
 
-/// Blocks all of a node's syncs until dropped.
-struct HeldSyncs(Child);
+/// Blocks the syncs of a node, or of one of its threads, until dropped.
+pub struct HeldSyncs(Child);
 
 impl HeldSyncs {
     fn of(node: &Node) -> Self {
+        Self::attach(&["-f", "-p", &node.pid().as_raw_nonzero().to_string()])
+    }
+
+    pub fn of_thread(node: &Node, name: &str) -> Self {
+        let threads = fs::read_dir(format!("/proc/{}/task", node.pid().as_raw_nonzero())).expect("Linux");
+        let thread = threads.flatten().find(|thread| {
+            fs::read_to_string(thread.path().join("comm")).is_ok_and(|found| found.trim() == name)
+        });
+        Self::attach(&["-p", &thread.expect("the thread").file_name().to_string_lossy()])
+    }
+
+    fn attach(target: &[&str]) -> Self {
         let strace = command("strace")
-            .args([
-                "-f",
-                "-qq",
-                "-o",
-                "/dev/null",
-                "-p",
-                &node.pid().as_raw_nonzero().to_string(),
-            ])
+            .args(["-qq", "-o", "/dev/null"])
+            .args(target)
             .args([
                 "-e",
                 "trace=fsync,fdatasync",

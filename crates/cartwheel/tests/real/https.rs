@@ -3,6 +3,7 @@
 use std::io;
 use std::net::SocketAddr;
 use std::path::{Path, PathBuf};
+use std::process::Command;
 use std::sync::Arc;
 use std::time::{Duration, SystemTime};
 
@@ -29,7 +30,8 @@ impl Authority {
 
     /// Issues a certificate for the node `name` into `dir`.
     pub fn certify(&self, name: &str, dir: &Path) {
-        let hosts = ["--host".as_ref(), "127.0.0.1".as_ref()];
+        let host = host_of(name);
+        let hosts = ["--host", "127.0.0.1", "--host", &host].map(AsRef::as_ref);
         let [ca, dir] = [self.0.as_os_str(), dir.as_os_str()];
         cert(
             &[
@@ -103,6 +105,46 @@ pub fn client_tls_config(authority: &Authority, node: &Node) -> String {
 
 /// The path of a certificate and its key, without the extensions.
 pub struct Identity(PathBuf);
+
+/// Returns the host name of the node `name`. Only a test with its own name server can resolve it.
+pub fn host_of(name: &str) -> String {
+    format!("{name}.cartwheel.test")
+}
+
+/// An administrator's access to one node.
+pub struct Login {
+    pub https: SocketAddr,
+    client: Client,
+    environment: [(&'static str, PathBuf); 3],
+}
+
+impl Login {
+    pub fn new(https: SocketAddr, authority: &Authority, identity: &Identity) -> Self {
+        Self {
+            https,
+            client: Client::new(authority, Some(identity)),
+            environment: [
+                ("CARTWHEEL_CA", authority.ca()),
+                ("CARTWHEEL_CERTIFICATE", identity.0.with_extension("pem")),
+                ("CARTWHEEL_CERTIFICATE_KEY", identity.0.with_extension("key")),
+            ],
+        }
+    }
+
+    pub fn url(&self) -> String {
+        format!("https://{}", self.https)
+    }
+
+    pub fn command(&self) -> Command {
+        let mut command = cartwheel();
+        command.envs(self.environment.clone());
+        command
+    }
+
+    pub fn get(&self, path: &str) -> io::Result<Response> {
+        self.client.send(self.https, "GET", path, None, "")
+    }
+}
 
 #[derive(Clone)]
 pub struct Client(Arc<ClientConfig>);

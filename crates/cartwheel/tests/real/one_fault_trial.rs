@@ -1,26 +1,27 @@
 //! Injects single faults and ordinary pairs into five nodes, while the Rust and Python clients send the
 //! traffic of the drills. Nodes and clients use their default settings. Run by `ci/real/one-fault.sh`.
 
+mod deployment;
 mod load;
+mod name_server;
 mod sharing;
 #[path = "../../../app/tests/drills/traffic.rs"]
 mod traffic;
+mod upgrade;
 
-use std::ffi::OsString;
-use std::thread::sleep;
+use std::thread::{self, sleep};
 use std::time::{Duration, Instant, SystemTime};
 use std::{env, fs};
 
-use cartwheel_client::Client;
 use rustix::process::Signal;
 
+use self::deployment::{Deployment, NODES, start_serving, succeeds};
 use self::load::Load;
+use self::name_server::Lookups;
 use crate::backup::restore;
-use crate::cluster::{Cluster, Node, cartwheel, command, free_address, wait_until, wait_until_ok};
-use crate::data_types::create_type;
-use crate::fake_clock::{set_clock, start};
+use crate::cluster::{Cluster, Node, wait_until, wait_until_ok};
+use crate::fake_clock::set_clock;
 
-const NODES: usize = 5;
 /// Longer than the clients' attempt timeout of 10 s.
 const PAUSE: Duration = Duration::from_secs(12);
 /// The span of writes that a restarted or restored node lacks. Longer than queries may lag.
@@ -31,7 +32,6 @@ const CALM_TIME: Duration = Duration::from_secs(2);
 
 #[derive(Clone, Copy, Debug)]
 enum Event {
-    Upgrade,
     Pause,
     Kill,
     Restart,
@@ -55,6 +55,9 @@ const FAULTS: [Event; 8] = [
     Event::WrongClock("-1d"),
 ];
 
+/// How the nodes' lookups go during a fault. Their number is coprime to that of [`FAULTS`] too.
+const LOOKUPS: [Lookups; 3] = [Lookups::Slow, Lookups::Silent, Lookups::Quick];
+
 /// Prints a line of the trial's timeline.
 #[expect(
     clippy::print_stdout,
@@ -64,22 +67,45 @@ fn report(began: Instant, text: &str) {
     println!("{:8.3}s {text}", began.elapsed().as_secs_f64());
 }
 
-fn start_cluster(pb: &[String], old_binary: Option<&OsString>) -> Cluster {
-    let dir = tempfile::tempdir().expect("a directory");
-    let mut nodes: Vec<Node> = (1..=NODES)
-        .map(|number| Node::new(&dir, &format!("n{number}")))
-        .collect();
-    let member = |Node { name, peer, .. }: &Node| format!("[[member]]\nname = '{name}'\npeer = '{peer}'\n");
-    let members: String = nodes.iter().map(member).collect();
-    for (node, pb) in nodes.iter_mut().zip(pb) {
-        let Node { name, http, peer, .. } = &*node;
-        let addresses = format!("http = '{http}'\npeer = '{peer}'\npb = '{pb}'");
-        let config = format!("cluster = 'trial'\nnode = '{name}'\ndata = 'data'\n{addresses}\n{members}");
-        fs::write(node.config(), config).expect("written");
-        set_clock(node, "+0");
-        start(node, old_binary.map_or_else(cartwheel, command));
+/// Injects the fault `number`, while a backup runs and another node gets a new certificate.
+fn inject_during_upkeep(deployment: &mut Deployment, number: usize, load: &mut Load) {
+    let event = FAULTS[number % FAULTS.len()];
+    let lookups = match (event, LOOKUPS[number % LOOKUPS.len()]) {
+        // Two nodes that have both restarted need the name server to find each other.
+        (Event::BackToBack | Event::Overlap, Lookups::Silent) => Lookups::Slow,
+        (_, lookups) => lookups,
+    };
+    for node in &deployment.cluster.nodes {
+        deployment.names.set_lookups(&node.name, lookups);
     }
-    Cluster { nodes, dir }
+
+    let renewed = (number + 2) % NODES;
+    let earlier_reloads = reloads(&deployment.cluster.nodes[renewed]);
+    deployment.renew_certificate(&deployment.cluster.nodes[renewed]);
+
+    let folder = deployment.cluster.dir.path().join("nightly");
+    let mut create = deployment.command();
+    create.args(["backup", "create"]).arg(&folder);
+    let backup = thread::spawn(move || {
+        // The fault begins 200 ms from now, so the command meets it at different stages.
+        sleep(Duration::from_millis(100) * (number % 7) as u32);
+        succeeds(&mut create)
+    });
+
+    report(load.began, &format!("lookups are {lookups:?}"));
+    inject(&mut deployment.cluster, number % NODES, event, load);
+    wait_until_healed(&deployment.cluster);
+
+    backup.join().expect("no panic").expect("a usable backup");
+    succeeds(deployment.command().args(["backup", "verify"]).arg(&folder)).expect("an intact backup");
+    fs::remove_dir_all(folder).expect("removed");
+    wait_until("peers and clients get the new certificate", || {
+        reloads(&deployment.cluster.nodes[renewed]) >= earlier_reloads + 2
+    });
+}
+
+fn reloads(node: &Node) -> usize {
+    node.log().matches("their new content is used").count()
 }
 
 fn inject(cluster: &mut Cluster, index: usize, event: Event, load: &mut Load) {
@@ -94,8 +120,6 @@ fn inject(cluster: &mut Cluster, index: usize, event: Event, load: &mut Load) {
     load.hurry();
     report(load.began, &format!("{}: {event:?} begins", node.name));
     match event {
-        // The node returns sooner than queries may lag, because 0.1.2 sends them to nodes that are behind.
-        Event::Upgrade => assert!(node.terminate().success()),
         Event::Pause => {
             node.signal(Signal::STOP);
             sleep(PAUSE);
@@ -162,13 +186,6 @@ fn inject_pair(cluster: &mut Cluster, index: usize, event: Event, load: &mut Loa
     start_serving(second);
 }
 
-fn start_serving(node: &mut Node) {
-    start(node, cartwheel());
-    wait_until(&format!("{} serves", node.name), || {
-        node.status()["serves"] == true
-    });
-}
-
 /// Waits until any node may be stopped, so that the next fault is the only one.
 fn wait_until_healed(cluster: &Cluster) {
     cluster.wait_until_drained();
@@ -189,29 +206,25 @@ fn wait_until_healed(cluster: &Cluster) {
 fn no_ordinary_fault_causes_a_failed_call_or_a_wrong_answer() {
     let faults: usize = env::var("FAULTS").map_or(40, |count| count.parse().expect("FAULTS is a number"));
     let old_binary = env::var_os("OLD_BINARY").filter(|path| !path.is_empty());
-    let pb = [(); NODES].map(|()| free_address().to_string());
-    let mut cluster = start_cluster(&pb, old_binary.as_ref());
-    wait_until_healed(&cluster);
-    for data_type in traffic::DATA_TYPES {
-        create_type(&cluster, data_type, data_type);
-    }
+    let mut deployment = Deployment::install(old_binary.as_ref());
+    wait_until_healed(&deployment.cluster);
     let runtime = tokio::runtime::Runtime::new().expect("a runtime");
-    let client = runtime.block_on(Client::connect(pb)).expect("connected");
-    let mut load = Load::start(&runtime, &client, &cluster);
+    let mut load = Load::start(&runtime, &deployment);
     report(
         load.began,
         &format!("it is {}", humantime::format_rfc3339_millis(SystemTime::now())),
     );
-    let upgrades = old_binary.iter().flat_map(|_| [Event::Upgrade; NODES]);
-    for (number, event) in upgrades
-        .chain(FAULTS.into_iter().cycle().take(faults))
-        .enumerate()
-    {
+
+    if old_binary.is_some() {
+        upgrade::upgrade(&mut deployment, &mut load);
+    }
+    for number in 0..faults {
         sleep(CALM_TIME);
-        inject(&mut cluster, number % NODES, event, &mut load);
-        wait_until_healed(&cluster);
+        inject_during_upkeep(&mut deployment, number, &mut load);
         report(load.began, "the cluster has healed");
     }
+
+    let mut cluster = deployment.cluster;
     let has_passed = runtime.block_on(load.finish());
     // Nodes that are dropped in a panic print their logs, which would bury the timeline.
     cluster.nodes.clear();

@@ -44,6 +44,15 @@ impl Runner<'_> {
             Some(_) => None,
         };
 
+        // A node survives some panics, but each is a bug.
+        for node in &self.test_cluster.nodes {
+            if let Some(line) = node.first_panic() {
+                self.fault_log
+                    .unexpected_exits
+                    .push(format!("a task of {} panicked: {line}", node.name));
+            }
+        }
+
         let mut state = self.client_tasks.state();
         let mut observations = Observations::default();
         observations.keys = state.clients.take_key_histories();

@@ -285,6 +285,15 @@ impl Node {
             .to_owned()
     }
 
+    /// Returns the first line of the log that reports a panic.
+    pub fn first_panic(&self) -> Option<String> {
+        let log = fs::read(self.log()).unwrap_or_default();
+        let log = String::from_utf8_lossy(&log);
+        log.lines()
+            .find(|line| line.contains("panicked"))
+            .map(str::to_owned)
+    }
+
     pub fn failure(&self, what: impl Into<String>) -> PlayError {
         PlayError::Node {
             node: self.name.clone(),

@@ -246,7 +246,7 @@ impl Report {
                 verdict.lost.is_empty() && !verdict.is_green(),
                 "a key has wrong versions",
             ),
-            (!self.ended.is_empty(), "a node exited unexpectedly"),
+            (!self.ended.is_empty(), "a node exited unexpectedly or panicked"),
             (!self.odd.is_empty(), "a response was unexpected"),
             (!self.unmet.is_empty(), "an expected event did not happen"),
             (self.file_error.is_some(), "the request file was not finished"),

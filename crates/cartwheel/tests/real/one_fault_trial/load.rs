@@ -11,10 +11,11 @@ use tokio::runtime::Runtime;
 use tokio::sync::{RwLock, watch};
 use tokio::task::JoinSet;
 
+use super::deployment::{Deployment, PASSWORD, USER};
 use super::report;
 use super::sharing::{self, Share};
 use super::traffic::Worker;
-use crate::cluster::{Cluster, command};
+use crate::cluster::command;
 
 const WORKERS: usize = 6;
 const SHARERS: usize = 8;
@@ -94,7 +95,8 @@ async fn share(
 }
 
 impl Load {
-    pub fn start(runtime: &Runtime, client: &Client, cluster: &Cluster) -> Self {
+    pub fn start(runtime: &Runtime, deployment: &Deployment) -> Self {
+        let client = deployment.client();
         let began = Instant::now();
         let root = PathBuf::from(env!("CARGO_MANIFEST_DIR")).join("../..");
         let mut python =
@@ -107,7 +109,9 @@ impl Load {
                         .as_secs_f64()
                         .to_string(),
                 )
-                .args(cluster.nodes.iter().map(|node| node.http.to_string()))
+                .arg(deployment.authority.ca())
+                .args([USER, PASSWORD])
+                .args(&deployment.urls)
                 .env("PYTHONPATH", root.join("python/src"))
                 .stdin(Stdio::piped())
                 .stdout(Stdio::piped())
@@ -139,7 +143,7 @@ impl Load {
 
         Self {
             sharers,
-            client: client.clone(),
+            client,
             began,
             hurry_until,
             workers,

@@ -1,0 +1,1 @@
+../ci/real/launcher.py
