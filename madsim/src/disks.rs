@@ -9,11 +9,10 @@ use cartwheel_core::Key;
 use cartwheel_core::internal::{StorageCompletion, StorageOp, StorageRequest};
 use cartwheel_core::storage::Ticket;
 use cartwheel_core::version::{Siblings, Value};
-use cartwheel_node::Settings;
 use cartwheel_riak::content::Content;
 use cartwheel_store::{Identity, Step, Store};
 
-use crate::cluster::{Cluster, N};
+use crate::cluster::{CLUSTER, Cluster, Host, N, PARTITIONS};
 use crate::shop::{BUCKET, Shop, items};
 
 /// Returns every node's copy of each cart that was written. The error describes a problem with a disk.
@@ -21,7 +20,7 @@ pub fn copies(cluster: &Cluster, shop: &Shop) -> Result<Copies, String> {
     let carts: Vec<String> = shop.carts().collect();
     let mut copies = Copies::new();
     for host in &cluster.hosts {
-        let held = read_carts(&host.settings, &carts).map_err(|error| format!("{}: {error}", host.name))?;
+        let held = read_carts(host, &carts).map_err(|error| format!("{}: {error}", host.name))?;
         for (cart, siblings) in held {
             let versions: Option<_> = siblings
                 .versions()
@@ -59,13 +58,12 @@ fn last_write(cart: &str, value: &Value) -> Option<WriteId> {
 }
 
 /// Opens the store of a stopped node, and returns those of `carts` that it holds.
-fn read_carts(settings: &Settings, carts: &[String]) -> Result<BTreeMap<String, Siblings>, String> {
-    let file = &settings.file;
+fn read_carts(host: &Host, carts: &[String]) -> Result<BTreeMap<String, Siblings>, String> {
     let identity = Identity {
-        cluster: file.cluster.clone(),
-        node: file.node.clone(),
+        cluster: CLUSTER.to_owned(),
+        node: host.name.clone(),
     };
-    let opened = Store::open(&file.data, &identity).map_err(|error| error.to_string())?;
+    let opened = Store::open(&host.data, &identity).map_err(|error| error.to_string())?;
     if opened.number > 1 && opened.continuous_since == opened.number {
         return Err("its last stop was not clean".to_owned());
     }
@@ -75,7 +73,7 @@ fn read_carts(settings: &Settings, carts: &[String]) -> Result<BTreeMap<String, 
     let on_completions = move |new: Vec<StorageCompletion>| {
         sink.lock().unwrap_or_else(PoisonError::into_inner).extend(new);
     };
-    let (store, workers) = opened.start_stepped(file.partitions, on_completions, || {});
+    let (store, workers) = opened.start_stepped(PARTITIONS, on_completions, || {});
 
     // Each read's ticket is the index of its cart.
     for (ticket, cart) in (0..).zip(carts) {

@@ -29,18 +29,14 @@ struct NodeReport {
 
 impl Inspector {
     pub fn new(cluster: &Cluster) -> Self {
-        Self(cluster.hosts.iter().map(|host| Client::new(host.http)).collect())
+        Self((0..cluster.hosts.len()).map(Client::new).collect())
     }
 
     async fn reports(&mut self) -> Result<Vec<NodeReport>, String> {
         let mut reports = Vec::new();
         for client in &mut self.0 {
-            let status = client
-                .send("GET", "/cartwheel/status", &[], String::new())
-                .await?;
-            let partitions = client
-                .send("GET", "/cartwheel/partitions", &[], String::new())
-                .await?;
+            let status = client.get("/cartwheel/status").await?;
+            let partitions = client.get("/cartwheel/partitions").await?;
             let not_json = |error: serde_json::Error| error.to_string();
             reports.push(NodeReport {
                 report: serde_json::from_str(&status.body()).map_err(not_json)?,

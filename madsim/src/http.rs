@@ -1,7 +1,6 @@
 //! An HTTP client on a simulated socket. It keeps its connection open between requests, and reconnects after
 //! a failure.
 
-use std::net::SocketAddr;
 use std::time::Duration;
 
 use bytes::Bytes;
@@ -11,12 +10,15 @@ use tokio::net::TcpStream;
 use tokio::time::timeout;
 use xxhash_rust::xxh3::xxh3_64;
 
+use crate::cluster::{HTTP_PORT, name};
+
 /// The client's timeout, longer than a node needs to report a failure.
 const RESPONSE_TIMEOUT: Duration = Duration::from_secs(4);
 const BODY_BYTES_MAX: usize = 64 << 20;
 
 pub struct Client {
-    to: SocketAddr,
+    /// A name that always has the node's current address, and the port.
+    to: String,
     open: Option<Connection>,
 }
 
@@ -41,7 +43,13 @@ impl Reply {
     pub fn digest(&self) -> u64 {
         let vclock = self.header("x-riak-vclock").unwrap_or_default();
         let content_type = self.header("content-type").unwrap_or_default();
-        let text = format!("{} {vclock} {content_type} {}", self.status(), self.body());
+        // A degraded node names its temporary directory.
+        let body = if self.0.body().starts_with(b"degraded") {
+            String::new()
+        } else {
+            self.body()
+        };
+        let text = format!("{} {vclock} {content_type} {body}", self.status());
         xxh3_64(text.as_bytes())
     }
 
@@ -66,8 +74,15 @@ impl Reply {
 
 impl Client {
     /// Creates a client that connects on its first request.
-    pub fn new(to: SocketAddr) -> Self {
-        Self { to, open: None }
+    pub fn new(node: usize) -> Self {
+        Self {
+            to: format!("{}:{HTTP_PORT}", name(node)),
+            open: None,
+        }
+    }
+
+    pub async fn get(&mut self, path: &str) -> Result<Reply, String> {
+        self.send("GET", path, &[], String::new()).await
     }
 
     /// Sends a request, and waits for the whole response. After an error, the next request opens a new
@@ -82,7 +97,7 @@ impl Client {
         let mut request = Request::builder()
             .method(method)
             .uri(path)
-            .header("host", self.to.to_string());
+            .header("host", &self.to);
         for (name, value) in headers {
             request = request.header(*name, *value);
         }
@@ -104,7 +119,7 @@ impl Client {
         let connection = match self.open.take().filter(|connection| !connection.is_closed()) {
             Some(connection) => connection,
             None => {
-                let stream = TcpStream::connect(self.to)
+                let stream = TcpStream::connect(&self.to)
                     .await
                     .map_err(|error| error.kind().to_string())?;
                 Connection::new(stream).await.map_err(broken)?

@@ -35,13 +35,26 @@ fn outages(plan: &Plan) -> Vec<Outage> {
     }];
 
     for fault in &plan.faults {
+        if matches!(fault.kind, Kind::Lookups(_)) && !needs_lookups(plan, fault) {
+            continue;
+        }
+
         let from = fault.at;
         let until = fault.at + fault.lasts;
 
         // Healing one fault also heals any other on the same node or link.
         let overlaps = |other: &&Fault| other.at <= until && from <= other.at + other.lasts;
         let is_alone = plan.faults.iter().filter(overlaps).count() == 1;
-        let is_total = is_alone && !matches!(fault.kind, Kind::Stop(_) | Kind::Slow(_) | Kind::Lossy(_));
+        let is_total = is_alone
+            && !matches!(
+                fault.kind,
+                Kind::Stop(_)
+                    | Kind::Slow(_)
+                    | Kind::Lossy(_)
+                    | Kind::Lookups(_)
+                    | Kind::Move(_)
+                    | Kind::Displace(_)
+            );
 
         for part in parts(&fault.kind, plan.nodes) {
             outages.push(Outage {
@@ -59,14 +72,39 @@ fn outages(plan: &Plan) -> Vec<Outage> {
     outages
 }
 
+/// Returns whether two nodes may both lack the other's address during `fault`. Otherwise, lookups that do
+/// not work excuse nothing.
+fn needs_lookups(plan: &Plan, fault: &Fault) -> bool {
+    let mut losses = 0;
+    for other in plan
+        .faults
+        .iter()
+        .filter(|other| other.at <= fault.at + fault.lasts)
+    {
+        losses += match other.kind {
+            Kind::KillAll | Kind::Move(_) => 2,
+            Kind::Kill(_) | Kind::Stop(_) | Kind::FullDisk(_) | Kind::Displace(_) => 1,
+            _ => 0,
+        };
+    }
+    fault.at <= START || losses >= 2
+}
+
 /// Returns the parts that a fault affects. The plan numbers nodes from 0, and the checkers from 1.
 fn parts(kind: &Kind, nodes: usize) -> Vec<Part> {
     let link = |from: usize, to: usize| Part::Link(from as u32 + 1, to as u32 + 1);
     match kind {
-        Kind::Kill(node) | Kind::Stop(node) | Kind::Pause(node) | Kind::Deaf(node) | Kind::Mute(node) => {
+        Kind::Kill(node)
+        | Kind::Stop(node)
+        | Kind::Pause(node)
+        | Kind::Deaf(node)
+        | Kind::Mute(node)
+        | Kind::Move(node)
+        | Kind::FullDisk(node)
+        | Kind::Displace(node) => {
             vec![Part::Node(*node as u32 + 1)]
         }
-        Kind::KillAll | Kind::Slow(_) | Kind::Lossy(_) => vec![Part::Network],
+        Kind::KillAll | Kind::Slow(_) | Kind::Lossy(_) | Kind::Lookups(_) => vec![Part::Network],
         Kind::OneWay { from, to } => vec![link(*from, *to)],
         Kind::Partition(side) => {
             let outside = (0..nodes).filter(|node| !side.contains(node));

@@ -62,7 +62,8 @@ fn main() -> ExitCode {
 
 /// Runs one seed on behalf of [`apart::run`], which reads the outcome from standard output.
 fn run_in_this_process(seed: u64, sabotage: Option<PlantedBug>) -> ExitCode {
-    let log = tracing_subscriber::EnvFilter::from_default_env();
+    // Nodes with a faulty disk log errors in runs that pass.
+    let log = tracing_subscriber::EnvFilter::try_from_default_env().unwrap_or_else(|_| "off".into());
     tracing_subscriber::fmt()
         .with_env_filter(log)
         .with_writer(io::stderr)

@@ -1,8 +1,7 @@
 //! Runs one seed, in its own simulation and thread.
 
-use std::any::Any;
 use std::path::Path;
-use std::sync::Arc;
+use std::sync::{Arc, mpsc};
 use std::time::Duration;
 
 use cartwheel_check::{Judgement, Verdict};
@@ -13,8 +12,10 @@ use madsim::runtime::{Handle, Runtime};
 use serde::{Deserialize, Serialize};
 
 use crate::cluster::{Cluster, data};
+use crate::drills::Drill;
 use crate::finale::{Inspector, check_disks, check_healthy};
 use crate::judges::judge;
+use crate::operator::keep_surveying;
 use crate::plan::{Kind, Plan};
 use crate::shop::{Shop, Shopper};
 use crate::trace::{Trace, TraceContent};
@@ -48,6 +49,12 @@ impl Outcome {
 /// Runs `seed`, with the planted bug `sabotage` if given. Call this only once per process: see
 /// [`apart`](crate::apart).
 pub fn run(seed: u64, sabotage: Option<PlantedBug>) -> Outcome {
+    // A node survives the panic of a connection's task, but the run must not.
+    let (sender, panics) = mpsc::channel();
+    std::panic::set_hook(Box::new(move |panic| {
+        _ = sender.send(panic.to_string().replace('\n', " "))
+    }));
+
     let data = data();
     let directory = data.path().to_owned();
     let world = std::thread::spawn(move || {
@@ -61,20 +68,10 @@ pub fn run(seed: u64, sabotage: Option<PlantedBug>) -> Outcome {
         runtime.block_on(simulate(Plan::of(seed), sabotage, &directory))
     });
 
-    match world.join() {
-        Ok(outcome) => outcome,
-        Err(panic) => Outcome::of_crash(format!("panicked: {}", panic_message(&*panic))),
-    }
-}
-
-fn panic_message(panic: &(dyn Any + Send)) -> &str {
-    if let Some(text) = panic.downcast_ref::<&str>() {
-        text
-    } else if let Some(text) = panic.downcast_ref::<String>() {
-        text
-    } else {
-        "(no message)"
-    }
+    let mut outcome = world.join().unwrap_or_default();
+    let problems = &mut outcome.told.problems;
+    problems.splice(..0, panics.try_iter());
+    outcome
 }
 
 async fn simulate(plan: Plan, sabotage: Option<PlantedBug>, data: &Path) -> Outcome {
@@ -82,8 +79,7 @@ async fn simulate(plan: Plan, sabotage: Option<PlantedBug>, data: &Path) -> Outc
     let mut cluster = Cluster::new(&plan, sabotage, trace.clone(), data);
     cluster.start_all();
 
-    let addresses = cluster.hosts.iter().map(|host| host.http).collect();
-    let shop = Arc::new(Shop::new(addresses, plan.carts, trace.clone()));
+    let shop = Arc::new(Shop::new(plan.nodes, plan.carts, trace.clone()));
     let client_machine = Handle::current()
         .create_node()
         .name("clients")
@@ -96,7 +92,10 @@ async fn simulate(plan: Plan, sabotage: Option<PlantedBug>, data: &Path) -> Outc
         visits.push(client_machine.spawn(async move { shop.visit(shopper).await }));
     }
 
+    let operator = client_machine.spawn(keep_surveying(plan.seed, plan.nodes, trace.clone()));
+
     inject_faults(&mut cluster, &plan).await;
+    operator.abort();
     shop.close();
     for visit in visits {
         visit.await.expect("the clients' task is not cancelled");
@@ -104,7 +103,7 @@ async fn simulate(plan: Plan, sabotage: Option<PlantedBug>, data: &Path) -> Outc
     trace.log("the faults are over");
 
     let shopper = Shopper::new(&shop, plan.seed, plan.clients as u32);
-    let checks = final_checks(cluster, Arc::clone(&shop), shopper, trace.clone());
+    let checks = final_checks(cluster, plan.drill, Arc::clone(&shop), shopper, trace.clone());
     match client_machine.spawn(checks).await {
         Ok(Ok(verdict)) => report_violations(&trace, &verdict),
         Ok(Err(problem)) => trace.add_problem(problem),
@@ -166,6 +165,7 @@ async fn inject_faults(cluster: &mut Cluster, plan: &Plan) {
 /// machine has no address.
 async fn final_checks(
     mut cluster: Cluster,
+    (drill, node): (Drill, usize),
     shop: Arc<Shop>,
     mut shopper: Shopper,
     trace: Trace,
@@ -177,6 +177,17 @@ async fn final_checks(
     trace.log("settled");
 
     check_healthy(&mut inspector, &shop, &mut shopper, cluster.hosts.len()).await?;
+
+    let label = format!("the drill {drill:?} on n{}", node + 1);
+    trace.log(&label);
+    drill
+        .run(&mut cluster, node)
+        .await
+        .map_err(|why| format!("{label}: {why}"))?;
+    inspector = Inspector::new(&cluster);
+    inspector.wait_until_settled().await?;
+
+    shopper.reconnect();
     shop.final_reads(&mut shopper).await?;
     check_disks(&mut cluster, &shop, &trace).await
 }

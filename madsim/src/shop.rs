@@ -1,7 +1,6 @@
 //! Clients that fill carts over HTTP, and the history of their requests.
 
 use std::collections::{BTreeMap, BTreeSet};
-use std::net::SocketAddr;
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 use std::sync::{Mutex, MutexGuard, PoisonError};
 
@@ -21,7 +20,7 @@ const ATTEMPTS: usize = 3;
 /// The state that all clients share.
 #[derive(Default)]
 pub struct Shop {
-    nodes: Vec<SocketAddr>,
+    nodes: usize,
     carts: usize,
     trace: Trace,
     next_id: AtomicU64,
@@ -71,17 +70,22 @@ pub struct Shopper {
 
 impl Shopper {
     pub fn new(shop: &Shop, seed: u64, number: u32) -> Self {
-        let clients = shop.nodes.iter().map(|node| Client::new(*node)).collect();
+        let clients = (0..shop.nodes).map(Client::new).collect();
         Self {
             number,
             random: RandomSource::new(seed, 1 + u64::from(number)),
             clients,
         }
     }
+
+    /// Drops all connections, because a node that has moved never closes its own.
+    pub fn reconnect(&mut self) {
+        self.clients = (0..self.clients.len()).map(Client::new).collect();
+    }
 }
 
 impl Shop {
-    pub fn new(nodes: Vec<SocketAddr>, carts: usize, trace: Trace) -> Self {
+    pub fn new(nodes: usize, carts: usize, trace: Trace) -> Self {
         Self {
             nodes,
             carts,
@@ -130,7 +134,7 @@ impl Shop {
     /// Reads each cart at each node, after all writes have ended.
     pub async fn final_reads(&self, shopper: &mut Shopper) -> Result<(), String> {
         for cart in self.carts() {
-            for node in 0..self.nodes.len() {
+            for node in 0..self.nodes {
                 let Some(CartRead { read, .. }) = self.read(shopper, node, &cart, 1).await else {
                     return Err(format!("a healthy cluster did not show {cart} at n{}", node + 1));
                 };
@@ -184,7 +188,7 @@ impl Shop {
     /// Adds items to random carts at random nodes, until the shop is closed.
     pub async fn visit(&self, mut shopper: Shopper) {
         while !self.closed.load(Ordering::Relaxed) {
-            let node = shopper.random.below(self.nodes.len());
+            let node = shopper.random.below(self.nodes);
             let cart = cart(shopper.random.below(self.carts));
             // The result is already in the history.
             self.add(&mut shopper, node, &cart, ATTEMPTS).await;
@@ -273,7 +277,7 @@ impl Shop {
         } = *request;
         let mut made = Vec::new();
         for attempt in 0..attempts {
-            let node = (first + attempt) % self.nodes.len();
+            let node = (first + attempt) % self.nodes;
             let label = format!("c{} {method} {cart} at n{}", shopper.number, node + 1);
             let last_item = body.rsplit(',').next().unwrap_or_default();
             self.trace.log(format_args!("{label}: {last_item}"));
@@ -333,7 +337,7 @@ impl Shop {
 
     fn failure(&self, reply: &Reply) -> Box<Failure> {
         let error = reply.body().trim_end().to_owned();
-        let members = (1..=self.nodes.len() as u32).collect();
+        let members = (1..=self.nodes as u32).collect();
         Box::new(Failure {
             error,
             timeout_ns: ns(REQUEST_TIMEOUT),

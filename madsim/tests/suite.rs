@@ -44,6 +44,7 @@ fn found(sabotage: PlantedBug) -> (&'static str, &'static [&'static str]) {
         PlantedBug::RefusedPeerForgotten => ("0..6", &["not settled after"]),
         PlantedBug::CallsRenumbered => ("0..20", &["was asked for, and"]),
         PlantedBug::HintScanSkipped => ("0..20", &["on its disk have hints for others"]),
+        PlantedBug::DialAwaitedTwice => ("0..20", &["resumed after completion"]),
     }
 }
 
@@ -77,6 +78,11 @@ fn a_response_to_the_wrong_request_is_found() {
 #[test]
 fn a_start_that_does_not_look_for_hints_is_found() {
     is_found(PlantedBug::HintScanSkipped);
+}
+
+#[test]
+fn a_dial_that_panics_is_found() {
+    is_found(PlantedBug::DialAwaitedTwice);
 }
 
 #[test]
