@@ -118,3 +118,23 @@ fn a_degraded_node_answers_again_after_it_has_run_out_of_files() {
     prlimit(Some(node.pid()), Resource::Nofile, usual).expect("a limit");
     assert_eq!(get(node.http, "/health").expect("answered").status, 200);
 }
+
+#[test]
+fn a_node_that_has_run_outlasts_any_failure_of_its_restart() {
+    let cluster = Cluster::of_size(1, |_| String::new());
+    let node = &cluster.nodes[0];
+    node.limit_files(Some(0));
+    let mut intruder = None;
+    wait_until("the failed node releases its port", || {
+        _ = put(node.http, &path(0), None, "milk");
+        intruder = std::net::TcpListener::bind(node.peer).ok();
+        intruder.is_some()
+    });
+
+    node.limit_files(None);
+    wait_until("it says why it cannot start", || {
+        page(node, "/ready").contains("cannot listen")
+    });
+    drop(intruder);
+    wait_until("it serves again", || page(node, "/ready").starts_with("ready"));
+}

@@ -143,26 +143,20 @@ fn assert_serves_clients(node: &Node) {
     assert!(get(node.http, path).expect("answered").body.contains("milk"));
 }
 
-/// Blocks the syncs of a node, or of one of its threads, until dropped.
-pub struct HeldSyncs(Child);
+/// Blocks all of a node's syncs until dropped.
+struct HeldSyncs(Child);
 
 impl HeldSyncs {
     fn of(node: &Node) -> Self {
-        Self::attach(&["-f", "-p", &node.pid().as_raw_nonzero().to_string()])
-    }
-
-    pub fn of_thread(node: &Node, name: &str) -> Self {
-        let threads = fs::read_dir(format!("/proc/{}/task", node.pid().as_raw_nonzero())).expect("Linux");
-        let thread = threads.flatten().find(|thread| {
-            fs::read_to_string(thread.path().join("comm")).is_ok_and(|found| found.trim() == name)
-        });
-        Self::attach(&["-p", &thread.expect("the thread").file_name().to_string_lossy()])
-    }
-
-    fn attach(target: &[&str]) -> Self {
         let strace = command("strace")
-            .args(["-qq", "-o", "/dev/null"])
-            .args(target)
+            .args([
+                "-f",
+                "-qq",
+                "-o",
+                "/dev/null",
+                "-p",
+                &node.pid().as_raw_nonzero().to_string(),
+            ])
             .args([
                 "-e",
                 "trace=fsync,fdatasync",

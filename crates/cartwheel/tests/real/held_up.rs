@@ -1,13 +1,12 @@
 //! Tests that a mount that hangs delays neither a node's answers nor its stop.
 
 use std::fs;
+use std::io::Write;
 use std::path::Path;
 
-use rustix::process::Signal;
-
 use crate::cluster::{Cluster, command, wait_until};
-use crate::health::{HeldSyncs, page};
-use crate::http::put;
+use crate::health::page;
+use crate::http::{connect, put};
 
 /// Replaces `path` with a pipe that has no other end. Opening it blocks, as on a hung mount.
 fn hang(path: &Path) {
@@ -65,26 +64,29 @@ fn a_data_directory_that_hangs_delays_no_stop() {
 }
 
 #[test]
-#[ignore = "second tier: needs strace"]
+#[ignore = "second tier: slow"]
 fn a_failed_store_whose_threads_hang_blocks_neither_the_health_nor_a_stop() {
     let mut cluster = Cluster::of_size(1, |_| String::new());
     let node = &mut cluster.nodes[0];
-    // The disk probe must not hang, because it is what notices the move.
-    let held = HeldSyncs::of_thread(node, "store-commit");
-    wait_until("the committer hangs", || {
-        put(node.http, "/buckets/b/keys/k?timeout=2000", None, "milk")
-            .expect("answered")
-            .status
-            == 503
+
+    // A change of properties makes a thread of the store write this file, and so is never answered.
+    hang(&node.data().join("cluster.tmp"));
+    let props = r#"{"props":{"rw":"all"}}"#;
+    let head = "PUT /buckets/b/props HTTP/1.0\r\nContent-Type: application/json";
+    let mut change = connect(node.http).expect("connected");
+    write!(change, "{head}\r\nContent-Length: {}\r\n\r\n{props}", props.len()).expect("sent");
+    wait_until("the thread hangs", || {
+        let threads = fs::read_dir(format!("/proc/{}/task", node.pid().as_raw_nonzero())).expect("Linux");
+        let mut waits = threads
+            .flatten()
+            .flat_map(|thread| fs::read_to_string(thread.path().join("wchan")));
+        waits.any(|function| function == "wait_for_partner" || function == "fifo_open")
     });
 
     fs::rename(node.data(), node.dir().join("moved")).expect("moved");
     wait_until("the health says so", || {
         page(node, "/health").contains("waiting for the disk")
     });
-    node.signal(Signal::TERM);
-    node.wait_until_logged("the disk hangs");
-
-    drop(held);
     assert_eq!(node.terminate().code(), Some(1));
+    node.wait_until_logged("the disk hangs");
 }

@@ -150,6 +150,9 @@ async fn assert_recovers(task: &'static str, sign: &str) {
     let settings = settings(dir.path(), 1);
     let ConfigFile { http, peer, .. } = settings.file;
     let (stop, stopped) = oneshot::channel::<()>();
+    // Creating a store starts its threads for a moment, and one of those must not spring the trap.
+    let first_start = cartwheel_node::start(settings.clone()).await.unwrap();
+    first_start.run_until(async {}).await.unwrap();
     set_trap(task);
 
     let client = async {

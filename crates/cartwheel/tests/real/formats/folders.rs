@@ -81,7 +81,11 @@ fn assert_is_usable(release: &str, folder: &str, export_status: i32, check: fn(&
             0,
         );
     }
-    for node in &mut nodes {
+
+    // The old addresses may be those of the original cluster, which a restored node must not call.
+    nodes[0].start();
+    nodes[0].wait_until_logged(&format!("trying again peer=\"n2\" address={}", nodes[1].peer));
+    for node in &mut nodes[1..] {
         node.start();
     }
     wait_until_all_are_connected(&nodes);

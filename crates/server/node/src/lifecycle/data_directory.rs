@@ -103,3 +103,34 @@ pub(super) fn rebuild(settings: &Settings) -> Result<String, StartError> {
         "{records} records could be read, with {gaps} gaps; the damaged engine is kept as {kept_as}"
     ))
 }
+
+#[cfg(test)]
+mod tests {
+    use std::net::SocketAddr;
+
+    use super::*;
+    use crate::config::{ConfigFile, Member};
+
+    #[test]
+    fn a_node_that_has_rejoined_can_rebuild_its_store() {
+        let dir = tempfile::tempdir().expect("a directory");
+        let [http, peer] = [1, 2].map(|port| SocketAddr::from(([127, 0, 0, 1], port)));
+        let mut file = ConfigFile::new(
+            "shop".into(),
+            "n1".into(),
+            http,
+            peer,
+            vec![Member::new("n1".into(), peer)],
+        );
+        file.n = 1;
+        file.data = dir.path().join("data");
+        let configured = Settings::new(file).expect("valid");
+
+        let mut rejoined = configured.clone();
+        rejoined.rename("n1~2");
+        drop(open_store(&rejoined).expect("a new store"));
+
+        rebuild(&configured).expect("rebuilt");
+        assert_eq!(configured.of_data().file.node, "n1~2");
+    }
+}

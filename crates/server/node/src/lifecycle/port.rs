@@ -165,7 +165,8 @@ mod tests {
             listener,
             tls: Transport::default(),
             limiter,
-            waiting_max: 500,
+            // One client and one probe wait. A connection that is being served must not count.
+            waiting_max: 2,
         };
         let (_stop, stop) = StopSignal::channel();
         crate::tasks::spawn_for_test(port.serve(Arc::clone(&node.api), stop));
@@ -181,11 +182,9 @@ mod tests {
         let mut response = String::new();
         for _ in 0..2 * PROBES_MAX {
             response.clear();
-            send("/health")
-                .await
-                .read_to_string(&mut response)
-                .await
-                .expect("answered");
+            let mut probe = send("/health").await;
+            let answer = timeout(Duration::from_secs(20), probe.read_to_string(&mut response)).await;
+            answer.expect("the probe is accepted").expect("answered");
             assert!(response.starts_with("HTTP/1.1 200"), "{response}");
         }
         assert!(

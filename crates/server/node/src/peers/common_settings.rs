@@ -61,3 +61,32 @@ impl CommonSettings {
         differences
     }
 }
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    fn with(line: &str) -> CommonSettings {
+        let mut text = format!(
+            "{line}\ncluster = 'c'\nnode = 'n1'\ndata = 'd'\nhttp = '127.0.0.1:9'\npeer = '127.0.0.1:1'\n"
+        );
+        for node in 1..=3 {
+            text += &format!("[[member]]\nname = 'n{node}'\npeer = '127.0.0.1:{node}'\n");
+        }
+        CommonSettings::of(&Settings::new(toml::from_str(&text).expect("TOML")).expect("valid"))
+    }
+
+    #[test]
+    fn each_setting_is_reported_under_its_own_name() {
+        let defaults = with("");
+        for (name, default) in &defaults.0 {
+            let other = match default {
+                Value::Bool(default) => json!(!default),
+                number => json!(number.as_u64().expect("a number") - 1),
+            };
+            let differences = defaults.differences("n2", &with(&format!("{name} = {other}")));
+            let expected = format!("{name} is {default} here, but {other} on n2");
+            assert!(differences.contains(&expected), "{name}: {differences:?}");
+        }
+    }
+}

@@ -31,19 +31,24 @@ fn credentials(node: &str) -> Credentials {
     }
 }
 
+fn inbox_of_n2() -> (Inbox, mpsc::Receiver<PeerInput>) {
+    let (peer_inputs, inputs) = mpsc::channel(10);
+    let inbox = Inbox {
+        credentials: Arc::new(credentials("n2")),
+        roster: Roster::default(),
+        rejections: Arc::default(),
+        peer_inputs,
+        responder: Arc::new(|_| Box::pin(async { Err(InquiryError::Stopping) })),
+    };
+    (inbox, inputs)
+}
+
 /// Starts a listener for node n2.
 async fn start_listener() -> (SocketAddr, mpsc::Receiver<PeerInput>, Arc<Rejections>) {
     let listener = TcpListener::bind("127.0.0.1:0").await.expect("a port");
     let address = listener.local_addr().expect("an address");
-    let (peer_inputs, inputs) = mpsc::channel(10);
-    let rejections = Arc::new(Rejections::default());
-    let inbox = Inbox {
-        credentials: Arc::new(credentials("n2")),
-        roster: Roster::default(),
-        rejections: Arc::clone(&rejections),
-        peer_inputs,
-        responder: Arc::new(|_| Box::pin(async { Err(InquiryError::Stopping) })),
-    };
+    let (inbox, inputs) = inbox_of_n2();
+    let rejections = Arc::clone(&inbox.rejections);
     crate::tasks::spawn_for_test(run(listener, inbox));
     (address, inputs, rejections)
 }
@@ -193,4 +198,17 @@ async fn a_peer_is_reached_although_its_name_takes_longer_than_the_connect_timeo
     let connected = crate::peers::dial::connect(&peer, &credentials("n1"), Intent::Messages).await;
     connected.map(drop).expect("connected");
     assert_eq!(peer.addresses.last_reached(), Some(address));
+}
+
+#[tokio::test]
+async fn an_open_link_is_no_candidate_for_eviction() {
+    let listener = TcpListener::bind("127.0.0.1:0").await.expect("a port");
+    let _caller = crate::tasks::spawn_for_test(connect(listener.local_addr().expect("an address")));
+    let (stream, from, permit) = ConnectionLimiter::new(1, 1).accept(&listener).await;
+
+    let (inbox, mut inputs) = inbox_of_n2();
+    tokio::select! {
+        ended = serve_peer(stream, from, &permit, &inbox) => panic!("the link has ended: {ended:?}"),
+        _ = inputs.recv() => assert_eq!(permit.state(), ConnectionState::Busy),
+    }
 }

@@ -145,6 +145,7 @@ async fn hundreds_of_guesses_do_not_block_other_clients() {
     for number in 0..300 {
         let gate = Arc::clone(&gate);
         let local = local.clone();
+        #[expect(clippy::disallowed_methods, reason = "the test joins them")]
         guesses.spawn(async move { authenticate(&gate, &local, Some(&format!("alice:{number}"))).await });
     }
     assert_eq!(
