@@ -1,4 +1,4 @@
-"""Sends the traffic of `crates/app/tests/drills/traffic.rs` with the Python client, for `one_fault_trial/load.rs`.
+"""Sends the traffic of `crates/lab/testkit/src/traffic.rs` with the Python client, for `one_fault_trial/load.rs`.
 
 The arguments are the Unix time at which the trial began, the CA file, the user, the password, and the nodes.
 

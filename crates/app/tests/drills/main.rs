@@ -3,7 +3,6 @@
 mod costs;
 mod drawn;
 mod plan;
-mod traffic;
 
 use std::cell::{Cell, RefCell};
 use std::io::Write;
@@ -18,10 +17,10 @@ use cartwheel_client::Props;
 use cartwheel_sim::Report;
 use cartwheel_sim::internal::Scenario;
 use cartwheel_sim::trace::{Format, Recording, TraceWriter};
+use cartwheel_testkit::traffic::{DATA_TYPES, Worker};
 use tokio::time::Instant;
 
 use self::plan::{EVENTS, LAYOUTS, Layout};
-use self::traffic::{DATA_TYPES, Worker};
 
 #[derive(Default)]
 struct Workers {

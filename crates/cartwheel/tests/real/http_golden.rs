@@ -1,16 +1,11 @@
 //! Sends recorded HTTP requests to a node, and compares its responses with those of a real Riak node.
 
-#[path = "../../../server/riak/tests/http_golden/exchange.rs"]
-mod exchange;
-#[path = "../../../server/riak/tests/http_golden/recordings.rs"]
-mod recordings;
-
 use std::net::SocketAddr;
 
 use ::http::request::Parts;
 use cartwheel_riak::http::Response;
-use exchange::{Exchange, ReplacedValues};
-use recordings::Recording;
+use cartwheel_testkit::riak::http::exchange::{self, Exchange, ReplacedValues};
+use cartwheel_testkit::riak::http::recordings::{self, Recording};
 
 use crate::cluster::wait_until_ok;
 use crate::http::send;

@@ -5,8 +5,6 @@ mod deployment;
 mod load;
 mod name_server;
 mod sharing;
-#[path = "../../../app/tests/drills/traffic.rs"]
-mod traffic;
 mod upgrade;
 
 use std::thread::{self, sleep};

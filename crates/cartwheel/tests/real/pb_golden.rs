@@ -1,19 +1,15 @@
 //! Sends recorded protocol-buffers requests to a node, and compares its responses with those of a real Riak
 //! node.
 
-#[path = "../../../server/riak/tests/pb_golden/compare.rs"]
-mod compare;
-#[path = "../../../server/riak/tests/pb_golden/exchange.rs"]
-mod exchange;
-
 use std::net::SocketAddr;
 
 use bytes::{Bytes, BytesMut};
 use cartwheel_riak::pb::code;
 use cartwheel_riak::pb::frame::Frame;
 use cartwheel_riak::pb::message::{RpbListBucketsReq, RpbListBucketsResp};
-use compare::ReplacedValues;
-use exchange::{Exchange, ResponsePart};
+use cartwheel_testkit::riak::pb::RECORDING;
+use cartwheel_testkit::riak::pb::compare::ReplacedValues;
+use cartwheel_testkit::riak::pb::exchange::{self, Exchange, ResponsePart};
 use prost::Message;
 
 use crate::cluster::{Cluster, free_address, wait_until_ok};
@@ -220,7 +216,7 @@ fn recorded_requests_get_the_same_responses_as_in_riak() {
         client: Client::connect(pb),
         names: ReplacedValues::default(),
     };
-    let recording = exchange::parse_all(include_str!("../../../server/riak/tests/golden/pb.txt"));
+    let recording = exchange::parse_all(RECORDING);
     let mut compared = 0;
     let mut different = 0;
     for exchange in recording {

@@ -611,7 +611,7 @@ impl Cx<'_> {
         }
     }
 
-    /// Suspects `node`, because the members agree that it is down.
+    /// Suspects `node`, because the failure detector has declared it down.
     pub fn suspect_down(&mut self, node: NodeId) {
         if self.env.liveness.declared_down(node) {
             self.suspect(node);

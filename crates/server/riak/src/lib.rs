@@ -9,7 +9,7 @@
 //! - [`ErrorCode`]: the kind of a failure, for both APIs.
 //! - [`serve`]: the steps of a request for a key, on a real or simulated node.
 //!
-//! The text and layout of responses follow recordings of Riak KV 3.2.3 (`tests/golden/`), because client
+//! The text and layout of responses follow recordings of Riak KV 3.2.3 (in `lab/testkit`), because client
 //! libraries depend on them.
 
 pub mod content;

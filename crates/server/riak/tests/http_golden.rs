@@ -5,16 +5,12 @@
 //! check only that they are present where Riak sent one. If the recording uses such a value in a later
 //! request, the tests send our value instead.
 
-#[path = "http_golden/exchange.rs"]
-mod exchange;
 #[path = "http_golden/in_memory_node.rs"]
 mod in_memory_node;
-#[path = "http_golden/recordings.rs"]
-mod recordings;
 
-use exchange::{Exchange, ReplacedValues};
+use cartwheel_testkit::riak::http::exchange::{self, Exchange, ReplacedValues};
+use cartwheel_testkit::riak::http::recordings::{self, Recording};
 use in_memory_node::InMemoryNode;
-use recordings::Recording;
 
 fn replay(recording: &Recording) {
     let exchanges = Exchange::parse_all(recording.text);

@@ -4,10 +4,6 @@
 //! Some values always differ from Riak's: contexts, tags, dates and generated keys. As in `http_golden`, the
 //! tests check only that they are present where Riak sent one.
 
-#[path = "pb_golden/compare.rs"]
-mod compare;
-#[path = "pb_golden/exchange.rs"]
-mod exchange;
 #[allow(dead_code, reason = "its HTTP side is for http_golden")]
 #[path = "http_golden/in_memory_node.rs"]
 mod in_memory_node;
@@ -27,15 +23,16 @@ use cartwheel_riak::pb::message::{
     RpbListBucketsResp, RpbListKeysReq, RpbListKeysResp, RpbPutResp, RpbSetBucketReq,
 };
 use cartwheel_riak::pb::{Delete, Get, Put, Refusal, Request, code};
-use compare::ReplacedValues;
-use exchange::{Exchange, ResponsePart};
+use cartwheel_testkit::riak::pb::RECORDING;
+use cartwheel_testkit::riak::pb::compare::ReplacedValues;
+use cartwheel_testkit::riak::pb::exchange::{self, Exchange, ResponsePart};
 use in_memory_node::InMemoryNode;
 use prost::Message;
 
 const DEFAULTS: Defaults = Defaults::new(3);
 
 fn recording() -> Vec<Exchange> {
-    exchange::parse_all(include_str!("golden/pb.txt"))
+    exchange::parse_all(RECORDING)
 }
 
 #[test]

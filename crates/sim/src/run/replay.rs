@@ -249,7 +249,7 @@ pub struct MemberView {
     pub node: String,
     /// The membership status: `joining`, `member`, `leaving`, `left` or `removed`.
     pub status: String,
-    /// `alive`, `suspect` (this node gets no answers from it) or `down` (the members agree that it does not
+    /// `alive`, `suspect` (this node gets no answers from it) or `down` (even through others, it does not
     /// answer).
     pub liveness: String,
 }

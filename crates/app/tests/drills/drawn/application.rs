@@ -8,6 +8,8 @@ use std::time::Duration;
 use cartwheel_app::{App, Visit};
 use cartwheel_client::{Client, Error, Props};
 use cartwheel_sim::streams::mix;
+use cartwheel_testkit::traffic::problem::Symptom;
+use cartwheel_testkit::traffic::{DATA_TYPES, Worker};
 use tokio::time::Instant;
 
 use super::excuses::Lack;
@@ -15,8 +17,6 @@ use super::findings::{Failure, Findings};
 use super::plan::{PROPS_CHANGE_MS, Plan, TAIL_MS};
 use super::probes;
 use super::sharing::{self, Sharer};
-use crate::traffic::problem::Symptom;
-use crate::traffic::{DATA_TYPES, Worker};
 
 const WORKERS: u64 = 6;
 /// The time that a worker's step gets to finish before quorums stop overlapping.

@@ -4,10 +4,10 @@ use cartwheel_sim::Report;
 use cartwheel_sim::internal::{Counter, Scenario};
 use cartwheel_sim::report::Traffic;
 use cartwheel_sim::streams::{Draws, mix};
+use cartwheel_testkit::traffic::problem::Symptom;
 
 use super::findings::{Failure, Findings};
 use crate::plan::pick;
-use crate::traffic::problem::Symptom;
 
 const LOADS: [fn(&mut Draws) -> Load; 9] = [
     small_queues,

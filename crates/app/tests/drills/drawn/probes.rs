@@ -3,10 +3,10 @@
 use std::time::Duration;
 
 use cartwheel_client::{Client, Content, Error, Props, Quorum};
+use cartwheel_testkit::traffic::problem::Symptom;
 
 use super::application::Turn;
 use super::findings::Failure;
-use crate::traffic::problem::Symptom;
 
 /// By then the nodes know each other's features and clocks, and the first fault is far off.
 pub const START: Duration = Duration::from_secs(4);

@@ -6,13 +6,13 @@
 use std::time::Duration;
 
 use cartwheel_client::{Bucket, Client, DataType, Error, Fate, Kind};
+use cartwheel_testkit::traffic::data_types::{Flatten, Parts};
+use cartwheel_testkit::traffic::problem::Symptom;
 
 use super::application::Turn;
 use super::budgets;
 use super::excuses::Lack;
 use super::findings::Failure;
-use crate::traffic::data_types::{Flatten, Parts};
-use crate::traffic::problem::Symptom;
 
 const TYPES: [&str; 3] = ["set", "map", "counter"];
 const KEY: &str = "shared";

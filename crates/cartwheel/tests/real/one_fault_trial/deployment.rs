@@ -5,9 +5,9 @@ use std::fs;
 use std::process::Command;
 
 use cartwheel_client::{Client, Tls};
+use cartwheel_testkit::traffic::DATA_TYPES;
 
 use super::name_server::{NameServer, ask_as};
-use super::traffic::DATA_TYPES;
 use crate::cluster::{Cluster, Node, cartwheel, command, free_address, wait_until, wait_until_ok};
 use crate::fake_clock::{self, set_clock};
 use crate::https::{Authority, Login, client_tls_config, host_of, peer_tls_config};

@@ -7,6 +7,7 @@ use std::sync::Arc;
 use std::time::{Duration, Instant, UNIX_EPOCH};
 
 use cartwheel_client::{Client, Error};
+use cartwheel_testkit::traffic::Worker;
 use tokio::runtime::Runtime;
 use tokio::sync::{RwLock, watch};
 use tokio::task::JoinSet;
@@ -14,7 +15,6 @@ use tokio::task::JoinSet;
 use super::deployment::{Deployment, PASSWORD, USER};
 use super::report;
 use super::sharing::{self, Share};
-use super::traffic::Worker;
 use crate::cluster::command;
 
 const WORKERS: usize = 6;

@@ -4,8 +4,7 @@
 use std::collections::BTreeSet;
 
 use cartwheel_client::{Bucket, Client, Error};
-
-use super::traffic::data_types::{Flatten, Parts};
+use cartwheel_testkit::traffic::data_types::{Flatten, Parts};
 
 const KEY: &str = "shared-by-rust";
 const FIELDS: [&str; 3] = ["f0", "f1", "f2"];

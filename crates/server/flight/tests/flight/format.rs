@@ -10,10 +10,10 @@ use cartwheel_core::time::{Instant, Now, WallTime};
 use cartwheel_core::version::{Actor, Dot, Expiry, Siblings, Value, Version, VersionVector};
 use cartwheel_flight::format::{MAGIC, frame};
 use cartwheel_flight::{Entries, Head, Item, RecordedInput, Segment, Values, WrittenValues, redact};
+use cartwheel_testkit::arbitrary::{AnyBoot, AnyConfig, AnyInput};
 use quickcheck::{Arbitrary, Gen};
 use xxhash_rust::xxh3::xxh3_64_with_seed;
 
-use crate::arbitrary::{AnyBoot, AnyConfig, AnyInput};
 use crate::simulated::origin;
 
 #[derive(Clone, Debug)]

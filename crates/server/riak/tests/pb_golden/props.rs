@@ -3,9 +3,9 @@ use cartwheel_riak::pb::frame::Frame;
 use cartwheel_riak::pb::props::{parse, render, to_refusal};
 use cartwheel_riak::pb::{Refusal, Request, bucket_of, code};
 use cartwheel_riak::props::Owner;
+use cartwheel_testkit::riak::pb::compare::ReplacedValues;
+use cartwheel_testkit::riak::pb::exchange::{Exchange, ResponsePart};
 
-use super::compare::ReplacedValues;
-use super::exchange::{Exchange, ResponsePart};
 use super::in_memory_node::InMemoryNode;
 use super::{DEFAULTS, framed, recording};
 

@@ -7,12 +7,12 @@ use cartwheel_core::id::OpId;
 use cartwheel_core::internal::{Message, Record};
 use cartwheel_core::message::ReplicaMessage;
 use cartwheel_core::version::{Context, Dot, VersionVector};
+use cartwheel_testkit::arbitrary::{AnyCluster, AnyContext, AnyKey, AnyMessage, AnyRecord};
 use cartwheel_wire::{
     DecodeError, decode_cluster, decode_context, decode_key, decode_message, decode_record, encode_cluster,
     encode_context, encode_key, encode_message, encode_record,
 };
 
-use crate::arbitrary::{AnyCluster, AnyContext, AnyKey, AnyMessage, AnyRecord};
 use crate::golden::{dot, siblings};
 
 fn decode_as_anything(bytes: &[u8]) {

@@ -1,4 +1,3 @@
-mod arbitrary;
 mod deltas;
 mod evolution;
 mod golden;

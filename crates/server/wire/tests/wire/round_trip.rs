@@ -8,13 +8,15 @@ use cartwheel_core::storage::Ticket;
 use cartwheel_core::time::WallTime;
 use cartwheel_core::version::{Actor, Context, Dot, Expiry, Siblings, Value, Version, VersionVector};
 use cartwheel_core::{ClientOp, ClientRequest, Key, WriteOptions};
+use cartwheel_testkit::arbitrary::{
+    AnyBoot, AnyCluster, AnyConfig, AnyContext, AnyInput, AnyKey, AnyMessage, AnyRecord,
+};
 use cartwheel_wire::{
     SplitMessage, decode_boot, decode_cluster, decode_config, decode_context, decode_input, decode_key,
     decode_message, decode_record, encode_boot, encode_cluster, encode_config, encode_context, encode_input,
     encode_key, encode_message, encode_record, put_input, put_message_head,
 };
 
-use crate::arbitrary::{AnyBoot, AnyCluster, AnyConfig, AnyContext, AnyInput, AnyKey, AnyMessage, AnyRecord};
 use crate::golden;
 
 /// Encodes `input` without its large values, then reinserts them.

@@ -1,13 +1,9 @@
 //! Generators for random values of the core's types. Small numbers are favored, so that actors, dots and
 //! causal histories often match.
 
-#[path = "arbitrary/cluster.rs"]
 mod cluster;
-#[path = "arbitrary/datatype.rs"]
 mod datatype;
-#[path = "arbitrary/inputs.rs"]
 mod inputs;
-#[path = "arbitrary/messages.rs"]
 mod messages;
 
 use cartwheel_core::internal::{

@@ -3,11 +3,8 @@
 //! A [`Worker`] owns its buckets and sends one request at a time, so every answer must be that of a
 //! dictionary.
 
-#[path = "traffic/data_types.rs"]
 pub mod data_types;
-#[path = "traffic/problem.rs"]
 pub mod problem;
-#[path = "traffic/values.rs"]
 mod values;
 
 use std::collections::{BTreeMap, BTreeSet};
