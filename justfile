@@ -5,8 +5,28 @@ optimized := "ci/test.sh --profile optimized"
 _default:
     @{{just_executable()}} --list --unsorted
 
-_release $CARGO_INCREMENTAL="0":
-    cargo build --release --locked
+# After an edit: formatting, clippy, the changed crates' tests and 50 seeds. `just quick main` checks a branch.
+[group("main")]
+quick *since:
+    ci/quick.sh {{since}}
+
+# Before a commit: the first tier of tests, all lints, the public API and 100 seeds.
+[group("main")]
+ci: (ci-full "--again ci")
+
+# Run every gate that has not yet passed on these files. `just ci-full NAME` runs one, and `--list` names them.
+[group("main")]
+ci-full *steps:
+    @ci/steps.py {{steps}}
+
+# Run every search with new seeds, as the nightly workflow does. `just campaign "" 10` takes ten minutes.
+[group("main")]
+campaign first_seed="" minutes="50":
+    ci/sim/campaign.sh {{quote(first_seed)}} {{minutes}}
+
+# Check the other platforms and the benchmarks, and build the binary that ships.
+[group("main")]
+release: (ci-full "release")
 
 # Run the tests that need only Rust and a C compiler.
 [group("check")]
@@ -30,15 +50,10 @@ scripts:
     ci/lint/scripts.sh
     ci/scripts.sh
 
-# Run the tests that need other tools or minutes. `just second-tier rust` runs only those in Rust.
-[group("check")]
-second-tier *part:
-    ci/second-tier.sh {{part}}
-
-# Install the tools that the second tier and the lints need.
+# Install the tools that the gates need.
 [group("check")]
 tools:
-    ci/tools.sh install
+    ci/tools.sh install all
 
 # Find changes of the core that no test detects: `just mutants`, `just mutants claim`, `just mutants again`.
 [group("check")]
@@ -69,17 +84,12 @@ fuzz seeds="0..1000":
 # Run every ordinary event in every layout, or only the drills with `name` in theirs (docs/design/drills.md).
 [group("simulate")]
 drills seeds="0..20" name="":
-    TEST_TIME_LIMIT=4h CARTWHEEL_DRILL_SEEDS={{quote(seeds)}} CARTWHEEL_DRILLS={{quote(name)}} ci/test.sh --release --test drills -- --ignored no_wrong_answer
+    TEST_TIME_LIMIT=4h CARTWHEEL_DRILL_SEEDS={{quote(seeds)}} CARTWHEEL_DRILLS={{quote(name)}} {{optimized}} --test drills -- --ignored no_wrong_answer
 
 # Run the drills that these seeds draw, and count the failures of each kind (docs/design/drills.md).
 [group("simulate")]
 drawn-drills seeds="0..100" words="":
-    TEST_TIME_LIMIT=4h CARTWHEEL_DRILLS={{quote(words)}} CARTWHEEL_DRILL_SEEDS={{quote(seeds)}} ci/test.sh --release --test drills -- --ignored drawn::campaign
-
-# Run the swarm, drawn drills, regression scenarios and one key's histories, as the nightly workflow does (docs/lab/fuzzing.md).
-[group("simulate")]
-campaign first_seed="0" minutes="50":
-    ci/sim/campaign.sh {{first_seed}} {{minutes}}
+    TEST_TIME_LIMIT=4h CARTWHEEL_DRILLS={{quote(words)}} CARTWHEEL_DRILL_SEEDS={{quote(seeds)}} {{optimized}} --test drills -- --ignored drawn::campaign
 
 # Plant real bugs of similar systems, and check that the simulator finds them.
 [group("simulate")]
@@ -108,18 +118,23 @@ riak-clients *feature:
 
 # Write the new digests of 500 swarm seeds, after a change that changes them.
 [group("regenerate")]
-digests:
-    cargo run --profile quick -- fuzz --seeds 0..500 --digests > ci/sim/digests.txt
+digests *also:
+    cargo build --profile quick
+    ci/sim/digests.py "${CARGO_TARGET_DIR:-target}/quick/cartwheel" --accept digests {{also}}
 
-# Write the digests, and also accept how often these seeds use each exemption. First find out why a sum has grown.
+# Write the digests, and also accept how many of these seeds use each exemption. First find out why more do.
 [group("regenerate")]
-exemptions:
-    sums=$(cargo run --profile quick -- fuzz --seeds 0..500 --digests 2>&1 > ci/sim/digests.txt) && echo "$sums" | grep -E '^(exemption|skipped) ' > ci/sim/exemptions.txt
+exemptions: (digests "exemptions")
+
+# Accept today's instruction counts of a put, a get and 20 seeds.
+[group("regenerate")]
+accept-cost reason:
+    ci/real/cost.py "$(ci/binary.sh)" --accept {{quote(reason)}}
 
 # Check the budgets of the drills, and update the table in docs/operate/failure-costs.md.
 [group("regenerate")]
 costs:
-    CARTWHEEL_UPDATE=1 ci/test.sh --release --test drills -- --ignored costs::
+    CARTWHEEL_UPDATE=1 {{optimized}} --test drills -- --ignored costs::
 
 # Generate the Rust code of the .proto files again.
 [group("regenerate")]
@@ -197,82 +212,22 @@ bench-playground: playground
     npm install --silent --no-package-lock --prefix ci
     node ci/site/speed.mjs
 
-# Run the first tier, the lints and 100 seeds, without an optimized build.
-[group("ci")]
-ci:
-    .ci/run
-
-# Run the other checks of each change: scenarios, drills, real nodes under faults, the wheel and the pages.
-[group("ci")]
-ci-optimized:
-    ci/optimized.sh
-
-# Run CI, and then the checks that take too long for it. Each part also runs alone.
-[group("ci")]
-ci-full $CARGO_INCREMENTAL="0": ci ci-optimized ci-macos ci-arm ci-libraries ci-docs ci-sim ci-disks ci-real
-    {{just_executable()}} drills
-    {{just_executable()}} drawn-drills 0..2000
-    ci/dist.sh
-
-# Check that all targets, including the tests, compile for macOS.
-[group("ci")]
-ci-macos:
-    ci/lint/macos.sh
-
-# Build for ARM Linux, and run a scenario, 100 digests and a cluster under QEMU.
-[group("ci")]
-ci-arm:
-    ci/real/arm.sh
-
-# Run the libraries' slow tests and long histories, and lint the other workspaces.
-[group("ci")]
-ci-libraries $CARGO_INCREMENTAL="0":
-    ci/second-tier.sh libraries
-    ci/lint/workspaces.sh
-    TEST_TIME_LIMIT=1h CARTWHEEL_HISTORIES=1500..200000 {{optimized}} --test records -- short_histories
-    CARTWHEEL_HISTORIES=0..8 {{optimized}} --test records -- --ignored
-    TEST_TIME_LIMIT=1h CARTWHEEL_DEVIATIONS=3 {{optimized}} --test stories -- --include-ignored schedules::
-
-# Run the documented commands and the examples, compare the quoted outputs, and test the site.
-[group("ci")]
-ci-docs $CARGO_INCREMENTAL="0": _release
-    ci/test.sh --no-run
-    ci/docs/outputs.py target/release/cartwheel README.md docs/tutorial.md
-    ci/docs/commands.sh
-    ci/docs/machines.sh target/release/cartwheel ci/docs/walkthrough.py docs/operate/three-machines.md
-    ci/docs/machines.sh target/release/cartwheel ci/real/compose.sh
-    {{optimized}} --test examples -- --ignored
-    ci/site/playground.sh clippy
-    ci/site/build.sh
-    CARTWHEEL_BINARY=target/release/cartwheel node --test --test-timeout=1200000 ci/site/site.test.mjs
-
-# Run many more seeds, programs in other languages, madsim, the papers and a sweep on Ray.
-[group("ci")]
-ci-sim $CARGO_INCREMENTAL="0": _release
-    CARTWHEEL_BINARY=target/release/cartwheel ci/sim/scenarios.sh
-    CARTWHEEL_BINARY=target/release/cartwheel ci/sim/fuzz.sh 500..1500
-    ci/sim/released_scenarios.py target/release/cartwheel
-    ci/sim/any-language.sh
-    ci/sim/madsim.sh
-    ci/sim/pairs.sh 1500..20000
-    cargo run --release --locked -- paper all
-    ci/scripts.sh ray
-
-# Test damaged disks, crash images and full disks.
-[group("ci")]
-ci-disks $CARGO_INCREMENTAL="0": _release
-    TEST_TIME_LIMIT=1h CARTWHEEL_DAMAGE_TRIALS=0..100 CARTWHEEL_BINARY=$PWD/target/release/cartwheel ci/test.sh --test real -- --include-ignored damage_trials
-    TEST_TIME_LIMIT=1h CARTWHEEL_CRASH_IMAGES=2000 CARTWHEEL_FLIPS_PER_FILE=40 {{optimized}} --test store -- --include-ignored crash_images a_flipped_bit
-    CARTWHEEL_BINARY=$PWD/target/release/cartwheel ci/test.sh --test real -- --ignored full_disks
-    CARTWHEEL_DISK_TRIALS=0..9 ci/test.sh --lib -- --ignored a_full_disk_regains
-
-# Test real nodes with reused keys, single faults, slow links, nightly backups, the benchmarks, Prometheus and Riak's clients.
-[group("ci")]
-ci-real $CARGO_INCREMENTAL="0": _release
-    ci/real/bench.sh
-    TEST_TIME_LIMIT=1h CARTWHEEL_ROUNDS=10000 CARTWHEEL_BINARY=$PWD/target/release/cartwheel ci/test.sh --test real -- --include-ignored reused_keys
-    ci/real/one-fault.sh
-    ci/real/slow_links.py target/release/cartwheel
-    python3 -B ci/real/backup_nights.py target/release/cartwheel
-    ci/real/prometheus.sh
-    conformance/run.sh
+# Earlier names of groups in ci/steps.toml.
+[private]
+ci-optimized: (ci-full "optimized")
+[private]
+ci-macos: (ci-full "macos")
+[private]
+ci-arm: (ci-full "arm")
+[private]
+ci-libraries: (ci-full "libraries")
+[private]
+ci-docs: (ci-full "docs")
+[private]
+ci-sim: (ci-full "sim")
+[private]
+ci-disks: (ci-full "disks")
+[private]
+ci-real: (ci-full "real")
+[private]
+second-tier part="second-tier": (ci-full part)

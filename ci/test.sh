@@ -7,4 +7,4 @@ cd "$(dirname "$0")/.."
 # The default of macOS, and the lowest that contributors have.
 ulimit -Sn 256
 
-cargo test --workspace --locked --no-fail-fast --config "target.'cfg(all())'.runner = 'timeout --verbose ${TEST_TIME_LIMIT:-15m}'" "$@"
+cargo test --workspace --locked --no-fail-fast --config "target.'cfg(all())'.runner = 'timeout --foreground --verbose ${TEST_TIME_LIMIT:-15m}'" "$@"

@@ -2,10 +2,12 @@
 # Checks that the tools for the lints and the second-tier tests are installed, and lists any that are missing.
 #
 #   ci/tools.sh [install]      `install` first installs what is missing: Debian packages system-wide, and the rest under target/ and ci/
+#   ci/tools.sh install all    also installs what only `just ci-full` needs
 set -euo pipefail
 cd "$(dirname "$0")/.."
 tools=$(realpath -m "${CARGO_TARGET_DIR:-target}")/script-tools
-PATH=$PATH:$tools/bin:$tools/conda/bin
+PATH=$PATH:$tools/bin:$tools/conda/bin:$tools/servers/bin
+scope=${2-}
 
 has() { command -v "$1" >/dev/null; }
 
@@ -32,6 +34,10 @@ missing_packages() {
   has chromium || has google-chrome || echo chromium fonts-dejavu-core
   has python3 || echo python3-venv
   has npm || echo npm
+  [ "$scope" = all ] || return 0
+  for tool in curl jq valgrind; do has $tool || echo $tool; done
+  has go || echo golang-go
+  has javac || echo default-jdk-headless
 }
 
 if [ "${1-}" = install ]; then
@@ -50,6 +56,8 @@ if [ "${1-}" = install ]; then
   done
   run npm install --loglevel warn --no-audit --no-fund --no-update-notifier --fetch-timeout 60000 --no-package-lock --prefix ci
   { has actionlint && has cargo-deny; } || run micromamba create -y -q -p "$tools/conda" -c conda-forge actionlint cargo-deny
+  # Debian's package would start a server.
+  [ "$scope" != all ] || has promtool || run micromamba create -y -q -p "$tools/servers" -c conda-forge prometheus
 fi
 
 missing=$(

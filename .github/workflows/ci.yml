@@ -11,9 +11,9 @@ jobs:
     strategy:
       fail-fast: false
       matrix:
-        script: [.ci/run, ci/optimized.sh]
+        steps: [ci, optimized]
     runs-on: ubuntu-24.04
-    timeout-minutes: 60
+    timeout-minutes: 120
     steps:
       - uses: actions/checkout@v5
       - uses: mamba-org/setup-micromamba@v2
@@ -21,7 +21,7 @@ jobs:
       # The tests need user namespaces, which Ubuntu restricts.
       - run: sudo sysctl -w kernel.apparmor_restrict_unprivileged_userns=0
       # Root installs the system's packages, and creates network namespaces.
-      - run: sudo --preserve-env env "PATH=$PATH" "HOME=$HOME" ${{ matrix.script }}
+      - run: sudo --preserve-env env "PATH=$PATH" "HOME=$HOME" ci/steps.py ${{ matrix.steps }}
   macos:
     runs-on: macos-15
     timeout-minutes: 60

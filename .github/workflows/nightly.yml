@@ -1,4 +1,4 @@
-# Runs new seeds of the swarm and of the drawn drills every night.
+# Runs every gate of ci/steps.toml, and the searches with new seeds, every night.
 name: nightly
 on:
   schedule:
@@ -7,6 +7,23 @@ on:
 permissions:
   contents: read
 jobs:
+  gates:
+    runs-on: ubuntu-24.04
+    timeout-minutes: 240
+    steps:
+      - uses: actions/checkout@v5
+        with:
+          # The scenarios of earlier releases come from the history.
+          fetch-depth: 0
+      - uses: mamba-org/setup-micromamba@v2
+      - run: rustup toolchain install 1.95 --profile minimal --component clippy,rustfmt && rustup default 1.95
+      - run: sudo sysctl -w kernel.apparmor_restrict_unprivileged_userns=0
+      - run: sudo --preserve-env env "PATH=$PATH" "HOME=$HOME" ci/steps.py full
+      - if: ${{ !success() }}
+        uses: actions/upload-artifact@v5
+        with:
+          name: logs
+          path: target/steps/*.log
   campaign:
     runs-on: ubuntu-24.04
     timeout-minutes: 120

@@ -39,7 +39,7 @@ def main(file: str, directory: str, action: str = "check") -> int:
     for path, what in found:
         print(f"{path}: {what}")
     if found:
-        print(f'The public API has {len(found)} breaks. See "The public API" in CONTRIBUTING.md.')
+        print(f'The public API has {len(found)} breaks. See "Grow the public API" in docs/contribute/recipes.md.')
         return 1
     print(f"All {len(released)} released paths are as they were, and {len(present) - len(released)} are new.")
     if action == "release":

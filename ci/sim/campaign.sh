@@ -1,44 +1,53 @@
 #!/usr/bin/env bash
-# Runs the nightly campaign: rounds of new seeds for the swarm, the drawn drills, the regression scenarios and
-# the histories of one key, until one fails or the time is up.
+# Runs every search with new seeds, until one fails or the time is up. A failing seed is a find, not a bad
+# commit: fix it, and keep it as a regression test.
 #
-#   ci/sim/campaign.sh [FIRST_SEED [MINUTES]]
+#   ci/sim/campaign.sh [FIRST_SEED [MINUTES]]      the first seed depends on the time, unless it is given
 set -euo pipefail
 cd "$(dirname "$0")/../.."
-first=${1:-0}
+first=${1:-$(($(date +%s) % 1000000 * 1000))}
 minutes=${2:-50}
 
-# The swarms take about 40% of a round, and the drills and the regression scenarios most of the rest.
-histories=5000
-swarm_seeds=400
-data_type_seeds=150
-large_data_type_seeds=50
-drills=20
-regression_seeds=3
+# Each search, with its number of seeds in one round.
+searches=(histories:5000 data_types:150 large_data_types:50 corpus:128 cart:20 leader:200 drawn_drills:20 madsim:40 drills:1 scenarios:1)
 
-cargo build --release --locked
-ci/test.sh --release --test drills --test records --no-run
-cartwheel=${CARGO_TARGET_DIR:-target}/release/cartwheel
+optimized() { ci/test.sh --quiet --profile optimized "$@"; }
+fuzz() { "$CARTWHEEL_BINARY" fuzz --seeds "$seeds" --junit fuzz-failures/junit.xml "$@"; }
 
-# `fuzz` would fail the scenarios in which only oracles have anything to check.
-run_regressions() {
-  local file report
-  for file in sim-scenarios/tests/regressions/*.toml; do
-    report=$("$cartwheel" sim run "$file" --seed "$1" 2>&1) || { echo "$report"; return 1; }
-  done
-}
+histories() { CARTWHEEL_HISTORIES=$seeds optimized --test records -- short_histories; }
+data_types() { fuzz --data-types; }
+large_data_types() { fuzz --large-data-types; }
+corpus() { fuzz --corpus "$work/corpus"; }
+cart() { fuzz sim-scenarios/shopping-cart.toml; }
+leader() { fuzz sim-scenarios/claims/leader-faults.toml; }
+drawn_drills() { CARTWHEEL_DRILL_SEEDS=$seeds optimized --test drills -- --ignored drawn::campaign; }
+madsim() { (cd madsim && cargo run --quiet --locked -- --seeds "$seeds" >/dev/null); }
+drills() { CARTWHEEL_DRILL_SEEDS=$seeds optimized --test drills -- --ignored no_wrong_answer; }
+scenarios() { ci/sim/each-scenario.sh "${seeds%..*}"; }
 
+CARTWHEEL_BINARY=$(ci/binary.sh)
+export CARTWHEEL_BINARY
+ci/test.sh --profile optimized --test drills --test records --no-run
+(cd madsim && cargo build --locked)
+work=$(mktemp -d)
+trap 'rm -rf "$work"' EXIT
 end=$((SECONDS + 60 * minutes))
-for ((round = 0; round == 0 || SECONDS < end; round++)); do
-  seed=$((first + round * histories))
-  CARTWHEEL_HISTORIES="$seed..$((seed + histories))" ci/test.sh --quiet --release --test records -- short_histories
-  "$cartwheel" fuzz --seeds "$seed..$((seed + swarm_seeds))" --junit fuzz-failures/junit.xml
-  "$cartwheel" fuzz --data-types --seeds "$seed..$((seed + data_type_seeds))" --junit fuzz-failures/junit.xml
-  "$cartwheel" fuzz --large-data-types --seeds "$seed..$((seed + large_data_type_seeds))" --junit fuzz-failures/junit.xml
-  CARTWHEEL_DRILL_SEEDS="$seed..$((seed + drills))" ci/test.sh --quiet --release --test drills -- --ignored drawn::campaign
-  for ((offset = 0; offset < regression_seeds; offset++)); do
-    run_regressions $((seed + offset))
-  done
+
+# The general swarm gets half of the time in one piece, so that its coverage can be judged.
+echo "=== the swarm, from seed $first"
+ci/sim/pairs.sh "$first..$((first + 1000000))" --budget "$((30 * minutes + 1))s" --junit fuzz-failures/junit.xml
+
+seeds_run=("${searches[@]/*/0}")
+for ((turn = 0; SECONDS < end; turn++)); do
+  index=$((turn % ${#searches[@]}))
+  IFS=: read -r search count <<<"${searches[index]}"
+  from=$((first + seeds_run[index]))
+  seeds=$from..$((from + count))
+
+  echo "=== $search, seeds $seeds"
+  $search
+  ((seeds_run[index] += count))
 done
-echo "green on $((round * (swarm_seeds + data_type_seeds + large_data_type_seeds))) swarm seeds, $((round * drills)) drawn drills" \
-  "and $((round * regression_seeds)) seeds of each regression scenario"
+
+echo "nothing was found by the swarm, or with this many seeds of the others:"
+for index in "${!searches[@]}"; do printf '%8d %s\n' "${seeds_run[index]}" "${searches[index]%:*}"; done

@@ -1,0 +1,10 @@
+#!/usr/bin/env bash
+# Runs the ignored integration tests that have no step of their own in ci/steps.toml. Only the binaries that
+# have such tests are rebuilt with optimization.
+set -euo pipefail
+cd "$(dirname "$0")/.."
+
+programs=$(ci/test.sh --color never --test '*' -- --ignored --list 2>&1 | awk '
+  $1 == "Running" { name = $NF; gsub(/.*\/|-.*/, "", name) }
+  /: test$/ && name !~ /^(commands|real|drills|store)$/ && !seen[name]++ { print "--test=" name }')
+ci/test.sh --profile optimized $programs -- --ignored --skip schedules::

@@ -1,0 +1,215 @@
+#!/usr/bin/env python3
+"""Runs the steps of ci/steps.toml, goes on after a failure, and ends with a table.
+
+A step that has passed on the same files is skipped, so an interrupted run can be resumed.
+"""
+
+import argparse
+import json
+import os
+import shutil
+import signal
+import subprocess
+import sys
+import tempfile
+import threading
+import time
+import tomllib
+from concurrent.futures import ThreadPoolExecutor
+from contextlib import suppress
+from dataclasses import dataclass, field
+from pathlib import Path
+from typing import Literal, NamedTuple
+
+ROOT = Path(__file__).resolve().parents[1]
+TARGET = ROOT / os.environ.get("CARGO_TARGET_DIR", "target")
+STATE = TARGET / "steps"
+LINES_OF_A_FAILURE = 60
+STOP_SECONDS = 20
+
+
+@dataclass
+class Step:
+    name: str
+    run: str
+    minutes: float
+    lane: Literal["setup", "alone", "nodes", "cpu"]
+    groups: list[str] = field(default_factory=list)
+    needs: list[str] = field(default_factory=list)
+
+
+class Result(NamedTuple):
+    text: str
+    seconds: float = 0
+    has_passed: bool = False
+
+
+def tree() -> str:
+    """Returns a hash of all files that git does not ignore, whether they are committed or not."""
+    with tempfile.TemporaryDirectory() as folder:
+        script = "git read-tree HEAD && git add --all && git write-tree"
+        environment = os.environ | {"GIT_INDEX_FILE": f"{folder}/index"}
+        return subprocess.check_output(script, shell=True, cwd=ROOT, env=environment, text=True).strip()
+
+
+def environment() -> dict[str, str]:
+    """Returns the steps' environment, without the variables that would make one check less or another binary."""
+    ignored = ("CARTWHEEL", "UPDATE_SCRIPTS", "FAULTS", "SEEDS", "OLD_BINARY")
+    return {name: value for name, value in os.environ.items() if not name.startswith(ignored)} | {
+        "CARGO_INCREMENTAL": "0",
+        "CARGO_TERM_COLOR": "never",
+        "CARTWHEEL_BINARY": str(STATE / "cartwheel"),
+        "PATH": f"{os.environ['PATH']}:{TARGET}/script-tools/servers/bin",
+        "PYTHONDONTWRITEBYTECODE": "1",
+        "TEST_TIME_LIMIT": "2h",
+    }
+
+
+class Run:
+    def __init__(self, shows_output: bool) -> None:
+        self.shows_output = shows_output
+        self.tree = tree()
+        self.results: dict[str, Result] = {}
+        self.is_interrupted = threading.Event()
+
+    def recall(self, step: Step) -> None:
+        with suppress(FileNotFoundError, json.JSONDecodeError):
+            stamp = json.loads((STATE / f"{step.name}.passed").read_text())
+            if stamp["tree"] == self.tree:
+                self.results[step.name] = Result("passed earlier", stamp["seconds"], has_passed=True)
+
+    def run_in_order(self, steps: list[Step]) -> None:
+        for step in steps:
+            missing = [name for name in step.needs if not self.results[name].has_passed]
+            if self.is_interrupted.is_set():
+                self.results[step.name] = Result("not run")
+            elif missing:
+                self.results[step.name] = Result(f"not run: needs {missing[0]}")
+            else:
+                self.results[step.name] = self.run_step(step)
+
+    def run_step(self, step: Step) -> Result:
+        log = STATE / f"{step.name}.log"
+        stamp = log.with_suffix(".passed")
+        stamp.unlink(missing_ok=True)
+        say(f"{step.name} begins; its output is in {os.path.relpath(log)}")
+
+        began = time.monotonic()
+        problem = self.execute(step, log)
+        seconds = time.monotonic() - began
+        if problem is None and step.lane != "setup" and tree() != self.tree:
+            problem = "passed, but files have changed since the run began"
+        elif problem is None:
+            stamp.write_text(json.dumps({"tree": self.tree, "seconds": seconds}))
+        elif not self.shows_output and not self.is_interrupted.is_set():
+            lines = log.read_text(errors="replace").splitlines()[-LINES_OF_A_FAILURE:]
+            say("\n    ".join([f"{step.name} ends with:", *lines]))
+
+        result = Result(problem or "passed", seconds, has_passed=problem is None)
+        say(f"{step.name} {result.text} ({duration(seconds)})")
+        return result
+
+    def execute(self, step: Step, log: Path) -> str | None:
+        """Runs the step's commands, and returns what went wrong."""
+        # Real nodes have timeouts, so the other lane only gets the time that they leave.
+        command = ["nice", "-n", "19" if step.lane == "cpu" else "0", "bash", "-euo", "pipefail", "-c", step.run]
+        deadline = time.monotonic() + 60 * step.minutes
+        with log.open("w") as output, log.open(errors="replace") as new_output:
+            process = subprocess.Popen(
+                command,
+                cwd=ROOT,
+                env=environment(),
+                stdin=subprocess.DEVNULL,
+                stdout=output,
+                stderr=output,
+                process_group=0,
+            )
+            try:
+                while not self.is_interrupted.wait(0.2):
+                    status = process.poll()
+                    if self.shows_output:
+                        shutil.copyfileobj(new_output, sys.stdout)
+                        sys.stdout.flush()
+                    if status is not None:
+                        return f"FAILED with status {status}" if status else None
+                    if time.monotonic() > deadline:
+                        return f"FAILED: over its limit of {step.minutes} min"
+                return "interrupted"
+            finally:
+                stop_group(process)
+
+
+def stop_group(process: subprocess.Popen[bytes]) -> None:
+    """Ends all that a step has started, after giving its scripts time to clean up."""
+    deadline = time.monotonic() + STOP_SECONDS
+    with suppress(ProcessLookupError):
+        os.killpg(process.pid, signal.SIGTERM)
+        while time.monotonic() < deadline:
+            time.sleep(0.1)
+            process.poll()
+            os.killpg(process.pid, 0)
+        os.killpg(process.pid, signal.SIGKILL)
+    process.wait()
+
+
+def say(text: str) -> None:
+    # A single write keeps the lines of the two lanes apart.
+    print(f"{time.strftime('%H:%M:%S')} {text}\n", end="", flush=True)
+
+
+def duration(seconds: float) -> str:
+    return f"{int(seconds) // 60}:{int(seconds) % 60:02}"
+
+
+def run_all(steps: list[Step], chosen: list[Step], again: bool) -> int:
+    STATE.mkdir(parents=True, exist_ok=True)
+    began = time.monotonic()
+    run = Run(shows_output=len(chosen) == 1)
+    for number in (signal.SIGINT, signal.SIGTERM, signal.SIGHUP):
+        if signal.getsignal(number) != signal.SIG_IGN:
+            signal.signal(number, lambda *_: run.is_interrupted.set())
+
+    for step in chosen:
+        if not again and step.lane != "setup":
+            run.recall(step)
+    due = {name for step in chosen if step.name not in run.results for name in (step.name, *step.needs)}
+    pending = [step for step in steps if step.name in due]
+
+    run.run_in_order([step for step in pending if step.lane in ("setup", "alone")])
+    with ThreadPoolExecutor() as pool:
+        list(pool.map(run.run_in_order, [[step for step in pending if step.lane == lane] for lane in ("nodes", "cpu")]))
+
+    print(f"\n{'step':20} {'min:s':>6}  result")
+    for step in steps:
+        if result := run.results.get(step.name):
+            print(f"{step.name:20} {duration(result.seconds):>6}  {result.text}")
+    passed = sum(result.has_passed for result in run.results.values())
+    print(f"\n{passed} of {len(run.results)} steps have passed; this run took {duration(time.monotonic() - began)}")
+    if passed == len(run.results):
+        return 0
+    print("The same command runs the others, and `just ci-full NAME` only one.")
+    return 130 if run.is_interrupted.is_set() else 1
+
+
+def main() -> int:
+    parser = argparse.ArgumentParser(prog="just ci-full", description=__doc__)
+    parser.add_argument("names", nargs="*", default=["full"], metavar="NAME", help="a step or a group (default: full)")
+    parser.add_argument("--again", action="store_true", help="also run the steps that have passed")
+    parser.add_argument("--list", action="store_true", help="only list the steps, with their limits and groups")
+    options = parser.parse_args()
+
+    steps = [Step(name, **step) for name, step in tomllib.loads((ROOT / "ci/steps.toml").read_text()).items()]
+    for name in options.names:
+        if not any(name in (step.name, *step.groups) for step in steps):
+            parser.error(f"there is no step or group {name!r}; --list shows them")
+    chosen = [step for step in steps if {step.name, *step.groups} & set(options.names)]
+
+    if options.list:
+        for step in chosen:
+            print(f"{step.name:20} {step.minutes:3} min  {' '.join(step.groups)}")
+        return 0
+    return run_all(steps, chosen, options.again)
+
+
+if __name__ == "__main__":
+    sys.exit(main())
