@@ -59,7 +59,7 @@ def environment() -> dict[str, str]:
         "CARGO_INCREMENTAL": "0",
         "CARGO_TERM_COLOR": "never",
         "CARTWHEEL_BINARY": str(STATE / "cartwheel"),
-        "PATH": f"{os.environ['PATH']}:{TARGET}/script-tools/servers/bin",
+        "PATH": f"{os.environ['PATH']}:{TARGET}/script-tools/servers/usr/bin",
         "PYTHONDONTWRITEBYTECODE": "1",
         "TEST_TIME_LIMIT": "2h",
     }

@@ -6,7 +6,7 @@
 set -euo pipefail
 cd "$(dirname "$0")/.."
 tools=$(realpath -m "${CARGO_TARGET_DIR:-target}")/script-tools
-PATH=$PATH:$tools/bin:$tools/conda/bin:$tools/servers/bin
+PATH=$PATH:$tools/bin:$tools/conda/bin:$tools/servers/usr/bin
 scope=${2-}
 
 has() { command -v "$1" >/dev/null; }
@@ -56,8 +56,13 @@ if [ "${1-}" = install ]; then
   done
   run npm install --loglevel warn --no-audit --no-fund --no-update-notifier --fetch-timeout 60000 --no-package-lock --prefix ci
   { has actionlint && has cargo-deny; } || run micromamba create -y -q -p "$tools/conda" -c conda-forge actionlint cargo-deny
-  # Debian's package would start a server.
-  [ "$scope" != all ] || has promtool || run micromamba create -y -q -p "$tools/servers" -c conda-forge prometheus
+  if [ "$scope" = all ] && ! has promtool; then
+    # Installing the package would start a server. Newer systems have a separate one for promtool.
+    run apt-get -qq update
+    mkdir -p "$tools/servers"
+    (cd "$tools/servers" && run apt-get -qq download prometheus $(apt-cache pkgnames promtool))
+    for package in "$tools"/servers/*.deb; do dpkg --extract "$package" "$tools/servers"; done
+  fi
 fi
 
 missing=$(

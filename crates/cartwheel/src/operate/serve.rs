@@ -13,7 +13,7 @@ use tracing_subscriber::EnvFilter;
 
 use crate::common::build::slowness;
 use crate::common::files::keep_new_files_private;
-use crate::common::output::{CommandResult, report_bad_input};
+use crate::common::output::{BAD_INPUT, CommandResult, report_bad_input};
 use crate::common::signals::{ignore_hangups, input_closed, stop_signal, survive_file_size_limit};
 
 #[derive(clap::Args)]
@@ -65,12 +65,12 @@ pub fn run(args: &Args) -> CommandResult {
     }
 
     let runtime = build_runtime().map_err(|error| anyhow!("cannot start: {error}"))?;
-    let status = runtime.block_on(serve(settings, args.stop_with_input));
+    let result = runtime.block_on(serve(settings, args.stop_with_input));
 
     // Dropping the runtime would wait for threads that hang on a name server or a mount.
     runtime.shutdown_background();
-    flush_log(log);
-    Ok(status)
+    flush_log(log, result.clone().err());
+    Ok(result.unwrap_or(ExitCode::from(BAD_INPUT)))
 }
 
 fn build_runtime() -> std::io::Result<Runtime> {
@@ -94,20 +94,17 @@ fn network_threads() -> usize {
     std::thread::available_parallelism().map_or(1, |cores| cores.get().saturating_sub(2).max(1))
 }
 
-async fn serve(settings: Settings, stop_with_input: bool) -> ExitCode {
+/// Runs the node, and returns its exit status, or why it did not start.
+async fn serve(settings: Settings, stop_with_input: bool) -> Result<ExitCode, String> {
     // Install the signal handlers first, so that no signal is missed while the store opens.
-    let stop = match install_signal_handlers(stop_with_input) {
-        Ok(stop) => stop,
-        Err(error) => return report_bad_input(&format!("cannot install the signal handlers: {error}")),
-    };
+    let stop = install_signal_handlers(stop_with_input)
+        .map_err(|error| format!("cannot install the signal handlers: {error}"))?;
 
     let node = settings.file.node.clone();
     match cartwheel_node::serve(settings, Box::pin(stop)).await {
-        Ok(()) => ExitCode::SUCCESS,
-        Err(ServeError::NotStarted(error)) => {
-            report_bad_input(&format!("node {node:?} was not started: {error}"))
-        }
-        Err(_) => ExitCode::FAILURE,
+        Ok(()) => Ok(ExitCode::SUCCESS),
+        Err(ServeError::NotStarted(error)) => Err(format!("node {node:?} was not started: {error}")),
+        Err(_) => Ok(ExitCode::FAILURE),
     }
 }
 
@@ -165,12 +162,18 @@ fn start_log(format: LogFormat) -> WorkerGuard {
     guard
 }
 
-/// Writes the remaining lines, unless nobody reads them. The guard has a timeout of its own, but reports it on
-/// standard output, which is often the same stalled pipe.
-fn flush_log(guard: WorkerGuard) {
+/// Writes the remaining lines and `last_error`, unless nobody reads them. The guard has a timeout of its own,
+/// but reports it on standard output, which is often the same stalled pipe.
+fn flush_log(guard: WorkerGuard, last_error: Option<String>) {
     const FLUSH_TIMEOUT: Duration = Duration::from_secs(2);
 
     let (flushing, flushed) = mpsc::channel::<()>();
-    _ = std::thread::Builder::new().spawn(move || drop((guard, flushing)));
+    _ = std::thread::Builder::new().spawn(move || {
+        drop(guard);
+        if let Some(error) = last_error {
+            report_bad_input(&error);
+        }
+        drop(flushing);
+    });
     _ = flushed.recv_timeout(FLUSH_TIMEOUT);
 }

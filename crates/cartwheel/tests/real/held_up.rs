@@ -30,8 +30,13 @@ fn a_users_file_that_hangs_is_reported_and_delays_no_stop() {
     wait_until("the reload fails", || {
         page(node, "/health").contains("security.toml hangs")
     });
+    // The first read still hangs.
+    fs::remove_file(&users).expect("removed");
+    fs::write(&users, "enabled = true").expect("written");
+    node.wait_until_logged("their new content is used");
     assert!(node.terminate().success());
 
+    hang(&users);
     node.spawn();
     wait_until("the start says what it waits for", || {
         page(node, "/health") == "not_serving: it is reading its certificates and users\n"

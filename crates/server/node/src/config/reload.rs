@@ -10,10 +10,11 @@ use std::path::{Path, PathBuf};
 use std::sync::{Arc, Mutex, PoisonError, RwLock};
 use std::time::Duration;
 
-use tokio::time::Instant;
+use tokio::time::{Instant, timeout};
 use xxhash_rust::xxh3::xxh3_64;
 
 use crate::error::FileError;
+use crate::runtime::blocking;
 use crate::util::sync::lock;
 
 pub(crate) const RELOAD_INTERVAL: Duration = Duration::from_secs(2);
@@ -54,7 +55,7 @@ pub(crate) struct ReloadedFiles<T, E> {
     parse: Parser<T, E>,
     present: RwLock<Arc<T>>,
     hashes: Mutex<ContentHashes>,
-    /// Separate from `hashes`, which stays locked while the disk hangs.
+    /// Separate from `hashes`, which stays locked while the files are parsed.
     error: Mutex<Option<String>>,
     reading_since: Mutex<Option<Instant>>,
 }
@@ -80,7 +81,7 @@ impl<T, E> std::fmt::Debug for ReloadedFiles<T, E> {
     }
 }
 
-impl<T: Send + Sync + 'static, E: Display + 'static> ReloadedFiles<T, E> {
+impl<T: Send + Sync + 'static, E: Display + Send + 'static> ReloadedFiles<T, E> {
     /// Loads the files for the first time. `parse` receives their contents in the order of `paths` and, on a
     /// reload, the value being replaced. Errors give the file and the problem.
     pub fn open(
@@ -122,10 +123,14 @@ impl<T: Send + Sync + 'static, E: Display + 'static> ReloadedFiles<T, E> {
         lock(&self.error).clone()
     }
 
-    /// Re-reads the files, and adopts their content if it has changed and is valid. Blocks the thread.
+    #[cfg(test)]
     pub fn reload(&self) {
+        self.adopt(read(&self.paths));
+    }
+
+    /// Adopts the content of `files` if it has changed and is valid.
+    fn adopt(&self, files: Result<Vec<FileContent>, FileError<E>>) {
         let mut hashes = lock(&self.hashes);
-        let files = read::<E>(&self.paths);
         // Treat a read error like any other invalid content.
         let hash = match &files {
             Ok(files) => fingerprint(files),
@@ -176,14 +181,28 @@ impl<T: Send + Sync + 'static, E: Display + 'static> ReloadedFiles<T, E> {
         *lock(&self.error) = Some(format!("the previous {} are still in use: {why}", self.subject));
     }
 
-    /// Reloads the files regularly. One read runs at a time, so a hung mount occupies only one thread.
     pub async fn watch(self: Arc<Self>) -> Infallible {
         loop {
             tokio::time::sleep(RELOAD_INTERVAL).await;
-            let this = Arc::clone(&self);
             *lock(&self.reading_since) = Some(Instant::now());
-            crate::runtime::blocking(move || this.reload()).await;
+            let files = self.read_until_answered().await;
             *lock(&self.reading_since) = None;
+
+            let this = Arc::clone(&self);
+            blocking(move || this.adopt(files)).await;
+        }
+    }
+
+    /// Reads the files, and starts over if that hangs, because their mount may have been replaced. Each hung
+    /// read costs a thread, so the intervals grow.
+    async fn read_until_answered(&self) -> Result<Vec<FileContent>, FileError<E>> {
+        let mut patience = READ_TIMEOUT;
+        loop {
+            let paths = self.paths.clone();
+            if let Ok(files) = timeout(patience, blocking(move || read(&paths))).await {
+                return files;
+            }
+            patience *= 2;
         }
     }
 }

@@ -13,6 +13,9 @@ use cartwheel_core::id::NodeId;
 const ONE_WAY_SAMPLES: u64 = 10;
 /// The number of samples without traffic after which earlier traffic no longer shows that the peer is up.
 const SILENT_SAMPLES: u64 = 5;
+/// The number of stalls that make a fault, if at most `STALL_GAP_SAMPLES` lie between them.
+const STALLS: u64 = 3;
+const STALL_GAP_SAMPLES: u64 = 30;
 /// The probe intervals for which the failure detector suspects one of up to 999 members.
 const SUSPICION_INTERVALS: u32 = 12;
 
@@ -21,16 +24,19 @@ const SUSPICION_INTERVALS: u32 = 12;
 pub(crate) struct Sample {
     pub has_received: bool,
     pub has_delivered: bool,
+    pub has_stalled: bool,
     /// Whether this node cannot connect, although the failure detector considers the member up.
     pub is_up_but_unreachable: bool,
 }
 
-/// The direction in which no messages pass.
+/// Which messages do not pass.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Blocked {
     Outgoing,
     Incoming,
     Both,
+    /// Each new connection works at first, as when only large packets are dropped.
+    Stalling,
 }
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -55,6 +61,8 @@ struct Streaks {
     only_delivered: u64,
     silent: u64,
     unreachable: u64,
+    stalls: u64,
+    since_stall: u64,
 }
 
 impl LinkWatch {
@@ -75,9 +83,11 @@ impl LinkWatch {
             LinkState::Broken(Blocked::Outgoing)
         } else if streaks.only_delivered >= ONE_WAY_SAMPLES {
             LinkState::Broken(Blocked::Incoming)
-        } else if streaks.unreachable > unreachable_max {
+        } else if sample.is_up_but_unreachable && streaks.unreachable > unreachable_max {
             LinkState::Broken(Blocked::Both)
-        } else if streaks.only_received + streaks.only_delivered + streaks.unreachable > 0 {
+        } else if streaks.stalls >= STALLS {
+            LinkState::Broken(Blocked::Stalling)
+        } else if sample.is_up_but_unreachable || streaks.only_received + streaks.only_delivered > 0 {
             LinkState::Doubtful
         } else {
             LinkState::Normal
@@ -94,6 +104,13 @@ impl LinkWatch {
 impl Streaks {
     fn add(&mut self, sample: Sample) {
         let earlier = std::mem::take(self);
+        if sample.has_stalled {
+            self.stalls = earlier.stalls + 1;
+        } else if earlier.since_stall < STALL_GAP_SAMPLES {
+            self.stalls = earlier.stalls;
+            self.since_stall = earlier.since_stall + 1;
+        }
+
         match (sample.has_received, sample.has_delivered) {
             (true, true) => {}
             (true, false) => self.only_received = earlier.only_received + 1,
@@ -104,9 +121,8 @@ impl Streaks {
                     self.only_received = earlier.only_received;
                     self.only_delivered = earlier.only_delivered;
                 }
-                if sample.is_up_but_unreachable {
-                    self.unreachable = earlier.unreachable + 1;
-                }
+                // The member also seems down while those that reach it are.
+                self.unreachable = earlier.unreachable + u64::from(sample.is_up_but_unreachable);
             }
         }
     }
@@ -116,8 +132,8 @@ impl Streaks {
 mod tests {
     use super::*;
 
-    /// Returns the state after these samples: traffic in (`<`), out (`>`) or both ways (`=`), none (`.`), or a
-    /// member that is up but unreachable (`x`).
+    /// Returns the state after these samples: traffic in (`<`), out (`>`) or both ways (`=`), none (`.`), a
+    /// stall (`!`), or a member that is up but unreachable (`x`).
     fn state_after(samples: &str) -> LinkState {
         let mut watch = LinkWatch::new(Duration::from_secs(1));
         let mut state = LinkState::Normal;
@@ -125,11 +141,21 @@ mod tests {
             let sample = Sample {
                 has_received: "<=".contains(letter),
                 has_delivered: ">=".contains(letter),
+                has_stalled: letter == '!',
                 is_up_but_unreachable: letter == 'x',
             };
             state = watch.update(NodeId(2), 2, sample);
         }
         state
+    }
+
+    #[test]
+    fn frequent_stalls_are_a_fault_although_each_connection_carries_something() {
+        let calm = "=".repeat(31);
+        assert_eq!(state_after("=..!=..!="), LinkState::Normal);
+        assert_eq!(state_after("=..!=..!=..!="), LinkState::Broken(Blocked::Stalling));
+        assert_eq!(state_after(&format!("!=!=!{calm}")), LinkState::Normal);
+        assert_eq!(state_after(&format!("!=!{calm}!")), LinkState::Normal);
     }
 
     #[test]

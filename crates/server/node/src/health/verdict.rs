@@ -252,6 +252,7 @@ fn link_broken(node: &NodeFacts) -> Outcome {
             Blocked::Outgoing => format!("one way only: it hears {name}, but cannot reach {name}"),
             Blocked::Incoming => format!("one way only: it reaches {name}, but hears nothing from {name}"),
             Blocked::Both => format!("it cannot reach {name}, although other members can"),
+            Blocked::Stalling => format!("its connections to {name} keep stalling; check the MTU"),
         });
     }
     fail_if_any(&problems)

@@ -8,9 +8,10 @@ use std::sync::{Arc, Mutex};
 use std::time::Duration;
 use std::{fmt, io};
 
+use futures_util::FutureExt;
 use futures_util::future::join_all;
 use tokio::sync::Notify;
-use tokio::time::timeout;
+use tokio::time::{Instant, timeout};
 
 use crate::config::endpoint::Endpoint;
 use crate::runtime::{Lookup, Resolver};
@@ -20,6 +21,8 @@ use crate::util::sync::lock;
 pub(super) const LOOKUP_HEAD_START: Duration = Duration::from_millis(250);
 /// How much longer it waits if it has none. The resolver takes five seconds to pass over a dead name server.
 const LOOKUP_TIMEOUT: Duration = Duration::from_secs(6);
+/// When a lookup is given up for a new one. It keeps its thread, so this time doubles until one has ended.
+const LOOKUP_LIFETIME: Duration = Duration::from_secs(30);
 
 #[derive(Debug)]
 pub(crate) struct AddressBook {
@@ -178,8 +181,14 @@ struct Host {
     endpoint: Endpoint,
     /// The answer to the last lookup that succeeded.
     answer: Mutex<Vec<SocketAddr>>,
-    /// The unfinished lookup. There is at most one, because each occupies a thread.
-    lookup: tokio::sync::Mutex<Option<Lookup>>,
+    /// There is at most one, because each occupies a thread.
+    lookup: tokio::sync::Mutex<Option<UnfinishedLookup>>,
+}
+
+struct UnfinishedLookup {
+    answer: Lookup,
+    began: Instant,
+    lifetime: Duration,
 }
 
 impl Host {
@@ -204,9 +213,22 @@ impl Host {
             return Ok(());
         }
 
-        let (host, port) = self.endpoint.host_and_port();
         let mut lookup = self.lookup.lock().await;
-        let answer = lookup.get_or_insert_with(|| resolver.look_up(host, port)).await;
+        let expired = lookup.take_if(|lookup| lookup.began.elapsed() >= lookup.lifetime);
+        let mut lifetime = LOOKUP_LIFETIME;
+        if let Some(expired) = expired
+            && expired.answer.now_or_never().is_none()
+        {
+            lifetime = 2 * expired.lifetime;
+        }
+
+        let (host, port) = self.endpoint.host_and_port();
+        let unfinished = lookup.get_or_insert_with(|| UnfinishedLookup {
+            answer: resolver.look_up(host, port),
+            began: Instant::now(),
+            lifetime,
+        });
+        let answer = unfinished.answer.as_mut().await;
         *lookup = None;
 
         *lock(&self.answer) = cartwheel_dial::alternate_families(&answer?);

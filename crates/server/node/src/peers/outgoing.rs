@@ -50,6 +50,7 @@ pub(crate) struct Peer {
     /// Why the last connection or attempt failed, unless one has succeeded since.
     failure: Mutex<Option<String>>,
     has_acknowledged: AtomicBool,
+    has_stalled: AtomicBool,
     pub planted_bug: Option<PlantedBug>,
 }
 
@@ -82,6 +83,7 @@ impl Peer {
             connects: AtomicU64::default(),
             failure: Mutex::default(),
             has_acknowledged: AtomicBool::default(),
+            has_stalled: AtomicBool::default(),
             planted_bug: None,
         }
     }
@@ -189,6 +191,11 @@ impl Peer {
     /// Returns whether the peer has acknowledged any bytes since the last call.
     pub fn take_acknowledged(&self) -> bool {
         self.has_acknowledged.swap(false, Ordering::Relaxed)
+    }
+
+    /// Returns whether a connection has stalled since the last call.
+    pub fn take_stalled(&self) -> bool {
+        self.has_stalled.swap(false, Ordering::Relaxed)
     }
 
     /// Triggers an immediate measurement of the peer's clock.
@@ -356,6 +363,7 @@ async fn wait_for_stall(peer: &Peer) {
         let at = peer.with_sender(|sender| sender.next_stall_check(peer.now()));
         sleep_until(peer.own_clock.instant(at)).await;
     }
+    peer.has_stalled.store(true, Ordering::Relaxed);
 }
 
 async fn write_messages(

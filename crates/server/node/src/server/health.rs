@@ -20,7 +20,7 @@ impl Server {
         let broken_links = self.check_links();
 
         let status = self.node.status();
-        let silent = [status.suspected(), status.unheard()].concat();
+        let silent = [status.suspected(), status.unheard(), status.down()].concat();
         let peer_facts = |node: NodeId| PeerFacts {
             name: self.peers.name(node),
             is_reachable: !silent.contains(&node) && !self.peers.has_failed(node),
@@ -73,6 +73,7 @@ impl Server {
                 has_received,
                 // Releases before 0.1.2 acknowledge nothing.
                 has_delivered: peer.take_acknowledged() || (has_received && peer.is_connected()),
+                has_stalled: peer.take_stalled(),
                 is_up_but_unreachable: peer.has_failed() && !down.contains(&node),
             };
 

@@ -1,7 +1,7 @@
 use std::future::pending;
 use std::sync::atomic::{AtomicUsize, Ordering};
 
-use tokio::time::{Instant, sleep};
+use tokio::time::sleep;
 
 use super::*;
 
@@ -78,4 +78,19 @@ async fn each_address_is_tried_once_and_the_one_that_has_worked_comes_first() {
     let candidates = book.candidates().await.unwrap();
     assert_eq!(candidates.all, [2, 1, 4].map(address));
     assert_eq!(candidates.trusted, [address(2)]);
+}
+
+#[tokio::test(start_paused = true)]
+async fn lookups_that_never_end_are_replaced_ever_more_rarely() {
+    static LOOKUPS: AtomicUsize = AtomicUsize::new(0);
+    let book = named(Resolver::new(|_, _| {
+        LOOKUPS.fetch_add(1, Ordering::Relaxed);
+        pending()
+    }));
+
+    let began = Instant::now();
+    while began.elapsed() < (1 + 2 + 4 + 8) * LOOKUP_LIFETIME {
+        book.candidates().await.unwrap_err();
+    }
+    assert_eq!(LOOKUPS.load(Ordering::Relaxed), 4);
 }
