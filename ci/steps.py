@@ -193,7 +193,7 @@ def run_all(steps: list[Step], chosen: list[Step], again: bool) -> int:
 
 def main() -> int:
     parser = argparse.ArgumentParser(prog="just ci-full", description=__doc__)
-    parser.add_argument("names", nargs="*", default=["full"], metavar="NAME", help="a step or a group (default: full)")
+    parser.add_argument("names", nargs="*", metavar="NAME", help="a step or a group (default: full)")
     parser.add_argument("--again", action="store_true", help="also run the steps that have passed")
     parser.add_argument("--list", action="store_true", help="only list the steps, with their limits and groups")
     options = parser.parse_args()
@@ -202,10 +202,10 @@ def main() -> int:
     for name in options.names:
         if not any(name in (step.name, *step.groups) for step in steps):
             parser.error(f"there is no step or group {name!r}; --list shows them")
-    chosen = [step for step in steps if {step.name, *step.groups} & set(options.names)]
+    chosen = [step for step in steps if {step.name, *step.groups} & set(options.names or ["full"])]
 
     if options.list:
-        for step in chosen:
+        for step in chosen if options.names else steps:
             print(f"{step.name:20} {step.minutes:3} min  {' '.join(step.groups)}")
         return 0
     return run_all(steps, chosen, options.again)

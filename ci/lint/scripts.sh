@@ -1,5 +1,5 @@
 #!/usr/bin/env bash
-# Lints and type-checks all Python and JavaScript, and lints the GitHub workflows.
+# Lints and type-checks all Python and JavaScript, lints the GitHub workflows, and tests ci/steps.py.
 set -euo pipefail
 shopt -s globstar
 cd "$(dirname "$0")/../.."
@@ -16,3 +16,4 @@ mypy --strict --cache-dir "$tools/mypy" bench/costs
 eslint --config ci/lint/eslint.config.mjs examples/fetch examples/fuzz examples/node/fuzz.mjs ci/lint ci/pages ci/sim/packages ci/site crates/**/src/**/*.js
 tsc --project ci/lint
 actionlint deploy/campaigns/*.yml .github/workflows/*.yml
+pytest --quiet -p no:cacheprovider ci/test_steps.py

@@ -52,7 +52,8 @@ def run(*command: object) -> None:
 
 def count(binary: str, work: Callable[[list[str], Path], None]) -> int:
     """Calls `work` with the command that it must run once and an empty folder, and returns its instructions."""
-    with tempfile.TemporaryDirectory() as folder:
+    # While a node waits for a real disk, its timers add up to a tenth.
+    with tempfile.TemporaryDirectory(dir="/dev/shm") as folder:
         counts = Path(folder, "counts")
         work(
             ["valgrind", "--tool=cachegrind", "--cache-sim=no", f"--cachegrind-out-file={counts}", binary], Path(folder)
@@ -73,7 +74,8 @@ def on_a_node(binary: str, request: str, requests: int) -> int:
         finally:
             node.stop()
 
-    return count(binary, work)
+    # A busy machine only ever adds instructions.
+    return min(count(binary, work) for _ in range(3))
 
 
 def simulated(binary: str, request: str, requests: int) -> int:

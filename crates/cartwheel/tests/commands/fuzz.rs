@@ -322,15 +322,22 @@ fn all_files_of_a_campaign_keep_additional_keys_and_reproduce_their_runs() {
         scenario().replace("[cluster]", &format!("[cluster]\n{KEY}")),
     )
     .unwrap();
-    // The second campaign mutates the corpus saved by the first.
-    for seeds in ["0..1", "1..6"] {
+    // The second campaign mutates the corpus saved by the first. The third keeps its files apart, because
+    // shrinking drops the key if it gets that far.
+    for (seeds, shrink, failures) in [
+        ("0..1", "0s", "fuzz-failures"),
+        ("1..6", "0s", "fuzz-failures"),
+        ("0..6", "200ms", "shrunk"),
+    ] {
         let options = [
             "--seeds",
             seeds,
             "--corpus",
             "corpus",
             "--shrink",
-            "200ms",
+            shrink,
+            "--failures",
+            failures,
             "--why-seeds",
             "0",
         ];
