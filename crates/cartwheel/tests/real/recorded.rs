@@ -1,4 +1,4 @@
-//! A cluster set up like the Riak node whose responses were recorded (`crates/lab/testkit/golden`).
+//! A cluster set up like the Riak node whose responses were recorded (`crates/lab/testkit/src/riak/golden`).
 
 use crate::cluster::Cluster;
 use crate::http::send;

@@ -1,4 +1,4 @@
-//! Recorded exchanges with a Riak node, and their comparison with ours. `golden/README.md` describes them.
+//! Recorded exchanges with a Riak node, and their comparison with ours. See `riak/golden/README.md`.
 
 pub mod http {
     pub mod exchange;
@@ -9,5 +9,5 @@ pub mod pb {
     pub mod compare;
     pub mod exchange;
 
-    pub const RECORDING: &str = include_str!("../golden/pb.txt");
+    pub const RECORDING: &str = include_str!("riak/golden/pb.txt");
 }

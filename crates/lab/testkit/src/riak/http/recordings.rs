@@ -13,7 +13,7 @@ const RICH: &str = r#"{"Content-Type": "text/plain", "X-Riak-Meta-Foo-Bar": "1",
 const SIBLINGS_KEPT: &str = r#"{"props":{"allow_mult":true}}"#;
 
 pub const OBJECTS: Recording = Recording {
-    text: include_str!("../../../golden/http.txt"),
+    text: include_str!("../golden/http.txt"),
     before: &[
         ("/buckets/p1/props", JSON, SIBLINGS_KEPT),
         ("/buckets/p1/keys/sib", PLAIN, "s1"),
@@ -22,7 +22,7 @@ pub const OBJECTS: Recording = Recording {
 };
 
 pub const SIBLINGS: Recording = Recording {
-    text: include_str!("../../../golden/http_extra.txt"),
+    text: include_str!("../golden/http_extra.txt"),
     before: &[
         ("/buckets/x1/props", JSON, SIBLINGS_KEPT),
         ("/buckets/x1/keys/s", RICH, "1"),
@@ -30,16 +30,16 @@ pub const SIBLINGS: Recording = Recording {
 };
 
 pub const LISTINGS: Recording = Recording {
-    text: include_str!("../../../golden/http_listing.txt"),
+    text: include_str!("../golden/http_listing.txt"),
     before: &[],
 };
 
 pub const DATA_TYPES: Recording = Recording {
-    text: include_str!("../../../golden/http_datatypes.txt"),
+    text: include_str!("../golden/http_datatypes.txt"),
     before: &[("/buckets/p1/props", JSON, SIBLINGS_KEPT)],
 };
 
 pub const PROPS: Recording = Recording {
-    text: include_str!("../../../golden/http_props.txt"),
+    text: include_str!("../golden/http_props.txt"),
     before: &[("/buckets/x1/props", JSON, SIBLINGS_KEPT)],
 };
