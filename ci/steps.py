@@ -7,6 +7,7 @@ A step that has passed on the same files is skipped, so an interrupted run can b
 import argparse
 import json
 import os
+import re
 import shutil
 import signal
 import subprocess
@@ -24,7 +25,8 @@ from typing import Literal, NamedTuple
 ROOT = Path(__file__).resolve().parents[1]
 TARGET = ROOT / os.environ.get("CARGO_TARGET_DIR", "target")
 STATE = TARGET / "steps"
-LINES_OF_A_FAILURE = 60
+ASSERTIONS_SHOWN = 5
+LINES_SHOWN = 40
 STOP_SECONDS = 20
 
 
@@ -102,8 +104,7 @@ class Run:
         elif problem is None:
             stamp.write_text(json.dumps({"tree": self.tree, "seconds": seconds}))
         elif not self.shows_output and not self.is_interrupted.is_set():
-            lines = log.read_text(errors="replace").splitlines()[-LINES_OF_A_FAILURE:]
-            say("\n    ".join([f"{step.name} ends with:", *lines]))
+            say("\n    ".join([f"{step.name} says:", *excerpt(log.read_text(errors="replace"))]))
 
         result = Result(problem or "passed", seconds, has_passed=problem is None)
         say(f"{step.name} {result.text} ({duration(seconds)})")
@@ -150,6 +151,12 @@ def stop_group(process: subprocess.Popen[bytes]) -> None:
             os.killpg(process.pid, 0)
         os.killpg(process.pid, signal.SIGKILL)
     process.wait()
+
+
+def excerpt(output: str) -> list[str]:
+    """Returns the end of a failed step's output, after the first failed assertions of Rust, which can be far up."""
+    assertions = re.findall(r"^thread .* panicked at .*\n.*\n", output, re.MULTILINE)[:ASSERTIONS_SHOWN]
+    return [*"".join(assertions).splitlines(), "...", *output.splitlines()[-LINES_SHOWN:]]
 
 
 def say(text: str) -> None:

@@ -9,7 +9,7 @@ use std::process::Output;
 
 use serde_json::Value;
 
-use crate::cluster::{Cluster, cartwheel, wait_until};
+use crate::cluster::{Cluster, Node, cartwheel, wait_until};
 use crate::formats::unpack;
 use crate::http::{get, put};
 
@@ -151,12 +151,17 @@ fn a_rotated_recording_keeps_summaries_and_claims_no_equal_outputs() {
         let value: String = numbers.by_ref().take(2_000).collect();
         assert_eq!(put(http, &path(key), None, &value).expect("answered").status, 204);
     };
-    (100..140).for_each(&mut put_large);
+    // How many puts fit depends on how far the recorder's thread lags behind.
+    let is_replayable = |node: &Node| node.status()["flight"]["replayable"] == true;
+    let mut keys = 1_000..;
+    let mut before_rotation = 0;
     wait_until("all have rotated", || {
-        cluster
-            .nodes
-            .iter()
-            .all(|node| node.status()["flight"]["replayable"] == false)
+        let key = keys.next().expect("endless");
+        put_large(key);
+        if is_replayable(&cluster.nodes[0]) {
+            before_rotation = key;
+        }
+        !cluster.nodes.iter().any(is_replayable)
     });
     // If these values were recorded, they would displace all of the earlier ones.
     (140..200).for_each(put_large);
@@ -190,7 +195,7 @@ fn a_rotated_recording_keeps_summaries_and_claims_no_equal_outputs() {
             "{expected}: {text}"
         );
     }
-    let text = successful_output(&replay(n1, &["--key", "carts/cart-120"]));
+    let text = successful_output(&replay(n1, &["--key", &format!("carts/cart-{before_rotation}")]));
     assert!(text.contains("put in"), "a put before the rotation: {text}");
 
     let page = cluster.dir.path().join("flight.html");

@@ -149,9 +149,8 @@ fn a_recorder_leaves_the_reserved_disk_space_to_the_store() {
         bytes_max: 1 << 20,
         free_min: 0,
     };
-    let run = record_simulation(&swarm::scenario(4), 4, Values::Whole, several, &mut |_, _| None);
+    let run = record_simulation(&swarm::scenario(4), 4, Values::Whole, UNLIMITED, &mut |_, _| None);
     let dir = run.dir.path().join("n1/flight");
-    assert!(files(&dir).len() > 2);
     let found = find(std::slice::from_ref(&dir)).expect("a recording");
     let boot = &found.boots[0];
     let origin = boot.origin.clone();
@@ -160,7 +159,13 @@ fn a_recorder_leaves_the_reserved_disk_space_to_the_store() {
         .clone()
         .expect("the boot is recorded from its beginning");
     let begin = |limits| Recorder::begin(&dir, limits, origin.clone(), birth.clone(), (&[], None));
+    // Each boot begins a segment.
+    for _ in 0..2 {
+        drop(begin(several).expect("a recorder"));
+    }
     let mut recorder = begin(several).expect("a recorder");
+    assert!(files(&dir).len() > 2);
+
     recorder.keep_free(u64::MAX);
     recorder.record_input(birth.now, &Input::Timeout, None);
     drop(recorder);
