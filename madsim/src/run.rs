@@ -52,7 +52,7 @@ pub fn run(seed: u64, sabotage: Option<PlantedBug>) -> Outcome {
     // A node survives the panic of a connection's task, but the run must not.
     let (sender, panics) = mpsc::channel();
     std::panic::set_hook(Box::new(move |panic| {
-        _ = sender.send(panic.to_string().replace('\n', " "))
+        _ = sender.send(panic.to_string().replace('\n', " "));
     }));
 
     let data = data();
