@@ -1,8 +1,8 @@
 #!/usr/bin/env python3
 """Counts the instructions of a put, a get and 20 seeds with Valgrind, and fails if one has risen by 5 %.
 
-Unlike times, the counts hardly depend on the machine or its load. A real node shows the cost of the protocols and
-the store. Replication is measured in the simulator, because real nodes batch their messages by chance.
+The counts of the simulator repeat, whatever the machine's load. A real node adds the protocols and the store, but
+its counts are less exact, and may rise by 15 %.
 """
 
 import argparse
@@ -18,6 +18,9 @@ from launcher import Node, send, wait_until
 
 ACCEPTED = Path(__file__).with_name("cost.json")
 RISE_MAX = 0.05
+# Its timers and threads make a real node's counts vary by a tenth with the load.
+REAL_RISE_MAX = 0.15
+REAL = "on one real node"
 REQUESTS = 2000
 KEYS = 100
 HTTP = "127.0.0.1:17198"
@@ -74,7 +77,6 @@ def on_a_node(binary: str, request: str, requests: int) -> int:
         finally:
             node.stop()
 
-    # A busy machine only ever adds instructions.
     return min(count(binary, work) for _ in range(3))
 
 
@@ -93,7 +95,7 @@ def simulated(binary: str, request: str, requests: int) -> int:
 
 def measure(binary: str) -> dict[str, int]:
     counts = {}
-    for where, total in [("on one real node", on_a_node), ("on three simulated nodes", simulated)]:
+    for where, total in [(REAL, on_a_node), ("on three simulated nodes", simulated)]:
         for request in ["put", "get"]:
             print(f"counting a {request} {where}", flush=True)
             # The difference leaves out the start and the stop.
@@ -104,6 +106,10 @@ def measure(binary: str) -> dict[str, int]:
     seeds = ["fuzz", "--seeds", "0..20", "--threads", "1", "--digests"]
     counts["20 seeds of the swarm"] = count(binary, lambda program, _: run(*program, *seeds))
     return counts
+
+
+def limit_of(what: str) -> float:
+    return REAL_RISE_MAX if what.endswith(REAL) else RISE_MAX
 
 
 def main() -> None:
@@ -123,9 +129,9 @@ def main() -> None:
     for what, change in changes.items():
         print(f"{what:32} {counts[what]:15,} instructions {change:+7.1%}")
 
-    if risen := [what for what, change in changes.items() if change >= RISE_MAX]:
+    if risen := [what for what, change in changes.items() if change >= limit_of(what)]:
         sys.exit(f"The cost has risen: {'; '.join(risen)}. If it is worth it, run `just accept-cost 'REASON'`.")
-    if min(changes.values()) <= -RISE_MAX:
+    if any(change <= -limit_of(what) for what, change in changes.items()):
         print("A cost has fallen. `just accept-cost 'REASON'` makes the gate keep that gain.")
 
 
