@@ -129,7 +129,7 @@ exemptions: (digests "exemptions")
 # Accept today's instruction counts of a put, a get and 20 seeds.
 [group("regenerate")]
 accept-cost reason:
-    ci/real/cost.py "$(ci/binary.sh)" --accept {{quote(reason)}}
+    binary=$(ci/binary.sh) && ci/real/cost.py "$binary" --accept {{quote(reason)}}
 
 # Check the budgets of the drills, and update the table in docs/operate/failure-costs.md.
 [group("regenerate")]

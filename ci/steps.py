@@ -5,6 +5,7 @@ A step that has passed on the same files is skipped, so an interrupted run can b
 """
 
 import argparse
+import fcntl
 import json
 import os
 import re
@@ -20,14 +21,17 @@ from concurrent.futures import ThreadPoolExecutor
 from contextlib import suppress
 from dataclasses import dataclass, field
 from pathlib import Path
-from typing import Literal, NamedTuple
+from typing import Literal, NamedTuple, get_args
 
 ROOT = Path(__file__).resolve().parents[1]
 TARGET = ROOT / os.environ.get("CARGO_TARGET_DIR", "target")
 STATE = TARGET / "steps"
 ASSERTIONS_SHOWN = 5
 LINES_SHOWN = 40
+COLUMNS_SHOWN = 500
 STOP_SECONDS = 20
+
+Lane = Literal["setup", "alone", "nodes", "cpu"]
 
 
 @dataclass
@@ -35,7 +39,7 @@ class Step:
     name: str
     run: str
     minutes: float
-    lane: Literal["setup", "alone", "nodes", "cpu"]
+    lane: Lane
     groups: list[str] = field(default_factory=list)
     needs: list[str] = field(default_factory=list)
 
@@ -44,6 +48,19 @@ class Result(NamedTuple):
     text: str
     seconds: float = 0
     has_passed: bool = False
+
+
+def load_steps() -> list[Step]:
+    steps = [Step(name, **step) for name, step in tomllib.loads((ROOT / "ci/steps.toml").read_text()).items()]
+    setups: set[str] = set()
+    for step in steps:
+        if step.lane not in get_args(Lane):
+            sys.exit(f"ci/steps.toml: the lane of {step.name} must be one of {', '.join(get_args(Lane))}")
+        if unknown := set(step.needs) - setups:
+            sys.exit(f"ci/steps.toml: {step.name} needs {min(unknown)}, which is not an earlier `setup` step")
+        if step.lane == "setup":
+            setups.add(step.name)
+    return steps
 
 
 def tree() -> str:
@@ -73,6 +90,7 @@ class Run:
         self.tree = tree()
         self.results: dict[str, Result] = {}
         self.is_interrupted = threading.Event()
+        self.changed_files: list[str] = []
 
     def recall(self, step: Step) -> None:
         with suppress(FileNotFoundError, json.JSONDecodeError):
@@ -83,7 +101,7 @@ class Run:
     def run_in_order(self, steps: list[Step]) -> None:
         for step in steps:
             missing = [name for name in step.needs if not self.results[name].has_passed]
-            if self.is_interrupted.is_set():
+            if self.is_interrupted.is_set() or self.changed_files:
                 self.results[step.name] = Result("not run")
             elif missing:
                 self.results[step.name] = Result(f"not run: needs {missing[0]}")
@@ -99,8 +117,10 @@ class Run:
         began = time.monotonic()
         problem = self.execute(step, log)
         seconds = time.monotonic() - began
-        if problem is None and step.lane != "setup" and tree() != self.tree:
-            problem = "passed, but files have changed since the run began"
+        difference = ["git", "diff", "--name-only", self.tree, tree()]
+        self.changed_files += subprocess.check_output(difference, cwd=ROOT, text=True).splitlines()
+        if problem is None and self.changed_files:
+            problem = f"passed, but {self.changed_files[0]} has changed since the run began"
         elif problem is None:
             stamp.write_text(json.dumps({"tree": self.tree, "seconds": seconds}))
         elif not self.shows_output and not self.is_interrupted.is_set():
@@ -156,7 +176,8 @@ def stop_group(process: subprocess.Popen[bytes]) -> None:
 def excerpt(output: str) -> list[str]:
     """Returns the end of a failed step's output, after the first failed assertions of Rust, which can be far up."""
     assertions = re.findall(r"^thread .* panicked at .*\n.*\n", output, re.MULTILINE)[:ASSERTIONS_SHOWN]
-    return [*"".join(assertions).splitlines(), "...", *output.splitlines()[-LINES_SHOWN:]]
+    lines = [*"".join(assertions).splitlines(), "..." if output else "nothing", *output.splitlines()[-LINES_SHOWN:]]
+    return [line[:COLUMNS_SHOWN] for line in lines]
 
 
 def say(text: str) -> None:
@@ -169,7 +190,6 @@ def duration(seconds: float) -> str:
 
 
 def run_all(steps: list[Step], chosen: list[Step], again: bool) -> int:
-    STATE.mkdir(parents=True, exist_ok=True)
     began = time.monotonic()
     run = Run(shows_output=len(chosen) == 1)
     for number in (signal.SIGINT, signal.SIGTERM, signal.SIGHUP):
@@ -205,7 +225,7 @@ def main() -> int:
     parser.add_argument("--list", action="store_true", help="only list the steps, with their limits and groups")
     options = parser.parse_args()
 
-    steps = [Step(name, **step) for name, step in tomllib.loads((ROOT / "ci/steps.toml").read_text()).items()]
+    steps = load_steps()
     for name in options.names:
         if not any(name in (step.name, *step.groups) for step in steps):
             parser.error(f"there is no step or group {name!r}; --list shows them")
@@ -215,7 +235,15 @@ def main() -> int:
         for step in chosen if options.names else steps:
             print(f"{step.name:20} {step.minutes:3} min  {' '.join(step.groups)}")
         return 0
-    return run_all(steps, chosen, options.again)
+
+    # Two runs would share their ports, logs and binary.
+    STATE.mkdir(parents=True, exist_ok=True)
+    with (STATE / "lock").open("w") as lock:
+        try:
+            fcntl.flock(lock, fcntl.LOCK_EX | fcntl.LOCK_NB)
+        except BlockingIOError:
+            sys.exit("Another run is using this checkout. Wait for it, or interrupt it.")
+        return run_all(steps, chosen, options.again)
 
 
 if __name__ == "__main__":

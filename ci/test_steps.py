@@ -19,8 +19,8 @@ def start(tmp_path):
     commit = "git -c user.name=test -c user.email=test@example.org -c commit.gpgsign=false commit -qm test"
     subprocess.run(f"git init -q && git add . && {commit}", shell=True, cwd=tmp_path, check=True)
 
-    def start(minutes=1, **steps):
-        common = f"lane = 'nodes', groups = ['full'], minutes = {minutes}"
+    def start(minutes=1, lane="nodes", **steps):
+        common = f"lane = '{lane}', groups = ['full'], minutes = {minutes}"
         lines = [f"{name} = {{ run = '{run}', {common} }}" for name, run in steps.items()]
         (tmp_path / "ci/steps.toml").write_text("\n".join(lines))
         environment = os.environ | {"CARGO_TARGET_DIR": "target"}
@@ -46,15 +46,24 @@ def test_a_run_goes_on_after_a_failure_and_skips_what_has_passed_on_the_same_fil
 
 def test_a_step_that_hangs_or_changes_a_file_does_not_pass(start):
     assert results(start(minutes=0.001, hangs="exec sleep 60")) == (1, ["FAILED: over its limit of 0.001 min"])
-    assert results(start(edits="touch new")) == (1, ["passed, but files have changed since the run began"])
+    for lane in ("nodes", "setup"):
+        changed = f"passed, but {lane} has changed since the run began"
+        assert results(start(lane=lane, edits=f"touch {lane}", later="true")) == (1, [changed, "not run"])
 
 
-def test_an_interrupted_run_is_resumed(start, tmp_path):
+def test_a_misspelt_lane_does_not_drop_a_gate(start, capfd):
+    assert start(lane="node", red="false").wait() == 1
+    assert "the lane of red must be" in capfd.readouterr().err
+
+
+def test_an_interrupted_run_is_resumed(start, tmp_path, capfd):
     steps = {"first": "true", "second": "if mkdir target/begun; then exec sleep 60; fi", "third": "true"}
     process = start(**steps)
     while not (tmp_path / "target/begun").exists():
         assert process.poll() is None
         time.sleep(0.05)
+    assert start(**steps).wait() == 1
+    assert "Another run" in capfd.readouterr().err
     process.send_signal(signal.SIGTERM)
 
     assert results(process) == (130, ["passed", "interrupted", "not run"])

@@ -55,7 +55,7 @@ unset "${!CARTWHEEL_@}"
 
 cartwheel() {
   if [ "$1" = explore ]; then # It runs until Ctrl-C, and must have printed its address by then.
-    timeout --preserve-status --signal INT 120 cartwheel "$@" >explore.log 2>&1 &
+    timeout --foreground --preserve-status --signal INT 120 cartwheel "$@" >explore.log 2>&1 &
     wait_until $! explore.log grep '^open .*http' explore.log || return
     rm explore.log
     kill -ALRM $! # Makes `timeout` expire.
@@ -63,7 +63,7 @@ cartwheel() {
     return
   fi
   if [ "$1" != dev ] || [ "${2-}" = add ]; then
-    timeout 300 cartwheel "$@"
+    timeout --foreground 300 cartwheel "$@"
     return
   fi
   # `dev` runs until the end of the page. If it fails, stop, because later commands could reach someone else's

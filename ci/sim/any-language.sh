@@ -45,7 +45,7 @@ for language; do
       ;;
     riak)
       cp "$examples"/node/{package.json,fuzz.mjs} .
-      timeout 10m npm install --silent --no-audit
+      timeout --foreground 10m npm install --silent --no-audit
       program=(node fuzz.mjs)
       ;;
     celery)
@@ -58,7 +58,7 @@ for language; do
       ;;
     riakdown)
       cp "$root"/ci/sim/packages/*.mjs .
-      timeout 10m npm install --silent --no-audit --ignore-scripts --prefix . riakdown@1.3.0
+      timeout --foreground 10m npm install --silent --no-audit --ignore-scripts --prefix . riakdown@1.3.0
       program=(node riakdown.mjs)
       ;;
     *) echo "no such example: $language"; exit 2 ;;

@@ -7,6 +7,10 @@ set -euo pipefail
 cd "$(dirname "$0")/../.."
 first=${1:-$(($(date +%s) % 1000000 * 1000))}
 minutes=${2:-50}
+if [[ ! $first$minutes =~ ^[0-9]+$ ]]; then
+  echo "usage: just campaign [FIRST_SEED [MINUTES]], with whole numbers" >&2
+  exit 2
+fi
 
 # Each search, with its number of seeds in one round.
 searches=(histories:5000 data_types:150 large_data_types:50 corpus:128 cart:20 leader:200 drawn_drills:20 madsim:40 drills:1 scenarios:1)
