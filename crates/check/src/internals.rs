@@ -13,7 +13,8 @@ use crate::observations::{Attempt, Outage};
 #[derive(Clone, Debug, Default)]
 #[non_exhaustive]
 pub struct Internals {
-    /// Periods in which a fault made a node's disk stall or fail while the node kept running.
+    /// Periods in which a fault made a node's disk stall or fail while the node kept running. Only a stall is
+    /// total.
     pub disk_faults: Vec<Outage>,
     /// Periods in which requests queued a long time for a node's disk, for any reason.
     pub long_queues: Vec<Outage>,

@@ -49,6 +49,7 @@ pub(crate) use self::findings::Findings;
 use self::findings::found;
 use self::inspection::InspectionSchedule;
 use self::membership::cancels::CancelOracle;
+use self::membership::inventory::InventoryOracle;
 use self::membership::old_copies::OldCopyOracle;
 use self::membership::operator_acts::OperatorActOracle;
 use self::membership::placement::PlacementOracle;
@@ -150,6 +151,7 @@ pub(crate) struct Oracle {
 
     // Membership
     cancels: CancelOracle,
+    inventory: InventoryOracle,
     old_copies: OldCopyOracle,
     pub operator_acts: OperatorActOracle,
     placement: PlacementOracle,
@@ -249,6 +251,7 @@ impl Oracle {
         let saved = snapshot.disk(node.id()).cluster.as_ref();
         self.overlap.on_disk_restored(saved.map(|cluster| &cluster.ring));
         self.recovery.on_disk_restored(node.id());
+        self.inventory.on_disk_restored(snapshot, node.id());
         self.stale_disks.on_disk_restored(snapshot, node.id());
     }
 

@@ -2,6 +2,7 @@
 
 mod application;
 mod budgets;
+mod cold_keys;
 mod excuses;
 mod findings;
 mod loads;

@@ -38,6 +38,7 @@ pub(super) struct Timetables<'a> {
     /// Those faults in `any` during which nothing got through.
     total: Timetable,
     disk_faults: Timetable,
+    disk_stalls: Timetable,
     long_queues: Timetable,
     suspicions: Timetable,
     delays: Delays,
@@ -66,10 +67,12 @@ impl<'a> Timetables<'a> {
             ..
         } = observations;
         let of_internals = |list: fn(&Internals) -> &[Outage]| Timetable::of(internals.iter().flat_map(list));
+        let disk_faults = internals.iter().flat_map(|internals| &internals.disk_faults);
         Self {
             any: Timetable::of(outages.iter().chain(more)),
             total: Timetable::of(outages.iter().filter(|outage| outage.is_total)),
             disk_faults: of_internals(|internals| &internals.disk_faults),
+            disk_stalls: Timetable::of(disk_faults.filter(|fault| fault.is_total)),
             long_queues: of_internals(|internals| &internals.long_queues),
             suspicions: of_internals(|internals| &internals.suspicions),
             delays: *delays,
@@ -395,7 +398,20 @@ impl<'a> Case<'a> {
             tries += self.tries(self.attempt.node);
         }
 
-        has_timed_out && self.work_ns(from) + tries * self.run.delays.try_ns > self.failure.timeout_ns
+        let needed_ns = self.held_ns(from) + self.work_ns(from) + tries * self.run.delays.try_ns;
+        has_timed_out && needed_ns > self.failure.timeout_ns
+    }
+
+    /// Returns how long a stalled disk held a write before giving it back. Until then the write might still
+    /// have been applied, so no other node could coordinate it.
+    fn held_ns(&self, coordinator: u32) -> u64 {
+        let Attempt {
+            began_ns, ended_ns, ..
+        } = *self.attempt;
+        match self.run.disk_stalls.last_end(Part::Node(coordinator), ended_ns) {
+            Some(end_ns) if self.get.is_none() && end_ns < ended_ns => end_ns.saturating_sub(began_ns),
+            _ => 0,
+        }
     }
 
     /// Returns how long the attempt takes if every step is as slow as the slowest one at that time.

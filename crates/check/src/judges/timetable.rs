@@ -45,6 +45,11 @@ impl Timetable {
         periods[..started].last()
     }
 
+    /// Returns the end of the last outage of `part` that started at or before `ns`.
+    pub fn last_end(&self, part: Part, ns: u64) -> Option<u64> {
+        self.last(part, ns).map(|outage| outage.until_ns)
+    }
+
     /// Returns whether `part` was down at any time in the period.
     pub fn touches(&self, part: Part, from_ns: u64, until_ns: u64) -> bool {
         self.last(part, until_ns)

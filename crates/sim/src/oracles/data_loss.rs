@@ -98,6 +98,8 @@ impl Oracle {
                 };
                 if is_destroyed {
                     self.destroyed.insert(write);
+                    let is_refilling = |node, partition| self.recovery.is_refilling(node, partition);
+                    self.inventory.on_write_destroyed(snapshot, key, is_refilling);
                 }
             }
         }

@@ -112,6 +112,8 @@ impl Oracle {
         self.ring_converge.finish(snapshot, &mut self.findings);
         self.operator_acts
             .finish(snapshot, &self.known.losses, &mut self.findings);
+        let is_hit = |node| self.known.losses.has_lost(node) || self.in_doubt.contains(node);
+        self.inventory.finish(snapshot, is_hit, &mut self.findings);
         PlacementOracle::finish(snapshot, ring, &mut self.findings);
         self.findings.count(Promise::RingConverge, 1);
         self.findings.count(Promise::Placement, 1);

@@ -1,6 +1,7 @@
 //! Oracles for the ring and the members.
 
 pub(crate) mod cancels;
+pub(crate) mod inventory;
 pub(crate) mod old_copies;
 pub(crate) mod operator_acts;
 pub(crate) mod placement;

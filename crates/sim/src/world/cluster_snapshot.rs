@@ -4,7 +4,7 @@ use std::borrow::Cow;
 use std::cell::OnceCell;
 
 use cartwheel_core::id::NodeId;
-use cartwheel_core::ring::Ring;
+use cartwheel_core::ring::{Partition, Ring};
 use cartwheel_core::time::Instant;
 use cartwheel_core::version::Siblings;
 use cartwheel_core::{Key, Status};
@@ -155,9 +155,13 @@ impl<'a> ClusterSnapshot<'a> {
             return Cow::Borrowed(self.homes(key));
         }
 
+        Cow::Owned(self.home_sets(key, n).flatten().copied().collect())
+    }
+
+    /// Returns each set of `n` homes from which some ring version takes a quorum for `key`.
+    pub fn home_sets(&self, key: &Key, n: u8) -> impl Iterator<Item = &'a [NodeId]> {
         let rings = self.rings.versions.iter();
-        let sets = rings.flat_map(|(ring, _)| ring.write_home_sets(ring.partition(key.token()), n));
-        Cow::Owned(sets.flatten().copied().collect())
+        rings.flat_map(move |(ring, _)| ring.write_home_sets(ring.partition(key.token()), n))
     }
 
     /// Returns the homes of `key` for each ring version that a response may be based on.
@@ -185,10 +189,14 @@ impl<'a> ClusterSnapshot<'a> {
         superseded
     }
 
+    pub fn partition(&self, key: &Key) -> Partition {
+        key.token().partition(self.rings.homes.len() as u32)
+    }
+
     /// Returns the homes of `key` in any ring version that a response may be based on.
     pub fn homes(&self, key: &Key) -> &'a [NodeId] {
         let Rings { versions, homes, .. } = self.rings;
-        let partition = key.token().partition(homes.len() as u32);
+        let partition = self.partition(key);
         homes[partition.0 as usize].get_or_init(|| {
             let all = versions
                 .iter()

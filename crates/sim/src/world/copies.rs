@@ -84,7 +84,7 @@ impl<'a> ClusterSnapshot<'a> {
 }
 
 impl Disk {
-    fn readable_copy(&self, key: &Key) -> Option<&Siblings> {
+    pub fn readable_copy(&self, key: &Key) -> Option<&Siblings> {
         // A copy that its node has dropped disappears with the next sync.
         if self.is_damaged(key) || self.read(key).is_empty() {
             return None;

@@ -12,6 +12,7 @@ use cartwheel_testkit::traffic::problem::Symptom;
 use cartwheel_testkit::traffic::{DATA_TYPES, Worker};
 use tokio::time::Instant;
 
+use super::cold_keys::ColdKeys;
 use super::excuses::Lack;
 use super::findings::{Failure, Findings};
 use super::plan::{PROPS_CHANGE_MS, Plan, TAIL_MS};
@@ -28,6 +29,7 @@ pub struct State {
     findings: Arc<Mutex<Findings>>,
     workers: RefCell<VecDeque<Worker>>,
     sharers: RefCell<VecDeque<Sharer>>,
+    cold_keys: ColdKeys,
     has_changed_props: Cell<bool>,
     has_probed: Cell<bool>,
 }
@@ -82,6 +84,7 @@ impl State {
         Self {
             workers: RefCell::new(workers.collect()),
             sharers: RefCell::new((0..plan.sharers).map(Sharer::new).collect()),
+            cold_keys: ColdKeys::default(),
             has_probed: Cell::new(false),
             has_changed_props: Cell::new(false),
             plan,
@@ -92,6 +95,7 @@ impl State {
     async fn step(&self, visit: &Visit) {
         let client = visit.per_client(|| self.connect(visit));
         let turn = self.turn(visit, &client);
+        self.cold_keys.step(&turn).await;
 
         if visit.now() >= Duration::from_millis(PROPS_CHANGE_MS) && !self.has_changed_props.replace(true) {
             let n_val = self.plan.n.try_into().unwrap();
@@ -160,6 +164,7 @@ impl State {
             turn.findings().fail(Failure::WrongFinalValue, problem.text);
         }
 
+        self.cold_keys.verify(&turn).await?;
         sharing::verify(&turn, &Vec::from(self.sharers.take())).await?;
         turn.findings().is_verified = self.has_changed_props.get();
         Ok(())

@@ -9,7 +9,7 @@ use cartwheel_testkit::traffic::problem::Symptom;
 use super::findings::{Failure, Findings};
 use crate::plan::pick;
 
-const LOADS: [fn(&mut Draws) -> Load; 9] = [
+const LOADS: [fn(&mut Draws) -> Load; 10] = [
     small_queues,
     hung_disk,
     refill,
@@ -18,11 +18,15 @@ const LOADS: [fn(&mut Draws) -> Load; 9] = [
     refill_beside_stale_home,
     refill_with_read_errors,
     listings_at_last_node,
+    listings_during_one_fault,
     wrong_clock_in_isolation,
 ];
 
+const DURATION_MS: u64 = 7_000;
+
 /// A scenario, and its limits beside the simulator's own checks.
 struct Load {
+    duration_ms: u64,
     tables: String,
     limits: Vec<(Figure, u64)>,
 }
@@ -64,9 +68,13 @@ impl Figure {
 /// Runs one of the loads. Consecutive seeds take turns.
 pub fn run(seed: u64, findings: &mut Findings) {
     let draws = &mut Draws::from(mix(seed, 1));
-    let Load { tables, limits } = LOADS[(seed % LOADS.len() as u64) as usize](draws);
+    let Load {
+        duration_ms,
+        tables,
+        limits,
+    } = LOADS[(seed % LOADS.len() as u64) as usize](draws);
 
-    let text = format!("name = 'load'\nabout = ''\nduration = '7s'\nsettle = '10m'\n{tables}");
+    let text = format!("name = 'load'\nabout = ''\nduration = '{duration_ms}ms'\nsettle = '10m'\n{tables}");
     let report = Scenario::parse("load", &text).unwrap().run(seed);
     if !report.expectations_hold {
         findings.fail(Failure::Checker, format!("{report}\n{text}"));
@@ -106,6 +114,7 @@ fn small_queues(draws: &mut Draws) -> Load {
          registers = {{ keys = 100000, clients = 20, rate = {rate}, read = 0.0 }}"
     );
     Load {
+        duration_ms: DURATION_MS,
         tables,
         limits: vec![(Figure::CatchUpMs, 8_000)],
     }
@@ -122,6 +131,7 @@ fn hung_disk(draws: &mut Draws) -> Load {
          workload.registers = {{ keys = 100000, clients = 200, rate = 50, read = 0.0 }}"
     );
     Load {
+        duration_ms: DURATION_MS,
         tables,
         limits: vec![(Figure::PutP99Ms, 2_000)],
     }
@@ -143,6 +153,7 @@ fn refill(draws: &mut Draws) -> Load {
          registers = {{ keys = 3000, clients = 20, rate = 50, read = 0.0 }}"
     );
     Load {
+        duration_ms: DURATION_MS,
         tables,
         limits: vec![
             (Figure::CatchUpMs, 1_500 + 100 * 2 * distance_ms),
@@ -166,6 +177,7 @@ fn hints_after_load(draws: &mut Draws) -> Load {
          registers = {{ keys = 100000, clients = 20, rate = 250, read = 0.0 }}"
     );
     Load {
+        duration_ms: DURATION_MS,
         tables,
         limits: vec![(Figure::CatchUpMs, 1_500 + 64 * 2 * sync_ms)],
     }
@@ -185,6 +197,7 @@ fn refill_beside_clients(draws: &mut Draws) -> Load {
          registers = {{ keys = 3000, clients = 100, rate = {rate}, read = 0.5 }}"
     );
     Load {
+        duration_ms: DURATION_MS,
         tables,
         limits: vec![(Figure::GetMedianMs, 50)],
     }
@@ -193,6 +206,7 @@ fn refill_beside_clients(draws: &mut Draws) -> Load {
 /// Gets must wait for the one home that has every write, although the other two are nearer.
 fn refill_beside_stale_home(draws: &mut Draws) -> Load {
     Load {
+        duration_ms: DURATION_MS,
         tables: one_complete_home(draws, ""),
         limits: vec![(Figure::StaleReads, 0)],
     }
@@ -203,6 +217,7 @@ fn refill_with_read_errors(draws: &mut Draws) -> Load {
     let one_in = draws.between(10, 40);
     let errors = format!("{{ read_errors = {{ at = '4s', lasts = '3s', node = 2, one_in = {one_in} }} }}");
     Load {
+        duration_ms: DURATION_MS,
         tables: one_complete_home(draws, &errors),
         limits: Vec::new(),
     }
@@ -243,8 +258,43 @@ fn listings_at_last_node(draws: &mut Draws) -> Load {
          registers = {{ keys = 20, clients = 2, rate = 5, read = 1.0 }}"
     );
     Load {
+        duration_ms: DURATION_MS,
         tables,
         limits: vec![(Figure::FailedListings, 0)],
+    }
+}
+
+/// One fault leaves a majority of every key's homes, so a listing is complete, or fails at a node that lacks them.
+fn listings_during_one_fault(draws: &mut Draws) -> Load {
+    let (fault, target) = pick(
+        draws,
+        &[
+            ("partition", "side = [3, 4]"),
+            ("partition", "side = [3, 4]"),
+            ("partition", "side = [3]"),
+            ("restart", "node = 3"),
+            ("pause", "node = 3"),
+        ],
+    );
+    let lasts_ms = draws.between(300, 12_000);
+    let distance_ms = draws.between(1, 40);
+
+    let tables = format!(
+        "cluster = {{ defaults = 'real', nodes = 6, partitions = 16 }}
+         zone = [
+             {{ name = 'a', nodes = [1, 2], clients = [1] }},
+             {{ name = 'b', nodes = [3, 4] }},
+             {{ name = 'c', nodes = [5, 6], clients = [2] }},
+         ]
+         network.between_zones = '{distance_ms}ms'
+         listing.every = '30ms'
+         fault = [{{ {fault} = {{ at = '1s', lasts = '{lasts_ms}ms', {target} }} }}]
+         workload.registers = {{ keys = 40, clients = 2, rate = 10, read = 0.0 }}"
+    );
+    Load {
+        duration_ms: lasts_ms + 6_000,
+        tables,
+        limits: Vec::new(),
     }
 }
 
@@ -263,6 +313,7 @@ fn wrong_clock_in_isolation(draws: &mut Draws) -> Load {
          workload.registers = {{ keys = 20, clients = 5, rate = 20, read = 0.5 }}"
     );
     Load {
+        duration_ms: DURATION_MS,
         tables,
         limits: Vec::new(),
     }
@@ -271,7 +322,7 @@ fn wrong_clock_in_isolation(draws: &mut Draws) -> Load {
 #[test]
 #[ignore = "second tier: slow"]
 fn every_load_meets_its_budget() {
-    let seeds = std::env::var("CARTWHEEL_DRILL_SEEDS").map_or(0..36, |text| crate::parse_seeds(&text));
+    let seeds = std::env::var("CARTWHEEL_DRILL_SEEDS").map_or(0..40, |text| crate::parse_seeds(&text));
     for seed in seeds {
         let mut findings = Findings::default();
         run(seed, &mut findings);

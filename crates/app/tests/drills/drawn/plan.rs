@@ -60,6 +60,8 @@ pub struct Plan {
     pub sharers: u64,
     /// The number of counters that each update of the shared map increments.
     pub fields: u64,
+    /// Whether a new disk takes many seconds to refill, as one with more data would.
+    refills_slowly: bool,
     pub excuses: Excuses,
     faults: Vec<(String, Range<u64>)>,
 }
@@ -93,6 +95,7 @@ impl Plan {
             stops: 0,
             sharers: pick(draws, &[4, 16, 48]),
             fields: pick(draws, &[1, 1, 1, 1, 5, 30]),
+            refills_slowly: event == "during-recovery" && draws.below(2) == 0,
             excuses: Excuses::default(),
             faults: Vec::new(),
         };
@@ -141,9 +144,15 @@ impl Plan {
             .map(|second| format!("{{ at = '{second}s', rate = {} }}", self.rate(second)))
             .collect();
 
+        let throttle = if self.refills_slowly {
+            ", background_rate_min = 20, background_rate_max = 20"
+        } else {
+            ""
+        };
+
         let text = format!(
             "duration = '{duration_ms}ms'\nsettle = '10m'
-             cluster = {{ defaults = 'real', keeps_inventory = true, nodes = {nodes}, n = {n}, spares = 1 }}
+             cluster = {{ defaults = 'real', keeps_inventory = true, nodes = {nodes}, n = {n}, spares = 1{throttle} }}
              workload.cart = {{ clients = {CLIENTS}, carts = 1, rate = {} }}
              workload.rate_changes = [{}]\nfault = [{}]\n{}",
             self.rate(0),
@@ -152,6 +161,11 @@ impl Plan {
             zones(layout.sites, layout.distance_ms, CLIENTS),
         );
         Scenario::parse_for_application("drawn", &text).unwrap_or_else(|error| panic!("{error}\n{text}"))
+    }
+
+    /// Returns when the last fault begins.
+    pub fn last_fault_ms(&self) -> u64 {
+        self.faults.iter().map(|(_, ms)| ms.start).max().unwrap()
     }
 
     /// Returns whether the event has just ended, so that a node may be reachable but behind.
@@ -311,7 +325,7 @@ impl Plan {
         (self.node + draws.below(self.nodes - 1)) % self.nodes + 1
     }
 
-    fn dimensions(&self) -> [(&'static str, String); 9] {
+    fn dimensions(&self) -> [(&'static str, String); 10] {
         [
             ("event", self.event.into()),
             ("layout", self.layout.name.into()),
@@ -322,6 +336,7 @@ impl Plan {
             ("raises_n_val", self.raises_n_val.to_string()),
             ("sharers", self.sharers.to_string()),
             ("fields", self.fields.to_string()),
+            ("refills_slowly", self.refills_slowly.to_string()),
         ]
     }
 }
@@ -371,14 +386,14 @@ fn plans_are_valid_scenarios_and_cover_every_dimension() {
         plan.scenario();
     }
 
-    let counts: [usize; 9] = std::array::from_fn(|index| {
+    let counts: [usize; 10] = std::array::from_fn(|index| {
         let values: BTreeSet<_> = plans
             .iter()
             .map(|plan| plan.dimensions()[index].clone())
             .collect();
         values.len()
     });
-    assert_eq!(counts, [EVENTS.len() + PAIRS.len(), 6, 3, 2, 3, 2, 2, 3, 3]);
+    assert_eq!(counts, [EVENTS.len() + PAIRS.len(), 6, 3, 2, 3, 2, 2, 3, 3, 2]);
     for lasts_ms in [0..1_000, 540_000..600_000] {
         assert!(
             plans

@@ -245,7 +245,7 @@ pub async fn verify(turn: &Turn<'_>, sharers: &[Sharer]) -> Result<(), Error> {
 }
 
 /// Retries a write until it succeeds, so that the final state is known even after a failed call.
-async fn persist(turn: &Turn<'_>, mut write: impl AsyncFnMut() -> Result<(), Error>) {
+pub async fn persist(turn: &Turn<'_>, mut write: impl AsyncFnMut() -> Result<(), Error>) {
     loop {
         let began = turn.visit.now();
         let Err(error) = write().await else { return };

@@ -145,6 +145,23 @@ fn one_stalled_disk_excuses_neither_a_refusal_nor_a_get() {
 }
 
 #[test]
+fn a_write_that_a_stalled_disk_gives_back_must_succeed_if_enough_time_is_left() {
+    let excuse = |until_ms, is_total| {
+        let mut fixture = Fixture::new();
+        fixture.outcome = Outcome::Refused;
+        fixture.internals.disk_faults.push(Outage {
+            is_total,
+            ..outage(Part::Node(1), 4_900, until_ms)
+        });
+        fixture.excuse_of_write()
+    };
+
+    assert_eq!(excuse(5_190, true), Some(ShortTimeout));
+    assert_eq!(excuse(5_170, true), None);
+    assert_eq!(excuse(5_190, false), None);
+}
+
+#[test]
 fn detection_time_needs_a_fault_and_ends_with_the_first_message() {
     let mut fixture = Fixture::new();
     let links = |until_ms| {

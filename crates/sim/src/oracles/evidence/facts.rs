@@ -173,7 +173,12 @@ impl Facts {
             .map_or(until_ns, |previous| previous.end.max(until_ns));
         *stall = Some(began_ns..ends_ns);
 
-        self.on_disk_fault(node, now_ns, until_ns);
+        self.disk_faults.push(Outage {
+            part: Part::Node(node.number()),
+            period: now_ns..=until_ns,
+            is_total: true,
+        });
+        self.on_disturbance(now_ns, until_ns);
     }
 
     pub fn on_disk_fault(&mut self, node: NodeIndex, from_ns: u64, until_ns: u64) {

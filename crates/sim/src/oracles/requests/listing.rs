@@ -2,8 +2,8 @@
 //! key that all the key's homes have held durably since the listing started, and no key that no disk has held
 //! since then.
 //!
-//! A listing asks a majority of the homes, so it may miss a key that only some homes held. There is one
-//! exception: after a bucket gains homes, its old keys may exist only on their first homes, and the listing
+//! Unless it is marked as partial, it also reflects every write and delete that a [majority](majority) of the
+//! homes held. After a bucket gains homes, its old keys may exist only on their first homes, and the listing
 //! must contain them if it could ask those homes. It need not contain a key that another disk knows to be
 //! deleted.
 //!
@@ -14,6 +14,8 @@
 //! when the listing started.
 //!
 //! The same holds for index entries, and for a page between its first and last entry.
+
+mod majority;
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -26,6 +28,7 @@ use cartwheel_core::listing::{
 };
 use cartwheel_core::version::{Policy, Siblings};
 
+use self::majority::Majority;
 use super::recovery::RecoveryOracle;
 use crate::oracles::Findings;
 use crate::oracles::findings::found;
@@ -68,6 +71,7 @@ struct ActiveListing {
     /// The keys that the listing must also contain if it asks all first homes. Their buckets may have gained
     /// homes, and their first homes have held them since the listing started.
     required_of_first_homes: BTreeSet<Key>,
+    majority: Majority,
     /// Whether a home has refused a page, or the ring has changed, so that other homes may be asked.
     is_replanned: bool,
     /// The keys that the listing may contain, because at least one disk has held them since it started.
@@ -189,6 +193,7 @@ impl ListingOracle {
             began_ns: snapshot.at_ns,
             required: required.cloned().collect(),
             required_of_first_homes: keys_of_first_homes(snapshot, node, &undeleted, &durable, findings),
+            majority: Majority::of(snapshot, node, &permitted, &durable, findings),
             hidden: hidden.cloned().collect(),
             states: self.has_expiry.then(|| states_of(snapshot, &permitted)),
             permitted,
@@ -267,12 +272,14 @@ impl ListingOracle {
             }
             if state().is_found() {
                 running.permitted.insert(key.clone());
+                running.majority.deleted.remove(key);
                 if let Some(states) = &mut running.states {
                     states.push((key.clone(), state().clone()));
                 }
             } else {
                 running.required.remove(key);
                 running.required_of_first_homes.remove(key);
+                running.majority.present.remove(key);
             }
         }
     }
@@ -303,6 +310,7 @@ impl ListingOracle {
             running
                 .required_of_first_homes
                 .retain(|key| !snapshot.first_homes(key, 1).contains(&node) || disk.read(key).is_found());
+            running.majority.on_disk_changed(snapshot, node);
 
             let stored = disk
                 .keys()
@@ -355,6 +363,7 @@ impl ActiveListing {
         for key in self.hidden.iter().filter(|key| findings.one_value.contains(key)) {
             self.required.remove(key);
             self.required_of_first_homes.remove(key);
+            self.majority.present.remove(key);
         }
     }
 
@@ -373,6 +382,7 @@ impl ActiveListing {
             if !state.is_found() || (is_hidden(&state) && findings.one_value.contains(key)) {
                 self.required.remove(key);
                 self.required_of_first_homes.remove(key);
+                self.majority.present.remove(key);
             }
         }
     }
@@ -399,11 +409,7 @@ impl ActiveListing {
         };
 
         for (key, state) in self.states.iter().flatten() {
-            let policy = if findings.one_value.contains(key) {
-                Policy::OneValue
-            } else {
-                Policy::KeepSiblings
-            };
+            let policy = policy_of(key, findings);
             let certain = terms_of(&state.expired(expiry.latest_wall).visible(policy));
 
             let terms = all.entry(key.clone()).or_insert_with(|| Terms {
@@ -473,6 +479,10 @@ impl ActiveListing {
             let why = "which all its homes held throughout";
             report(Some(missing), &format!("lacks {missing}, {why}"));
         }
+        if let Some(missing) = self.majority.present.iter().find(lacks) {
+            let why = "which a majority of its homes held throughout";
+            report(Some(missing), &format!("lacks {missing}, {why}"));
+        }
         if let Some(missing) = self.required_of_first_homes.iter().find(lacks) {
             let why = "which its first home held throughout, and its bucket may have gained homes";
             report(Some(missing), &format!("lacks {missing}, {why}"));
@@ -486,7 +496,8 @@ impl ActiveListing {
         report: &mut impl FnMut(Option<&Key>, &str),
     ) {
         let entries = |key| self.entries(key, terms.get(key).map(|key_terms| &key_terms.of_any_state));
-        let permitted: BTreeSet<Entry> = self.permitted.iter().flat_map(entries).collect();
+        let undeleted = self.permitted.difference(&self.majority.deleted);
+        let permitted: BTreeSet<Entry> = undeleted.flat_map(entries).collect();
         if let Some(unexpected) = returned.iter().find(|returned| !permitted.contains(**returned)) {
             let key = match &self.query {
                 Query::Keys { bucket, .. } | Query::Index { bucket, .. } => {
@@ -495,6 +506,9 @@ impl ActiveListing {
                 Query::Buckets { .. } => None,
             };
             let mut problem = format!("has {}, which no disk held", unexpected.key.escape_ascii());
+            if !self.majority.deleted.is_empty() {
+                problem += ", or which a majority of its homes had deleted";
+            }
             if self.states.is_some() {
                 problem += ", or which had expired";
             }
@@ -595,12 +609,16 @@ fn keys_of_first_homes(
     required
 }
 
-fn is_deleted_on_some_disk(snapshot: &ClusterSnapshot<'_>, key: &Key, findings: &Findings) -> bool {
-    let policy = if findings.one_value.contains(key) {
+fn policy_of(key: &Key, findings: &Findings) -> Policy {
+    if findings.one_value.contains(key) {
         Policy::OneValue
     } else {
         Policy::KeepSiblings
-    };
+    }
+}
+
+fn is_deleted_on_some_disk(snapshot: &ClusterSnapshot<'_>, key: &Key, findings: &Findings) -> bool {
+    let policy = policy_of(key, findings);
     snapshot.first_homes(key, 1).iter().any(|home| {
         let held = snapshot.disk(*home).read(key);
         snapshot
@@ -648,6 +666,7 @@ mod tests {
             began_ns: 0,
             required: BTreeSet::new(),
             required_of_first_homes: [key()].into(),
+            majority: Majority::default(),
             is_replanned: false,
             permitted: BTreeSet::new(),
             hidden: BTreeSet::new(),

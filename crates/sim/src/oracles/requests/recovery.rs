@@ -91,6 +91,10 @@ impl RecoveryOracle {
         }
     }
 
+    pub fn is_refilling(&self, node: NodeId, partition: Partition) -> bool {
+        self.0.get(&node).is_some_and(|lost| lost.contains(&partition))
+    }
+
     /// Returns whether `node` has lost the partition of `key`, and not fetched it yet.
     pub fn lacks(&self, snapshot: &ClusterSnapshot<'_>, node: NodeId, key: &Key) -> bool {
         self.0
