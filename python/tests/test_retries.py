@@ -98,6 +98,40 @@ def test_attempts_in_doubt_are_counted_for_a_generated_id(request_id: str | None
         assert world.headers("X-Cartwheel-Attempt") == numbers
 
 
+@pytest.mark.parametrize(
+    "write",
+    [
+        lambda client, **options: client.put("b", "k", "v", **options),
+        lambda client, **options: client.delete("b", "k", "context", **options),
+        lambda client, **options: client.set("b", "k", bucket_type="sets").add("milk", **options),
+        lambda client, **options: client.counter("b", "k", bucket_type="counters").increment(**options),
+    ],
+)
+def test_a_retry_by_id_continues_to_number_the_attempts(write) -> None:
+    world = Script(*[cartwheel.TimedOut] * 5)
+    with pytest.raises(cartwheel.TimedOut) as caught:
+        write(world.client)
+    write(world.client, request_id=caught.value.request_id)
+    assert world.headers("X-Cartwheel-Attempt") == [None, "1", "2", "3", "4", "5"]
+
+
+@pytest.mark.parametrize("own_id", [None, "7" * 32])
+def test_a_delete_that_is_retried_by_id_spares_a_later_write(own_id: str | None) -> None:
+    world = Script(*[cartwheel.TimedOut] * 4)
+    send, contexts = world.send, iter(["first", "later"])
+
+    def send_to_changing_key(node: int, request: Request, timeout: float) -> Response:
+        if request.method == "GET" and request != PING:
+            return Response(200, {"x-riak-vclock": next(contexts), "content-type": "text/plain"}, b"v")
+        return send(node, request, timeout)
+
+    world.send = send_to_changing_key
+    with pytest.raises(cartwheel.TimedOut) as caught:
+        world.client.delete("b", "k", request_id=own_id)
+    world.client.delete("b", "k", request_id=caught.value.request_id)
+    assert world.headers("X-Riak-Vclock") == ["first"] * 5
+
+
 def test_the_id_of_a_numbered_write_serves_no_other_value_or_context() -> None:
     world = Script(*[cartwheel.TimedOut] * 4)
     with pytest.raises(cartwheel.TimedOut) as caught:

@@ -29,7 +29,7 @@ pub use self::freshness::entries_of;
 use self::freshness::{Acknowledged, lacks};
 #[cfg(feature = "command")]
 pub use self::http::Chunks;
-use self::node::{Answered, Question, SimulatedNode};
+use self::node::{Answered, ListingResult, Question, SimulatedNode};
 pub use self::pb::Frames;
 pub use self::traffic::Traffic;
 use self::validity::KeysOfActors;
@@ -119,7 +119,9 @@ enum Next {
 fn is_answer(input: &AppInput) -> bool {
     use ClientError::{Invalid, Refused, SiblingsTooLarge, Unfit};
     match input {
-        AppInput::Executed(_, Ok(_)) | AppInput::Listed(_, Ok(_)) | AppInput::Changed(_, Ok(())) => true,
+        AppInput::Executed(_, Ok(_))
+        | AppInput::Listed { result: Ok(_), .. }
+        | AppInput::Changed(_, Ok(())) => true,
         AppInput::Executed(_, Err(AttemptFailure::Error(error))) => matches!(
             error,
             Unfit(_) | Refused(_) | Invalid(_) | SiblingsTooLarge { .. }
@@ -241,7 +243,11 @@ impl<'a> Gateway<'a> {
                 story.end_execution(cluster, ticket, &result);
                 (ticket, self.on_executed(cluster, ticket, result)?)
             }
-            AppInput::Listed(ticket, result) => {
+            AppInput::Listed {
+                ticket,
+                result,
+                is_partial,
+            } => {
                 let served = self.requests.get_mut(&ticket)?;
                 let client = served.client;
                 let (listing, began_ns) = served.listing.take()?;
@@ -251,7 +257,13 @@ impl<'a> Gateway<'a> {
                     Ok(entries) => Ok(self.on_entries(client, &listing, began_ns, entries)),
                     Err(error) => Err(error),
                 };
-                (ticket, Next::Resume(Answered::Listed(result)))
+                (
+                    ticket,
+                    Next::Resume(Answered::Listed(ListingResult {
+                        entries: result,
+                        is_partial,
+                    })),
+                )
             }
             AppInput::Changed(ticket, result) => (ticket, Next::Resume(Answered::Changed(result))),
             AppInput::Start | AppInput::Visit(_) | AppInput::Converged => return None,
@@ -480,11 +492,11 @@ impl<'a> Gateway<'a> {
                 }
                 // The node is down, so the client gets a connection error or no reply.
                 Question::Props(_) | Question::PreferenceList(_) => _ = self.try_round_trip(cluster, ticket),
-                Question::List(listing) => {
+                Question::List(listing, pr) => {
                     served.listing = Some((listing.clone(), cluster.now_ns()));
                     self.try_round_trip(cluster, ticket)?;
                     story.begin_listing(cluster.now_ns(), Route { ticket, client, node }, &listing.query);
-                    cluster.list(ticket, node, listing);
+                    cluster.list(ticket, node, listing, pr);
                 }
                 Question::Change(op) => {
                     self.try_round_trip(cluster, ticket)?;

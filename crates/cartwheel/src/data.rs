@@ -35,8 +35,12 @@ pub enum Command {
     /// Exits with status 3 if the key had no value.
     Delete(Connected<write::DeleteArgs>),
     /// List the keys in a bucket, in sorted order.
+    ///
+    /// Exits with status 3 if the listing is partial, because most replicas of some keys are unavailable.
     Keys(Connected<bucket::KeysArgs>),
     /// List, measure or delete buckets.
+    ///
+    /// Exits with status 3 if the listing is partial, because most replicas of some keys are unavailable.
     Bucket(Connected<bucket::Args>),
     /// Show a key on each of its replicas: versions, vector clocks, hints and differences.
     ///

@@ -4,6 +4,7 @@ use std::time::Duration;
 
 use crate::client::{Client, ClientInner};
 use crate::connection::Credentials;
+use crate::datatype::OpenUpdates;
 use crate::error::Error;
 use crate::node::Node;
 use crate::tls::Tls;
@@ -206,6 +207,7 @@ impl Builder {
             limits,
             named_writes: self.named_writes,
             selections: 0.into(),
+            open_updates: OpenUpdates::default(),
         }))
     }
 }

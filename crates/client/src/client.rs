@@ -13,6 +13,7 @@ use cartwheel_riak::pb::message::{CodedMessage, RpbGetServerInfoResp};
 use crate::bucket::{Bucket, BucketType};
 use crate::builder::{Builder, Limits};
 use crate::call::Call;
+use crate::datatype::OpenUpdates;
 use crate::deadline::Deadline;
 use crate::error::Error;
 use crate::node::{Lease, Node};
@@ -54,6 +55,7 @@ pub(crate) struct ClientInner {
     pub named_writes: bool,
     /// Incremented on each selection, so that equally loaded nodes take turns.
     pub selections: AtomicUsize,
+    pub open_updates: OpenUpdates,
 }
 
 /// A node's name and version.
@@ -136,6 +138,7 @@ impl Client {
                 limits,
                 named_writes: *named_writes,
                 selections: 0.into(),
+                open_updates: OpenUpdates::default(),
             }),
             deadline: None,
         }

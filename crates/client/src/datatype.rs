@@ -10,6 +10,7 @@
 
 mod kind;
 mod map;
+mod open_updates;
 mod ops;
 mod seen;
 
@@ -26,6 +27,7 @@ pub use self::kind::{CounterKind, GSetKind, HllKind, Kind, MapKind, SetKind};
 pub use self::map::{FieldType, MapOps, MapValue};
 pub use self::ops::{CounterOps, ElementOps, FlagOps, RegisterOps, SetOps};
 
+pub(crate) use self::open_updates::OpenUpdates;
 use self::seen::Seen;
 use crate::bucket::Bucket;
 use crate::call::{Call, RetryPolicy};
@@ -393,16 +395,27 @@ impl<K: Kind> DataType<K> {
             RetryPolicy::Never
         };
 
-        let message = self.update_request(client, op, context);
+        let mut message = self.update_request(client, op, context);
         let pending = std::mem::take(&mut self.pending);
         let id = self.pending_id.take();
+
+        let own_id = message.request_id.clone().filter(|_| id.is_some());
+        let stand_in = crate::simulation::stand_in(&client.inner);
+        let open_updates = &stand_in.as_ref().unwrap_or(&client.inner).open_updates;
+        self.last_attempt = own_id
+            .as_ref()
+            .map(|id| open_updates.begin(id))
+            .unwrap_or_default();
+        message.attempt = Some(self.last_attempt.load(Ordering::Relaxed)).filter(|attempt| *attempt > 0);
 
         // Prepare the resend before sending, because the caller may drop this future before the response
         // arrives.
         self.unconfirmed = is_repeatable.then(|| (message.clone(), retry));
-        self.last_attempt = Arc::default();
 
         let result = self.send(client, &message, retry).await;
+        if let (Ok(()), Some(id)) = (&result, &own_id) {
+            open_updates.confirm(id);
+        }
         if let Err(error) = &result
             && error.fate() == Fate::NotDone
         {

@@ -2,6 +2,7 @@
 
 use std::io::ErrorKind;
 use std::pin::Pin;
+use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::task::{Context as TaskContext, Poll};
 use std::time::Duration;
 
@@ -22,6 +23,7 @@ use crate::deadline::{Deadline, Timeouts};
 use crate::error::{Error, Fate};
 use crate::node::Lease;
 use crate::options::to_milliseconds;
+use crate::quorum::Quorum;
 
 /// A node's default timeout for a listing.
 const NODE_TIMEOUT: Duration = Duration::from_mins(1);
@@ -37,12 +39,38 @@ const NODE_TIMEOUT: Duration = Duration::from_mins(1);
 pub struct Listing<T> {
     items: Pin<Box<dyn Stream<Item = Result<T, Error>> + Send>>,
     timeout: Duration,
+    shared: Shared,
 }
 
-struct Progress<F> {
+/// What a [`Listing`] shares with the stream of its parts.
+#[derive(Clone, Default)]
+pub(crate) struct Shared(Arc<Mutex<Coverage>>);
+
+#[derive(Default)]
+pub(crate) struct Coverage {
+    /// The wire format of PR.
+    pub pr: Option<u32>,
+    pub is_partial: bool,
+}
+
+impl Shared {
+    pub fn lock(&self) -> MutexGuard<'_, Coverage> {
+        self.0.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+}
+
+/// The content of one message of a response.
+pub(crate) struct Part<T> {
+    pub items: Vec<T>,
+    pub is_last: bool,
+    pub is_partial: bool,
+}
+
+struct Progress<R, F> {
     client: Client,
-    call: Call,
-    /// Splits a message into its items and whether it is the last one.
+    timeout: Option<Duration>,
+    shared: Shared,
+    request: R,
     split: F,
     /// The connection on which the response arrives, or `None` before the request is sent.
     lease: Option<Lease>,
@@ -51,25 +79,31 @@ struct Progress<F> {
 impl<T: Send + Sync + 'static> Listing<T> {
     pub(crate) fn from_parts(
         timeout: Duration,
+        shared: Shared,
         parts: impl Stream<Item = Result<Vec<T>, Error>> + Send + 'static,
     ) -> Self {
         Self {
             items: Box::pin(parts.map_ok(|items| iter(items).map(Ok)).try_flatten()),
             timeout,
+            shared,
         }
     }
 
-    /// Creates a listing from the response to `call`. The response consists of messages of type `A`. `split`
-    /// returns the items of a message, and whether it is the last one.
-    pub(crate) fn from_call<A: CodedMessage + Default + 'static>(
+    /// Creates a listing from the response to a request, which `request` builds for the listing's PR. The
+    /// response consists of messages of type `A`.
+    pub(crate) fn from_request<M: CodedMessage + 'static, A: CodedMessage + Default + 'static>(
         client: Client,
-        call: Call,
-        split: impl Fn(A) -> (Vec<T>, bool) + Send + Sync + 'static,
+        timeout: Option<Duration>,
+        request: impl Fn(Option<u32>) -> M + Send + Sync + 'static,
+        split: impl Fn(A) -> Part<T> + Send + Sync + 'static,
     ) -> Self {
-        let timeout = call.timeout.unwrap_or(client.inner.limits.timeout);
+        let total_timeout = timeout.unwrap_or(client.inner.limits.timeout);
+        let shared = Shared::default();
         let start = Progress {
             client,
-            call,
+            timeout,
+            shared: shared.clone(),
+            request: move |pr| Call::new(&request(pr), RetryPolicy::Read, timeout),
             split,
             lease: None,
         };
@@ -80,27 +114,42 @@ impl<T: Send + Sync + 'static> Listing<T> {
                 return Ok(None);
             };
 
-            let Progress {
-                client, call, lease, ..
-            } = &mut progress;
-            let timeouts = Timeouts {
-                silence: client.inner.limits.attempt_timeout,
-                ..Timeouts::until(client.deadline(call.timeout))
-            };
-            let (message, lease) = match lease.take() {
-                None => client.call(call, decode).await?,
-                Some(lease) => next_message(lease, timeouts).await?,
+            let client = &progress.client;
+            let (message, lease) = if let Some(lease) = progress.lease.take() {
+                let timeouts = Timeouts {
+                    silence: client.inner.limits.attempt_timeout,
+                    ..Timeouts::until(client.deadline(progress.timeout))
+                };
+                next_message(lease, timeouts).await?
+            } else {
+                let call = (progress.request)(progress.shared.lock().pr);
+                client.call(&call, decode).await?
             };
 
-            let (items, is_last) = (progress.split)(message);
-            if is_last {
+            let part = (progress.split)(message);
+            progress.shared.lock().is_partial |= part.is_partial;
+            if part.is_last {
                 lease.release();
-                return Ok(Some((items, None)));
+                return Ok(Some((part.items, None)));
             }
             progress.lease = Some(lease);
-            Ok(Some((items, Some(progress))))
+            Ok(Some((part.items, Some(progress))))
         });
-        Self::from_parts(timeout, parts)
+        Self::from_parts(total_timeout, shared, parts)
+    }
+
+    /// Sets PR: the listing fails unless it reads this many primary replicas of every key. With a majority, it
+    /// is never [partial](Self::is_partial). Call this before reading any item.
+    #[must_use]
+    pub fn pr(self, quorum: impl Into<Quorum>) -> Self {
+        self.shared.lock().pr = Some(quorum.into().code());
+        self
+    }
+
+    /// Returns whether the node has had to do without a majority of some keys' primary replicas. The listing
+    /// may then lack keys, or have deleted ones. The answer is final once the listing has ended.
+    pub fn is_partial(&self) -> bool {
+        self.shared.lock().is_partial
     }
 
     /// Returns the next item, or `None` at the end of the listing or after an error.
@@ -114,9 +163,19 @@ impl<T: Send + Sync + 'static> Listing<T> {
     ///
     /// Returns the first error, such as a timeout or a broken connection, and discards the items received
     /// before it.
-    pub async fn all(self) -> Result<Vec<T>, Error> {
+    pub async fn all(mut self) -> Result<Vec<T>, Error> {
+        self.read_to_end().await
+    }
+
+    /// Like [`all`](Self::all), but keeps the listing, so that it can say whether it
+    /// [is partial](Self::is_partial).
+    ///
+    /// # Errors
+    ///
+    /// Fails like [`all`](Self::all).
+    pub async fn read_to_end(&mut self) -> Result<Vec<T>, Error> {
         let deadline = Deadline::after(self.timeout);
-        timeout_at(deadline.at, self.items.try_collect())
+        timeout_at(deadline.at, self.items.as_mut().try_collect())
             .await
             .map_err(|_| deadline.error(Fate::NotDone))?
     }
@@ -169,10 +228,20 @@ impl Bucket {
             bucket: self.name.clone(),
             bucket_type: self.bucket_type.clone(),
             timeout: node_timeout_ms(&self.client),
+            return_partial: Some(true),
+            pr: None,
         };
-        let call = Call::new(&message, RetryPolicy::Read, None);
-        let split = |response: RpbListKeysResp| (response.keys, response.done == Some(true));
-        Listing::from_call(self.client.clone(), call, split)
+        let request = move |pr| RpbListKeysReq {
+            pr,
+            ..message.clone()
+        };
+        Listing::from_request(self.client.clone(), None, request, |response: RpbListKeysResp| {
+            Part {
+                is_last: response.done(),
+                is_partial: response.partial(),
+                items: response.keys,
+            }
+        })
     }
 }
 
@@ -185,9 +254,22 @@ impl BucketType {
             stream: Some(true),
             bucket_type,
             timeout: node_timeout_ms(&self.client),
+            return_partial: Some(true),
+            pr: None,
         };
-        let call = Call::new(&message, RetryPolicy::Read, None);
-        let split = |response: RpbListBucketsResp| (response.buckets, response.done == Some(true));
-        Listing::from_call(self.client.clone(), call, split)
+        let request = move |pr| RpbListBucketsReq {
+            pr,
+            ..message.clone()
+        };
+        Listing::from_request(
+            self.client.clone(),
+            None,
+            request,
+            |response: RpbListBucketsResp| Part {
+                is_last: response.done(),
+                is_partial: response.partial(),
+                items: response.buckets,
+            },
+        )
     }
 }

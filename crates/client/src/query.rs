@@ -8,7 +8,7 @@ use futures_util::stream::try_unfold;
 use crate::bucket::Bucket;
 use crate::call::{Call, RetryPolicy};
 use crate::error::Error;
-use crate::listing::{Listing, node_timeout_ms};
+use crate::listing::{Listing, Part, Shared, node_timeout_ms};
 use crate::options::setters;
 
 /// A secondary index query. Call [`entries`](Self::entries) or [`page`](Self::page) to send it.
@@ -37,6 +37,8 @@ pub struct Page {
     pub entries: Vec<IndexEntry>,
     /// The value to pass to [`Query::page`] for the next page, or `None` if this is the last page.
     pub continuation: Option<Continuation>,
+    /// Whether the page may be out of date. See [`Listing::is_partial`].
+    pub is_partial: bool,
 }
 
 /// An opaque token that marks the end of a page.
@@ -93,6 +95,7 @@ impl Query {
             index: index.into(),
             qtype: kind as i32,
             timeout: node_timeout_ms(&bucket.client),
+            return_partial: Some(true),
             ..RpbIndexReq::default()
         };
         Self {
@@ -105,6 +108,8 @@ impl Query {
     setters! {
         /// Sets the timeout for each page, and for [`Listing::all`], including all retries.
         timeout: timeout,
+        /// Sets PR, as [`Listing::pr`] does.
+        pr: quorum,
     }
 
     /// Requests the index value of each entry too. Only range queries need this.
@@ -147,6 +152,7 @@ impl Query {
             .filter(|token| !token.is_empty())
             .map(Continuation);
         Ok(Page {
+            is_partial: response.partial(),
             entries: entries(&self.message, response),
             continuation,
         })
@@ -158,30 +164,38 @@ impl Query {
             return self.read_pages();
         }
 
-        let message = RpbIndexReq {
+        let message = self.message.clone();
+        let request = move |pr: Option<u32>| RpbIndexReq {
             stream: Some(true),
-            ..self.message
+            pr: pr.or(message.pr),
+            ..message.clone()
         };
-        let call = Call::new(&message, RetryPolicy::Read, self.timeout);
-        Listing::from_call(self.bucket.client, call, move |response: RpbIndexResp| {
-            let is_last = response.done == Some(true);
-            (entries(&message, response), is_last)
-        })
+        let split = move |response: RpbIndexResp| Part {
+            is_last: response.done(),
+            is_partial: response.partial(),
+            items: entries(&self.message, response),
+        };
+        Listing::from_request(self.bucket.client, self.timeout, request, split)
     }
 
     fn read_pages(self) -> Listing<IndexEntry> {
         let timeout = self.timeout.unwrap_or(self.bucket.client.inner.limits.timeout);
+        let shared = Shared::default();
 
-        let pages = try_unfold((self, NextPage::First), async |(query, next)| {
+        let start = (self, shared.clone(), NextPage::First);
+        let pages = try_unfold(start, async |(mut query, shared, next)| {
+            query.message.pr = shared.lock().pr.or(query.message.pr);
             let page = match next {
                 NextPage::First => query.page(None).await?,
                 NextPage::After(continuation) => query.page(Some(continuation)).await?,
                 NextPage::End => return Ok(None),
             };
+
+            shared.lock().is_partial |= page.is_partial;
             let next = page.continuation.map_or(NextPage::End, NextPage::After);
-            Ok(Some((page.entries, (query, next))))
+            Ok(Some((page.entries, (query, shared, next))))
         });
-        Listing::from_parts(timeout, pages)
+        Listing::from_parts(timeout, shared, pages)
     }
 }
 

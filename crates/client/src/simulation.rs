@@ -12,6 +12,7 @@ use serde_json::{Map, Value};
 
 use crate::client::ClientInner;
 pub use crate::connection::Transport;
+use crate::datatype::OpenUpdates;
 use crate::error::Error;
 pub use crate::escapes::{Campaign, RUN_THREAD};
 use crate::node::Node;
@@ -91,6 +92,7 @@ pub(crate) fn stand_in(client: &Arc<ClientInner>) -> Option<Arc<ClientInner>> {
             limits,
             named_writes: client.named_writes,
             selections: 0.into(),
+            open_updates: OpenUpdates::default(),
         });
         stand_ins.push(StandIn {
             original: Arc::downgrade(client),

@@ -176,7 +176,8 @@ impl Node {
             Input::Peer { from, message } => machines.on_peer(cx, from, message),
             Input::Storage(completion) => machines.on_storage(cx, completion),
             Input::Timeout => machines.on_timeout(cx),
-            Input::Coverage(request) => machines.on_listing(cx, request),
+            Input::Coverage(request) => machines.on_listing(cx, request, None),
+            Input::ListingWithPr(request, pr) => machines.on_listing(cx, request, Some(pr)),
             Input::Clock(reading) => {
                 // Drivers rely on a reading having no outputs, so the follow-up is skipped.
                 machines.on_clock_reading(cx, reading);

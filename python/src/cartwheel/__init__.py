@@ -25,6 +25,7 @@ from ._errors import (
 from ._escapes import real_nodes
 from ._fuzz import Failure, Summary, fuzz
 from ._lab import Interrupted, Report, run, sweep
+from ._listings import Names
 from ._objects import Content, Object
 
 __all__ = [
@@ -45,6 +46,7 @@ __all__ = [
     "Hll",
     "Interrupted",
     "Map",
+    "Names",
     "NoSuchType",
     "NotPresent",
     "Object",

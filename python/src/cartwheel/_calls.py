@@ -13,7 +13,7 @@ from typing import Literal, TypeVar
 from . import _errors as errors
 from . import _escapes as escapes
 from ._messages import CONNECT_TIMEOUT, Request, Response
-from ._nodes import Node, Nodes
+from ._nodes import Node, Nodes, remember
 from ._responses import Reader, interpret
 from ._world import SIMULATED, AsyncWorld, Simulated, World
 
@@ -75,12 +75,17 @@ class Call:
         index, is_pinned, in_doubt, silences, attempt = -1, False, 0, 0, 0
         error: errors.Error | None = None
         tried: dict[int, int] = {}
+        # An attempt supersedes only those with lower numbers, including those of earlier calls with the same ID.
+        numbered_id = request.headers["X-Cartwheel-Request-Id"].lower() if kind == "numbered write" else ""
+        earlier = self._nodes.open_writes.get(numbered_id, 0)
         while (seconds_left := self._deadline - self.world.now()) > 0:
             attempt += 1
             index = index if is_pinned else self._nodes.choose(tried)
             tried[index] = attempt
             self._ping_failed_nodes(but=index)
             timeout, connect_timeout = self._patience(attempt, silences)
+            if numbered_id:
+                request = self._numbered(request, numbered_id, earlier + in_doubt)
             timed = Request(
                 request.method, request.path, request.headers, request.body, self._deadline, connect_timeout
             )
@@ -92,6 +97,7 @@ class Call:
                 error = failure
             else:
                 nodes[index].avoidance = 0.0
+                self._nodes.open_writes.pop(numbered_id, None)
                 return result
             has_responded = response is not None and not isinstance(error, errors.UnexpectedResponse)
             self._record(nodes[index], has_responded)
@@ -99,8 +105,8 @@ class Call:
             is_in_doubt = kind != "read" and _may_be_done(error, response)
             in_doubt += is_in_doubt
             is_pinned = is_in_doubt and (has_responded or isinstance(error, errors.Broken))
-            if in_doubt and kind == "numbered write":
-                request = request._replace(headers=request.headers | {"X-Cartwheel-Attempt": str(in_doubt)})
+            if numbered_id:
+                remember(self._nodes.open_writes, numbered_id, earlier + in_doubt)
                 is_pinned &= in_doubt < 2
             is_final = _is_permanent(error, response) or (in_doubt and kind == "write once")
             pause = retries.backoff * 2 ** min(attempt - 1, 8) * (0.5 + self.world.random_bits(8) / 510)
@@ -112,10 +118,19 @@ class Call:
                 if (sleep := self.world.sleep(pause)) is not None:
                     await sleep
         error = error or errors.TimedOut("the call timed out before this request was sent")
-        error.may_be_done, error.request_id = in_doubt > 0, request.headers.get("X-Cartwheel-Request-Id")
+        error.may_be_done, error.request_id = earlier + in_doubt > 0, request.headers.get("X-Cartwheel-Request-Id")
         if simulated := SIMULATED.get():
             simulated.on_error(error)
         raise error
+
+    @property
+    def open_deletes(self) -> dict[tuple[str, str], str]:
+        return self._nodes.open_deletes
+
+    def _numbered(self, request: Request, request_id: str, number: int) -> Request:
+        """Counts the attempt before it is sent, because the program may cancel the call at any time."""
+        remember(self._nodes.open_writes, request_id, number + 1)
+        return request._replace(headers=request.headers | {"X-Cartwheel-Attempt": str(number)}) if number else request
 
     def _patience(self, attempt: int, silences: int) -> tuple[float, float]:
         """Returns the silence and connect timeouts. The defaults only apply while there is another node to try."""

@@ -7,6 +7,7 @@ from . import _operations as operations
 from ._blocking import blocking, finish
 from ._calls import Caller, Retries, Style
 from ._data_types import AsyncCounter, AsyncHll, AsyncMap, AsyncSet, Counter, Hll, Map, Set
+from ._listings import Names, names_of
 from ._objects import Term
 from ._pool import File, Security
 from ._requests import Name, index_path, new_request_id
@@ -100,12 +101,30 @@ class Client(_BaseClient):
         *,
         bucket_type: Name | None = None,
         term_regex: str | None = None,
+        pr: int | str | None = None,
         timeout: float | None = None,
     ) -> Iterator[str]:
         """Yields the keys whose index value is `term`, or in the inclusive range from `term` to `to`."""
-        pages = _Pages(self, index_path(bucket_type, bucket, index, term, to), term_regex, timeout)
+        pages = _Pages(self, index_path(bucket_type, bucket, index, term, to), term_regex, pr, timeout)
         while pages.has_more:
             yield from finish(pages.next())
+
+    def query_pages(
+        self,
+        bucket: Name,
+        index: str,
+        term: Term,
+        to: Term | None = None,
+        *,
+        bucket_type: Name | None = None,
+        term_regex: str | None = None,
+        pr: int | str | None = None,
+        timeout: float | None = None,
+    ) -> Iterator[Names]:
+        """Like `query`, but yields lists of keys, each of which says whether it `is_partial`."""
+        pages = _Pages(self, index_path(bucket_type, bucket, index, term, to), term_regex, pr, timeout)
+        while pages.has_more:
+            yield finish(pages.next())
 
     def close(self) -> None:
         """Closes the connections. A later call opens new ones."""
@@ -158,13 +177,31 @@ class AsyncClient(_BaseClient):
         *,
         bucket_type: Name | None = None,
         term_regex: str | None = None,
+        pr: int | str | None = None,
         timeout: float | None = None,
     ) -> AsyncIterator[str]:
         """Yields the keys whose index value is `term`, or in the inclusive range from `term` to `to`."""
-        pages = _Pages(self, index_path(bucket_type, bucket, index, term, to), term_regex, timeout)
+        pages = _Pages(self, index_path(bucket_type, bucket, index, term, to), term_regex, pr, timeout)
         while pages.has_more:
             for key in await pages.next():
                 yield key
+
+    async def query_pages(
+        self,
+        bucket: Name,
+        index: str,
+        term: Term,
+        to: Term | None = None,
+        *,
+        bucket_type: Name | None = None,
+        term_regex: str | None = None,
+        pr: int | str | None = None,
+        timeout: float | None = None,
+    ) -> AsyncIterator[Names]:
+        """Like `query`, but yields lists of keys, each of which says whether it `is_partial`."""
+        pages = _Pages(self, index_path(bucket_type, bucket, index, term, to), term_regex, pr, timeout)
+        while pages.has_more:
+            yield await pages.next()
 
     async def close(self) -> None:
         """Closes the connections. A later call opens new ones."""
@@ -188,13 +225,15 @@ class AsyncClient(_BaseClient):
 class _Pages:
     """The pages of a query. Each gets the full timeout, because the program decides when to read it."""
 
-    def __init__(self, client: _BaseClient, path: str, term_regex: str | None, timeout: float | None) -> None:
+    def __init__(
+        self, client: _BaseClient, path: str, term_regex: str | None, pr: int | str | None, timeout: float | None
+    ) -> None:
         self._client, self._path = client, path
-        self._options = {"max_results": PAGE_SIZE, "term_regex": term_regex, "timeout": timeout}
+        self._options = {"max_results": PAGE_SIZE, "term_regex": term_regex, "pr": pr, "timeout": timeout}
         self.has_more = True
 
-    async def next(self) -> list[str]:
+    async def next(self) -> Names:
         page = await operations.listing(self._client, self._path, "keys", self._options)
         self._options["continuation"] = page.get("continuation")
         self.has_more = bool(self._options["continuation"])
-        return list(page["keys"])
+        return names_of(page, "keys")

@@ -4,9 +4,14 @@ A failed node gets no more requests until it has answered a ping, unless all nod
 """
 
 from dataclasses import dataclass
+from typing import TypeVar
+
+K = TypeVar("K")
+V = TypeVar("V")
 
 AVOIDANCE_MIN = 0.1
 AVOIDANCE_MAX = 5.0
+OPEN_WRITES_MIN = 4096
 
 
 @dataclass
@@ -29,6 +34,10 @@ class Nodes:
     def __init__(self, count: int) -> None:
         self.all = [Node() for _ in range(count)]
         self._selections = 0
+        self.open_writes: dict[str, int] = {}
+        """The IDs of the latest failed writes, each with the number of its attempts that may have been applied."""
+        self.open_deletes: dict[tuple[str, str], str] = {}
+        """The contexts of the latest deletes that may have been applied, by ID and path."""
 
     def choose(self, tried: dict[int, int]) -> int:
         """Selects the available node with the fewest requests, round-robin, or else the one with the least backoff.
@@ -45,3 +54,11 @@ class Nodes:
         return min(
             turns, key=lambda i: (nodes[i].avoidance > 0, tried.get(i, 0), nodes[i].avoidance, nodes[i].requests)
         )
+
+
+def remember(latest: dict[K, V], key: K, value: V) -> None:
+    """Adds an entry, and drops the oldest if there are too many."""
+    latest[key] = value
+    if len(latest) > 2 * OPEN_WRITES_MIN:
+        for oldest in list(latest)[:OPEN_WRITES_MIN]:
+            latest.pop(oldest, None)

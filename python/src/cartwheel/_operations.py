@@ -1,5 +1,6 @@
 """Sans-IO implementations of the calls for objects, listings and properties. Each is a method of both clients."""
 
+import logging
 import math
 import sys
 import warnings
@@ -9,7 +10,9 @@ from typing import Any, Protocol, TypeVar, cast, overload
 
 from ._calls import Call, Caller
 from ._errors import ConditionFailed, Denied, Error, QuorumUnmet
+from ._listings import Names, names_of
 from ._messages import PING, Request
+from ._nodes import remember
 from ._objects import Content, Object, Term, header_value, headers_of, object_of, with_metadata_of
 from ._requests import (
     ESCAPED_NAMES,
@@ -26,6 +29,9 @@ from ._requests import (
     split_options,
 )
 from ._responses import created_key, deleted, json_with, pong, written
+
+EXPIRES_MIN = 10**9
+"""A node takes a time before this one, in 2001, for a mistake in the unit."""
 
 T = TypeVar("T")
 V_co = TypeVar("V_co", covariant=True)
@@ -137,6 +143,9 @@ async def delete(
     """Deletes the values of the read that returned `context`. Without a context, reads the key first."""
     call, path = self._caller.begin(options.get("timeout")), key_path(bucket_type, bucket, key)
     for_read, for_write = split_options(options)
+    if context is None and request_id:
+        # A retry must not read again, or it would delete what was written since.
+        context = call.open_deletes.get((request_id.lower(), path))
     if context is None:
         try:
             found = await _read_for_delete(call, path, for_read)
@@ -148,7 +157,11 @@ async def delete(
         context = found.context if found.contents else ""
     if context:
         request = Request("DELETE", path + query_of(for_write), {"X-Riak-Vclock": header_value(context)})
-        await call.send(request, name_object_write(call, request, request_id), deleted)
+        kind = name_object_write(call, request, request_id)
+        own = (request.headers["X-Cartwheel-Request-Id"].lower(), path)
+        remember(call.open_deletes, own, context)
+        await call.send(request, kind, deleted)
+        call.open_deletes.pop(own, None)
 
 
 async def update(
@@ -197,16 +210,27 @@ async def update_json(
 
 
 async def keys(
-    self: AnyClient, /, bucket: Name, *, bucket_type: Name | None = None, timeout: float | None = None
-) -> list[str]:
-    """Lists all keys of a bucket, up to 64 MiB of them. `query(bucket, "$bucket", "_")` reads them in pages."""
+    self: AnyClient,
+    /,
+    bucket: Name,
+    *,
+    bucket_type: Name | None = None,
+    pr: int | str | None = None,
+    timeout: float | None = None,
+) -> Names:
+    """Lists all keys of a bucket, up to 64 MiB of them. `query(bucket, "$bucket", "_")` reads them in pages.
+
+    With `pr="quorum"`, a listing raises `QuorumUnmet` instead of being partial.
+    """
     path = f"{bucket_path(bucket_type, bucket)}/keys"
-    return list((await listing(self, path, "keys", {"keys": True, "timeout": timeout}))["keys"])
+    return names_of(await listing(self, path, "keys", {"keys": True, "pr": pr, "timeout": timeout}), "keys")
 
 
-async def buckets(self: AnyClient, /, *, bucket_type: Name | None = None, timeout: float | None = None) -> list[str]:
-    found = await listing(self, buckets_path(bucket_type), "buckets", {"buckets": True, "timeout": timeout})
-    return list(found["buckets"])
+async def buckets(
+    self: AnyClient, /, *, bucket_type: Name | None = None, pr: int | str | None = None, timeout: float | None = None
+) -> Names:
+    found = await listing(self, buckets_path(bucket_type), "buckets", {"buckets": True, "pr": pr, "timeout": timeout})
+    return names_of(found, "buckets")
 
 
 async def props(
@@ -232,7 +256,10 @@ async def set_props(
 
 async def listing(client: AnyClient, path: str, field: str, options: Options) -> dict[str, Any]:
     request = Request("GET", path + query_of(options, more=ESCAPED_NAMES), {})
-    return await client._caller.begin(options["timeout"]).send(request, "read", json_with(field, list))
+    found = await client._caller.begin(options["timeout"]).send(request, "read", json_with(field, list))
+    if found.get("partial") and not client._caller.simulated():
+        logging.getLogger("cartwheel").warning("%s is partial: most replicas of some keys are unavailable", path)
+    return found
 
 
 def _read(call: Call, path: str, options: Options) -> Awaitable[Object]:
@@ -296,7 +323,7 @@ async def _update(
 def _expiry_options(call: Call, expires: float) -> Options:
     return {
         # Reads show whole seconds. The end of that second is never too early, and reads back as the same date.
-        "expires_at": max(int(expires), 0) * 1_000_000 + 999_999,
+        "expires_at": max(int(expires), EXPIRES_MIN) * 1_000_000 + 999_999,
         # Nodes before 0.1.4 ignore `expires_at`.
         "ttl": max(math.ceil(expires - call.world.wall_time()), 1),
     }

@@ -98,15 +98,16 @@ def name_write(call: Call, request: Request, request_id: str | None) -> str:
 
 
 def name_object_write(call: Call, request: Request, request_id: str | None) -> Kind:
-    """Assigns the ID of a put, or of a delete with a context. If the ID is new, the attempts are numbered.
+    """Assigns the ID of a put, or of a delete with a context. If a client chose it, the attempts are numbered.
 
     An error exposes the ID to the program, which may reuse it with a different value or context. A numbered attempt
     would supersede that write, so the checksum gives it a distinct ID.
     """
     kind: Kind = "write"
     if request_id is None:
-        request_id, kind = f"{call.world.random_bits(72):018x}{_NUMBERED}00000000", "numbered write"
+        request_id = f"{call.world.random_bits(72):018x}{_NUMBERED}00000000"
     if len(request_id) == 32 and request_id[18:24].lower() == _NUMBERED:
+        kind = "numbered write"
         head = zlib.crc32(ascii(sorted(request.headers.items())).encode())
         request_id = f"{request_id[:24]}{zlib.crc32(request.body, head):08x}"
     name_write(call, request, request_id)

@@ -86,7 +86,10 @@ async fn list(
     call: Result<ListingCall, Box<Response>>,
 ) -> Result<Response, Box<Response>> {
     let mut call = call?;
-    let result = node.list(call.listing.clone(), call.filter.take()).await;
+    let listed = node.list(call.listing.clone(), call.filter.take(), call.pr).await;
+    call.is_partial = listed.is_partial;
+    let result = listed.entries;
+
     let mut response = match &result {
         _ if call.is_streamed() => stream(&mut call, &result)?,
         Ok(entries) if needs_stream(entries) => ListingCall::too_long(),

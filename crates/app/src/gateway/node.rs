@@ -8,7 +8,7 @@ use std::task::Poll;
 use cartwheel_core::id::RequestId;
 use cartwheel_core::listing::{Entry, Listing, ListingError};
 use cartwheel_core::membership::PlanError;
-use cartwheel_core::{AdminOp, ClientError, Key};
+use cartwheel_core::{AdminOp, ClientError, Key, Quorum};
 use cartwheel_riak::http::Defaults;
 use cartwheel_riak::limits::{BODY_BYTES_MAX, UNSTREAMED_BYTES_MAX};
 use cartwheel_riak::pb::message::RpbBucketKeyPreflistItem;
@@ -27,7 +27,7 @@ pub enum Question {
     Execute(Step),
     Props(Owner),
     PreferenceList(Key),
-    List(Listing),
+    List(Listing, Option<Quorum>),
     Change(AdminOp),
 }
 
@@ -39,8 +39,13 @@ pub enum Answered {
         is_serving: bool,
     },
     PreferenceList(Vec<RpbBucketKeyPreflistItem>),
-    Listed(Result<Vec<Entry>, ListingError>),
+    Listed(ListingResult),
     Changed(Result<(), PlanError>),
+}
+
+pub struct ListingResult {
+    pub entries: Result<Vec<Entry>, ListingError>,
+    pub is_partial: bool,
 }
 
 pub struct SimulatedNode {
@@ -103,7 +108,8 @@ impl SimulatedNode {
         &self,
         listing: Listing,
         filter: Option<TermFilter>,
-    ) -> Result<Vec<Entry>, ListingError> {
+        pr: Option<Quorum>,
+    ) -> ListingResult {
         // The limit counts matching entries, so with a filter it can only be applied afterwards.
         let entries_max = listing.limit.map_or(usize::MAX, |limit| limit as usize);
         let listing = Listing {
@@ -112,17 +118,20 @@ impl SimulatedNode {
         };
 
         let bucket_type = listing.query.bucket_type().to_vec();
-        let Answered::Listed(entries) = self.ask(Question::List(listing)).await else {
+        let Answered::Listed(mut result) = self.ask(Question::List(listing, pr)).await else {
             unreachable!("{WRONG_ANSWER}")
         };
-        self.validity.set(if entries == Err(ListingError::NoType) {
+        self.validity.set(if result.entries == Err(ListingError::NoType) {
             Validity::NoType(bucket_type)
         } else {
             Validity::Valid
         });
 
-        let is_wanted = |entry: &Entry| filter.as_ref().is_none_or(|filter| filter.admits(entry));
-        Ok(entries?.into_iter().filter(is_wanted).take(entries_max).collect())
+        if let Ok(entries) = &mut result.entries {
+            entries.retain(|entry| filter.as_ref().is_none_or(|filter| filter.admits(entry)));
+            entries.truncate(entries_max);
+        }
+        result
     }
 }
 

@@ -74,8 +74,9 @@ async fn respond(node: &SimulatedNode, request: Bytes, out: &mut BytesMut) -> Re
 }
 
 async fn list(node: &SimulatedNode, call: &mut ListingCall, out: &mut BytesMut) -> Result<(), Refusal> {
-    let entries = node.list(call.listing.clone(), call.filter.take()).await;
-    let entries = entries.map_err(|error| call.failed(&error))?;
+    let listed = node.list(call.listing.clone(), call.filter.take(), call.pr).await;
+    call.is_partial = listed.is_partial;
+    let entries = listed.entries.map_err(|error| call.failed(&error))?;
     if !call.is_streamed() {
         if needs_stream(&entries) {
             return Err(list_too_long());

@@ -9,6 +9,7 @@ use std::net::SocketAddr;
 use std::process::ExitCode;
 use std::str::FromStr;
 use std::sync::Arc;
+use std::sync::atomic::AtomicBool;
 use std::time::Duration;
 
 use anyhow::{Result, anyhow};
@@ -62,6 +63,8 @@ pub struct Client {
     /// The value of the `Authorization` header.
     pub credentials: Option<String>,
     pub response_timeout: Duration,
+    /// Whether a node has marked a listing as partial. Clones share this.
+    pub saw_partial_listing: Arc<AtomicBool>,
     /// Whether the address came from the cluster rather than from the user.
     is_discovered: bool,
     retries_while_opening: bool,
@@ -164,6 +167,7 @@ impl FromStr for Client {
             tls: None,
             credentials: None,
             response_timeout: RESPONSE_TIMEOUT,
+            saw_partial_listing: Arc::default(),
             is_discovered: false,
             alternates: Vec::new(),
             retries_while_opening: false,

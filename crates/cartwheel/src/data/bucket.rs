@@ -127,9 +127,15 @@ pub async fn keys(client: &Client, args: KeysArgs, json: bool) -> Result<ExitCod
 
     let count = list(Pages::new(client, "keys", request), form).await?;
     if count == 0 && (args.prefix.is_none() || is_known_empty(client, &bucket).await) {
+        warn_of_no_keys(client, &bucket);
+    }
+    Ok(doubts::finish_listing(client))
+}
+
+fn warn_of_no_keys(client: &Client, bucket: &Bucket) {
+    if doubts::of_partial_listings(client).is_none() {
         warn(&bucket.no_keys());
     }
-    Ok(ExitCode::SUCCESS)
 }
 
 async fn is_known_empty(client: &Client, bucket: &Bucket) -> bool {
@@ -169,7 +175,7 @@ async fn run_list(client: &Client, names: &NameArgs, json: bool) -> Result<ExitC
     if names.bucket_type.is_none() {
         mention_other_types(client).await;
     }
-    Ok(ExitCode::SUCCESS)
+    Ok(doubts::finish_listing(client))
 }
 
 async fn run_size(client: &Client, target: &BucketArgs, json: bool) -> Result<ExitCode> {
@@ -177,38 +183,48 @@ async fn run_size(client: &Client, target: &BucketArgs, json: bool) -> Result<Ex
     let mut size = BucketSize::default();
     add_pages(Pages::new(client, "size", bucket.request()), "counted", &mut size).await?;
     if size.keys == 0 {
-        warn(&bucket.no_keys());
+        warn_of_no_keys(client, &bucket);
     }
 
-    print_result(json, &size_report(&bucket, &size), |_| {
+    print_result(json, &size_report(client, &bucket, &size), |_| {
         let keys = counted(size.keys as usize, "key");
         let with_siblings = size.keys_with_siblings;
         let bytes = HumanBytes(size.bytes);
         format!("{bucket} has {keys}, {with_siblings} with siblings; the values total {bytes}")
-    })
+    })?;
+    Ok(doubts::finish_listing(client))
 }
 
 async fn run_delete(client: &Client, bucket: &Bucket, json: bool) -> Result<ExitCode> {
     let warnings = doubts::doubts_about_listings(client).await;
     let size = delete(client, bucket).await?;
     if size.keys == 0 {
-        warn(&bucket.no_keys());
+        warn_of_no_keys(client, bucket);
     }
     doubts::warn_of_missed_keys(&warnings);
 
-    let mut report = size_report(bucket, &size);
+    let mut report = size_report(client, bucket, &size);
     report["warnings"] = json!(warnings);
     print_result(json, &report, |_| {
         let keys = counted(size.keys as usize, "key");
         let bytes = HumanBytes(size.bytes);
-        format!("deleted {keys} ({bytes}) from {bucket} and reset its properties")
-    })
+        let verb = if doubts::of_partial_listings(client).is_some() {
+            "kept"
+        } else {
+            "reset"
+        };
+        format!("deleted {keys} ({bytes}) from {bucket} and {verb} its properties")
+    })?;
+    Ok(doubts::finish_listing(client))
 }
 
-fn size_report(bucket: &Bucket, size: &BucketSize) -> Value {
+fn size_report(client: &Client, bucket: &Bucket, size: &BucketSize) -> Value {
     let mut report = json!(size);
     report["type"] = json!(bucket.bucket_type);
     report["bucket"] = json!(bucket.name);
+    if doubts::of_partial_listings(client).is_some() {
+        report["partial"] = json!(true);
+    }
     report
 }
 
@@ -236,6 +252,9 @@ async fn delete(client: &Client, target: &Bucket) -> Result<BucketSize> {
         0 => why,
         _ => anyhow!("{why}; at least {keys} were deleted, run the command again to delete the rest"),
     })?;
+    if doubts::of_partial_listings(client).is_some() {
+        return Ok(size);
+    }
 
     let path = bucket_path(&target.bucket_type, &target.name) + "/props";
     let why = match client.send_empty(Method::DELETE, &path).await {

@@ -1,5 +1,7 @@
 //! Warnings about listings that may be incomplete.
 
+use std::process::ExitCode;
+use std::sync::atomic::Ordering;
 use std::time::{Duration, Instant};
 
 use crate::common::client::Client;
@@ -9,6 +11,28 @@ use crate::common::survey::{NodeSurvey, members};
 /// How long a listing waits for hints to be delivered to running members.
 const HINT_WAIT_MAX: Duration = Duration::from_secs(20);
 const POLL_INTERVAL: Duration = Duration::from_millis(250);
+
+/// The exit status of a command that has done its work, but may have missed keys.
+pub const MAY_BE_INCOMPLETE: u8 = 3;
+
+/// Returns a warning if any of the client's listings so far was partial.
+pub fn of_partial_listings(client: &Client) -> Option<String> {
+    let warning = "a majority of some keys' replicas is down or recovering, so the listing is partial; \
+                   run the command again when `cartwheel cluster status` shows them as up";
+    client
+        .saw_partial_listing
+        .load(Ordering::Relaxed)
+        .then(|| warning.to_owned())
+}
+
+/// Returns the exit status of a command that has listed keys or buckets, and warns if that is not 0.
+pub fn finish_listing(client: &Client) -> ExitCode {
+    let Some(doubt) = of_partial_listings(client) else {
+        return ExitCode::SUCCESS;
+    };
+    warn_of_missed_keys(&[doubt]);
+    ExitCode::from(MAY_BE_INCOMPLETE)
+}
 
 /// Returns the reasons why a listing could currently miss acknowledged keys. A listing does not query
 /// fallbacks, which may have the only copies.

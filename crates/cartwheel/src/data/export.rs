@@ -22,9 +22,6 @@ use crate::common::duration::{date, now_ms};
 use crate::common::output::{counted, print_line, print_progress, spinner, to_json};
 use crate::common::signals::stop_signal;
 
-/// The exit status if the file was written, but may lack keys.
-const MAY_BE_INCOMPLETE: u8 = 3;
-
 #[derive(clap::Args)]
 #[group(skip)]
 pub struct Args {
@@ -107,7 +104,7 @@ pub async fn run(client: Option<&Client>, file: Writer, args: &Args, json: bool)
     if exported.warnings.is_empty() {
         Ok(ExitCode::SUCCESS)
     } else {
-        Ok(ExitCode::from(MAY_BE_INCOMPLETE))
+        Ok(ExitCode::from(doubts::MAY_BE_INCOMPLETE))
     }
 }
 
@@ -139,6 +136,7 @@ async fn export(client: Option<&Client>, args: &Args, file: Writer) -> Result<Ex
     if let Some(bucket) = scope.only_bucket()
         && keys == 0
         && !has_bucket_props
+        && client.and_then(doubts::of_partial_listings).is_none()
     {
         if client.is_some() {
             bail!(bucket.no_keys());
@@ -201,7 +199,7 @@ impl Export {
         };
 
         let props = client.props().await?;
-        let warnings = doubts::doubts_about_listings(client).await;
+        let mut warnings = doubts::doubts_about_listings(client).await;
         self.begin(&client.cluster().await?.cluster, &scope, props)?;
 
         for bucket in pages::buckets(client, &scope).await? {
@@ -217,6 +215,7 @@ impl Export {
         }
 
         self.times.copied_until_ms = Some(now_ms());
+        warnings.extend(doubts::of_partial_listings(client));
         Ok((scope, warnings))
     }
 

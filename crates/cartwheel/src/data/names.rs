@@ -10,6 +10,7 @@
 use std::ffi::OsString;
 use std::fmt;
 use std::os::unix::ffi::OsStringExt;
+use std::sync::atomic::Ordering;
 
 use anyhow::Result;
 use cartwheel_node::data::{Page, PageRequest, PropsLine, UserBytes};
@@ -50,6 +51,8 @@ pub enum Presence {
     Present,
     Absent,
     NoType,
+    /// Not in a listing that is partial.
+    Unlisted,
     /// The user lacks permission to check.
     Hidden,
 }
@@ -123,7 +126,7 @@ impl NameArgs {
 async fn presence_of_type(client: &Client, name: &UserBytes) -> Result<Presence> {
     match listed(client, "buckets", &PageRequest::first(name.clone(), None)).await? {
         // A type exists even if it has no buckets.
-        Presence::Absent => Ok(Presence::Present),
+        Presence::Absent | Presence::Unlisted => Ok(Presence::Present),
         other => Ok(other),
     }
 }
@@ -150,7 +153,10 @@ async fn index_of_intended<T>(
     // node rejects a query for an unknown bucket type without running one.
     for (index, printed) in meanings.iter().enumerate().skip(1) {
         if presence(printed).await? == Presence::Present {
-            let is_free = matches!(presence(&meanings[0]).await?, Presence::Absent | Presence::NoType);
+            let is_free = matches!(
+                presence(&meanings[0]).await?,
+                Presence::Absent | Presence::Unlisted | Presence::NoType
+            );
             return Ok(if is_free { index } else { 0 });
         }
     }
@@ -163,12 +169,21 @@ pub async fn listed(client: &Client, what: &str, request: &PageRequest) -> Resul
     let body = json!(request).to_string();
     let response = client.send(Method::POST, &path, body.into()).await?;
 
-    Ok(match response.status().as_u16() {
-        403 => Presence::Hidden,
-        404 => Presence::NoType,
-        _ if client.decode::<Page<Vec<UserBytes>>>(&response)?.found.is_empty() => Presence::Absent,
-        _ => Presence::Present,
-    })
+    let page = match response.status().as_u16() {
+        403 => return Ok(Presence::Hidden),
+        404 => return Ok(Presence::NoType),
+        _ => client.decode::<Page<Vec<UserBytes>>>(&response),
+    };
+
+    match page {
+        Ok(page) if !page.found.is_empty() => Ok(Presence::Present),
+        Ok(page) if !page.partial => Ok(Presence::Absent),
+        // The command may now take the name for another bucket, so its result is in doubt.
+        doubtful => {
+            client.saw_partial_listing.store(true, Ordering::Relaxed);
+            doubtful.map(|_| Presence::Unlisted)
+        }
+    }
 }
 
 impl Bucket {

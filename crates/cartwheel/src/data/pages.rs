@@ -1,5 +1,7 @@
 //! Paginated requests, so that neither side holds a whole bucket in memory.
 
+use std::sync::atomic::Ordering;
+
 use anyhow::Result;
 use cartwheel_node::data::{KeyLine, Page, PageRequest, UserBytes};
 use serde::de::DeserializeOwned;
@@ -39,7 +41,10 @@ impl<'a> Pages<'a> {
             .send_repeatable(&self.path, to_json(&request))
             .await?
             .response;
-        let Page { found, next } = self.client.decode_with(&response, parse)?;
+        let Page { found, next, partial } = self.client.decode_with(&response, parse)?;
+        self.client
+            .saw_partial_listing
+            .fetch_or(partial, Ordering::Relaxed);
         self.request = next.map(|after| PageRequest {
             after: Some(after),
             ..request

@@ -1,7 +1,10 @@
-//! Tests TTLs over HTTP.
+//! Tests TTLs and times of expiry.
+
+use cartwheel_riak::pb::message::{RpbPutReq, RpbPutResp};
 
 use crate::cluster::{Cluster, wait_until};
 use crate::http::{get, put, send};
+use crate::pb;
 
 const JSON: &[(&str, &str)] = &[("Content-Type", "application/json")];
 
@@ -77,4 +80,42 @@ fn a_ttl_that_is_not_a_number_of_seconds_is_refused() {
         }
     }
     assert_eq!(get(http, "/buckets/b/keys/k").expect("answered").status, 404);
+}
+
+#[test]
+fn a_time_of_expiry_in_another_unit_is_refused() {
+    const YEAR_2100: u64 = 4_102_444_800;
+    let dir = tempfile::tempdir().expect("a directory");
+    let (node, pb) = pb::single_node(&dir, "");
+    let mut client = pb::Client::connect(pb);
+    let write = |time: u64| {
+        put(
+            node.http,
+            &format!("/buckets/b/keys/k?expires_at={time}"),
+            None,
+            "v",
+        )
+        .expect("answered")
+    };
+
+    for time in [0, YEAR_2100, YEAR_2100 * 1_000, YEAR_2100 * 1_000_000_000] {
+        let response = write(time);
+        assert!(
+            response.status == 400 && response.body.contains("microseconds"),
+            "{response:?}"
+        );
+
+        let request = RpbPutReq {
+            expires_at: Some(time),
+            ..pb::put("b", "k", "v")
+        };
+        let error = client.ask::<RpbPutResp>(&request).expect_err("the unit is wrong");
+        assert!(error.contains("microseconds"), "{error}");
+    }
+
+    assert_eq!(write(YEAR_2100 * 1_000_000).status, 204);
+    assert_eq!(
+        get(node.http, "/buckets/b/keys/k").expect("answered").values(),
+        ["v"]
+    );
 }

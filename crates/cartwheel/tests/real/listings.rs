@@ -51,7 +51,7 @@ fn write_all(to: SocketAddr, puts: impl Iterator<Item = RpbPutReq>) {
 }
 
 /// The body must be chunked.
-fn objects(response: &Response) -> Vec<Value> {
+pub fn objects(response: &Response) -> Vec<Value> {
     assert_eq!(response.header("transfer-encoding"), Some("chunked"));
     // The objects are not nested, and the text between them contains no braces.
     let json = |part: &str| Some(serde_json::from_str(&part[part.find('{')?..]).expect("JSON"));
@@ -65,7 +65,7 @@ fn texts(value: &Value) -> Vec<String> {
         .collect()
 }
 
-fn json_at(to: SocketAddr, path: &str) -> Value {
+pub fn json_at(to: SocketAddr, path: &str) -> Value {
     let response = get(to, path).expect("answered");
     assert_eq!(response.status, 200, "{response:?}");
     serde_json::from_str(&response.body).unwrap_or_else(|error| panic!("{error}: {response:?}"))
@@ -84,7 +84,7 @@ fn keys_at(to: SocketAddr, path: &str) -> Result<BTreeSet<String>, String> {
     }
 }
 
-fn read_stream<M: CodedMessage + Default>(
+pub fn read_stream<M: CodedMessage + Default>(
     client: &mut Client,
     ask: &impl CodedMessage,
     is_done: impl Fn(&M) -> bool,
@@ -101,7 +101,7 @@ fn read_stream<M: CodedMessage + Default>(
     }
 }
 
-fn list_keys(bucket: &'static str) -> RpbListKeysReq {
+pub fn list_keys(bucket: &'static str) -> RpbListKeysReq {
     RpbListKeysReq {
         bucket: bucket.into(),
         ..RpbListKeysReq::default()

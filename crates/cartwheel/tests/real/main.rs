@@ -44,6 +44,7 @@ mod old_copy;
 mod one_down;
 mod one_fault_trial;
 mod operators;
+mod partial_listings;
 mod paused;
 mod pb;
 mod pb_datatypes;

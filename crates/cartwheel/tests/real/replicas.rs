@@ -70,3 +70,22 @@ fn keys_with_few_replicas_are_found_after_a_member_has_left_and_after_n_val_was_
     cluster.set_replicas("new", 3);
     assert_eq!(cluster.missing("new"), [] as [usize; 0], "n_val was 1 and is 3");
 }
+
+#[test]
+fn the_words_of_node_confirms_count_the_replicas_of_the_bucket() {
+    let mut cluster = Cluster::of_three_with(&["request_timeout_ms = 1000"]);
+    cluster.set_replicas("one", 1);
+    cluster.set_replicas("three", 3);
+    let node = cluster.http(0);
+    let statuses = |bucket: &str, word: &str| {
+        let path = format!("/buckets/{bucket}/keys/{word}?node_confirms={word}");
+        let written = put(node, &path, None, "v").expect("answered");
+        [written.status, get(node, &path).expect("answered").status]
+    };
+
+    assert_eq!(statuses("one", "all"), [204, 200]);
+    assert_eq!(statuses("one", "quorum"), [204, 200]);
+    cluster.nodes[2].kill();
+    assert_eq!(statuses("three", "quorum"), [204, 200]);
+    assert_eq!(statuses("three", "all"), [503, 503]);
+}

@@ -237,6 +237,26 @@ async fn the_fate_of_an_update_is_unknown_until_a_node_confirms_it() {
 }
 
 #[tokio::test]
+async fn another_handle_continues_to_number_the_attempts_of_an_id() {
+    let node = ScriptedNode::start(|_, _| Reply::error("timeout")).await;
+    let client = Client::builder().attempts(2).backoff(Duration::from_millis(1));
+    let client = client.build([node.address()]).expect("settings");
+    let id = RequestId::random();
+    for _ in 0..2 {
+        let mut set = client.bucket_type("sets").bucket("b").set("k");
+        set.add("milk")
+            .request_id(id)
+            .store()
+            .await
+            .expect_err("the result is unknown");
+    }
+
+    let updates = node.requests(code::DT_UPDATE_REQ).into_iter();
+    let attempts = updates.map(|body| DtUpdateReq::decode(body).expect("an update").attempt());
+    assert_eq!(Vec::from_iter(attempts), [0, 1, 2, 3]);
+}
+
+#[tokio::test]
 async fn without_ids_counter_updates_are_not_retried() {
     let node = ScriptedNode::start(|_, _| Reply::Close).await;
     let client = Client::builder()

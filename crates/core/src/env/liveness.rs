@@ -3,6 +3,15 @@
 //!
 //! Each node decides this for itself: if A gets no answers from B, A uses other nodes, even if C can still
 //! reach B. A wrong suspicion costs a hint, but never loses a write.
+//!
+//! | a peer is | once | so requests |
+//! |---|---|---|
+//! | suspected | it has missed a few requests | ask a fallback too |
+//! | [down](Cx::is_down) | it also ignores pings, or refuses connections | count that fallback |
+//! | [unreachable](Cx::is_unreachable) | that has lasted for a request timeout | fail at once if they need it |
+//!
+//! After a partition, connections return one by one. So for a while after this node has heard one of many
+//! silent peers, silence makes no peer down or unreachable.
 
 use alloc::vec::Vec;
 use core::ops::Range;
@@ -26,8 +35,8 @@ pub(crate) struct Liveness {
     last_contact: Option<Instant>,
     /// When this node last heard a peer after it had heard none for a while.
     pub rejoined_at: Option<Instant>,
-    /// When this node last heard one of many suspected peers, whether or not it had heard others meanwhile.
-    pub healed_at: Option<Instant>,
+    /// The same, or when it last heard of one of many suspected peers while others had stayed in reach.
+    reconnected_at: Option<Instant>,
 }
 
 #[derive(Clone, Copy, Debug, Default)]
@@ -49,6 +58,13 @@ struct Peer {
     pings: u32,
 }
 
+impl Peer {
+    fn ignores_pings(&self) -> bool {
+        // The second ping is sent a whole probe interval after the first.
+        self.pings >= 2
+    }
+}
+
 impl Liveness {
     pub fn new(me: NodeId, members: impl Iterator<Item = NodeId>) -> Self {
         let peers = members
@@ -59,7 +75,7 @@ impl Liveness {
             is_probing: false,
             last_contact: None,
             rejoined_at: None,
-            healed_at: None,
+            reconnected_at: None,
         }
     }
 
@@ -72,13 +88,6 @@ impl Liveness {
 
     pub fn is_suspected(&self, node: NodeId) -> bool {
         self.peers.get(node).is_some_and(|peer| peer.is_suspected)
-    }
-
-    /// Returns whether `node` is suspected, and has since had time to answer a ping. A suspicion alone can be
-    /// due to a few slow replies.
-    pub fn ignores_pings(&self, node: NodeId) -> bool {
-        // The second ping is sent a whole probe interval after the first.
-        self.peers.get(node).is_some_and(|peer| peer.pings >= 2)
     }
 
     pub fn suspected(&self) -> impl Iterator<Item = NodeId> + '_ {
@@ -122,8 +131,11 @@ impl Liveness {
             .map(|(node, _)| *node)
     }
 
-    /// Records a message from `node`, which proves that it is up. Returns `true` if it was suspected.
+    /// Records that `node` is up, by its own message or that of another member. Returns `true` if it was suspected.
     pub fn heard(&mut self, node: NodeId, now: Instant) -> bool {
+        if self.ends_partition(node) {
+            self.reconnected_at = Some(now);
+        }
         let Some(peer) = self.peers.get_mut(node) else {
             return false;
         };
@@ -139,22 +151,18 @@ impl Liveness {
         let silence = now.since(self.last_contact.unwrap_or(now));
         self.last_contact = Some(now);
 
-        let ends_partition = self.is_suspected(from) && self.suspects_many();
-        if ends_partition {
-            self.healed_at = Some(now);
-        }
-
         // The failure detector gets an answer from some peer in almost every interval.
-        let was_cut_off =
-            silence >= 2 * config.swim_interval || (ends_partition && silence >= config.replica_timeout);
-        if was_cut_off {
+        if silence >= 2 * config.swim_interval
+            || (silence >= config.replica_timeout && self.ends_partition(from))
+        {
             self.rejoined_at = Some(now);
+            self.reconnected_at = Some(now);
         }
     }
 
-    /// Returns whether this node suspects all its peers, or at least three.
-    fn suspects_many(&self) -> bool {
-        self.suspected().count() >= self.peers.entries().len().min(3)
+    /// Returns whether `node` is suspected along with all other peers, or with at least two.
+    fn ends_partition(&self, node: NodeId) -> bool {
+        self.is_suspected(node) && self.suspected().count() >= self.peers.entries().len().min(3)
     }
 
     pub fn round_trip(&self, node: NodeId) -> Duration {
@@ -167,10 +175,6 @@ impl Liveness {
         if let Some(peer) = self.peers.get_mut(node) {
             peer.round_trip = round_trip;
         }
-    }
-
-    pub fn unconnected_since(&self, node: NodeId) -> Option<Instant> {
-        self.peers.get(node)?.unconnected_since
     }
 
     /// Returns whether the link's last attempt found that nothing listens at the address of `node`.
@@ -232,6 +236,36 @@ impl Liveness {
     }
 }
 
+impl Cx<'_> {
+    /// Returns whether a request need not wait for `node`. A suspicion alone can be due to a few slow replies.
+    pub fn is_down(&self, node: NodeId) -> bool {
+        let is_down = |peer: &Peer| {
+            let has_missed = peer.is_suspected || peer.missed_requests > 0;
+            (has_missed && peer.refuses_connections) || (peer.ignores_pings() && !self.is_reconnecting())
+        };
+        self.env.liveness.peers.get(node).is_some_and(is_down) || self.env.cluster.is_gone(node)
+    }
+
+    /// Returns whether a request that needs `node` is certain to time out.
+    pub fn is_unreachable(&self, node: NodeId) -> bool {
+        let has_lasted = |since: Instant| self.time().since(since) >= self.env.config.request_timeout;
+        let is_silent = self.env.liveness.peers.get(node).is_some_and(|peer| {
+            (peer.ignores_pings() && has_lasted(peer.last_heard))
+                || peer.unconnected_since.is_some_and(has_lasted)
+        });
+        (is_silent && !self.is_reconnecting()) || self.env.cluster.is_gone(node)
+    }
+
+    pub fn is_reconnecting(&self) -> bool {
+        self.has_reconnected_within(self.env.config.request_timeout / 2)
+    }
+
+    pub fn has_reconnected_within(&self, time: Duration) -> bool {
+        let reconnected_at = self.env.liveness.reconnected_at;
+        reconnected_at.is_some_and(|at| self.time().since(at) < time)
+    }
+}
+
 /// Pings every peer that is suspected or has no connection, and repeats this as long as there are any.
 pub(crate) fn on_probe_timer(cx: &mut Cx) {
     let peers = cx.env.liveness.peers.entries().iter();
@@ -284,6 +318,18 @@ mod tests {
         assert!(!liveness.missed(PEER, Instant(1)..Instant(3), 1, patience));
         assert!(!liveness.missed(PEER, Instant(8)..Instant(10), 1, patience));
         assert!(liveness.missed(PEER, Instant(9)..Instant(11), 1, patience));
+    }
+
+    #[test]
+    fn news_of_one_of_many_suspected_peers_begins_a_reconnection() {
+        for (suspected, reconnected_at) in [(2, None), (3, Some(Instant(7)))] {
+            let mut liveness = Liveness::new(NodeId(1), (1..=6).map(NodeId));
+            for node in 2..2 + suspected {
+                liveness.declared_down(NodeId(node));
+            }
+            liveness.heard(PEER, Instant(7));
+            assert_eq!(liveness.reconnected_at, reconnected_at);
+        }
     }
 
     #[test]

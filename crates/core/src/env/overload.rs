@@ -138,11 +138,14 @@ impl Cx<'_> {
         self.time().since(self.env.liveness.last_heard(node))
     }
 
-    /// Returns whether a request has used up half of its own timeout, or of the default one. From then on it
-    /// tries every means to succeed.
+    /// Returns whether a request has used up half of its time. From then on it tries every means to succeed.
     pub fn is_urgent(&self, started_at: Instant, expires_at: Instant) -> bool {
-        let timeout = expires_at.since(started_at).min(self.env.config.request_timeout);
-        self.time().since(started_at) >= timeout / 2
+        self.time().since(started_at) >= self.half_time(started_at, expires_at)
+    }
+
+    /// Returns half of a request's own timeout, or of the default one if that is shorter.
+    pub fn half_time(&self, started_at: Instant, expires_at: Instant) -> Duration {
+        expires_at.since(started_at).min(self.env.config.request_timeout) / 2
     }
 }
 

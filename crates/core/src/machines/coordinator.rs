@@ -6,6 +6,7 @@ mod forward;
 mod get;
 mod listings;
 mod offers;
+mod patience;
 mod put;
 pub(crate) mod recent_puts;
 mod remote_puts;

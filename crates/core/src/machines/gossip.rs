@@ -288,6 +288,14 @@ impl Gossip {
         }
     }
 
+    pub fn revision(&self) -> u64 {
+        self.revision
+    }
+
+    pub fn saved_revision(&self) -> u64 {
+        self.saved.revision
+    }
+
     /// Returns whether this node would remember `fence` after a crash. Only then may it agree to reap under
     /// it.
     pub fn has_saved_fence(&self, fence: u64) -> bool {
@@ -527,7 +535,7 @@ impl Gossip {
 
     fn merge_state(&mut self, cx: &mut Cx, theirs: &Cluster) {
         let mut merged = Cluster::clone(&cx.env.cluster);
-        merged.merge(theirs);
+        merged.merge_with_staged(theirs);
         if cx.has(Flaw::MetadataTiePrefersLocal) {
             merged.keep_own_props_on_tie(&cx.env.cluster);
         }

@@ -4,7 +4,6 @@
 //! so a restored backup brings its copies back. Only a fetch from a complete copy, or an operator, adds to it.
 
 use alloc::collections::{BTreeMap, BTreeSet};
-use alloc::vec::Vec;
 
 use super::anti_entropy::Exchanges;
 use super::gossip::Gossip;
@@ -22,6 +21,8 @@ pub(crate) struct InventoryKeeper {
     copies: Copies,
     /// The inputs of the last update. Most events change neither, and the update is then skipped.
     updated_for: Option<UpdateInputs>,
+    /// The revision of the cluster state that listed each partition after its last fetch.
+    listed_in: BTreeMap<Partition, u64>,
     /// The peers that know which store this node runs on.
     informed: BTreeSet<NodeId>,
     /// The last anti-entropy question of each peer that is not `informed`. See [`Self::admit`].
@@ -51,6 +52,7 @@ impl InventoryKeeper {
                 .as_ref()
                 .map_or(Copies::FirstDisk, |saved| saved.listed_copies(me)),
             updated_for: None,
+            listed_in: BTreeMap::new(),
             informed: BTreeSet::new(),
             held_questions: BTreeMap::new(),
         }
@@ -70,13 +72,23 @@ impl InventoryKeeper {
             return;
         }
 
-        self.update(&cx.env.cluster, me, core::mem::take(&mut exchanges.completed));
+        self.update(&cx.env.cluster, me, &exchanges.completed);
         self.publish(cx, gossip);
+        for partition in exchanges.completed.drain(..) {
+            self.listed_in.insert(partition, gossip.revision());
+        }
         self.fetch_missing(cx, exchanges);
         self.updated_for = Some(UpdateInputs::of(cx, exchanges));
     }
 
-    fn update(&mut self, cluster: &Cluster, me: NodeId, fetched: Vec<Partition>) {
+    /// Returns whether a restart would forget that the copy of `partition` is complete.
+    pub fn awaits_save(&self, partition: Partition, gossip: &Gossip) -> bool {
+        self.listed_in
+            .get(&partition)
+            .is_some_and(|revision| *revision > gossip.saved_revision())
+    }
+
+    fn update(&mut self, cluster: &Cluster, me: NodeId, fetched: &[Partition]) {
         if self.copies == Copies::FirstDisk {
             // Founding members on replaced disks can take themselves for a new cluster until they meet
             // the rest. So wait until the cluster state shows which is the case: a node that has had another

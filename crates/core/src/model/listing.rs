@@ -8,7 +8,7 @@
 //! **Guarantees.** If the homes disagree about an entry, a get of its key decides.
 //!
 //! - The list reflects every write that a majority of the key's homes had stored when the query began. If no
-//!   majority is available, it contains what the other homes store.
+//!   majority is available, it contains what the other homes store, and is marked as *partial*.
 //! - A key that all its homes store, and that no client writes or deletes during the listing, is listed
 //!   exactly once.
 //! - After a bucket's number of homes is increased, its old keys may exist only on their first homes for a
@@ -219,7 +219,7 @@ pub struct Part {
 /// Why a listing ended early. The parts returned so far are valid.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
 pub enum ListingError {
-    /// No home of this partition is responding. Riak calls this error `insufficient_vnodes_available`.
+    /// Too few homes of this partition are responding. Riak calls this error `insufficient_vnodes_available`.
     Uncovered { partition: Partition },
     /// [`Listing::timeout`] has elapsed.
     Timeout,
@@ -231,13 +231,17 @@ pub enum ListingError {
     NoType,
 }
 
+/// Released clients recognize this error by the first and the last words of its text.
+pub(crate) const NOT_SERVING: &str = "this node is not a member of the cluster, or is still waiting for its peers \
+                                      (`/ready` says which); nothing was done";
+
 impl core::fmt::Display for ListingError {
     fn fmt(&self, f: &mut core::fmt::Formatter<'_>) -> core::fmt::Result {
         match self {
             Self::Uncovered { partition } => {
                 write!(
                     f,
-                    "no home of partition {} is responding; the listing is incomplete",
+                    "too few homes of partition {} are responding; the listing is incomplete",
                     partition.0
                 )
             }
@@ -248,7 +252,7 @@ impl core::fmt::Display for ListingError {
                     "too many requests at this node (limit {limit}); nothing was done"
                 )
             }
-            Self::NotAMember => write!(f, "this node is not a member of the cluster; nothing was done"),
+            Self::NotAMember => f.write_str(NOT_SERVING),
             Self::NoType => write!(f, "there is no such active bucket type; nothing was done"),
         }
     }

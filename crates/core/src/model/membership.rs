@@ -19,6 +19,7 @@ pub(crate) mod plan;
 mod plan_risks;
 mod raise;
 mod register;
+mod staging;
 mod stop;
 pub(crate) mod store_copies;
 

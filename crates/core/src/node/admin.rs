@@ -15,10 +15,7 @@ impl Machines {
             return;
         }
 
-        let must_be_saved = !matches!(
-            op,
-            AdminOp::Stage { .. } | AdminOp::StageN { .. } | AdminOp::Clear | AdminOp::Plan
-        );
+        let must_be_saved = op != AdminOp::Plan;
         let me = cx.me();
         let flaw = cx.env.config.flaw;
         let result = self

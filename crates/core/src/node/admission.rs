@@ -65,14 +65,18 @@ impl Machines {
         }
     }
 
-    /// Times out the queued requests that have expired, and treats the others like new ones.
+    /// Fails the queued requests that have expired, and treats the others like new ones.
     pub(super) fn serve_waiting_clients(&mut self, cx: &mut Cx) {
         let now = cx.time();
         for client in self
             .waiting_clients
             .extract_if(.., |client| client.expires_at <= now)
         {
-            cx.refuse(client.request.call, ClientError::Timeout { needed: 1, got: 0 });
+            if cx.startup.is_serving() {
+                cx.refuse(client.request.call, ClientError::Timeout { needed: 1, got: 0 });
+            } else {
+                cx.reply(client.request.call, Err(ClientError::NotAMember));
+            }
         }
 
         for client in core::mem::take(&mut self.waiting_clients) {

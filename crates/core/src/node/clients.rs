@@ -139,14 +139,6 @@ impl Machines {
             self.coordinate_elsewhere_first(cx, caller, put);
         }
     }
-
-    /// Coordinates a put on this node.
-    pub(super) fn coordinate(&mut self, cx: &mut Cx, caller: Caller, put: PutRequest) {
-        let waits_for_read = self.catch_up_before_change(cx, caller, &put);
-        if !waits_for_read {
-            self.puts.start(cx, caller, put);
-        }
-    }
 }
 
 fn write_of_value(cx: &Cx, request: RequestId, mut context: Context, value: Value, ttl: u32) -> Write {

@@ -2,6 +2,7 @@
 
 use super::Machines;
 use crate::env::cx::Cx;
+use crate::machines::anti_entropy::Exchanges;
 use crate::machines::expire::Sweeper;
 use crate::machines::reap::Reaper;
 
@@ -54,15 +55,33 @@ impl Machines {
             self.exchanges.schedule.check_new_copies(cx);
         }
 
-        // This precedes the reports, which allow the old homes to give up their copies.
         if let Some(inventory) = &mut self.inventory {
             inventory.follow_up(cx, &mut self.gossip, &mut self.exchanges);
         }
+        self.report_received(cx);
+    }
 
-        // A node may only report partitions for a ring version that it has saved. A partition that no other
-        // node holds can be complete before that, so its report waits.
-        if !self.exchanges.schedule.received.is_empty() && cx.env.cluster.has_seen(cx.me(), self.ring) {
-            for partition in core::mem::take(&mut self.exchanges.schedule.received) {
+    /// Reports the partitions that this node has fetched, which lets their old homes give them up. A restart must
+    /// not undo a report, so the ring's version and the partition's entry in the inventory must be on disk first.
+    fn report_received(&mut self, cx: &mut Cx) {
+        let Exchanges {
+            schedule, completed, ..
+        } = &mut self.exchanges;
+        if schedule.received.is_empty()
+            || !completed.is_empty()
+            || !cx.env.cluster.has_seen(cx.me(), self.ring)
+        {
+            return;
+        }
+
+        for partition in core::mem::take(&mut schedule.received) {
+            if self
+                .inventory
+                .as_ref()
+                .is_some_and(|inventory| inventory.awaits_save(partition, &self.gossip))
+            {
+                schedule.received.push(partition);
+            } else {
                 self.gossip.report_received(cx, partition);
             }
         }

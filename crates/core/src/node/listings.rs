@@ -6,14 +6,20 @@ use crate::env::cx::Cx;
 use crate::env::pending_storage::LocalScan;
 use crate::io::boundary::output::Output;
 use crate::machines::coordinator::GetCaller;
+use crate::model::bucket::quorum::Quorum;
 use crate::model::id::NodeId;
 use crate::model::listing::{ListingError, ListingMessage, ListingOp, ListingReply, ListingRequest, Query};
 
 impl Machines {
-    pub(super) fn on_listing(&mut self, cx: &mut Cx, ListingRequest { call, op }: ListingRequest) {
+    pub(super) fn on_listing(
+        &mut self,
+        cx: &mut Cx,
+        ListingRequest { call, op }: ListingRequest,
+        pr: Option<Quorum>,
+    ) {
         match op {
             ListingOp::Begin(listing) => match self.check_listing(cx, &listing.query) {
-                Ok(()) => self.listings.begin(cx, call, *listing),
+                Ok(()) => self.listings.begin(cx, call, *listing, pr),
                 Err(error) => cx.out.push(Output::Coverage(ListingReply {
                     call,
                     result: Err(error),

@@ -24,27 +24,24 @@ use crate::model::time::Instant;
 use crate::model::version::Siblings;
 
 impl Machines {
-    /// Reads the key before a data type operation, because this node's copy may lack acknowledged writes.
-    /// Returns `true` if the put now waits for that read.
-    pub(super) fn catch_up_before_change(&mut self, cx: &mut Cx, caller: Caller, put: &PutRequest) -> bool {
+    /// Coordinates a put on this node. A data type operation reads the key first, because this node's copy
+    /// may lack acknowledged writes.
+    pub(super) fn coordinate(&mut self, cx: &mut Cx, caller: Caller, put: PutRequest) {
         let WriteContent::Changed(mutation) = &put.write.value else {
-            return false;
+            return self.puts.start(cx, caller, put);
         };
         if cx.has(Flaw::AssignmentIgnoresContext) && matches!(&mutation.op, Op::Map(op) if op.only_assigns())
         {
-            return false;
+            return self.puts.start(cx, caller, put);
         }
 
         // With current reports, the read needs only the nearest homes.
         Reports::keep_current(cx);
-        if self.puts.knows(put) {
-            return false;
+        if self.puts.knows(&put) {
+            self.puts.start(cx, caller, put);
+        } else if !self.copy_checks.start(cx, caller, &put) {
+            self.read_before_change(cx, caller, put);
         }
-
-        if self.copy_checks.start(cx, caller, put) {
-            return true;
-        }
-        self.read_before_change(cx, caller, put)
     }
 
     pub(super) fn on_dots(&mut self, cx: &mut Cx, from: NodeId, message: DotsMessage) {
@@ -65,32 +62,23 @@ impl Machines {
     }
 
     pub(super) fn on_copy_checked(&mut self, cx: &mut Cx, checked: Option<CheckedCopy>) {
-        let Some(CheckedCopy {
-            caller,
-            put,
-            is_current,
-        }) = checked
-        else {
-            return;
-        };
-
-        if !is_current {
-            let waits_for_read = self.read_before_change(cx, caller, &put);
-            if waits_for_read {
-                return;
-            }
+        match checked {
+            Some(copy) if copy.is_current => self.puts.start(cx, copy.caller, copy.put),
+            Some(copy) => self.read_before_change(cx, copy.caller, copy.put),
+            None => {}
         }
-        self.puts.start(cx, caller, put);
     }
 
-    /// Starts the get that updates this node's copy before `put`. Returns `false` if the get was rejected.
-    fn read_before_change(&mut self, cx: &mut Cx, caller: Caller, put: &PutRequest) -> bool {
-        let give_up_at = cx.time() + time_for_read(cx, put);
+    /// Starts the get that updates this node's copy before `put`.
+    fn read_before_change(&mut self, cx: &mut Cx, caller: Caller, put: PutRequest) {
+        let give_up_at = cx.time() + time_for_read(cx, &put);
         let waiting = ConditionalPut::new(caller, ReadPurpose::CatchUp { began_at: cx.time() }, put.clone());
-        self.read_for_put(cx, waiting, give_up_at).is_ok()
+        if self.read_for_put(cx, waiting, give_up_at).is_err() {
+            self.change_after_read(cx, caller, put, &Siblings::default());
+        }
     }
 
-    /// Reads the key of an operation that the local copy of a data type has rejected, and then tries the
+    /// Reads R homes for an operation that removes something that this node has not found, and then tries the
     /// operation again.
     pub(super) fn read_for_refused_put(&mut self, cx: &mut Cx, caller: Caller, put: &PutRequest) {
         let waiting = ConditionalPut::new(caller, ReadPurpose::Refused, put.clone());
@@ -132,8 +120,8 @@ impl Machines {
     }
 
     pub(super) fn on_get_result(&mut self, cx: &mut Cx, checked: Option<GetResult>) {
-        let (conditional, result) = match checked {
-            Some(GetResult::Put(conditional, result)) => (conditional, result),
+        let (conditional, result, replies) = match checked {
+            Some(GetResult::Put(conditional, result, replies)) => (conditional, result, replies),
             Some(GetResult::Listing(op, result)) => return self.listings.on_read(cx, op, result),
             None => return,
         };
@@ -141,27 +129,35 @@ impl Machines {
             caller,
             purpose,
             mut put,
-            is_applied,
         } = *conditional;
 
+        // Even a get that has failed may have heard the one home that has the key.
+        if !matches!(purpose, ReadPurpose::Condition(_)) && !replies.is_empty() {
+            cx.merge(put.key.clone(), replies.clone(), None, Waiter::Ignored);
+            if !cx.is_home(&put.key) {
+                // If the operation is rejected, this copy gets no hint.
+                self.schedule_handoff(cx, &put.key);
+            }
+        }
+
         match (purpose, result) {
-            (ReadPurpose::Condition(_), Ok(_)) if is_applied => self.coordinate_or_forward(cx, caller, put),
+            (ReadPurpose::Condition(_), Ok(_)) if put.write.was_applied_to(&replies) => {
+                self.coordinate_or_forward(cx, caller, put);
+            }
             (ReadPurpose::Condition(condition), Ok(read)) => self.put_if(cx, caller, put, &condition, read),
             (ReadPurpose::Condition(_), Err(error)) => put.refuse(cx, caller, error),
-            (ReadPurpose::Refused | ReadPurpose::CatchUp { .. }, Ok(read)) => {
-                self.change_after_read(cx, caller, put, read);
-            }
             (ReadPurpose::Refused, Err(error)) => self.fail_unread_change(cx, caller, &put, error),
             // The read failed while this node was cut off. Its copy is probably stale and the homes are about
             // to be reachable again, so repeat the read. But only once: over a one-way link,
             // the node always seems to have just reconnected, and the reads would leave no time to write.
             (ReadPurpose::CatchUp { began_at }, Err(_))
-                if cx.was_cut_off_since(began_at) && !put.has_repeated_read =>
+                if cx.env.liveness.rejoined_at > Some(began_at) && !put.has_repeated_read =>
             {
                 put.has_repeated_read = true;
                 self.coordinate(cx, caller, put);
             }
-            (ReadPurpose::CatchUp { .. }, Err(_)) => self.change_without_read(cx, caller, put),
+            (_, Err(_)) if let Some(error) = too_few_nodes(cx, &put) => put.refuse(cx, caller, error),
+            _ => self.change_after_read(cx, caller, put, &replies),
         }
     }
 
@@ -188,43 +184,30 @@ impl Machines {
         }
     }
 
-    /// Merges `read` into this node's copy, and then applies an operation to it.
-    fn change_after_read(&mut self, cx: &mut Cx, caller: Caller, put: PutRequest, read: Answer) {
-        // Only a complete state may be merged.
-        if read.seen.is_none() && !read.siblings.is_empty() {
-            cx.merge(put.key.clone(), read.siblings, None, Waiter::Ignored);
-            if !cx.is_home(&put.key) {
-                // If the operation is rejected, this copy gets no hint.
-                self.schedule_handoff(cx, &put.key);
-            }
-        }
-
-        self.puts.start(cx, caller, put);
-    }
-
-    /// Applies an operation to a copy that may be stale, unless too few nodes are reachable for W. The client
-    /// would then retry it elsewhere, and the other nodes would not learn for a long time that this one has
-    /// applied it too.
-    fn change_without_read(&mut self, cx: &mut Cx, caller: Caller, put: PutRequest) {
-        let reachable = cx
-            .env
-            .cluster
-            .active()
-            .filter(|member| !cx.env.liveness.ignores_pings(*member))
-            .count();
-
-        match u8::try_from(reachable) {
-            Ok(got) if got < put.needs.total => {
-                let error = ClientError::QuorumUnmet {
-                    quorum: QuorumKind::W,
-                    needed: put.needs.total,
-                    got,
-                };
-                put.refuse(cx, caller, error);
-            }
-            _ => self.puts.start(cx, caller, put),
+    /// Applies an operation to this node's copy, into which the `replies` to a get have been merged.
+    fn change_after_read(&mut self, cx: &mut Cx, caller: Caller, mut put: PutRequest, replies: &Siblings) {
+        // The store rejects the removal of a missing element, but would silently leave a flag as it is.
+        if let WriteContent::Changed(mutation) = &put.write.value
+            && !put.has_read
+            && mutation.disables_unseen_flag(replies)
+            && !put.write.was_applied_to(replies)
+        {
+            put.has_read = true;
+            self.read_for_refused_put(cx, caller, &put);
+        } else {
+            self.puts.start(cx, caller, put);
         }
     }
+}
+
+/// Returns an error if too few nodes are up for W. The client would retry the operation elsewhere, and the other
+/// nodes would not learn for a long time that this one has applied it too, to a copy that may be stale.
+fn too_few_nodes(cx: &Cx, put: &PutRequest) -> Option<ClientError> {
+    let needed = put.needs.total;
+    let up = cx.env.cluster.active().filter(|member| !cx.is_down(*member));
+    let got = up.take(needed.into()).count() as u8;
+    let quorum = QuorumKind::W;
+    (got < needed).then_some(ClientError::QuorumUnmet { quorum, needed, got })
 }
 
 /// Returns how long the read before a change may take. The put can continue without it, so it keeps at least

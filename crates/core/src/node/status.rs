@@ -133,6 +133,12 @@ impl<'a> Status<'a> {
             .serves(&self.node.env, &self.node.startup)
     }
 
+    /// Returns `false` while a node on a new disk has only assumptions about its cluster.
+    #[doc(hidden)]
+    pub fn knows_cluster(&self) -> bool {
+        !self.node.startup.is_checking_new_disk(&self.node.env)
+    }
+
     /// Returns why this node is not ready to serve at `now`, or `None` if it is. A node can be ready without
     /// being an active member.
     pub fn held_back(&self, now: Instant) -> Option<NotReadyReason> {

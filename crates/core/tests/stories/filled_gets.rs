@@ -25,7 +25,8 @@ fn cluster_without(cut: &[u64]) -> TestCluster {
 fn a_fallback_completes_the_quorum_of_the_last_home_without_delay_once_the_others_are_known_to_be_down() {
     let mut cluster = cluster_without(&[2, 3]);
     let first = cluster.get(5, Quorum::Default);
-    cluster.advance(SECOND);
+    // The homes are known to be down before half of the timeout is gone.
+    cluster.advance(2 * SECOND);
     assert_eq!(cluster.values(first), ["milk"]);
     cluster.advance(LONG);
     let later = cluster.get_with(

@@ -48,6 +48,8 @@ pub struct TestCluster {
     /// Nodes whose disks apply updates without syncing them, with the tickets of these updates.
     pub unsynced: BTreeMap<u64, Vec<Ticket>>,
     pub broken: BTreeSet<u64>,
+    /// Nodes whose disks fail only to save the cluster state.
+    pub cannot_save: BTreeSet<u64>,
     /// Nodes whose disks never complete an update, and report no error either.
     pub hung: BTreeSet<u64>,
     /// Whether hung disks have not started their updates, so that these can be cancelled.
@@ -176,6 +178,7 @@ impl TestCluster {
             cut: BTreeSet::new(),
             unsynced: BTreeMap::new(),
             broken: BTreeSet::new(),
+            cannot_save: BTreeSet::new(),
             hung: BTreeSet::new(),
             can_cancel: true,
             is_delayed: |_, _, _| false,
@@ -536,6 +539,19 @@ impl TestCluster {
         let call = CallId(self.calls);
         self.continue_listing(node, call, ListingOp::Begin(Box::new(listing)));
         call
+    }
+
+    pub fn list_with_pr(&mut self, node: u64, listing: Listing, pr: Quorum) -> CallId {
+        self.calls += 1;
+        let call = CallId(self.calls);
+        let op = ListingOp::Begin(Box::new(listing));
+        self.handle(node, Input::ListingWithPr(ListingRequest { call, op }, pr));
+        self.deliver_messages();
+        call
+    }
+
+    pub fn is_partial(&self, listing: CallId) -> bool {
+        self.count_events(|event| *event == Event::ListingPartial { call: listing }) > 0
     }
 
     pub fn continue_listing(&mut self, node: u64, call: CallId, op: ListingOp) {

@@ -1,3 +1,5 @@
+mod majorities;
+
 use std::collections::BTreeSet;
 use std::time::Duration;
 

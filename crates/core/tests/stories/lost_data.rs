@@ -257,3 +257,23 @@ fn no_loss_goes_unreported() {
     }
     assert_eq!(outcomes.len(), 2, "some runs lose data, and some do not");
 }
+
+#[test]
+fn a_new_home_that_restarts_before_saving_its_inventory_raises_no_alarm() {
+    let mut cluster = TestCluster::with_n(5, 1);
+    cluster.is_delayed = |_, _, message| matches!(message, Message::AntiEntropy(_));
+    join(&mut cluster, 6);
+    cluster.advance(LONG);
+
+    // The partitions are empty, so n6 fetches them without storing anything.
+    cluster.cannot_save.insert(6);
+    cluster.end_delays();
+    cluster.advance(LONG);
+
+    cluster.cannot_save.clear();
+    cluster.is_delayed = |_, _, message| matches!(message, Message::AntiEntropy(_));
+    cluster.restart(6);
+    cluster.advance(LONG);
+    cluster.end_delays();
+    assert_eq!(reported(&mut cluster), []);
+}

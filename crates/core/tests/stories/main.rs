@@ -19,6 +19,7 @@ mod props;
 mod props_changes;
 mod puts;
 mod quorums;
+mod refills;
 mod repeated_requests;
 mod retained_tombstones;
 mod schedules;

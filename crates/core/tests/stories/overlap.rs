@@ -4,12 +4,13 @@ use std::time::Duration;
 
 use cartwheel_core::id::{CallId, NodeId};
 use cartwheel_core::internal::Message;
-use cartwheel_core::membership::{Change, Share};
-use cartwheel_core::message::LivenessMessage;
+use cartwheel_core::membership::{Change, Departure, Share};
+use cartwheel_core::message::{LivenessMessage, ReplicaMessage};
+use cartwheel_core::ring::Phase;
 use cartwheel_core::version::{Context, Value};
-use cartwheel_core::{AdminOp, Key, Quorum};
+use cartwheel_core::{AdminOp, Key, Quorum, WriteOptions};
 
-use crate::lab::TestCluster;
+use crate::lab::{TestCluster, key};
 use crate::{GRACE, LONG};
 
 #[test]
@@ -117,4 +118,58 @@ fn the_wait_after_a_partition_takes_half_of_the_timeout_at_most() {
 
     cluster.advance(Duration::from_millis(200));
     assert!(matches!(cluster.reply(put), Some(Ok(_))));
+}
+
+#[test]
+fn a_put_does_not_fail_for_a_home_that_the_ring_has_since_replaced() {
+    let mut cluster = TestCluster::with_n(2, 1);
+    cluster.start_new_node(3);
+    cluster.advance(LONG);
+    let old_home = cluster
+        .status(1)
+        .cluster()
+        .ring
+        .preference_list(key().token(), 1)
+        .homes()[0];
+    let change = Change::Replace {
+        with: NodeId(3),
+        departure: Departure::Alive,
+    };
+    cluster.administer(
+        1,
+        AdminOp::Stage {
+            node: old_home,
+            change,
+        },
+    );
+    cluster.administer(1, AdminOp::Commit { shown: None });
+    let advance_to = |cluster: &mut TestCluster, phase| {
+        while cluster.status(3).cluster().ring.phase() != phase {
+            cluster.advance(Duration::from_millis(1));
+        }
+    };
+    advance_to(&mut cluster, Some(Phase::Switching));
+
+    // The old home rejects the write, and the put waits for its fallback until the change has ended.
+    cluster.broken.insert(old_home.0);
+    cluster.is_delayed = |_, _, message| {
+        matches!(
+            message,
+            Message::Replica(ReplicaMessage::WriteReply { result: Ok(()), .. })
+        )
+    };
+    let put = cluster.put_with(
+        3,
+        "milk",
+        WriteOptions {
+            pw: Some(Quorum::One),
+            ..WriteOptions::default()
+        },
+    );
+    cluster.broken.clear();
+    advance_to(&mut cluster, None);
+    assert_eq!(cluster.reply(put), None);
+
+    cluster.end_delays();
+    assert_eq!(cluster.values(put), ["milk"]);
 }

@@ -183,15 +183,24 @@ impl Worker {
     ) -> Result<(), Problem> {
         let asked = Instant::now();
         let bucket = client.bucket_type(bucket_type).bucket(self.bucket.clone());
-        let listed = match parity {
+        let (listed, is_partial) = match parity {
             Some(parity) => {
-                let entries = bucket.query_int("parity", parity).entries().all().await;
-                entries.map(|entries| entries.into_iter().map(|entry| entry.key).collect())
+                let mut listing = bucket.query_int("parity", parity).entries();
+                let entries = listing.read_to_end().await;
+                let keys = entries.map(|entries| entries.into_iter().map(|entry| entry.key).collect());
+                (keys, listing.is_partial())
             }
-            None => bucket.keys().all().await,
+            None => {
+                let mut listing = bucket.keys();
+                (listing.read_to_end().await, listing.is_partial())
+            }
         };
         let query = format!("the query of {:.3?} (parity {parity:?})", asked - self.began);
         let listed = listed.map_err(|error| Symptom::FailedQuery.with(format!("{query} fails: {error}")))?;
+        if is_partial {
+            return Err(Symptom::WrongQuery.with(format!("{query} is marked as partial")));
+        }
+
         let listed = BTreeSet::from_iter(listed);
         for key in &self.keys {
             if key.bucket_type != bucket_type || asked < key.since + QUERY_LAG {

@@ -40,7 +40,12 @@ pub(crate) fn redact_input(input: &Input) -> Input {
         Input::Peer { message, .. } => redact_message(message),
         Input::Storage(completion) => redact_completion(completion),
         // Keys are not treated as secret, and merging listings needs the index terms, so neither is redacted.
-        Input::Timeout | Input::Admin(_) | Input::Coverage(_) | Input::GetForWrite(_) | Input::Clock(_) => {}
+        Input::Timeout
+        | Input::Admin(_)
+        | Input::Coverage(_)
+        | Input::ListingWithPr(..)
+        | Input::GetForWrite(_)
+        | Input::Clock(_) => {}
     }
     input
 }

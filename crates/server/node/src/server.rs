@@ -41,7 +41,7 @@ use cartwheel_riak::props::{Owner, OwnerProps};
 use cartwheel_riak::serve::{Failure, Reply, Step};
 use cartwheel_store::StoreHandle;
 use futures_util::FutureExt;
-pub(crate) use listings::{ListingCall, PartSender};
+pub(crate) use listings::{ListingCall, ListingPart, PartSender};
 pub(crate) use pause::PauseDetector;
 use tokio::sync::{mpsc, oneshot};
 
@@ -119,7 +119,7 @@ pub(crate) enum NodeRequest {
     /// The response is `None` if clients cannot use the type.
     Props(Owner, oneshot::Sender<Result<Option<OwnerProps>, AdminError>>),
     Metadata(oneshot::Sender<Metadata>),
-    Types(oneshot::Sender<Vec<TypeReport>>),
+    Types(oneshot::Sender<Result<Vec<TypeReport>, AdminError>>),
     OwnProps(oneshot::Sender<Vec<PropsLine>>),
     ImportTargets(Vec<Key>, oneshot::Sender<Vec<Target>>),
     List(ListingCall),
@@ -470,11 +470,12 @@ impl Server {
 
         let mut out = std::mem::take(&mut self.out);
         let mut not_applied = None;
+        let mut partial = None;
         for output in out.drain() {
             match output {
                 Output::Reply(reply) => self.on_client_reply(reply, not_applied),
                 Output::AdminReply(reply) => self.on_admin_reply(reply),
-                Output::Coverage(reply) => self.on_listing_part(reply),
+                Output::Coverage(reply) => self.on_listing_part(reply, partial),
                 Output::Contact { node, contact } => self.peers.on_contact(node, &contact),
                 Output::Send { to, message } => {
                     self.slow.traces.on_send(to, &message, self.now.monotonic);
@@ -484,6 +485,7 @@ impl Server {
                 Output::Storage(request) => self.on_storage_request(request),
                 // The reply to this call is the next output.
                 Output::Event(Event::NotApplied { call }) => not_applied = Some(call),
+                Output::Event(Event::ListingPartial { call }) => partial = Some(call),
                 Output::Event(event) => self.on_event(&event),
                 Output::StartOver { seen, number } => {
                     self.stop_reason = Some(RunError::Outdated { seen, number });

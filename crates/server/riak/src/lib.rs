@@ -21,6 +21,7 @@ pub mod index;
 mod index_entry;
 mod json_text;
 pub mod limits;
+mod node_confirms;
 pub mod pb;
 pub mod props;
 mod quorum;

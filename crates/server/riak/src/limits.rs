@@ -6,3 +6,14 @@ pub const HEADER_BYTES_MAX: usize = 64 << 10;
 pub const HEADERS_MAX: usize = 1_000;
 /// The maximum size of a listing that is not streamed.
 pub const UNSTREAMED_BYTES_MAX: usize = 64 << 20;
+
+pub(crate) const EXPIRES_AT_ALLOWED: &str =
+    "a time in microseconds since 1970, which has 16 digits (ttl=0 means no expiry)";
+
+/// Returns `false` for a time of expiry that looks like seconds, milliseconds or nanoseconds. The first two would
+/// delete the key at once.
+pub(crate) fn is_in_microseconds(time: u64) -> bool {
+    const YEAR_2001: u64 = 10_u64.pow(15);
+    const YEARS_2001_TO_2128_IN_NS: std::ops::Range<u64> = 10_u64.pow(18)..5 * 10_u64.pow(18);
+    time >= YEAR_2001 && !YEARS_2001_TO_2128_IN_NS.contains(&time)
+}

@@ -38,6 +38,7 @@ pub use names::{bucket_of, key_of};
 pub use preference_list::preference_list;
 pub use put::Put;
 pub use quorum::quorum_of;
+pub(crate) use quorum::within_n;
 pub use refusal::Refusal;
 pub use request::Request;
 pub use request_id::request_id;

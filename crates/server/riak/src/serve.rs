@@ -20,7 +20,7 @@ use cartwheel_core::{AdminOp, Answer, ClientOp, Key, Quorum, ReadOptions};
 
 use crate::http::Defaults;
 use crate::props::{Owner, OwnerProps};
-use crate::{ErrorCode, Fill};
+use crate::{ErrorCode, Fill, node_confirms};
 
 /// The node behind an API.
 #[expect(
@@ -102,10 +102,21 @@ impl Step {
         self
     }
 
+    async fn execute(mut self, node: &impl Node) -> Result<Reply, Failure> {
+        if let Some(word) = node_confirms::take_word(&mut self.op) {
+            let props = Box::pin(node.props(&Owner::Bucket(Bucket::of(&self.key)))).await;
+            let props = props
+                .or(Err(ClientError::NotAMember))?
+                .ok_or(ClientError::NoType)?;
+            node_confirms::apply_word(&mut self.op, word, &props.effective_props);
+        }
+        node.execute(self).await
+    }
+
     /// Executes the step. A get applies no write, so its failure always counts as not applied.
     pub async fn run(self, node: &impl Node) -> Result<Answer, Failure> {
         let is_get = matches!(self.op, ClientOp::Get(_));
-        match node.execute(self).await {
+        match self.execute(node).await {
             Ok(reply) => Ok(reply.answer),
             Err(failure) => Err(Failure {
                 is_not_applied: is_get || failure.is_not_applied,
@@ -192,10 +203,10 @@ impl From<Unavailable> for crate::pb::Refusal {
 /// Runs a get whose result the client sees.
 async fn read(node: &impl Node, get: Step, fill: Fill) -> Result<Reply, Failure> {
     match fill {
-        Fill::Default => node.execute(get).await,
-        Fill::Never => node.execute(get.without_sloppy_read()).await,
+        Fill::Default => get.execute(node).await,
+        Fill::Never => get.without_sloppy_read().execute(node).await,
         Fill::WithSiblings => {
-            let reply = node.execute(get.clone()).await?;
+            let reply = get.clone().execute(node).await?;
             if usize::from(reply.homes) == reply.answer.by.len() {
                 return Ok(reply);
             }
@@ -204,7 +215,7 @@ async fn read(node: &impl Node, get: Step, fill: Fill) -> Result<Reply, Failure>
             // the client's next write would discard that value.
             match node.props(&Owner::Bucket(Bucket::of(&get.key))).await {
                 Ok(Some(props)) if props.effective_props.policy == Policy::KeepSiblings => Ok(reply),
-                _ => node.execute(get.without_sloppy_read()).await,
+                _ => get.without_sloppy_read().execute(node).await,
             }
         }
     }

@@ -25,7 +25,9 @@ impl Oracle {
             .on_input(node, snapshot.process(node).starts, self.settled_ring.n(), input);
 
         match input {
-            Input::GetForWrite(_) | Input::Clock(_) => unreachable!("oracles get the traced form of inputs"),
+            Input::GetForWrite(_) | Input::ListingWithPr(..) | Input::Clock(_) => {
+                unreachable!("oracles get the traced form of inputs")
+            }
             Input::Client(request) if self.ledger.owns(&request.key) => {
                 self.findings.one_value.on_use(snapshot, node, &request.key);
             }

@@ -69,6 +69,9 @@ impl Oracle {
             Output::Event(Event::PartitionRecovered { partition }) => {
                 self.on_partition_recovered(snapshot, node, *partition);
             }
+            Output::Event(Event::ListingPartial { call }) => {
+                self.listing.on_partial(node, *call, &mut self.findings)
+            }
             Output::Coverage(reply) => {
                 self.listing
                     .on_reply(snapshot, node, reply, &self.expiry, &mut self.findings);

@@ -300,6 +300,11 @@ impl Simulator<'_> {
                     call.is_not_applied = true;
                 }
             }
+            CoreEvent::ListingPartial { call } => {
+                if self.calls.listings.partial.insert(call) {
+                    self.meter.count(Counter::ListingsPartial);
+                }
+            }
             // Siblings found by the simulator's own gets were not seen by clients.
             CoreEvent::SiblingsRead { .. } if self.rest.has_read_keys() => {}
             _ => {

@@ -209,6 +209,8 @@ growing_enum! {
         CoincidingFaults,
         /// A fault limited the bandwidth of some links.
         NarrowLinks,
+        /// A listing was marked as partial, because it lacked a majority of some partition's homes.
+        ListingsPartial,
     }
 }
 

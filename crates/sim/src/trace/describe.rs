@@ -248,7 +248,9 @@ fn event_in_words(event: &Event) -> String {
 pub(crate) fn input(input: &Input) -> (StepKind, String) {
     match input {
         Input::Admin(request) => (StepKind::Operator, debug(&request.op)),
-        Input::Coverage(request) => (StepKind::Note, listing_request(&request.op)),
+        Input::Coverage(request) | Input::ListingWithPr(request, _) => {
+            (StepKind::Note, listing_request(&request.op))
+        }
         Input::Storage(completion) => {
             let text = debug(completion);
             let variant = text.split([' ', '{']).next().unwrap_or_default();

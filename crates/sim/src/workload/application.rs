@@ -595,7 +595,11 @@ pub enum AppInput {
     Visit(AppVisit),
     Woken(Ticket),
     Executed(Ticket, Result<Answer, AttemptFailure>),
-    Listed(Ticket, Result<Vec<Entry>, ListingError>),
+    Listed {
+        ticket: Ticket,
+        result: Result<Vec<Entry>, ListingError>,
+        is_partial: bool,
+    },
     Changed(Ticket, Result<(), PlanError>),
     /// All faults have ended, and all primary replicas agree.
     Converged,

@@ -40,6 +40,7 @@ enum Figure {
     Bytes(Traffic),
     StaleReads,
     FailedListings,
+    PartialListings,
 }
 
 impl Figure {
@@ -56,6 +57,10 @@ impl Figure {
             Self::StaleReads => (
                 report.count_of(Counter::StaleReads),
                 Failure::SharedKey(Symptom::WrongAnswer),
+            ),
+            Self::PartialListings => (
+                report.count_of(Counter::ListingsPartial),
+                Failure::SharedKey(Symptom::WrongQuery),
             ),
             Self::FailedListings => (
                 report.count_of(Counter::ListingsFailed),
@@ -248,7 +253,7 @@ fn listings_at_last_node(draws: &mut Draws) -> Load {
     let tables = format!(
         "cluster = {{ defaults = 'real', nodes = 3, partitions = 8 }}
          listing.every = '200ms'
-         expect.happened.listings = 10
+         expect.happened = {{ listings = 10, listings_partial = 5 }}
          fault = [
              {{ {first} = {{ at = '1s', lasts = '6s', node = 2 }} }},
              {{ {second} = {{ at = '1s', lasts = '6s', node = 3 }} }},
@@ -294,7 +299,7 @@ fn listings_during_one_fault(draws: &mut Draws) -> Load {
     Load {
         duration_ms: lasts_ms + 6_000,
         tables,
-        limits: Vec::new(),
+        limits: vec![(Figure::PartialListings, 0)],
     }
 }
 

@@ -251,7 +251,9 @@ impl Plan {
         }
         // A recovering node takes writes, but may need the other one to regain its data.
         if event == "new-disk" {
+            let refill_ms = if self.refills_slowly { TAIL_MS } else { 0 };
             self.excuse_homes(2, &second);
+            self.excuse_homes(1, &(first.end..second.end + refill_ms));
         }
 
         self.inject(draws, event, self.node, first);

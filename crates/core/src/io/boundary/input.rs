@@ -5,6 +5,7 @@ use alloc::borrow::Cow;
 use super::{AdminRequest, ClientRequest};
 use crate::io::message::envelope::Message;
 use crate::io::storage::completion::StorageCompletion;
+use crate::model::bucket::quorum::Quorum;
 use crate::model::id::NodeId;
 use crate::model::listing::ListingRequest;
 use crate::model::time::{Now, WallTime};
@@ -32,15 +33,26 @@ pub enum Input {
     GetForWrite(ClientRequest),
     /// A reading of a peer's clock. Produces no outputs, but can change the next timeout.
     Clock(ClockReading),
+    /// The start of a listing that fails unless it reads this many homes of each partition.
+    ListingWithPr(ListingRequest, Quorum),
 }
 
 impl Input {
+    /// Returns the input for `request`. Without `pr`, a listing uses that of its bucket.
+    pub fn listing(request: ListingRequest, pr: Option<Quorum>) -> Self {
+        match pr {
+            Some(pr) => Self::ListingWithPr(request, pr),
+            None => Self::Coverage(request),
+        }
+    }
+
     /// Returns the input as it appears in traces, where every get is a client request and clock readings are
     /// omitted.
     #[inline]
     pub fn traced(&self) -> Option<Cow<'_, Self>> {
         match self {
             Self::GetForWrite(request) => Some(Cow::Owned(Self::Client(request.clone()))),
+            Self::ListingWithPr(request, _) => Some(Cow::Owned(Self::Coverage(request.clone()))),
             Self::Clock(_) => None,
             _ => Some(Cow::Borrowed(self)),
         }

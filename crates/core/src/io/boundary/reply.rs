@@ -7,6 +7,7 @@ use super::{Answer, InvalidRequest, QuorumKind, UnmetCondition};
 use crate::model::datatype::Refusal;
 use crate::model::id::CallId;
 use crate::model::key::Key;
+use crate::model::listing::NOT_SERVING;
 use crate::model::version::SIBLINGS_MAX;
 
 /// The response to a [`ClientRequest`](super::ClientRequest).
@@ -126,7 +127,7 @@ impl fmt::Display for ClientError {
                 )
             }
             Self::Unfit(unfit) => write!(f, "condition unmet: {unfit:?}; nothing was written"),
-            Self::NotAMember => write!(f, "this node is not a member of the cluster; nothing was done"),
+            Self::NotAMember => f.write_str(NOT_SERVING),
             Self::StorageFailed => write!(f, "the coordinator's store failed"),
             Self::NoType => write!(f, "there is no such active bucket type; nothing was done"),
             Self::Refused(refusal) => write!(f, "{refusal}; nothing was changed"),

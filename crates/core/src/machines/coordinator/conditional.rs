@@ -9,7 +9,8 @@
 //! applied, so it is not checked again if the coordinator remembers the request, or the get finds its
 //! version.
 //!
-//! For a data type operation, the coordinator merges the result of the get into its own record.
+//! For a data type operation, the coordinator merges all replies into its own record, even if they are no
+//! quorum.
 
 use crate::env::cx::Caller;
 use crate::io::boundary::{Answer, Condition, UnmetCondition};
@@ -23,15 +24,13 @@ pub(crate) struct ConditionalPut {
     pub caller: Caller,
     pub purpose: ReadPurpose,
     pub put: PutRequest,
-    /// Whether the get found a version that an earlier attempt of the same request wrote.
-    pub is_applied: bool,
 }
 
 /// Why a put reads its key first.
 #[derive(Clone, Debug)]
 pub(crate) enum ReadPurpose {
     Condition(Condition),
-    /// The local copy of a data type rejected the operation. The put fails if the get does.
+    /// The operation removes something that this node has not found. The put fails if the get does.
     Refused,
     /// This node may be behind. The put continues even if the get fails.
     CatchUp {
@@ -41,12 +40,7 @@ pub(crate) enum ReadPurpose {
 
 impl ConditionalPut {
     pub fn new(caller: Caller, purpose: ReadPurpose, put: PutRequest) -> Self {
-        Self {
-            caller,
-            purpose,
-            put,
-            is_applied: false,
-        }
+        Self { caller, purpose, put }
     }
 }
 

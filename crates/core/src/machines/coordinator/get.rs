@@ -4,7 +4,7 @@
 //!    suspected to be down, the next fallback in the preference list is asked as well, because it may hold a
 //!    hinted copy.
 //! 2. [`Gets::on_read_reply`] merges each reply into the result. Concurrent versions survive as siblings.
-//! 3. Once R nodes have replied, the client gets the result.
+//! 3. Once R nodes have replied, the client gets the result. [`next_step`] decides that.
 //! 4. Once all have replied, [read repair](repair) updates the homes that were behind.
 //!
 //! Any node can coordinate a get. The modules beside this path can be skipped on a first reading:
@@ -23,6 +23,7 @@ mod digests;
 mod hedging;
 mod inspection;
 mod n_val;
+mod next_step;
 mod overload;
 mod planted_bugs;
 mod repair;
@@ -38,6 +39,7 @@ use alloc::vec::Vec;
 use self::digests::Digests;
 use self::hedging::Hedging;
 use self::n_val::OtherHomes;
+use self::next_step::Step;
 use self::replica_read::ReplicaRead;
 pub(crate) use self::sloppy::SloppyReads;
 use self::timeouts::Timing;
@@ -116,7 +118,8 @@ impl GetCaller {
 
 /// The result of a get, for the state machine that was waiting for it.
 pub(crate) enum GetResult {
-    Put(Box<ConditionalPut>, Result<Answer, ClientError>),
+    /// Also has all the replies that the get received, merged, even if it failed.
+    Put(Box<ConditionalPut>, Result<Answer, ClientError>, Siblings),
     Listing(OpId, Result<Answer, ListingError>),
 }
 
@@ -169,7 +172,7 @@ impl Gets {
 
         get.send_first_reads(cx, op, list.homes());
         // If this node is the only home and has rejected the read, no reply will advance the get.
-        if get.reads.iter().all(|read| read.reply.is_some()) {
+        if get.have_all_replied() {
             get.timing.timer_at = cx.time();
         }
 
@@ -203,37 +206,29 @@ impl Gets {
         let get = self.running.get_mut(&op)?;
         get.follow_policy(cx);
         get.resolve_digests(cx, op);
-        get.try_sloppy_read(cx);
-
-        let mut checked = None;
-        let has_quorum = get.tally.is_met() || get.has_basic_quorum();
-        if get.caller.is_some() && has_quorum && !get.awaits_more_replies(cx, op) {
-            let response = get.response();
-            get.report_siblings(cx, &response);
-
-            let is_over = get.is_read_before_update();
-            checked = get.respond(cx, Ok(response));
-            if is_over {
-                // The update will send its state to all homes. Clearing the result leaves nothing to repair
-                // them with.
-                get.merged = Siblings::default();
-                self.finish(cx, op);
-                return checked;
-            }
-        }
-
-        get.send_delayed_reads(cx, op);
         if get.caller.is_none() {
-            if get.reads.iter().all(|read| read.reply.is_some()) {
+            if get.have_all_replied() {
                 self.finish(cx, op);
             }
-            return checked;
+            return None;
         }
 
-        // This returns early as long as the get has to keep waiting.
-        let result = get.continue_without_quorum(cx, op)?;
+        let result = get.take_steps(cx, op)?;
+        if let Ok(answer) = &result {
+            get.report_siblings(cx, answer);
+        }
+        let is_before_update = get.is_read_before_update();
+        let is_over = result.is_err() || is_before_update || get.have_all_replied();
         let checked = get.respond(cx, result);
-        self.finish(cx, op);
+        get.hedging.disarm(cx, op);
+
+        if is_before_update {
+            // The update will send its state to all homes, so they need no repair.
+            get.merged = Siblings::default();
+        }
+        if is_over {
+            self.finish(cx, op);
+        }
         checked
     }
 
@@ -258,6 +253,26 @@ impl Gets {
 }
 
 impl Get {
+    /// Returns the result for the caller, or `None` if the get has to wait.
+    fn take_steps(&mut self, cx: &mut Cx, op: OpId) -> Option<Result<Answer, ClientError>> {
+        loop {
+            self.send_further_reads(cx, op);
+            match self.next_step(cx) {
+                Step::Wait => return None,
+                Step::CountEmptyNodes => self.count_empty_nodes(cx),
+                Step::AskFallback { needs_budget } => {
+                    if !needs_budget || cx.try_spend_retry_budget() {
+                        self.fallbacks.retain(|node| !cx.is_unreachable(*node));
+                        self.read_from_fallback(cx, op);
+                    }
+                    return None;
+                }
+                Step::Respond => return Some(Ok(self.response())),
+                Step::Fail(error) => return Some(Err(error)),
+            }
+        }
+    }
+
     fn send_first_reads(&mut self, cx: &mut Cx, op: OpId, homes: &[NodeId]) {
         for &home in homes {
             if !self.hedging.delays(home) {
@@ -273,6 +288,15 @@ impl Get {
         }
     }
 
+    fn send_further_reads(&mut self, cx: &mut Cx, op: OpId) {
+        if !self.has_quorum() || self.lacks_intact_homes(cx) || self.awaits_versions(cx) {
+            self.send_delayed_reads(cx, op);
+        }
+        if self.has_quorum() && self.must_search_other_homes(cx) {
+            self.read_from_first_homes(cx, op, cx.env.cluster.homes_per_get());
+        }
+    }
+
     /// Reads from `home` even if it is suspected, because a reply would prove that it is alive.
     fn read_from_home(&mut self, cx: &mut Cx, op: OpId, home: NodeId) {
         self.send_read(cx, op, home, Role::Home);
@@ -281,10 +305,10 @@ impl Get {
         }
     }
 
-    /// Reads from the next fallback, preferably one that is not suspected. Returns `false` if none is left.
-    fn read_from_fallback(&mut self, cx: &mut Cx, op: OpId) -> bool {
+    /// Reads from the next fallback, preferably one that is not suspected.
+    fn read_from_fallback(&mut self, cx: &mut Cx, op: OpId) {
         if self.fallbacks.is_empty() {
-            return false;
+            return;
         }
 
         let available = self
@@ -293,7 +317,6 @@ impl Get {
             .position(|&node| !cx.env.is_unavailable(node));
         let fallback = self.fallbacks.remove(available.unwrap_or(0));
         self.send_read(cx, op, fallback, Role::Fallback);
-        true
     }
 
     fn send_read(&mut self, cx: &mut Cx, op: OpId, node: NodeId, role: Role) {
@@ -335,7 +358,6 @@ impl Get {
         }
 
         if let Ok(state) = &result {
-            read.state_received_at = Some(cx.time());
             self.merged = self.merged.merge(state, self.policy);
             let counts_empty = read.role == Role::Home && self.not_found.notfound_ok;
             let may_vote = read.role == Role::Home || self.tally.needs().sloppy;
@@ -344,17 +366,10 @@ impl Get {
             }
         }
         read.reply = Some(result);
-    }
 
-    /// Returns `true` if the quorum is met, but an outstanding reply may contain versions that the quorum
-    /// lacks. May send more reads.
-    fn awaits_more_replies(&mut self, cx: &mut Cx, op: OpId) -> bool {
-        let searches_other_homes = self.search_other_homes(cx, op);
-        self.awaits_intact_home(cx, op)
-            || self.awaits_state_of_digest(cx)
-            || (searches_other_homes && self.reads.iter().any(|read| read.may_reply(cx)))
-            || self.awaits_missed_delete(cx)
-            || self.awaits_former_homes(cx)
+        if self.reads.iter().filter_map(ReplicaRead::state).count() >= self.tally.needs().total.into() {
+            self.timing.met_at.get_or_insert(cx.time());
+        }
     }
 
     /// Merges the replies again if the bucket's policy has changed, because the old policy may have hidden
@@ -406,10 +421,7 @@ impl Get {
                     result.map_err(|_| ListingError::Uncovered { partition }),
                 ))
             }
-            GetCaller::Put(mut put) => {
-                put.is_applied = put.put.write.was_applied_to(&self.merged);
-                Some(GetResult::Put(put, result))
-            }
+            GetCaller::Put(put) => Some(GetResult::Put(put, result, self.merged.clone())),
         }
     }
 }

@@ -29,8 +29,10 @@ use crate::env::deadlines::Timer;
 use crate::env::invariants::{Inspection, ends};
 use crate::env::pending_storage::LocalScan;
 use crate::io::boundary::Answer;
+use crate::io::boundary::event::Event;
 use crate::io::boundary::output::Output;
 use crate::io::storage::StorageError;
+use crate::model::bucket::quorum::Quorum;
 use crate::model::id::{CallId, NodeId, OpId};
 use crate::model::listing::{
     ENTRIES_PER_PAGE_MAX, Entry, EntryPage, LISTINGS_MAX, Listing, ListingError, ListingReply,
@@ -61,12 +63,12 @@ impl Listings {
         self.running.len()
     }
 
-    pub fn begin(&mut self, cx: &mut Cx, call: CallId, request: Listing) {
+    pub fn begin(&mut self, cx: &mut Cx, call: CallId, request: Listing, pr: Option<Quorum>) {
         if self.running.len() >= LISTINGS_MAX as usize {
             reply(cx, call, Err(ListingError::Overloaded { limit: LISTINGS_MAX }));
             return;
         }
-        let homes = Homes::of(cx, &request.query);
+        let homes = Homes::of(cx, &request.query, pr);
         let cover = match Cover::new(cx, request.query, homes, request.after) {
             Ok(cover) => cover,
             Err(error) => return reply(cx, call, Err(error)),
@@ -162,9 +164,9 @@ impl Listings {
     }
 
     fn continue_after(&mut self, cx: &mut Cx, call: CallId, op: OpId, result: Result<(), ListingError>) {
-        if let Err(error) = result
+        if let Err(error @ ListingError::Uncovered { partition }) = result
             && let Some(listing) = self.running.get_mut(&call)
-            && !listing.reader.abandon_probe(cx, op)
+            && !listing.reader.abandon_probe(cx, op, partition)
         {
             self.end(cx, call, error);
         } else {
@@ -186,9 +188,12 @@ impl Listings {
             return;
         }
 
-        while !listing.is_part_full()
-            && let Some(entry) = listing.reader.next(cx, listing.entries_left, &mut self.gets)
-        {
+        while !listing.is_part_full() {
+            let entry = match listing.reader.next(cx, listing.entries_left, &mut self.gets) {
+                Ok(Some(entry)) => entry,
+                Ok(None) => break,
+                Err(error) => return self.end(cx, call, error),
+            };
             listing.entries_left -= 1;
             listing.part_bytes += entry.bytes();
             listing.part.push(entry);
@@ -196,6 +201,12 @@ impl Listings {
 
         let is_last = listing.entries_left == 0 || listing.reader.is_done();
         if is_last || listing.is_part_full() {
+            if let Some(partition) = listing.reader.cover.uncovered {
+                if listing.reader.cover.homes.demands_majority() {
+                    return self.end(cx, call, ListingError::Uncovered { partition });
+                }
+                cx.event(Event::ListingPartial { call });
+            }
             let entries = core::mem::take(&mut listing.part);
             listing.part_bytes = 0;
             listing.is_part_requested = false;

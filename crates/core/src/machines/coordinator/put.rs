@@ -4,7 +4,7 @@
 //!    and replaces the versions that the client had read. Concurrent versions stay as siblings.
 //! 2. [`Puts::on_applied`] sends the resulting state to the key's other *homes*, its primary replicas.
 //! 3. [`Puts::on_durable`] and [`Puts::on_write_reply`] count the durable copies. The client gets its
-//!    acknowledgement when there are W.
+//!    acknowledgement when there are W. [`next_step`] decides that.
 //! 4. If a home is suspected, rejects the write or does not reply, a fallback stores it with a [hint](hints).
 //!    The put continues after the acknowledgement, until every home has the write or a durable hint.
 //!
@@ -27,6 +27,7 @@ mod hints;
 mod inspection;
 mod local_errors;
 mod merge;
+mod next_step;
 mod overlap;
 mod planted_bugs;
 mod request;
@@ -39,6 +40,7 @@ mod timeouts;
 use alloc::boxed::Box;
 use alloc::vec;
 
+use self::next_step::Step;
 pub(crate) use self::request::PutRequest;
 use self::retries::Retry;
 use self::running::{NewState, Put, WaitingCaller};
@@ -58,7 +60,6 @@ use crate::io::message::ReplicaError;
 use crate::io::message::envelope::Message;
 use crate::io::message::forward::ForwardMessage;
 use crate::model::deque_map::DequeMap;
-use crate::model::flaw::Flaw;
 use crate::model::id::{NodeId, OpId};
 use crate::model::record::Change;
 
@@ -198,72 +199,46 @@ impl Puts {
     /// Acknowledges the write when W is met, and finishes the put when every home has the write or a durable
     /// hint.
     fn advance(&mut self, cx: &mut Cx, op: OpId) {
-        let later_context = if cx.has(Flaw::ContextOfLaterWrites) {
-            self.latest_context(op)
-        } else {
-            None
-        };
-        let Some(put) = self.running.get_mut(&op) else {
-            return;
-        };
-
-        if put.is_met() && !put.callers.is_empty() {
-            if put.adopt_higher_n(cx) {
-                self.restart(cx, op, &[]);
-                return;
+        while let Some(put) = self.running.get_mut(&op) {
+            if put.is_met() {
+                put.met_at.get_or_insert(cx.time());
+            } else if !put.callers.is_empty() {
+                put.send_without_hints(cx, op);
             }
 
-            if put.awaits_rescue_note(cx) || put.awaits_homes(cx, op) {
-                return;
+            match put.next_step(cx) {
+                Step::Wait => return,
+                Step::WaitForHomes => return put.ask_returned_homes(cx, op),
+                Step::Acknowledge => self.acknowledge(cx, op),
+                Step::Fail => put.report_unmet_quorum(cx),
+                Step::Restart => {
+                    put.adopt_higher_n(cx);
+                    self.restart(cx, op, &[]);
+                    return;
+                }
+                Step::Finish => return self.finish(cx, op),
             }
-
-            let mut answer = put.response();
-            answer.seen = later_context.or(answer.seen);
-            put.report_if_sloppy(cx, &answer);
-            put.acknowledge(cx, &answer);
-            if !put.callers.is_empty() {
-                // A retry is waiting for a stronger quorum.
-                self.restart(cx, op, &[]);
-                return;
-            }
-            if let Some(NewState { dot: Some(dot), .. }) = put.new_state {
-                let kept = KeptAnswer {
-                    answer,
-                    met: put.request.needs,
-                };
-                self.memory
-                    .record_success(put.identity, &put.request.key, dot, kept, Retention::of(cx));
-            }
-        }
-
-        if put.new_state.is_none() {
-            return;
-        }
-        if !put.callers.is_empty() {
-            put.send_without_hints(cx, op);
-        }
-        if put.slots.are_settled() {
-            self.on_settled(cx, op);
         }
     }
 
-    /// Fails the callers whose quorum is out of reach. The put ends once no caller is left.
-    fn on_settled(&mut self, cx: &mut Cx, op: OpId) {
+    fn acknowledge(&mut self, cx: &mut Cx, op: OpId) {
+        let later_context = self.context_of_later_writes(cx, op);
         let Some(put) = self.running.get_mut(&op) else {
             return;
         };
 
-        if !put.callers.is_empty() && put.slots.have_all_replied() && !put.awaits_vote(cx) {
-            put.report_unmet_quorum(cx);
-        }
-        if put.callers.is_empty() {
-            assert!(
-                put.slots.pending_nodes(cx.me()).is_empty(),
-                "a put ends before each home has a hint"
-            );
-            self.finish(cx, op);
-        } else if put.next_needs().is_some() {
-            self.restart(cx, op, &[]);
+        let mut answer = put.response();
+        answer.seen = later_context.or(answer.seen);
+        put.report_if_sloppy(cx, &answer);
+        put.acknowledge(cx, &answer);
+
+        if put.callers.is_empty()
+            && let Some(NewState { dot: Some(dot), .. }) = put.new_state
+        {
+            let met = put.request.needs;
+            let kept = KeptAnswer { answer, met };
+            self.memory
+                .record_success(put.identity, &put.request.key, dot, kept, Retention::of(cx));
         }
     }
 

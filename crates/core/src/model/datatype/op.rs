@@ -5,8 +5,9 @@ use core::fmt;
 
 use bytes::Bytes;
 
-use super::map::{Field, FieldKind};
-use crate::model::version::Context;
+use super::map::{Field, FieldKind, FieldValue, Map};
+use super::{MergedValue, State};
+use crate::model::version::{Context, Siblings};
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub enum Kind {
@@ -87,6 +88,24 @@ pub enum Refusal {
     TooLarge { bytes: u64, max: u64 },
 }
 
+impl Mutation {
+    /// Returns whether this has no context, and disables a flag that is not on in `siblings`.
+    pub(crate) fn disables_unseen_flag(&self, siblings: &Siblings) -> bool {
+        let (Op::Map(op), None) = (&self.op, &self.context) else {
+            return false;
+        };
+        if !op.disables_flag_outside(None) {
+            return false;
+        }
+
+        let value = MergedValue::of(siblings, Kind::Map).value;
+        match value.as_ref().map(|value| value.to_state()).as_deref() {
+            Some(State::Map(map)) => op.disables_flag_outside(Some(map)),
+            _ => true,
+        }
+    }
+}
+
 impl Op {
     pub fn kind(&self) -> Kind {
         match self {
@@ -165,6 +184,21 @@ impl MapOp {
     fn any_field(&self, is_wanted: &impl Fn(&FieldOp) -> bool) -> bool {
         let is_within = |op: &FieldOp| matches!(op, FieldOp::Map(inner) if inner.any_field(is_wanted));
         self.updates.iter().any(|(_, op)| is_wanted(op) || is_within(op))
+    }
+
+    fn disables_flag_outside(&self, map: Option<&Map>) -> bool {
+        self.updates.iter().any(|(name, op)| {
+            let field = Field {
+                name: name.clone(),
+                kind: op.kind(),
+            };
+            match (op, map.and_then(|map| Some(&map.0.get(&field)?.value))) {
+                (FieldOp::Flag(_), Some(FieldValue::Flag(flag))) if flag.is_on() => false,
+                (FieldOp::Map(op), Some(FieldValue::Map(inner))) => op.disables_flag_outside(Some(inner)),
+                (FieldOp::Map(op), _) => op.disables_flag_outside(None),
+                _ => *op == FieldOp::Flag(FlagOp::Disable),
+            }
+        })
     }
 
     fn depth(&self) -> usize {

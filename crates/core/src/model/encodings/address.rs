@@ -7,7 +7,7 @@ use alloc::vec::Vec;
 
 use crate::model::membership::{Contact, Feature};
 
-const FEATURE_FIELDS: [(Feature, &str); 7] = [
+const FEATURE_FIELDS: [(Feature, &str); 8] = [
     (Feature::NumberedAttempts, "attempts=numbered"),
     (Feature::PackedContexts, "context=packed"),
     (Feature::RetainedTombstones, "tombstones=retained"),
@@ -15,6 +15,7 @@ const FEATURE_FIELDS: [(Feature, &str); 7] = [
     (Feature::CancelledLeaves, "leaves=cancellable"),
     (Feature::LagReports, "lags=reported"),
     (Feature::RequestLogs, "requests=logged"),
+    (Feature::PendingChanges, "changes=pending"),
 ];
 const OFFERS_FIELD: &str = "forward=offer";
 /// Earlier releases expect this field last.

@@ -19,6 +19,7 @@ const COMPETING_HOMES_PREFIX: [u8; 8] = *b"cluster#";
 pub(super) const BOOT_LOG_PREFIX: [u8; 8] = *b"cluster@";
 /// Followed by the ID of a member.
 const STAYS_PREFIX: [u8; 8] = *b"cluster=";
+const PENDING_PREFIX: [u8; 8] = *b"cluster?";
 
 /// The writer of entries that must be identical on every node.
 pub(super) const ANY_NODE: NodeId = NodeId(0);
@@ -79,7 +80,12 @@ impl RequestedN {
 /// Returns whether the entry `name` is protocol state that does not count towards the limits of the metadata.
 pub fn is_exempt_from_limits(name: &[u8]) -> bool {
     let names = [RequestedN::Staged.name(), RequestedN::Committed.name()];
-    let prefixes = [COMPETING_HOMES_PREFIX, BOOT_LOG_PREFIX, STAYS_PREFIX];
+    let prefixes = [
+        COMPETING_HOMES_PREFIX,
+        BOOT_LOG_PREFIX,
+        STAYS_PREFIX,
+        PENDING_PREFIX,
+    ];
 
     Watermark::ALL.iter().any(|watermark| watermark.name() == name)
         || names.contains(&name)
@@ -194,6 +200,20 @@ impl Cluster {
             .entry(numbered_name(STAYS_PREFIX, node.0).into())
             .or_default();
         entry.set(ANY_NODE, stays.then(|| MetadataValue(Vec::new())));
+    }
+
+    /// Returns whether the last change staged for `node` has been neither committed nor cleared, or `None` if
+    /// there is no record of one.
+    pub(crate) fn is_pending(&self, node: NodeId) -> Option<bool> {
+        let entry = self.metadata.get(&numbered_name(PENDING_PREFIX, node.0)[..])?;
+        Some(entry.value.is_some())
+    }
+
+    pub(crate) fn set_pending(&mut self, node: NodeId, is_pending: bool) {
+        let entry = self.metadata.entry(numbered_name(PENDING_PREFIX, node.0).into());
+        entry
+            .or_default()
+            .set(ANY_NODE, is_pending.then(|| MetadataValue(Vec::new())));
     }
 
     /// Returns the cluster's proposed or settled ID.

@@ -22,6 +22,8 @@ pub enum Feature {
     LagReports,
     /// Sets and maps keep a log of their recent requests.
     RequestLogs,
+    /// Members record which staged changes they have committed or cleared.
+    PendingChanges,
 }
 
 impl Cluster {

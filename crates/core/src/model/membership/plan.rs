@@ -124,12 +124,15 @@ impl Cluster {
         changes.insert(node, change);
         check_replacements(&changes)?;
         self.staged.set(by, changes);
+        if self.has_feature(Feature::PendingChanges) {
+            self.set_pending(node, true);
+        }
         Ok(())
     }
 
     /// Discards all staged changes.
     pub fn clear(&mut self, by: NodeId) {
-        self.staged.set_if_different(by, BTreeMap::new());
+        self.unstage(by, &self.staged.value.clone());
         self.unstage_n(by);
     }
 
@@ -154,9 +157,7 @@ impl Cluster {
             return Err(PlanError::Changed);
         }
 
-        let mut still_staged = self.staged.value.clone();
-        still_staged.retain(|node, _| !plan.changes.contains_key(node));
-        changed.staged.set(by, still_staged);
+        changed.unstage(by, &plan.changes);
         if changed.staged_n().is_none() {
             changed.unstage_n(by);
         }
@@ -165,7 +166,7 @@ impl Cluster {
         Ok(plan)
     }
 
-    fn check(&self, node: NodeId, change: &Change) -> Result<(), PlanError> {
+    pub(super) fn check(&self, node: NodeId, change: &Change) -> Result<(), PlanError> {
         match change {
             Change::Join(share) => {
                 self.check_new_node(node)?;
@@ -470,7 +471,7 @@ impl fmt::Display for PlanError {
             Self::NotKept => {
                 write!(
                     f,
-                    "committed, but this node could not save the change to disk; check the status later"
+                    "accepted, but this node could not save the change to disk; check the status later"
                 )
             }
             Self::NotAMember => write!(

@@ -25,7 +25,8 @@
 //! - It has replaced a write that the later attempt has not, and that write must stay replaced. This can
 //!   happen because an attempt may also replace versions that only its own coordinator had.
 //! - It is an operation on a data type. Another replica may have built on its content, just as one may have
-//!   renewed a value that has expired here.
+//!   renewed a value that has expired here. Its node then needs a new [generation](super::lanes), which stays
+//!   in the value's clock. So the attempt is left alone if the value itself takes it for a duplicate.
 //!
 //! # Last-write-wins
 //!
@@ -172,6 +173,16 @@ impl Version {
         self.past.actor_entries().iter().any(|dot| !seen.contains(*dot))
     }
 
+    fn absorbs(&self, attempt: &Self) -> bool {
+        let (Value::DataType(own), Value::DataType(earlier)) = (&self.value, &attempt.value) else {
+            return false;
+        };
+        // Siblings expire together, with the last of them.
+        own.kind() == earlier.kind()
+            && attempt.expiry <= self.expiry
+            && own.absorbs_attempt(earlier, attempt.request)
+    }
+
     /// Returns whether `entry` of a causal history is an attempt of the request that wrote this version.
     pub(super) fn is_own_attempt(&self, entry: Dot) -> bool {
         Attempt::of_entry(entry).is_some_and(|attempt| attempt.request == RequestHash::of(self.request))
@@ -243,7 +254,9 @@ impl<'a> Retries<'a> {
     fn successors(&self, old: &Version) -> impl Iterator<Item = &'a Version> {
         let is_last_write_wins = self.policy == Policy::LastWriteWins;
         self.versions().filter(move |new| {
-            new.knows_later_attempt_of(old) && !(is_last_write_wins && old.must_compete_with(new))
+            new.knows_later_attempt_of(old)
+                && !(is_last_write_wins && old.must_compete_with(new))
+                && !new.absorbs(old)
         })
     }
 

@@ -33,10 +33,12 @@ impl TestCluster {
                 ticket,
                 result: Err(error),
             },
-            StorageOp::SaveCluster { .. } if failed => StorageCompletion::Saved {
-                ticket,
-                result: Err(error),
-            },
+            StorageOp::SaveCluster { .. } if failed || self.cannot_save.contains(&node) => {
+                StorageCompletion::Saved {
+                    ticket,
+                    result: Err(error),
+                }
+            }
             op => {
                 if let StorageOp::SaveCluster { cluster } = &op {
                     self.clusters.insert(node, cluster.clone());

@@ -229,6 +229,7 @@ fn input(g: &mut Gen) -> Input {
 pub(super) fn node_input(g: &mut Gen) -> Input {
     match input(g) {
         Input::Client(request) if below(g, 4) == 0 => Input::GetForWrite(request),
+        Input::Coverage(request) if any(g) => Input::ListingWithPr(request, any_quorum(g)),
         Input::Timeout if any(g) => {
             let asked = Now {
                 monotonic: Instant(any(g)),

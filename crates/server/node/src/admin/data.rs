@@ -130,6 +130,9 @@ pub struct Page<T> {
     pub found: T,
     /// `None` on the last page.
     pub next: Option<UserBytes>,
+    /// Whether the names were listed without a majority of some partition's homes.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub partial: bool,
 }
 
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]

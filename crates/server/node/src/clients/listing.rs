@@ -1,7 +1,8 @@
 //! A listing as a stream of parts, which are fetched on demand. Dropping the stream cancels the listing.
 
+use cartwheel_core::Quorum;
 use cartwheel_core::id::CallId;
-use cartwheel_core::listing::{Entry, Listing, ListingError, Part};
+use cartwheel_core::listing::{Entry, Listing, ListingError};
 use cartwheel_riak::TermFilter;
 use cartwheel_riak::limits::UNSTREAMED_BYTES_MAX;
 use tokio::sync::{mpsc, oneshot};
@@ -9,13 +10,15 @@ use tokio::sync::{mpsc, oneshot};
 use crate::clients::api::ClientApi;
 use crate::metrics::ListingMetrics;
 use crate::security::{Denial, Reauthorization};
-use crate::server::{ListingCall, NodeRequest};
+use crate::server::{ListingCall, ListingPart, NodeRequest};
 
 pub(crate) struct ListingParts {
     /// Aborts the listing if its user loses the permission.
     pub reauthorization: Reauthorization,
+    /// Whether the parts so far lack a majority of some partition's homes.
+    pub is_partial: bool,
     node_requests: mpsc::Sender<NodeRequest>,
-    part_receiver: mpsc::Receiver<Result<Part, ListingError>>,
+    part_receiver: mpsc::Receiver<Result<ListingPart, ListingError>>,
     call: CallId,
     metrics: ListingMetrics,
     filter: Option<TermFilter>,
@@ -33,6 +36,7 @@ impl ListingParts {
         reauthorization: Reauthorization,
         mut listing: Listing,
         filter: Option<TermFilter>,
+        pr: Option<Quorum>,
     ) -> Result<Self, ListingError> {
         let metrics = api.metrics.listing();
         let entries_left = listing.limit.map_or(usize::MAX, |limit| limit as usize);
@@ -44,7 +48,7 @@ impl ListingParts {
         let node_requests = api.node_requests.clone();
         let (sender, part_receiver) = mpsc::channel(1);
         let (id_sender, id_receiver) = oneshot::channel();
-        let request = ListingCall::Begin(Box::new(listing), id_sender, sender);
+        let request = ListingCall::Begin(Box::new(listing), pr, id_sender, sender);
         node_requests
             .send(NodeRequest::List(request))
             .await
@@ -53,6 +57,7 @@ impl ListingParts {
 
         Ok(Self {
             reauthorization,
+            is_partial: false,
             node_requests,
             part_receiver,
             call,
@@ -84,6 +89,7 @@ impl ListingParts {
             .unwrap_or(Err(ListingError::NotAMember));
         self.reauthorization.check()?;
 
+        self.is_partial |= part.as_ref().is_ok_and(|part| part.is_partial);
         self.has_ended = part.as_ref().map_or(true, |part| part.is_last);
         self.must_request_next = !self.has_ended;
         if self.has_ended {

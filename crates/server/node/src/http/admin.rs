@@ -138,7 +138,7 @@ impl ClientApi {
             ("POST", "scrub") => started(self.inspector.scrub()),
             ("POST", "compact") => started(self.inspector.compact()),
 
-            ("GET", "types") => json(&self.send_request(NodeRequest::Types).await?),
+            ("GET", "types") => json(&self.send_request(NodeRequest::Types).await??),
             ("POST", "types/create") => self.create_type(parse(bodies, head, body).await?).await,
             ("POST", "types/activate") => self.activate_type(parse(bodies, head, body).await?).await,
             ("POST", "types/update") => self.update_type(parse(bodies, head, body).await?).await,

@@ -149,14 +149,14 @@ impl ClientConnection {
             }
         };
 
-        let Page { found, next } = self.read_page(&bucket, request, reauthorization).await?;
+        let Page { found, next, partial } = self.read_page(&bucket, request, reauthorization).await?;
         if path == "export" {
             let lines = found
                 .into_iter()
                 .map(|(key, answer)| KeyLine::encode(&key, answer.siblings));
             let lines: Result<Vec<KeyLine>, _> = lines.collect();
             let found = lines.map_err(|error| AdminError::invalid(error.to_string()))?;
-            return Ok(json(&Page { found, next })?);
+            return Ok(json(&Page { found, next, partial })?);
         }
 
         if action == Action::DeleteKeys {
@@ -166,7 +166,11 @@ impl ClientConnection {
         for (_, answer) in found {
             size += size_of_key(answer);
         }
-        Ok(json(&Page { found: size, next })?)
+        Ok(json(&Page {
+            found: size,
+            next,
+            partial,
+        })?)
     }
 
     /// Lists a page of a bucket's keys, or of a type's buckets.
@@ -189,7 +193,7 @@ impl ClientConnection {
                 _ => AdminError::new(AdminErrorKind::Unavailable, error.to_string()).into(),
             }
         };
-        let mut parts = ListingParts::begin(&self.api, reauthorization, listing, None)
+        let mut parts = ListingParts::begin(&self.api, reauthorization, listing, None, None)
             .await
             .map_err(failed)?;
         let mut found: Vec<UserBytes> = Vec::new();
@@ -204,7 +208,8 @@ impl ClientConnection {
             _ => None,
         };
         found.retain(|name| name.0.starts_with(&prefix));
-        Ok(Page { found, next })
+        let partial = parts.is_partial;
+        Ok(Page { found, next, partial })
     }
 
     /// Lists and reads keys until the page is full, skipping keys that have since been deleted. It lists only
@@ -219,6 +224,7 @@ impl ClientConnection {
         let mut found = Vec::new();
         let mut listed = VecDeque::new();
         let mut has_more_names = true;
+        let mut partial = false;
         let mut keys_read = 0;
         let mut bytes = 0;
 
@@ -232,6 +238,7 @@ impl ClientConnection {
                         .iter()
                         .map(|name| Key::typed(&bucket.bucket_type, &bucket.name, &name.0)),
                 );
+                partial |= names.partial;
                 has_more_names = names.next.is_some();
                 request.after = names.next;
             }
@@ -256,12 +263,14 @@ impl ClientConnection {
             if listed.is_empty() && (is_full || !has_more_names) {
                 return Ok(Page {
                     found,
+                    partial,
                     next: request.after,
                 });
             }
             if is_full {
                 return Ok(Page {
                     found,
+                    partial,
                     next: batch.last().map(|key| key.key().into()),
                 });
             }

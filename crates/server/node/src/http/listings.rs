@@ -17,15 +17,23 @@ impl ClientApi {
         mut call: ListingCall,
         reauthorization: Reauthorization,
     ) -> Result<ApiResponse, RequestFailure> {
-        let parts = ListingParts::begin(self, reauthorization, call.listing.clone(), call.filter.take());
+        let parts = ListingParts::begin(
+            self,
+            reauthorization,
+            call.listing.clone(),
+            call.filter.take(),
+            call.pr,
+        );
         let failed = |error: ListingError| RequestFailure::from(call.failed(&error));
         let mut parts = parts.await.map_err(failed)?;
         if !call.is_streamed() {
             let all = parts.collect(failed, || ListingCall::too_long().into()).await?;
+            call.is_partial = parts.is_partial;
             return Ok(call.whole(&all).into());
         }
 
         let first = parts.next().await?.unwrap_or(Ok(Vec::new()));
+        call.is_partial = parts.is_partial;
         let (head, opening) = call.begin_stream(&first)?.into_parts();
         let body = stream_chunks(|chunks| async move {
             for chunk in opening.into_iter().chain(call.chunk(&first)) {
@@ -36,6 +44,7 @@ impl ClientApi {
                     chunks.send(chunk).await;
                 }
             }
+            call.is_partial = parts.is_partial;
             for chunk in call.last_chunks() {
                 chunks.send(chunk).await;
             }

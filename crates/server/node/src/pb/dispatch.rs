@@ -55,17 +55,20 @@ async fn list(
         reauthorization,
         call.listing.clone(),
         call.filter.take(),
+        call.pr,
     );
     let mut parts = parts.await.map_err(|error| call.failed(&error))?;
     if !call.is_streamed() {
         let failed = |error: ListingError| RequestFailure::from(call.failed(&error));
         let entries = parts.collect(failed, || list_too_long().into()).await?;
+        call.is_partial = parts.is_partial;
         call.put_whole(&entries, &mut out.buffer);
         return Ok(());
     }
 
     while let Some(part) = parts.next().await? {
         let entries = part.map_err(|error| call.failed(&error))?;
+        call.is_partial = parts.is_partial;
         for batch in call.batches(&entries) {
             parts.reauthorization.check()?;
             call.put_batch(client, batch, &mut out.buffer).await?;

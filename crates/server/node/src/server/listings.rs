@@ -1,16 +1,17 @@
 //! Relays listings between the core and the tasks that serve their clients.
 
+use cartwheel_core::Quorum;
 use cartwheel_core::id::CallId;
 use cartwheel_core::internal::Input;
-use cartwheel_core::listing::{Listing, ListingError, ListingOp, ListingReply, ListingRequest, Part};
+use cartwheel_core::listing::{Entry, Listing, ListingError, ListingOp, ListingReply, ListingRequest, Part};
 use tokio::sync::{mpsc, oneshot};
 
 use super::Server;
 
 #[derive(Debug)]
 pub(crate) enum ListingCall {
-    /// Starts a listing. The server first sends its ID, then its parts.
-    Begin(Box<Listing>, oneshot::Sender<CallId>, PartSender),
+    /// Starts a listing with this PR. The server first sends its ID, then its parts.
+    Begin(Box<Listing>, Option<Quorum>, oneshot::Sender<CallId>, PartSender),
     /// Requests the next part, once the caller has consumed the previous one.
     Next(CallId),
     Cancel(CallId),
@@ -18,28 +19,47 @@ pub(crate) enum ListingCall {
 
 /// The channel for a listing's parts, or for the error that ends it. It has room for one part, because the
 /// next is only requested once the previous one has been consumed.
-pub(crate) type PartSender = mpsc::Sender<Result<Part, ListingError>>;
+pub(crate) type PartSender = mpsc::Sender<Result<ListingPart, ListingError>>;
+
+#[derive(Debug)]
+pub(crate) struct ListingPart {
+    pub entries: Vec<Entry>,
+    pub is_last: bool,
+    /// Whether the listing has had to do without a majority of some partition's homes.
+    pub is_partial: bool,
+}
 
 impl Server {
     pub(super) fn on_listing_request(&mut self, request: ListingCall) {
-        let (call, op) = match request {
-            ListingCall::Begin(_, id_sender, _) if id_sender.is_closed() => return,
-            ListingCall::Begin(listing, id_sender, parts) => {
+        let (call, op, pr) = match request {
+            ListingCall::Begin(_, _, id_sender, _) if id_sender.is_closed() => return,
+            ListingCall::Begin(listing, pr, id_sender, parts) => {
                 let call = self.next_call();
                 self.listings.insert(call, parts);
                 _ = id_sender.send(call);
-                (call, ListingOp::Begin(listing))
+                (call, ListingOp::Begin(listing), pr)
             }
-            ListingCall::Next(call) => (call, ListingOp::Next),
+            ListingCall::Next(call) => (call, ListingOp::Next, None),
             ListingCall::Cancel(call) => {
                 self.listings.remove(&call);
-                (call, ListingOp::Cancel)
+                (call, ListingOp::Cancel, None)
             }
         };
-        self.input(Input::Coverage(ListingRequest { call, op }));
+        self.input(Input::listing(ListingRequest { call, op }, pr));
     }
 
-    pub(super) fn on_listing_part(&mut self, ListingReply { call, result }: ListingReply) {
+    /// `partial` is a listing that the core has just marked as such.
+    pub(super) fn on_listing_part(
+        &mut self,
+        ListingReply { call, result }: ListingReply,
+        partial: Option<CallId>,
+    ) {
+        let is_partial = partial == Some(call);
+        let result = result.map(|Part { entries, is_last }| ListingPart {
+            entries,
+            is_last,
+            is_partial,
+        });
         let ends = result.as_ref().map_or(true, |part| part.is_last);
         let Some(parts) = self.listings.get(&call) else {
             return;

@@ -10,22 +10,23 @@ use crate::admin::types::TypeReport;
 
 impl Server {
     /// Returns `None` if clients cannot use the type. A node that is not serving fails instead, because it
-    /// may just not have learned of the type yet.
+    /// may just not have learned of the type or the properties yet.
     pub(super) fn props_of(&self, owner: &Owner) -> Result<Option<OwnerProps>, AdminError> {
         let status = self.node.status();
-        if status.cluster().has_type(owner.bucket_type()) {
+        if status.knows_cluster() && status.cluster().has_type(owner.bucket_type()) {
             Ok(Some(self.props_of_any(owner)))
         } else if status.serves() {
             Ok(None)
         } else {
-            Err(AdminError::new(
-                AdminErrorKind::NotAMember,
-                ClientError::NotAMember.to_string(),
-            ))
+            Err(not_serving())
         }
     }
 
-    pub(super) fn type_reports(&self) -> Vec<TypeReport> {
+    pub(super) fn type_reports(&self) -> Result<Vec<TypeReport>, AdminError> {
+        if !self.node.status().knows_cluster() {
+            return Err(not_serving());
+        }
+
         let types = &self.node.status().cluster().types;
         let created = types
             .iter()
@@ -44,7 +45,7 @@ impl Server {
                 props: render(&owner, &props),
             });
         }
-        reports
+        Ok(reports)
     }
 
     /// Returns the properties of `owner`, whether or not its type is active.
@@ -60,4 +61,8 @@ impl Server {
             .unwrap_or_default();
         OwnerProps::of(&status, owner, claimant)
     }
+}
+
+fn not_serving() -> AdminError {
+    AdminError::new(AdminErrorKind::NotAMember, ClientError::NotAMember.to_string())
 }

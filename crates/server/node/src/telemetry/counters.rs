@@ -107,6 +107,7 @@ impl Counters {
             | Event::OldCopy { .. }
             | Event::OldDataKept
             | Event::NotApplied { .. }
+            | Event::ListingPartial { .. }
             | Event::SiblingsLarge { .. } => return,
         };
         *counter += 1;

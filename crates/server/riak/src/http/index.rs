@@ -1,6 +1,7 @@
 //! Secondary index queries: `/buckets/B/index/FIELD/V1[/V2]`.
 
 use bytes::Bytes;
+use cartwheel_core::Quorum;
 use cartwheel_core::bucket::Bucket;
 use cartwheel_core::listing::{Entry, Listing, ListingError};
 use http::header::CONTENT_TYPE;
@@ -23,6 +24,7 @@ pub struct Index {
     pub is_streamed: bool,
     pub is_head: bool,
     pub listing: Listing,
+    pub pr: Option<Quorum>,
     term_regex: Option<Vec<u8>>,
     invalid_bytes: InvalidBytes,
 }
@@ -79,6 +81,7 @@ impl Index {
             is_streamed,
             is_head,
             listing,
+            pr: head.query.optional_quorum("pr")?,
             term_regex,
             invalid_bytes: head.query.invalid_bytes(),
         })

@@ -9,6 +9,7 @@
 use std::time::Duration;
 
 use bytes::Bytes;
+use cartwheel_core::Quorum;
 use cartwheel_core::bucket::Bucket;
 use cartwheel_core::listing::{Entry, Listing, ListingError, Query as CoreQuery, Span};
 use http::{Method, StatusCode};
@@ -42,6 +43,7 @@ pub enum ResponseForm {
 pub struct ListRequest {
     pub target: ListTarget,
     pub form: ResponseForm,
+    pub pr: Option<Quorum>,
     timeout: Option<Duration>,
     invalid_bytes: InvalidBytes,
     /// If set, the response also contains the bucket's properties. [`all`](Self::all) and
@@ -72,6 +74,7 @@ impl ListRequest {
         Ok(Self {
             target,
             form,
+            pr: head.query.optional_quorum("pr")?,
             timeout: timeout.transpose()?,
             invalid_bytes: head.query.invalid_bytes(),
             props,

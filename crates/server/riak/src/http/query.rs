@@ -8,6 +8,7 @@ use percent_encoding::percent_decode_str;
 use super::call::Defaults;
 use super::refusal::Refusal;
 use crate::json_text::InvalidBytes;
+use crate::limits::{EXPIRES_AT_ALLOWED, is_in_microseconds};
 use crate::{Fill, quorum};
 
 /// A parsed query string. If a parameter occurs twice, the first one wins.
@@ -127,10 +128,11 @@ impl<'a> Query<'a> {
         let Some(text) = self.text("expires_at") else {
             return Ok(None);
         };
-        text.parse().map(Some).map_err(|_| Refusal::Parameter {
+        let time_us = text.parse().ok().filter(|time| is_in_microseconds(*time));
+        time_us.map(Some).ok_or_else(|| Refusal::Parameter {
             name: "expires_at",
             value: text.to_owned(),
-            allowed: "microseconds since 1970",
+            allowed: EXPIRES_AT_ALLOWED,
         })
     }
 
@@ -148,7 +150,7 @@ impl<'a> Query<'a> {
 
     fn node_confirms(&self) -> Result<Option<u8>, Refusal> {
         let quorum = self.optional_quorum("node_confirms")?;
-        quorum.map(|quorum| self.count(quorum)).transpose()
+        Ok(quorum.map(crate::node_confirms::encode))
     }
 
     pub fn n(&self) -> Result<Option<u8>, Refusal> {
@@ -216,7 +218,7 @@ impl<'a> Query<'a> {
     }
 
     /// Parses a quorum that may be 0. Returns `None` if the bucket's default applies.
-    fn optional_quorum(&self, name: &'static str) -> Result<Option<Quorum>, Refusal> {
+    pub fn optional_quorum(&self, name: &'static str) -> Result<Option<Quorum>, Refusal> {
         match self.quorum(name)? {
             None | Some(Quorum::Default) => Ok(None),
             Some(quorum) => {

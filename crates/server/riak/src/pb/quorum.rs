@@ -25,15 +25,17 @@ pub(super) fn optional(code: Option<u32>, n: u8) -> Result<Option<Quorum>, Refus
     }
 }
 
-/// Decodes the number of distinct nodes that must confirm a request. The protocol encodes it like a quorum,
-/// but the core needs a number.
+/// Like [`optional`], but rejects a count above `n`.
+pub(crate) fn within_n(code: Option<u32>, n: u8) -> Result<Option<Quorum>, Refusal> {
+    match optional(code, n)? {
+        Some(Quorum::Count(count)) if count > n => Err(Refusal::QuorumBeyondN { n }),
+        quorum => Ok(quorum),
+    }
+}
+
+/// Decodes the number of distinct nodes that must confirm a request.
 pub(super) fn confirms(code: Option<u32>, n: u8) -> Result<Option<u8>, Refusal> {
-    Ok(optional(code, n)?.map(|quorum| match quorum {
-        Quorum::Count(count) => count,
-        Quorum::Default | Quorum::One => 1,
-        Quorum::Majority => n / 2 + 1,
-        Quorum::All => n,
-    }))
+    Ok(within_n(code, n)?.map(crate::node_confirms::encode))
 }
 
 /// Decodes a request's N. `n` is the cluster's N, which is the largest allowed value.

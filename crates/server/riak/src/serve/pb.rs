@@ -11,7 +11,7 @@ use cartwheel_core::id::RequestId;
 pub use self::dispatch::{Connection, Dispatched, dispatch};
 pub use self::listing::ListingCall;
 use super::{Node, Reply, Step, read, read_for_delete};
-use crate::limits::UNSTREAMED_BYTES_MAX;
+use crate::limits::{EXPIRES_AT_ALLOWED, UNSTREAMED_BYTES_MAX, is_in_microseconds};
 use crate::pb::message::{
     DtFetchReq, DtFetchResp, DtUpdateReq, DtUpdateResp, RpbBucketProps, RpbCounterGetReq, RpbCounterGetResp,
     RpbCounterUpdateReq, RpbCounterUpdateResp, RpbDelReq, RpbGetBucketResp, RpbGetReq, RpbGetResp, RpbPutReq,
@@ -34,6 +34,11 @@ pub async fn put(node: &impl Node, request: RpbPutReq) -> Result<RpbPutResp, Ref
     let id = request_id_or_new(node, request.request_id.as_ref())?;
     let attempt = earlier_attempts(request.request_id.as_ref(), request.attempt());
     let expires_at_us = request.expires_at;
+    if let Some(time) = expires_at_us.filter(|time| !is_in_microseconds(*time)) {
+        return Err(Refusal::Invalid(format!(
+            "expires_at is {time}, but must be {EXPIRES_AT_ALLOWED}"
+        )));
+    }
     let put = Put::new(request, node.defaults())?;
 
     let limit = node.value_bytes_max();

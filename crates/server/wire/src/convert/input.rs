@@ -24,6 +24,10 @@ impl From<&Input> for proto::Input {
             Input::Client(request) => Kind::Client(request.into()),
             Input::Admin(request) => Kind::Admin(request.into()),
             Input::Coverage(request) => Kind::Listing(request.into()),
+            Input::ListingWithPr(request, pr) => Kind::ListingWithPr(proto::ListingWithPr {
+                request: Some(request.into()),
+                pr: encode_quorum(*pr),
+            }),
             Input::Peer { from, message } => Kind::Peer(proto::Peer {
                 from: from.0,
                 message: Some(message.into()),
@@ -49,6 +53,10 @@ impl TryFrom<proto::Input> for Input {
             Kind::Client(request) => Input::Client(request.try_into()?),
             Kind::Admin(request) => Input::Admin(request.try_into()?),
             Kind::Listing(request) => Input::Coverage(request.try_into()?),
+            Kind::ListingWithPr(proto::ListingWithPr { request, pr }) => Input::ListingWithPr(
+                required("listing.request", request)?,
+                decode_quorum("listing.pr", pr)?,
+            ),
             Kind::Peer(proto::Peer { from, message }) => Input::Peer {
                 from: NodeId(from),
                 message: required("peer.message", message)?,

@@ -254,6 +254,13 @@ impl ListingOracle {
         self.running.remove(&(node, reply.call));
     }
 
+    pub fn on_partial(&mut self, node: NodeId, call: CallId, findings: &mut Findings) {
+        if let Some(running) = self.running.get_mut(&(node, call)) {
+            running.majority = Majority::default();
+            findings.skip(Skip::Unreachable);
+        }
+    }
+
     /// `state` returns the versions of the updated record.
     pub fn on_key_changed<'a>(&mut self, key: &Key, state: impl Fn() -> &'a Siblings) {
         for keys in self.to_recover.iter_mut().flat_map(BTreeMap::values_mut) {

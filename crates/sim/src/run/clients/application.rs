@@ -10,7 +10,7 @@ use cartwheel_core::id::{CallId, RequestId};
 use cartwheel_core::internal::{Frozen, Input};
 use cartwheel_core::listing::{Entry, Indexer, Listing, ListingOp, ListingReply, ListingRequest};
 use cartwheel_core::version::Siblings;
-use cartwheel_core::{AdminOp, AdminReply, AdminRequest, Answer, ClientError, ClientOp, Key, Status};
+use cartwheel_core::{AdminOp, AdminReply, AdminRequest, Answer, ClientError, ClientOp, Key, Quorum, Status};
 
 use super::calls::Call;
 use crate::report::Report;
@@ -331,11 +331,12 @@ impl Cluster<'_, '_> {
     }
 
     /// Starts a listing. No result arrives if the node stops in the meantime.
-    pub fn list(&mut self, ticket: Ticket, node: u32, listing: Listing) {
+    pub fn list(&mut self, ticket: Ticket, node: u32, listing: Listing, pr: Option<Quorum>) {
         let node = NodeIndex::new(node);
         let call = self.begin_call(ticket, node);
         let op = ListingOp::Begin(Box::new(listing));
-        self.0.handle(node, Input::Coverage(ListingRequest { call, op }));
+        self.0
+            .handle(node, Input::listing(ListingRequest { call, op }, pr));
     }
 
     /// Sends an admin request. No result arrives if the node stops in the meantime.
@@ -513,7 +514,15 @@ impl<'a> Simulator<'a> {
 
         host.calls.remove(&call);
         let result = reply.result.as_ref().map(|_| entries).map_err(Clone::clone);
-        self.notify_application(0, AppInput::Listed(ticket, result));
+        let is_partial = self.calls.listings.partial.remove(&call);
+        self.notify_application(
+            0,
+            AppInput::Listed {
+                ticket,
+                result,
+                is_partial,
+            },
+        );
     }
 
     pub fn on_application_change(&mut self, reply: &AdminReply) {

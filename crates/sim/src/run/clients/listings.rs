@@ -30,6 +30,8 @@ pub(crate) struct Listings {
     cursor: Option<Entry>,
     /// The listings in progress, each with its node and that node's start count.
     running: BTreeMap<CallId, (NodeIndex, u32)>,
+    /// The listings in progress that their nodes have marked as partial, also those of an application.
+    pub partial: BTreeSet<CallId>,
     /// The listings after convergence, or `None` until the cluster has converged.
     final_round: Option<FinalRound>,
 }
@@ -139,6 +141,7 @@ impl Listings {
         }
 
         self.running.remove(&reply.call);
+        self.partial.remove(&reply.call);
     }
 
     /// Returns the number of the next listing of the final round, unless one is running.

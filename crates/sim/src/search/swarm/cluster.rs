@@ -117,9 +117,10 @@ pub(super) fn draw_digest_replies(stream: &mut Stream, scenario: &mut Scenario) 
 
 /// Sometimes makes nodes wait for each other longer than reaping or a ring change takes.
 pub(super) fn draw_long_timeouts(stream: &mut Stream, scenario: &mut Scenario) {
+    let is_hurried = super::load::must_raise_n_in_time(scenario);
     let cluster = &mut scenario.cluster;
     let is_usual = cluster.request_timeout == Span::from_ms(1_000) && scenario.nemesis.is_some();
-    if stream.below(12) != 0 || !is_usual || cluster.reap_after.is_zero() {
+    if stream.below(12) != 0 || !is_usual || is_hurried || cluster.reap_after.is_zero() {
         return;
     }
 

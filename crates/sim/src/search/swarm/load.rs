@@ -49,9 +49,9 @@ pub(super) fn draw(stream: &mut Stream, scenario: &mut Scenario) {
     }
 }
 
-/// Returns whether a rollback at a fixed time would destroy the only copy of a write, should a slow disk delay
-/// the raise of N.
-fn must_raise_n_in_time(scenario: &Scenario) -> bool {
+/// Returns whether a rollback at a fixed time would destroy the only copy of a write, should a slow disk or a
+/// long timeout delay the raise of N.
+pub(super) fn must_raise_n_in_time(scenario: &Scenario) -> bool {
     let faults = &scenario.fault;
     scenario.cluster.n == 1
         && faults.iter().any(|fault| matches!(fault, Fault::RaiseN { .. }))

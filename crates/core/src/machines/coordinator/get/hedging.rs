@@ -38,10 +38,6 @@ impl Hedging {
         self.delayed.iter().any(|read| read.home == home)
     }
 
-    pub fn has_sent_all(&self) -> bool {
-        self.delayed.is_empty()
-    }
-
     pub fn disarm(&mut self, cx: &mut Cx, op: OpId) {
         if let Some(timer_at) = self.timer_at.take() {
             cx.disarm(timer_at, Timer::Hedge(op));
@@ -86,12 +82,6 @@ impl Get {
         let may_vote = |read: &&ReplicaRead| {
             read.role == Role::Home && (self.tally.by().contains(&read.node) || read.may_reply(cx))
         };
-        self.reads.iter().filter(may_vote).count() >= total.max(homes).into()
-    }
-
-    pub(super) fn send_all_delayed_reads(&mut self, cx: &mut Cx, op: OpId) {
-        for read in core::mem::take(&mut self.hedging.delayed) {
-            self.read_from_home(cx, op, read.home);
-        }
+        self.reads.iter().filter(may_vote).count() >= total.max(homes).into() && !self.lacks_intact_homes(cx)
     }
 }

@@ -83,15 +83,9 @@ impl Get {
         }
     }
 
-    /// Reads from the partition's other homes if the key's own do not have it. Returns `true` if their
-    /// replies are needed.
-    pub(super) fn search_other_homes(&mut self, cx: &mut Cx, op: OpId) -> bool {
-        let cluster_n = cx.env.cluster.homes_per_get();
-        let must_search = self.merged.is_empty() && self.tally.needs().n < cluster_n;
-        if must_search {
-            self.read_from_first_homes(cx, op, cluster_n);
-        }
-        must_search
+    /// Returns whether the key's own homes do not have it, but the partition's other homes may.
+    pub(super) fn must_search_other_homes(&self, cx: &Cx) -> bool {
+        self.merged.is_empty() && self.tally.needs().n < cx.env.cluster.homes_per_get()
     }
 
     /// Returns whether, for some former `n_val`, too few homes have replied and more still can.
@@ -126,7 +120,7 @@ impl Get {
 
     /// Reads from those of the partition's first `count` homes that are available and have not been asked
     /// yet.
-    fn read_from_first_homes(&mut self, cx: &mut Cx, op: OpId, count: u8) {
+    pub(super) fn read_from_first_homes(&mut self, cx: &mut Cx, op: OpId, count: u8) {
         for index in 0..self.other_homes.first(count).len() {
             let node = self.other_homes.of_partition[index];
             if !cx.env.is_unavailable(node) && self.reads.iter().all(|read| read.node != node) {

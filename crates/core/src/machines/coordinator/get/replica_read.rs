@@ -24,7 +24,6 @@ pub(super) struct ReplicaRead {
     /// The node's state, or its error. If the node only sent a digest, this is the matching state from
     /// another node.
     pub reply: Option<Result<Siblings, ReplicaError>>,
-    pub state_received_at: Option<Instant>,
 }
 
 impl ReplicaRead {
@@ -37,7 +36,6 @@ impl ReplicaRead {
             needs_state,
             digest: None,
             reply: None,
-            state_received_at: None,
         }
     }
 
@@ -72,6 +70,10 @@ impl ReplicaRead {
 }
 
 impl Get {
+    pub(super) fn have_all_replied(&self) -> bool {
+        self.reads.iter().all(|read| read.reply.is_some())
+    }
+
     pub(super) fn has_asked_as_home(&self, node: NodeId) -> bool {
         self.reads
             .iter()

@@ -6,7 +6,6 @@ use crate::env::cx::Cx;
 use crate::env::reports::Reports;
 use crate::io::quorum::Role;
 use crate::machines::coordinator::ReadPurpose;
-use crate::model::id::OpId;
 
 impl Get {
     /// Returns whether this is the read before an update of a data type.
@@ -41,24 +40,8 @@ impl Get {
         self.has_asked_as_home(cx.me()) && Reports::majority_suffices(cx)
     }
 
-    /// Asks all homes if the quorum depends on a fallback, or on a home that has lost its disk. Their copies
-    /// can be arbitrarily old. Returns `true` if a better reply can be expected.
-    pub(super) fn awaits_intact_home(&mut self, cx: &mut Cx, op: OpId) -> bool {
-        if !self.lacks_intact_homes(cx) {
-            return false;
-        }
-        self.send_all_delayed_reads(cx, op);
-
-        let is_slow = |read: &ReplicaRead| {
-            read.may_reply_late(cx) && (self.has_late_reply() || !read.is_unreachable(cx))
-        };
-        let mut homes = self.reads.iter().filter(|read| read.role == Role::Home);
-        homes.any(|read| {
-            read.may_reply(cx) || self.awaits_healing(cx, read) || (is_slow(read) && !self.must_settle(cx))
-        })
-    }
-
-    /// Returns whether the quorum is met, but only with fallbacks or homes that have lost their disks.
+    /// Returns whether the quorum is met, but only with fallbacks or homes that have lost their disks. Their
+    /// copies can be arbitrarily old.
     pub(super) fn lacks_intact_homes(&self, cx: &Cx) -> bool {
         let needs = self.tally.needs();
         self.tally.is_met() && self.intact_homes(cx) < usize::from(needs.total.min(needs.n / 2 + 1))

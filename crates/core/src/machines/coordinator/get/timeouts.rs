@@ -3,6 +3,7 @@
 
 use alloc::vec::Vec;
 
+use super::next_step::Step;
 use super::{Get, GetCaller, GetResult, Gets};
 use crate::env::cx::{Caller, Cx};
 use crate::env::deadlines::Timer;
@@ -18,6 +19,8 @@ pub(super) struct Timing {
     pub started_at: Instant,
     /// When overdue reads were last sent.
     resent_at: Instant,
+    /// When R nodes had replied, whether or not they count.
+    pub met_at: Option<Instant>,
     pub expires_at: Instant,
     pub timer_at: Instant,
 }
@@ -29,6 +32,7 @@ impl Timing {
         Self {
             started_at: now,
             resent_at: now,
+            met_at: None,
             expires_at,
             timer_at,
         }
@@ -63,6 +67,9 @@ impl Gets {
             return None;
         }
         if cx.time() >= get.timing.expires_at {
+            if get.next_step(cx) == Step::CountEmptyNodes {
+                get.count_empty_nodes(cx);
+            }
             let result = get.result_at_timeout(cx);
             let checked = get.respond(cx, result);
             self.finish(cx, op);
@@ -78,7 +85,6 @@ impl Gets {
 
         get.send_delayed_reads(cx, op);
         get.resend_reads(cx, op);
-        get.try_sloppy_read(cx);
         for node in timeouts {
             if !get.tally.is_met() && (get.is_urgent(cx) || cx.may_replace(node)) {
                 get.read_from_fallback(cx, op);
@@ -119,7 +125,7 @@ impl Gets {
             let late_at = self.late_at.get(&read.node);
             let was_recently_late =
                 late_at.is_some_and(|at| cx.time().since(*at) < 4 * cx.env.config.request_timeout);
-            let is_distant = was_recently_late && !cx.env.liveness.ignores_pings(read.node);
+            let is_distant = was_recently_late && !cx.is_down(read.node);
             read.may_reply(cx) || (has_room && read.is_pending() && is_distant)
         });
         if cx.time() < get.timing.expires_at && expects_reply {

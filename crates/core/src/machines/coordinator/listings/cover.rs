@@ -1,16 +1,21 @@
 //! Merges the sorted entries of a quorum of each partition's homes, and replaces the homes that fail.
 
 use alloc::vec::Vec;
+use core::ops::RangeInclusive;
 
-use super::homes::{Homes, Trouble};
-use super::stream::Stream;
+use super::homes::{Homes, Trouble, is_healing};
+use super::plan::plan;
+use super::stream::{PendingPage, Stream};
 use crate::env::cx::Cx;
+use crate::io::message::LivenessMessage;
+use crate::io::message::envelope::Message;
 use crate::io::quorum::{GetNeeds, Needs, NotFoundRules};
 use crate::model::id::{NodeId, OpId};
 use crate::model::key::Key;
 use crate::model::listing::{Entry, EntryPage, ListingError, Query, Refusal};
+use crate::model::ring::Partition;
 
-/// For how many replica timeouts a quorum waits for a home that it needs.
+/// For how many replica timeouts a quorum waits for a home that is running.
 const TIMEOUTS_MAX: u32 = 5;
 
 #[derive(Debug)]
@@ -19,18 +24,19 @@ pub(super) struct Cover {
     pub homes: Homes,
     /// One for each node that is read.
     pub streams: Vec<Stream>,
+    /// A partition that has been read without a majority of its homes, which makes the listing partial.
+    pub uncovered: Option<Partition>,
+    /// The fewest and the most nodes that are read for one partition.
+    readers: RangeInclusive<usize>,
     /// The last entry that was merged.
     last: Option<Entry>,
 }
 
-/// An entry that at least one home has.
-pub(super) enum Candidate {
-    Agreed(Entry),
-    /// Only the `holders` have it. Another home lacks it, or may lack it, and either could be right.
-    Disputed {
-        entry: Entry,
-        holders: Vec<NodeId>,
-    },
+/// The nodes that disagree about an entry. Either side could be right.
+#[derive(Debug)]
+pub(super) struct Dispute {
+    pub holders: Vec<NodeId>,
+    pub others: Vec<NodeId>,
 }
 
 impl Cover {
@@ -39,6 +45,8 @@ impl Cover {
             query,
             homes,
             streams: Vec::new(),
+            uncovered: None,
+            readers: 0..=0,
             last: after,
         };
         cover.reassign(cx)?;
@@ -69,8 +77,8 @@ impl Cover {
         }
     }
 
-    /// Takes the next entry. Returns `None` at the end, and while a stream needs its next page.
-    pub fn pop(&mut self, cx: &Cx) -> Option<Candidate> {
+    /// Takes the next entry that any node has. Returns `None` at the end, and while a stream needs its next page.
+    pub fn pop(&mut self, cx: &Cx) -> Option<(Entry, Option<Dispute>)> {
         while !self.streams.iter().any(Stream::needs_page) {
             let entry = self
                 .streams
@@ -90,38 +98,43 @@ impl Cover {
             }
 
             self.last = Some(entry.clone());
-            let votes = holders.len();
-            let is_agreed = votes >= self.homes.wanted() || votes >= self.readers_of(cx, &entry);
-            return Some(if is_agreed {
-                Candidate::Agreed(entry)
-            } else {
-                Candidate::Disputed { entry, holders }
-            });
+            let dispute = self.dispute(cx, &entry, holders);
+            return Some((entry, dispute));
         }
         None
     }
 
-    /// Returns the number of streams that could have `entry`.
-    fn readers_of(&self, cx: &Cx, entry: &Entry) -> usize {
+    fn dispute(&self, cx: &Cx, entry: &Entry, holders: Vec<NodeId>) -> Option<Dispute> {
+        if holders.len() >= *self.readers.end() {
+            return None;
+        }
+        let mut others = Vec::new();
         let Some(key) = self.key_of(entry) else {
-            return self.streams.len();
+            // The keys of a bucket can be in any partition.
+            return (holders.len() < *self.readers.start()).then_some(Dispute { holders, others });
         };
+
         let partition = cx.env.cluster.ring.partition(key.token());
-        self.streams
-            .iter()
-            .filter(|stream| stream.covers(partition))
-            .count()
+        for stream in &self.streams {
+            if stream.covers(partition) && !holders.contains(&stream.node) {
+                others.push(stream.node);
+            }
+        }
+        (!others.is_empty()).then_some(Dispute { holders, others })
     }
 
-    /// Returns the quorum of a get that settles `entry`: as many homes as the listing reads, whatever the
+    /// Returns the quorum of a get that settles `dispute`: as many homes as the listing reads, whatever the
     /// bucket demands of its clients' gets.
-    pub fn needs_of_check(&self, cx: &Cx, entry: &Entry) -> GetNeeds {
-        let total = self.readers_of(cx, entry).min(self.homes.quorum) as u8;
+    pub fn needs_of_check(&self, dispute: &Dispute) -> GetNeeds {
+        let total = self
+            .homes
+            .quorum
+            .min(dispute.holders.len() + dispute.others.len()) as u8;
         GetNeeds {
             needs: Needs {
                 n: self.homes.n,
                 total,
-                homes: 0,
+                homes: total.min(self.homes.majority() as u8),
                 sloppy: true,
             },
             not_found: NotFoundRules {
@@ -183,53 +196,61 @@ impl Cover {
         else {
             return Ok(());
         };
-        page.timeouts += 1;
+        let waited_since = page.waiting_since;
         page.restart_timer(cx);
 
+        // The failure detector judges a silent node, and only the timeouts of a running one count here.
         let is_unanswered = node != cx.me() && !page.is_refused;
-        if is_unanswered && page.timeouts == 1 {
-            cx.record_missed_reply(node, page.sent_at);
+        let is_running = !is_unanswered || cx.env.liveness.last_heard(node) >= waited_since;
+        page.timeouts += u32::from(is_running);
+        if is_unanswered {
+            cx.record_missed_reply(node, waited_since);
+            cx.send(node, Message::Liveness(LivenessMessage::Ping));
         }
-        if page.timeouts < TIMEOUTS_MAX || cx.is_rejoining() {
-            self.homes.add_trouble(cx, node, Trouble::Late);
-        } else {
-            self.homes.add_trouble(cx, node, Trouble::Absent);
-            if is_unanswered
-                && cx.env.liveness.last_heard(node) <= page.sent_at + cx.env.config.replica_timeout
-            {
-                self.homes.add_silent(cx, node);
-            }
-        }
-        self.reassign(cx)?;
 
         // The message may be lost, but a node that is only slow must not get much more work.
-        if let Some(Stream {
-            pending: Some(page), ..
-        }) = self.streams.iter_mut().find(|stream| stream.awaits(op))
-            && (page.is_refused || (is_unanswered && page.timeouts.is_power_of_two()))
-        {
+        let must_resend = page.is_refused || (is_unanswered && is_running && page.timeouts.is_power_of_two());
+        let trouble = if page.timeouts < TIMEOUTS_MAX || (is_unanswered && is_healing(cx)) {
+            Trouble::Late
+        } else {
+            Trouble::Absent
+        };
+        self.homes.add_trouble(cx, node, trouble);
+        self.reassign(cx)?;
+
+        if must_resend && let Some(page) = self.page(op) {
             page.send(cx, node);
         }
         Ok(())
     }
 
+    fn page(&mut self, op: OpId) -> Option<&mut PendingPage> {
+        self.streams
+            .iter_mut()
+            .find(|stream| stream.awaits(op))?
+            .pending
+            .as_mut()
+    }
+
     /// Gives the page `op` more time, because a slow link is still carrying it.
     pub fn on_in_transit(&mut self, cx: &mut Cx, op: OpId) {
-        if let Some(Stream {
-            pending: Some(page), ..
-        }) = self.streams.iter_mut().find(|stream| stream.awaits(op))
-        {
+        if let Some(page) = self.page(op) {
             page.restart_timer(cx);
         }
     }
 
     /// Chooses the homes again. A stream continues if its partitions stay the same, and the others start
     /// after the last merged entry.
-    fn reassign(&mut self, cx: &mut Cx) -> Result<(), ListingError> {
-        self.homes.readmit_returned(cx);
-        let plan = self.homes.assign(cx)?;
+    pub fn reassign(&mut self, cx: &mut Cx) -> Result<(), ListingError> {
+        let choices = self.homes.choose_all(cx)?;
+        let counts = choices.iter().map(|choice| choice.count);
+        self.readers = counts.clone().min().unwrap_or(0)..=counts.max().unwrap_or(0);
+        if let Some(index) = choices.iter().position(|choice| choice.is_partial) {
+            self.uncovered = Some(Partition(index as u32));
+        }
+
         let mut former = core::mem::take(&mut self.streams);
-        for assignment in plan {
+        for assignment in plan(choices, cx.me()) {
             let same = former.iter().position(|stream| {
                 stream.node == assignment.node && *stream.partitions == assignment.partitions
             });

@@ -1,42 +1,51 @@
 //! Chooses the homes that a listing reads, from what it has experienced of each.
 
 use alloc::collections::BTreeMap;
+use alloc::vec;
 use alloc::vec::Vec;
 
-use super::plan::{Assignment, Choice, plan};
+use super::plan::Choice;
 use crate::env::cx::Cx;
 use crate::env::reports::NOTABLE_DELAY;
 use crate::io::boundary::ReadOptions;
 use crate::io::quorum::Needs;
 use crate::model::bucket::Bucket;
+use crate::model::bucket::quorum::Quorum;
 use crate::model::id::NodeId;
 use crate::model::listing::{ListingError, Query};
 use crate::model::ring::Partition;
 use crate::model::time::Instant;
 
+/// The number of wrong entries after which other homes are cheaper to read than to check this one's.
+pub(super) const MISTAKES_MAX: u32 = 16;
+
 #[derive(Clone, Debug)]
 pub(super) struct Homes {
     /// The number of homes of the keys. For a list of buckets, it is that of their type.
     pub n: u8,
+    /// The smallest number of homes that a key has. In a list of buckets, it can be lower than `n`.
+    lowest_n: u8,
+    /// The smallest number of homes with which a key may have been written.
+    fewest: u8,
     /// The number of homes that overlap every write.
     pub quorum: usize,
-    /// Whether some keys may have been written to fewer homes, so that a quorum can miss them.
-    needs_all: bool,
+    /// The number of homes without which the listing fails.
+    pr: usize,
     /// Whether the bucket asks for reads of a single replica, which even an isolated node serves.
     allows_minority: bool,
     /// The worst and the time of the last trouble with each node.
     troubles: BTreeMap<NodeId, (Trouble, Instant)>,
     /// The homes that do not have a partition, with the time at which they last said so.
     missing: BTreeMap<(Partition, NodeId), Instant>,
-    /// The nodes that sent nothing at all while the listing waited for them, with the end of that wait.
-    silent: BTreeMap<NodeId, Instant>,
+    /// The number of entries about which a get has proved each node wrong.
+    pub mistakes: BTreeMap<NodeId, u32>,
 }
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub(super) enum Trouble {
     /// The node is slow or overloaded. Other homes go first, but a quorum waits for it.
     Late,
-    /// The node has used up its time. It is asked again only if a partition has no other home.
+    /// The node is running, but has used up its time. It is asked again only as a last resort.
     Absent,
     StorageFailed,
 }
@@ -46,54 +55,79 @@ pub(super) enum Trouble {
 enum Rank {
     Near,
     Far,
+    /// Holds the [magnitude] of its mistakes.
+    Behind(u32),
     Late,
+    /// Only a majority waits for such a home.
+    Suspected,
     /// Holds the time of the last failure, so that such homes take turns.
     LastResort(Instant),
 }
 
 impl Homes {
-    pub fn of(cx: &Cx, query: &Query) -> Self {
+    pub fn of(cx: &Cx, query: &Query, pr: Option<Quorum>) -> Self {
         let cluster = &cx.env.cluster;
         let defaults = cx.env.config.effective_props();
-        let (props, fewest) = match query {
+        let (props, buckets) = match query {
             Query::Keys { bucket, .. } | Query::Index { bucket, .. } => (
                 cluster.effective_props_of(bucket, &defaults),
-                fewest_homes(cx, bucket),
+                vec![bucket.clone()],
             ),
             Query::Buckets { bucket_type } => (
                 cluster.effective_props_of_type(bucket_type, &defaults),
-                fewest_homes_in_type(cx, bucket_type),
+                buckets_of_type(cx, bucket_type),
             ),
         };
 
         let n = props.n.min(cluster.homes_per_get());
-        let r = Needs::of_read(&ReadOptions::default(), &props).map_or(n, |needs| needs.total);
+        let mut lowest_n = n;
+        let mut fewest = n;
+        for bucket in &buckets {
+            let own_n = cluster
+                .effective_props_of(bucket, &defaults)
+                .n
+                .min(cluster.homes_per_get());
+            lowest_n = lowest_n.min(own_n);
+            fewest = fewest.min(*cluster.home_counts_of_bucket(bucket, own_n).start());
+        }
+
+        let majority = n / 2 + 1;
+        let (r, pr_of_bucket) = Needs::of_read(&ReadOptions::default(), &props)
+            .map_or((n, 0), |needs| (needs.total, needs.homes));
+        let pr = match pr {
+            None | Some(Quorum::Default) => pr_of_bucket.min(majority),
+            Some(Quorum::Count(count)) => count,
+            Some(word) => word.resolve(word, n).unwrap_or(n),
+        };
+
         Self {
             n,
-            quorum: usize::from(r.clamp(n / 2 + 1, n)),
-            needs_all: fewest < n,
+            lowest_n,
+            fewest,
+            quorum: r.max(pr).clamp(majority, n).into(),
+            pr: pr.max(1).into(),
             allows_minority: r == 1,
             troubles: BTreeMap::new(),
             missing: BTreeMap::new(),
-            silent: BTreeMap::new(),
+            mistakes: BTreeMap::new(),
         }
     }
 
-    /// Returns how many homes of a partition must agree, so that one of them has seen every write.
-    pub fn wanted(&self) -> usize {
-        if self.needs_all {
-            self.n.into()
-        } else {
-            self.quorum
-        }
+    pub fn majority(&self) -> usize {
+        usize::from(self.n / 2 + 1)
+    }
+
+    /// Returns whether the listing must fail instead of being partial.
+    pub fn demands_majority(&self) -> bool {
+        self.pr >= self.majority()
     }
 
     /// Returns the homes for another query, which avoids the same nodes.
     pub fn for_query(&self, cx: &Cx, query: &Query) -> Self {
         Self {
+            allows_minority: self.allows_minority,
             troubles: self.troubles.clone(),
-            silent: self.silent.clone(),
-            ..Self::of(cx, query)
+            ..Self::of(cx, query, Some(Quorum::One))
         }
     }
 
@@ -111,35 +145,39 @@ impl Homes {
         self.missing.insert((partition, node), cx.time()).is_none()
     }
 
-    pub fn add_silent(&mut self, cx: &Cx, node: NodeId) {
-        self.silent.insert(node, cx.time());
+    /// Records wrong entries of `node`. Returns whether that lowers its rank.
+    pub fn add_mistakes(&mut self, node: NodeId, count: u32) -> bool {
+        let mistakes = self.mistakes.entry(node).or_default();
+        let before = core::mem::replace(mistakes, mistakes.saturating_add(count));
+        magnitude(before) != magnitude(*mistakes)
     }
 
-    /// Forgets the troubles of the silent nodes that have been heard again. During a long listing, all homes
-    /// of a partition may fail one after another.
-    pub fn readmit_returned(&mut self, cx: &Cx) {
-        let has_returned = |node: &NodeId, since: &mut Instant| cx.env.liveness.last_heard(*node) > *since;
-        for (node, _) in self.silent.extract_if(.., has_returned) {
-            self.troubles.remove(&node);
-        }
-    }
-
-    /// Returns the partitions to read from each node.
+    /// Returns the homes to read for each partition.
     ///
-    /// If a partition has no quorum, its remaining homes answer, as in a sloppy read. But not at a node that
-    /// is cut off from most members, because they may have acknowledged any number of writes.
-    pub fn assign(&self, cx: &Cx) -> Result<Vec<Assignment>, ListingError> {
-        let is_isolated = !self.allows_minority && self.is_in_minority(cx);
+    /// If a partition has no majority, its remaining homes answer, as in a sloppy read. But not at a node that
+    /// is cut off from most members, because another node can do better.
+    pub fn choose_all(&self, cx: &Cx) -> Result<Vec<Choice>, ListingError> {
+        // A member that refuses connections is not running, and so is on no other side of a partition.
+        let is_cut_off =
+            |peer: &NodeId| cx.env.is_unavailable(*peer) && !cx.env.liveness.refuses_connections(*peer);
+        let is_isolated = 2 * cx.active_peers().filter(is_cut_off).count() > cx.env.cluster.active().count();
+        let needed = if is_isolated && !self.allows_minority {
+            self.quorum
+        } else {
+            0
+        };
+
         let mut choices = Vec::new();
         for partition in (0..cx.env.cluster.ring.partitions()).map(Partition) {
             let homes = cx.env.cluster.ring.read_homes(partition, self.n);
             let choice = self.choose(cx, partition, homes);
-            if choice.count == 0 || (is_isolated && choice.count < self.quorum.min(homes.len())) {
+            let reachable = homes.iter().filter(|home| !cx.is_down(**home)).count();
+            if choice.count < self.pr || reachable.min(choice.count) < needed.min(homes.len()) {
                 return Err(ListingError::Uncovered { partition });
             }
             choices.push(choice);
         }
-        Ok(plan(choices, cx.me()))
+        Ok(choices)
     }
 
     fn choose(&self, cx: &Cx, partition: Partition, homes: &[NodeId]) -> Choice {
@@ -149,14 +187,26 @@ impl Homes {
             .collect();
         ranked.sort_unstable();
 
-        let usable = ranked.iter().filter(|(rank, _)| *rank <= Rank::Late).count();
-        let count = self.wanted().min(usable).max(1);
+        let up_to = |worst| &ranked[..ranked.partition_point(|(rank, _)| *rank <= worst)];
+        let has_stale_home = ranked.iter().any(|(rank, _)| matches!(rank, Rank::Behind(_)));
+        let wanted = if self.fewest >= self.n {
+            self.quorum
+        } else if has_stale_home && overlaps(up_to(Rank::Far), homes, self.fewest) {
+            self.quorum.max(up_to(Rank::Far).len())
+        } else {
+            homes.len()
+        };
+        let count = wanted
+            .min(up_to(Rank::Late).len())
+            .max(self.majority().min(up_to(Rank::Suspected).len()))
+            .max(self.pr);
         let Some(&(worst, _)) = ranked.get(count - 1) else {
             return Choice::default();
         };
 
         let mut choice = Choice {
             count,
+            is_partial: count < self.majority() || !overlaps(up_to(Rank::Late), homes, self.lowest_n),
             ..Choice::default()
         };
         for (rank, home) in ranked {
@@ -172,60 +222,63 @@ impl Homes {
     /// Returns `None` if it is pointless to ask `home`.
     fn rank(&self, cx: &Cx, partition: Partition, home: NodeId) -> Option<Rank> {
         let is_recovering = home == cx.me() && cx.env.recovering.contains(&partition);
-        if is_recovering || is_down(cx, home) {
+        if is_recovering || is_out_of_reach(cx, home) {
             return None;
         }
 
         let missing_at = self.missing.get(&(partition, home)).copied();
-        match (self.troubles.get(&home), missing_at) {
-            (Some((Trouble::StorageFailed, _)), _) => None,
-            (Some((Trouble::Absent, _)), _) if cx.env.is_unavailable(home) => None,
-            (Some(&(Trouble::Absent, at)), _) => Some(Rank::LastResort(at.max(missing_at.unwrap_or(at)))),
-            (_, Some(at)) => Some(Rank::LastResort(at)),
-            (Some((Trouble::Late, _)), None) => Some(Rank::Late),
-            (None, None) if !cx.replies_in_time(home) => Some(Rank::Late),
-            (None, None) if home == cx.me() && cx.storage_is_stalled() => Some(Rank::Late),
-            (None, None) if cx.distance_to(home) >= NOTABLE_DELAY => Some(Rank::Far),
-            (None, None) => Some(Rank::Near),
-        }
-    }
-
-    fn is_in_minority(&self, cx: &Cx) -> bool {
-        // A suspected member counts even if its link has just connected, because nothing was heard from it yet.
-        // A member that refuses connections is not running, and so acknowledges no writes.
-        let unreachable = cx
-            .active_peers()
-            .filter(|peer| cx.env.is_unavailable(*peer) || self.silent.contains_key(peer))
-            .filter(|peer| !cx.env.liveness.refuses_connections(*peer));
-        2 * unreachable.count() > cx.env.cluster.active().count()
+        let behind = self.mistakes.get(&home).copied().and_then(magnitude);
+        Some(match (self.troubles.get(&home), missing_at) {
+            (Some((Trouble::StorageFailed, _)), _) => return None,
+            (Some(&(Trouble::Absent, at)), _) => Rank::LastResort(at.max(missing_at.unwrap_or(at))),
+            (_, Some(at)) => Rank::LastResort(at),
+            _ if cx.env.is_unavailable(home) => Rank::Suspected,
+            (Some((Trouble::Late, _)), _) => Rank::Late,
+            _ if !cx.replies_in_time(home) || (home == cx.me() && cx.storage_is_stalled()) => Rank::Late,
+            _ if cx.distance_to(home) >= NOTABLE_DELAY => behind.map_or(Rank::Far, Rank::Behind),
+            _ => behind.map_or(Rank::Near, Rank::Behind),
+        })
     }
 }
 
-/// Returns whether a quorum need not wait for `node`. A mere suspicion is not enough, and neither is silence
-/// while this node's connections are returning.
-fn is_down(cx: &Cx, node: NodeId) -> bool {
-    let liveness = &cx.env.liveness;
+/// Returns whether `chosen` includes half of the first `n` of the `homes`, for each lower `n` from `lowest_n` on.
+fn overlaps(chosen: &[(Rank, NodeId)], homes: &[NodeId], lowest_n: u8) -> bool {
+    (usize::from(lowest_n)..homes.len()).all(|n| {
+        let included = chosen.iter().filter(|(_, home)| homes[..n].contains(home));
+        2 * included.count() >= n
+    })
+}
+
+/// Returns `None` for a few mistakes, and then a number that rises whenever they double. So two homes that are
+/// both behind rarely swap places.
+fn magnitude(mistakes: u32) -> Option<u32> {
+    (mistakes / MISTAKES_MAX).checked_ilog2()
+}
+
+/// Returns whether a connection may still return after a partition. Unlike a get, a listing has the time to wait
+/// for the slowest one.
+pub(super) fn is_healing(cx: &Cx) -> bool {
+    cx.has_reconnected_within(2 * cx.env.config.request_timeout)
+}
+
+/// Returns whether a majority need not wait for `node`.
+fn is_out_of_reach(cx: &Cx, node: NodeId) -> bool {
     cx.env.cluster.is_gone(node)
-        || (cx.env.is_unavailable(node) && liveness.refuses_connections(node))
-        || (liveness.ignores_pings(node) && !cx.is_rejoining())
+        || (cx.is_down(node) && cx.env.liveness.refuses_connections(node))
+        || (cx.is_unreachable(node) && cx.env.is_unavailable(node) && !is_healing(cx))
 }
 
-/// Returns the smallest number of homes with which a key of `bucket` may have been written.
-fn fewest_homes(cx: &Cx, bucket: &Bucket) -> u8 {
-    let cluster = &cx.env.cluster;
-    let props = cluster.effective_props_of(bucket, &cx.env.config.effective_props());
-    let current = props.n.min(cluster.homes_per_get());
-    *cluster.home_counts_of_bucket(bucket, current).start()
-}
-
-fn fewest_homes_in_type(cx: &Cx, bucket_type: &[u8]) -> u8 {
+/// Returns the buckets of a type that have properties of their own, and one that stands for all others.
+fn buckets_of_type(cx: &Cx, bucket_type: &[u8]) -> Vec<Bucket> {
     let without_props = Bucket {
         bucket_type: bucket_type.to_vec(),
         name: Vec::new(),
     };
-    let buckets = cx.env.cluster.props.keys();
-    buckets
-        .filter(|bucket| bucket.bucket_type == bucket_type)
-        .map(|bucket| fewest_homes(cx, bucket))
-        .fold(fewest_homes(cx, &without_props), u8::min)
+    let with_props = cx
+        .env
+        .cluster
+        .props
+        .keys()
+        .filter(|bucket| bucket.bucket_type == bucket_type);
+    with_props.cloned().chain([without_props]).collect()
 }

@@ -21,6 +21,8 @@ pub(super) struct Assignment {
 #[derive(Clone, Debug, Default)]
 pub(super) struct Choice {
     pub count: usize,
+    /// Whether a majority of some key's homes can have a write that none of these has.
+    pub is_partial: bool,
     pub preferred: Vec<NodeId>,
     pub others: Vec<NodeId>,
 }
@@ -87,6 +89,7 @@ mod tests {
             let (preferred, others) = ring.read_homes(partition, 3).split_at(preferred);
             Choice {
                 count,
+                is_partial: false,
                 preferred: preferred.to_vec(),
                 others: others.to_vec(),
             }

@@ -2,22 +2,24 @@
 //!
 //! A get of the key shows which home is right, and repairs the other. The core cannot parse values, so the
 //! store then says whether the result has an index entry. A disputed bucket is settled by listing its first
-//! key.
+//! key. A home that is often wrong is replaced by another, which costs less than many gets.
 
 use alloc::boxed::Box;
 use alloc::collections::{BTreeMap, VecDeque};
 use alloc::vec::Vec;
 
-use super::cover::{Candidate, Cover};
+use super::cover::{Cover, Dispute};
+use super::homes::MISTAKES_MAX;
 use crate::env::cx::Cx;
 use crate::env::pending_storage::Waiter;
 use crate::io::boundary::Answer;
 use crate::io::quorum::GetNeeds;
 use crate::io::storage::request::{IndexMatch, StorageOp};
 use crate::model::bucket::Bucket;
-use crate::model::id::{NodeId, OpId};
+use crate::model::id::OpId;
 use crate::model::key::Key;
-use crate::model::listing::{ENTRIES_PER_PAGE_MAX, Entry, Query, Span};
+use crate::model::listing::{ENTRIES_PER_PAGE_MAX, Entry, ListingError, Query, Span};
+use crate::model::ring::Partition;
 
 /// The most entries that one listing checks at a time.
 const CHECKS_MAX: usize = 32;
@@ -35,8 +37,9 @@ pub(super) struct Reader {
     pub cover: Cover,
     /// The merged entries that have not been passed on, each with its check if that is running.
     queue: VecDeque<(Entry, Option<OpId>)>,
-    /// The running checks, each with the homes that have listed its entry.
-    checks: BTreeMap<OpId, Vec<NodeId>>,
+    checks: BTreeMap<OpId, Dispute>,
+    /// Whether the checks have changed the ranks of the homes.
+    must_reassign: bool,
     /// The number of entries that have proved stale. Pages grow with it, or a short listing would crawl
     /// through a long run of them.
     stale: usize,
@@ -50,6 +53,7 @@ impl Reader {
             cover,
             queue: VecDeque::new(),
             checks: BTreeMap::new(),
+            must_reassign: false,
             stale: 0,
             probe: None,
         }
@@ -75,49 +79,65 @@ impl Reader {
     }
 
     /// Takes the next entry if it is known, and otherwise requests what is needed for `wanted` more.
-    pub fn next(&mut self, cx: &mut Cx, wanted: usize, gets: &mut Vec<ListingGet>) -> Option<Entry> {
+    pub fn next(
+        &mut self,
+        cx: &mut Cx,
+        wanted: usize,
+        gets: &mut Vec<ListingGet>,
+    ) -> Result<Option<Entry>, ListingError> {
         let wanted = wanted.max(self.stale).min(ENTRIES_PER_PAGE_MAX);
         loop {
             if let Some((entry, _)) = self.queue.pop_front_if(|(_, check)| check.is_none()) {
-                return Some(entry);
+                return Ok(Some(entry));
             }
 
             if let Some((bucket, keys)) = &mut self.probe {
-                if keys.next(cx, 1, gets).is_some() {
+                if keys.next(cx, 1, gets)?.is_some() {
                     self.queue.push_back((bucket.clone(), None));
                 } else if !keys.is_done() {
-                    return None;
+                    return Ok(None);
                 }
                 keys.close(cx);
+                self.cover.uncovered = self.cover.uncovered.or(keys.cover.uncovered);
+                // Probes run one at a time, so each takes as long as many gets.
+                for &node in keys.cover.homes.mistakes.keys() {
+                    self.must_reassign |= self.cover.homes.add_mistakes(node, MISTAKES_MAX);
+                }
                 self.probe = None;
                 continue;
             }
 
-            if self.queue.len() >= wanted || self.checks.len() >= CHECKS_MAX {
-                return None;
+            if self.queue.len() >= wanted || self.checks.len() >= CHECKS_MAX || self.cover.is_done() {
+                return Ok(None);
+            }
+            if core::mem::take(&mut self.must_reassign) {
+                self.cover.reassign(cx)?;
             }
             match self.cover.pop(cx) {
-                Some(Candidate::Agreed(entry)) => self.queue.push_back((entry, None)),
-                Some(Candidate::Disputed { entry, holders }) => self.check(cx, entry, holders, gets),
+                Some((entry, None)) => self.queue.push_back((entry, None)),
+                Some((entry, Some(dispute))) => self.check(cx, entry, dispute, gets)?,
                 None => {
                     self.cover.request_pages(cx, wanted);
-                    return None;
+                    return Ok(None);
                 }
             }
         }
     }
 
-    fn check(&mut self, cx: &mut Cx, entry: Entry, holders: Vec<NodeId>, gets: &mut Vec<ListingGet>) {
+    fn check(
+        &mut self,
+        cx: &mut Cx,
+        entry: Entry,
+        dispute: Dispute,
+        gets: &mut Vec<ListingGet>,
+    ) -> Result<(), ListingError> {
         if let Some(key) = self.cover.key_of(&entry) {
-            let op = cx.next_op();
-            gets.push(ListingGet {
-                check: op,
-                key,
-                needs: self.cover.needs_of_check(cx, &entry),
-            });
-            self.checks.insert(op, holders);
-            self.queue.push_back((entry, Some(op)));
-            return;
+            let check = cx.next_op();
+            let needs = self.cover.needs_of_check(&dispute);
+            gets.push(ListingGet { check, key, needs });
+            self.checks.insert(check, dispute);
+            self.queue.push_back((entry, Some(check)));
+            return Ok(());
         }
 
         let bucket = Bucket {
@@ -129,22 +149,34 @@ impl Reader {
             span: Span::default(),
         };
         let homes = self.cover.homes.for_query(cx, &query);
+        let has_few_homes = homes.n < self.cover.homes.n;
         match Cover::new(cx, query, homes, None) {
-            Ok(cover) => self.probe = Some((entry, Box::new(Self::new(cover)))),
-            Err(_) => self.queue.push_back((entry, None)),
+            Err(ListingError::Uncovered { partition }) if has_few_homes => {
+                self.list_unchecked(entry, partition)
+            }
+            cover => self.probe = Some((entry, Box::new(Self::new(cover?)))),
         }
+        Ok(())
     }
 
-    /// Lists the disputed bucket unchecked, if it is its probe that has failed at `op`. One bucket with few
-    /// homes must not make the list of buckets depend on every node. Returns `false` if `op` belongs to no
-    /// probe.
-    pub fn abandon_probe(&mut self, cx: &mut Cx, op: OpId) -> bool {
-        let Some((bucket, mut keys)) = self.probe.take_if(|(_, keys)| keys.waiting_for(op).is_some()) else {
+    /// Gives up the probe of a bucket with few homes, if that is what has failed at `op` for lack of `partition`.
+    /// Such a bucket must not make the list of buckets depend on every node. Returns `false` if the listing has
+    /// to fail.
+    pub fn abandon_probe(&mut self, cx: &mut Cx, op: OpId, partition: Partition) -> bool {
+        let may_abandon = |(_, keys): &mut (_, Box<Self>)| {
+            keys.cover.homes.n < self.cover.homes.n && keys.waiting_for(op).is_some()
+        };
+        let Some((bucket, mut keys)) = self.probe.take_if(may_abandon) else {
             return false;
         };
         keys.close(cx);
-        self.queue.push_back((bucket, None));
+        self.list_unchecked(bucket, partition);
         true
+    }
+
+    fn list_unchecked(&mut self, bucket: Entry, uncovered: Partition) {
+        self.queue.push_back((bucket, None));
+        self.cover.uncovered = Some(uncovered);
     }
 
     /// Continues the check `op` with the result of its get.
@@ -153,7 +185,7 @@ impl Reader {
         let has_heard_holder = self
             .checks
             .get(&op)
-            .is_some_and(|holders| holders.iter().any(|holder| answer.by.contains(holder)));
+            .is_some_and(|dispute| dispute.holders.iter().any(|holder| answer.by.contains(holder)));
         if answer.siblings.is_empty() && !has_heard_holder {
             self.settle(op, true);
             return;
@@ -176,7 +208,12 @@ impl Reader {
     }
 
     pub fn settle(&mut self, op: OpId, is_listed: bool) {
-        self.checks.remove(&op);
+        if let Some(Dispute { holders, others }) = self.checks.remove(&op) {
+            for node in if is_listed { others } else { holders } {
+                self.must_reassign |= self.cover.homes.add_mistakes(node, 1);
+            }
+        }
+
         let Some(index) = self.queue.iter().position(|(_, check)| *check == Some(op)) else {
             return;
         };

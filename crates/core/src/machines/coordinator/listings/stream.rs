@@ -33,7 +33,7 @@ pub(super) struct PendingPage {
     scan: Box<Scan>,
     /// The node must be one of the first `n` homes of each partition.
     n: u8,
-    pub sent_at: Instant,
+    pub waiting_since: Instant,
     pub timer_at: Instant,
     pub timeouts: u32,
     /// Whether the last request was refused, so that no page is on its way.
@@ -85,7 +85,7 @@ impl Stream {
             op: cx.next_op(),
             scan: Box::new(scan),
             n,
-            sent_at: cx.time(),
+            waiting_since: cx.time(),
             timer_at: cx.time(),
             timeouts: 0,
             is_refused: false,
@@ -116,6 +116,7 @@ impl Stream {
 impl PendingPage {
     pub fn restart_timer(&mut self, cx: &mut Cx) {
         cx.disarm(self.timer_at, Timer::ListingPage(self.op));
+        self.waiting_since = cx.time();
         self.timer_at = cx.time() + cx.env.config.replica_timeout;
         cx.arm(self.timer_at, Timer::ListingPage(self.op));
     }

@@ -5,12 +5,16 @@ use super::{PutRequest, Puts};
 use crate::env::cx::Cx;
 use crate::io::message::envelope::Message;
 use crate::io::message::forward::ForwardMessage;
+use crate::model::flaw::Flaw;
 use crate::model::id::{NodeId, OpId};
 use crate::model::version::Context;
 
 impl Puts {
     /// Returns a context that covers all running puts of the same key as put `op`.
-    pub(super) fn latest_context(&self, op: OpId) -> Option<Context> {
+    pub(super) fn context_of_later_writes(&self, cx: &Cx, op: OpId) -> Option<Context> {
+        if !cx.has(Flaw::ContextOfLaterWrites) {
+            return None;
+        }
         let key = &self.running.get(&op)?.request.key;
         let of_key = self.running.values().filter(|put| put.request.key == *key);
         let mut latest = Context::EMPTY;

@@ -94,13 +94,18 @@ impl PutRequest {
         }
     }
 
+    pub fn has_lower_n(&self, cx: &Cx) -> bool {
+        let source = self.quorum_source.as_ref();
+        source.is_some_and(|source| source.cluster_n < cx.env.cluster.homes_per_get())
+    }
+
     /// Computes the quorum again if N has been raised since. Returns `true` if it has been.
     ///
     /// The cluster waits for running puts before it raises N, but not for those of a node that later starts
     /// on a stale disk, such as a restored snapshot.
     pub fn adopt_higher_n(&mut self, cx: &Cx) -> bool {
-        let is_outdated = |source: &&mut QuorumSource| source.cluster_n < cx.env.cluster.homes_per_get();
-        let Some(source) = self.quorum_source.as_mut().filter(is_outdated) else {
+        let is_outdated = self.has_lower_n(cx);
+        let Some(source) = self.quorum_source.as_mut().filter(|_| is_outdated) else {
             return false;
         };
 

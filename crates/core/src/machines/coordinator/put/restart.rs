@@ -22,8 +22,7 @@ impl Puts {
         let Some(put) = self.running.get(&op) else {
             return false;
         };
-        let has_old_ring = put.ring != cx.env.cluster.ring.version() && !cx.has(Flaw::PutKeepsOldRing);
-        if !has_old_ring && put.next_needs().is_none() {
+        if !put.has_old_ring(cx) && put.next_needs().is_none() {
             return false;
         }
 
@@ -88,12 +87,15 @@ impl Puts {
 }
 
 impl Put {
-    /// Returns `true` if the put and its callers now need the quorum of a [higher
-    /// N](PutRequest::adopt_higher_n). The put must then be restarted.
-    pub(super) fn adopt_higher_n(&mut self, cx: &Cx) -> bool {
+    pub(super) fn has_old_ring(&self, cx: &Cx) -> bool {
+        self.ring != cx.env.cluster.ring.version() && !cx.has(Flaw::PutKeepsOldRing)
+    }
+
+    /// Gives the put and its callers the quorum of a [higher N](PutRequest::adopt_higher_n), if there is one.
+    pub(super) fn adopt_higher_n(&mut self, cx: &Cx) {
         let old = self.request.needs;
         if !self.request.adopt_higher_n(cx) {
-            return false;
+            return;
         }
 
         let new = self.request.needs;
@@ -102,6 +104,5 @@ impl Put {
                 waiting.needs = new;
             }
         }
-        true
     }
 }

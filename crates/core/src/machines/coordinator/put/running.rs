@@ -43,8 +43,8 @@ pub(super) struct Put {
     /// Whether the put was restarted in order to assign a fallback to a different home.
     pub has_moved_fallback: bool,
     pub started_at: Instant,
-    /// When W was met, if too few homes had the write then.
-    pub met_sloppily_at: Option<Instant>,
+    /// When W was met.
+    pub met_at: Option<Instant>,
     /// When the state was last sent to other nodes.
     pub sent_at: Instant,
     pub resend: Backoff,
@@ -118,7 +118,7 @@ impl Put {
             has_moved_fallback: !silent_nodes.is_empty(),
             new_state: None,
             started_at: now,
-            met_sloppily_at: None,
+            met_at: None,
             sent_at: now,
             resend: Backoff::due_at(now),
             timer_at: now,
@@ -183,30 +183,6 @@ impl Put {
         let [first, second] =
             [HomeSet::First, HomeSet::Second].map(|set| self.slots.votes_from_other_set(set));
         self.tally.is_met_with(first, second)
-    }
-
-    /// Returns whether some node could still provide a missing copy. It may only be slow, or wrongly
-    /// suspected.
-    pub fn awaits_vote(&self, cx: &Cx) -> bool {
-        // If an increase of N was cancelled, those homes will never exist. Waiting would block the next ring change.
-        if self.request.needs.homes_min() > cx.n() && self.is_overdue(cx) {
-            return false;
-        }
-
-        let Shortfall { quorum, .. } = self.tally.missed(QuorumKind::W, QuorumKind::Pw);
-        let takes_fallbacks = self.request.needs.sloppy && quorum == QuorumKind::W;
-        cx.env.cluster.active().any(|node| {
-            (takes_fallbacks || self.slots.is_home(node))
-                && !self.tally.by().contains(&node)
-                && !self.slots.has_refused(node)
-                && !cx.env.liveness.ignores_pings(node)
-        })
-    }
-
-    /// Returns whether this node has the only copy, and has not yet recorded on disk that it holds such
-    /// writes. That note makes it send them to its peers before it ever discards the disk as stale.
-    pub fn awaits_rescue_note(&self, cx: &Cx) -> bool {
-        self.tally.by() == [cx.me()] && cx.startup.holds_back_unreplicated_writes()
     }
 
     /// The response has the state that this write produced, because its client has not seen later writes.

@@ -350,3 +350,22 @@ fn a_removed_counter_stays_removed_although_its_attempts_changed_other_counters(
     b.receive(&a);
     assert_eq!(b.counts(), [112]);
 }
+
+#[test]
+fn retries_leave_no_trace_in_the_clock() {
+    for op in [
+        add("milk"),
+        Op::Counter(1),
+        Op::GSet(vec!["milk".into()]),
+        increment(0..2, 1),
+    ] {
+        let [mut a, mut b] = replicas();
+        for request in 1..=20 {
+            a.apply(request, 0, op.clone());
+            b.apply(request, 1, op.clone());
+            a.receive(&b);
+            b.receive(&a);
+        }
+        assert_eq!(a.value().clock().actor_entries().len(), 2, "{op:?}");
+    }
+}

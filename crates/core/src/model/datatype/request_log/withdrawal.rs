@@ -23,7 +23,10 @@ use alloc::vec::Vec;
 
 use super::{LoggedRequest, RequestLog};
 use crate::model::datatype::dots::DotStore;
+use crate::model::datatype::form::Form;
 use crate::model::datatype::{Counter, DataType, Field, FieldValue, Map, Set, State};
+use crate::model::encodings::attempt::RequestHash;
+use crate::model::id::RequestId;
 use crate::model::version::{Actor, Dot, VersionVector};
 
 /// The latest known attempt of a request.
@@ -36,6 +39,49 @@ struct Retry<'a> {
 }
 
 impl DataType {
+    /// Returns whether merging `earlier` adds nothing to what readers see of this value, now or after a remove.
+    /// The only write in `earlier` that this value has not seen must be an earlier attempt of `request`.
+    pub(crate) fn absorbs_attempt(&self, earlier: &Self, request: RequestId) -> bool {
+        let mut unseen = earlier
+            .clock
+            .entries()
+            .iter()
+            .filter(|dot| !self.clock.contains(**dot));
+        let (Some(&dot), None) = (unseen.next(), unseen.next()) else {
+            return false;
+        };
+        let RequestHash(request) = RequestHash::of(request);
+        if let Form::Small(State::Counter(counter)) = &self.state {
+            return counter.remembered().any(|known| known.request == request);
+        }
+
+        let Some(attempt) = earlier.log.entry(dot) else {
+            // Removes and grow-only values put no dots into the content.
+            let dots = BTreeSet::from([dot]);
+            let mut rest = earlier.state.clone();
+            rest.change(
+                |selection| selection.add_with_dots(&dots),
+                |state| state.withdraw(&dots, &[]),
+            );
+            return rest == earlier.state;
+        };
+
+        let retries = self.log.entries.iter().filter(|entry| entry.request == request);
+        let Some(retry) = retries
+            .map(|entry| &entry.effect)
+            .max_by_key(|effect| effect.attempt)
+        else {
+            return false;
+        };
+        let has_seen_count =
+            |gap: &u64| *gap == 0 || retry.seen.counter(dot.actor) >= dot.counter.saturating_sub(*gap);
+        retry.attempt > attempt.effect.attempt
+            && attempt.effect.count_gaps.iter().all(has_seen_count)
+            && self
+                .log
+                .may_withdraw(attempt, |dot| retry.seen.contains(dot), &BTreeSet::new())
+    }
+
     /// Returns this value without the content of earlier attempts, or `None` if it has none. `deleted` is
     /// what its siblings have deleted.
     pub(in crate::model::datatype) fn without_earlier_attempts(

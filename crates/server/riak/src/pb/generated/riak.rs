@@ -528,6 +528,12 @@ pub struct RpbListBucketsReq {
     pub stream: ::core::option::Option<bool>,
     #[prost(bytes = "bytes", optional, tag = "3")]
     pub bucket_type: ::core::option::Option<::prost::bytes::Bytes>,
+    /// Whether to return `partial`. Off by default, because some Riak clients reject unknown fields.
+    #[prost(bool, optional, tag = "1000")]
+    pub return_partial: ::core::option::Option<bool>,
+    /// The listing fails unless it reads this many homes of every key.
+    #[prost(uint32, optional, tag = "1001")]
+    pub pr: ::core::option::Option<u32>,
 }
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct RpbListBucketsResp {
@@ -535,6 +541,9 @@ pub struct RpbListBucketsResp {
     pub buckets: ::prost::alloc::vec::Vec<::prost::bytes::Bytes>,
     #[prost(bool, optional, tag = "2")]
     pub done: ::core::option::Option<bool>,
+    /// True once some keys have been listed without a majority of their homes.
+    #[prost(bool, optional, tag = "1000")]
+    pub partial: ::core::option::Option<bool>,
 }
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct RpbListKeysReq {
@@ -544,6 +553,12 @@ pub struct RpbListKeysReq {
     pub timeout: ::core::option::Option<u32>,
     #[prost(bytes = "bytes", optional, tag = "3")]
     pub bucket_type: ::core::option::Option<::prost::bytes::Bytes>,
+    /// Whether to return `partial`. Off by default, because some Riak clients reject unknown fields.
+    #[prost(bool, optional, tag = "1000")]
+    pub return_partial: ::core::option::Option<bool>,
+    /// The listing fails unless it reads this many homes of every key.
+    #[prost(uint32, optional, tag = "1001")]
+    pub pr: ::core::option::Option<u32>,
 }
 /// The keys are always streamed.
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
@@ -552,6 +567,9 @@ pub struct RpbListKeysResp {
     pub keys: ::prost::alloc::vec::Vec<::prost::bytes::Bytes>,
     #[prost(bool, optional, tag = "2")]
     pub done: ::core::option::Option<bool>,
+    /// True once some keys have been listed without a majority of their homes.
+    #[prost(bool, optional, tag = "1000")]
+    pub partial: ::core::option::Option<bool>,
 }
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct RpbGetBucketReq {
@@ -713,6 +731,12 @@ pub struct RpbIndexReq {
     pub cover_context: ::core::option::Option<::prost::bytes::Bytes>,
     #[prost(bool, optional, tag = "16")]
     pub return_body: ::core::option::Option<bool>,
+    /// Whether to return `partial`. Off by default, because some Riak clients reject unknown fields.
+    #[prost(bool, optional, tag = "1000")]
+    pub return_partial: ::core::option::Option<bool>,
+    /// The listing fails unless it reads this many homes of every key.
+    #[prost(uint32, optional, tag = "1001")]
+    pub pr: ::core::option::Option<u32>,
 }
 #[derive(Clone, PartialEq, ::prost::Message)]
 pub struct RpbIndexResp {
@@ -725,6 +749,9 @@ pub struct RpbIndexResp {
     pub continuation: ::core::option::Option<::prost::bytes::Bytes>,
     #[prost(bool, optional, tag = "4")]
     pub done: ::core::option::Option<bool>,
+    /// True once some keys have been listed without a majority of their homes.
+    #[prost(bool, optional, tag = "1000")]
+    pub partial: ::core::option::Option<bool>,
 }
 #[derive(Clone, PartialEq, ::prost::Message)]
 pub struct RpbIndexObject {
@@ -741,6 +768,9 @@ pub struct RpbIndexBodyResp {
     pub continuation: ::core::option::Option<::prost::bytes::Bytes>,
     #[prost(bool, optional, tag = "3")]
     pub done: ::core::option::Option<bool>,
+    /// True once some keys have been listed without a majority of their homes.
+    #[prost(bool, optional, tag = "1000")]
+    pub partial: ::core::option::Option<bool>,
 }
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct RpbGetBucketKeyPreflistReq {

@@ -1,7 +1,10 @@
 //! The response to a listing or an index query over HTTP, either in one piece or as a stream of chunks.
 
 use bytes::Bytes;
+use cartwheel_core::Quorum;
 use cartwheel_core::listing::{Entry, Listing, ListingError};
+use http::HeaderValue;
+use http::header::CONTENT_LENGTH;
 
 use super::boxed_response;
 use crate::TermFilter;
@@ -14,6 +17,9 @@ use crate::serve::Node;
 pub struct ListingCall {
     pub listing: Listing,
     pub filter: Option<TermFilter>,
+    pub pr: Option<Quorum>,
+    /// Whether the entries so far lack a majority of some partition's homes. The caller sets this.
+    pub is_partial: bool,
     kind: Kind,
     streamed: usize,
     last: Option<Entry>,
@@ -61,9 +67,15 @@ impl ListingCall {
     }
 
     fn new(listing: Listing, filter: Option<TermFilter>, kind: Kind) -> Self {
+        let pr = match &kind {
+            Kind::Names(list, _) => list.pr,
+            Kind::Index { index, .. } => index.pr,
+        };
         Self {
             listing,
             filter,
+            pr,
+            is_partial: false,
             kind,
             streamed: 0,
             last: None,
@@ -79,10 +91,25 @@ impl ListingCall {
     }
 
     pub fn whole(&self, entries: &[Entry]) -> Response {
-        match &self.kind {
+        let mut response = match &self.kind {
             Kind::Names(list, props) => list.whole(list.all(props.as_deref(), entries.iter())),
             Kind::Index { index, .. } => index.whole(entries),
+        };
+        if self.is_partial {
+            response = response.map(|body| marked(&body));
+            let length = response.body().len();
+            response.headers_mut().insert(CONTENT_LENGTH, length.into());
         }
+        self.with_header(response)
+    }
+
+    fn with_header<T>(&self, mut response: http::Response<T>) -> http::Response<T> {
+        if self.is_partial {
+            response
+                .headers_mut()
+                .insert("x-cartwheel-partial", HeaderValue::from_static("true"));
+        }
+        response
     }
 
     pub fn failed(&self, error: &ListingError) -> Response {
@@ -110,9 +137,13 @@ impl ListingCall {
             (Kind::Names(list, _), Err(error)) if list.refusal(error).is_some() => {
                 Err(self.failed(error).into())
             }
-            (Kind::Names(list, props), _) => Ok(list.head().map(|()| list.opening(props.as_deref()))),
+            (Kind::Names(list, props), _) => Ok(self
+                .with_header(list.head())
+                .map(|()| list.opening(props.as_deref()))),
             (Kind::Index { .. }, Err(error)) => Err(self.failed(error).into()),
-            (Kind::Index { index, boundary }, Ok(_)) => Ok(index.head(boundary).map(|()| None)),
+            (Kind::Index { index, boundary }, Ok(_)) => {
+                Ok(self.with_header(index.head(boundary)).map(|()| None))
+            }
         }
     }
 
@@ -133,11 +164,18 @@ impl ListingCall {
 
     /// Returns the chunks that end a stream.
     pub fn last_chunks(&self) -> Vec<Bytes> {
-        let Kind::Index { index, boundary } = &self.kind else {
-            return Vec::new();
-        };
-
+        // Riak's clients expect a list in every object, so the mark comes with an empty one.
         let mut chunks = Vec::new();
+        if self.is_partial && !self.has_failed {
+            chunks.push(marked(&match &self.kind {
+                Kind::Names(list, _) => list.names([].iter()),
+                Kind::Index { index, boundary } => index.part(boundary, [].iter()),
+            }));
+        }
+
+        let Kind::Index { index, boundary } = &self.kind else {
+            return chunks;
+        };
         if !self.has_failed
             && let Some(continuation) = index.continuation(self.streamed, self.last.as_ref())
         {
@@ -146,4 +184,10 @@ impl ListingCall {
         chunks.push(index.end(boundary));
         chunks
     }
+}
+
+/// Adds the field `partial` to the JSON object that ends `text`.
+fn marked(text: &[u8]) -> Bytes {
+    let open = text.strip_suffix(b"}").expect("a listing ends with an object");
+    [open, br#","partial":true}"#].concat().into()
 }

@@ -82,9 +82,11 @@ pub async fn dispatch(node: &impl Node, request: Request, out: &mut BytesMut) ->
         Request::CounterGet(request) => frame::put(out, &get_counter(node, &request).await?),
         Request::CounterUpdate(request) => frame::put(out, &update_counter(node, &request).await?),
 
-        Request::ListBuckets(request) => return ListingCall::of_buckets(&request).map(Dispatched::Listing),
-        Request::ListKeys(request) => return ListingCall::of_keys(&request).map(Dispatched::Listing),
-        Request::Index(request) => return ListingCall::of_index(&request).map(Dispatched::Listing),
+        Request::ListBuckets(request) => {
+            return ListingCall::of_buckets(node, &request).map(Dispatched::Listing);
+        }
+        Request::ListKeys(request) => return ListingCall::of_keys(node, &request).map(Dispatched::Listing),
+        Request::Index(request) => return ListingCall::of_index(node, &request).map(Dispatched::Listing),
         Request::Preflist(request) => {
             let key = key_of(request.bucket_type.as_deref(), &request.bucket, &request.key)?;
             return Ok(Dispatched::PreferenceList(key));

@@ -1,6 +1,7 @@
 //! The response to a listing or an index query over protocol buffers: one message, or a stream of them.
 
 use bytes::{Bytes, BytesMut};
+use cartwheel_core::Quorum;
 use cartwheel_core::listing::{Entry, Listing, ListingError};
 
 use crate::TermFilter;
@@ -8,13 +9,17 @@ use crate::pb::message::{
     RpbIndexBodyResp, RpbIndexReq, RpbIndexResp, RpbListBucketsReq, RpbListBucketsResp, RpbListKeysReq,
     RpbListKeysResp,
 };
-use crate::pb::{Index, Refusal, frame, list_buckets, list_keys, listing_refusal};
+use crate::pb::{Index, Refusal, frame, list_buckets, list_keys, listing_refusal, within_n};
 use crate::serve::{Node, Step};
 
 /// A valid request for a listing. The caller runs the listing, and passes the entries in.
 pub struct ListingCall {
     pub listing: Listing,
     pub filter: Option<TermFilter>,
+    pub pr: Option<Quorum>,
+    /// Whether the entries so far lack a majority of some partition's homes. The caller sets this.
+    pub is_partial: bool,
+    returns_partial: bool,
     kind: Kind,
     count: usize,
     last: Option<Entry>,
@@ -27,36 +32,44 @@ enum Kind {
 }
 
 impl ListingCall {
-    pub(super) fn of_keys(request: &RpbListKeysReq) -> Result<Box<Self>, Refusal> {
-        Ok(Self::new(list_keys(request)?, None, Kind::Keys))
+    pub(super) fn of_keys(node: &impl Node, request: &RpbListKeysReq) -> Result<Box<Self>, Refusal> {
+        Ok(Box::new(Self {
+            pr: within_n(request.pr, node.defaults().n)?,
+            returns_partial: request.return_partial(),
+            ..Self::new(list_keys(request)?, Kind::Keys)
+        }))
     }
 
-    pub(super) fn of_buckets(request: &RpbListBucketsReq) -> Result<Box<Self>, Refusal> {
+    pub(super) fn of_buckets(node: &impl Node, request: &RpbListBucketsReq) -> Result<Box<Self>, Refusal> {
         let is_streamed = request.stream();
-        Ok(Self::new(
-            list_buckets(request)?,
-            None,
-            Kind::Buckets { is_streamed },
-        ))
+        Ok(Box::new(Self {
+            pr: within_n(request.pr, node.defaults().n)?,
+            returns_partial: request.return_partial(),
+            ..Self::new(list_buckets(request)?, Kind::Buckets { is_streamed })
+        }))
     }
 
-    pub(super) fn of_index(request: &RpbIndexReq) -> Result<Box<Self>, Refusal> {
+    pub(super) fn of_index(node: &impl Node, request: &RpbIndexReq) -> Result<Box<Self>, Refusal> {
         let index = Box::new(Index::new(request)?);
-        Ok(Self::new(
-            index.listing.clone(),
-            index.term_filter()?,
-            Kind::Index(index),
-        ))
+        Ok(Box::new(Self {
+            filter: index.term_filter()?,
+            pr: within_n(request.pr, node.defaults().n)?,
+            returns_partial: request.return_partial(),
+            ..Self::new(index.listing.clone(), Kind::Index(index))
+        }))
     }
 
-    fn new(listing: Listing, filter: Option<TermFilter>, kind: Kind) -> Box<Self> {
-        Box::new(Self {
+    fn new(listing: Listing, kind: Kind) -> Self {
+        Self {
             listing,
-            filter,
+            filter: None,
+            pr: None,
+            is_partial: false,
+            returns_partial: false,
             kind,
             count: 0,
             last: None,
-        })
+        }
     }
 
     pub fn is_streamed(&self) -> bool {
@@ -129,17 +142,33 @@ impl ListingCall {
 
     fn put(&self, entries: &[Entry], continuation: Option<Bytes>, done: Option<bool>, out: &mut BytesMut) {
         let names = || entries.iter().map(|entry| entry.key.clone()).collect();
+        let partial = (self.is_partial && self.returns_partial).then_some(true);
         match &self.kind {
-            Kind::Keys => frame::put(out, &RpbListKeysResp { keys: names(), done }),
+            Kind::Keys => frame::put(
+                out,
+                &RpbListKeysResp {
+                    keys: names(),
+                    done,
+                    partial,
+                },
+            ),
             Kind::Buckets { .. } => {
                 let buckets = names();
-                frame::put(out, &RpbListBucketsResp { buckets, done });
+                frame::put(
+                    out,
+                    &RpbListBucketsResp {
+                        buckets,
+                        done,
+                        partial,
+                    },
+                );
             }
             Kind::Index(index) if index.has_bodies => {
                 let end = RpbIndexBodyResp {
                     objects: Vec::new(),
                     continuation,
                     done,
+                    partial,
                 };
                 frame::put(out, &end);
             }
@@ -147,6 +176,7 @@ impl ListingCall {
                 let message = RpbIndexResp {
                     continuation,
                     done,
+                    partial,
                     ..index.found(entries)
                 };
                 frame::put(out, &message);

@@ -3,7 +3,7 @@
 /// Its lists are unbounded, so decode this message only from a trusted file.
 #[derive(Clone, PartialEq, ::prost::Message)]
 pub struct Input {
-    #[prost(oneof = "input::Kind", tags = "1, 2, 3, 4, 5, 6, 7, 8")]
+    #[prost(oneof = "input::Kind", tags = "1, 2, 3, 4, 5, 6, 7, 8, 9")]
     pub kind: ::core::option::Option<input::Kind>,
 }
 /// Nested message and enum types in `Input`.
@@ -26,7 +26,16 @@ pub mod input {
         GetForWrite(super::ClientRequest),
         #[prost(message, tag = "8")]
         Clock(super::ClockReading),
+        #[prost(message, tag = "9")]
+        ListingWithPr(super::ListingWithPr),
     }
+}
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct ListingWithPr {
+    #[prost(message, optional, tag = "1")]
+    pub request: ::core::option::Option<ListingRequest>,
+    #[prost(uint32, tag = "2")]
+    pub pr: u32,
 }
 #[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct ClockReading {

@@ -1,0 +1,163 @@
+//! Listings that lack a majority of the homes, or whose majority includes a home that is far behind.
+
+use cartwheel_core::bucket::Props;
+use cartwheel_core::id::CallId;
+use cartwheel_core::internal::{LinkMessage, Message};
+use cartwheel_core::listing::{ListingError, Query};
+use cartwheel_core::message::LivenessMessage;
+use cartwheel_core::version::Value;
+use cartwheel_core::{AdminOp, Key, Quorum};
+
+use super::{
+    bucket, buckets, even_names, fill, is_write_to, key_texts, keys_of, name, set_n_val, unlimited_listing,
+};
+use crate::LONG;
+use crate::lab::TestCluster;
+
+/// Returns three nodes, of which n3 gets no write except by read repair.
+fn cluster_with_stale_n3() -> TestCluster {
+    let mut cluster = TestCluster::new(3);
+    cluster.is_delayed =
+        |from, to, message| is_write_to::<3>(from, to, message) || matches!(message, Message::AntiEntropy(_));
+    cluster
+}
+
+/// Stops the processes of `nodes`, as far as `observer` can tell.
+fn stop(cluster: &mut TestCluster, nodes: &[u64], observer: u64) {
+    cluster.cut.extend(nodes);
+    for &node in nodes {
+        cluster.deliver(node, observer, Message::Link(LinkMessage::Refused));
+    }
+    cluster.advance(LONG);
+}
+
+/// Returns the names that a listing finds, and whether it is partial.
+fn outcome(cluster: &mut TestCluster, node: u64, call: CallId) -> Result<(Vec<String>, bool), ListingError> {
+    let entries = cluster.collect_listing(node, call)?;
+    Ok((key_texts(&entries), cluster.is_partial(call)))
+}
+
+#[test]
+fn a_listing_is_partial_only_without_a_majority() {
+    let all_buckets = unlimited_listing(Query::Buckets {
+        bucket_type: "default".into(),
+    });
+    for (stopped, is_partial) in [(&[1][..], false), (&[1, 2], true)] {
+        let mut cluster = TestCluster::new(3);
+        fill(&mut cluster, 10);
+        stop(&mut cluster, stopped, 3);
+
+        let call = cluster.list(3, keys_of("carts"));
+        assert_eq!(outcome(&mut cluster, 3, call), Ok((even_names(10), is_partial)));
+        let call = cluster.list(3, all_buckets.clone());
+        let names = vec!["carts".to_owned(), "orders".to_owned()];
+        assert_eq!(outcome(&mut cluster, 3, call), Ok((names, is_partial)));
+    }
+}
+
+#[test]
+fn the_pr_of_the_request_or_else_of_the_bucket_makes_a_partial_listing_fail() {
+    let mut cluster = TestCluster::new(3);
+    fill(&mut cluster, 10);
+    let props = Props {
+        pr: Some(Quorum::Majority),
+        ..Props::default()
+    };
+    cluster.administer(
+        3,
+        AdminOp::SetProps {
+            bucket: bucket("orders"),
+            props,
+        },
+    );
+    stop(&mut cluster, &[1, 2], 3);
+
+    let refused = [
+        cluster.list_with_pr(3, keys_of("carts"), Quorum::Count(2)),
+        cluster.list_with_pr(3, keys_of("carts"), Quorum::Majority),
+        cluster.list(3, keys_of("orders")),
+    ];
+    for call in refused {
+        let result = outcome(&mut cluster, 3, call);
+        assert!(
+            matches!(result, Err(ListingError::Uncovered { .. })),
+            "{result:?}"
+        );
+    }
+
+    let call = cluster.list_with_pr(3, keys_of("orders"), Quorum::One);
+    assert!(matches!(outcome(&mut cluster, 3, call), Ok((_, true))));
+}
+
+#[test]
+fn a_list_of_buckets_is_partial_while_the_only_home_of_some_keys_is_down() {
+    let all_buckets = unlimited_listing(Query::Buckets {
+        bucket_type: "default".into(),
+    });
+    let mut cluster = TestCluster::new(5);
+    set_n_val(&mut cluster, "carts", 1);
+    fill(&mut cluster, 1);
+    let call = cluster.list_with_pr(1, all_buckets.clone(), Quorum::Majority);
+    assert_eq!(
+        outcome(&mut cluster, 1, call),
+        Ok((vec!["carts".to_owned()], false))
+    );
+
+    stop(&mut cluster, &[2], 1);
+    let call = cluster.list(1, all_buckets.clone());
+    assert!(matches!(outcome(&mut cluster, 1, call), Ok((_, true))));
+    let call = cluster.list_with_pr(1, all_buckets, Quorum::Majority);
+    assert!(outcome(&mut cluster, 1, call).is_err());
+}
+
+#[test]
+fn after_a_cut_a_listing_waits_for_the_connections_that_return_last() {
+    let mut cluster = TestCluster::new(5);
+    cluster.cut.insert(3);
+    for number in (0..40).step_by(2) {
+        let key = Key::new(b"carts", name(number).as_bytes());
+        cluster.put_key(1, key, Value::Data("x".into()));
+    }
+    cluster.advance(2 * LONG);
+
+    cluster.cut = [1, 2].into();
+    for peer in [4, 5] {
+        cluster.deliver(peer, 3, Message::Liveness(LivenessMessage::Ping));
+    }
+    let call = cluster.list(3, keys_of("carts"));
+    cluster.advance(LONG / 2);
+    cluster.cut.clear();
+    assert_eq!(outcome(&mut cluster, 3, call), Ok((even_names(40), false)));
+}
+
+/// Counts the gets with which n3 settles disputes.
+fn checks_by_n3(cluster: &TestCluster) -> usize {
+    cluster.log.iter().filter(|line| *line == "n3 > n1: read").count()
+}
+
+#[test]
+fn a_home_that_is_far_behind_is_replaced_instead_of_checked() {
+    let mut cluster = cluster_with_stale_n3();
+    for number in (0..600).step_by(2) {
+        let key = Key::new(b"carts", name(number).as_bytes());
+        cluster.put_key(1, key, Value::Data("x".into()));
+    }
+
+    let call = cluster.list(3, keys_of("carts"));
+    assert_eq!(outcome(&mut cluster, 3, call), Ok((even_names(600), false)));
+    let checks = checks_by_n3(&cluster);
+    assert!((1..=64).contains(&checks), "{checks} of 300 keys were read");
+}
+
+#[test]
+fn a_list_of_buckets_replaces_a_home_that_is_far_behind() {
+    let mut cluster = cluster_with_stale_n3();
+    let names: Vec<String> = (0..100).map(name).collect();
+    for bucket in &names {
+        cluster.put_key(1, Key::new(bucket.as_bytes(), b"key"), Value::Data("x".into()));
+    }
+
+    assert_eq!(buckets(&mut cluster, 3), names);
+    let checks = checks_by_n3(&cluster);
+    assert!((1..=3).contains(&checks), "{checks} of 100 buckets were probed");
+}

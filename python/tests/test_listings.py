@@ -1,0 +1,41 @@
+"""Tests how the clients show that a listing lacks a majority of the replicas."""
+
+import json
+
+import pytest
+
+import cartwheel
+from cartwheel._world import RealWorld, Request, Response
+from clients import both_clients, response, server
+
+
+@both_clients
+@pytest.mark.parametrize("mark", [{}, {"partial": True}])
+def test_a_partial_listing_says_so_and_is_logged(connect, mark, caplog):
+    body = json.dumps({"keys": ["k"], "buckets": ["k"], **mark}).encode()
+    with server(lambda _: [response(200, body)]) as address:
+        client = connect([address])
+        for names in [client.keys("b"), client.buckets(), *client.query_pages("b", "age_int", 1)]:
+            assert (names, names.is_partial) == (["k"], bool(mark))
+        assert list(client.query("b", "age_int", 1)) == ["k"]
+    assert caplog.text.count("is partial") == (4 if mark else 0)
+
+
+def test_every_listing_sends_its_pr():
+    class Strict(RealWorld):
+        def __init__(self) -> None:
+            pass
+
+        def send(self, node: int, request: Request, timeout: float) -> Response:
+            assert "pr=quorum" in request.path
+            return Response(200, {}, b'{"error": "insufficient_vnodes_available"}')
+
+    client = cartwheel.Client(["n1"], attempts=1, _world=Strict())
+    for listing in [
+        lambda: client.keys("b", pr="quorum"),
+        lambda: client.buckets(pr="quorum"),
+        lambda: list(client.query("b", "age_int", 1, pr="quorum")),
+        lambda: list(client.query_pages("b", "age_int", 1, pr="quorum")),
+    ]:
+        with pytest.raises(cartwheel.QuorumUnmet):
+            listing()
