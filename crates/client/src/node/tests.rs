@@ -100,6 +100,7 @@ async fn a_login_is_retried_while_too_many_password_checks_are_queued() {
         limits: LIMITS,
         named_writes: true,
         selections: 0.into(),
+        open_updates: crate::datatype::OpenUpdates::default(),
     });
     let text = "too many passwords wait for their check; try again later";
     let mut refusal = BytesMut::new();

@@ -540,6 +540,7 @@ async fn a_listing_reads_all_messages_and_ends_with_an_error() {
         Reply::message(&RpbListKeysResp {
             keys: vec![Bytes::from_static(key)],
             done,
+            partial: None,
         })
     };
     let node = ScriptedNode::start(move |earlier, _| match earlier {

@@ -88,6 +88,7 @@ mod tests {
         RpbListKeysResp {
             keys: vec![Bytes::from(vec![b'k'; 50_000])],
             done: None,
+            partial: None,
         }
     }
 

@@ -152,7 +152,7 @@ impl Reader {
         let has_few_homes = homes.n < self.cover.homes.n;
         match Cover::new(cx, query, homes, None) {
             Err(ListingError::Uncovered { partition }) if has_few_homes => {
-                self.list_unchecked(entry, partition)
+                self.list_unchecked(entry, partition);
             }
             cover => self.probe = Some((entry, Box::new(Self::new(cover?)))),
         }

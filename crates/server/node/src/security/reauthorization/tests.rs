@@ -2,7 +2,7 @@ use std::sync::Arc;
 
 use bytes::Bytes;
 use cartwheel_core::id::CallId;
-use cartwheel_core::listing::{Entry, Part};
+use cartwheel_core::listing::Entry;
 use cartwheel_riak::pb::code;
 use cartwheel_riak::pb::message::{RpbListKeysReq, RpbListKeysResp};
 use prost::Message;
@@ -10,15 +10,16 @@ use tokio::sync::mpsc;
 
 use super::super::in_process::{Node, Outcome, http, users};
 use super::super::policy::{Grantee, Permission, Policy, Scope};
-use crate::server::{ListingCall, NodeRequest};
+use crate::server::{ListingCall, ListingPart, NodeRequest};
 
-fn part(key: &'static str, is_last: bool) -> Part {
-    Part {
+fn part(key: &'static str, is_last: bool) -> ListingPart {
+    ListingPart {
         entries: vec![Entry {
             term: Bytes::new(),
             key: key.into(),
         }],
         is_last,
+        is_partial: false,
     }
 }
 
@@ -47,7 +48,7 @@ async fn list(node: &mut Node, after: &Policy) {
     let mut part_sender: Option<mpsc::Sender<_>> = None;
     loop {
         match node.node_requests.recv().await.expect("the test sends a request") {
-            NodeRequest::List(ListingCall::Begin(_, id_sender, parts)) => {
+            NodeRequest::List(ListingCall::Begin(_, _, id_sender, parts)) => {
                 id_sender.send(CallId(1)).expect("the receiver is still waiting");
                 parts
                     .send(Ok(part("first", false)))
