@@ -287,9 +287,9 @@ fn a_sloppy_read_reports_one_home_and_is_not_used_for_a_delete() {
             assert!(sloppy_reads.get() > 0);
             Ok(())
         });
-    let crashes = [3, 4]
-        .map(|node| format!("[[fault]]\ncrash = {{ at = '200ms', lasts = '1800ms', node = {node} }}\n"));
-    fuzz(app, &crashes.concat(), 2).unwrap();
+    let kills =
+        [3, 4].map(|node| format!("[[fault]]\nkill = {{ at = '200ms', lasts = '1800ms', node = {node} }}\n"));
+    fuzz(app, &kills.concat(), 2).unwrap();
 }
 
 #[test]

@@ -60,7 +60,8 @@ fn assert_is_complete(node: &Node) {
     assert!(counter.body.contains("\"value\":5"), "{counter:?}");
     wait_until_ok("the index can be queried", || {
         let found = read("/buckets/carts/index/town_bin/Ulm");
-        if found.body == r#"{"keys":["indexed"]}"# {
+        // The other of the two homes is down.
+        if found.body == r#"{"keys":["indexed"],"partial":true}"# {
             Ok(())
         } else {
             Err(format!("{found:?}"))

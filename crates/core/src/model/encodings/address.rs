@@ -113,7 +113,7 @@ mod tests {
         );
         assert_eq!(
             Contact::default().announcing(Capabilities::ALL).address,
-            "attempts=numbered,context=packed,tombstones=retained,leases=granted,leaves=cancellable,lags=reported,requests=logged,forward=offer,ring=homes"
+            "attempts=numbered,context=packed,tombstones=retained,leases=granted,leaves=cancellable,lags=reported,requests=logged,changes=pending,forward=offer,ring=homes"
         );
     }
 

@@ -84,7 +84,8 @@ mod tests {
         assert_eq!(optional(Some(0), 3), Ok(Some(Quorum::Count(0))));
         assert_eq!(required(None, 3), Ok(Quorum::Default));
         assert_eq!(required(Some(1_000), 3), Err(Refusal::QuorumBeyondN { n: 3 }));
-        assert_eq!(confirms(Some(code_of(Quorum::Majority)), 3), Ok(Some(2)));
+        assert_eq!(confirms(Some(2), 3), Ok(Some(2)));
+        assert_eq!(confirms(Some(4), 3), Err(Refusal::QuorumBeyondN { n: 3 }));
         assert_eq!(homes(Some(4), 3), Err(Refusal::Replicas { asked: 4, n: 3 }));
     }
 }

@@ -352,6 +352,19 @@ fn a_removed_counter_stays_removed_although_its_attempts_changed_other_counters(
 }
 
 #[test]
+fn a_removed_counter_stays_removed_after_several_retries_at_one_node() {
+    let [mut a, mut b] = replicas();
+    a.apply(1, 0, increment(0..1, 5));
+    for attempt in 1..=3 {
+        b.apply(1, attempt, increment(0..1, 5));
+    }
+    b.apply(2, 0, remove_counter("f0"));
+
+    b.receive(&a);
+    assert_eq!(b.counts(), []);
+}
+
+#[test]
 fn retries_leave_no_trace_in_the_clock() {
     for op in [
         add("milk"),

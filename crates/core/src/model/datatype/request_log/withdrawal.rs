@@ -24,7 +24,7 @@ use alloc::vec::Vec;
 use super::{LoggedRequest, RequestLog};
 use crate::model::datatype::dots::DotStore;
 use crate::model::datatype::form::Form;
-use crate::model::datatype::{Counter, DataType, Field, FieldValue, Map, Set, State};
+use crate::model::datatype::{Counter, DataType, Field, FieldValue, Kind, Map, Set, State};
 use crate::model::encodings::attempt::RequestHash;
 use crate::model::id::RequestId;
 use crate::model::version::{Actor, Dot, VersionVector};
@@ -54,9 +54,13 @@ impl DataType {
         if let Form::Small(State::Counter(counter)) = &self.state {
             return counter.remembered().any(|known| known.request == request);
         }
+        if matches!(self.kind(), Kind::GSet | Kind::Hll) {
+            // This value may have expired since the retry, and begun again without its elements.
+            return self.merge(earlier).state == self.state;
+        }
 
         let Some(attempt) = earlier.log.entry(dot) else {
-            // Removes and grow-only values put no dots into the content.
+            // A remove puts no dot into the content.
             let dots = BTreeSet::from([dot]);
             let mut rest = earlier.state.clone();
             rest.change(
@@ -75,7 +79,9 @@ impl DataType {
         };
         let has_seen_count =
             |gap: &u64| *gap == 0 || retry.seen.counter(dot.actor) >= dot.counter.saturating_sub(*gap);
+        // A retry that was itself a duplicate has counted nothing, and so cannot show that its count was removed.
         retry.attempt > attempt.effect.attempt
+            && retry.counters == attempt.effect.counters
             && attempt.effect.count_gaps.iter().all(has_seen_count)
             && self
                 .log
