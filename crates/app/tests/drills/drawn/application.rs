@@ -15,7 +15,7 @@ use tokio::time::Instant;
 use super::cold_keys::ColdKeys;
 use super::excuses::Lack;
 use super::findings::{Failure, Findings};
-use super::plan::{PROPS_CHANGE_MS, Plan, TAIL_MS};
+use super::plan::{FIRST_N_VAL, PROPS_CHANGE_MS, Plan, TAIL_MS};
 use super::probes;
 use super::sharing::{self, Sharer};
 
@@ -65,7 +65,7 @@ pub fn new(plan: &Plan, findings: &Arc<Mutex<Findings>>) -> App<State> {
     let findings = Arc::clone(findings);
     let app = App::new(move || State::new(plan.clone(), Arc::clone(&findings)))
         .bucket_type(probes::PLAIN_TYPE, &Props::default())
-        .setup(async |visit, state| state.set_props(visit.client(), 2, DAY_S).await)
+        .setup(async |visit, state| state.set_props(visit.client(), FIRST_N_VAL, DAY_S).await)
         .visit("step", async |visit, state| {
             state.step(visit).await;
             Ok(())

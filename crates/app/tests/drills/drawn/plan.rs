@@ -17,6 +17,9 @@ pub const PROPS_CHANGE_MS: u64 = 8_000;
 pub const TAIL_MS: u64 = 20_000;
 const CLIENTS: u32 = 60;
 
+/// The `n_val` of the buckets before a plan raises it.
+pub const FIRST_N_VAL: u8 = 2;
+
 const MORE_LAYOUTS: [Layout; 2] = [
     Layout {
         name: "two-sites",
@@ -315,7 +318,9 @@ impl Plan {
     }
 
     fn excuse_homes(&mut self, homes_out: u64, period: &Range<u64>) {
-        if 2 * homes_out >= self.n {
+        // Anti-entropy takes minutes to give older keys their additional homes.
+        let lacks_former_homes = self.raises_n_val && homes_out >= FIRST_N_VAL.into();
+        if 2 * homes_out >= self.n || lacks_former_homes {
             self.excuses.add(Lack::Majority, period);
         }
         if homes_out >= self.n {
@@ -428,4 +433,19 @@ fn only_a_node_that_was_cut_off_may_refuse_an_attempt_after_the_fault() {
     assert!(allows_refusal("cut-node"));
     assert!(!allows_refusal("kill"));
     assert!(!allows_refusal("rolling-restart"));
+}
+
+#[test]
+fn a_raised_n_val_excuses_a_stale_read_only_without_all_former_homes() {
+    for (raises_n_val, homes_out, is_excused) in [(true, 2, true), (true, 1, false), (false, 2, false)] {
+        let mut plan = Plan {
+            n: 5,
+            raises_n_val,
+            excuses: Excuses::default(),
+            ..Plan::draw(0)
+        };
+        plan.excuse_homes(homes_out, &(0..1_000));
+        let call = Duration::ZERO..Duration::from_millis(1);
+        assert_eq!(plan.excuses.cover(&[Lack::Majority], call), is_excused);
+    }
 }
