@@ -287,9 +287,10 @@ fn a_sloppy_read_reports_one_home_and_is_not_used_for_a_delete() {
             assert!(sloppy_reads.get() > 0);
             Ok(())
         });
-    let kills =
-        [3, 4].map(|node| format!("[[fault]]\nkill = {{ at = '200ms', lasts = '1800ms', node = {node} }}\n"));
-    fuzz(app, &kills.concat(), 2).unwrap();
+    let crashes = [3, 4]
+        .map(|node| format!("[[fault]]\ncrash = {{ at = '200ms', lasts = '1800ms', node = {node} }}\n"));
+    // The first gets wait for the homes for half of this timeout.
+    fuzz(app, &format!("request_timeout = '1s'\n{}", crashes.concat()), 2).unwrap();
 }
 
 #[test]
