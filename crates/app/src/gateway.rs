@@ -119,9 +119,7 @@ enum Next {
 fn is_answer(input: &AppInput) -> bool {
     use ClientError::{Invalid, Refused, SiblingsTooLarge, Unfit};
     match input {
-        AppInput::Executed(_, Ok(_))
-        | AppInput::Listed { result: Ok(_), .. }
-        | AppInput::Changed(_, Ok(())) => true,
+        AppInput::Executed(_, Ok(_)) | AppInput::Listed(_, Ok(_)) | AppInput::Changed(_, Ok(())) => true,
         AppInput::Executed(_, Err(AttemptFailure::Error(error))) => matches!(
             error,
             Unfit(_) | Refused(_) | Invalid(_) | SiblingsTooLarge { .. }
@@ -243,11 +241,8 @@ impl<'a> Gateway<'a> {
                 story.end_execution(cluster, ticket, &result);
                 (ticket, self.on_executed(cluster, ticket, result)?)
             }
-            AppInput::Listed {
-                ticket,
-                result,
-                is_partial,
-            } => {
+            AppInput::Listed(ticket, result) => {
+                let is_partial = cluster.take_partial(ticket);
                 let served = self.requests.get_mut(&ticket)?;
                 let client = served.client;
                 let (listing, began_ns) = served.listing.take()?;
@@ -257,13 +252,11 @@ impl<'a> Gateway<'a> {
                     Ok(entries) => Ok(self.on_entries(client, &listing, began_ns, entries)),
                     Err(error) => Err(error),
                 };
-                (
-                    ticket,
-                    Next::Resume(Answered::Listed(ListingResult {
-                        entries: result,
-                        is_partial,
-                    })),
-                )
+                let listed = ListingResult {
+                    entries: result,
+                    is_partial,
+                };
+                (ticket, Next::Resume(Answered::Listed(listed)))
             }
             AppInput::Changed(ticket, result) => (ticket, Next::Resume(Answered::Changed(result))),
             AppInput::Start | AppInput::Visit(_) | AppInput::Converged => return None,
@@ -496,7 +489,7 @@ impl<'a> Gateway<'a> {
                     served.listing = Some((listing.clone(), cluster.now_ns()));
                     self.try_round_trip(cluster, ticket)?;
                     story.begin_listing(cluster.now_ns(), Route { ticket, client, node }, &listing.query);
-                    cluster.list(ticket, node, listing, pr);
+                    cluster.list_with_pr(ticket, node, listing, pr);
                 }
                 Question::Change(op) => {
                     self.try_round_trip(cluster, ticket)?;

@@ -595,11 +595,7 @@ pub enum AppInput {
     Visit(AppVisit),
     Woken(Ticket),
     Executed(Ticket, Result<Answer, AttemptFailure>),
-    Listed {
-        ticket: Ticket,
-        result: Result<Vec<Entry>, ListingError>,
-        is_partial: bool,
-    },
+    Listed(Ticket, Result<Vec<Entry>, ListingError>),
     Changed(Ticket, Result<(), PlanError>),
     /// All faults have ended, and all primary replicas agree.
     Converged,

@@ -108,6 +108,8 @@ pub(crate) struct Host<'a> {
     pub gets_for_write: BTreeSet<CallId>,
     /// The failed attempts that their node has reported as having had no effect.
     not_applied: BTreeSet<Ticket>,
+    /// The finished listings that their node has marked as partial.
+    partial: BTreeSet<Ticket>,
     calls: BTreeMap<CallId, NodeCall>,
     /// The entries that each listing in progress has returned so far.
     entries: BTreeMap<CallId, Vec<Entry>>,
@@ -148,6 +150,7 @@ impl<'a> Host<'a> {
             visits: Vec::new(),
             attempts: BTreeMap::new(),
             gets_for_write: BTreeSet::new(),
+            partial: BTreeSet::new(),
             calls: BTreeMap::new(),
             not_applied: BTreeSet::new(),
             entries: BTreeMap::new(),
@@ -331,7 +334,18 @@ impl Cluster<'_, '_> {
     }
 
     /// Starts a listing. No result arrives if the node stops in the meantime.
-    pub fn list(&mut self, ticket: Ticket, node: u32, listing: Listing, pr: Option<Quorum>) {
+    pub fn list(&mut self, ticket: Ticket, node: u32, listing: Listing) {
+        self.list_with_pr(ticket, node, listing, None);
+    }
+
+    /// Returns whether the listing that has just ended was marked as partial, and forgets that.
+    #[doc(hidden)]
+    pub fn take_partial(&mut self, ticket: Ticket) -> bool {
+        self.0.host().partial.remove(&ticket)
+    }
+
+    #[doc(hidden)]
+    pub fn list_with_pr(&mut self, ticket: Ticket, node: u32, listing: Listing, pr: Option<Quorum>) {
         let node = NodeIndex::new(node);
         let call = self.begin_call(ticket, node);
         let op = ListingOp::Begin(Box::new(listing));
@@ -514,15 +528,10 @@ impl<'a> Simulator<'a> {
 
         host.calls.remove(&call);
         let result = reply.result.as_ref().map(|_| entries).map_err(Clone::clone);
-        let is_partial = self.calls.listings.partial.remove(&call);
-        self.notify_application(
-            0,
-            AppInput::Listed {
-                ticket,
-                result,
-                is_partial,
-            },
-        );
+        if self.calls.listings.partial.remove(&call) {
+            host.partial.insert(ticket);
+        }
+        self.notify_application(0, AppInput::Listed(ticket, result));
     }
 
     pub fn on_application_change(&mut self, reply: &AdminReply) {
