@@ -3,10 +3,10 @@
 import json
 
 import pytest
+from clients import both_clients, response, server
 
 import cartwheel
 from cartwheel._world import RealWorld, Request, Response
-from clients import both_clients, response, server
 
 
 @both_clients
