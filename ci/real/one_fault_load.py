@@ -260,7 +260,7 @@ class Worker:
         query = f"the query of {asked:.3f}s (parity {parity})"
         try:
             if parity is None:
-                listed = client.keys(self.bucket, bucket_type=bucket_type)
+                listed: list[str] = client.keys(self.bucket, bucket_type=bucket_type)
             else:
                 listed = list(client.query(self.bucket, "parity_int", parity))
         except cartwheel.Error as error:
