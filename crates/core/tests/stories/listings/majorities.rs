@@ -1,5 +1,7 @@
 //! Listings that lack a majority of the homes, or whose majority includes a home that is far behind.
 
+use std::time::Duration;
+
 use cartwheel_core::bucket::Props;
 use cartwheel_core::id::CallId;
 use cartwheel_core::internal::{LinkMessage, Message};
@@ -52,6 +54,23 @@ fn a_listing_is_partial_only_without_a_majority() {
         let call = cluster.list(3, all_buckets.clone());
         let names = vec!["carts".to_owned(), "orders".to_owned()];
         assert_eq!(outcome(&mut cluster, 3, call), Ok((names, is_partial)));
+    }
+}
+
+#[test]
+fn a_majority_waits_for_running_homes_as_long_as_a_get_would() {
+    // The two homes get their time one after the other.
+    for (delay_ms, is_partial) in [(4_900, false), (15_000, true)] {
+        let mut cluster = TestCluster::new(3);
+        fill(&mut cluster, 10);
+        // Soon after a connection is made, listings wait longer anyway.
+        cluster.advance(Duration::from_secs(30));
+        cluster.is_delayed = |_, to, message| to == 3 && matches!(message, Message::Coverage(_));
+
+        let call = cluster.list(3, keys_of("carts"));
+        cluster.advance(Duration::from_millis(delay_ms));
+        cluster.end_delays();
+        assert_eq!(outcome(&mut cluster, 3, call), Ok((even_names(10), is_partial)));
     }
 }
 

@@ -210,8 +210,11 @@ impl Cover {
 
         // The message may be lost, but a node that is only slow must not get much more work.
         let must_resend = page.is_refused || (is_unanswered && is_running && page.timeouts.is_power_of_two());
+        let config = &cx.env.config;
         let trouble = if page.timeouts < TIMEOUTS_MAX || (is_unanswered && is_healing(cx)) {
             Trouble::Late
+        } else if is_unanswered && config.replica_timeout * page.timeouts < config.request_timeout {
+            Trouble::Overdue
         } else {
             Trouble::Absent
         };

@@ -45,6 +45,9 @@ pub(super) struct Homes {
 pub(super) enum Trouble {
     /// The node is slow or overloaded. Other homes go first, but a quorum waits for it.
     Late,
+    /// The node is running, and its page may still come: this node's own link can be what is slow. Only a
+    /// majority waits for it.
+    Overdue,
     /// The node is running, but has used up its time. It is asked again only as a last resort.
     Absent,
     StorageFailed,
@@ -232,6 +235,7 @@ impl Homes {
             (Some((Trouble::StorageFailed, _)), _) => return None,
             (Some(&(Trouble::Absent, at)), _) => Rank::LastResort(at.max(missing_at.unwrap_or(at))),
             (_, Some(at)) => Rank::LastResort(at),
+            (Some((Trouble::Overdue, _)), _) => Rank::Suspected,
             _ if cx.env.is_unavailable(home) => Rank::Suspected,
             (Some((Trouble::Late, _)), _) => Rank::Late,
             _ if !cx.replies_in_time(home) || (home == cx.me() && cx.storage_is_stalled()) => Rank::Late,
