@@ -144,7 +144,9 @@ impl State {
             } else {
                 &[Lack::Home, Lack::Quorum]
             };
-            if may_have_written || !turn.excuse(lacks, began) {
+            let lost_two_nodes = !is_wrong && self.plan.restarts_twice_during(&(began..turn.visit.now()));
+            turn.findings().excused += u64::from(lost_two_nodes);
+            if may_have_written || !(lost_two_nodes || turn.excuse(lacks, began)) {
                 turn.findings()
                     .fail(Failure::OwnKey(problem.symptom), problem.text);
             }

@@ -43,6 +43,10 @@ const PAIRS: [&str; 6] = [
 const STOPS: [&str; 3] = ["restart", "kill", "power-cut"];
 const OUTAGES: [&str; 5] = ["restart", "kill", "power-cut", "pause", "cut-node"];
 
+fn restart_ms(turn: u64) -> u64 {
+    PROPS_CHANGE_MS + 4_000 + 10_000 * turn
+}
+
 #[derive(Clone)]
 pub struct Plan {
     pub seed: u64,
@@ -80,7 +84,6 @@ impl Plan {
         let (layout, n) = draw_cluster(draws, event);
         let nodes = layout.sites.iter().sum();
         let past_restarts = pick(draws, &[0, 0, 1, 3]);
-        let restart_ms = |turn: u64| PROPS_CHANGE_MS + 4_000 + 10_000 * turn;
         let at_ms = restart_ms(past_restarts) + draws.between(3_000, 5_000);
 
         let mut plan = Self {
@@ -109,6 +112,13 @@ impl Plan {
         }
         plan.draw_event(draws);
         plan
+    }
+
+    /// Returns whether two of the past restarts fall into `call`. Each can silence the node of one attempt, and a
+    /// client waits for its last node until the deadline.
+    pub fn restarts_twice_during(&self, call: &Range<Duration>) -> bool {
+        let restarts = (0..self.past_restarts).map(|turn| Duration::from_millis(restart_ms(turn)));
+        restarts.filter(|at| call.contains(at)).count() >= 2
     }
 
     /// Returns the exemptions that the simulator's own checks may use.
@@ -448,4 +458,12 @@ fn a_raised_n_val_excuses_a_stale_read_only_without_all_former_homes() {
         let call = Duration::ZERO..Duration::from_millis(1);
         assert_eq!(plan.excuses.cover(&[Lack::Majority], call), is_excused);
     }
+}
+
+#[test]
+fn one_restart_excuses_no_failed_query() {
+    let plan = Plan::draw(40_647);
+    let from = |start| Duration::from_secs(start)..Duration::from_secs(start + 30);
+    assert!(plan.restarts_twice_during(&from(11)));
+    assert!(!plan.restarts_twice_during(&from(23)));
 }
