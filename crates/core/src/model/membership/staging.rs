@@ -38,21 +38,34 @@ impl Cluster {
         // A write stages at most one change. So the winner has too many to descend from a later `clear`.
         let later_writes = self.staged.count - loser.count;
         let is_concurrent = self.staged.value.len() as u64 >= later_writes;
-        // Earlier releases leave the records as they are, so those count only once all members keep them.
-        let has_records = self.has_feature(Feature::PendingChanges);
-        let is_pending = |node: &NodeId| self.is_pending(*node).filter(|_| has_records);
-
-        let mut changes = loser.value.clone();
-        changes.retain(|node, _| is_pending(node).unwrap_or(is_concurrent));
-        changes.extend(self.staged.value.clone());
-        changes.retain(|node, _| is_pending(node) != Some(false));
-        // The other side may have committed some of them.
-        changes.retain(|node, change| !matches!(self.check(*node, change), Err(PlanError::Status { .. })));
+        let mut changes = Changes::new();
+        for (&node, change) in loser.value.iter().chain(&self.staged.value) {
+            let is_likely = is_concurrent || self.staged.value.contains_key(&node);
+            if self.is_still_staged(node, change, is_likely) {
+                changes.insert(node, change.clone());
+            } else {
+                // The winner's change of this node replaces the loser's, even if it is dropped itself.
+                changes.remove(&node);
+            }
+        }
 
         if changes != self.staged.value {
             let writes = changes.len().saturating_sub(self.staged.value.len()).max(1);
             self.staged.count = self.staged.count.saturating_add(writes as u64);
             self.staged.value = changes;
+        }
+    }
+
+    /// Returns whether no operator has committed or cleared `change`. `is_likely` decides if no record tells.
+    fn is_still_staged(&self, node: NodeId, change: &Change, is_likely: bool) -> bool {
+        if matches!(self.check(node, change), Err(PlanError::Status { .. })) {
+            return false;
+        }
+
+        // Earlier releases leave the records as they are, so those count only once all members keep them.
+        match self.is_pending(node) {
+            Some(is_pending) if self.has_feature(Feature::PendingChanges) => is_pending,
+            _ => is_likely,
         }
     }
 }
