@@ -8,20 +8,22 @@ const VARIABLE: &str = "CARTWHEEL_EMBED_PLAYGROUND";
 
 fn main() -> io::Result<()> {
     let out = PathBuf::from(env::var_os("OUT_DIR").unwrap_or_default());
-    fs::write(out.join("configuration.md"), configuration_page()?)?;
+    for (link, target) in [
+        ("configuration.md", "../../docs/operate/configuration.md"),
+        ("alerts.yaml", "../../deploy/prometheus/alerts.yaml"),
+    ] {
+        fs::write(out.join(link), read_linked(link, target)?)?;
+    }
     fs::write(out.join("playground.html"), playground()?)
 }
 
-/// Reads the manual's page for `cartwheel config example`, through a link that puts it into the package.
-fn configuration_page() -> io::Result<String> {
-    const LINK: &str = "configuration.md";
-    const TARGET: &str = "../../docs/operate/configuration.md";
-
+/// Reads a file outside this crate, through a link that puts it into the package.
+fn read_linked(link: &str, target: &str) -> io::Result<String> {
     // In a checkout without symbolic links, the link is a file that contains the path of its target.
-    let path = if fs::read_to_string(LINK)? == TARGET {
-        TARGET
+    let path = if fs::read_to_string(link)? == target {
+        target
     } else {
-        LINK
+        link
     };
     println!("cargo::rerun-if-changed={path}");
     fs::read_to_string(path)

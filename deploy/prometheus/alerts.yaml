@@ -75,7 +75,7 @@ groups:
         expr: cartwheel_health_check_failed{check="reload_failed"} == 1
         labels: { severity: warning }
         annotations:
-          summary: "{{ $labels.instance }} cannot load its changed certificates or users"
+          summary: "{{ $labels.instance }} cannot load its changed certificates, users or settings"
           runbook: docs/operate/incidents.md#cartwheelreloadfailed
       - alert: CartwheelSettingsDiffer
         expr: last_over_time(cartwheel_health_check_failed{check="settings_differ"}[3m]) == 1
@@ -95,6 +95,24 @@ groups:
         annotations:
           summary: "more than 1% of requests are failing on {{ $labels.instance }}"
           runbook: docs/operate/incidents.md#cartwheelrequestsfail
+      - alert: CartwheelRequestsRefused
+        # Even one client among many counts, because it fails for as long as nobody acts.
+        expr: >
+          sum by (instance, reason) (rate(cartwheel_requests_refused_total{
+            reason=~"too_many_siblings|denied|invalid|no_such_type|wrong_type|counter_too_large|undecodable|failed"
+          }[6m])) > 0
+        for: 15m
+        labels: { severity: warning }
+        annotations:
+          summary: "{{ $labels.instance }} keeps refusing a client's requests: {{ $labels.reason }}"
+          runbook: docs/operate/incidents.md#cartwheelrequestsrefused
+      - alert: CartwheelConnectionsRefused
+        expr: sum by (instance, reason) (rate(cartwheel_connections_refused_total{reason=~"tls|denied|invalid"}[6m])) > 0
+        for: 15m
+        labels: { severity: warning }
+        annotations:
+          summary: "{{ $labels.instance }} keeps refusing a client's connections: {{ $labels.reason }}"
+          runbook: docs/operate/incidents.md#cartwheelconnectionsrefused
       - alert: CartwheelRecordsDamaged
         expr: increase(cartwheel_records_damaged_total[1h]) > 0
         labels: { severity: warning }
@@ -208,6 +226,19 @@ groups:
         annotations:
           summary: "{{ $labels.subject }} in {{ $labels.file }} on {{ $labels.instance }} expires within 3 days"
           runbook: docs/operate/incidents.md#cartwheelcertificateexpiresnow
+      - alert: CartwheelUserCertificateExpires
+        # A node knows only the certificates that it has seen since its start, so the latest of any node counts.
+        expr: max by (user) (max_over_time(cartwheel_user_certificate_expiry_timestamp_seconds[1d])) - time() < 30 * 86400
+        labels: { severity: warning }
+        annotations:
+          summary: "the certificate of the user {{ $labels.user }} expires within 30 days"
+          runbook: docs/operate/incidents.md#cartwheelusercertificateexpires
+      - alert: CartwheelDataQuarantined
+        expr: last_over_time(cartwheel_quarantined_directories[15m]) > 0
+        labels: { severity: info }
+        annotations:
+          summary: "{{ $labels.instance }} has set an old data directory aside"
+          runbook: docs/operate/incidents.md#cartwheeldataquarantined
       - alert: CartwheelRequestsSlow
         expr: >
           sum by (instance) (rate(cartwheel_slow_requests_total[5m]))

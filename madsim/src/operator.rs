@@ -27,7 +27,7 @@ pub async fn survey(node: usize) -> Result<Survey, String> {
     let mut survey = Survey::new();
     for (name, health) in members {
         let failing = match health {
-            MemberHealth::Known(report) => {
+            MemberHealth::Known(cartwheel_node::KnownHealth { report, .. }) => {
                 let failed = report.failed().map(|check| check.name.clone());
                 Some(
                     failed

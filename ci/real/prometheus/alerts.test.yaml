@@ -226,3 +226,38 @@ tests:
       - expr: count by (instance) (ALERTS{alertname="CartwheelDataLost",alertstate="firing",severity="critical"})
         eval_time: 1m
         exp_samples: [{ labels: '{instance="bad"}', value: 1 }]
+  - interval: 1m
+    input_series:
+      - { series: 'cartwheel_requests_refused_total{instance="bad",reason="too_many_siblings"}', values: 0+1x20 }
+      - { series: 'cartwheel_requests_refused_total{instance="bad",reason="denied"}', values: 0x4 1x4 2x4 3x4 4x4 }
+      - { series: 'cartwheel_requests_refused_total{instance="good",reason="denied"}', values: 0 9x19 }
+      - { series: 'cartwheel_requests_refused_total{instance="good",reason="key_modified"}', values: 0+9x20 }
+    promql_expr_test:
+      - expr: count by (instance) (ALERTS{alertname="CartwheelRequestsRefused",alertstate="firing"})
+        eval_time: 20m
+        exp_samples: [{ labels: '{instance="bad"}', value: 2 }]
+  - interval: 1m
+    input_series:
+      - { series: 'cartwheel_connections_refused_total{instance="bad",reason="tls"}', values: 0+1x20 }
+      - { series: 'cartwheel_connections_refused_total{instance="good",reason="tls"}', values: 0 9x19 }
+    promql_expr_test:
+      - expr: count by (instance) (ALERTS{alertname="CartwheelConnectionsRefused",alertstate="firing"})
+        eval_time: 20m
+        exp_samples: [{ labels: '{instance="bad"}', value: 1 }]
+  - interval: 1m
+    input_series:
+      - { series: 'cartwheel_user_certificate_expiry_timestamp_seconds{instance="n1",user="bad"}', values: 2500000x2 }
+      - { series: 'cartwheel_user_certificate_expiry_timestamp_seconds{instance="n1",user="good"}', values: 2500000x2 }
+      - { series: 'cartwheel_user_certificate_expiry_timestamp_seconds{instance="n2",user="good"}', values: 2600000x2 }
+    promql_expr_test:
+      - expr: count by (user) (ALERTS{alertname="CartwheelUserCertificateExpires",alertstate="firing"})
+        eval_time: 2m
+        exp_samples: [{ labels: '{user="bad"}', value: 1 }]
+  - interval: 1m
+    input_series:
+      - { series: 'cartwheel_quarantined_directories{instance="bad"}', values: 1x2 }
+      - { series: 'cartwheel_quarantined_directories{instance="good"}', values: 0x2 }
+    promql_expr_test:
+      - expr: count by (instance) (ALERTS{alertname="CartwheelDataQuarantined",alertstate="firing"})
+        eval_time: 2m
+        exp_samples: [{ labels: '{instance="bad"}', value: 1 }]

@@ -7,6 +7,7 @@ pub mod build;
 pub mod client;
 pub mod duration;
 pub mod files;
+pub mod journal;
 mod lookup;
 pub mod output;
 pub mod provenance;

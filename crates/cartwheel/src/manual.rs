@@ -12,6 +12,7 @@ const FIRST_STEPS: &str = "\
   cartwheel sim run shopping-cart --seed 42   simulate five nodes under faults
   cartwheel dev --data carts                  start three nodes on this machine
   cartwheel put carts alice milk              write to them, from another terminal
+  cartwheel init carts HOST...                write the files for a cluster on real machines
   cartwheel help COMMAND                      show the options of a command";
 
 /// A group of commands in the help.
@@ -46,7 +47,7 @@ pub fn with_groups(root: Command, audiences: &[Audience]) -> Command {
     root.help_template(format!(
         "{{about}}\n\n{{usage-heading}} {{usage}}\n\n{groups}{heading}Options:{heading:#}\n{{options}}\n\n\
          {heading}First steps:{heading:#}\n  {FIRST_STEPS}\n\n\
-         Pages such as docs/tutorial.md are in the source tree, and in the archive of a release."
+         Pages such as docs/tutorial.md are in the source tree, in the archive of a release, and in /usr/share/doc/cartwheel."
     ))
 }
 

@@ -7,6 +7,7 @@ mod cert;
 mod cluster;
 mod config;
 mod dev;
+mod init;
 mod read_back;
 mod restore;
 mod security;
@@ -21,6 +22,16 @@ pub enum Command {
     /// Exit status: 0 after SIGTERM, SIGHUP or Ctrl-C, 1 if all the nodes that it started have died, 2 if the
     /// cluster could not be started.
     Dev(dev::Args),
+    /// Write the files for a secured cluster, with backups and monitoring.
+    ///
+    /// DIR gets a folder for each machine with its configuration and certificates, the administrator's login, the
+    /// settings of the backup job, and Prometheus's job with the alerts. The command contacts no machine, and
+    /// prints the next steps.
+    ///
+    /// It never overwrites a file. When nodes change or certificates are renewed, it first moves the outdated
+    /// files to DIR/previous.
+    #[command(after_help = init::EXAMPLES)]
+    Init(init::Args),
     /// Run one node of a cluster.
     Serve(serve::Args),
     /// Check and print node configuration files.
@@ -60,6 +71,7 @@ pub enum Command {
 pub fn run(command: Command) -> CommandResult {
     match command {
         Command::Dev(args) => dev::run(&args),
+        Command::Init(args) => init::run(&args),
         Command::Serve(args) => serve::run(&args),
         Command::Config(command) => config::run(&command),
         Command::Cluster(args) => cluster::run(args),

@@ -10,7 +10,7 @@ pub use crate::io::boundary::output::{Outbox, Output};
 pub use crate::io::boundary::reply::{ClientError, ClientReply, Overload};
 pub use crate::io::message::envelope::{DotsMessage, LinkMessage, Message, ReportMessage};
 pub use crate::io::message::forward::ForwardMessage;
-pub use crate::io::node_config::UNLIMITED_RATE;
+pub use crate::io::node_config::{BackgroundLimits, UNLIMITED_RATE};
 pub use crate::io::queued_values::{Charge, QueuedValues};
 pub use crate::io::retry;
 pub use crate::io::storage::completion::StorageCompletion;

@@ -178,6 +178,7 @@ impl Node {
             Input::Timeout => machines.on_timeout(cx),
             Input::Coverage(request) => machines.on_listing(cx, request, None),
             Input::ListingWithPr(request, pr) => machines.on_listing(cx, request, Some(pr)),
+            Input::BackgroundLimits(limits) => cx.env.background.set_limits(limits),
             Input::Clock(reading) => {
                 // Drivers rely on a reading having no outputs, so the follow-up is skipped.
                 machines.on_clock_reading(cx, reading);

@@ -6,10 +6,11 @@ use std::path::PathBuf;
 use anyhow::{Result, bail};
 use base64::Engine;
 use base64::engine::general_purpose::STANDARD;
-use cartwheel_node::CallerTls;
+use cartwheel_node::{CERTIFICATE_WARNING_DAYS, CallerTls};
 
 use super::client::{Client, choose};
 use super::files::protect_input;
+use super::output::{counted, warn};
 
 pub const NODE_VARIABLE: &str = "CARTWHEEL_NODE";
 pub const NODE_DEFAULT: &str = "http://127.0.0.1:8098";
@@ -83,6 +84,7 @@ impl Args {
 
         let mut node = self.client_without_user()?;
         let password = std::env::var("CARTWHEEL_PASSWORD").unwrap_or_default();
+        node.lacks_password = password.is_empty();
         node.credentials = Some(format!("Basic {}", STANDARD.encode(format!("{user}:{password}"))));
         Ok(node)
     }
@@ -104,6 +106,9 @@ impl Args {
             Some(ca) => Some(CallerTls::new(ca, identity)?),
             None => None,
         };
+        if self.node.iter().any(|node| node.uses_tls) {
+            self.check_expiry(tls.as_ref())?;
+        }
 
         let mut nodes = self.node.clone();
         for node in &mut nodes {
@@ -118,6 +123,31 @@ impl Args {
         // Do not wait for a DNS lookup that has timed out.
         runtime.shutdown_background();
         Ok(chosen.with_given(&nodes))
+    }
+
+    /// Warns before the client's certificate expires, and fails once it has.
+    fn check_expiry(&self, tls: Option<&CallerTls>) -> Result<()> {
+        const ADVICE: &str = "renew it with `cartwheel init DIR --renew` or `cartwheel cert client`";
+
+        let Some((path, identity)) = self
+            .certificate
+            .as_ref()
+            .zip(tls.and_then(|tls| tls.identity.as_ref()))
+        else {
+            return Ok(());
+        };
+        let path = path.display();
+        match usize::try_from(identity.days_left) {
+            Err(_) => bail!("{path}: your certificate has expired, by this machine's clock; {ADVICE}"),
+            Ok(days) if identity.days_left < CERTIFICATE_WARNING_DAYS => {
+                warn(&format!(
+                    "{path}: your certificate expires within {}; {ADVICE}",
+                    counted(days + 1, "day")
+                ));
+            }
+            Ok(_) => {}
+        }
+        Ok(())
     }
 
     /// Rejects several addresses, for a command that is about the node that receives it.

@@ -8,13 +8,36 @@ use std::io::ErrorKind;
 use std::path::{Path, PathBuf};
 
 use anyhow::{Result, anyhow, bail};
-use cartwheel_store::{Download, remove_directory};
+use cartwheel_store::{Download, remove_directory, replace_file};
 use percent_encoding::{AsciiSet, NON_ALPHANUMERIC, utf8_percent_encode};
 
 pub use self::coverage::Redundancy;
 pub use self::manifest::{Copied, FORMAT, MANIFEST, Manifest, Member, State, is_recent};
 use crate::common::files::cannot_write;
 use crate::common::output::{print_progress, shell_path};
+
+/// The file whose presence keeps `prune` and `create --keep` from deleting a backup.
+const PROTECTED: &str = "protected";
+
+pub fn is_protected(dir: &Path) -> bool {
+    dir.join(PROTECTED).exists()
+}
+
+pub fn protect(dir: &Path) -> Result<()> {
+    let path = dir.join(PROTECTED);
+    let text = "While this file exists, `cartwheel backup` does not delete this backup.\n";
+    replace_file(&path, text.as_bytes()).map_err(|error| cannot_write(&path, &error))
+}
+
+pub fn unprotect(dir: &Path) -> Result<()> {
+    let path = dir.join(PROTECTED);
+    match fs::remove_file(&path) {
+        Err(error) if error.kind() != ErrorKind::NotFound => {
+            bail!("cannot delete {}: {error}", path.display())
+        }
+        _ => Ok(()),
+    }
+}
 
 /// Returns the folder of a member, whose name can contain dots and slashes.
 pub fn member_folder(dir: &Path, name: &str) -> PathBuf {
@@ -32,6 +55,11 @@ pub fn remove_member(dir: &Path, name: &str) -> Result<()> {
 /// Deletes a backup, but only the files that `backup create` has written.
 pub fn delete(dir: &Path) -> Result<()> {
     let _lock = lock(dir)?;
+    // Verifying the other backups can have taken hours.
+    if is_protected(dir) {
+        bail!("{} has been protected meanwhile", dir.display());
+    }
+
     if let Some(manifest) = Manifest::read(dir)? {
         for name in manifest.members.keys() {
             remove_member(dir, name)?;

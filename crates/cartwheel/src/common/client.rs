@@ -14,7 +14,7 @@ use std::time::Duration;
 
 use anyhow::{Result, anyhow};
 use bytes::Bytes;
-use cartwheel_http::{Connection, Error};
+use cartwheel_http::Connection;
 use cartwheel_node::data::PropsLine;
 use cartwheel_node::{AdminAnswer, AdminError, CallerTls, ClusterReport, Stream};
 use http::header::{AUTHORIZATION, CONTENT_TYPE, HOST};
@@ -62,6 +62,8 @@ pub struct Client {
     pub tls: Option<CallerTls>,
     /// The value of the `Authorization` header.
     pub credentials: Option<String>,
+    /// Whether the credentials have a user, but an empty password.
+    pub lacks_password: bool,
     pub response_timeout: Duration,
     /// Whether a node has marked a listing as partial. Clones share this.
     pub saw_partial_listing: Arc<AtomicBool>,
@@ -166,6 +168,7 @@ impl FromStr for Client {
             uses_tls,
             tls: None,
             credentials: None,
+            lacks_password: false,
             response_timeout: RESPONSE_TIMEOUT,
             saw_partial_listing: Arc::default(),
             is_discovered: false,
@@ -426,7 +429,12 @@ impl Client {
 
         // The resolver has its own timeouts, and takes five seconds to pass over a dead name server.
         let addresses = lookup::addresses(self.host(), self.authority.port_u16().unwrap_or(80)).await;
-        let addresses = addresses.map_err(|error| self.unsent(&format!("cannot connect: {error}")))?;
+        let addresses = addresses.map_err(|error| {
+            self.misconfigured(
+                &format!("cannot connect: {error}"),
+                "check the host name, and this machine's name resolution",
+            )
+        })?;
 
         let time_max = CONNECT_TIMEOUT.min(self.response_timeout);
         let stream = match timeout(time_max, self.connect(&addresses)).await {
@@ -445,15 +453,10 @@ impl Client {
         call: &Call<'_>,
     ) -> Result<Response<Bytes>, NoResponse> {
         let time_max = self.response_timeout;
-        let why = match timeout(time_max, self.exchange(connection, call)).await {
-            Ok(Ok(response)) => return Ok(response),
-            Ok(Err(why)) => why,
-            Err(_) => format!("no response within {} s", time_max.as_secs()),
-        };
-        Err(NoResponse {
-            is_sent: true,
-            ..self.unsent(&why)
-        })
+        match timeout(time_max, self.exchange(connection, call)).await {
+            Ok(result) => result,
+            Err(_) => Err(self.unanswered(&format!("no response within {} s", time_max.as_secs()))),
+        }
     }
 
     /// Keeps a simulated application from reaching real nodes, which could be in production.
@@ -493,18 +496,20 @@ impl Client {
             return Ok(Box::new(stream));
         }
         let Some(tls) = &self.tls else {
-            return Err(self.unsent("https requires a trusted certificate authority: pass --ca FILE"));
+            let why = "https requires a trusted certificate authority";
+            return Err(self.misconfigured(why, "pass --ca FILE, or set CARTWHEEL_CA"));
         };
-        tls.connect(self.host(), stream)
-            .await
-            .map_err(|error| self.unsent(&format!("TLS: {error}")))
+        let advice =
+            "check the address and --ca, and that the node's certificate is current and has this host";
+        let stream = tls.connect(self.host(), stream).await;
+        stream.map_err(|error| self.misconfigured(&format!("TLS: {error}"), advice))
     }
 
     async fn exchange(
         &self,
         connection: &mut Connection,
         call: &Call<'_>,
-    ) -> Result<Response<Bytes>, String> {
+    ) -> Result<Response<Bytes>, NoResponse> {
         let mut request = Request::builder()
             .method(&call.method)
             .uri(call.path)
@@ -517,19 +522,10 @@ impl Client {
         }
         let request = request
             .body(call.body.clone())
-            .map_err(|error| error.to_string())?;
+            .map_err(|error| self.misconfigured(&format!("cannot make the request: {error}"), ""))?;
 
-        connection
-            .send(request, RESPONSE_BYTES_MAX)
-            .await
-            .map_err(|error| match error {
-                Error::NoResponse(error) if error.is_parse() => {
-                    "not an HTTP port; it may be the node's protocol buffers port, or need https://"
-                        .to_owned()
-                }
-                Error::NoResponse(error) => format!("connection lost: {error}"),
-                Error::Body(error) => format!("truncated response: {error}"),
-            })
+        let response = connection.send(request, RESPONSE_BYTES_MAX).await;
+        response.map_err(|error| self.broken(&error))
     }
 }
 
@@ -558,7 +554,8 @@ mod tests {
         );
         for page in ["", "<html>busy</html>", "busy\nproxy"] {
             assert!(
-                failure(page).ends_with("503 Service Unavailable; is it a Cartwheel node?"),
+                failure(page)
+                    .ends_with("503 Service Unavailable; a proxy there seems to reach no node in time"),
                 "{page}"
             );
         }

@@ -12,6 +12,9 @@ use anyhow::Result;
 pub use cartwheel_sim::counted;
 use indicatif::{ProgressBar, ProgressDrawTarget, ProgressStyle};
 use serde::Serialize;
+use tracing::Level;
+
+use super::journal;
 
 /// The exit status for bad input, and for nodes and clusters that could not be started.
 pub const BAD_INPUT: u8 = 2;
@@ -91,7 +94,7 @@ pub fn success_if(has_succeeded: bool) -> ExitCode {
 }
 
 pub fn report_bad_input(message: &impl Display) -> ExitCode {
-    print_progress(&format_args!("cartwheel: {message}"));
+    print_problem(Level::ERROR, &format!("cartwheel: {message}"));
     ExitCode::from(BAD_INPUT)
 }
 
@@ -143,7 +146,15 @@ pub fn print_progress(message: &impl Display) {
 }
 
 pub fn warn(message: &impl Display) {
-    print_progress(&format_args!("cartwheel: warning: {message}"));
+    print_problem(Level::WARN, &format!("cartwheel: warning: {message}"));
+}
+
+fn print_problem(level: Level, text: &str) {
+    if journal::is_connected() {
+        print_progress(&journal::with_priority(level, text));
+    } else {
+        print_progress(&text);
+    }
 }
 
 pub fn progress_bar(length: Option<u64>, template: &str) -> ProgressBar {

@@ -46,17 +46,6 @@ fn is_hangup_ignored() -> bool {
         .is_some_and(|mask| mask & HANGUP != 0)
 }
 
-/// Keeps SIGHUP from ending the process, and returns a future that logs each one. Must be called within the
-/// Tokio runtime.
-pub fn ignore_hangups() -> io::Result<impl Future<Output = ()>> {
-    let mut hangup = signal(SignalKind::hangup())?;
-    Ok(async move {
-        while hangup.recv().await.is_some() {
-            tracing::info!("SIGHUP is ignored; use SIGTERM to stop the node");
-        }
-    })
-}
-
 /// Keeps SIGXFSZ from killing the process, so that a write beyond the file size limit (`ulimit -f`) returns
 /// an error, like a write to a full disk. Must be called within the Tokio runtime.
 pub fn survive_file_size_limit() -> io::Result<()> {

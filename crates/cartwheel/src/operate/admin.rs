@@ -4,6 +4,7 @@
 //! success and 1 on failure. Riak runs these commands on the node's machine, whereas here they are sent over
 //! HTTP, as with `cartwheel cluster`.
 
+mod add_user;
 mod arguments;
 mod bucket_type;
 mod cluster;

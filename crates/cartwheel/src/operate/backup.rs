@@ -6,16 +6,17 @@ mod retention;
 mod verify;
 
 use std::num::NonZeroUsize;
-use std::path::PathBuf;
+use std::path::{Path, PathBuf};
 use std::process::ExitCode;
 
-use anyhow::{Result, anyhow};
+use anyhow::{Result, anyhow, bail};
 use serde_json::json;
 
 use self::catalog::Catalog;
 use crate::common::access::Connected;
+use crate::common::backup_folder::{self, Manifest};
 use crate::common::client::{Client, run_command};
-use crate::common::output::{CommandResult, counted, print_result};
+use crate::common::output::{CommandResult, counted, print_result, print_success};
 
 #[derive(clap::Subcommand)]
 pub enum Command {
@@ -39,8 +40,17 @@ pub enum Command {
     List(Connected<Place>),
     /// Delete old backups in a folder, or on the nodes.
     ///
-    /// Nothing is deleted unless the newest usable backup passes verification.
+    /// The backups that stay are verified first, and a corrupt one does not count. Nothing is deleted unless the
+    /// newest usable backup passes.
     Prune(Connected<PruneArgs>),
+    /// Keep `prune` and `create --keep` from deleting a backup. It does not count towards --keep.
+    Protect {
+        /// Folder of one backup from `backup create`.
+        backup: PathBuf,
+        /// Remove the protection.
+        #[arg(long)]
+        undo: bool,
+    },
 }
 
 #[derive(clap::Args)]
@@ -96,6 +106,15 @@ pub fn run(command: &Command) -> CommandResult {
     match command {
         Command::Create(args) => create::run(args),
         Command::Verify { backup } => verify::run(backup),
+        Command::Protect { backup, undo } => {
+            check_is_backup(backup)?;
+            if *undo {
+                backup_folder::unprotect(backup)?;
+                return print_success(&format!("{} is no longer protected", backup.display()));
+            }
+            backup_folder::protect(backup)?;
+            print_success(&format!("{} is protected", backup.display()))
+        }
         Command::List(Connected { own, json, access }) => {
             Ok(run_command(list(Location::of(own, access)?, *json)))
         }
@@ -103,6 +122,16 @@ pub fn run(command: &Command) -> CommandResult {
             Ok(run_command(prune(Location::of(&own.place, access)?, own, *json)))
         }
     }
+}
+
+fn check_is_backup(dir: &Path) -> Result<()> {
+    if Manifest::read(dir)?.is_none() {
+        bail!(
+            "{} is not a backup from `backup create`; `cartwheel backup list DIR` shows those",
+            dir.display()
+        );
+    }
+    Ok(())
 }
 
 async fn list(location: Location, json: bool) -> Result<ExitCode> {
@@ -113,10 +142,12 @@ async fn list(location: Location, json: bool) -> Result<ExitCode> {
 }
 
 async fn prune(location: Location, args: &PruneArgs, json: bool) -> Result<ExitCode> {
-    let catalog = location.catalog().await?;
+    let mut catalog = location.catalog().await?;
     catalog
         .check_all_responded()
         .map_err(|why| anyhow!("nothing was deleted, because {why}"))?;
+
+    catalog.verify_survivors(args.keep.get()).await?;
 
     let mut obsolete = retention::obsolete(&catalog.backups, args.keep.get());
     obsolete.retain(|backup| !backup.is_being_copied());

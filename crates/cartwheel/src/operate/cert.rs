@@ -12,7 +12,7 @@ use std::process::ExitCode;
 
 use anyhow::{Result, anyhow};
 
-pub use self::authority::Authority;
+pub use self::authority::{Authority, Pair};
 use crate::common::output::{CommandResult, print_line};
 
 /// The default validity of certificates: 13 months, which leaves some slack for a yearly renewal.

@@ -141,6 +141,11 @@ enum Command {
     AntiEntropy,
     /// Show the owner of each partition, now and after the current change.
     Ring,
+    /// Make the node read its configuration file again, as SIGHUP does.
+    ///
+    /// Applies the log level and the limits of background work and scrubs, and names the other changed
+    /// settings, which need a restart.
+    Reload,
     /// Check all of the node's files now and repair any damage.
     ///
     /// Exits with status 1 if any file was damaged.
@@ -182,7 +187,7 @@ impl Share {
 impl Command {
     fn is_about_one_node(&self) -> bool {
         match self {
-            Self::Ready | Self::Scrub | Self::Compact => true,
+            Self::Ready | Self::Reload | Self::Scrub | Self::Compact => true,
             Self::Backup { all, .. } => !all,
             Self::OkToStop(args) => args.name.is_none(),
             _ => false,
@@ -220,6 +225,7 @@ async fn run_command(Args { command, json, .. }: Args, client: &Client) -> Resul
         Command::Transfers { watch: true } => transfers::watch(client, json).await,
 
         Command::AcceptLoss => accept_loss(client, json).await,
+        Command::Reload => print_result(json, &client.post("/cartwheel/reload", &()).await?, show::reload),
         Command::Scrub => upkeep::scrub(client, json).await,
         Command::Compact => upkeep::compact(client, json).await,
         Command::Backup { name, all: false } => backup::back_up_node(client, name, json).await,

@@ -7,14 +7,15 @@ use anyhow::{Result, anyhow};
 use cartwheel_node::Settings;
 
 use super::serve::{ConfigPath, environment};
-use crate::common::output::{CommandResult, counted, print_line, print_success, report_bad_input};
+use crate::common::output::{CommandResult, counted, print_line, print_success, report_bad_input, warn};
 
 #[derive(clap::Subcommand)]
 pub enum Command {
     /// Check whether a node would start with each file, and print any errors.
     ///
-    /// A certificate that peers or clients would reject is also an error. Environment overrides, such as
-    /// CARTWHEEL_SET_HTTP, apply as they do for a node.
+    /// A certificate that peers or clients would reject is also an error, and so is a user who could not log
+    /// in. Run it as the node's user on the node's machine, so that it also checks the data directory and the
+    /// addresses. Environment overrides, such as CARTWHEEL_SET_HTTP, apply as they do for a node.
     ///
     /// Exit status: 0 if all files are valid, 2 otherwise.
     Check {
@@ -54,7 +55,9 @@ pub fn run(command: &Command) -> CommandResult {
 fn check(path: &Path) -> Result<String> {
     let settings = Settings::load_with(path, environment())?;
     let path = path.display();
-    cartwheel_node::check_files(&settings).map_err(|error| anyhow!("{path}: {error}"))?;
+    for warning in cartwheel_node::check(&settings).map_err(|error| anyhow!("{path}: {error}"))? {
+        warn(&format!("{path}: {warning}"));
+    }
 
     let file = settings.file;
     if let Some(why) = file.why_unreachable() {

@@ -1,24 +1,26 @@
 //! `cartwheel serve` runs one node.
 
+mod log;
+mod systemd;
+
+use std::convert::Infallible;
 use std::path::{Path, PathBuf};
 use std::process::ExitCode;
-use std::sync::mpsc;
-use std::time::Duration;
 
 use anyhow::anyhow;
-use cartwheel_node::{LOG_FILTER, LogFormat, ServeError, Settings};
+use cartwheel_node::{Reloader, ServeError, Settings};
 use tokio::runtime::{Builder, Runtime};
-use tracing_appender::non_blocking::{NonBlockingBuilder, WorkerGuard};
-use tracing_subscriber::EnvFilter;
+use tokio::signal::unix::{Signal, SignalKind, signal};
 
+use self::log::Log;
 use crate::common::build::slowness;
 use crate::common::files::keep_new_files_private;
-use crate::common::output::{BAD_INPUT, CommandResult, report_bad_input};
-use crate::common::signals::{ignore_hangups, input_closed, stop_signal, survive_file_size_limit};
+use crate::common::output::{BAD_INPUT, CommandResult};
+use crate::common::signals::{input_closed, stop_signal, survive_file_size_limit};
 
 #[derive(clap::Args)]
 #[command(
-    after_help = "Exit status: 0 after SIGTERM or Ctrl-C, 1 if the node failed, 2 if it did not \
+    after_help = "SIGHUP reloads the configuration.\n\nExit status: 0 after SIGTERM or Ctrl-C, 1 if the node failed, 2 if it did not \
                         start. If its disk fails or is full, the node does not exit: it logs the error \
                         and retries."
 )]
@@ -55,7 +57,7 @@ pub fn run(args: &Args) -> CommandResult {
     let mut settings = Settings::load_with(args.config.path(), environment())?;
     settings.commit = cartwheel_sim::COMMIT;
 
-    let log = start_log(settings.file.log);
+    let log = Log::start(settings.file.log, settings.file.log_level.unwrap_or_default());
     cartwheel_node::log_panics();
     if let Some(warning) = slowness() {
         tracing::warn!("{warning}");
@@ -65,11 +67,12 @@ pub fn run(args: &Args) -> CommandResult {
     }
 
     let runtime = build_runtime().map_err(|error| anyhow!("cannot start: {error}"))?;
-    let result = runtime.block_on(serve(settings, args.stop_with_input));
+    systemd::report_in_background(&settings).map_err(|error| anyhow!("cannot start: {error}"))?;
+    let result = runtime.block_on(serve(settings, &log, args.stop_with_input));
 
     // Dropping the runtime would wait for threads that hang on a name server or a mount.
     runtime.shutdown_background();
-    flush_log(log, result.clone().err());
+    log.flush(result.clone().err());
     Ok(result.unwrap_or(ExitCode::from(BAD_INPUT)))
 }
 
@@ -95,16 +98,34 @@ fn network_threads() -> usize {
 }
 
 /// Runs the node, and returns its exit status, or why it did not start.
-async fn serve(settings: Settings, stop_with_input: bool) -> Result<ExitCode, String> {
+async fn serve(settings: Settings, log: &Log, stop_with_input: bool) -> Result<ExitCode, String> {
     // Install the signal handlers first, so that no signal is missed while the store opens.
-    let stop = install_signal_handlers(stop_with_input)
-        .map_err(|error| format!("cannot install the signal handlers: {error}"))?;
+    let no_handlers = |error| format!("cannot install the signal handlers: {error}");
+    let stop = install_signal_handlers(stop_with_input).map_err(no_handlers)?;
+    let hangups = signal(SignalKind::hangup()).map_err(no_handlers)?;
 
     let node = settings.file.node.clone();
-    match cartwheel_node::serve(settings, Box::pin(stop)).await {
+    let reloader = settings.reloader.clone();
+    let result = tokio::select! {
+        result = cartwheel_node::serve(settings, Box::pin(stop)) => result,
+        never = follow_reloads(&reloader, hangups, log) => match never {},
+    };
+    match result {
         Ok(()) => Ok(ExitCode::SUCCESS),
         Err(ServeError::NotStarted(error)) => Err(format!("node {node:?} was not started: {error}")),
         Err(_) => Ok(ExitCode::FAILURE),
+    }
+}
+
+/// Reloads the configuration on each of the `hangups`, and applies the log level after any reload.
+async fn follow_reloads(reloader: &Reloader, mut hangups: Signal, log: &Log) -> Infallible {
+    let mut changes = reloader.subscribe();
+    loop {
+        tokio::select! {
+            // The reloader logs the result.
+            _ = hangups.recv() => drop(reloader.reload().await),
+            _ = changes.changed() => log.set_level(changes.borrow_and_update().log_level),
+        }
     }
 }
 
@@ -115,7 +136,6 @@ pub fn environment() -> impl Iterator<Item = (String, String)> {
 
 /// Returns a future that completes when the node should stop.
 fn install_signal_handlers(with_input: bool) -> std::io::Result<impl Future<Output = ()>> {
-    let hangups = ignore_hangups()?;
     survive_file_size_limit()?;
 
     let signal = stop_signal()?;
@@ -128,52 +148,8 @@ fn install_signal_handlers(with_input: bool) -> std::io::Result<impl Future<Outp
     };
     Ok(async move {
         tokio::select! {
-            () = hangups => {}
             () = signal => {}
             () = input => tracing::info!("the process that started this node has exited"),
         }
     })
-}
-
-/// Starts logging to standard error. `RUST_LOG` overrides the default filter. A dedicated thread writes the
-/// lines, so that a stalled reader cannot block the node. Dropping the guard flushes the remaining lines.
-fn start_log(format: LogFormat) -> WorkerGuard {
-    const WAITING_LINES_MAX: usize = 10_000;
-
-    let filter =
-        EnvFilter::try_from_default_env().unwrap_or_else(|_| EnvFilter::new(format!("info,{LOG_FILTER}")));
-    let writer = NonBlockingBuilder::default()
-        .buffered_lines_limit(WAITING_LINES_MAX)
-        .thread_name("log");
-    let (writer, guard) = writer.finish(std::io::stderr());
-
-    // A line that cannot be written, for example because the disk is full, is dropped. Reporting that error
-    // on standard error would panic.
-    let log = tracing_subscriber::fmt()
-        .with_env_filter(filter)
-        .with_writer(writer)
-        .log_internal_errors(false);
-    match format {
-        LogFormat::Text => log
-            .with_ansi(std::io::IsTerminal::is_terminal(&std::io::stderr()))
-            .init(),
-        LogFormat::Json => log.json().init(),
-    }
-    guard
-}
-
-/// Writes the remaining lines and `last_error`, unless nobody reads them. The guard has a timeout of its own,
-/// but reports it on standard output, which is often the same stalled pipe.
-fn flush_log(guard: WorkerGuard, last_error: Option<String>) {
-    const FLUSH_TIMEOUT: Duration = Duration::from_secs(2);
-
-    let (flushing, flushed) = mpsc::channel::<()>();
-    _ = std::thread::Builder::new().spawn(move || {
-        drop(guard);
-        if let Some(error) = last_error {
-            report_bad_input(&error);
-        }
-        drop(flushing);
-    });
-    _ = flushed.recv_timeout(FLUSH_TIMEOUT);
 }

@@ -460,6 +460,32 @@ fn pruning_a_folder_keeps_other_files_and_the_last_good_backup() {
 }
 
 #[test]
+fn retention_spares_protected_backups_and_keeps_no_corrupt_one_in_place_of_a_good_one() {
+    let cluster = Cluster::of_size(1, |_| String::new());
+    let node = &cluster.nodes[0];
+    run(node, &["put", "b", "k", "milk"], 0);
+    let dir = path_in(&cluster, "nightly");
+    let [protected, oldest, corrupt] =
+        ["pre-upgrade", "monday", "tuesday"].map(|name| format!("{dir}/{name}"));
+    for backup in [&protected, &oldest, &corrupt] {
+        run(node, &["backup", "create", backup], 0);
+    }
+    run(node, &["backup", "protect", &protected], 0);
+    flip_a_bit(&Path::new(&corrupt).join("n1"));
+
+    let (_, warning) = run(node, &["backup", "create", &dir, "--keep", "2"], 0);
+    assert!(warning.contains("tuesday may be corrupt"), "{warning}");
+    let exists = || [&protected, &oldest, &corrupt].map(|backup| Path::new(backup).exists());
+    assert_eq!(exists(), [true, true, false]);
+
+    run(node, &["backup", "prune", &dir, "--keep", "1"], 0);
+    assert_eq!(exists(), [true, false, false]);
+    run(node, &["backup", "protect", &protected, "--undo"], 0);
+    run(node, &["backup", "prune", &dir, "--keep", "1"], 0);
+    assert_eq!(exists(), [false; 3]);
+}
+
+#[test]
 fn pruning_on_the_nodes_keeps_the_last_backup_of_all_members() {
     let mut cluster = Cluster::of_three();
     let node = &cluster.nodes[0];

@@ -125,7 +125,7 @@ impl Node {
             "cluster = \"{cluster}\"\nnode = \"{name}\"\ndata = \"data\"\n\
             http = \"{http}\"\npeer = \"{peer}\"\npartitions = 16\nn = {n}\nhint_interval_ms = 200\n\
             anti_entropy_interval_ms = 50\ngossip_interval_ms = 100\nswim_interval_ms = 200\n\
-            handoff_interval_ms = 100\nstart_wait_ms = 500\n"
+            handoff_interval_ms = 100\nstart_wait_ms = 500\nleave_wait_ms = 0\n"
         );
         if n == 1 {
             text += "founding_wait_ms = 0\n";
@@ -139,6 +139,13 @@ impl Node {
     pub fn configure_also(&self, lines: &str, tables: &str) {
         let before = fs::read_to_string(self.config()).expect("configured");
         fs::write(self.config(), format!("{lines}\n{before}\n{tables}\n")).expect("written");
+    }
+
+    /// Replaces `old` in the configuration, which must contain it.
+    pub fn reconfigure(&self, old: &str, new: &str) {
+        let before = fs::read_to_string(self.config()).expect("configured");
+        assert!(before.contains(old), "{before}");
+        fs::write(self.config(), before.replacen(old, new, 1)).expect("written");
     }
 
     pub fn dir(&self) -> &Path {

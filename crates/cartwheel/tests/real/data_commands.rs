@@ -47,18 +47,22 @@ pub fn create_type(cluster: &Cluster, name: &str, props: &Value) {
         &["admin", "bucket-type", "create", name, &props],
         0,
     );
-    run(&cluster.nodes[0], &["admin", "bucket-type", "activate", name], 0);
-    wait_for_type(cluster, name);
+    run(
+        &cluster.nodes[0],
+        &["admin", "bucket-type", "activate", name, "--wait"],
+        0,
+    );
+    assert!(all_know_type(cluster, name));
 }
 
 pub fn wait_for_type(cluster: &Cluster, name: &str) {
-    let knows = |node: &Node| {
-        http::get(node.http, &format!("/types/{name}/props"))
-            .expect("answered")
-            .status
-            == 200
-    };
-    wait_until("every node knows the type", || cluster.nodes.iter().all(knows));
+    wait_until("every node knows the type", || all_know_type(cluster, name));
+}
+
+fn all_know_type(cluster: &Cluster, name: &str) -> bool {
+    let path = format!("/types/{name}/props");
+    let knows = |node: &Node| http::get(node.http, &path).expect("answered").status == 200;
+    cluster.nodes.iter().all(knows)
 }
 
 pub fn set_props(node: &Node, bucket: &str, props: &Value) {

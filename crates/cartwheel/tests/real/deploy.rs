@@ -2,10 +2,11 @@
 
 use std::collections::BTreeSet;
 use std::fs;
+use std::io::Write;
 use std::path::{Path, PathBuf};
 
 use crate::cluster::{Cluster, Node, cartwheel, wait_until};
-use crate::http::get;
+use crate::http::{connect, get};
 
 fn deploy(file: &str) -> PathBuf {
     Path::new(env!("CARGO_MANIFEST_DIR"))
@@ -233,10 +234,18 @@ fn alerts_use_existing_metrics_and_are_documented() {
         assert!(alerts.contains(&link), "{name} does not link to its entry");
     }
     let cluster = Cluster::of_three();
-    // Histograms have samples only after a request. The metrics for hints have samples only while there are
-    // hints.
+
+    // Histograms and the counters of refusals appear with their first sample.
     get(cluster.http(0), "/buckets/b/keys/k").expect("answered");
-    let page = get(cluster.http(0), "/metrics").expect("answered").body;
+    get(cluster.http(0), "/buckets/b/keys/k?r=many").expect("answered");
+    let mut garbled = connect(cluster.http(0)).expect("connected");
+    garbled.write_all(&[0xff; 64]).expect("written");
+    let metrics = || get(cluster.http(0), "/metrics").expect("answered").body;
+    wait_until("the refusal is counted", || {
+        metrics().contains("connections_refused_total{")
+    });
+
+    let page = metrics();
     let is_name = |c: char| c.is_ascii_lowercase() || c == '_';
     let used: BTreeSet<&str> = alerts
         .split(|c: char| !is_name(c))

@@ -50,7 +50,7 @@ use self::latencies::Latencies;
 pub(crate) use self::pause::{IDLE_SCALE, LastStep, RejectionPause};
 use self::token_bucket::TokenBucket;
 use crate::io::config::Config;
-use crate::io::node_config::UNLIMITED_RATE;
+use crate::io::node_config::{BackgroundLimits, UNLIMITED_RATE};
 use crate::model::time::Instant;
 
 const DECISIONS_PER_WINDOW: u32 = 60;
@@ -128,19 +128,32 @@ pub struct BackgroundStatus {
 
 impl Background {
     pub fn new(config: &Config) -> Self {
-        let Some(target) = config.background_latency_target else {
-            return Self(None);
+        let mut background = Self(None);
+        background.set_limits(BackgroundLimits::of(config));
+        background
+    }
+
+    /// Starts the feedback loop again from the new maximum rate. Work that has been admitted keeps its time.
+    pub fn set_limits(&mut self, new: BackgroundLimits) {
+        let before = self.0.take();
+        let Some(target) = new.latency_target else {
+            return;
         };
 
         let limits = Limits {
             target,
-            floor: config.background_rate_min,
-            ceiling: config.background_rate_max,
+            floor: new.rate_min,
+            ceiling: new.rate_max,
         };
-        Self(Some(Control {
-            pause_factor: config.background_pause_factor,
-            ..Control::new(limits, config.background_window)
-        }))
+        let mut control = Control::new(limits, new.window);
+        control.pause_factor = new.pause_factor;
+        if let Some(before) = before {
+            control.was_throttled = before.was_throttled;
+            control.requests = before.requests;
+            control.decided_requests = before.decided_requests;
+            control.cleanup_credit = before.cleanup_credit;
+        }
+        self.0 = Some(control);
     }
 
     pub fn observe(&mut self, now: Instant, latency: Duration) {
@@ -403,6 +416,43 @@ mod tests {
         floor: 100,
         ceiling: 10_000,
     };
+
+    #[test]
+    fn new_limits_apply_at_once() {
+        let limits = BackgroundLimits {
+            latency_target: Some(LIMITS.target),
+            window: Duration::from_secs(60),
+            rate_min: 10,
+            rate_max: 10_000,
+            pause_factor: 3,
+        };
+        let mut background = Background(None);
+        let mut last = None;
+        let mut records_of_step = |limits| {
+            background.set_limits(limits);
+            let admission = background.admit_step(Instant(MS), 1_000, Duration::ZERO, &mut last);
+            background.note_request();
+            admission.records
+        };
+
+        // A step is a fiftieth of a second's work.
+        assert_eq!(records_of_step(limits), 200);
+        assert_eq!(
+            records_of_step(BackgroundLimits {
+                rate_max: 500,
+                ..limits
+            }),
+            10
+        );
+        assert_eq!(
+            records_of_step(BackgroundLimits {
+                latency_target: None,
+                ..limits
+            }),
+            1_000
+        );
+        assert_eq!(records_of_step(limits), 200);
+    }
 
     #[test]
     fn a_gap_between_the_requests_of_a_busy_node_allows_no_large_step() {

@@ -44,6 +44,9 @@ pub struct NodeConfig {
     /// Whether the node lists its complete copies of partitions in the cluster state, which reveals when all
     /// copies of one are lost. Defaults to `false`.
     pub keeps_inventory: bool,
+    /// How long a leaving member goes on serving clients once it is no longer a home, so that load balancers
+    /// can drop it first. Defaults to 0.
+    pub leave_wait: Duration,
     pub(crate) reap_limits: ReapLimits,
     pub(crate) read_repairs_per_million: u32,
     /// The most records that one step of a transfer sends to a peer.
@@ -64,6 +67,7 @@ impl NodeConfig {
             compares_clocks: false,
             tombstone_retention: None,
             keeps_inventory: false,
+            leave_wait: Duration::ZERO,
             reap_limits: ReapLimits::default(),
             read_repairs_per_million: 1_000_000,
             step_records_max: u32::MAX,
@@ -112,6 +116,34 @@ impl NodeConfig {
     }
 }
 
+/// The settings of a [`Config`] that pace background work. Unlike the others, they can change while a node runs.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
+pub struct BackgroundLimits {
+    /// See [`Config::background_latency_target`].
+    pub latency_target: Option<Duration>,
+    /// See [`Config::background_window`].
+    pub window: Duration,
+    /// See [`Config::background_rate_min`].
+    pub rate_min: u32,
+    /// See [`Config::background_rate_max`].
+    pub rate_max: u32,
+    /// See [`Config::background_pause_factor`].
+    pub pause_factor: u32,
+}
+
+impl BackgroundLimits {
+    /// Returns the limits with which a node starts.
+    pub fn of(config: &Config) -> Self {
+        Self {
+            latency_target: config.background_latency_target,
+            window: config.background_window,
+            rate_min: config.background_rate_min,
+            rate_max: config.background_rate_max,
+            pause_factor: config.background_pause_factor,
+        }
+    }
+}
+
 /// Uses the defaults for the additional settings.
 impl From<Config> for NodeConfig {
     fn from(base: Config) -> Self {
@@ -126,6 +158,7 @@ impl From<Config> for NodeConfig {
             compares_clocks,
             tombstone_retention: None,
             keeps_inventory: false,
+            leave_wait: Duration::ZERO,
             reap_limits: ReapLimits::default(),
             read_repairs_per_million: 1_000_000,
             step_records_max: u32::MAX,

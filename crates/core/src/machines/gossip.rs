@@ -74,6 +74,8 @@ pub(crate) struct Gossip {
     /// Whether this node leaves as soon as its running requests have finished. It rejects new ones, or it
     /// might never be idle.
     is_closing: bool,
+    /// When this node, which is leaving, noticed that it is no longer a home.
+    relieved_at: Option<Instant>,
     /// The peers that have sent requests, and whose states this node has not seen yet.
     peers_to_greet: BTreeSet<NodeId>,
     /// The peers whose states this node has answered with its own since `answered_since`.
@@ -687,9 +689,14 @@ impl Gossip {
 
     fn advance_leaving(&mut self, cx: &mut Cx, work: WorkInProgress, has_handed_off: bool) {
         let me = cx.me();
-        let is_relieved = cx.env.cluster.status(me) == Some(MemberStatus::Leaving)
-            && !cx.env.cluster.ring.members().contains(&me);
-        self.is_closing = is_relieved && (has_handed_off || self.is_closing);
+        if !cx.env.cluster.is_relieved(me) {
+            self.relieved_at = None;
+            self.is_closing = false;
+            return;
+        }
+
+        let relieved_at = *self.relieved_at.get_or_insert(cx.time());
+        self.is_closing |= has_handed_off && cx.time() >= relieved_at + cx.env.config.leave_wait;
 
         if self.is_closing && has_handed_off && work.oldest_ring.is_none() && !work.has_puts {
             assert!(cx.env.hint_totals.totals().is_empty(), "a node leaves with hints");

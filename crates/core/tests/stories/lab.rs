@@ -73,6 +73,7 @@ pub struct TestCluster {
     pub announces_features: bool,
     /// Nodes started with `false` behave like older releases, which do not list their complete copies.
     pub keeps_inventory: bool,
+    pub leave_wait: Duration,
     /// Nodes started with `None` neither sweep nor compare clocks.
     pub expiry_interval: Option<Duration>,
     pub tombstone_retention: Option<Duration>,
@@ -192,6 +193,7 @@ impl TestCluster {
             fallbacks_fill_reads: true,
             announces_features: true,
             keeps_inventory: true,
+            leave_wait: Duration::ZERO,
             expiry_interval: None,
             tombstone_retention: None,
             clock_leads: BTreeMap::new(),
@@ -297,6 +299,7 @@ impl TestCluster {
         config.tombstone_retention = self.tombstone_retention;
         config.announces_features = self.announces_features;
         config.keeps_inventory = self.keeps_inventory;
+        config.leave_wait = self.leave_wait;
         let started = Node::start(config, boot, self.clock(node), &mut outbox);
         self.nodes.insert(node, started);
         self.carry_out(node, &mut outbox);

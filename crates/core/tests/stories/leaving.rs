@@ -40,6 +40,34 @@ fn a_member_leaves_while_clients_keep_sending_requests() {
 }
 
 #[test]
+fn a_member_that_is_no_longer_a_home_serves_until_its_leave_wait_is_over() {
+    let mut cluster = TestCluster::new(5);
+    cluster.leave_wait = Duration::from_secs(10);
+    cluster.restart(5);
+    let leave = AdminOp::Stage {
+        node: NodeId(5),
+        change: Change::Leave,
+    };
+    cluster.administer(1, leave);
+    cluster.administer(1, AdminOp::Commit { shown: None });
+    while !cluster.status(5).cluster().is_relieved(NodeId(5)) {
+        cluster.advance(Duration::from_millis(10));
+    }
+
+    for second in 1..10 {
+        cluster.advance(Duration::from_secs(1));
+        let put = cluster.put(5, "milk", Context::EMPTY);
+        assert!(matches!(cluster.reply(put), Some(Ok(_))), "after {second} s");
+    }
+
+    cluster.advance(Duration::from_secs(3));
+    assert_eq!(
+        cluster.status(5).cluster().status(NodeId(5)),
+        Some(MemberStatus::Left)
+    );
+}
+
+#[test]
 fn a_starting_node_rejects_its_queued_requests_when_it_learns_that_it_has_left() {
     let mut cluster = TestCluster::new(5);
     cluster.administer(

@@ -45,6 +45,7 @@ pub(crate) fn redact_input(input: &Input) -> Input {
         | Input::Coverage(_)
         | Input::ListingWithPr(..)
         | Input::GetForWrite(_)
+        | Input::BackgroundLimits(_)
         | Input::Clock(_) => {}
     }
     input

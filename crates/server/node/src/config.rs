@@ -8,6 +8,7 @@ pub(crate) mod endpoint;
 mod environment;
 mod error;
 mod first_ring;
+pub(crate) mod live;
 mod notation;
 mod paths;
 mod quorum;
@@ -40,12 +41,17 @@ pub use tls::{ClientTls, PeerTls, is_provable};
 
 use self::core_settings::{CoreSetting, config_file};
 use self::endpoint::Endpoint;
+use self::live::{Reloader, Source};
 use crate::config::addresses::Addresses;
 use crate::error::FileError;
 use crate::health::Health;
 use crate::planted_bugs::PlantedBug;
 use crate::runtime::Resolver;
 use crate::telemetry::rejections::Rejections;
+
+/// Longer than the six seconds in which HAProxy's default checks drop a server, and the second that the node
+/// takes to fail them.
+const LEAVE_WAIT: Duration = Duration::from_secs(10);
 
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "snake_case")]
@@ -93,6 +99,8 @@ config_file! {
         pub swim_interval_ms: Option<u64> => swim_interval,
         pub start_wait_ms: Option<u64> => start_wait,
         pub founding_wait_ms: Option<u64> => founding_wait,
+        pub stop_wait_ms: Option<u64>,
+        pub leave_wait_ms: Option<u64> => leave_wait,
         pub handoff_interval_ms: Option<u64> => handoff_interval,
         pub handoff_batch_max: Option<u32> => handoff_batch_max,
         pub reap_after_ms: Option<u64> => reap_after,
@@ -134,6 +142,7 @@ config_file! {
         pub flight_values: FlightValues,
         #[serde(default)]
         pub log: LogFormat,
+        pub log_level: Option<LogLevel>,
         #[serde(default = "number::<200, _>")]
         pub slow_request_ms: u64,
         #[serde(default, skip_serializing_if = "std::ops::Not::not")]
@@ -189,6 +198,29 @@ pub enum LogFormat {
 
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "snake_case")]
+pub enum LogLevel {
+    Error,
+    Warn,
+    #[default]
+    Info,
+    Debug,
+    Trace,
+}
+
+impl From<LogLevel> for tracing::Level {
+    fn from(level: LogLevel) -> Self {
+        match level {
+            LogLevel::Error => Self::ERROR,
+            LogLevel::Warn => Self::WARN,
+            LogLevel::Info => Self::INFO,
+            LogLevel::Debug => Self::DEBUG,
+            LogLevel::Trace => Self::TRACE,
+        }
+    }
+}
+
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "snake_case")]
 pub enum FlightValues {
     #[default]
     Whole,
@@ -219,7 +251,8 @@ pub struct Settings {
     pub(crate) storage_failures: Arc<AtomicU64>,
     pub(crate) damaged_files: Arc<AtomicU64>,
     pub(crate) rejections: Arc<Rejections>,
-    pub(crate) health: Health,
+    pub health: Health,
+    pub reloader: Reloader,
     /// The commit that the binary was built from, for the metrics.
     pub commit: Option<&'static str>,
     /// For tests only.
@@ -262,8 +295,14 @@ impl Settings {
             path: path.to_owned(),
             error,
         })?;
-        let file = environment::parse_with(&text, environment).map_err(fail)?;
-        Self::new(file.resolve(path.parent().unwrap_or(Path::new("")))).map_err(fail)
+        let environment: Vec<_> = environment.into_iter().collect();
+        let file = environment::parse_with(&text, environment.clone()).map_err(fail)?;
+        let mut settings = Self::new(file.resolve(path.parent().unwrap_or(Path::new("")))).map_err(fail)?;
+        settings.reloader.source = Some(Source {
+            path: path.to_owned(),
+            environment: environment.into(),
+        });
+        Ok(settings)
     }
 
     /// Validates `file`. Errors give the key, the problem and the allowed values.
@@ -274,6 +313,7 @@ impl Settings {
         core.validate()?;
 
         Ok(Self {
+            reloader: Reloader::new(&file, &core),
             file,
             core,
             storage_failures: Arc::default(),
@@ -289,11 +329,12 @@ impl Settings {
     /// Returns the configuration with defaults filled in for all omitted settings, except for
     /// `flight_bytes_max`, whose default depends on the disk size.
     pub fn with_defaults(&self) -> ConfigFile {
-        let mut file = self.file.clone();
-        file.read_policy.get_or_insert_default();
-        file.hedge_after_ms.get_or_insert(0);
-        file.copy_from(&self.core);
-        file
+        self.file.with_defaults(&self.core)
+    }
+
+    /// Returns how long the node goes on serving after it is told to stop.
+    pub fn stop_wait(&self) -> Duration {
+        Duration::from_millis(self.file.stop_wait_ms.unwrap_or(0))
     }
 }
 
@@ -315,6 +356,16 @@ impl ConfigFile {
             members,
             ..file
         }
+    }
+
+    fn with_defaults(&self, core: &NodeConfig) -> Self {
+        let mut file = self.clone();
+        file.read_policy.get_or_insert_default();
+        file.hedge_after_ms.get_or_insert(0);
+        file.stop_wait_ms.get_or_insert(0);
+        file.log_level.get_or_insert_default();
+        file.copy_from(core);
+        file
     }
 
     /// Describes the settings that are fixed when a cluster is bootstrapped.
@@ -383,6 +434,7 @@ impl ConfigFile {
         }
         let mut core = NodeConfig::for_production(core);
         core.keeps_inventory = true;
+        core.leave_wait = LEAVE_WAIT;
         if self.reap_after_ms.is_some() {
             core.tombstone_retention = None;
         }

@@ -167,14 +167,43 @@ impl HealthReport {
     }
 }
 
+/// What a node's process is doing, for its supervisor.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub enum Phase {
+    Starting,
+    /// The node opens or repairs its store, which can rightly take hours.
+    OpeningStore,
+    /// The node runs, but may still be waiting for its peers.
+    Running,
+    /// The node cannot run for this reason.
+    Degraded(String),
+    Stopping,
+}
+
 /// The current outcome of each check. Shared between clones, so it outlives a node whose store has failed.
 #[derive(Clone, Debug)]
-pub(crate) struct Health(Arc<Mutex<Outcomes>>);
+pub struct Health(Arc<Mutex<Outcomes>>);
 
 #[derive(Debug)]
 struct Outcomes {
     checks: [DampedOutcome; Check::ALL.len()],
     updated_at: Instant,
+    /// The last update that was not made for an unresponsive server task.
+    responded_at: Instant,
+    phase: Phase,
+    is_departing: bool,
+}
+
+impl Outcomes {
+    fn why_draining(&self) -> Option<&'static str> {
+        if self.phase == Phase::Stopping {
+            Some("it is about to stop")
+        } else if self.is_departing {
+            Some("it is leaving its cluster, or has left")
+        } else {
+            None
+        }
+    }
 }
 
 impl Default for Health {
@@ -182,16 +211,44 @@ impl Default for Health {
         Self(Arc::new(Mutex::new(Outcomes {
             checks: Check::ALL.map(DampedOutcome::new),
             updated_at: Instant::now(),
+            responded_at: Instant::now(),
+            phase: Phase::Starting,
+            is_departing: false,
         })))
     }
 }
 
 impl Health {
+    pub fn phase(&self) -> Phase {
+        lock(&self.0).phase.clone()
+    }
+
+    pub(crate) fn set_phase(&self, phase: Phase) {
+        lock(&self.0).phase = phase;
+    }
+
+    /// Returns whether the node's tasks have stopped making progress, so that only a restart can help. A hung
+    /// disk does not count.
+    pub fn is_hung(&self) -> bool {
+        lock(&self.0).responded_at.elapsed() > AGE_MAX
+    }
+
+    /// Returns why clients should move to other nodes for good, although this one may still serve them.
+    pub(crate) fn why_draining(&self) -> Option<&'static str> {
+        lock(&self.0).why_draining()
+    }
+
     /// Runs all checks against `facts`, and logs those that start or stop failing.
-    pub fn update(&self, facts: &Facts) {
+    pub(crate) fn update(&self, facts: &Facts) {
         let now = Instant::now();
         let mut outcomes = lock(&self.0);
         outcomes.updated_at = now;
+        if !matches!(facts, Facts::Running { node: None, .. }) {
+            outcomes.responded_at = now;
+            outcomes.is_departing =
+                matches!(facts, Facts::Running { node: Some(node), .. } if node.is_departing);
+        }
+
         for damped in &mut outcomes.checks {
             if damped.update(verdict(damped.check, facts), now) {
                 log_change(damped.check, &damped.shown);
@@ -205,7 +262,15 @@ impl Health {
 
         let mut checks = Vec::new();
         for DampedOutcome { check, shown, .. } in &outcomes.checks {
-            let (state, message) = match at_age(*check, shown, age) {
+            let mut outcome = at_age(*check, shown, age);
+            if *check == Check::NotServing
+                && !outcome.is_failed()
+                && let Some(why) = outcomes.why_draining()
+            {
+                outcome = Outcome::Failed(why.to_owned());
+            }
+
+            let (state, message) = match outcome {
                 Outcome::Passed => (CheckState::Passed, None),
                 Outcome::Failed(why) => (CheckState::Failed, Some(why)),
                 Outcome::Unknown(why) => (CheckState::Unknown, Some(why.to_owned())),
@@ -248,14 +313,34 @@ mod tests {
     use super::verdict::{DiskFacts, NodeFacts};
     use super::*;
 
+    fn running(node: Option<NodeFacts>) -> Facts {
+        Facts::Running {
+            node,
+            disk: DiskFacts::default(),
+            files: Box::default(),
+        }
+    }
+
+    #[tokio::test(start_paused = true)]
+    async fn only_silence_of_the_server_task_or_the_monitor_is_a_hang() {
+        let health = Health::default();
+        for (facts, is_hung) in [
+            (Facts::Starting("opening its store"), false),
+            (running(Some(NodeFacts::default())), false),
+            (running(None), true),
+            (Facts::Degraded("the disk is full".into()), false),
+        ] {
+            tokio::time::advance(2 * AGE_MAX).await;
+            assert!(health.is_hung());
+            health.update(&facts);
+            assert_eq!(health.is_hung(), is_hung, "{facts:?}");
+        }
+    }
+
     #[tokio::test(start_paused = true)]
     async fn a_verdict_that_has_grown_old_fails() {
         let health = Health::default();
-        let facts = Facts::Running {
-            node: Some(NodeFacts::default()),
-            disk: DiskFacts::default(),
-            files: Box::default(),
-        };
+        let facts = running(Some(NodeFacts::default()));
         health.update(&facts);
         tokio::time::advance(AGE_MAX).await;
         assert!(health.report().takes_traffic());

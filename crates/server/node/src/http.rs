@@ -24,7 +24,7 @@ use std::time::Duration;
 
 #[cfg(test)]
 pub(crate) use admin::ROUTES;
-use cartwheel_riak::http::{Call, Refusal, Response, pong, refused, request_id};
+use cartwheel_riak::http::{Call, Refusal, Response, refused, request_id};
 use cartwheel_riak::limits::HEADERS_MAX;
 use cartwheel_riak::serve::http::{self as serve, ListingCall};
 use http::Request;
@@ -212,9 +212,9 @@ impl ClientApi {
             self.rejections.count_request(code);
         }
 
-        // A rejected request may leave its body unread. If it cannot be drained, tell the client not to reuse
-        // the connection.
-        if !self.bodies.discard(&mut body).await {
+        // A connection cannot be reused after a body that was left unread. Behind a TCP load balancer, a client
+        // leaves a draining node only by connecting again.
+        if !self.bodies.discard(&mut body).await || self.health.why_draining().is_some() {
             response.close_connection();
         }
         (response, state)
@@ -291,7 +291,7 @@ impl ClientApi {
         let id = id.unwrap_or_else(new_request_id);
         let reauthorization = || Reauthorization::new(&self.gate, origin, principal, access);
         let response = match call {
-            Call::Ping => pong(),
+            Call::Ping => self.ping(),
             Call::Resources(resources) => resources.render(),
             Call::Get(get) => serve::get(client, id, &get).await,
             Call::Delete(delete) => serve::delete(client, id, &delete).await?,

@@ -43,7 +43,7 @@ pub use admin::cluster::{
 pub use admin::data;
 pub use admin::disk::{DiskReport, RoundReport, Rounds};
 pub use admin::error::{AdminError, AdminErrorKind};
-pub use admin::health::MemberHealth;
+pub use admin::health::{KnownHealth, MemberHealth, MemberNotes};
 pub use admin::replicas::{ObjectReport, ReplicaReport, ReplicaState, VersionReport};
 pub use admin::report::FlightReport;
 pub use admin::report::{
@@ -53,19 +53,21 @@ pub use admin::types::{TypeReport, TypeRequest};
 pub use cartwheel_riak::props::ignored::describe_ignored_props;
 pub use cartwheel_store::{LOG_FILTER, Novelty, create_private_directory, raise_open_file_limit};
 pub use config::endpoint::Endpoint;
+pub use config::live::{LiveSettings, ReloadReport, Reloader};
 pub use config::{
-    ClientTls, ConfigError, ConfigFile, FlightValues, LogFormat, Member, PeerTls, QuorumSetting,
+    ClientTls, ConfigError, ConfigFile, FlightValues, LogFormat, LogLevel, Member, PeerTls, QuorumSetting,
     ReadPolicySetting, Settings, SettingsError, is_provable,
 };
 pub use error::FileError;
-pub use health::{CheckReport, CheckState, HealthReport};
+pub use health::{CheckReport, CheckState, Health, HealthReport, Phase};
 pub use http::simulated;
+pub use lifecycle::check::check;
 pub use lifecycle::restore::{
     RestoreError, RestoreTarget, preview_read_back, read_back, restore, restore_as_empty,
 };
 pub use lifecycle::running::RunningNode;
 pub use lifecycle::serve::{ServeError, serve};
-pub use lifecycle::start::{check_files, start};
+pub use lifecycle::start::start;
 pub use lifecycle::start_error::StartError;
 #[doc(hidden)]
 pub use planted_bugs::PlantedBug;
@@ -83,4 +85,7 @@ pub use telemetry::machine::MemoryReport;
 pub use telemetry::panics::log_panics;
 pub use telemetry::rejections::RejectionReport;
 pub use telemetry::slow_requests::{SlowReport, SlowRequest, WaitReport};
-pub use tls::{ByteStream, CallerTls, CertificateReport, Stream, TlsFileError};
+pub use tls::{
+    ByteStream, CERTIFICATE_WARNING_DAYS, CallerIdentity, CallerTls, CertificateReport, Stream, TlsFileError,
+    hosts_of, tls_cause,
+};

@@ -3,6 +3,7 @@
 //! [`serve`] is the outermost loop. It [`start`]s a node, which is then [`running`], and is [`degraded`]
 //! between two starts.
 
+pub(crate) mod check;
 mod data_directory;
 mod degraded;
 mod file_budget;

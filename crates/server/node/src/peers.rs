@@ -19,6 +19,7 @@ mod timeouts;
 use std::collections::BTreeMap;
 use std::net::IpAddr;
 use std::sync::Arc;
+use std::sync::atomic::Ordering;
 
 use cartwheel_core::id::NodeId;
 use cartwheel_core::internal::Message;
@@ -225,6 +226,22 @@ impl Peers {
         if let Some(link) = self.links.get(&node) {
             link.peer.on_suspected();
         }
+    }
+
+    pub fn on_stopping(&self, node: NodeId) {
+        if let Some(Link { peer, .. }) = self.links.get(&node) {
+            peer.has_stopped.store(true, Ordering::Relaxed);
+            tracing::info!(
+                peer = peer.name,
+                "peer is stopping cleanly: fallbacks take its place"
+            );
+        }
+    }
+
+    pub fn has_stopped(&self, node: NodeId) -> bool {
+        self.links
+            .get(&node)
+            .is_some_and(|link| link.peer.has_stopped.load(Ordering::Relaxed))
     }
 
     pub fn retry_now(&self, node: NodeId) {

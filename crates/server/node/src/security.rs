@@ -9,6 +9,7 @@
 //! - `password` creates and verifies password hashes, and `checks` limits concurrent verifications.
 //! - `required_permissions` lists the permissions for each kind of request, and `access` classifies requests.
 //! - `gate` authenticates clients before the API serves them.
+//! - `user_certificates` notes when the certificates of users expire.
 //! - `reauthorization` rechecks permissions during a long request.
 
 mod access;
@@ -23,6 +24,7 @@ mod reauthorization;
 mod report;
 mod required_permissions;
 mod shared;
+mod user_certificates;
 
 #[cfg(test)]
 pub(crate) mod in_process;
@@ -35,7 +37,7 @@ pub use password::{PasswordHash, hash_password};
 pub use report::{GrantReport, RoleReport, SecurityReport, SourceReport};
 
 pub(crate) use access::Access;
-pub(crate) use file::read;
+pub(crate) use file::{check_logins, read};
 pub(crate) use gate::{Denial, DenialReason, Gate, Login, Origin, Principal};
 pub(crate) use operators::changes;
 pub(crate) use policy::{Scope, means_any_type};

@@ -10,6 +10,7 @@ pub(crate) mod error;
 pub(crate) mod events;
 pub(crate) mod flight;
 mod health;
+pub(crate) mod hint_log;
 mod inquiries;
 mod listings;
 mod pause;
@@ -28,8 +29,8 @@ use bytes::Bytes;
 use cartwheel_core::id::{CallId, NodeId};
 use cartwheel_core::import::Target;
 use cartwheel_core::internal::{
-    ClientError, ClientReply, Event, Input, Message, Node, Outbox, Output, Overload, StorageCompletion,
-    StorageOp, StorageRequest,
+    BackgroundLimits, ClientError, ClientReply, Event, Input, Message, Node, Outbox, Output, Overload,
+    StorageCompletion, StorageOp, StorageRequest,
 };
 use cartwheel_core::membership::Metadata;
 use cartwheel_core::message::LivenessMessage;
@@ -41,12 +42,13 @@ use cartwheel_riak::props::{Owner, OwnerProps};
 use cartwheel_riak::serve::{Failure, Reply, Step};
 use cartwheel_store::StoreHandle;
 use futures_util::FutureExt;
-pub(crate) use listings::{ListingCall, ListingPart, PartSender};
+pub(crate) use listings::{ListingCall, ListingPart, RunningListing};
 pub(crate) use pause::PauseDetector;
 use tokio::sync::{mpsc, oneshot};
 
 use self::events::EventLog;
 use self::flight::Flight;
+use self::hint_log::HintLog;
 use self::stopped::Stopped;
 use crate::admin::cluster::ClusterReport;
 use crate::admin::data::PropsLine;
@@ -123,6 +125,7 @@ pub(crate) enum NodeRequest {
     OwnProps(oneshot::Sender<Vec<PropsLine>>),
     ImportTargets(Vec<Key>, oneshot::Sender<Vec<Target>>),
     List(ListingCall),
+    SetLimits(BackgroundLimits, oneshot::Sender<()>),
 }
 
 pub(crate) struct Inputs {
@@ -168,12 +171,13 @@ pub(crate) struct Server {
     pub about: NodeInfo,
     pub counters: CounterHistory,
     pub events: EventLog,
+    pub hint_log: HintLog,
     pub flight: Flight,
     pub slow: SlowRequests,
     pub calls: BTreeMap<CallId, (Key, ReplySender)>,
     pub pauses: PauseDetector,
     pub admin_calls: BTreeMap<CallId, AdminCall>,
-    pub listings: BTreeMap<CallId, PartSender>,
+    pub listings: BTreeMap<CallId, RunningListing>,
     pub next_call: u64,
     /// The current round's storage requests, which are submitted together when it ends.
     pub storage_requests: Vec<StorageRequest>,
@@ -340,6 +344,7 @@ impl Server {
                 }
                 self.input_from(Input::Peer { from, message }, bytes.as_ref());
             }
+            PeerInput::Stopping { node } => self.peers.on_stopping(node),
             PeerInput::Clock(reading) => self.input(Input::Clock(reading)),
             PeerInput::Contested { node } => {
                 let ping = Message::Liveness(LivenessMessage::Ping);
@@ -376,6 +381,10 @@ impl Server {
                 drop(answer.send(targets.collect()));
             }
             NodeRequest::List(request) => self.on_listing_request(request),
+            NodeRequest::SetLimits(limits, answer) => {
+                self.input(Input::BackgroundLimits(limits));
+                _ = answer.send(());
+            }
         }
     }
 
@@ -548,12 +557,16 @@ impl Server {
                 self.peers.on_status(*node, *status);
                 self.check_members();
             }
+            Event::HintDelivered { home, .. } => self.hint_log.on_delivered(*home),
             Event::StoreStalled { ticket } => self.store.cancel(*ticket),
             Event::MetadataChanged => self.security.publish(self.node.status().cluster()),
             _ => {}
         }
 
-        self.events.log(event, |node| self.peers.name(node));
+        let is_expected = matches!(event, Event::Suspected { node } if self.peers.has_stopped(*node));
+        if !is_expected {
+            self.events.log(event, |node| self.peers.name(node));
+        }
     }
 
     fn on_suspected(&mut self, node: NodeId) {

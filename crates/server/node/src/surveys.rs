@@ -43,6 +43,21 @@ impl ClientApi {
         contents
     }
 
+    /// Tells the connected members that this node is about to stop, so that they do not log it as a failure.
+    pub async fn announce_stop(&self) {
+        let Ok(directory) = self.send_request(NodeRequest::Directory).await else {
+            return;
+        };
+
+        let question = Question {
+            is_stopping: true,
+            ..Question::default()
+        };
+        let peers = directory.members.iter().filter_map(|(_, peer)| peer.as_deref());
+        let connected = peers.filter(|peer| peer.is_connected());
+        join_all(connected.map(|peer| ask(peer, &directory.credentials, &question))).await;
+    }
+
     /// Collects every member's summary. Summaries are passed through unchanged, because members may run
     /// different releases.
     pub async fn status_of_all(&self) -> Result<Value, AdminError> {

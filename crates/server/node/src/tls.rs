@@ -14,11 +14,14 @@ mod transport;
 
 use tokio::io::{AsyncRead, AsyncWrite};
 
-pub use caller::CallerTls;
-pub use expiry::CertificateReport;
+pub use caller::{CallerIdentity, CallerTls};
+pub use error_text::tls_cause;
+pub use expiry::{CertificateReport, WARNING_DAYS as CERTIFICATE_WARNING_DAYS};
 pub use files::TlsFileError;
+pub use renewal::hosts_of;
 
-pub(crate) use error_text::describe_io_error;
+pub(crate) use error_text::{describe_io_error, is_hang_up};
+pub(crate) use expiry::{REMIND_INTERVAL, days_until};
 pub(crate) use proof::Proof;
 pub(crate) use transport::{TlsError, Transport};
 

@@ -21,7 +21,7 @@ use tracing::{Event, Level};
 use tracing_subscriber::layer::{Context, SubscriberExt};
 use tracing_subscriber::{Layer, Registry};
 
-const STOP_THE_NODE: [&str; 13] = [
+const STOP_THE_NODE: [&str; 14] = [
     "restart-loop",
     "server",
     "client-ports",
@@ -31,6 +31,7 @@ const STOP_THE_NODE: [&str; 13] = [
     "health",
     "disk-probe",
     "security-marker",
+    "apply-settings",
     "reload-peer-certificates",
     "reload-client-certificates",
     "reload-users",

@@ -93,6 +93,10 @@ pub struct Engine {
     commits: AtomicU64,
     fenced: AtomicBool,
     damaged: AtomicBool,
+    /// Whether the last attempt failed to write the cluster state, and likewise the removal log. The core
+    /// retries several times a second, and only the first failure is logged.
+    cannot_save_cluster: AtomicBool,
+    cannot_secure_removals: AtomicBool,
     /// The first path that was found [displaced](EngineError::Displaced).
     displaced: OnceLock<PathBuf>,
     /// Set as soon as the ring is known.
@@ -254,6 +258,8 @@ impl Engine {
             commits: AtomicU64::new(0),
             fenced: AtomicBool::new(false),
             damaged: AtomicBool::new(false),
+            cannot_save_cluster: AtomicBool::new(false),
+            cannot_secure_removals: AtomicBool::new(false),
             displaced: OnceLock::new(),
             trees: OnceLock::new(),
             recent: RecentRecords::default(),
@@ -341,13 +347,21 @@ impl Engine {
     pub fn save_cluster(&self, cluster: &Arc<Cluster>) -> Result<(), StorageError> {
         self.check_not_fenced()?;
         let failed = |error: EngineError| {
-            tracing::error!(%error, "the cluster state cannot be saved");
+            if !self.cannot_save_cluster.swap(true, Ordering::Relaxed) {
+                tracing::error!(%error, "the cluster state cannot be saved; the node keeps trying");
+            }
             StorageError::Failed
         };
 
         // The next start would reject an emptied directory that contains only the cluster state.
         self.check_in_place().map_err(failed)?;
-        if let Err(error) = self.db.secure_removals(cluster.fence) {
+        let secured = self.db.secure_removals(cluster.fence);
+        let has_failed_before = self
+            .cannot_secure_removals
+            .swap(secured.is_err(), Ordering::Relaxed);
+        if let Err(error) = secured
+            && !has_failed_before
+        {
             tracing::warn!(%error, "the removal log cannot be written, so this node will not agree to \
                 reap tombstones");
         }
@@ -358,6 +372,9 @@ impl Engine {
             .map_err(failed)?;
         self.check_in_place().map_err(failed)?;
         *saved = Some(Arc::clone(cluster));
+        if self.cannot_save_cluster.swap(false, Ordering::Relaxed) {
+            tracing::info!("the cluster state is saved again");
+        }
 
         // Once the saved state lists a repaired store, it also records that the store has to fetch data.
         if Gaps::read(self.path()).is_some()

@@ -25,7 +25,10 @@ impl Oracle {
             .on_input(node, snapshot.process(node).starts, self.settled_ring.n(), input);
 
         match input {
-            Input::GetForWrite(_) | Input::ListingWithPr(..) | Input::Clock(_) => {
+            Input::GetForWrite(_)
+            | Input::ListingWithPr(..)
+            | Input::Clock(_)
+            | Input::BackgroundLimits(_) => {
                 unreachable!("oracles get the traced form of inputs")
             }
             Input::Client(request) if self.ledger.owns(&request.key) => {

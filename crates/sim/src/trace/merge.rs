@@ -200,7 +200,7 @@ impl TraceMerger {
                         .push(Observed::between_peers(from, node, message, trace));
                 }
             }
-            Input::Clock(_) => {}
+            Input::Clock(_) | Input::BackgroundLimits(_) => {}
             Input::Client(request) | Input::GetForWrite(request) => self.add_request(at_ns, node, request),
             Input::Storage(completion) => self.add_completion(at_ns, node, completion),
             Input::Admin(_) | Input::Coverage(_) | Input::ListingWithPr(..) | Input::Timeout => {

@@ -11,10 +11,12 @@ use http::header::{CONTENT_TYPE, HOST};
 use http::request::Builder;
 use http::{Request, Response};
 use http_body_util::{BodyExt, Full, Limited};
+use hyper::body::Incoming;
 use hyper::client::conn::http1::{self, SendRequest};
 use hyper_util::rt::TokioIo;
 use tokio::io::{AsyncRead, AsyncWrite};
 use tokio::net::TcpStream;
+use tokio::task::JoinHandle;
 
 pub use versions::{Version, versions};
 
@@ -24,7 +26,11 @@ const HEADERS_MAX: usize = 1_100;
 const HEAD_BYTES_MAX: usize = 1 << 30;
 
 /// A connection to a node, reusable for sequential requests.
-pub struct Connection(SendRequest<Full<Bytes>>);
+pub struct Connection {
+    sender: SendRequest<Full<Bytes>>,
+    /// Ends with the connection.
+    task: Option<JoinHandle<hyper::Result<()>>>,
+}
 
 #[derive(Debug, thiserror::Error)]
 pub enum Error {
@@ -44,13 +50,14 @@ impl Connection {
             .handshake(TokioIo::new(stream));
         let (sender, connection) = handshake.await.map_err(Error::NoResponse)?;
 
-        // The task ends with the connection. If it fails, the request fails too.
-        tokio::spawn(connection);
-        Ok(Self(sender))
+        Ok(Self {
+            sender,
+            task: Some(tokio::spawn(connection)),
+        })
     }
 
     pub fn is_closed(&self) -> bool {
-        self.0.is_closed()
+        self.sender.is_closed()
     }
 
     /// Sends a request and waits for the full response. Fails if the body exceeds `body_bytes_max`.
@@ -59,12 +66,10 @@ impl Connection {
         request: Request<Bytes>,
         body_bytes_max: usize,
     ) -> Result<Response<Bytes>, Error> {
-        self.0.ready().await.map_err(Error::NoResponse)?;
-        let response = self
-            .0
-            .send_request(request.map(Full::new))
-            .await
-            .map_err(Error::NoResponse)?;
+        let response = match self.start(request).await {
+            Ok(response) => response,
+            Err(error) => return Err(Error::NoResponse(self.cause_of(error).await)),
+        };
 
         let (head, body) = response.into_parts();
         let body = Limited::new(body, body_bytes_max)
@@ -72,6 +77,22 @@ impl Connection {
             .await
             .map_err(Error::Body)?;
         Ok(Response::from_parts(head, body.to_bytes()))
+    }
+
+    async fn start(&mut self, request: Request<Bytes>) -> hyper::Result<Response<Incoming>> {
+        self.sender.ready().await?;
+        self.sender.send_request(request.map(Full::new)).await
+    }
+
+    /// If the connection has failed before the request began, only its task knows why.
+    async fn cause_of(&mut self, error: hyper::Error) -> hyper::Error {
+        if (error.is_closed() || error.is_canceled())
+            && let Some(task) = self.task.take()
+            && let Ok(Err(cause)) = task.await
+        {
+            return cause;
+        }
+        error
     }
 }
 

@@ -4,8 +4,9 @@ use std::fmt;
 
 use anyhow::anyhow;
 use bytes::Bytes;
-use cartwheel_node::AdminError;
+use cartwheel_http::Error;
 use cartwheel_node::data::UserBytes;
+use cartwheel_node::{AdminError, tls_cause};
 use cartwheel_riak::ErrorCode;
 use http::{Method, Response};
 
@@ -47,6 +48,68 @@ impl Client {
         }
     }
 
+    /// Returns the error for a request that was not sent, and that a running node would not get either.
+    pub(super) fn misconfigured(&self, why: &str, advice: &'static str) -> NoResponse {
+        NoResponse {
+            advice,
+            ..self.unsent(why)
+        }
+    }
+
+    pub(super) fn unanswered(&self, why: &str) -> NoResponse {
+        NoResponse {
+            is_sent: true,
+            ..self.unsent(why)
+        }
+    }
+
+    /// Returns the error for a connection that has ended during a request.
+    pub(super) fn broken(&self, error: &Error) -> NoResponse {
+        let error = match error {
+            Error::Body(error) => return self.unanswered(&format!("truncated response: {error}")),
+            Error::NoResponse(error) => error,
+        };
+
+        if error.is_parse() {
+            return self.unanswered(
+                "not an HTTP port; it may be the node's protocol buffers port, or need https://",
+            );
+        }
+        match tls_cause(error) {
+            Some(cause) if self.certificate_user().is_some() => NoResponse {
+                advice: "check --certificate, and the clocks of both machines",
+                ..self.unanswered(&format!("TLS: {cause}"))
+            },
+            Some(cause) => self.unanswered(&format!("TLS: {cause}")),
+            None => self.unanswered(&format!("connection lost: {error}")),
+        }
+    }
+
+    fn certificate_user(&self) -> Option<&str> {
+        Some(&self.tls.as_ref()?.identity.as_ref()?.user)
+    }
+
+    /// Explains a 401. The node does not tell, because that would help to guess logins.
+    fn why_unauthenticated(&self) -> String {
+        match (&self.credentials, self.certificate_user()) {
+            (Some(_), None) if self.lacks_password => {
+                "rejected the user, for whom CARTWHEEL_PASSWORD is not set".to_owned()
+            }
+            (Some(_), _) => {
+                "rejected the user or the password in CARTWHEEL_PASSWORD; see the node's log for details"
+                    .to_owned()
+            }
+            (None, Some(user)) => format!(
+                "rejected the certificate's user {user:?}, who must exist, and have a source with the method \
+                 `certificate` for this machine; the node's log says which is missing. A proxy that ends TLS \
+                 passes no certificate on"
+            ),
+            (None, None) => {
+                "requires authentication; use --user and CARTWHEEL_PASSWORD, or --certificate".to_owned()
+            }
+        }
+    }
+
     /// Formats an error response from the Riak API, whose errors are plain text.
     pub fn failure_of_riak(&self, response: &Response<Bytes>) -> anyhow::Error {
         let details = response
@@ -71,14 +134,14 @@ impl Client {
         }
 
         let why = match response.status().as_u16() {
-            401 if self.credentials.is_some() => {
-                "rejected the user or the password in CARTWHEEL_PASSWORD; see the node's log for details"
-                    .to_owned()
-            }
-            401 => "requires authentication; use --user and CARTWHEEL_PASSWORD, or --certificate".to_owned(),
+            401 => self.why_unauthenticated(),
             403 => String::from_utf8_lossy(response.body()).into_owned(),
             426 => "security is on; use --node with its https address, and --ca".to_owned(),
             503 if let Some(why) = one_line(response.body()) => why.to_owned(),
+            413 => "the request is too large for a proxy in front of the node; raise its limit, which nginx calls \
+                    client_max_body_size"
+                .to_owned(),
+            502..=504 => format!("responded with {}; a proxy there seems to reach no node in time", response.status()),
             _ => format!("responded with {}; is it a Cartwheel node?", response.status()),
         };
         anyhow!("{self}: {why}")

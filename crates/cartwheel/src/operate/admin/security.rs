@@ -6,8 +6,8 @@ use std::process::ExitCode;
 use anyhow::Result;
 use cartwheel_node::{RoleReport, SecurityReport, SecurityRequest, SourceReport};
 
-use super::arguments;
 use super::grid::Grid;
+use super::{add_user, arguments};
 use crate::common::client::Client;
 use crate::common::output::{print_line, print_progress, print_refusal, report_bad_input};
 use crate::common::survey::active_members;
@@ -21,7 +21,7 @@ pub enum Command {
     /// Show whether security is enabled.
     Status,
     /// Add a user (options: `password=PASSWORD`, `groups=GROUP[,GROUP]`).
-    AddUser(GranteeArgs),
+    AddUser(add_user::Args),
     /// Change a user. Omitted options are left unchanged.
     AlterUser(GranteeArgs),
     /// Delete a user and its permissions.
@@ -87,7 +87,7 @@ pub async fn run(command: Command, client: &Client) -> Result<ExitCode> {
     let request = match command {
         Command::Enable => return enable(client).await,
         Command::Disable => Ok(SecurityRequest::Disable),
-        Command::AddUser(named) => role(&named).map(SecurityRequest::AddUser),
+        Command::AddUser(args) => return add_user::run(&args, client).await,
         Command::AlterUser(named) => role(&named).map(SecurityRequest::AlterUser),
         Command::DelUser(named) => role(&named).map(SecurityRequest::DelUser),
         Command::AddGroup(named) => role(&named).map(SecurityRequest::AddGroup),

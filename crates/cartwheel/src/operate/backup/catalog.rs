@@ -1,6 +1,6 @@
 //! `cartwheel backup list` and `prune`, for the backups in a folder or on the nodes.
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeMap;
 use std::path::{Path, PathBuf};
 use std::time::Duration;
 
@@ -10,7 +10,7 @@ use cartwheel_store::size_of_tree;
 use indicatif::HumanBytes;
 use serde::Serialize;
 
-use super::retention::successors;
+use super::retention::{self, obsolete, successors};
 use crate::common::backup_folder::{self, MANIFEST, Manifest, State};
 use crate::common::client::Client;
 use crate::common::duration::{age, date};
@@ -36,6 +36,10 @@ pub struct Backup {
     /// Whether the backup has all members.
     complete: bool,
     pub usable: bool,
+    pub protected: bool,
+    /// Whether this command has read the whole backup, and found it intact.
+    #[serde(skip)]
+    pub is_verified: bool,
     #[serde(skip)]
     pub state: State,
     /// Whether any member is finished, so that values can be read from it.
@@ -58,6 +62,8 @@ impl Backup {
         Self {
             name: path.display().to_string(),
             bytes: size_of_tree(&path),
+            protected: backup_folder::is_protected(&path),
+            is_verified: false,
             path,
             complete: usable && missing.is_empty(),
             usable,
@@ -85,6 +91,8 @@ impl Backup {
             bytes: 0,
             complete: false,
             usable: false,
+            protected: false,
+            is_verified: false,
             state: State::Insufficient,
             has_values: false,
             follows_loss: false,
@@ -107,6 +115,22 @@ impl Backup {
             self.complete = true;
             self.usable = true;
             self.state = State::Usable;
+        }
+    }
+
+    /// Records the result of reading the whole backup. A corrupt one is no longer usable.
+    pub fn on_verified(&mut self, result: Result<()>) {
+        match result {
+            Ok(()) => self.is_verified = true,
+            Err(why) => {
+                warn(&format!(
+                    "{} may be corrupt, and does not count as a backup: {why}",
+                    self.name
+                ));
+                self.usable = false;
+                self.complete = false;
+                self.state = State::Damaged;
+            }
         }
     }
 
@@ -198,13 +222,14 @@ impl Catalog {
     pub fn table(&self) -> String {
         let mut table = Table::new(["backup", "cluster", "began", "age", "size", "state"]);
         for backup in &self.backups {
+            let protection = if backup.protected { "; protected" } else { "" };
             table.row(&[
                 &backup.name,
                 &backup.cluster,
                 &date(backup.began_ms),
                 &age(backup.began_ms),
                 &HumanBytes(backup.bytes),
-                &backup.describe_state(),
+                &(backup.describe_state() + protection),
             ]);
         }
 
@@ -215,21 +240,31 @@ impl Catalog {
         }
     }
 
-    /// Verifies the newest usable backup of each cluster for which `obsolete` has a backup with readable
-    /// values.
-    pub fn verify_successors(&self, obsolete: &[&Backup]) -> Result<()> {
-        let with_values = obsolete.iter().filter(|backup| backup.has_values);
-        let newest = with_values.filter_map(|backup| successors(&self.backups, backup).next());
-        for path in BTreeSet::from_iter(newest.map(|backup| &backup.path)) {
-            super::verify::verify_all(path).map_err(|why| unverified(&why))?;
+    /// Verifies each usable backup that `prune` would keep in place of an older one. Fails if the newest of a
+    /// cluster is corrupt.
+    pub async fn verify_survivors(&mut self, keep: usize) -> Result<()> {
+        while let Some(index) = retention::unverified_survivor(&self.backups, &obsolete(&self.backups, keep))
+        {
+            let backup = &self.backups[index];
+            let result = if self.nodes.is_empty() {
+                super::verify::verify_all(&backup.path).map(drop)
+            } else {
+                // All members verify before any deletes. Otherwise one could delete its part of the last good
+                // backup before another finds that this one is damaged.
+                let _bar = spinner("verifying a backup");
+                self.prune_on_nodes(&backup.name, &[]).await
+            };
+
+            if successors(&self.backups, backup).next().is_none() {
+                result.as_ref().map_err(unverified)?;
+            }
+            self.backups[index].on_verified(result);
         }
         Ok(())
     }
 
-    /// Deletes `obsolete` backups, after verifying the newest usable one.
     pub async fn delete(&self, obsolete: &[&Backup]) -> Result<()> {
         if self.nodes.is_empty() {
-            self.verify_successors(obsolete)?;
             for backup in obsolete {
                 backup_folder::delete(&backup.path)?;
             }
@@ -239,17 +274,10 @@ impl Catalog {
         let newest = obsolete
             .iter()
             .find_map(|backup| successors(&self.backups, backup).next());
-        let Some(Backup { name: keep, .. }) = newest else {
-            return Ok(());
-        };
-
-        let _bar = spinner("verifying the newest backup");
-        // First have every member verify its part of `keep`, without deleting anything. Otherwise one member
-        // could delete its part of the last good backup before another finds that `keep` is damaged.
-        self.prune_on_nodes(keep, &[])
-            .await
-            .map_err(|why| unverified(&why))?;
-        self.prune_on_nodes(keep, obsolete).await
+        match newest {
+            Some(Backup { name: keep, .. }) => self.prune_on_nodes(keep, obsolete).await,
+            None => Ok(()),
+        }
     }
 
     async fn prune_on_nodes(&self, keep: &str, obsolete: &[&Backup]) -> Result<()> {

@@ -3,11 +3,11 @@
 use super::catalog::Backup;
 use crate::common::backup_folder::{State, is_recent};
 
-/// Returns the later usable backups of the same cluster.
+/// Returns the later usable backups of the same cluster, except for protected ones.
 pub fn successors<'a>(backups: &'a [Backup], of: &'a Backup) -> impl Iterator<Item = &'a Backup> {
     backups.iter().filter(move |other| {
         let is_same_cluster = other.cluster == of.cluster && other.identity == of.identity;
-        other.usable && other.began_ms > of.began_ms && is_same_cluster
+        other.usable && !other.protected && other.began_ms > of.began_ms && is_same_cluster
     })
 }
 
@@ -16,7 +16,7 @@ pub fn successors<'a>(backups: &'a [Backup], of: &'a Backup) -> impl Iterator<It
 pub fn obsolete(backups: &[Backup], keep: usize) -> Vec<&Backup> {
     let mut obsolete = Vec::new();
     for backup in backups {
-        if is_last_without_loss(backups, backup) {
+        if backup.protected || is_last_without_loss(backups, backup) {
             continue;
         }
 
@@ -40,6 +40,20 @@ pub fn surplus(backups: &[Backup], places: usize) -> Vec<&Backup> {
     ranked.sort_by_key(|backup| !backup.usable);
     surplus.extend(ranked.into_iter().skip(places).rev());
     surplus
+}
+
+/// Returns the index of the newest backup that would stay in place of one of the `doomed`, and is only assumed to
+/// be usable.
+pub fn unverified_survivor(backups: &[Backup], doomed: &[&Backup]) -> Option<usize> {
+    let mut survivors = Vec::new();
+    for backup in doomed.iter().filter(|backup| backup.has_values) {
+        survivors.extend(successors(backups, backup));
+    }
+
+    let is_among = |backup: &Backup, list: &[&Backup]| list.iter().any(|other| other.name == backup.name);
+    backups
+        .iter()
+        .position(|backup| !backup.is_verified && is_among(backup, &survivors) && !is_among(backup, doomed))
 }
 
 /// Returns the index of the newest usable backup from before a loss of data.
@@ -103,6 +117,33 @@ mod tests {
         backups[1].follows_loss = true;
         assert_eq!(names(&obsolete(&backups, 1)), ["1", "3"]);
         assert_eq!(last_before_loss(&backups), Some(2));
+    }
+
+    #[test]
+    fn a_protected_backup_stays_and_takes_no_place() {
+        let mut backups = nights(&[Usable; 5]);
+        backups[0].protected = true;
+        backups[4].protected = true;
+        assert_eq!(names(&obsolete(&backups, 2)), ["3"]);
+    }
+
+    #[test]
+    fn only_the_backups_that_displace_another_are_verified() {
+        let mut backups = nights(&[Usable; 4]);
+        assert_eq!(unverified_survivor(&backups, &obsolete(&backups, 4)), None);
+
+        let mut verified = Vec::new();
+        while let Some(index) = unverified_survivor(&backups, &obsolete(&backups, 2)) {
+            verified.push(index);
+            let is_corrupt = index == 1;
+            backups[index].on_verified(if is_corrupt {
+                Err(anyhow::anyhow!("a flipped bit"))
+            } else {
+                Ok(())
+            });
+        }
+        assert_eq!(verified, [0, 1, 2]);
+        assert_eq!(names(&obsolete(&backups, 2)), ["3"]);
     }
 
     #[test]

@@ -8,7 +8,7 @@ use std::os::unix::fs::OpenOptionsExt;
 use std::path::{Path, PathBuf};
 use std::time::{Duration, SystemTime};
 
-use anyhow::{Error, Result, anyhow, bail};
+use anyhow::{Result, anyhow, bail};
 use rcgen::{
     BasicConstraints, CertificateParams, DistinguishedName, DnType, ExtendedKeyUsagePurpose, IsCa, Issuer,
     KeyPair, KeyUsagePurpose, SanType,
@@ -27,9 +27,20 @@ pub struct Authority {
     verifier: Verifier,
 }
 
+/// A certificate and its key, in PEM format.
+pub struct Pair {
+    pub certificate: String,
+    pub key: String,
+}
+
 impl Authority {
     /// Creates a certificate authority in `dir` and returns the paths of the new files.
     pub fn make(dir: &Path, days: u32) -> Result<Vec<PathBuf>> {
+        let Pair { certificate, key } = Self::generate(days)?;
+        write_pair(dir, FILE_NAME, &certificate, &key)
+    }
+
+    pub fn generate(days: u32) -> Result<Pair> {
         let key = KeyPair::generate()?;
 
         // The id distinguishes this authority from others, which could otherwise have the same name.
@@ -44,19 +55,27 @@ impl Authority {
         params.is_ca = IsCa::Ca(BasicConstraints::Constrained(0));
         params.key_usages = vec![KeyUsagePurpose::KeyCertSign, KeyUsagePurpose::CrlSign];
 
-        let certificate = params.self_signed(&key)?;
-        write_pair(dir, FILE_NAME, &certificate.pem(), &key.serialize_pem())
+        Ok(Pair {
+            certificate: params.self_signed(&key)?.pem(),
+            key: key.serialize_pem(),
+        })
     }
 
     pub fn open(dir: &Path) -> Result<Self> {
         let [certificate, key] = ["pem", "key"].map(|end| dir.join(format!("{FILE_NAME}.{end}")));
         let pair = KeyPair::from_pem(&read(&key)?)
             .map_err(|error| anyhow!("{}: contains no private key: {error}", key.display()))?;
+        Self::new(&read(&certificate)?, pair).map_err(|why| anyhow!("{}: {why}", certificate.display()))
+    }
 
-        let unusable = |why: Error| anyhow!("{}: {why}", certificate.display());
-        let verifier = Verifier::new(&read(&certificate)?, pair.public_key_raw()).map_err(unusable)?;
-        let issuer = Issuer::from_ca_cert_der(&verifier.authority, pair)
-            .map_err(|error| unusable(anyhow!("contains no CA certificate: {error}")))?;
+    pub fn of_pair(Pair { certificate, key }: &Pair) -> Result<Self> {
+        Self::new(certificate, KeyPair::from_pem(key)?)
+    }
+
+    fn new(certificate: &str, key: KeyPair) -> Result<Self> {
+        let verifier = Verifier::new(certificate, key.public_key_raw())?;
+        let issuer = Issuer::from_ca_cert_der(&verifier.authority, key)
+            .map_err(|error| anyhow!("contains no CA certificate: {error}"))?;
         Ok(Self { issuer, verifier })
     }
 
@@ -67,6 +86,12 @@ impl Authority {
             bail!("{name:?} cannot be used as a file name next to {FILE_NAME}.pem");
         }
 
+        let Pair { certificate, key } = self.sign(name, hosts, days)?;
+        write_pair(dir, name, &certificate, &key)
+    }
+
+    /// Like [`issue`](Self::issue), but writes no files.
+    pub fn sign(&self, name: &str, hosts: Option<&[String]>, days: u32) -> Result<Pair> {
         let mut params = leaf_params(name, hosts, days)?;
         let key = KeyPair::generate()?;
         let outlives_authority = params.not_after > self.verifier.expires;
@@ -80,7 +105,6 @@ impl Authority {
             anyhow!("the certificate for {name:?} would not verify, so nothing was written: {why}")
         })?;
 
-        let files = write_pair(dir, name, &certificate.pem(), &key.serialize_pem())?;
         if outlives_authority {
             let at = humantime::format_rfc3339_seconds(self.verifier.expires);
             print_progress(&format!(
@@ -88,7 +112,10 @@ impl Authority {
                 counted(days as usize, "day")
             ));
         }
-        Ok(files)
+        Ok(Pair {
+            certificate: certificate.pem(),
+            key: key.serialize_pem(),
+        })
     }
 }
 

@@ -156,6 +156,8 @@ fn condition_of(member: &MemberReport, report: &Report) -> MemberCondition {
     if !report.serves {
         let why = report.held_back.as_deref().unwrap_or("it is not a member");
         condition.held_back = Some(why.to_owned());
+    } else {
+        condition.held_back.clone_from(&report.draining);
     }
 
     condition.is_fetching = member.recovering || report.recovering + report.fetches > 0;

@@ -1,8 +1,8 @@
 //! The text that the `cartwheel cluster` commands print.
 
 use cartwheel_node::{
-    AdminAnswer, ChangeKind, ChangeReport, ClusterReport, MemberState, PlanReport, Report, RingPhase,
-    RingReport, TransferReport,
+    AdminAnswer, ChangeKind, ChangeReport, ClusterReport, MemberState, PlanReport, ReloadReport, Report,
+    RingPhase, RingReport, TransferReport,
 };
 
 use super::space;
@@ -18,7 +18,9 @@ pub fn status(report: &ClusterStatus) -> String {
     let cluster = &report.cluster;
     let mut lines = vec![headline(cluster), member_table(report).to_string()];
     lines.extend(report.backup_line());
+    lines.extend(report.versions_line());
     lines.extend(report.health_lines());
+    lines.extend(report.note_lines());
 
     let with_old_ring: Vec<&str> = active_members(cluster)
         .filter(|member| !member.knows_ring)
@@ -238,6 +240,25 @@ fn owner_cell(ring: &RingReport, partition: usize) -> String {
         Some(next) if next[partition] != *owner => format!("{owner}->{}", next[partition]),
         _ => owner.clone(),
     }
+}
+
+pub fn reload(
+    ReloadReport {
+        applied,
+        needs_restart,
+    }: &ReloadReport,
+) -> String {
+    let mut lines = Vec::new();
+    if !applied.is_empty() {
+        lines.push(format!("applied: {}", applied.join(", ")));
+    }
+    if !needs_restart.is_empty() {
+        lines.push(format!("needs a restart: {}", needs_restart.join(", ")));
+    }
+    if lines.is_empty() {
+        lines.push("no setting has changed".to_owned());
+    }
+    lines.join("\n")
 }
 
 pub fn hints(survey: &Survey) -> String {

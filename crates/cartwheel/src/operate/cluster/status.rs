@@ -6,7 +6,7 @@ use std::process::ExitCode;
 use anyhow::Result;
 use bytes::Bytes;
 use cartwheel_node::backups::LastBackups;
-use cartwheel_node::{ClusterReport, Endpoint, MemberHealth, MemberReport};
+use cartwheel_node::{ClusterReport, Endpoint, MemberHealth, MemberNotes, MemberReport};
 use http::{Method, StatusCode};
 use serde::Serialize;
 
@@ -67,13 +67,57 @@ impl ClusterStatus {
         Some(line)
     }
 
+    fn notes(&self) -> impl Iterator<Item = (&str, &MemberNotes)> {
+        self.health.iter().filter_map(|(name, health)| match health {
+            MemberHealth::Known(health) => Some((name.as_str(), &health.notes)),
+            MemberHealth::Unknown { .. } => None,
+        })
+    }
+
+    /// Returns which members run which release, if they differ.
+    pub fn versions_line(&self) -> Option<String> {
+        let mut members_by_version: BTreeMap<_, Vec<&str>> = BTreeMap::new();
+        for (name, notes) in self.notes() {
+            let version = notes.version.as_deref().unwrap_or("a release before 0.1.5");
+            members_by_version.entry(version).or_default().push(name);
+        }
+        if members_by_version.len() < 2 {
+            return None;
+        }
+
+        let groups: Vec<String> = members_by_version
+            .iter()
+            .map(|(version, names)| format!("{version} on {}", names.join(" ")))
+            .collect();
+        Some(format!("releases are mixed: {}", groups.join("; ")))
+    }
+
+    /// Returns a line for each thing that waits for an operator, without failing a check.
+    pub fn note_lines(&self) -> Vec<String> {
+        let mut lines = Vec::new();
+        for (name, notes) in self.notes() {
+            if !notes.needs_restart.is_empty() {
+                lines.push(format!(
+                    "{name} needs a restart for {}",
+                    notes.needs_restart.join(", ")
+                ));
+            }
+            for path in &notes.quarantined {
+                lines.push(format!(
+                    "{name} has set old data aside in {path}; read it back or delete it (docs/operate/disks.md)"
+                ));
+            }
+        }
+        lines
+    }
+
     /// Returns the member's cell in the `health` column.
     pub fn health_cell(&self, member: &MemberReport) -> String {
         match self.health.get(&member.name) {
             None => "-".to_owned(),
             Some(MemberHealth::Unknown { .. }) => "unknown".to_owned(),
             Some(MemberHealth::Known(health)) => {
-                let failed: Vec<&str> = health.failed().map(|check| check.name.as_str()).collect();
+                let failed: Vec<&str> = health.report.failed().map(|check| check.name.as_str()).collect();
                 if failed.is_empty() {
                     "ok".to_owned()
                 } else {
@@ -98,7 +142,7 @@ impl ClusterStatus {
                     lines.push(format!("health of {name} is unknown: {error}"));
                 }
                 MemberHealth::Known(health) => {
-                    for check in health.failed() {
+                    for check in health.report.failed() {
                         if loss.is_none() || !check.is_cluster_wide() {
                             lines.push(check.describe(name));
                         }

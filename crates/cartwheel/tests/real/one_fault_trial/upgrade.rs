@@ -1,4 +1,4 @@
-//! A rolling upgrade, as in `docs/operate/upgrades.md`, in which an old node stops calling a member.
+//! A rolling upgrade, as in `docs/operate/release-notes.md`, in which an old node stops calling a member.
 
 use std::fs;
 use std::thread::sleep;

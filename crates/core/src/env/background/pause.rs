@@ -43,7 +43,9 @@ impl LastStep {
     /// Returns the time that the foreground requests since the previous step could use. A node has received
     /// `requests` in all.
     pub(super) fn demand(self, requests: u64) -> Duration {
-        PAUSE_PER_REQUEST * u32::try_from(requests - self.requests).unwrap_or(u32::MAX)
+        // The count starts again if throttling is turned off and on.
+        let new_requests = requests.saturating_sub(self.requests);
+        PAUSE_PER_REQUEST * u32::try_from(new_requests).unwrap_or(u32::MAX)
     }
 
     /// Returns the pause after this step, which ends at `now`. Step and pause together take no longer than

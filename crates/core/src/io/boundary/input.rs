@@ -4,6 +4,7 @@ use alloc::borrow::Cow;
 
 use super::{AdminRequest, ClientRequest};
 use crate::io::message::envelope::Message;
+use crate::io::node_config::BackgroundLimits;
 use crate::io::storage::completion::StorageCompletion;
 use crate::model::bucket::quorum::Quorum;
 use crate::model::id::NodeId;
@@ -35,6 +36,8 @@ pub enum Input {
     Clock(ClockReading),
     /// The start of a listing that fails unless it reads this many homes of each partition.
     ListingWithPr(ListingRequest, Quorum),
+    /// New limits, which must be valid in a [`Config`](crate::Config).
+    BackgroundLimits(BackgroundLimits),
 }
 
 impl Input {
@@ -46,14 +49,14 @@ impl Input {
         }
     }
 
-    /// Returns the input as it appears in traces, where every get is a client request and clock readings are
-    /// omitted.
+    /// Returns the input as it appears in traces, where every get is a client request and clock readings and
+    /// limits are omitted.
     #[inline]
     pub fn traced(&self) -> Option<Cow<'_, Self>> {
         match self {
             Self::GetForWrite(request) => Some(Cow::Owned(Self::Client(request.clone()))),
             Self::ListingWithPr(request, _) => Some(Cow::Owned(Self::Coverage(request.clone()))),
-            Self::Clock(_) => None,
+            Self::Clock(_) | Self::BackgroundLimits(_) => None,
             _ => Some(Cow::Borrowed(self)),
         }
     }

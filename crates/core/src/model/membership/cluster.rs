@@ -213,6 +213,12 @@ impl Cluster {
         self.status(node).is_some_and(MemberStatus::is_active)
     }
 
+    /// Returns whether `node` is leaving, and is no longer a home of any partition.
+    #[doc(hidden)]
+    pub fn is_relieved(&self, node: NodeId) -> bool {
+        self.status(node) == Some(MemberStatus::Leaving) && !self.ring.members().contains(&node)
+    }
+
     /// Returns all nodes except those that have left or were removed, in ID order.
     pub fn remaining_nodes(&self) -> impl Iterator<Item = NodeId> + '_ {
         self.members.roster().remaining.iter().copied()

@@ -1,5 +1,7 @@
 //! Generators for a node's inputs and settings.
 
+use cartwheel_core::internal::BackgroundLimits;
+
 use super::*;
 
 fn any_quorum(g: &mut Gen) -> Quorum {
@@ -230,6 +232,7 @@ pub(super) fn node_input(g: &mut Gen) -> Input {
     match input(g) {
         Input::Client(request) if below(g, 4) == 0 => Input::GetForWrite(request),
         Input::Coverage(request) if any(g) => Input::ListingWithPr(request, any_quorum(g)),
+        Input::Timeout if below(g, 4) == 0 => Input::BackgroundLimits(BackgroundLimits::of(&config(g))),
         Input::Timeout if any(g) => {
             let asked = Now {
                 monotonic: Instant(any(g)),
@@ -245,6 +248,7 @@ pub(super) fn node_config(g: &mut Gen) -> NodeConfig {
     let mut config = NodeConfig::from(config(g));
     config.fallbacks_fill_reads = any(g);
     config.founding_wait = span(g);
+    config.leave_wait = span(g);
     config.storage_wait_max = option(g, span);
     config.tombstone_retention = option(g, span);
     config.announces_features = any(g);

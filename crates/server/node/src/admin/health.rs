@@ -9,12 +9,29 @@ use crate::peers::inquiry::{Content, InquiryError};
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(untagged)]
 pub enum MemberHealth {
-    Known(HealthReport),
+    Known(KnownHealth),
     Unknown { error: String },
 }
 
+/// A member's checks, and the fields of its [`Report`](crate::Report) that its operator should know of.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct KnownHealth {
+    #[serde(flatten)]
+    pub report: HealthReport,
+    #[serde(flatten)]
+    pub notes: MemberNotes,
+}
+
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(default)]
+pub struct MemberNotes {
+    pub version: Option<String>,
+    pub needs_restart: Vec<String>,
+    pub quarantined: Vec<String>,
+}
+
 impl MemberHealth {
-    /// Parses only the health, because the rest of the summary differs between releases.
+    /// Parses only these parts, because the rest of the summary differs between releases.
     pub(crate) fn of_summary(summary: Content) -> Self {
         #[derive(Deserialize)]
         struct Summary {
@@ -23,14 +40,17 @@ impl MemberHealth {
         #[derive(Deserialize)]
         struct Status {
             health: Option<HealthReport>,
+            #[serde(flatten)]
+            notes: MemberNotes,
         }
 
         let health = summary.and_then(|json| {
-            let summary: Summary = serde_json::from_slice(&json)?;
-            summary.status.health.ok_or(InquiryError::NoHealth)
+            let Status { health, notes } = serde_json::from_slice::<Summary>(&json)?.status;
+            let report = health.ok_or(InquiryError::NoHealth)?;
+            Ok(KnownHealth { report, notes })
         });
         match health {
-            Ok(report) => Self::Known(report),
+            Ok(known) => Self::Known(known),
             Err(error) => Self::Unknown {
                 error: error.to_string(),
             },

@@ -22,7 +22,19 @@ use crate::tls::CertificateReport;
 pub struct Report {
     #[serde(flatten)]
     pub about: NodeInfo,
+    /// The node's release. `None` before 0.1.5.
+    #[serde(default)]
+    pub version: Option<String>,
     pub serves: bool,
+    /// Why the node tells load balancers to avoid it for good, if it does.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub draining: Option<String>,
+    /// The settings that had changed at the last reload, and that only a restart applies.
+    #[serde(default)]
+    pub needs_restart: Vec<String>,
+    /// The paths of earlier data directories that the node has set aside.
+    #[serde(default)]
+    pub quarantined: Vec<String>,
     /// Why the node is being held back from participating in the cluster, if it is.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub held_back: Option<String>,
@@ -91,6 +103,10 @@ pub struct Report {
     /// Empty if TLS is not configured.
     #[serde(default)]
     pub certificates: Vec<CertificateReport>,
+    /// When the latest certificate expires with which each user has logged in here, in seconds since the Unix
+    /// epoch.
+    #[serde(default)]
+    pub user_certificates: BTreeMap<String, i64>,
     #[serde(default)]
     pub strangers: RejectionReport,
 }

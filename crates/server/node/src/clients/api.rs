@@ -21,6 +21,7 @@ use tokio::time::timeout;
 use crate::admin::cluster::AdminAnswer;
 use crate::admin::error::{AdminError, AdminErrorKind};
 use crate::clients::connection::ClientConnection;
+use crate::config::live::Reloader;
 use crate::config::web_origin::WebOrigin;
 use crate::health::Health;
 use crate::metrics::Metrics;
@@ -56,7 +57,11 @@ pub(crate) struct ClientApi {
     pub settings: CommonSettings,
     /// Limits concurrent requests that fan out to all members.
     pub surveys: Semaphore,
+    pub data: PathBuf,
     pub backups: PathBuf,
+    pub reloader: Reloader,
+    /// Whether `/ping` fails whenever `/health/checks` does, and not only while the node drains.
+    pub ping_follows_health: bool,
     pub damaged_files: Arc<AtomicU64>,
     pub gate: Arc<Gate>,
     /// The origins of web pages that may change data on this node.
@@ -115,15 +120,16 @@ impl ClientApi {
     /// Counts a rejected client under `label` and logs the reason, subject to a rate limit.
     pub fn log_rejection(&self, from: SocketAddr, label: &'static str, reason: &str) {
         self.rejections.count_connection(label);
-        if let Some(unsaid) = self.rejections.clients.count() {
+        if let Some(unsaid) = self.rejections.clients.count_kind(&(from.ip(), reason)) {
             tracing::warn!(%from, reason, unsaid, "client turned away");
         }
     }
 
     /// Counts a rejected request and logs the reason, subject to a rate limit.
     pub fn log_refusal(&self, origin: &Origin, reason: &DenialReason) {
-        if let Some(unsaid) = self.rejections.clients.count() {
-            tracing::warn!(from = %origin.address, reason = reason.to_string(), unsaid, "request refused");
+        let reason = reason.to_string();
+        if let Some(unsaid) = self.rejections.clients.count_kind(&(origin.address, &reason)) {
+            tracing::warn!(from = %origin.address, reason, unsaid, "request refused");
         }
     }
 

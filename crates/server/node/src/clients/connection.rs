@@ -60,6 +60,7 @@ impl ClientConnection {
                 self.origin.proof = proof;
                 Ok(stream)
             }
+            Ok(Err(why)) if why.is_hang_up() => Err(ConnectionEnd::Broken(why.to_string())),
             Ok(Err(why)) => Err(ConnectionEnd::Rejected("tls", format!("TLS: {why}"))),
             Err(_) => Err(ConnectionEnd::Rejected(
                 "timeout",

@@ -66,13 +66,18 @@ impl ConfigFile {
         }
     }
 
-    fn check_listeners(&self) -> Result<(), ConfigError> {
-        let listeners = [
+    /// Returns the addresses on which the node listens, with their keys.
+    pub(crate) fn listeners(&self) -> [(&'static str, Option<SocketAddr>); 4] {
+        [
             ("http", Some(self.http)),
             ("peer", Some(self.peer)),
             ("pb", self.pb),
             ("https", self.https),
-        ];
+        ]
+    }
+
+    fn check_listeners(&self) -> Result<(), ConfigError> {
+        let listeners = self.listeners();
         for (index, &(key, address)) in listeners.iter().enumerate() {
             // With port 0, the operating system chooses a free port.
             let Some(address) = address.filter(|address| address.port() != 0) else {
@@ -191,6 +196,8 @@ impl ConfigFile {
         check_if_set("swim_interval_ms", self.swim_interval_ms, 10..=TIME_LIMIT_MS)?;
         check_if_set("start_wait_ms", self.start_wait_ms, TIME_MS_OR_ZERO)?;
         check_if_set("founding_wait_ms", self.founding_wait_ms, TIME_MS_OR_ZERO)?;
+        check_if_set("stop_wait_ms", self.stop_wait_ms, TIME_MS_OR_ZERO)?;
+        check_if_set("leave_wait_ms", self.leave_wait_ms, TIME_MS_OR_ZERO)?;
         check_if_set("handoff_interval_ms", self.handoff_interval_ms, TIME_MS)?;
 
         check_if_set("handoff_batch_max", self.handoff_batch_max, 1..=1 << 16)?;

@@ -29,7 +29,7 @@ impl ConfigFile {
         self
     }
 
-    fn paths(&mut self) -> impl Iterator<Item = &mut PathBuf> {
+    pub(super) fn paths(&mut self) -> impl Iterator<Item = &mut PathBuf> {
         let peers = self
             .tls
             .iter_mut()

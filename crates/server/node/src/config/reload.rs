@@ -19,7 +19,7 @@ use crate::util::sync::lock;
 
 pub(crate) const RELOAD_INTERVAL: Duration = Duration::from_secs(2);
 /// A reload that takes this long counts as failed.
-const READ_TIMEOUT: Duration = Duration::from_secs(3);
+pub(super) const READ_TIMEOUT: Duration = Duration::from_secs(3);
 
 #[derive(Debug)]
 pub(crate) struct FileContent {

@@ -47,6 +47,8 @@ pub(crate) enum Facts {
 pub(crate) struct NodeFacts {
     /// Why the node is not serving client requests.
     pub not_serving: Option<String>,
+    /// Whether the node has left its cluster or was removed, or is only waiting to leave.
+    pub is_departing: bool,
     /// The number of nodes that a get or put needs with the default quorums.
     pub quorum: usize,
     /// The other active members.

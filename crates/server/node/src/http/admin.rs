@@ -14,6 +14,7 @@
 //! | `POST backup` | copies this node's data to its `backups` directory ([`BackupRequest`](crate::BackupRequest)): [`BackupReport`](crate::BackupReport) |
 //! | `GET backups`, `POST backups/prune`, `POST backups/record`, `GET cluster/backups` | see [`backups`](crate::backups) |
 //! | `POST scrub`, `POST compact` | starts verifying all of this node's files, or reclaiming the space of deleted values: [`RoundReport`] |
+//! | `POST reload` | reads this node's configuration again: [`ReloadReport`](crate::ReloadReport) |
 //! | `GET types` | the bucket types: a list of [`TypeReport`](crate::TypeReport) |
 //! | `POST types/create`, `types/activate`, `types/update` | changes a bucket type ([`TypeRequest`](crate::TypeRequest)) |
 //! | `GET props` | the properties that were set for bucket types and buckets: a list of [`PropsLine`](crate::admin::data::PropsLine) |
@@ -67,6 +68,7 @@ pub(crate) static ROUTES: &[(&str, &str)] = &[
     ("GET", "cluster/backups"),
     ("POST", "scrub"),
     ("POST", "compact"),
+    ("POST", "reload"),
     ("GET", "types"),
     ("POST", "types/create"),
     ("POST", "types/activate"),
@@ -137,6 +139,10 @@ impl ClientApi {
 
             ("POST", "scrub") => started(self.inspector.scrub()),
             ("POST", "compact") => started(self.inspector.compact()),
+            ("POST", "reload") => match self.reloader.reload().await {
+                Ok(report) => json(&report),
+                Err(why) => Err(AdminError::invalid(why)),
+            },
 
             ("GET", "types") => json(&self.send_request(NodeRequest::Types).await??),
             ("POST", "types/create") => self.create_type(parse(bodies, head, body).await?).await,

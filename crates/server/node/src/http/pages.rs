@@ -15,6 +15,7 @@
 use bytes::Bytes;
 use cartwheel_core::bucket::Bucket;
 use cartwheel_riak::ErrorCode;
+use cartwheel_riak::http::pong;
 use cartwheel_riak::serve::Unavailable;
 use http::header::{ALLOW, CACHE_CONTROL, CONTENT_SECURITY_POLICY, CONTENT_TYPE};
 use http::request::Parts;
@@ -92,10 +93,24 @@ impl ClientApi {
         })
     }
 
+    /// Responds to `/ping`, which the load balancers in front of Riak poll.
+    pub(super) fn ping(&self) -> Response {
+        if let Some(why) = self.health.why_draining() {
+            not_serving(why)
+        } else if self.ping_follows_health && !self.health.report().takes_traffic() {
+            not_serving("see /health")
+        } else {
+            pong()
+        }
+    }
+
     async fn ready(&self) -> Result<Response, AdminError> {
         let report = self.send_request(NodeRequest::Status).await?;
         if report.serves {
-            return Ok(render(StatusCode::OK, TEXT, READY));
+            return Ok(match self.health.why_draining() {
+                Some(why) => not_serving(why),
+                None => render(StatusCode::OK, TEXT, READY),
+            });
         }
 
         let code = if report.is_starting {
@@ -134,6 +149,11 @@ impl ClientApi {
         let stats = metrics::stats(&self.metrics, &report, &cluster);
         Ok(render(StatusCode::OK, JSON, stats.to_string()))
     }
+}
+
+fn not_serving(why: &str) -> Response {
+    let text = format!("use another node: {why}\n");
+    ErrorCode::NotServing.add_to(render(StatusCode::SERVICE_UNAVAILABLE, TEXT, text))
 }
 
 fn status_page() -> Response {

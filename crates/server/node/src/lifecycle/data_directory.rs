@@ -1,15 +1,12 @@
 //! Opening and repairing the data directory. Everything here blocks on the disk, possibly for minutes.
 
 use std::sync::Arc;
-use std::time::Duration;
 
 use cartwheel_core::Boot;
 use cartwheel_core::internal::StorageCompletion;
 use cartwheel_core::membership::Cluster;
 use cartwheel_riak::index;
-use cartwheel_store::{
-    Identity, Indexing, OpenError, OpenedStore, RebuildReport, ScrubSettings, Store, StoreHandle,
-};
+use cartwheel_store::{Identity, Indexing, OpenError, OpenedStore, RebuildReport, Store, StoreHandle};
 use tokio::sync::mpsc;
 
 use super::start_error::StartError;
@@ -17,16 +14,19 @@ use crate::config::Settings;
 use crate::planted_bugs::PlantedBug;
 use crate::runtime;
 
-pub(super) fn open_store(settings: &Settings) -> Result<OpenedStore, OpenError> {
-    let identity = Identity {
+pub(super) fn identity(settings: &Settings) -> Identity {
+    Identity {
         cluster: settings.file.cluster.clone(),
         node: settings.file.node.clone(),
-    };
+    }
+}
+
+pub(super) fn open_store(settings: &Settings) -> Result<OpenedStore, OpenError> {
     let indexing = Indexing {
         version: index::INDEXER_VERSION,
         indexer: index::entries,
     };
-    let opened = Store::open_indexed(&settings.file.data, &identity, indexing)?;
+    let opened = Store::open_indexed(&settings.file.data, &identity(settings), indexing)?;
     opened.keep_free(settings.file.disk_reserve_bytes);
     Ok(opened)
 }
@@ -37,14 +37,7 @@ pub(super) fn open(
     completion_sender: mpsc::UnboundedSender<Vec<StorageCompletion>>,
 ) -> Result<(Boot, StoreHandle), StartError> {
     let mut opened = open_store(settings)?;
-    let interval = match settings.file.scrub_interval_ms {
-        0 => None,
-        ms => Some(Duration::from_millis(ms)),
-    };
-    opened.scrub_regularly(ScrubSettings {
-        interval,
-        bytes_per_second: settings.file.scrub_bytes_per_second,
-    });
+    opened.scrub_regularly(settings.reloader.present().scrub);
     opened.count_damage_in(Arc::clone(&settings.damaged_files));
 
     let cluster = opened.cluster.take();
@@ -69,7 +62,7 @@ pub(super) fn open(
 }
 
 /// Checks that the configuration does not change a setting that was fixed when the cluster was bootstrapped.
-fn check_shape(settings: &Settings, cluster: &Cluster) -> Result<(), StartError> {
+pub(super) fn check_shape(settings: &Settings, cluster: &Cluster) -> Result<(), StartError> {
     let file = &settings.file;
     let kept = cluster.ring.partitions();
     for (key, asked, kept) in [
@@ -88,15 +81,11 @@ fn check_shape(settings: &Settings, cluster: &Cluster) -> Result<(), StartError>
 /// unchanged.
 pub(super) fn rebuild(settings: &Settings) -> Result<String, StartError> {
     let settings = &settings.clone().of_data();
-    let identity = Identity {
-        cluster: settings.file.cluster.clone(),
-        node: settings.file.node.clone(),
-    };
     let RebuildReport {
         records,
         gaps,
         kept_as,
-    } = Store::rebuild(&settings.file.data, &identity)?;
+    } = Store::rebuild(&settings.file.data, &identity(settings))?;
 
     let kept_as = kept_as.display();
     Ok(format!(

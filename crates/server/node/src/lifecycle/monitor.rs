@@ -55,6 +55,7 @@ fn file_facts(api: &ClientApi) -> Box<FileFacts> {
     {
         facts.not_reloaded.insert(error);
     }
+    facts.not_reloaded.extend(api.reloader.error());
     facts
 }
 

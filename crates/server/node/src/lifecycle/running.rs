@@ -2,13 +2,16 @@
 
 use std::net::SocketAddr;
 use std::pin::pin;
+use std::sync::Arc;
 use std::time::Duration;
 
 use tokio::sync::watch;
-use tokio::time::timeout;
+use tokio::time::{sleep, timeout};
 
 use super::degraded::serve_if_slow;
+use crate::clients::api::ClientApi;
 use crate::config::Settings;
+use crate::health::{Health, Phase};
 use crate::runtime;
 use crate::server::error::RunError;
 use crate::server::stopped::Stopped;
@@ -19,6 +22,8 @@ use crate::util::stop::give_up_after;
 const CLIENTS_TIMEOUT: Duration = Duration::from_secs(6);
 /// The same after the server task has failed, when connections only have errors left to send.
 const ERRORS_TIMEOUT: Duration = Duration::from_millis(250);
+/// How long a stopping node waits for its peers to take note of the stop.
+const ANNOUNCE_TIMEOUT: Duration = Duration::from_millis(500);
 /// How long a stopping node waits for its disk. Everything that it has acknowledged is durable anyway.
 const CLOSE_TIMEOUT: Duration = Duration::from_secs(10);
 
@@ -29,6 +34,7 @@ pub struct RunningNode {
     pub pb: Option<SocketAddr>,
     pub peer: SocketAddr,
     pub(super) settings: Settings,
+    pub(super) api: Arc<ClientApi>,
     /// Also owns the links to peers.
     pub(super) server: Task<Stopped>,
     pub(super) server_stop: watch::Sender<bool>,
@@ -39,11 +45,17 @@ pub struct RunningNode {
 }
 
 impl RunningNode {
-    /// Runs until `stop` completes, then shuts down gracefully: stops accepting requests, lets in-flight ones
+    /// Runs until `stop` completes, then shuts down gracefully: drains, stops accepting requests, lets in-flight ones
     /// finish, disconnects from peers, and closes the store. Fails if the node stops on its own first, or if
     /// the store cannot be closed cleanly. In every case, its addresses are free afterwards.
     pub async fn run_until(mut self, stop: impl Future<Output = ()>) -> Result<(), RunError> {
-        let mut stop = pin!(stop);
+        let health = self.settings.health.clone();
+        let stop_wait = self.settings.stop_wait();
+        health.set_phase(Phase::Running);
+        let mut stop = pin!(async {
+            stop.await;
+            drain(&health, stop_wait).await;
+        });
         let reason = tokio::select! {
             ended = &mut self.server => return self.on_server_failure(ended, stop).await,
             crash = self.supervisor.crashed() => Err(crash),
@@ -53,6 +65,9 @@ impl RunningNode {
 
         tracing::info!("stopping");
         self.stop_clients(CLIENTS_TIMEOUT).await;
+        if reason.is_ok() {
+            _ = timeout(ANNOUNCE_TIMEOUT, self.api.announce_stop()).await;
+        }
         // The server task stops only now, because the requests in flight needed it.
         self.server_stop.send_replace(true);
         let ended = (&mut self.server).await;
@@ -97,6 +112,19 @@ impl RunningNode {
         for service in &mut self.services {
             service.abort().await;
         }
+    }
+}
+
+/// Fails the health checks, and waits until load balancers have noticed that.
+async fn drain(health: &Health, wait: Duration) {
+    let took_traffic = health.report().takes_traffic();
+    health.set_phase(Phase::Stopping);
+    if took_traffic && !wait.is_zero() {
+        tracing::info!(
+            ?wait,
+            "draining: the health checks fail, and clients are still served"
+        );
+        sleep(wait).await;
     }
 }
 

@@ -14,6 +14,7 @@ use super::degraded::{serve_if_slow, serve_unavailable};
 use super::start::start;
 use super::start_error::StartError;
 use crate::config::Settings;
+use crate::health::Phase;
 use crate::runtime;
 use crate::server::error::RunError;
 use crate::tasks::catch_crash;
@@ -48,6 +49,9 @@ pub enum ServeError {
 /// The futures are boxed for the same reason as in [`start`].
 pub fn serve(settings: Settings, stop: BoxFuture<'static, ()>) -> BoxFuture<'static, Result<(), ServeError>> {
     let node = settings.file.node.clone();
+    let version = env!("CARGO_PKG_VERSION");
+    tracing::info!(node, version, commit = settings.commit, "starting");
+
     let (stopper, signal) = StopSignal::channel();
     let restarts = RestartLoop {
         settings,
@@ -160,6 +164,7 @@ impl RestartLoop {
         if !self.stop.has_fired() {
             let node = &self.settings.file.node;
             let pause = self.retries.pause(Instant::now());
+            self.settings.health.set_phase(Phase::Degraded(error.clone()));
             tracing::error!(
                 node,
                 error,
@@ -179,6 +184,7 @@ impl RestartLoop {
     async fn stay_degraded(&mut self, error: String) -> ServeError {
         if !self.stop.has_fired() {
             let node = &self.settings.file.node;
+            self.settings.health.set_phase(Phase::Degraded(error.clone()));
             tracing::error!(
                 node,
                 error,

@@ -1,6 +1,7 @@
 //! Starting a node: binding its ports, opening its store, and connecting its tasks.
 
 use std::collections::{BTreeMap, VecDeque};
+use std::convert::Infallible;
 use std::net::SocketAddr;
 use std::pin::Pin;
 use std::sync::Arc;
@@ -8,7 +9,7 @@ use std::sync::atomic::Ordering;
 use std::time::Duration;
 
 use cartwheel_core::Boot;
-use cartwheel_core::internal::{Node, Outbox};
+use cartwheel_core::internal::{BackgroundLimits, Node, Outbox};
 use cartwheel_core::membership::{BootId, MemberStatus, base_name};
 use cartwheel_store::StoreHandle;
 use tokio::net::TcpListener;
@@ -22,6 +23,7 @@ use crate::admin::report::NodeInfo;
 use crate::clients::api::{BodyLimits, ClientApi, DISK_THREADS_MAX};
 use crate::config::Settings;
 use crate::error::REJOIN_ADVICE;
+use crate::health::Phase;
 use crate::health::disk_probe::DiskProbe;
 use crate::health::links::LinkWatch;
 use crate::lifecycle::port::{ClientPort, Protocol};
@@ -37,6 +39,7 @@ use crate::security::{Gate, SharedPolicy};
 use crate::server::current_defaults::CurrentDefaults;
 use crate::server::events::EventLog;
 use crate::server::flight::Flight;
+use crate::server::hint_log::HintLog;
 use crate::server::{self, ClientCall, Inputs, MESSAGES_MAX, NodeRequest, PauseDetector, Server};
 use crate::surveys::SURVEYS_MAX;
 use crate::tasks::{Supervisor, Task};
@@ -58,6 +61,7 @@ pub fn start(settings: Settings) -> Pin<Box<dyn Future<Output = Result<RunningNo
 }
 
 async fn bind_and_open(settings: Settings) -> Result<RunningNode, StartError> {
+    settings.health.set_phase(Phase::Starting);
     let file = &settings.file;
     let http = listen("http", file.http).await?;
     let peer = listen("peer", file.peer).await?;
@@ -73,6 +77,7 @@ async fn bind_and_open(settings: Settings) -> Result<RunningNode, StartError> {
     let supervisor = Supervisor::default();
     let mut services = watch_files(&supervisor, &tls, &gate);
 
+    settings.health.set_phase(Phase::OpeningStore);
     let opening = runtime::blocking({
         let settings = settings.clone();
         let supervisor = supervisor.clone();
@@ -96,6 +101,10 @@ async fn bind_and_open(settings: Settings) -> Result<RunningNode, StartError> {
         supervisor.spawn("peer-port", listener::run(peer, inbox)),
         supervisor.spawn("disk-probe", Arc::clone(&probe).run()),
         supervisor.spawn("health", monitor::watch_node(Arc::clone(&api), probe)),
+        supervisor.spawn(
+            "apply-settings",
+            apply_live_settings(Arc::clone(&api), BackgroundLimits::of(&settings.core)),
+        ),
         supervisor.spawn("security-marker", api.gate.shared.marker.clone().save_changes()),
     ]);
 
@@ -116,6 +125,7 @@ async fn bind_and_open(settings: Settings) -> Result<RunningNode, StartError> {
         pb: pb_address,
         peer: peer_address,
         settings,
+        api: Arc::clone(&api),
         server: Task::spawn(server::TASK, server.run(inputs)),
         server_stop,
         clients: Task::spawn("client-ports", serve(ports, api, clients_signal)),
@@ -219,7 +229,10 @@ fn client_api(
         health: settings.health.clone(),
         settings: CommonSettings::of(settings),
         surveys: Semaphore::new(SURVEYS_MAX),
+        data: file.data.clone(),
         backups: file.backups.clone(),
+        reloader: settings.reloader.clone(),
+        ping_follows_health: !settings.stop_wait().is_zero(),
         bodies: BodyLimits::new(
             file.body_bytes_max as usize,
             file.bodies_bytes_max as usize,
@@ -279,6 +292,26 @@ fn watch_files(supervisor: &Supervisor, tls: &Certificates, gate: &Gate) -> Vec<
     reloaders
 }
 
+/// Passes reloaded settings to the store, and to the core, which has started with `limits`.
+async fn apply_live_settings(api: Arc<ClientApi>, mut limits: BackgroundLimits) -> Infallible {
+    let mut changes = api.reloader.subscribe();
+    loop {
+        let live = *changes.borrow_and_update();
+        _ = api
+            .with_store(move |store| store.scrub_regularly(live.scrub))
+            .await;
+        if live.background != limits {
+            limits = live.background;
+            _ = api
+                .send_request(|answer| NodeRequest::SetLimits(limits, answer))
+                .await;
+        }
+
+        // `api` keeps the channel open.
+        _ = changes.changed().await;
+    }
+}
+
 async fn serve(ports: [Option<ClientPort>; 3], api: Arc<ClientApi>, stop: StopSignal) {
     let [http, https, pb] = ports.map(|port| {
         let api = Arc::clone(&api);
@@ -292,20 +325,7 @@ async fn serve(ports: [Option<ClientPort>; 3], api: Arc<ClientApi>, stop: StopSi
     tokio::join!(http, https, pb);
 }
 
-/// Checks the files that the configuration refers to, such as certificates and users, as startup would.
-/// Unlike startup, this also fails if a certificate would be rejected, for example by peers.
-pub fn check_files(settings: &Settings) -> Result<(), StartError> {
-    let (Certificates { peers, clients }, _) = open_security(settings)?;
-    if let Some(problem) = peers.problem() {
-        return Err(StartError::Tls(problem));
-    }
-    if let Some(problem) = clients.problem() {
-        return Err(StartError::ClientTls(problem));
-    }
-    Ok(())
-}
-
-fn open_security(settings: &Settings) -> Result<(Certificates, Gate), StartError> {
+pub(super) fn open_security(settings: &Settings) -> Result<(Certificates, Gate), StartError> {
     let file = &settings.file;
     let peers = Transport::for_peers(file.tls.as_ref(), base_name(&file.node)).map_err(StartError::Tls)?;
     let clients = Transport::for_clients(file.client_tls.as_ref()).map_err(StartError::ClientTls)?;
@@ -409,6 +429,7 @@ fn server(
         about,
         counters: CounterHistory::new(Arc::clone(&settings.storage_failures)),
         events: EventLog::new(settings.core.node),
+        hint_log: HintLog::default(),
         slow: SlowRequests::new(settings.file.slow_request_ms),
         admin_calls: BTreeMap::new(),
         listings: BTreeMap::new(),

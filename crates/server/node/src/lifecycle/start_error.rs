@@ -34,6 +34,9 @@ pub enum StartError {
     Tls(FileError<TlsFileError>),
     #[error("client_tls: {0}")]
     ClientTls(FileError<TlsFileError>),
+    /// Only [`check`](crate::check) fails for an authority or an intermediate certificate.
+    #[error("{0}")]
+    Certificate(String),
     #[error("security: {0}")]
     Security(FileError<SecurityFileError>),
     #[error("cannot start the store's threads: {0}")]

@@ -131,6 +131,11 @@ impl ReportCollector {
                 report.suspected.len() as f64,
             ),
             (
+                "quarantined_directories",
+                "Earlier data directories that the node has set aside",
+                report.quarantined.len() as f64,
+            ),
+            (
                 "peers_down",
                 "Members that this node considers down",
                 report.down.len() as f64,
@@ -284,7 +289,12 @@ impl ReportCollector {
             (labels, ConstGauge::new(certificate.expires))
         });
         let help = "Expiry time of a node, intermediate or CA certificate";
-        out.family("certificate_expiry_timestamp_seconds", help, certificates)
+        out.family("certificate_expiry_timestamp_seconds", help, certificates)?;
+
+        let users = report.user_certificates.iter();
+        let users = users.map(|(user, expires)| (vec![("user", user.clone())], ConstGauge::new(*expires)));
+        let help = "Expiry time of the latest certificate with which a user has logged in at this node";
+        out.family("user_certificate_expiry_timestamp_seconds", help, users)
     }
 
     fn counters(&self, out: &mut MetricEncoder<'_>) -> fmt::Result {

@@ -17,7 +17,7 @@ use tokio::io::{AsyncRead, AsyncWrite, AsyncWriteExt};
 use crate::peers::callers::CallerTable;
 use crate::peers::frame::{self, FrameError, FrameReader};
 use crate::peers::saved_cluster::SavedCluster;
-use crate::tls::{Proof, TlsError, Transport};
+use crate::tls::{Proof, TlsError, Transport, is_hang_up};
 use crate::util::connection_limiter::EVICTED;
 
 /// The first bytes of the protocol. HTTP and other protocols never start with them.
@@ -150,7 +150,7 @@ pub(crate) enum HandshakeError {
     /// No TCP connection was established.
     #[error(transparent)]
     Connect(io::Error),
-    #[error("closed before the handshake was complete")]
+    #[error("the other side has closed the connection")]
     Closed,
     #[error("speaks another protocol")]
     OtherProtocol,
@@ -218,6 +218,16 @@ pub(crate) enum Rejection {
 }
 
 impl HandshakeError {
+    /// Returns whether the other side has closed the connection without saying anything wrong, as a probe does.
+    pub fn is_hang_up(&self) -> bool {
+        match self {
+            Self::Closed | Self::Frame(FrameError::Truncated) => true,
+            Self::Frame(FrameError::Io(error)) => is_hang_up(error),
+            Self::Tls(error) => error.is_hang_up(),
+            _ => false,
+        }
+    }
+
     pub fn is_refused_connection(&self) -> bool {
         matches!(self, Self::Connect(error) if error.kind() == io::ErrorKind::ConnectionRefused)
     }
@@ -620,6 +630,7 @@ mod tests {
         let n1 = credentials("shop", "n1");
         let n2 = credentials("shop", "n2");
         let certificate = |names: &[&str]| Proof::Certificate {
+            expires: i64::MAX,
             common_name: Some("n1".to_owned()),
             names: names.iter().copied().map(str::to_owned).collect(),
         };

@@ -30,7 +30,7 @@ pub(crate) const INQUIRY_TIMEOUT: Duration = Duration::from_secs(3);
 const QUESTION_BYTES_MAX: usize = 64 << 10;
 pub(crate) const REPLY_BYTES_MAX: usize = 64 << 20;
 
-/// The request of an inquiry. Every reply includes the clock. A question with neither field set asks for the
+/// The request of an inquiry. Every reply includes the clock. A question with no field set asks for the
 /// settings that must be the same on all nodes. Earlier releases reply to it without them.
 #[derive(Clone, PartialEq, Eq, Message)]
 pub(crate) struct Question {
@@ -39,20 +39,23 @@ pub(crate) struct Question {
     /// The key whose record the caller wants.
     #[prost(bytes = "bytes", optional, tag = "2")]
     pub key: Option<Bytes>,
+    /// Whether the caller is about to stop. This only changes how the callee logs its absence.
+    #[prost(bool, tag = "3")]
+    pub is_stopping: bool,
 }
 
 impl Question {
     pub fn summary() -> Self {
         Self {
             wants_summary: true,
-            key: None,
+            ..Self::default()
         }
     }
 
     pub fn record(key: &Key) -> Self {
         Self {
-            wants_summary: false,
             key: Some(cartwheel_wire::encode_key(key)),
+            ..Self::default()
         }
     }
 }

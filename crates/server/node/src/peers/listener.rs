@@ -47,6 +47,8 @@ pub(crate) enum PeerInput {
     /// Another process has connected under the name of `node`. The server pings the process that is currently
     /// accepted as `node`, to find out whether it is still alive.
     Contested { node: NodeId },
+    /// The peer has announced a clean stop.
+    Stopping { node: NodeId },
     /// A reading of a peer's clock.
     Clock(ClockReading),
 }
@@ -83,8 +85,13 @@ pub(crate) async fn run(listener: TcpListener, inbox: Inbox) -> Infallible {
             let Err(error) = serve_peer(stream, from, &permit, &inbox).await else {
                 return;
             };
+            if error.is_hang_up() {
+                tracing::debug!(%from, %error, "a caller has hung up");
+                return;
+            }
+
             inbox.rejections.count_connection("peer");
-            if let Some(unsaid) = inbox.rejections.peers.count() {
+            if let Some(unsaid) = inbox.rejections.peers.count_kind(&(from.ip(), error.to_string())) {
                 tracing::warn!(%from, %error, unsaid, "peer connection not accepted");
             }
         });
@@ -155,10 +162,14 @@ async fn serve_peer(
 
 /// Failures are not logged here, because the caller reports them to whoever asked.
 async fn answer_inquiry(caller: &Caller, connection: Connection, inbox: &Inbox) {
-    let is_known = inbox.roster.knows(NodeId::from_name(&caller.name));
+    let node = NodeId::from_name(&caller.name);
+    let is_known = inbox.roster.knows(node);
     let answer = inquiry::answer(connection, |question| async move {
         if !is_known {
             return Err(InquiryError::UnknownCaller);
+        }
+        if question.is_stopping {
+            drop(inbox.peer_inputs.send(PeerInput::Stopping { node }).await);
         }
         (inbox.responder)(question).await
     });

@@ -51,6 +51,8 @@ pub(crate) struct Peer {
     failure: Mutex<Option<String>>,
     has_acknowledged: AtomicBool,
     has_stalled: AtomicBool,
+    /// Whether the peer has announced a clean stop since the last connection to it was made.
+    pub(super) has_stopped: AtomicBool,
     pub planted_bug: Option<PlantedBug>,
 }
 
@@ -84,6 +86,7 @@ impl Peer {
             failure: Mutex::default(),
             has_acknowledged: AtomicBool::default(),
             has_stalled: AtomicBool::default(),
+            has_stopped: AtomicBool::default(),
             planted_bug: None,
         }
     }
@@ -283,6 +286,7 @@ pub(crate) async fn run(
                 tracing::info!(peer = peer.name, address = %peer.address(), "connected");
                 peer.connects.fetch_add(1, Ordering::Relaxed);
                 *lock(&peer.failure) = None;
+                peer.has_stopped.store(false, Ordering::Relaxed);
                 peer.with_sender(|sender| sender.on_connected(peer.now(), version));
                 peer.report_attempt(&peer_inputs).await;
                 // The peer's clock may have changed while it was away.
@@ -304,7 +308,9 @@ pub(crate) async fn run(
 
         // Log a repeated failure only once, because a peer may be down for days.
         let failure = reason.to_string();
-        if lock(&peer.failure).replace(failure.clone()).as_ref() != Some(&failure) {
+        let is_new = lock(&peer.failure).replace(failure.clone()).as_ref() != Some(&failure);
+        let is_absent = reason.is_hang_up() || reason.is_refused_connection();
+        if is_new && !(is_absent && peer.has_stopped.load(Ordering::Relaxed)) {
             tracing::warn!(peer = peer.name, address = %peer.address(), error = failure, "no connection; trying again");
         }
         peer.report_attempt(&peer_inputs).await;

@@ -10,8 +10,8 @@ use serde::Deserialize;
 use super::password::HashError;
 use super::policy::{Grantee, Method, MissingType, Policy, Scope, Source, UnknownPermission, User};
 use super::shared::ALL;
-use crate::config::TomlError;
 use crate::config::reload::FileContent;
+use crate::config::{ClientTls, TomlError};
 use crate::error::FileError;
 
 #[derive(Deserialize)]
@@ -88,6 +88,14 @@ pub enum SecurityFileError {
     Scope(MissingType),
     #[error("grant.permissions: {0}")]
     Permission(UnknownPermission),
+    #[error("security is on, so clients need TLS, but this node has no [client_tls]; add that, and `https`")]
+    NoClientTls,
+    #[error(
+        "user {0:?} logs in with a certificate, but [client_tls] has no `client_ca`, so the node asks for none"
+    )]
+    NoClientCa(String),
+    #[error("user {0:?} logs in with a password, but has none; add one from `cartwheel security hash`")]
+    NoPassword(String),
 }
 
 /// Why a name cannot be given to a new user or group. `kind` says which of the two.
@@ -114,6 +122,39 @@ pub(crate) fn read(file: &FileContent) -> Result<Policy, FileError<SecurityFileE
             error: Box::new(error),
         }
     })
+}
+
+/// Fails if the file's `policy` would lock out all clients, or one of its users who has a source. A node starts
+/// nevertheless.
+pub(crate) fn check_logins(policy: &Policy, tls: Option<&ClientTls>) -> Result<(), SecurityFileError> {
+    if policy.enabled != Some(true) {
+        return Ok(());
+    }
+    let tls = tls.ok_or(SecurityFileError::NoClientTls)?;
+
+    for (name, user) in &policy.users {
+        let own = Grantee::Role(name.clone());
+        let sources = policy
+            .sources
+            .iter()
+            .filter(|source| source.grantee == own || source.grantee == Grantee::All);
+        let methods: BTreeSet<Method> = sources.map(|source| source.method).collect();
+        let works = |method: &Method| match method {
+            Method::Trust => true,
+            Method::Password => user.password.is_some(),
+            Method::Certificate => tls.client_ca.is_some(),
+        };
+        if methods.is_empty() || methods.iter().any(works) {
+            continue;
+        }
+
+        return Err(if methods.contains(&Method::Certificate) {
+            SecurityFileError::NoClientCa(name.clone())
+        } else {
+            SecurityFileError::NoPassword(name.clone())
+        });
+    }
+    Ok(())
 }
 
 fn parse(text: &str) -> Result<Policy, SecurityFileError> {

@@ -23,6 +23,7 @@ use super::password::PasswordHash;
 use super::policy::{Method, Permission, Policy, Scope};
 use super::required_permissions::Requirement;
 use super::shared::SharedPolicy;
+use super::user_certificates::UserCertificates;
 use crate::config::reload::ReloadedFiles;
 use crate::error::FileError;
 use crate::runtime::random;
@@ -139,6 +140,7 @@ struct MergedPolicy {
 pub(crate) struct Gate {
     pub file: Option<Arc<ReloadedFiles<Policy, SecurityFileError>>>,
     pub shared: SharedPolicy,
+    pub user_certificates: UserCertificates,
     merged: Mutex<Option<MergedPolicy>>,
     checks: PasswordChecks,
     hmac_key: hmac::Key,
@@ -158,6 +160,7 @@ impl Gate {
         Ok(Self {
             file: file.map(open).transpose()?,
             shared: SharedPolicy::default(),
+            user_certificates: UserCertificates::default(),
             merged: Mutex::default(),
             checks: PasswordChecks::new(),
             hmac_key: hmac::Key::new(hmac::HMAC_SHA256, &random::<32>()),
@@ -307,7 +310,14 @@ impl Gate {
     ) -> Result<String, DenialReason> {
         let address = origin.address;
         match required_hash(policy, origin, &name) {
-            Ok(None) => Ok(name),
+            Ok(None) => {
+                if let Proof::Certificate { expires, .. } = origin.proof
+                    && policy.method(&name, address) == Some(Method::Certificate)
+                {
+                    self.user_certificates.on_login(&name, address, expires);
+                }
+                Ok(name)
+            }
             Ok(Some(hash)) => {
                 if self.check_password(address, &name, &password, hash).await? {
                     Ok(name)

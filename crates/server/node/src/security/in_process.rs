@@ -53,6 +53,14 @@ pub(super) enum Outcome {
     Denied,
 }
 
+fn reloader() -> crate::Reloader {
+    let [http, peer] = [1, 2].map(|port| std::net::SocketAddr::from(([127, 0, 0, 1], port)));
+    let members = vec![crate::Member::new("n1".into(), peer)];
+    let mut file = crate::ConfigFile::new("shop".into(), "n1".into(), http, peer, members);
+    file.n = 1;
+    crate::Settings::new(file).expect("valid").reloader
+}
+
 impl Node {
     pub fn new() -> Self {
         let dir = tempfile::tempdir().expect("a directory");
@@ -78,7 +86,10 @@ impl Node {
             health: crate::health::Health::default(),
             settings: CommonSettings::default(),
             surveys: Semaphore::new(1),
+            data: dir.path().join("data"),
             backups: dir.path().join("backups"),
+            reloader: reloader(),
+            ping_follows_health: false,
             gate: Arc::new(Gate::open(None).expect("no file")),
             web_origins: Vec::new(),
             rejections: Arc::new(Rejections::default()),

@@ -6,12 +6,15 @@ use std::time::Duration;
 use cartwheel_core::Key;
 use cartwheel_core::id::NodeId;
 use cartwheel_core::internal::Event;
+use cartwheel_core::listing::{ListingError, Query};
 use cartwheel_core::membership::MemberStatus;
 use cartwheel_core::ring::Token;
 use cartwheel_core::version::SIBLINGS_MAX;
 use tokio::time::Instant;
 
 use crate::error::REJOIN_ADVICE;
+use crate::telemetry::rejections::RejectionCounter;
+use crate::util::printable::printable;
 
 const FOREIGN_NODES_MAX: usize = 1_024;
 
@@ -22,6 +25,7 @@ pub(crate) struct EventLog {
     /// logged once.
     foreign_nodes: BTreeSet<NodeId>,
     large_keys: LargeKeys,
+    failed_listings: RejectionCounter,
 }
 
 /// Keys with large siblings that have already been logged, so that they are not logged again on every put.
@@ -53,6 +57,7 @@ impl EventLog {
         Self {
             me,
             foreign_nodes: BTreeSet::new(),
+            failed_listings: RejectionCounter::default(),
             large_keys: LargeKeys {
                 tokens: BTreeSet::new(),
                 since: Instant::now(),
@@ -119,6 +124,21 @@ impl EventLog {
             Event::SiblingsLarge { key, bytes } => self.log_large_siblings(key, *bytes),
             Event::Foreign { node } => self.log_foreign_node(*node, name),
             other => log_request(other, name),
+        }
+    }
+
+    pub fn log_failed_listing(&self, query: &Query, error: &ListingError) {
+        const NAME_CHARS_MAX: usize = 200;
+
+        let of = match query {
+            Query::Keys { bucket, .. } => format!("the keys of {bucket}"),
+            Query::Index { bucket, .. } => format!("an index of {bucket}"),
+            Query::Buckets { bucket_type } => {
+                format!("the buckets of {}", printable(bucket_type, NAME_CHARS_MAX))
+            }
+        };
+        if let Some(unsaid) = self.failed_listings.count_kind(&of) {
+            tracing::warn!(of, %error, unsaid, "a listing has failed");
         }
     }
 

@@ -18,6 +18,7 @@ impl Server {
         let store_failures = self.counters.take_new_storage_failures();
         self.ping_all_if_alone();
         let broken_links = self.check_links();
+        self.log_hints();
 
         let status = self.node.status();
         let silent = [status.suspected(), status.unheard(), status.down()].concat();
@@ -39,6 +40,8 @@ impl Server {
             .map(|since| self.now.monotonic.since(since));
         NodeFacts {
             not_serving: (!status.serves()).then(|| self.report().why_not_serving()),
+            is_departing: status.cluster().is_relieved(status.node())
+                || status.cluster().is_gone(status.node()),
             quorum: count(props.r).max(count(props.w)).into(),
             peers,
             store_wait: store_wait.unwrap_or_default(),
@@ -47,6 +50,14 @@ impl Server {
             fetches: status.fetches(),
             partitions: status.cluster().ring.partitions() as usize,
             partitions_lost: status.cluster().lost_partitions().len(),
+        }
+    }
+
+    fn log_hints(&mut self) {
+        let hints = self.node.status().hints();
+        let pending = hints.into_iter().map(|(home, total)| (home, total.keys));
+        for (home, change) in self.hint_log.update(pending.collect(), self.now.monotonic) {
+            change.log(&self.peers.name(home));
         }
     }
 

@@ -3,7 +3,9 @@
 use cartwheel_core::Quorum;
 use cartwheel_core::id::CallId;
 use cartwheel_core::internal::Input;
-use cartwheel_core::listing::{Entry, Listing, ListingError, ListingOp, ListingReply, ListingRequest, Part};
+use cartwheel_core::listing::{
+    Entry, Listing, ListingError, ListingOp, ListingReply, ListingRequest, Part, Query,
+};
 use tokio::sync::{mpsc, oneshot};
 
 use super::Server;
@@ -29,13 +31,19 @@ pub(crate) struct ListingPart {
     pub is_partial: bool,
 }
 
+pub(crate) struct RunningListing {
+    query: Query,
+    parts: PartSender,
+}
+
 impl Server {
     pub(super) fn on_listing_request(&mut self, request: ListingCall) {
         let (call, op, pr) = match request {
             ListingCall::Begin(_, _, id_sender, _) if id_sender.is_closed() => return,
             ListingCall::Begin(listing, pr, id_sender, parts) => {
                 let call = self.next_call();
-                self.listings.insert(call, parts);
+                let query = listing.query.clone();
+                self.listings.insert(call, RunningListing { query, parts });
                 _ = id_sender.send(call);
                 (call, ListingOp::Begin(listing), pr)
             }
@@ -61,9 +69,12 @@ impl Server {
             is_partial,
         });
         let ends = result.as_ref().map_or(true, |part| part.is_last);
-        let Some(parts) = self.listings.get(&call) else {
+        let Some(RunningListing { query, parts }) = self.listings.get(&call) else {
             return;
         };
+        if let Err(error @ (ListingError::Timeout | ListingError::Uncovered { .. })) = &result {
+            self.events.log_failed_listing(query, error);
+        }
 
         // A caller that has gone away has sent a `Cancel`. If it could not, the listing times out in the
         // core.

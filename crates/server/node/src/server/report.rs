@@ -1,5 +1,7 @@
 //! The server task's part of the node's status report.
 
+use std::collections::BTreeMap;
+
 use cartwheel_core::id::NodeId;
 use cartwheel_core::membership::NotReadyReason;
 
@@ -20,6 +22,7 @@ impl Server {
 
         Report {
             about: self.about.clone(),
+            version: Some(env!("CARGO_PKG_VERSION").to_owned()),
             serves: status.serves(),
             is_starting: status.held_back(self.now.monotonic) == Some(NotReadyReason::Starting),
             held_back: status.held_back(self.now.monotonic).map(|why| self.explain(why)),
@@ -54,7 +57,11 @@ impl Server {
             disk: None,
             memory: None,
             certificates: Vec::new(),
+            user_certificates: BTreeMap::new(),
             strangers: RejectionReport::default(),
+            draining: None,
+            needs_restart: Vec::new(),
+            quarantined: Vec::new(),
         }
     }
 

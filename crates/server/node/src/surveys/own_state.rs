@@ -6,7 +6,7 @@ use std::time::Duration;
 
 use bytes::Bytes;
 use cartwheel_core::storage::StorageError;
-use cartwheel_store::{BackupScope, Inspector};
+use cartwheel_store::{BackupScope, Inspector, Store};
 use serde_json::{Value, json};
 use tokio::time::timeout;
 
@@ -77,7 +77,16 @@ impl ClientApi {
         let disk = self.disk_report().await;
         let memory = MemoryReport::read();
         let health = Some(self.health.report());
+        let quarantined = if disk.is_some() {
+            self.quarantined().await
+        } else {
+            Vec::new()
+        };
         Ok(Report {
+            draining: self.health.why_draining().map(str::to_owned),
+            needs_restart: self.reloader.needs_restart(),
+            quarantined,
+            user_certificates: self.gate.user_certificates.report(&self.gate.policy()),
             health,
             disk,
             memory,
@@ -85,6 +94,13 @@ impl ClientApi {
             strangers,
             ..report
         })
+    }
+
+    async fn quarantined(&self) -> Vec<String> {
+        let data = self.data.clone();
+        let found = timeout(DISK_TIMEOUT, self.with_store(move |_| Store::quarantined(&data))).await;
+        let paths = found.ok().and_then(Result::ok).unwrap_or_default();
+        paths.iter().map(|path| path.display().to_string()).collect()
     }
 
     /// Returns `None` if the disk hangs, so that the rest of the status can still be shown.

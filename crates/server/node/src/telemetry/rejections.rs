@@ -1,6 +1,8 @@
 //! Counts of rejected peers and clients, with rate-limited logging so that a flood of unauthenticated callers
 //! cannot fill the log.
 
+use std::collections::BTreeMap;
+use std::hash::{BuildHasher, Hash};
 use std::sync::Mutex;
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::Duration;
@@ -12,6 +14,7 @@ use prometheus_client::metrics::family::Family;
 use prometheus_client::registry::Registry;
 use serde::{Deserialize, Serialize};
 use tokio::time::Instant;
+use xxhash_rust::xxh3::Xxh3DefaultBuilder;
 
 use super::{Labels, PREFIX};
 use crate::util::sync::lock;
@@ -19,6 +22,8 @@ use crate::util::sync::lock;
 const LOG_BURST_MAX: u32 = 20;
 /// Each interval allows one more log line.
 const LOG_INTERVAL: Duration = Duration::from_secs(1);
+/// One kind of rejection is logged at most this often. A misconfigured probe repeats its own all day.
+const REPEAT_INTERVAL: Duration = Duration::from_mins(1);
 
 /// A counter that also decides which rejections are logged.
 #[derive(Debug, Default)]
@@ -33,12 +38,23 @@ struct LogQuota {
     lines_left: u32,
     refilled_at: Instant,
     not_logged: u64,
+    /// The hashes of the kinds that were logged lately. The quota limits their number.
+    logged_at: BTreeMap<u64, Instant>,
 }
 
 impl RejectionCounter {
     /// Counts a rejection. If it should be logged, returns the number of rejections suppressed since the last
     /// log line.
     pub fn count(&self) -> Option<u64> {
+        self.count_hash(None)
+    }
+
+    /// Like [`count`](Self::count), but suppresses repetitions of `kind`, such as a caller and a reason.
+    pub fn count_kind(&self, kind: &impl Hash) -> Option<u64> {
+        self.count_hash(Some(Xxh3DefaultBuilder.hash_one(kind)))
+    }
+
+    fn count_hash(&self, kind: Option<u64>) -> Option<u64> {
         self.total.fetch_add(1, Ordering::Relaxed);
 
         let mut log = lock(&self.log);
@@ -46,19 +62,22 @@ impl RejectionCounter {
             lines_left: LOG_BURST_MAX,
             refilled_at: Instant::now(),
             not_logged: 0,
+            logged_at: BTreeMap::new(),
         });
         let refill = quota.refilled_at.elapsed().as_secs() / LOG_INTERVAL.as_secs();
         if refill > 0 {
             quota.lines_left =
                 LOG_BURST_MAX.min(quota.lines_left + u32::try_from(refill).unwrap_or(LOG_BURST_MAX));
             quota.refilled_at = Instant::now();
+            quota.logged_at.retain(|_, at| at.elapsed() < REPEAT_INTERVAL);
         }
 
-        if quota.lines_left == 0 {
+        if quota.lines_left == 0 || kind.is_some_and(|kind| quota.logged_at.contains_key(&kind)) {
             quota.not_logged += 1;
             return None;
         }
         quota.lines_left -= 1;
+        quota.logged_at.extend(kind.map(|kind| (kind, Instant::now())));
         Some(std::mem::take(&mut quota.not_logged))
     }
 
@@ -151,5 +170,18 @@ mod tests {
             20,
             "a burst still has at most 20 log lines"
         );
+    }
+
+    #[tokio::test(start_paused = true)]
+    async fn a_repeated_kind_is_logged_once_a_minute_and_hides_no_other() {
+        let rejections = RejectionCounter::default();
+        let mut logged = Vec::new();
+        for _ in 0..90 {
+            logged.extend(rejections.count_kind(&"a probe"));
+            tokio::time::advance(Duration::from_secs(1)).await;
+        }
+
+        assert_eq!(logged, [0, 59]);
+        assert_eq!(rejections.count_kind(&"a wrong password"), Some(29));
     }
 }

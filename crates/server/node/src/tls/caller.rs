@@ -5,18 +5,45 @@ use std::path::Path;
 use std::sync::Arc;
 
 use rustls::ClientConfig;
-use rustls::pki_types::ServerName;
+use rustls::pki_types::{CertificateDer, ServerName};
 use tokio::net::TcpStream;
 use tokio_rustls::TlsConnector;
 
-use super::Stream;
 use super::error_text::explain;
+use super::expiry::days_until;
 use super::files::{TlsFileError, authorities, chain, key, mismatch, provider};
+use super::{Proof, Stream};
 use crate::config::reload::FileContent;
 use crate::error::FileError;
 
 #[derive(Clone)]
-pub struct CallerTls(TlsConnector);
+pub struct CallerTls {
+    connector: TlsConnector,
+    pub identity: Option<CallerIdentity>,
+}
+
+/// What a client's own certificate says.
+#[derive(Clone, Debug)]
+pub struct CallerIdentity {
+    pub user: String,
+    /// Negative if the certificate has expired.
+    pub days_left: i64,
+}
+
+impl CallerIdentity {
+    fn of(chain: &[CertificateDer<'_>]) -> Option<Self> {
+        let Proof::Certificate {
+            common_name, expires, ..
+        } = Proof::of(Some(chain))
+        else {
+            return None;
+        };
+        Some(Self {
+            user: common_name.unwrap_or_default(),
+            days_left: days_until(expires),
+        })
+    }
+}
 
 impl std::fmt::Debug for CallerTls {
     fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
@@ -35,23 +62,30 @@ impl CallerTls {
             .map_err(failed)?
             .with_root_certificates(authorities(&ca)?);
 
-        let config = match identity {
-            None => builder.with_no_client_auth(),
+        let (config, identity) = match identity {
+            None => (builder.with_no_client_auth(), None),
             Some((certificate, own_key)) => {
                 let certificate = FileContent::read(certificate)?;
                 let own_key = FileContent::read(own_key)?;
-                builder
-                    .with_client_auth_cert(chain(&certificate)?, key(&own_key)?)
-                    .map_err(|error| mismatch(&certificate, &own_key, error))?
+                let chain = chain(&certificate)?;
+                let identity = CallerIdentity::of(&chain);
+                let config = builder.with_client_auth_cert(chain, key(&own_key)?);
+                (
+                    config.map_err(|error| mismatch(&certificate, &own_key, error))?,
+                    identity,
+                )
             }
         };
-        Ok(Self(TlsConnector::from(Arc::new(config))))
+        Ok(Self {
+            connector: TlsConnector::from(Arc::new(config)),
+            identity,
+        })
     }
 
     /// The node's certificate must be valid for `host`, which is a name or an IP address.
     pub async fn connect(&self, host: &str, stream: TcpStream) -> io::Result<Stream> {
         let name = ServerName::try_from(host.to_owned()).map_err(io::Error::other)?;
-        match self.0.connect(name, stream).await {
+        match self.connector.connect(name, stream).await {
             Ok(stream) => Ok(Box::new(stream)),
             Err(error) => Err(io::Error::new(error.kind(), explain(&error))),
         }

@@ -130,6 +130,10 @@ impl Configs {
             .problem_after(previous.server_certificate.as_ref()?)
     }
 
+    pub fn problem_for(&self, host: &str) -> Option<FileError<TlsFileError>> {
+        self.server_certificate.as_ref()?.problem_for(host)
+    }
+
     /// Returns why the other side would currently reject the certificate, if it would.
     pub fn problem(&self) -> Option<FileError<TlsFileError>> {
         match &self.own_certificate {

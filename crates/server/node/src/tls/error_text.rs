@@ -23,12 +23,27 @@ pub(super) fn explain(error: &io::Error) -> String {
     if let Some(error) = tls_error(error) {
         return describe_tls_error(error);
     }
-    match error.kind() {
-        io::ErrorKind::UnexpectedEof | io::ErrorKind::ConnectionReset | io::ErrorKind::BrokenPipe => {
-            "the other side hung up in the middle of the TLS handshake; is TLS configured there?".to_owned()
-        }
-        _ => error.to_string(),
+    if is_hang_up(error) {
+        return "the other side hung up in the middle of the TLS handshake; is TLS configured there?"
+            .to_owned();
     }
+    error.to_string()
+}
+
+pub(crate) fn is_hang_up(error: &io::Error) -> bool {
+    use io::ErrorKind::{BrokenPipe, ConnectionReset, NotConnected, UnexpectedEof};
+    matches!(
+        error.kind(),
+        UnexpectedEof | ConnectionReset | BrokenPipe | NotConnected
+    )
+}
+
+/// Describes the TLS error among `error` and its causes, if there is one. With TLS 1.3, a client learns that its
+/// certificate was rejected only when it reads the response.
+pub fn tls_cause(error: &(dyn std::error::Error + 'static)) -> Option<String> {
+    let mut causes = std::iter::successors(Some(error), |error| error.source());
+    let error = causes.find_map(|cause| tls_error(cause.downcast_ref()?))?;
+    Some(describe_tls_error(error))
 }
 
 fn describe_tls_error(error: &Error) -> String {
@@ -44,6 +59,9 @@ fn describe_tls_error(error: &Error) -> String {
         Error::InvalidCertificate(CertificateError::Expired | CertificateError::ExpiredContext { .. }) => {
             "the other side's certificate has expired".to_owned()
         }
+        Error::InvalidCertificate(
+            CertificateError::NotValidYet | CertificateError::NotValidYetContext { .. },
+        ) => "the other side's certificate is not valid yet; check the clocks".to_owned(),
         Error::InvalidCertificate(why) => format!("the other side's certificate is not accepted: {why}"),
         Error::AlertReceived(alert) => format!("the other side aborted: {}", describe_alert(*alert)),
         other => other.to_string(),

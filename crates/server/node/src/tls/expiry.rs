@@ -17,8 +17,8 @@ use crate::util::sync::lock;
 
 const DAY: i64 = 24 * 3_600;
 /// How many days before a certificate expires the warnings start.
-const WARNING_DAYS: i64 = 30;
-const REMIND_INTERVAL: Duration = Duration::from_secs(24 * 3_600);
+pub const WARNING_DAYS: i64 = 30;
+pub(crate) const REMIND_INTERVAL: Duration = Duration::from_secs(24 * 3_600);
 const SUBJECT_CHARS_MAX: usize = 200;
 const OWN: &str = "own";
 const INTERMEDIATE: &str = "intermediate";
@@ -76,6 +76,11 @@ impl CertificateReport {
         };
         format!("{file}, certificate {position} ({role}): {state}")
     }
+}
+
+/// Returns the whole days until a Unix time, which are negative once it has passed.
+pub(crate) fn days_until(time: i64) -> i64 {
+    time.saturating_sub(unix_seconds()).div_euclid(DAY)
 }
 
 /// The expiry of each certificate, the node's own first.
@@ -159,9 +164,8 @@ impl Expiry {
     }
 
     pub fn report(&self) -> Vec<CertificateReport> {
-        let now = unix_seconds();
         let report = |certificate: &CertificateReport| CertificateReport {
-            days_left: (certificate.expires - now).div_euclid(DAY),
+            days_left: days_until(certificate.expires),
             ..certificate.clone()
         };
         self.0.iter().map(report).collect()

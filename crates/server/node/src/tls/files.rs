@@ -42,6 +42,13 @@ pub enum TlsFileError {
     )]
     LacksNames(Vec<String>),
     #[error(
+        "it lacks {0}, the host that this node announces for https, so clients and `cartwheel` commands would \
+         reject it; create it again with `--host {0}`"
+    )]
+    LacksHost(String),
+    #[error("it is not valid for a server, so clients would reject it; create it with `cartwheel cert node`")]
+    NotForServers,
+    #[error(
         "unlike the previous one, it is not a server certificate from an authority in `client_ca`, so \
          clients may reject it; renew it, or, if both clients and peers accept it, restart the node"
     )]

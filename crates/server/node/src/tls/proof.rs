@@ -15,6 +15,8 @@ pub(crate) enum Proof {
         common_name: Option<String>,
         /// The DNS names in the certificate. For a node, they include its name.
         names: Vec<String>,
+        /// In seconds since the Unix epoch.
+        expires: i64,
     },
 }
 
@@ -43,6 +45,7 @@ impl Proof {
         Self::Certificate {
             common_name,
             names: names.collect(),
+            expires: certificate.validity().not_after.timestamp(),
         }
     }
 

@@ -1,4 +1,4 @@
-//! Checks that a renewed certificate still works for clients.
+//! Checks that a certificate works for clients, and that a renewed one still does.
 //!
 //! The node cannot know which names and authorities its clients expect, but the previous certificate had them.
 
@@ -67,6 +67,20 @@ impl ServerCertificate {
         Some(FileError::invalid(&self.path, error))
     }
 
+    /// Returns why a client that connects to `host` would reject this certificate, if it would.
+    pub fn problem_for(&self, host: &str) -> Option<FileError<TlsFileError>> {
+        let (_, parsed) = X509Certificate::from_der(&self.own).ok()?;
+        let purposes = parsed.extended_key_usage().ok().flatten();
+        let error = if purposes.is_some_and(|purposes| !purposes.value.server_auth) {
+            TlsFileError::NotForServers
+        } else if !self.covers(host) {
+            TlsFileError::LacksHost(host.to_owned())
+        } else {
+            return None;
+        };
+        Some(FileError::invalid(&self.path, error))
+    }
+
     fn covers(&self, name: &str) -> bool {
         match (ParsedCertificate::try_from(&self.own), ServerName::try_from(name)) {
             (Ok(parsed), Ok(name)) => verify_server_name(&parsed, &name).is_ok(),
@@ -75,16 +89,20 @@ impl ServerCertificate {
         }
     }
 
-    /// Returns the certificate's DNS names and IP addresses.
     fn names(&self) -> Vec<String> {
-        let Ok((_, parsed)) = X509Certificate::from_der(&self.own) else {
-            return Vec::new();
-        };
-        let Ok(Some(extension)) = parsed.subject_alternative_name() else {
-            return Vec::new();
-        };
-        extension.value.general_names.iter().filter_map(host_in).collect()
+        hosts_of(&self.own)
     }
+}
+
+/// Returns the DNS names and IP addresses of a certificate in DER format.
+pub fn hosts_of(certificate: &[u8]) -> Vec<String> {
+    let Ok((_, parsed)) = X509Certificate::from_der(certificate) else {
+        return Vec::new();
+    };
+    let Ok(Some(extension)) = parsed.subject_alternative_name() else {
+        return Vec::new();
+    };
+    extension.value.general_names.iter().filter_map(host_in).collect()
 }
 
 fn host_in(name: &GeneralName<'_>) -> Option<String> {

@@ -11,7 +11,7 @@ use tokio::net::TcpStream;
 use tokio_rustls::{TlsAcceptor, TlsConnector};
 
 use super::configs::Configs;
-use super::error_text::explain;
+use super::error_text::{explain, is_hang_up};
 use super::expiry::Reminder;
 use super::{ByteStream, CertificateReport, Proof, Stream, TlsFileError};
 use crate::config::reload::{FileContent, RELOAD_INTERVAL, ReloadedFiles};
@@ -28,6 +28,13 @@ pub(crate) enum TlsError {
     NotADnsName { name: String },
     #[error("{}", explain(.0))]
     Handshake(#[from] io::Error),
+}
+
+impl TlsError {
+    /// Returns whether the other side has only closed the connection, as the probes of load balancers do.
+    pub fn is_hang_up(&self) -> bool {
+        matches!(self, Self::Handshake(error) if is_hang_up(error))
+    }
 }
 
 /// The TLS settings for peers or for clients. The default is no TLS.
@@ -120,6 +127,11 @@ impl Transport {
     /// Returns why the other side would currently reject the certificate, if it would.
     pub fn problem(&self) -> Option<FileError<TlsFileError>> {
         self.0.as_ref()?.files.present().problem()
+    }
+
+    /// Returns why a client that connects to `host` would reject the certificate, if it would.
+    pub fn problem_for(&self, host: &str) -> Option<FileError<TlsFileError>> {
+        self.0.as_ref()?.files.present().problem_for(host)
     }
 
     /// Adds the problems of the certificates and their files to `facts`.

@@ -240,8 +240,12 @@ fn check_tables(engine: &Engine, tables: Vec<TableFile>, state: &State) -> Optio
         }
 
         let checked = engine.db.check_table(keyspace, number, |bytes| {
-            scrub.change(|state| state.progress.bytes_read += bytes);
-            keep_going = scrub.wait(state.pause_after_step(bytes, step_began.elapsed()));
+            let settings = scrub.change(|state| {
+                state.progress.bytes_read += bytes;
+                state.settings
+            });
+            let pause = State { settings, ..*state }.pause_after_step(bytes, step_began.elapsed());
+            keep_going = scrub.wait(pause);
             step_began = Instant::now();
             keep_going
         });

@@ -10,7 +10,7 @@ use cartwheel_core::storage::StorageError;
 use crate::backup::catalog::{self, BackupScope, StoredBackup};
 use crate::backup::{Backup, BackupError};
 use crate::database::{DiskUsage, Tokens};
-use crate::engine::scrub::ScrubProgress;
+use crate::engine::scrub::{ScrubProgress, ScrubSettings};
 use crate::engine::trees::KeyCounts;
 use crate::engine::{Engine, PartitionStats};
 
@@ -101,6 +101,13 @@ impl Inspector {
         if let Some(engine) = self.0.upgrade() {
             // Any other error is reported by the next sync.
             _ = engine.check_in_place();
+        }
+    }
+
+    /// Replaces the settings of periodic scrubs.
+    pub fn scrub_regularly(&self, settings: ScrubSettings) {
+        if let Some(engine) = self.0.upgrade() {
+            engine.scrub.configure(settings);
         }
     }
 

@@ -12,6 +12,8 @@ use std::time::Duration;
 use cartwheel_core::id::{NodeId, StoreId};
 use cartwheel_core::membership::Cluster;
 use cartwheel_core::replica::HintTotal;
+use rustix::fs::Access;
+use rustix::io::Errno;
 
 use crate::database::{ALL_TOKENS, Gaps, Keyspace};
 use crate::directory::boot::BootFile;
@@ -97,6 +99,14 @@ impl Store {
             adopt_cluster(&engine, cluster);
         }
 
+        if boot.is_some_and(|boot| !boot.is_stopped) {
+            tracing::warn!(
+                dir = %dir.display(),
+                "the last run had an unclean stop, such as a crash or a power cut, or this is a copy of a \
+                 running node's data; the node recovers by itself"
+            );
+        }
+
         let boot = BootFile::next_boot(boot, store, engine.durable_commits());
         boot.write(dir)?;
         let BootFile {
@@ -125,6 +135,42 @@ impl Store {
     /// Returns the owner of a data directory or a backup, or `None` if there is no identity file.
     pub fn owner(dir: &Path) -> Result<Option<Identity>, OpenError> {
         Ok(Identity::read(dir)?.map(|(owner, _)| owner))
+    }
+
+    /// Fails if `identity` could not open `dir`, as far as that shows without changing or locking anything.
+    pub fn check(dir: &Path, identity: &Identity) -> Result<(), OpenError> {
+        identity.validate()?;
+        check_contents(dir)?;
+        if let Some((found, _)) = unless_damaged(Identity::read(dir))? {
+            identity.check_owner(&found, &Identity::path(dir))?;
+        }
+
+        // A missing directory is often created just before the start, as by systemd.
+        let access = Access::READ_OK | Access::WRITE_OK | Access::EXEC_OK;
+        if dir.exists() && rustix::fs::access(dir, access) == Err(Errno::ACCESS) {
+            return Err(OpenError::io("write to", dir)(Errno::ACCESS.into()));
+        }
+        Ok(())
+    }
+
+    /// Returns where [`set_aside`](Self::set_aside) has put earlier contents of `dir`.
+    pub fn quarantined(dir: &Path) -> Vec<PathBuf> {
+        let name = dir.file_name().unwrap_or_default().to_string_lossy();
+        let places = [
+            (parent_of(dir), format!("{name}.{OLD_PREFIX}")),
+            (dir, OLD_PREFIX.to_owned()),
+        ];
+
+        let mut found = Vec::new();
+        for (parent, prefix) in places {
+            for entry in fs::read_dir(parent).into_iter().flatten().flatten() {
+                if is_numbered(&entry.file_name().to_string_lossy(), &prefix) {
+                    found.push(entry.path());
+                }
+            }
+        }
+        found.sort();
+        found
     }
 
     /// Quarantines the data directory `dir` by renaming it, so that the next start begins with an empty one,
@@ -246,17 +292,24 @@ pub fn create_durably(dir: &Path) -> io::Result<()> {
     sync_directory(parent)
 }
 
-/// Creates `dir` if it is missing. Rejects a non-empty directory that has neither an identity file nor an
-/// engine.
+/// Creates `dir` if it is missing.
 fn prepare(dir: &Path) -> Result<(), OpenError> {
-    if dir.exists() && !dir.is_dir() {
-        return Err(OpenError::NotADirectory { path: dir.to_owned() });
+    check_contents(dir)?;
+    create_durably(dir).map_err(OpenError::io("create", dir))
+}
+
+/// Rejects a non-empty directory that has neither an identity file nor an engine.
+fn check_contents(dir: &Path) -> Result<(), OpenError> {
+    let existing = dir.ancestors().find(|path| path.exists());
+    if let Some(file) = existing.filter(|path| !path.is_dir()) {
+        return Err(OpenError::NotADirectory {
+            path: file.to_owned(),
+        });
     }
     Store::check_no_unfinished_restore(dir)?;
-    create_durably(dir).map_err(OpenError::io("create", dir))?;
 
     let has_engine = engine::directory(dir).join(Keyspace::Records.name()).is_dir();
-    if Identity::path(dir).exists() || has_engine {
+    if !dir.exists() || Identity::path(dir).exists() || has_engine {
         return Ok(());
     }
     match data_files(dir).map_err(OpenError::io("list", dir))?.first() {
@@ -280,10 +333,13 @@ pub fn data_files(dir: &Path) -> io::Result<Vec<OsString>> {
 /// Returns whether an empty data directory may contain `name`: leftovers from a first start that crashed,
 /// quarantined data, and a mount point's `lost+found`.
 fn is_ignored(name: &str) -> bool {
-    let is_quarantined = name
-        .strip_prefix(OLD_PREFIX)
-        .is_some_and(|number| number.parse::<u32>().is_ok());
-    is_quarantined || [LOCK_FILE, &format!("identity{TEMPORARY}"), "lost+found"].contains(&name)
+    is_numbered(name, OLD_PREFIX)
+        || [LOCK_FILE, &format!("identity{TEMPORARY}"), "lost+found"].contains(&name)
+}
+
+fn is_numbered(name: &str, prefix: &str) -> bool {
+    name.strip_prefix(prefix)
+        .is_some_and(|number| number.parse::<u32>().is_ok())
 }
 
 /// Creates an empty engine. The identity file is written first, so that the directory is marked as

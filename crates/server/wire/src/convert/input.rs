@@ -6,7 +6,7 @@ use std::time::Duration;
 
 use cartwheel_core::datatype::Mutation;
 use cartwheel_core::id::{CallId, NodeId, RequestId};
-use cartwheel_core::internal::Input;
+use cartwheel_core::internal::{BackgroundLimits, Input};
 use cartwheel_core::time::{Instant, Now, WallTime};
 use cartwheel_core::version::Value;
 use cartwheel_core::{ClientOp, ClientRequest, ClockReading, Condition, ReadOptions, WriteOptions};
@@ -35,6 +35,13 @@ impl From<&Input> for proto::Input {
             Input::Storage(completion) => Kind::Storage(completion.into()),
             Input::Timeout => Kind::Timeout(()),
             Input::GetForWrite(request) => Kind::GetForWrite(request.into()),
+            Input::BackgroundLimits(limits) => Kind::BackgroundLimits(proto::BackgroundLimits {
+                latency_target_ns: limits.latency_target.map(to_nanos),
+                window_ns: to_nanos(limits.window),
+                rate_min: limits.rate_min,
+                rate_max: limits.rate_max,
+                pause_factor: limits.pause_factor,
+            }),
             Input::Clock(reading) => Kind::Clock(proto::ClockReading {
                 peer: reading.peer.0,
                 asked_monotonic_ns: reading.asked.monotonic.0,
@@ -64,6 +71,13 @@ impl TryFrom<proto::Input> for Input {
             Kind::Storage(completion) => Input::Storage(completion.try_into()?),
             Kind::Timeout(()) => Input::Timeout,
             Kind::GetForWrite(request) => Input::GetForWrite(request.try_into()?),
+            Kind::BackgroundLimits(limits) => Input::BackgroundLimits(BackgroundLimits {
+                latency_target: limits.latency_target_ns.map(Duration::from_nanos),
+                window: Duration::from_nanos(limits.window_ns),
+                rate_min: limits.rate_min,
+                rate_max: limits.rate_max,
+                pause_factor: limits.pause_factor,
+            }),
             Kind::Clock(proto::ClockReading {
                 peer,
                 asked_monotonic_ns,

@@ -73,6 +73,7 @@ impl From<&NodeConfig> for proto::Config {
             announces_features: config.announces_features,
             compares_clocks: config.compares_clocks,
             keeps_inventory: config.keeps_inventory,
+            leave_wait: to_nanos(config.leave_wait),
             repairs_off: encode_repairs(config.healing),
             hedge_after: encode_read_policy(config.read_policy),
         }
@@ -137,6 +138,7 @@ impl TryFrom<proto::Config> for NodeConfig {
         decoded.announces_features = config.announces_features;
         decoded.compares_clocks = config.compares_clocks;
         decoded.keeps_inventory = config.keeps_inventory;
+        decoded.leave_wait = Duration::from_nanos(config.leave_wait);
         Ok(decoded)
     }
 }

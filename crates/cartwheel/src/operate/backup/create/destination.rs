@@ -13,8 +13,9 @@ use super::sources::Sources;
 use crate::common::backup_folder::{self, MANIFEST, Manifest, State, is_recent};
 use crate::common::duration::{age, date, now_ms};
 use crate::common::files::cannot_write;
-use crate::operate::backup::catalog::Catalog;
+use crate::operate::backup::catalog::{Backup, Catalog};
 use crate::operate::backup::retention;
+use crate::operate::backup::verify::verify_all;
 
 pub struct Destination {
     /// The backup's folder, or its parent if `keep` is set.
@@ -72,7 +73,9 @@ impl Destination {
     pub fn rotate(&mut self, current: &Attempt, meter: &Meter) -> Result<()> {
         let Some(keep) = self.keep else { return Ok(()) };
         let mut catalog = self.catalog(&current.manifest)?;
-        catalog.backups.retain(|backup| backup.path != current.dir);
+        catalog
+            .backups
+            .retain(|backup| backup.path != current.dir && !backup.protected);
 
         // `current` counts towards `keep` only once it is usable. By then it has been verified.
         let is_finished = current.manifest.state() == State::Usable;
@@ -80,19 +83,24 @@ impl Destination {
 
         // While the cluster reports lost data, the last backup from before the loss may have the only copies.
         // It is never deleted, but counts towards `keep`.
-        if current.manifest.lost_partitions > 0
-            && let Some(index) = retention::last_before_loss(&catalog.backups)
-        {
-            catalog.backups.remove(index);
-            places = places.saturating_sub(1);
+        if current.manifest.lost_partitions > 0 {
+            while let Some(index) = retention::last_before_loss(&catalog.backups) {
+                if verify(&mut catalog.backups[index]) {
+                    catalog.backups.remove(index);
+                    places = places.saturating_sub(1);
+                    break;
+                }
+            }
         }
 
-        let mut is_verified = is_finished;
+        // A backup can rot after its own night, and must not then displace a good one.
+        while let Some(index) =
+            retention::unverified_survivor(&catalog.backups, &retention::surplus(&catalog.backups, places))
+        {
+            verify(&mut catalog.backups[index]);
+        }
+
         for backup in retention::surplus(&catalog.backups, places) {
-            if backup.usable && !is_verified {
-                catalog.verify_successors(&[backup])?;
-                is_verified = true;
-            }
             backup_folder::delete(&backup.path)?;
             meter.say(&format!("deleted {}", backup.name));
             self.deleted.push(backup.name.clone());
@@ -211,6 +219,12 @@ impl Destination {
         }
         path
     }
+}
+
+/// Reads all of `backup`, and returns whether it is intact.
+fn verify(backup: &mut Backup) -> bool {
+    backup.on_verified(verify_all(&backup.path).map(drop));
+    backup.usable
 }
 
 /// Pruning the outer backup would delete the inner one.

@@ -43,6 +43,7 @@ fn from(address: [u8; 4], proof: Proof) -> Origin {
 
 fn certificate(name: &str) -> Proof {
     Proof::Certificate {
+        expires: i64::MAX,
         common_name: Some(name.to_owned()),
         names: Vec::new(),
     }

@@ -3,7 +3,7 @@
 /// Its lists are unbounded, so decode this message only from a trusted file.
 #[derive(Clone, PartialEq, ::prost::Message)]
 pub struct Input {
-    #[prost(oneof = "input::Kind", tags = "1, 2, 3, 4, 5, 6, 7, 8, 9")]
+    #[prost(oneof = "input::Kind", tags = "1, 2, 3, 4, 5, 6, 7, 8, 9, 10")]
     pub kind: ::core::option::Option<input::Kind>,
 }
 /// Nested message and enum types in `Input`.
@@ -28,7 +28,22 @@ pub mod input {
         Clock(super::ClockReading),
         #[prost(message, tag = "9")]
         ListingWithPr(super::ListingWithPr),
+        #[prost(message, tag = "10")]
+        BackgroundLimits(super::BackgroundLimits),
     }
+}
+#[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct BackgroundLimits {
+    #[prost(uint64, optional, tag = "1")]
+    pub latency_target_ns: ::core::option::Option<u64>,
+    #[prost(uint64, tag = "2")]
+    pub window_ns: u64,
+    #[prost(uint32, tag = "3")]
+    pub rate_min: u32,
+    #[prost(uint32, tag = "4")]
+    pub rate_max: u32,
+    #[prost(uint32, tag = "5")]
+    pub pause_factor: u32,
 }
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct ListingWithPr {

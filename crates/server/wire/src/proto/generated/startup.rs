@@ -100,6 +100,8 @@ pub struct Config {
     pub founding_wait: u64,
     #[prost(bool, tag = "52")]
     pub keeps_inventory: bool,
+    #[prost(uint64, tag = "53")]
+    pub leave_wait: u64,
 }
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct NodeShare {

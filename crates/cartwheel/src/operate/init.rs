@@ -1,0 +1,254 @@
+//! `cartwheel init` writes the files of a secured cluster, and keeps them up to date.
+//!
+//! The folder is the only state: its nodes are the folders in `nodes`, and its users the certificates.
+
+mod certificates;
+mod changes;
+mod host;
+mod next_steps;
+mod nodes;
+mod templates;
+
+use std::path::{Path, PathBuf};
+
+use anyhow::{Context, Result, anyhow, bail, ensure};
+use cartwheel_node::Settings;
+
+use self::certificates::Signer;
+use self::changes::Changes;
+use self::host::Host;
+use self::nodes::Node;
+use super::cert::{AUTHORITY_DAYS, Authority, CERTIFICATE_DAYS};
+use crate::common::files::keep_new_files_private;
+use crate::common::output::{CommandResult, counted, print_success, shell_path, warn};
+
+pub const EXAMPLES: &str = "\
+Examples:
+  cartwheel init carts n1.example n2.example n3.example    a new cluster
+  cartwheel init carts --join n4.example                   one more node
+  cartwheel init carts --replace n2.example n4.example     n4 in place of n2
+  cartwheel init carts --remove n4.example                 after n4 has left
+  cartwheel init carts --renew                             new certificates for nodes and users
+
+Exit status: 0 if the files were written, 2 if not.";
+
+/// The number of replicas, if there are enough hosts.
+const N: usize = 3;
+/// Ten for each node of a cluster that has doubled.
+const PARTITIONS_PER_HOST: usize = 20;
+const PARTITIONS_MIN: usize = 64;
+
+#[derive(clap::Args)]
+#[command(group = clap::ArgGroup::new("change").args(["join", "replace", "remove", "renew"]))]
+pub struct Args {
+    /// Folder for the files. Only you can read them.
+    dir: PathBuf,
+    /// Host name or IP address of each machine, at which nodes and clients reach it.
+    #[arg(value_name = "HOST", required_unless_present_any = ["remove", "renew"])]
+    hosts: Vec<Host>,
+
+    /// Name of the cluster. Defaults to the name of DIR.
+    #[arg(long, value_name = "NAME", conflicts_with = "change")]
+    cluster: Option<String>,
+    /// Number of partitions, which can never change. Defaults to enough for twice as many hosts.
+    #[arg(long, value_name = "N", conflicts_with = "change")]
+    partitions: Option<u32>,
+    /// Host name or IP address of a load balancer, to add to the nodes' certificates (can be repeated).
+    #[arg(long = "balancer", value_name = "HOST", conflicts_with = "remove")]
+    balancers: Vec<Host>,
+    /// Validity of the certificates of nodes and users, in days.
+    #[arg(long, default_value_t = CERTIFICATE_DAYS, value_name = "N", value_parser = clap::value_parser!(u32).range(1..=36_500))]
+    days: u32,
+
+    /// Write folders for new nodes of the cluster in DIR.
+    #[arg(long, help_heading = "An existing cluster")]
+    join: bool,
+    /// Write the folder for a new node, which replaces this one.
+    #[arg(long, value_name = "OLD_HOST", help_heading = "An existing cluster")]
+    replace: Option<Host>,
+    /// Take a node that has left out of the login, the backup job and Prometheus's targets.
+    #[arg(
+        long,
+        value_name = "OLD_HOST",
+        conflicts_with = "hosts",
+        help_heading = "An existing cluster"
+    )]
+    remove: Option<Host>,
+    /// Renew all certificates in DIR, except the authority's.
+    #[arg(long, conflicts_with = "hosts", help_heading = "An existing cluster")]
+    renew: bool,
+}
+
+pub fn run(args: &Args) -> CommandResult {
+    keep_new_files_private();
+    let next_steps = if args.renew {
+        renew(args)
+    } else if args.join || args.replace.is_some() || args.remove.is_some() {
+        change_nodes(args)
+    } else {
+        create(args)
+    };
+    print_success(&next_steps.map_err(|why| anyhow!("init: {why}"))?)
+}
+
+fn create(args: &Args) -> Result<String> {
+    let dir = &args.dir;
+    host::check_is_not_host(dir, &args.hosts)?;
+    check_is_unused(dir)?;
+    let cluster = cluster_name(args)?;
+    let nodes = nodes::new_nodes(&args.hosts, &[])?;
+
+    let enough = (PARTITIONS_PER_HOST * nodes.len())
+        .max(PARTITIONS_MIN)
+        .next_power_of_two();
+    let partitions = args.partitions.unwrap_or(enough as u32);
+    let template = templates::node(&cluster, partitions, nodes.len().min(N));
+    Settings::new(toml::from_str(&nodes[0].configuration(&template, &nodes)?)?)?;
+
+    let authority = Authority::generate(AUTHORITY_DAYS)?;
+    let signer = Signer::new(
+        Authority::of_pair(&authority)?,
+        authority.certificate.clone(),
+        args.days,
+    );
+    let balancers: Vec<String> = args.balancers.iter().map(Host::to_string).collect();
+    let mut changes = Changes::new(dir);
+    changes.add_pair("ca/ca", authority);
+    for node in &nodes {
+        changes.add(
+            node.folder().join("node.toml"),
+            node.configuration(&template, &nodes)?,
+        );
+        changes.add(node.folder().join("security.toml"), templates::SECURITY);
+        signer.add_node(&mut changes, node, &balancers)?;
+    }
+
+    for (folder, user) in [
+        ("admin", "admin"),
+        ("backup", "backup"),
+        ("prometheus/cartwheel", "prometheus"),
+    ] {
+        signer.add_user(&mut changes, Path::new(folder), user)?;
+    }
+    changes.add("backup/backup.env", templates::BACKUP);
+    changes.add("prometheus/prometheus.yml", templates::PROMETHEUS);
+    changes.add("prometheus/cartwheel/alerts.yaml", templates::ALERTS);
+    for (path, text) in templates::lists(dir, &nodes)? {
+        changes.add(path, text);
+    }
+    changes.apply()?;
+
+    if nodes.len() < N {
+        let hosts = counted(nodes.len(), "host");
+        warn(&format!(
+            "with {hosts}, requests fail while one is down; three can do without any one of them"
+        ));
+    }
+    Ok(next_steps::after_create(dir, &cluster, &nodes))
+}
+
+fn check_is_unused(dir: &Path) -> Result<()> {
+    let path = shell_path(dir);
+    if dir.join(nodes::FOLDER).exists() {
+        bail!("{path} has a cluster already; to change it, use --join, --replace, --remove or --renew");
+    }
+    let is_unused = !dir.exists() || dir.read_dir().is_ok_and(|mut entries| entries.next().is_none());
+    ensure!(
+        is_unused,
+        "{path} exists, and is not an empty folder; name a new one"
+    );
+    Ok(())
+}
+
+fn cluster_name(args: &Args) -> Result<String> {
+    let dir = std::path::absolute(&args.dir)?;
+    let name = args
+        .cluster
+        .as_deref()
+        .or(dir.file_name().and_then(|name| name.to_str()));
+    let name = name.context("the folder's name cannot be the cluster's; choose one with --cluster NAME")?;
+    if name.trim() != name || name.contains(char::is_control) {
+        bail!("the cluster's name {name:?} has control characters or surrounding spaces; use --cluster NAME");
+    }
+    Ok(name.to_owned())
+}
+
+fn change_nodes(args: &Args) -> Result<String> {
+    let dir = &args.dir;
+    let mut members = nodes::read_all(dir)?;
+    if args.replace.is_some() && args.hosts.len() != 1 {
+        bail!("--replace takes one new host: cartwheel init DIR --replace OLD_HOST NEW_HOST");
+    }
+    let mut added = nodes::new_nodes(&args.hosts, &members)?;
+
+    let mut changes = Changes::new(dir);
+    let old = args.replace.as_ref().or(args.remove.as_ref());
+    let old = old.map(|host| nodes::find(&members, host)).transpose()?.cloned();
+    // A replacement has the settings of its predecessor.
+    let model = old.clone().unwrap_or_else(|| members[0].clone());
+    if let Some(old) = &old {
+        changes.remove(old.folder());
+        // The only node of a cluster can only be replaced while it runs.
+        if members.len() > 1 || added.is_empty() {
+            members.retain(|node| node.name != old.name);
+        }
+    }
+    ensure!(!members.is_empty(), "{} is the only node", model.host);
+
+    for node in &mut added {
+        node.ports = model.ports;
+        add_node(&mut changes, args, node, &model, &members)?;
+    }
+
+    members.retain(|node| old.as_ref().is_none_or(|old| old.name != node.name));
+    members.extend_from_slice(&added);
+    for (path, text) in templates::lists(dir, &members)? {
+        changes.replace(path, text);
+    }
+    let previous = changes.apply()?;
+    Ok(next_steps::after_change(
+        dir,
+        &added,
+        old.as_ref(),
+        previous.as_deref(),
+    ))
+}
+
+/// Adds the folder of a node that contacts `members` to join. It gets the settings and users of `model`, which
+/// may have been edited.
+fn add_node(changes: &mut Changes, args: &Args, node: &Node, model: &Node, members: &[Node]) -> Result<()> {
+    let folder = args.dir.join(model.folder());
+    let template = read(&folder.join("node.toml"))?;
+    changes.add(
+        node.folder().join("node.toml"),
+        node.configuration(&template, members)?,
+    );
+    changes.add(
+        node.folder().join("security.toml"),
+        read(&folder.join("security.toml"))?,
+    );
+
+    let mut balancers = certificates::shared_hosts(&args.dir, model)?;
+    balancers.extend(args.balancers.iter().map(Host::to_string));
+    Signer::open(&args.dir, args.days)?.add_node(changes, node, &balancers)
+}
+
+fn renew(args: &Args) -> Result<String> {
+    let dir = &args.dir;
+    let nodes = nodes::read_all(dir)?;
+    let balancers: Vec<String> = args.balancers.iter().map(Host::to_string).collect();
+
+    let mut changes = Changes::new(dir);
+    let renewed = Signer::open(dir, args.days)?.renew_all(&mut changes, dir, &balancers)?;
+    let previous = changes.apply()?;
+    Ok(next_steps::after_renewal(
+        dir,
+        &nodes,
+        &renewed,
+        previous.as_deref(),
+    ))
+}
+
+fn read(path: &Path) -> Result<String> {
+    std::fs::read_to_string(path).map_err(|error| anyhow!("{}: cannot be read: {error}", path.display()))
+}

@@ -1,0 +1,196 @@
+//! Tests `cartwheel init`. `ci/real/installation.py` installs its files as the manual says.
+
+use std::collections::BTreeMap;
+use std::fs;
+use std::os::unix::fs::PermissionsExt;
+use std::path::{Path, PathBuf};
+use std::process::{Command, Output};
+
+use crate::cluster::cartwheel;
+
+/// Returns the standard output and standard error of a command that must exit with `status`.
+fn output_of(command: &mut Command, status: i32) -> String {
+    let Output {
+        status: ended,
+        stdout,
+        stderr,
+    } = command.output().expect("the binary");
+    let text = String::from_utf8([stdout, stderr].concat()).expect("text");
+    assert_eq!(ended.code(), Some(status), "{command:?}: {text}");
+    text
+}
+
+fn run_in(dir: &Path, line: &str, status: i32) -> String {
+    output_of(cartwheel().current_dir(dir).args(line.split(' ')), status)
+}
+
+/// Returns all files below `dir`, and asserts that only their owner can read them.
+fn private_files(dir: &Path) -> BTreeMap<PathBuf, String> {
+    let mut files = BTreeMap::new();
+    for entry in fs::read_dir(dir).expect("a folder") {
+        let path = entry.expect("an entry").path();
+        assert_eq!(
+            path.metadata().expect("it exists").permissions().mode() & 0o077,
+            0,
+            "{path:?}"
+        );
+        if path.is_dir() {
+            files.extend(private_files(&path));
+        } else {
+            files.insert(path.clone(), fs::read_to_string(path).expect("text"));
+        }
+    }
+    files
+}
+
+#[test]
+fn a_refusal_names_its_cause_and_writes_nothing() {
+    let dir = tempfile::tempdir().expect("a directory");
+    run_in(dir.path(), "init carts a.example b.example c.example", 0);
+    let before = private_files(dir.path());
+
+    for (line, words) in [
+        ("init carts x.example", "has a cluster already"),
+        ("init carts/ca x.example", "not an empty folder"),
+        ("init new a.example A.example", "given twice"),
+        ("init new a.example:8099", "without a scheme, a user or a port"),
+        ("init a.example b.example c.example", "the folder comes first"),
+        ("init new a.example --partitions 7", "partitions"),
+        ("init new --join a.example", "has no nodes"),
+        ("init carts --join a.example", "has a folder already"),
+        (
+            "init carts --replace x.example y.example",
+            "is not among the nodes",
+        ),
+        (
+            "init carts --replace a.example x.example y.example",
+            "takes one new host",
+        ),
+    ] {
+        let error = run_in(dir.path(), line, 2);
+        assert!(error.contains(words), "{line}: {error}");
+        assert!(private_files(dir.path()) == before, "{line}");
+    }
+}
+
+#[test]
+fn changes_keep_edits_and_lose_no_file() {
+    let dir = tempfile::tempdir().expect("a directory");
+    let read = |path: &str| fs::read_to_string(dir.path().join("carts").join(path)).expect("it exists");
+    run_in(
+        dir.path(),
+        "init carts a.example 2001:db8::1 192.0.2.1 --balancer lb.example",
+        0,
+    );
+    run_in(dir.path(), "cert client shop --ca carts/ca -o shop", 0);
+    fs::rename(dir.path().join("shop"), dir.path().join("carts/shop")).expect("moved");
+    output_of(Command::new("chmod").args(["-R", "go="]).arg(dir.path()), 0);
+    let edited = format!(
+        "# ours\nriak_defaults = true\n{}",
+        read("nodes/a.example/node.toml")
+    );
+    fs::write(dir.path().join("carts/nodes/a.example/node.toml"), edited).expect("written");
+    let before = private_files(dir.path());
+
+    let steps = run_in(dir.path(), "init carts --replace a.example d.example", 0);
+    assert!(steps.contains("cartwheel cluster replace a d\n"), "{steps}");
+    assert!(read("nodes/d.example/node.toml").starts_with("# ours\nriak_defaults = true\n"));
+    for list in [
+        "login.sh",
+        "backup/nodes.env",
+        "prometheus/cartwheel/targets.yaml",
+    ] {
+        assert!(
+            read(list).contains("d.example:8443") && !read(list).contains("a.example"),
+            "{list}"
+        );
+    }
+
+    let steps = run_in(dir.path(), "init carts --renew", 0);
+    assert!(
+        steps.contains("Renewed 7 certificates") && steps.contains("shop/shop.pem"),
+        "{steps}"
+    );
+    let after = private_files(dir.path());
+    for (path, text) in &before {
+        assert!(after.values().any(|kept| kept == text), "{path:?} is lost");
+        let is_leaf_key = path.extension().is_some_and(|end| end == "key") && !path.ends_with("ca.key");
+        assert!(
+            !is_leaf_key || after.get(path) != Some(text),
+            "{path:?} is not renewed"
+        );
+    }
+
+    let (_, pem) =
+        x509_parser::pem::parse_x509_pem(read("nodes/d.example/node.pem").as_bytes()).expect("PEM");
+    assert_eq!(
+        cartwheel_node::hosts_of(&pem.contents),
+        ["d", "d.example", "lb.example"]
+    );
+    for host in ["d.example", "2001:db8::1", "192.0.2.1"] {
+        let mut check = cartwheel();
+        check.current_dir(dir.path()).env("CARTWHEEL_SET_DATA", "data");
+        output_of(
+            check.args(["config", "check", &format!("carts/nodes/{host}/node.toml")]),
+            0,
+        );
+    }
+}
+
+/// Linux has all of 127.0.0.0/8, so the node can have the usual ports.
+#[cfg(target_os = "linux")]
+#[test]
+fn a_cluster_is_secure_from_its_first_start_and_notices_expiring_users() {
+    use crate::cluster::{Node, command, wait_until};
+    use crate::http::get;
+
+    let dir = tempfile::tempdir().expect("a directory");
+    let [.., high, low] = std::process::id().to_be_bytes();
+    let host = format!("127.{high}.{low}.7");
+    run_in(dir.path(), &format!("init it's {host} --days 20"), 0);
+
+    let mut node = Node::new(&dir, &format!("it's/nodes/{host}"));
+    node.http = format!("{host}:8098").parse().expect("an address");
+    let mut serve = cartwheel();
+    serve
+        .env("CARTWHEEL_SET_DATA", "data")
+        .env("CARTWHEEL_SET_FOUNDING_WAIT_MS", "0");
+    node.spawn_with(serve);
+    wait_until("it serves", || {
+        get(node.http, "/ready").is_ok_and(|ready| ready.status == 200)
+    });
+    assert_eq!(get(node.http, "/buckets/b/keys/k").expect("answered").status, 426);
+
+    let as_admin = |line: &str, status| {
+        let mut shell = command("sh");
+        shell
+            .current_dir(dir.path())
+            .env("cartwheel", cartwheel().get_program());
+        output_of(
+            shell.args(["-c", &format!(". \"./it's/login.sh\"; {line}")]),
+            status,
+        )
+    };
+    let written = as_admin("\"$cartwheel\" put carts alice milk", 0);
+    assert!(written.contains("your certificate expires within"), "{written}");
+    node.wait_until_logged("a user's certificate expires soon user=\"admin\"");
+
+    run_in(dir.path(), "cert client shop --ca it's/ca", 0);
+    let get_as_shop = "\"$cartwheel\" get carts alice --certificate shop.pem --key shop.key";
+    assert!(as_admin(get_as_shop, 1).contains("rejected the certificate's user \"shop\""));
+    let add = "\"$cartwheel\" admin security add-user shop --from 127.0.0.0/8 --on default/carts --grant";
+    assert!(as_admin(&format!("{add} riak_kv.fly"), 1).contains("the user was not added"));
+    as_admin(&format!("{add} riak_kv.get"), 0);
+    assert_eq!(as_admin(get_as_shop, 0).trim(), "milk");
+
+    run_in(dir.path(), "cert authority other", 0);
+    run_in(dir.path(), "cert client admin --ca other", 0);
+    let error = as_admin(
+        "\"$cartwheel\" cluster status --certificate admin.pem --key admin.key",
+        1,
+    );
+    assert!(
+        error.contains("--certificate") && !error.contains("select a running node"),
+        "{error}"
+    );
+}
