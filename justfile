@@ -151,6 +151,12 @@ figures:
 dist:
     ci/dist.sh
 
+# Build the Debian package, target/debian/cartwheel_*.deb. It needs `cargo install cargo-deb`.
+[group("build")]
+deb:
+    cargo build --release --locked
+    ci/deb.sh "${CARGO_TARGET_DIR:-target}/release/cartwheel"
+
 # Build target/playground.html, the simulator in one web page.
 [group("build")]
 playground:

@@ -1,4 +1,5 @@
-# Builds a wheel and a binary for each platform, and tests the wheel there. Also builds the container image.
+# Builds a wheel and a binary for each platform, and tests the wheel there. Also builds the Debian packages and the
+# container image.
 # For a tag, it attaches them all to its release, with their checksums.
 name: release
 on:
@@ -59,6 +60,11 @@ jobs:
           cp python/dist/*.whl release
           tar -czf "release/cartwheel-$TARGET.tar.gz" LICENSE README.md docs deploy \
             -C "$(dirname "$(command -v cartwheel)")" cartwheel
+      - name: Build the Debian package
+        if: runner.os == 'Linux'
+        run: |
+          RUSTFLAGS='' CFLAGS='' cargo install --debug --locked --version 3.8.0 cargo-deb
+          ci/deb.sh "$(command -v cartwheel)" --output release
       - uses: actions/upload-artifact@v5
         with:
           name: cartwheel-${{ matrix.target }}
@@ -98,7 +104,7 @@ jobs:
         with:
           merge-multiple: true
       - run: |
-          sha256sum cartwheel-* >SHA256SUMS
+          sha256sum cartwheel[-_]* >SHA256SUMS
           gh release view "$GITHUB_REF_NAME" >/dev/null ||
-            gh release create "$GITHUB_REF_NAME" --verify-tag --notes "docs/operate/upgrades.md lists the changes."
-          gh release upload "$GITHUB_REF_NAME" --clobber cartwheel-* SHA256SUMS
+            gh release create "$GITHUB_REF_NAME" --verify-tag --notes "docs/operate/release-notes.md lists the changes."
+          gh release upload "$GITHUB_REF_NAME" --clobber cartwheel[-_]* SHA256SUMS

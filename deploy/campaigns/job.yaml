@@ -14,6 +14,11 @@ spec:
   template:
     spec:
       restartPolicy: Never
+      securityContext:
+        runAsNonRoot: true
+        runAsUser: 65532
+        runAsGroup: 65532
+        seccompProfile: { type: RuntimeDefault }
       containers:
         - name: fuzz
           image: cartwheel
@@ -26,6 +31,9 @@ spec:
             - --threads=2
             - --json
           workingDir: /work
+          securityContext:
+            allowPrivilegeEscalation: false
+            capabilities: { drop: ["ALL"] }
           resources:
             requests: { cpu: "2", memory: 1Gi }
           volumeMounts:

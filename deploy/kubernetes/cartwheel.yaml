@@ -24,6 +24,8 @@ data:
     pb = "0.0.0.0:8087"
     peer = "0.0.0.0:8099"
     log = "json"
+    # For load balancers that poll the pods themselves.
+    stop_wait_ms = 10000
 
     [[member]]
     name = "cartwheel-0"
@@ -167,6 +169,8 @@ spec:
             periodSeconds: 10
             timeoutSeconds: 5
             failureThreshold: 6
+            # A hung node must not get the hour of the `preStop` hook.
+            terminationGracePeriodSeconds: 30
           readinessProbe:
             httpGet: { path: /ready, port: http }
             periodSeconds: 2

@@ -1,11 +1,6 @@
-# Restores one node of cartwheel.yaml from the volume of backup.yaml. docs/operate/backup.md has the steps
-# before and after. The log of a backup job ends with the name of its folder.
+# Restores one node of cartwheel.yaml. restore.sh applies this, and sends it the node's part of the backup.
 #
-#   for node in cartwheel-0 cartwheel-1 cartwheel-2; do
-#     sed "s/@NODE@/$node/; s/@BACKUP@/2026-11-28T020000Z/" restore.yaml | kubectl apply -f -
-#     kubectl wait --for=condition=complete --timeout=12h job/restore-$node || break
-#     kubectl delete job restore-$node
-#   done
+# The job does not mount the backups: a cloud disk belongs to one zone, and the node's may be in another.
 apiVersion: batch/v1
 kind: Job
 metadata:
@@ -22,26 +17,39 @@ spec:
         fsGroup: 65532
         fsGroupChangePolicy: OnRootMismatch
         seccompProfile: { type: RuntimeDefault }
-      containers:
-        - name: restore
-          image: cartwheel
-          imagePullPolicy: IfNotPresent
-          args: ["restore", "/backups/@BACKUP@", "--config", "/etc/cartwheel/node.toml"]
-          env:
-            - { name: CARTWHEEL_SET_NODE, value: "@NODE@" }
-            - { name: CARTWHEEL_SET_ADVERTISE, value: "@NODE@.cartwheel-peers:8099" }
-          securityContext:
+      initContainers:
+        - name: receive
+          image: busybox:1.37
+          # The last pause lets the command that creates the file end first.
+          command: [sh, -c, "until [ -e /signal/received ]; do sleep 1; done; sleep 2"]
+          securityContext: &restricted
             allowPrivilegeEscalation: false
             readOnlyRootFilesystem: true
             capabilities: { drop: ["ALL"] }
           volumeMounts:
+            - { name: data, mountPath: /data }
+            - { name: signal, mountPath: /signal }
+        - name: restore
+          image: cartwheel
+          imagePullPolicy: IfNotPresent
+          args: ["restore", "/data/to-restore", "--config", "/etc/cartwheel/node.toml"]
+          env:
+            - { name: CARTWHEEL_SET_NODE, value: "@NODE@" }
+            - { name: CARTWHEEL_SET_ADVERTISE, value: "@NODE@.cartwheel-peers:8099" }
+          securityContext: *restricted
+          volumeMounts:
             - { name: config, mountPath: /etc/cartwheel, readOnly: true }
             - { name: data, mountPath: /data }
-            - { name: backups, mountPath: /backups, readOnly: true }
+      containers:
+        - name: clean-up
+          image: busybox:1.37
+          command: [rm, -r, /data/to-restore]
+          securityContext: *restricted
+          volumeMounts:
+            - { name: data, mountPath: /data }
       volumes:
         - name: config
           configMap: { name: cartwheel }
         - name: data
           persistentVolumeClaim: { claimName: "data-@NODE@" }
-        - name: backups
-          persistentVolumeClaim: { claimName: cartwheel-backups }
+        - { name: signal, emptyDir: {} }
