@@ -35,9 +35,20 @@ missing_packages() {
   has python3 || echo python3-venv
   has npm || echo npm
   [ "$scope" = all ] || return 0
-  for tool in curl jq valgrind; do has $tool || echo $tool; done
+  for tool in curl jq valgrind mmdebstrap; do has $tool || echo $tool; done
+  has systemd-nspawn || echo systemd-container
+  has ssh-keygen || echo openssh-client
   has go || echo golang-go
   has javac || echo default-jdk-headless
+}
+
+# The system that ci/real/machines.py boots. It has no network, so it needs everything that the manual installs.
+make_machine() {
+  local packages=systemd-sysv,dbus,openssh-server,curl,rsync,procps,iproute2,man-db,python3,haproxy,nginx-light,prometheus
+  rm -rf "$tools/machine.partial"
+  timeout --verbose 20m mmdebstrap --quiet --variant=apt --include=$packages bookworm "$tools/machine.partial"
+  chroot "$tools/machine.partial" systemctl --quiet disable haproxy nginx prometheus apt-daily.timer apt-daily-upgrade.timer
+  mv "$tools/machine.partial" "$tools/machine"
 }
 
 if [ "${1-}" = install ]; then
@@ -49,7 +60,7 @@ if [ "${1-}" = install ]; then
     apt-get -qq install -y --no-install-recommends "${packages[@]}" >/dev/null
   fi
   [ -x "$tools/bin/pip" ] || run python3 -m venv "$tools"
-  run "$tools/bin/pip" install --quiet maturin mypy ruff h11 time-machine urllib3 -r python/requirements-test.txt
+  run "$tools/bin/pip" install --quiet maturin mypy ruff h11 time-machine urllib3 pyyaml types-pyyaml -r python/requirements-test.txt
   for version in $(other_pythons); do
     [ -x "$tools/python$version/bin/pip" ] || run micromamba create -y -q -p "$tools/python$version" -c conda-forge "python=$version" pip
     run "$tools/python$version/bin/pip" install --quiet --root-user-action ignore h11 time-machine urllib3 pytest pytest-timeout fastapi httpx gevent
@@ -62,6 +73,10 @@ if [ "${1-}" = install ]; then
     mkdir -p "$tools/servers"
     (cd "$tools/servers" && run apt-get -qq download prometheus $(apt-cache pkgnames promtool))
     for package in "$tools"/servers/*.deb; do dpkg --extract "$package" "$tools/servers"; done
+  fi
+  if [ "$scope" = all ]; then
+    has cargo-deb || run cargo install --quiet --debug --locked --version 3.8.0 --root "$tools" cargo-deb
+    [ -d "$tools/machine" ] || make_machine
   fi
 fi
 

@@ -2,20 +2,47 @@
 # Runs the configuration of compose.yaml as the image's user, and restores a backup as the manual says. Namespaces
 # stand in for the containers, and /var/data for their volume.
 #
-#   ci/docs/machines.sh BINARY ci/real/compose.sh
+#   ci/real/compose.sh BINARY      needs root
 set -euo pipefail
+binary=$(realpath -e "$1")
+if [ $$ != 1 ]; then
+  # All processes end with their PID namespace.
+  exec unshare --net --mount --pid --mount-proc --kill-child "$0" "$binary"
+fi
+
 cd "$(dirname "$0")/../.."
 source ci/nodes.sh
-work=$MACHINES/compose
-mkdir "$work"
-cp "$(command -v cartwheel)" "$work"
-sed 's#"/data/#"/var/data/#' deploy/docker/node.toml >"$work/node.toml"
-cd "$work"
+configuration=$(sed 's#"/data/#"/var/data/#' deploy/docker/node.toml)
+work=/mnt
+exec 8<"$binary"
+mount -t tmpfs -o mode=755 tmpfs $work
+cd $work
+install /dev/fd/8 cartwheel
+echo "$configuration" >node.toml
+PATH=$work:$PATH
+unset "${!CARTWHEEL_@}"
 export CARTWHEEL_NODE=n1:8098,n2:8098,n3:8098
 
+printf '%s\n' "127.0.0.1 localhost" "192.0.2.1 n1" "192.0.2.2 n2" "192.0.2.3 n3" >hosts
+mount --bind hosts /etc/hosts
+ip link set lo up
+ip link add switch up type bridge
+ip address add 192.0.2.10/24 dev switch
+
+for i in 1 2 3; do
+  (unshare --net --mount sh -ec "
+    mount -t tmpfs -o size=2g,mode=755 tmpfs /var
+    install -d -o 65532 -g 65532 /var/data
+    echo \$\$ >n$i.pid
+    exec sleep infinity" &)
+  timeout 60 sh -c "until [ -s n$i.pid ]; do sleep 0.05; done"
+  ip link add "n$i" up master switch type veth peer name eth0 netns "$(<n$i.pid)"
+  nsenter --target "$(<n$i.pid)" --net sh -ec "ip address add 192.0.2.$i/24 dev eth0; ip link set eth0 up; ip link set lo up"
+done
+
 container() { # container NODE ARGUMENT...: must run in a subshell
-  exec ssh "$1" "CARTWHEEL_SET_NODE=$1 exec setpriv --reuid 65532 --regid 65532 --clear-groups" \
-    "$work/cartwheel" "${@:2}" --config "$work/node.toml"
+  exec nsenter --target "$(<$1.pid)" --net --mount --setuid 65532 --setgid 65532 \
+    env -i CARTWHEEL_SET_NODE="$1" $work/cartwheel "${@:2}" --config $work/node.toml
 }
 
 up() {
@@ -24,7 +51,6 @@ up() {
   cartwheel cluster transfers --watch >/dev/null
 }
 
-for node in n1 n2 n3; do ssh $node install -d -o 65532 -g 65532 /var/data; done
 up
 cartwheel put carts alice milk
 cartwheel backup create backups/monday

@@ -16,7 +16,7 @@ from pathlib import Path
 ROOT = Path(__file__).resolve().parents[2]
 RELEASES = ["be81804c", "1991d120", "682b61df", "803ff86f", "a55af26b", "91872ac", "3bf0cfc"]
 
-# The expectations that docs/operate/upgrades.md explains, by scenario.
+# The expectations that docs/lab/release-notes.md explains, by scenario.
 CORRECTED = {
     "crashing-clients": ["requests_done_twice"],
     "open-loop": ["late_visits"],
