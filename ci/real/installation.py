@@ -75,9 +75,13 @@ def check_reload(node: Machine) -> None:
     node.wait_for("journalctl -u cartwheel -p warning..warning | grep 'needs a restart.*request_timeout_ms'")
     node.wait_for("systemctl status cartwheel | grep 'Status.*needs a restart for.*request_timeout_ms'")
 
+    node.run("sed 's/^partitions = .*/partitions = 8/' /etc/cartwheel/node.toml >/etc/cartwheel/other.toml")
+    assert "cannot change" in node.call("cartwheel config check /etc/cartwheel/other.toml")[1]
+
     node.run("sed -i '1i no_such_setting = 1' /etc/cartwheel/node.toml")
     assert node.call("systemctl reload cartwheel")[0] != 0
     assert property_of(node, "MainPID") == pid
+    node.wait_for("systemctl status cartwheel | grep 'Status.*reload_failed'")
 
     assert node.call("systemctl restart cartwheel")[0] != 0
     assert "no_such_setting" in node.run("journalctl -u cartwheel -p err -n 5")

@@ -499,8 +499,7 @@ impl Client {
             let why = "https requires a trusted certificate authority";
             return Err(self.misconfigured(why, "pass --ca FILE, or set CARTWHEEL_CA"));
         };
-        let advice =
-            "check the address and --ca, and that the node's certificate is current and has this host";
+        let advice = "check that this is the node's https port, --ca, and that the node's certificate is current and has this host";
         let stream = tls.connect(self.host(), stream).await;
         stream.map_err(|error| self.misconfigured(&format!("TLS: {error}"), advice))
     }

@@ -217,6 +217,7 @@ fn change_nodes(args: &Args) -> Result<String> {
 /// Adds the folder of a node that contacts `members` to join. It gets the settings and users of `model`, which
 /// may have been edited.
 fn add_node(changes: &mut Changes, args: &Args, node: &Node, model: &Node, members: &[Node]) -> Result<()> {
+    certificates::check_authority(&args.dir, members)?;
     let folder = args.dir.join(model.folder());
     let template = read(&folder.join("node.toml"))?;
     changes.add(
@@ -236,6 +237,7 @@ fn add_node(changes: &mut Changes, args: &Args, node: &Node, model: &Node, membe
 fn renew(args: &Args) -> Result<String> {
     let dir = &args.dir;
     let nodes = nodes::read_all(dir)?;
+    certificates::check_authority(dir, &nodes)?;
     let balancers: Vec<String> = args.balancers.iter().map(Host::to_string).collect();
 
     let mut changes = Changes::new(dir);

@@ -74,6 +74,21 @@ fn a_refusal_names_its_cause_and_writes_nothing() {
 }
 
 #[test]
+fn a_foreign_authority_and_a_copied_folder_are_noticed() {
+    let dir = tempfile::tempdir().expect("a directory");
+    run_in(dir.path(), "init carts a.example b.example c.example", 0);
+    fs::rename(dir.path().join("carts/ca"), dir.path().join("ca")).expect("moved");
+    run_in(dir.path(), "cert authority carts/ca", 0);
+    for line in ["init carts --renew", "init carts --join d.example"] {
+        assert!(run_in(dir.path(), line, 2).contains("no authority"), "{line}");
+    }
+
+    let copy = ["-R", "carts/nodes/a.example", "carts/nodes/a.example.bak"];
+    output_of(Command::new("cp").current_dir(dir.path()).args(copy), 0);
+    assert!(run_in(dir.path(), "init carts --renew", 2).contains("both have the node a"));
+}
+
+#[test]
 fn changes_keep_edits_and_lose_no_file() {
     let dir = tempfile::tempdir().expect("a directory");
     let read = |path: &str| fs::read_to_string(dir.path().join("carts").join(path)).expect("it exists");

@@ -249,7 +249,5 @@ fn a_client_that_does_not_read_its_response_is_disconnected() {
         || refused() == before + 2,
     );
     let reason = "has not read its response for 1000 ms";
-    wait_until("both clients are logged", || {
-        node.log().matches(reason).count() == 2
-    });
+    node.wait_until_logged(reason);
 }

@@ -81,6 +81,10 @@ impl Client {
                 ..self.unanswered(&format!("TLS: {cause}"))
             },
             Some(cause) => self.unanswered(&format!("TLS: {cause}")),
+            None if self.uses_tls && !self.is_discovered => NoResponse {
+                advice: "check that the node is running, and that this is its https port",
+                ..self.unanswered(&format!("connection lost: {error}"))
+            },
             None => self.unanswered(&format!("connection lost: {error}")),
         }
     }
@@ -92,7 +96,7 @@ impl Client {
     /// Explains a 401. The node does not tell, because that would help to guess logins.
     fn why_unauthenticated(&self) -> String {
         match (&self.credentials, self.certificate_user()) {
-            (Some(_), None) if self.lacks_password => {
+            (Some(_), _) if self.lacks_password => {
                 "rejected the user, for whom CARTWHEEL_PASSWORD is not set".to_owned()
             }
             (Some(_), _) => {
@@ -122,6 +126,16 @@ impl Client {
         let is_html = text.starts_with(b"<");
         if is_access_error || is_html || text.is_empty() {
             return self.failure(response);
+        }
+
+        // Riak's message names only the quorums of writes, even for a get.
+        if let Some(n) =
+            text.strip_prefix(b"Specified w/dw/pw/node_confirms values invalid for bucket n value of ")
+        {
+            return anyhow!(
+                "{self}: a quorum exceeds the bucket's n value of {}",
+                UserBytes::from(n)
+            );
         }
 
         let quoted = UserBytes::from(&text[..text.len().min(QUOTED_BYTES_MAX)]);

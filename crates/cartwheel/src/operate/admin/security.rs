@@ -4,12 +4,12 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::process::ExitCode;
 
 use anyhow::Result;
-use cartwheel_node::{RoleReport, SecurityReport, SecurityRequest, SourceReport};
+use cartwheel_node::{Grant, RoleReport, SecurityReport, SecurityRequest, SourceReport};
 
 use super::grid::Grid;
 use super::{add_user, arguments};
 use crate::common::client::Client;
-use crate::common::output::{print_line, print_progress, print_refusal, report_bad_input};
+use crate::common::output::{print_line, print_progress, print_refusal, report_bad_input, warn};
 use crate::common::survey::active_members;
 
 #[derive(clap::Subcommand)]
@@ -102,7 +102,9 @@ pub async fn run(command: Command, client: &Client) -> Result<ExitCode> {
             users: arguments::roles(&users),
             cidr,
         }),
-        Command::Grant { words } => arguments::grant(&words, "to").map(SecurityRequest::Grant),
+        Command::Grant { words } => arguments::grant(&words, "to")
+            .inspect(warn_of_slash)
+            .map(SecurityRequest::Grant),
         Command::Revoke { words } => arguments::grant(&words, "from").map(SecurityRequest::Revoke),
         _ => return show(command, &client.get("/cartwheel/security").await?),
     };
@@ -110,6 +112,17 @@ pub async fn run(command: Command, client: &Client) -> Result<ExitCode> {
     match request {
         Ok(request) => send(&request, client).await,
         Err(why) => Ok(report_bad_input(&why)),
+    }
+}
+
+/// Errors and `add-user --on` name a bucket as TYPE/BUCKET, but a bucket type can have such a name too.
+fn warn_of_slash(grant: &Grant) {
+    if let Some(name) = grant.bucket_type.as_ref().filter(|_| grant.bucket.is_none())
+        && let Some((bucket_type, bucket)) = name.split_once('/')
+    {
+        warn(&format!(
+            "this grant is for a bucket type named {name:?}; for the bucket, write `on {bucket_type} {bucket}`"
+        ));
     }
 }
 
@@ -183,6 +196,10 @@ fn show(command: Command, report: &SecurityReport) -> Result<ExitCode> {
         Command::Status => print_status(report),
         Command::PrintUsers => print_line(&user_table(users)),
         Command::PrintUser(GranteeArgs { name, .. }) => match &with_name(users, &name)[..] {
+            [] if report.has_file => {
+                let note = "this command does not show the users in a node's `security` file";
+                return print_refusal(&format!("User not recognized: {name}; {note}"));
+            }
             [] => return print_refusal(&format!("User not recognized: {name}")),
             users => print_line(&user_table(users)),
         },

@@ -2,7 +2,7 @@
 
 use std::path::{Path, PathBuf};
 
-use anyhow::{Context, Result, anyhow};
+use anyhow::{Context, Result, anyhow, ensure};
 use cartwheel_node::hosts_of;
 use x509_parser::pem::parse_x509_pem;
 
@@ -75,6 +75,21 @@ impl Signer {
         }
         Ok(renewed)
     }
+}
+
+/// Fails unless the folder's authority has issued the certificate of each node, which would otherwise reject new
+/// ones.
+pub fn check_authority(dir: &Path, nodes: &[Node]) -> Result<()> {
+    for node in nodes {
+        let certificate = node.folder().join("node.pem");
+        ensure!(
+            is_own(dir, &certificate)?,
+            "no authority in ca/ca.pem has issued {}; put the old `ca` back, or see \"Change the CA\" in \
+             docs/operate/security.md",
+            dir.join(certificate).display()
+        );
+    }
+    Ok(())
 }
 
 /// Returns the hosts in the certificate of `node` that are not its own, such as a load balancer's.

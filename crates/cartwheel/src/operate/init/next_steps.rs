@@ -106,7 +106,7 @@ pub fn after_renewal(dir: &Path, nodes: &[Node], renewed: &[PathBuf], previous: 
             shell_path(&dir.join(path))
         );
     }
-    text.trim_end().to_owned()
+    text + "\nRenew any user's certificate outside this folder with `cartwheel cert client`."
 }
 
 fn moved_to(previous: Option<&Path>) -> String {

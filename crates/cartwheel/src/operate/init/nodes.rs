@@ -81,10 +81,20 @@ pub fn new_nodes(hosts: &[Host], existing: &[Node]) -> Result<Vec<Node>> {
 
 /// Returns the nodes in `dir`, of which there is at least one.
 pub fn read_all(dir: &Path) -> Result<Vec<Node>> {
-    let mut nodes = Vec::new();
+    let mut nodes: Vec<Node> = Vec::new();
     if dir.join(FOLDER).exists() {
         for folder in subfolders(&dir.join(FOLDER))? {
-            nodes.push(Node::read(&folder)?);
+            let node = Node::read(&folder)?;
+            if let Some(other) = nodes.iter().find(|other| other.name == node.name) {
+                bail!(
+                    "the folders of {} and {} both have the node {}; move the copy out of {}",
+                    other.host,
+                    node.host,
+                    node.name,
+                    shell_path(&dir.join(FOLDER))
+                );
+            }
+            nodes.push(node);
         }
     }
 

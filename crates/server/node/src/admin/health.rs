@@ -51,6 +51,9 @@ impl MemberHealth {
         });
         match health {
             Ok(known) => Self::Known(known),
+            Err(InquiryError::Connection(error)) => Self::Unknown {
+                error: format!("the node that was asked cannot connect to it: {error}"),
+            },
             Err(error) => Self::Unknown {
                 error: error.to_string(),
             },

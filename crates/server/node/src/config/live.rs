@@ -30,6 +30,9 @@ const LIVE_KEYS: [&str; 8] = [
     "scrub_bytes_per_second",
 ];
 
+/// The keys that the data directory records, so that a restart with other values would fail.
+const FIXED_KEYS: [&str; 3] = ["cluster", "node", "partitions"];
+
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct LiveSettings {
     pub log_level: LogLevel,
@@ -127,8 +130,8 @@ impl Reloader {
     /// Reads the file again, applies the settings that can change, and logs the result. An invalid file changes
     /// nothing.
     pub async fn reload(&self) -> Result<ReloadReport, String> {
-        let settings = match self.read().await {
-            Ok(settings) => settings,
+        let report = match self.read().await.and_then(|settings| self.adopt(&settings)) {
+            Ok(report) => report,
             Err(why) => {
                 let error = format!("the previous settings are still in use: {why}");
                 tracing::error!(error, "the configuration was not reloaded");
@@ -137,7 +140,6 @@ impl Reloader {
             }
         };
 
-        let report = self.adopt(&settings);
         tracing::info!(applied = report.applied.join(", "), "reloaded the configuration");
         for setting in &report.needs_restart {
             tracing::warn!(setting, "this setting has changed, but needs a restart");
@@ -158,13 +160,16 @@ impl Reloader {
         }
     }
 
-    fn adopt(&self, settings: &Settings) -> ReloadReport {
+    fn adopt(&self, settings: &Settings) -> Result<ReloadReport, String> {
         let mut state = lock(&self.state);
         let new = by_key(&settings.with_defaults());
         let mut changed: Vec<String> = state.in_effect.keys().chain(new.keys()).cloned().collect();
         changed.retain(|key| state.in_effect.get(key) != new.get(key));
         changed.sort();
         changed.dedup();
+        if let Some(key) = changed.iter().find(|key| FIXED_KEYS.contains(&key.as_str())) {
+            return Err(format!("{key} = {} can never change", state.in_effect[key]));
+        }
 
         let mut report = ReloadReport::default();
         for key in changed {
@@ -180,7 +185,7 @@ impl Reloader {
         state.error = None;
         self.live
             .send_replace(LiveSettings::of(&settings.file, &settings.core));
-        report
+        Ok(report)
     }
 }
 
@@ -240,6 +245,12 @@ mod tests {
         let (reloader, report) = reload_with(&[edit, "w = 'quorum'"]).await;
         assert_eq!(report.unwrap().applied, ["log_level"]);
         assert!(reloader.needs_restart().is_empty());
+    }
+
+    #[tokio::test]
+    async fn no_restart_is_advised_that_would_fail() {
+        let error = reload_with(&["partitions = 512"]).await.1.unwrap_err();
+        assert!(error.contains("can never change"), "{error}");
     }
 
     #[tokio::test]

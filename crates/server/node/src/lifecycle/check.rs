@@ -47,29 +47,41 @@ fn check_security(settings: &Settings) -> Result<Vec<String>, StartError> {
     }
 
     if let Some(path) = &file.security {
-        check_logins(&gate.policy(), file.client_tls.as_ref())
-            .map_err(|error| StartError::Security(FileError::invalid(path, error)))?;
+        check_logins(
+            &gate.policy(),
+            file.client_tls.as_ref().filter(|_| file.https.is_some()),
+        )
+        .map_err(|error| StartError::Security(FileError::invalid(path, error)))?;
     }
 
     let mut facts = FileFacts::default();
     peers.check(&mut facts);
     clients.check(&mut facts);
-    match facts.invalid.pop_first() {
-        Some(problem) => Err(StartError::Certificate(problem)),
-        None => Ok(facts.expiring.into_iter().collect()),
+    if let Some(problem) = facts.invalid.pop_first() {
+        return Err(StartError::Certificate(problem));
     }
+
+    let mut warnings = Vec::from_iter(facts.expiring);
+    if gate.policy().enabled == Some(true) && file.tls.is_none() && file.members.len() > 1 {
+        warnings.push("security is on, but without [tls]: peers that have it reject this node".to_owned());
+    }
+    Ok(warnings)
 }
 
 fn check_data(settings: &Settings) -> Result<Presence, StartError> {
     let data = &settings.file.data;
     Store::check(data, &identity(settings)).map_err(StartError::Store)?;
 
-    match Store::saved_cluster(data) {
-        Ok(Some(cluster)) => check_shape(settings, &cluster).map(|()| Presence::Stopped),
-        Err(OpenError::InUse { .. }) => Ok(Presence::Running),
-        // A start repairs a damaged cluster state.
-        Ok(None) | Err(_) => Ok(Presence::Unknown),
+    // A start repairs a damaged cluster state.
+    if let Ok(Some(cluster)) = Store::last_saved_cluster(data) {
+        check_shape(settings, &cluster)?;
     }
+
+    Ok(match Store::saved_cluster(data) {
+        Ok(Some(_)) => Presence::Stopped,
+        Err(OpenError::InUse { .. }) => Presence::Running,
+        Ok(None) | Err(_) => Presence::Unknown,
+    })
 }
 
 fn check_listeners(settings: &Settings, presence: Presence) -> Result<Vec<String>, StartError> {

@@ -16,7 +16,7 @@ pub enum StartError {
         address: SocketAddr,
         source: io::Error,
     },
-    #[error("data: {0}")]
+    #[error("data: {0}{advice}", advice = access_advice(.0))]
     Store(OpenError),
     /// [`serve`](crate::serve) recovers what can be read.
     #[error("data: blocks of the engine fail their checksums")]
@@ -48,6 +48,15 @@ fn raise_advice(key: &str) -> &'static str {
         "; `cartwheel cluster raise-n` gives each key more copies"
     } else {
         ""
+    }
+}
+
+fn access_advice(error: &OpenError) -> &'static str {
+    match error {
+        OpenError::Io { source, .. } if source.kind() == io::ErrorKind::PermissionDenied => {
+            "; the node's user must own the data directory, as after `chown -R cartwheel: /var/lib/cartwheel`"
+        }
+        _ => "",
     }
 }
 

@@ -88,7 +88,7 @@ pub enum SecurityFileError {
     Scope(MissingType),
     #[error("grant.permissions: {0}")]
     Permission(UnknownPermission),
-    #[error("security is on, so clients need TLS, but this node has no [client_tls]; add that, and `https`")]
+    #[error("security is on, so clients need TLS, but this node has no [client_tls] or no `https`; add both")]
     NoClientTls,
     #[error(
         "user {0:?} logs in with a certificate, but [client_tls] has no `client_ca`, so the node asks for none"

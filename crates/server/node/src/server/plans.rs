@@ -73,7 +73,7 @@ impl Server {
         }
         let message = format!(
             "the change cannot finish without {stopped}, which this node cannot reach; \
-            start it, or `clear` the plan; if it is dead, stage `remove` or `replace --dead`, which loses any \
+            start it or repair the network, or `clear` the plan; if it is dead, stage `remove` or `replace --dead`, which loses any \
             writes that only it has; with --force, the change waits for it"
         );
         Err(AdminError::new(AdminErrorKind::Stopped, message))

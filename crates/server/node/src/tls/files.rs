@@ -17,7 +17,7 @@ use crate::error::FileError;
 /// Why a certificate or key file cannot be used.
 #[derive(Debug, thiserror::Error)]
 pub enum TlsFileError {
-    #[error("is not PEM: {0}")]
+    #[error("is not PEM: {}", describe_pem_error(.0))]
     NotPem(Error),
     #[error("contains no PEM certificate")]
     NoCertificate,
@@ -59,6 +59,15 @@ pub enum TlsFileError {
     Verifier(VerifierBuilderError),
     #[error(transparent)]
     ProtocolVersions(rustls::Error),
+}
+
+fn describe_pem_error(error: &Error) -> String {
+    match error {
+        // The library would print the marker as a list of bytes.
+        Error::MissingSectionEnd { .. } => "it has no END line, so it may be cut short".to_owned(),
+        Error::IllegalSectionStart { .. } => "its BEGIN line is damaged".to_owned(),
+        other => other.to_string(),
+    }
 }
 
 pub(super) fn provider() -> Arc<CryptoProvider> {

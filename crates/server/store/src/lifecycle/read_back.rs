@@ -112,6 +112,11 @@ impl Store {
     /// Returns the cluster state in a stopped node's directory, without modifying any file.
     pub fn saved_cluster(dir: &Path) -> Result<Option<Cluster>, OpenError> {
         DirectoryLock::check_unused(dir)?;
+        Self::last_saved_cluster(dir)
+    }
+
+    /// Like [`Self::saved_cluster`], but the node may be running, and may have a newer state.
+    pub fn last_saved_cluster(dir: &Path) -> Result<Option<Cluster>, OpenError> {
         cluster_file::read(dir)
     }
 

@@ -2,6 +2,7 @@
 
 use std::fs::{self, File};
 use std::num::NonZeroUsize;
+use std::os::unix::fs::MetadataExt;
 use std::path::{Path, PathBuf};
 
 use anyhow::{Result, bail};
@@ -13,6 +14,7 @@ use super::sources::Sources;
 use crate::common::backup_folder::{self, MANIFEST, Manifest, State, is_recent};
 use crate::common::duration::{age, date, now_ms};
 use crate::common::files::cannot_write;
+use crate::common::output::warn;
 use crate::operate::backup::catalog::{Backup, Catalog};
 use crate::operate::backup::retention;
 use crate::operate::backup::verify::verify_all;
@@ -47,6 +49,17 @@ impl Destination {
                     example.display()
                 );
             }
+        }
+
+        if keep.is_some()
+            && dir
+                .metadata()
+                .is_ok_and(|folder| folder.uid() != rustix::process::geteuid().as_raw())
+        {
+            warn(&format!(
+                "{path} belongs to another user, whose backups will neither reuse nor prune this one; for the \
+                 nightly job's folder, use `systemctl start cartwheel-backup`"
+            ));
         }
 
         Ok(Self {
