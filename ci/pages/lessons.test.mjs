@@ -65,13 +65,38 @@ const rootsOf = (page) => textsOf(page, "[data-path=''] text");
 /** Returns what each node believes about one node. @param {Page} page @param {number} node */
 const beliefsAbout = (page, node) => textsOf(page, `td.belief:nth-of-type(${node})`);
 
-lesson("partitioning", "with N = 2, the first two nodes clockwise store the key", async (page) => {
-  assert.match(await stepUntil(page, /is on n3, n2, n5, where clockwise/), /Clockwise from the key: n1, n2, n3\.[^]*is moving/);
+lesson("partitioning", "the first nodes clockwise store the key, also after the join", async (page) => {
+  const shown = await stepUntil(page, /Clockwise from the key: n5, n1, n2\./);
+  assert.match(shown, /Clockwise from the key: n4, n1, n2\.[^]*is moving/);
+  assert.doesNotMatch(shown, /Unlike the paper/);
+
   await setQuorum(page, "N", 2);
-  await stepUntil(page, /n5 joins/);
-  assert.match(await textOf(page, "#scene"), /n1 primary 1w1n2 primary 2w1n3 fallback 1n4 fallback 2n5/);
+  assert.match(await stepUntil(page, /n5 joins/), /Clockwise from the key: n4, n1\./);
+  await stepUntil(page, /is on n1, n5, where clockwise/);
   await press(page, "u");
   assert.equal(await textOf(page, "#quorum-n :checked"), "3");
+});
+
+lesson("quorums", "a get misses the write only if R + W is at most N", async (page) => {
+  await stepUntil(page, /n3 → c1: response \[w1\]/);
+  await setQuorum(page, "R", 1);
+  await stepUntil(page, /n3 → c1: not found/);
+  await setQuorum(page, "W", 3);
+  assert.doesNotMatch(await stepUntil(page, /The clients stop/), /n1 → c1: response \[w1\]/);
+});
+
+test("on a projector, the ring has the window's height, also in the next lesson", async () => {
+  const { page, errors } = await open(`${await explore("lesson-partitioning")}#time=0`, { width: 1280, height: 720 });
+  await page.click("#projector");
+  await Promise.all([page.waitForNavigation(), page.click("#next-lesson")]);
+  await page.waitForSelector("body[data-ready]");
+
+  const { height, bottom } = await page.$eval("#ring-picture", (ring) => ring.getBoundingClientRect().toJSON());
+  assert.ok(height > 640 && bottom <= 720, `${height}, ${bottom}`);
+  await press(page, "b");
+  assert.equal(await page.$("body[data-projector]"), null);
+  assert.deepEqual(errors, []);
+  await page.close();
 });
 
 lesson("versions", "the union of two siblings brings a removed item back", async (page) => {
@@ -166,7 +191,7 @@ lesson("gossip", "the views differ until the news has spread", async (page) => {
 test("each lesson leads to the next, whose run can be changed", async () => {
   const address = await explore("lesson-partitioning");
   const { page, errors } = await open(address);
-  for (const name of ["versions", "hints", "merkle", "gossip"]) {
+  for (const name of ["quorums", "versions", "hints", "merkle", "gossip"]) {
     await Promise.all([page.waitForNavigation(), page.click("#next-lesson")]);
     await page.waitForSelector("body[data-ready]");
     assert.equal(await textOf(page, "#title"), `lesson-${name}`);

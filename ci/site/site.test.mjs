@@ -15,6 +15,7 @@ const TYPES = { ".html": "text/html", ".js": "text/javascript", ".css": "text/cs
 const BUG = "amnesia-reuses-actor";
 const LESSONS = {
   partitioning: /primary 1/,
+  quorums: /response \[w1\]/,
   versions: /2 siblings/,
   hints: /hint for n3/,
   merkle: /Merkle hashes/,

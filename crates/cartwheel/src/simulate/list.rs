@@ -92,13 +92,13 @@ mod tests {
     fn the_short_list_fits_a_screen_and_starts_with_the_lessons() {
         let text = short_list(&scenario::list().unwrap(), 80).to_string();
         assert!(
-            text.lines().count() <= 58 && text.lines().all(|line| line.chars().count() <= 80),
+            text.lines().count() <= 59 && text.lines().all(|line| line.chars().count() <= 80),
             "{text}"
         );
         assert!(
             text.lines()
                 .skip(1)
-                .take(5)
+                .take(6)
                 .all(|line| line.starts_with("lesson-")),
             "{text}"
         );

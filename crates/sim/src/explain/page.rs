@@ -31,7 +31,8 @@ const PAGE: &str = include_str!("web/index.html");
 const STYLE: &str = concat!(
     include_str!("web/style.css"),
     include_str!("web/ring.css"),
-    include_str!("web/close_up.css")
+    include_str!("web/close_up.css"),
+    include_str!("web/projector.css")
 );
 
 /// The script modules, each after those that it imports. They are concatenated into one script, so their

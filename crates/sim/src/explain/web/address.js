@@ -13,9 +13,12 @@ export function setAddress(parts) {
   history.replaceState(null, "", `#${address}`);
 }
 
+/** Returns the parts of the address that last from one scenario to the next. */
+export const chosenLooks = () => [...address].filter(([name]) => name === "theme" || name === "projector");
+
 /** Opens the page again with another address. @param {Record<string, string>} parts */
 export function navigate(parts) {
-  const given = Object.entries({ ...parts, theme: address.get("theme") ?? "" }).filter(([, value]) => value);
+  const given = [...Object.entries(parts), ...chosenLooks()].filter(([, value]) => value);
   history.pushState(null, "", `#${new URLSearchParams(given)}`);
   location.reload();
 }

@@ -6,7 +6,7 @@ import { sheets, stepAt } from "./diagram.js";
 import { button, byId, definitions, element, field } from "./dom.js";
 import { choose, chooseKey, chooseSentence, find, fit, follow, go, nextDifference, show, showCause, spanAt, zoom, zoomToChosen } from "./moves.js";
 import { forgetColours } from "./pen.js";
-import { seek, showView, stepRing, togglePlaying } from "./ring_player.js";
+import { seek, showProjector, showView, stepRing, togglePlaying } from "./ring_player.js";
 import { stepWith } from "./run.js";
 import { changed, select, state } from "./state.js";
 import { faultAt, stripAxis } from "./strip.js";
@@ -27,6 +27,7 @@ const openHelp = () => /** @type {HTMLDialogElement} */ (byId("shortcuts")).show
 const SHORTCUTS = [
   ["v", "switch between the ring and the timeline", () => showView(state.view === "ring" ? "timeline" : "ring")],
   ["p", "play or pause the ring", togglePlaying],
+  ["b", "a big ring, for a projector", () => showProjector(!("projector" in document.body.dataset))],
   ["j", "the next sentence of the cause", () => chooseSentence(state.sentence + 1)],
   ["k", "the previous sentence", () => chooseSentence(Math.max(0, state.sentence - 1))],
   ["c", "the whole cause", showCause],

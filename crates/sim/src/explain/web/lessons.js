@@ -1,11 +1,12 @@
 // The lessons on Dynamo, and the way from each to the next.
 
-import { address, navigate } from "./address.js";
+import { chosenLooks, navigate } from "./address.js";
 import { button, byId, element } from "./dom.js";
 
-/** The rows of table 1 in the Dynamo paper. The ring itself is the subject of those without a close-up. */
+/** Quorums, and the rows of table 1 in the Dynamo paper. The ring itself is the subject of those without a close-up. */
 export const LESSONS = [
   { scenario: "lesson-partitioning", title: "Consistent hashing", closeUp: "" },
+  { scenario: "lesson-quorums", title: "R + W > N", closeUp: "" },
   { scenario: "lesson-versions", title: "Vector clocks", closeUp: "carts" },
   { scenario: "lesson-hints", title: "Hinted handoff", closeUp: "" },
   { scenario: "lesson-merkle", title: "Merkle trees", closeUp: "trees" },
@@ -21,8 +22,8 @@ export const openInPlayground = (scenario) => navigate({ scenario });
 /** `cartwheel explore` serves each lesson in a folder below its secret. @param {string} scenario */
 export function openOnServer(scenario) {
   const [, secret] = location.pathname.split("/");
-  const theme = address.get("theme");
-  location.assign(`/${secret}/${scenario}/${theme ? `#${new URLSearchParams({ theme })}` : ""}`);
+  const looks = String(new URLSearchParams(chosenLooks()));
+  location.assign(`/${secret}/${scenario}/${looks && `#${looks}`}`);
 }
 
 /** Adds a lesson's title and its neighbours to its text. @param {string} scenario @param {(scenario: string) => void} open */

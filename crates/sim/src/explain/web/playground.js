@@ -68,7 +68,7 @@ function createForm(catalog) {
   byId("scenario").append(option("", "your own"), ...groups);
   byId("flaw").append(option("", "none"), ...catalog.flaws.map((flaw) => option(flaw)));
   const lessons = LESSONS.map(({ scenario, title }, index) => button(() => navigate({ scenario }), { type: "button", "data-name": scenario }, `${index + 1}. ${title}`));
-  byId("lessons").append("Dynamo in five lessons:", ...lessons);
+  byId("lessons").append("Dynamo in six lessons:", ...lessons);
   byId("scenario").onchange = () => {
     const chosen = catalog.scenarios.find((each) => each.name === field("scenario").value);
     if (!chosen) return showEditor(true);

@@ -1,6 +1,6 @@
 // Plays the ring view: its controls, its narration, and the clicks that add faults.
 
-import { address } from "./address.js";
+import { address, setAddress } from "./address.js";
 import { closeUpAddress, drawCloseUp, openCloseUp } from "./close_up.js";
 import { byId, element, field } from "./dom.js";
 import { choose, chooseKey } from "./moves.js";
@@ -161,6 +161,14 @@ export function showView(view) {
   changed();
 }
 
+/** @param {boolean} isOn */
+export function showProjector(isOn) {
+  document.body.toggleAttribute("data-projector", isOn);
+  byId("projector").setAttribute("aria-pressed", String(isOn));
+  setAddress({ projector: isOn ? "on" : "" });
+  changed();
+}
+
 /** Returns the ring's parts of the address. A playing ring has no fixed time. */
 export function ringAddress() {
   const gossip = field("gossip").checked === field("gossip").defaultChecked ? "" : field("gossip").checked ? "on" : "off";
@@ -175,6 +183,8 @@ export function startRing(head) {
   byId("legend").toggleAttribute("open", !isLesson(head));
   byId("to-ring").onclick = () => showView("ring");
   byId("to-timeline").onclick = () => showView("timeline");
+  byId("projector").onclick = () => showProjector(!("projector" in document.body.dataset));
+  if (address.has("projector")) showProjector(true);
   byId("play").onclick = togglePlaying;
   byId("step-back").onclick = () => stepRing(-1);
   byId("step-forth").onclick = () => stepRing(1);
