@@ -1,12 +1,12 @@
 #!/usr/bin/env bash
 # Checks that the core and the journal are pure: they are no_std, and use no floats, hash maps, async
-# functions, logging or unsafe code. Then checks the dependencies between the crates.
+# functions, logging, experiments or unsafe code. Then checks the dependencies between the crates.
 set -euo pipefail
 cd "$(dirname "$0")/../.."
 
 for crate in core server/journal; do
   grep -q '^#!\[no_std\]' crates/$crate/src/lib.rs || { echo "crates/$crate is not no_std"; exit 1; }
-  if grep -rnE '\b(std::|f32|f64|HashMap|HashSet|async fn|tracing::|unsafe )' crates/$crate/src; then
+  if grep -rnE '\b(std::|f32|f64|HashMap|HashSet|async fn|tracing::|experiment::|unsafe )' crates/$crate/src; then
     echo "crates/$crate names something that it must not (above)"
     exit 1
   fi
@@ -24,7 +24,8 @@ allow() {
     esac
   done
 }
-allow cartwheel-core ""
+allow cartwheel-experiment ""
+allow cartwheel-core "cartwheel-experiment"
 allow cartwheel-check ""
 allow cartwheel-spec ""
 allow cartwheel-wire "cartwheel-core"
@@ -40,7 +41,7 @@ allow cartwheel-http ""
 allow cartwheel-plot ""
 allow cartwheel-tables ""
 allow cartwheel-load "cartwheel-plot cartwheel-riak"
-allow cartwheel-sim "cartwheel-core cartwheel-check cartwheel-spec cartwheel-journal cartwheel-link cartwheel-toml cartwheel-wire"
+allow cartwheel-sim "cartwheel-core cartwheel-check cartwheel-experiment cartwheel-spec cartwheel-journal cartwheel-link cartwheel-toml cartwheel-wire"
 allow cartwheel-scenarios "cartwheel-sim"
 allow cartwheel-explorer "cartwheel-core cartwheel-scenarios cartwheel-sim"
 allow cartwheel-app "cartwheel-client cartwheel-core cartwheel-riak cartwheel-scenarios cartwheel-sim"

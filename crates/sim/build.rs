@@ -1,6 +1,8 @@
-//! Tells the crate the commit from which it is built, and whether it is optimized.
+//! Tells the crate the commit from which it is built, whether the sources differ from it, and whether it is
+//! optimized.
 
 use std::env;
+use std::hash::{DefaultHasher, Hash, Hasher};
 use std::path::Path;
 use std::process::Command;
 
@@ -8,16 +10,41 @@ use std::process::Command;
 const COMMIT: &str = "CARTWHEEL_COMMIT";
 const COMMIT_DIGITS: usize = 10;
 
+const ALL_SOURCES: &[&str] = &[
+    "../../crates",
+    "../../sim-scenarios",
+    "../../Cargo.toml",
+    "../../Cargo.lock",
+];
+
+/// The sources that decide a run. A change of these compiles the simulator again anyway.
+const SOURCES_OF_RUNS: &[&str] = &[
+    "src",
+    "../check/src",
+    "../core/src",
+    "../lab/spec/src",
+    "../server/journal/src",
+    "../server/link/src",
+    "../server/wire/src",
+    "../util/experiment/src",
+    "../util/toml/src",
+];
+
 fn main() {
     println!("cargo::rerun-if-changed=build.rs");
     println!("cargo::rerun-if-env-changed={COMMIT}");
 
-    // Debug builds do not ask git, because each commit would compile the simulator and all its tests again.
+    // Other builds keep their name while runs stay the same, or each commit would compile all tests again.
     let is_release = env::var("PROFILE").is_ok_and(|profile| profile == "release");
-    let mut commit = given_commit();
-    if commit.is_none() && is_release {
-        commit = commit_from_git();
-    }
+    let sources = if is_release { ALL_SOURCES } else { SOURCES_OF_RUNS };
+
+    let given = given_commit();
+    let head = commit_from_git(is_release, given.is_none());
+    let changes = head.as_ref().and_then(|_| uncommitted_changes(sources));
+    let commit = given.or(head).map(|commit| match changes {
+        Some(hash) => format!("{commit}+uncommitted.{hash:08x}"),
+        None => commit,
+    });
 
     let mut build = env!("CARGO_PKG_VERSION").to_owned();
     if let Some(commit) = commit {
@@ -44,7 +71,7 @@ fn given_commit() -> Option<String> {
 }
 
 /// Returns `None` if the sources are not Cartwheel's git repository, or if git cannot read it.
-fn commit_from_git() -> Option<String> {
+fn commit_from_git(follows_head: bool, warns: bool) -> Option<String> {
     let short = format!("--short={COMMIT_DIGITS}");
     let query = [
         "rev-parse",
@@ -56,6 +83,7 @@ fn commit_from_git() -> Option<String> {
     ];
     let output = match Command::new("git").args(query).output() {
         Ok(output) if output.status.success() => output,
+        _ if !warns => return None,
         Ok(output) => {
             warn_in_checkout(&String::from_utf8_lossy(&output.stderr));
             return None;
@@ -75,10 +103,32 @@ fn commit_from_git() -> Option<String> {
 
     // Git adds a line to this log whenever HEAD changes. If the file is missing, cargo would run this script
     // at every build.
-    if Path::new(log).exists() {
+    if follows_head && Path::new(log).exists() {
         println!("cargo::rerun-if-changed={log}");
     }
     Some(commit.to_owned())
+}
+
+/// Returns a hash of how `sources` differ from the last commit, if they do. It tells two edits apart.
+fn uncommitted_changes(sources: &[&str]) -> Option<u32> {
+    for path in sources {
+        println!("cargo::rerun-if-changed={path}");
+    }
+
+    let git = |words: &[&str]| {
+        let output = Command::new("git").args(words).arg("--").args(sources).output();
+        output.map(|output| output.stdout).unwrap_or_default()
+    };
+    let mut changes = git(&["diff", "--no-ext-diff", "--no-color", "HEAD"]);
+    for path in
+        String::from_utf8_lossy(&git(&["ls-files", "--others", "--exclude-standard", "-z"])).split('\0')
+    {
+        changes.extend(std::fs::read(path).unwrap_or_default());
+    }
+
+    let mut hasher = DefaultHasher::new();
+    changes.hash(&mut hasher);
+    (!changes.is_empty()).then(|| hasher.finish() as u32)
 }
 
 /// Warns that git has failed, if the sources are a git checkout.

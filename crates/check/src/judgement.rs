@@ -273,7 +273,7 @@ excuses! {
     RepeatedByClient = "repeated_by_client": "A write that its client retries may take effect twice",
     OneValueBucket = "one_value_bucket": "A bucket that keeps one value drops concurrent writes",
     PrunedPast = "pruned_past": "A version may return after many later actors have written its key",
-    LastCopyDestroyed = "last_copy_destroyed": "A write is lost when its last readable copy is destroyed",
+    LastCopyDestroyed = "last_copy_destroyed": "A write may be lost if its last readable copy is destroyed",
     RolledBack = "rolled_back": "Restoring the whole cluster undoes the writes since the backups",
     OldDataKept = "old_data_kept": "Deleted keys may return from a stale disk that may hold the last \
         copy of a write",

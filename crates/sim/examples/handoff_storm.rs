@@ -89,7 +89,7 @@ fn figure(unthrottled: &Report, throttled: &Report) -> Figure {
     };
 
     let mut latency = panel(
-        "99th percentile of gets and puts, in ms",
+        "worst quarter second's p99 of gets and puts, in ms",
         Scale::Logarithmic,
         worst_p99_ms,
     );

@@ -4,8 +4,10 @@
 //! in `compat`.
 
 pub use crate::explain::cause;
+pub use crate::report::experiment::{Statistic, experiment_figures};
 pub use crate::report::states::{ReachedStates, Situation, State};
 pub use crate::report::timeline::FaultPeriod;
+pub use crate::report::unmeasured::why_unmeasured;
 pub use crate::run::{NodeStep, Observers, StepCause, application};
 pub use crate::scenario::counter::Counter;
 pub use crate::scenario::expect::ExpectSpec;

@@ -76,8 +76,8 @@ pub use search::museum;
 #[doc(hidden)]
 pub use util::words::counted;
 
-/// The commit of this build. A release build takes it from git, and any build from the variable
-/// `CARTWHEEL_COMMIT`.
+/// The commit of this build. It comes from the variable `CARTWHEEL_COMMIT`, or else from git. If the sources
+/// differed from it, `+uncommitted.` and a hash of the changes follow.
 pub const COMMIT: Option<&str> = option_env!("CARTWHEEL_BUILD_COMMIT");
 
 /// The version of this build, such as `0.1.2 (1a2b3c4d5e)`, with its [`COMMIT`]. A seed gives the same run

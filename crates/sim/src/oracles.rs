@@ -65,8 +65,7 @@ use self::requests::deadlines::DeadlineOracle;
 use self::requests::fences::FenceOracle;
 use self::requests::listing::ListingOracle;
 use self::requests::overlap::OverlapOracle;
-pub(crate) use self::requests::progress::Attempts;
-use self::requests::progress::ProgressOracle;
+pub(crate) use self::requests::progress::{Attempts, ProgressOracle};
 use self::requests::quorum::QuorumOracle;
 pub(crate) use self::requests::quorum::needs::requested_needs;
 use self::requests::recovery::RecoveryOracle;
@@ -162,7 +161,7 @@ pub(crate) struct Oracle {
 impl Oracle {
     pub fn new(scenario: &Scenario) -> Self {
         Self {
-            findings: Findings::new(scenario.policy()),
+            findings: Findings::new(scenario.policy()).without(scenario.oracles_off()),
             node_outages: NodeOutages::new(scenario),
             facts: Facts::new(scenario),
             dots: DotOracle::new(scenario),

@@ -1,5 +1,6 @@
 //! The report of a simulated run, and its comparison with the scenario's expectations.
 
+pub(crate) mod experiment;
 pub(crate) mod failure;
 mod measurements;
 pub(crate) mod operations;
@@ -9,6 +10,7 @@ mod requests;
 pub(crate) mod states;
 pub(crate) mod symptom;
 pub(crate) mod timeline;
+pub(crate) mod unmeasured;
 
 use std::collections::BTreeMap;
 
@@ -137,7 +139,7 @@ pub struct Report {
     pub flaw: Option<String>,
     /// `green` if the run found no problem, otherwise `red`.
     pub verdict: String,
-    /// A hash of everything that happened. Two runs are identical if their digests are.
+    /// A hash of everything that nodes received and clients were told. Two runs are identical if their digests are.
     pub trace_digest: String,
     /// The length of the run in nanoseconds of simulated time, including the time to converge.
     pub simulated_ns: u64,
@@ -214,11 +216,11 @@ impl Report {
         self.oracles
             .insert(CONVERGE.into(), self.convergence(scenario, keys));
 
-        let is_green =
-            self.judgement.is_green() && self.oracles.values().all(|ruling| ruling.violations() == 0);
-        self.verdict = if is_green { "green" } else { "red" }.to_string();
         self.expectations = self.check_expectations(scenario);
-        self.expectations_hold = self.expectations.iter().all(|expectation| expectation.holds);
+        if self.measurements.is_idle {
+            self.expectations.push(at_least(REQUESTS, 0, 1));
+        }
+        self.conclude();
 
         // Stale and failed requests are violations only if they exceed the scenario's limits.
         for name in [STALE_READS, AVAILABILITY] {
@@ -227,6 +229,24 @@ impl Report {
                     .violations
                     .retain(|violation| violation.check != name);
             }
+        }
+        self
+    }
+
+    fn conclude(&mut self) {
+        let is_green = !self.measurements.is_idle
+            && self.judgement.is_green()
+            && self.oracles.values().all(|ruling| ruling.violations() == 0);
+        self.verdict = if is_green { "green" } else { "red" }.to_string();
+        self.expectations_hold = self.expectations.iter().all(|expectation| expectation.holds);
+    }
+
+    /// One seed of a short scenario can be idle by chance. A campaign fails only if all its seeds are.
+    pub(crate) fn into_part_of_campaign(mut self) -> Self {
+        if std::mem::take(&mut self.measurements.is_idle) {
+            self.expectations
+                .retain(|expectation| expectation.name() != REQUESTS);
+            self.conclude();
         }
         self
     }
@@ -436,6 +456,7 @@ pub(crate) const LOSSES: &str = "acknowledged writes lost";
 pub(crate) const DIVERGED_KEYS: &str = "keys diverged";
 pub(crate) const STALE_READS: &str = "stale reads";
 pub(crate) const AVAILABILITY: &str = "availability";
+const REQUESTS: &str = "requests";
 
 /// Returns the entry of [`Report::missed_faults`] for one of the [`Measurements::unused_fault_kinds`].
 pub(crate) fn unused_fault_kind(kind: &str, reason: &str) -> String {

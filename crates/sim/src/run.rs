@@ -40,6 +40,7 @@ pub use self::observers::{NodeStep, Observers, StepCause};
 use self::operator::Operator;
 use self::verdict::Evidence;
 use crate::oracles::Oracle;
+use crate::report::experiment::figures_of;
 use crate::report::{Feature, Report};
 use crate::scenario::file::Scenario;
 use crate::scenario::{DiskSpeeds, PlantedBug};
@@ -72,7 +73,10 @@ impl Scenario {
     /// [`Self::parse`] rejects.
     pub fn run_observed<'a>(&'a self, seed: u64, observers: Observers<'a>) -> Report {
         if self.has_leader() {
-            return leader::simulate(self, seed, observers);
+            let experiment = self.begin_experiment();
+            let mut report = leader::simulate(self, seed, observers);
+            report.measurements.experiment = figures_of(&experiment);
+            return report;
         }
 
         let mut simulator = Simulator::new(self, seed, observers);
@@ -104,7 +108,12 @@ impl Scenario {
             ..Observers::default()
         };
         let report = self.run_observed(seed, observers);
-        (report, explicit.expect("every run emits its explicit scenario"))
+
+        let mut explicit = explicit.expect("every run emits its explicit scenario");
+        if report.measurements.lack_of_progress.is_some() && !explicit.demands_progress() {
+            explicit.further.expect.all_may_fail = Some(false);
+        }
+        (report, explicit)
     }
 
     /// Repeats an unfinished run without the limit of `settle`. If it is green then, notes in `report` how
@@ -146,6 +155,7 @@ pub(crate) struct Simulator<'a> {
     checkpoints: Checkpoints,
     meter: Meter,
     audience: Audience<'a>,
+    experiment: experiment::Run,
 }
 
 impl<'a> Simulator<'a> {
@@ -155,6 +165,7 @@ impl<'a> Simulator<'a> {
             "cluster.replication: leader; allowed in replays and applications: leaderless"
         );
 
+        let experiment = scenario.begin_experiment();
         let streams = Streams::new(seed);
         let nodes = Nodes::new(scenario, streams);
         let mut clients = observers.clients(scenario, streams);
@@ -179,6 +190,7 @@ impl<'a> Simulator<'a> {
             audience: Audience::new(observers, scenario, &nodes, &clients),
             nodes,
             clients,
+            experiment,
         }
     }
 

@@ -1,6 +1,7 @@
 //! Scenario files: TOML descriptions of a cluster, its network, a workload, faults and the expected result.
 //! The counters and invariants that an expectation can name are also defined here.
 
+mod advice;
 mod application;
 mod checks;
 mod connections;
@@ -8,6 +9,7 @@ pub(crate) mod counter;
 mod defaults;
 mod derived;
 pub(crate) mod expect;
+mod experiment;
 mod expiry;
 pub(crate) mod faults;
 pub(crate) mod file;
@@ -17,6 +19,7 @@ mod further_keys;
 pub mod latency;
 mod leader;
 mod load;
+mod mistakes;
 pub(crate) mod nemesis;
 mod network;
 pub(crate) mod origin;

@@ -17,7 +17,6 @@ mod shiviz;
 use std::hash::Hash;
 
 use cartwheel_core::canonical::CanonicalBytes;
-use cartwheel_core::internal::Input;
 use xxhash_rust::xxh3::xxh3_128;
 
 #[doc(hidden)]
@@ -44,7 +43,7 @@ pub use crate::compat::trace::size;
 /// The minimum number of bytes to hash at a time. Hashing a few bytes at a time would be much slower.
 const HASHED_BYTES_MIN: usize = 4_096;
 
-/// A hash of the time, node and contents of every input, in order.
+/// A hash of the time, node and contents of every input of a node, and every response to a client, in order.
 ///
 /// The inputs' `Hash` implementations write to a buffer of little-endian words, so the digest does not depend
 /// on the platform or on any hasher's key.
@@ -55,8 +54,8 @@ pub struct TraceDigest {
 }
 
 impl TraceDigest {
-    /// Adds an input, and returns its size in bytes.
-    pub(crate) fn push(&mut self, now_ns: u64, node: u32, input: &Input) -> u64 {
+    /// Adds an input or a response, and returns its size in bytes.
+    pub(crate) fn push(&mut self, now_ns: u64, node: u32, input: &impl Hash) -> u64 {
         if self.bytes.as_slice().len() >= HASHED_BYTES_MIN {
             let digest_so_far = self.value();
             self.bytes.clear();
@@ -81,7 +80,7 @@ mod tests {
     use cartwheel_core::id::NodeId;
     use cartwheel_core::message::LivenessMessage;
 
-    use cartwheel_core::internal::Message;
+    use cartwheel_core::internal::{Input, Message};
 
     use super::*;
 

@@ -5,13 +5,16 @@ use std::path::{Path, PathBuf};
 use std::time::{Duration, Instant};
 
 use anyhow::{Error, Result, bail};
+use cartwheel_sim::OperationRow;
+use cartwheel_sim::internal::Observers;
 use cartwheel_sim::internal::Scenario;
 use cartwheel_sim::museum::{PlantedBugResult, SearchResult, find_bug};
 use cartwheel_sim::scenario::PlantedBug;
 use serde::Serialize;
 
 use super::arguments::{flaws, threads};
-use super::{scenario, timeline};
+use super::scenario;
+use super::timeline::{self, Line, Timeline};
 use crate::common::build::warn_if_slow;
 use crate::common::output::{CommandResult, print_line, print_progress, progress_bar, success_if, to_json};
 
@@ -94,13 +97,21 @@ pub fn run(args: &Args) -> CommandResult {
 
 fn plot_with_and_without_bug(path: &Path, scenario: &Scenario, bug: Option<PlantedBug>) -> Result<()> {
     let seed = scenario.seed.unwrap_or(1);
-    let without = scenario.clone().with_bug(None).run(seed);
-    let with = scenario.clone().with_bug(bug).run(seed);
-    timeline::write(
-        path,
-        scenario,
-        &[("without the bug", &without), ("with the bug", &with)],
-    )
+    let runs = [("without the bug", None), ("with the bug", bug)].map(|(name, bug)| {
+        let mut timeline = Timeline::new(scenario.duration, scenario.duration);
+        let mut record = |row: &OperationRow<'_>| timeline.record(row);
+        let mut observers = Observers::default();
+        observers.on_operation = Some(&mut record);
+        let report = scenario.clone().with_bug(bug).run_observed(seed, observers);
+        (name, report, timeline)
+    });
+
+    let lines = runs.each_ref().map(|(name, report, timeline)| Line {
+        name,
+        report,
+        timeline,
+    });
+    timeline::write(path, &scenario.name, &lines)
 }
 
 fn search_and_print(args: &Args, results: Vec<TimedResult>) -> Vec<Row> {

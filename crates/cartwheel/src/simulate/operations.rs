@@ -65,6 +65,7 @@ impl OperationsFile {
     pub fn create(path: &Path, scenario: &Scenario, seed: u64, replay: &str) -> Result<Self> {
         let mut columns = FIELDS.map(|(name, kind, _)| Column::new(name, kind)).to_vec();
         columns.extend(["build", "replay"].map(|name| Column::new(name, Kind::Text)));
+        columns.push(Column::new("partition", Kind::Int));
         let metadata = vec![
             ("cartwheel.version".into(), cartwheel_sim::BUILD.to_owned()),
             ("cartwheel.seed".into(), seed.to_string()),
@@ -86,6 +87,7 @@ impl OperationsFile {
                     .iter()
                     .map(|(.., cell)| cell(row))
                     .chain(std::mem::take(&mut self.origin))
+                    .chain([row.partition.into()])
                     .collect(),
             )
         {

@@ -18,8 +18,9 @@ use super::operations::OperationsFile;
 use super::record::{Trace, TraceArgs, write_file};
 use super::rows::{print_command, print_explanation, print_rows};
 use super::settings::{ScenarioPath, Settings};
+use super::timeline::{self, Line, Timeline};
 use super::why::WhyArgs;
-use super::{history, list, rerun, scenario, timeline};
+use super::{history, list, rerun, scenario};
 use crate::common::files;
 use crate::common::output::{
     CommandResult, print_line, print_progress, print_success, progress_bar, shell_path, success_if, to_json,
@@ -41,7 +42,7 @@ const EXAMPLE: &str = r#"A scenario file states only what matters. Every line of
   loss = "0.1%"
   [workload.cart]   # or registers, data_types (of = "set"), ycsb (mix = "a")
   clients = 5       # or, in place of these two lines: rate = 100, per second
-  think = "50ms"
+  think = "50ms"    # registers also have `keys = 100` and `read = 0.9`
   [[fault]]
   crash = { at = "1s", lasts = "2s", node = "n1" }   # or kill, pause, wipe_disk
   [[fault]]
@@ -234,8 +235,12 @@ fn run_scenario(scenario: Scenario, seed: u64, selections: [&str; 2], output: &O
     let flaw = flaw_option(output.flaw);
     let [replay, published] = selections.map(|words| format!("cartwheel sim {words} --seed {seed}{flaw}"));
 
+    let mut timeline = output
+        .plot
+        .as_ref()
+        .map(|_| Timeline::new(scenario.duration, scenario.duration));
     let (mut report, recording) = with_progress(&scenario, |now_ns| {
-        run_and_write(&scenario, seed, &published, output, now_ns)
+        run_and_write(&scenario, seed, &published, output, timeline.as_mut(), now_ns)
     })?;
     scenario.diagnose_settle(&mut report);
 
@@ -253,8 +258,13 @@ fn run_scenario(scenario: Scenario, seed: u64, selections: [&str; 2], output: &O
     if let Some(path) = &output.save {
         save(path, &scenario, &report, &published)?;
     }
-    if let Some(path) = &output.plot {
-        timeline::write(path, &scenario, &[("", &report)])?;
+    if let Some((path, timeline)) = output.plot.as_ref().zip(timeline.as_ref()) {
+        let line = Line {
+            name: "",
+            report: &report,
+            timeline,
+        };
+        timeline::write(path, &scenario.name, &[line])?;
     }
     if let Some(path) = &output.report {
         write_file(path, |out| {
@@ -340,6 +350,7 @@ fn run_and_write(
     seed: u64,
     replay: &str,
     output: &OutputArgs,
+    mut timeline: Option<&mut Timeline>,
     now_ns: &AtomicU64,
 ) -> Result<(Report, Recording)> {
     if let Some(path) = &output.history {
@@ -353,12 +364,15 @@ fn run_and_write(
     let mut trace = trace.map(Trace::create).transpose()?;
 
     let mut last_part = Recording::default();
-    let has_table = table.is_some();
+    let wants_operations = table.is_some() || timeline.is_some();
     let has_trace = trace.is_some();
     let mut trace_written = Ok(());
     let mut on_operation = |row: &OperationRow<'_>| {
         if let Some(table) = &mut table {
             table.push(row);
+        }
+        if let Some(timeline) = &mut timeline {
+            timeline.record(row);
         }
     };
     let mut on_recording = |part: Recording| {
@@ -378,7 +392,7 @@ fn run_and_write(
     observers.on_transcript = output.history.is_some().then_some(&mut on_transcript);
     observers.now_ns = Some(now_ns);
     observers.wants_whole_recording = output.report.is_some();
-    observers.on_operation = has_table.then_some(&mut on_operation);
+    observers.on_operation = wants_operations.then_some(&mut on_operation);
     observers.on_recording = (has_trace || output.report.is_some()).then_some(&mut on_recording);
     let report = scenario.run_observed(seed, observers);
 

@@ -1,5 +1,6 @@
 //! `cartwheel sweep` runs a scenario with many settings and seeds, and writes one table row for each run.
 
+mod baseline;
 mod categories;
 mod comparison;
 mod label;
@@ -17,7 +18,7 @@ use std::path::PathBuf;
 use std::process::ExitCode;
 use std::sync::Mutex;
 
-use anyhow::Result;
+use anyhow::{Result, bail};
 use cartwheel_sim::internal::fuzz::Shard;
 use cartwheel_sim::internal::parallel;
 
@@ -74,6 +75,12 @@ struct SweepArgs {
     /// Setting that varies together with the first --vary: `--vary r=1,1,2 --with w=1,3,2` runs three pairs.
     #[arg(long, value_name = "PATH=VALUES", requires = "vary")]
     with: Vec<VariedSetting>,
+    /// Also do each run with this other `cartwheel` binary, such as a build without your changes.
+    ///
+    /// It gets the scenario without [experiment] and with all oracles. The column `code` is `baseline` or
+    /// `changed`, and counts as the last varied setting.
+    #[arg(long, value_name = "BINARY")]
+    baseline: Option<PathBuf>,
     /// Seeds for each combination, as FROM..TO (excluding TO) or as a count starting from 0.
     #[arg(long, default_value = "0..100", value_parser = arguments::seeds)]
     seeds: Range<u64>,
@@ -118,8 +125,16 @@ fn sweep(args: &SweepArgs) -> Result<()> {
     let names = paths
         .iter()
         .map(|path| path.file_stem().unwrap_or_default().to_string_lossy());
-    let title = names.collect::<Vec<_>>().join(", ");
-    let samples = args.comparison.plot.samples(plan.runs_per_combination());
+    let mut title = names.collect::<Vec<_>>().join(", ");
+    let samples = args
+        .comparison
+        .plot
+        .samples(plan.longest(), plan.runs_per_combination());
+    if args.baseline.is_some() && samples.needs_operations() {
+        bail!(
+            "--baseline gives one row for each run; to plot requests, vary a setting that turns your change off"
+        );
+    }
     watch::catch_signals()?;
     warn_if_slow();
     let frame = Frame {
@@ -127,6 +142,9 @@ fn sweep(args: &SweepArgs) -> Result<()> {
         columns: plan.columns.clone(),
         metadata: plan.metadata.clone(),
     };
+    if watch::signal().is_none() {
+        plan.check_baseline()?;
+    }
     if frame.rows.is_empty() && watch::signal().is_some() {
         return Ok(());
     }
@@ -143,6 +161,10 @@ fn sweep(args: &SweepArgs) -> Result<()> {
     print_summary(&frame, &args.comparison)?;
     summary::print_red_runs(&frame, &plan);
     print_row("build", cartwheel_sim::BUILD);
+    if let Some(build) = summary::baseline_build(&frame) {
+        print_row("baseline", build);
+        title += &format!(", against {build}");
+    }
     if let Some(output) = &args.output {
         let rows = frame.rows.len();
         let columns = frame.columns.len();
@@ -176,7 +198,7 @@ fn run_shard(args: &SweepArgs, plan: &Plan, samples: &Samples) -> Vec<Vec<Cell>>
         }
         Some(row)
     };
-    let runs = runs.take_while(|_| watch::signal().is_none());
+    let runs = runs.take_while(|_| watch::signal().is_none() && plan.check_baseline().is_ok());
     let rows = watch.during(&bar, || {
         parallel::map(arguments::threads(args.threads), runs, work)
     });
@@ -200,6 +222,7 @@ fn print_summary(frame: &Frame, comparison: &ComparisonArgs) -> Result<()> {
     if let Some(table) = summary::summary(frame) {
         print_line(&table);
     }
+    print_rows(summary::remarks(frame));
     print_rows(summary::missed_faults(frame));
     print_rows(summary::busy_clients(frame));
     comparison.print(frame)

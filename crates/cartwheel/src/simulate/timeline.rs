@@ -5,40 +5,82 @@ use std::path::Path;
 
 use anyhow::Result;
 use cartwheel_plot::{Figure, Panel, Scale, Series, Style};
-use cartwheel_sim::internal::{FaultPeriod, Scenario};
+use cartwheel_sim::internal::{FaultPeriod, Statistic};
 use cartwheel_sim::scenario::Span;
-use cartwheel_sim::{Report, TimelineEntry};
+use cartwheel_sim::{OperationRow, Report};
 
 use crate::common::files;
 
-/// The resolution of a report's timeline.
-const ENTRIES_PER_SECOND: usize = 4;
+/// The interval of a point is a multiple of this.
+const STEP_US: u64 = 250_000;
 
-/// In longer runs, each point aggregates several entries.
-const POINTS_MAX: usize = 60;
+const POINTS_MAX: u64 = 60;
 
 /// Latencies get a logarithmic axis if the highest exceeds the lowest by more than this factor.
-const LINEAR_RATIO_MAX: u64 = 30;
+const LINEAR_RATIO_MAX: f64 = 30.0;
 
 /// More faults than this share one entry in the legend.
 const NAMED_FAULTS_MAX: usize = 8;
 
-/// Writes a plot with one named line per run, ending at the scenario's `duration`.
-pub fn write(path: &Path, scenario: &Scenario, runs: &[(&str, &Report)]) -> Result<()> {
-    files::write_plot(path, &figure(&scenario.name, scenario.duration, runs))
+/// The latencies of a run's successful requests, by the interval in which they ended.
+#[derive(Clone)]
+pub struct Timeline {
+    interval_us: u64,
+    end_us: u64,
+    /// Percentiles cannot be merged, so each interval keeps the count of every latency.
+    intervals: Vec<BTreeMap<u64, u64>>,
 }
 
-pub fn figure(title: &str, duration: Span, runs: &[(&str, &Report)]) -> Figure {
-    let entries = (duration.ns() * ENTRIES_PER_SECOND as u64).div_ceil(1_000_000_000) as usize;
-    let per_point = entries.div_ceil(POINTS_MAX);
-    let panel = |title: &str, y, of: fn(&[TimelineEntry]) -> f64| {
-        let mut series = Vec::new();
-        for (colour, (name, report)) in runs.iter().enumerate() {
-            let chunks = report.timeline[..entries.min(report.timeline.len())].chunks(per_point);
-            let points = chunks.map(|chunk| (chunk[0].from_ms as f64 / 1_000.0, of(chunk)));
-            series.push(Series::new(name, colour, Style::Line, points));
+/// One line of a plot.
+pub struct Line<'a> {
+    pub name: &'a str,
+    pub report: &'a Report,
+    pub timeline: &'a Timeline,
+}
+
+impl Timeline {
+    /// `longest` is the duration of the longest run in the same plot, so that all have the same intervals.
+    pub fn new(duration: Span, longest: Span) -> Self {
+        let end_us = duration.ns().div_ceil(1_000);
+        let interval_us = longest.ns().div_ceil(1_000 * STEP_US * POINTS_MAX) * STEP_US;
+        Self {
+            interval_us,
+            end_us,
+            intervals: vec![BTreeMap::new(); end_us.div_ceil(interval_us) as usize],
         }
-        series.extend(fault_bands(runs));
+    }
+
+    pub fn record(&mut self, row: &OperationRow<'_>) {
+        if row.outcome == "ok" && row.end_us < self.end_us {
+            let interval = &mut self.intervals[(row.end_us / self.interval_us) as usize];
+            *interval.entry(row.latency_us).or_default() += 1;
+        }
+    }
+
+    /// Returns the start of each interval in seconds, its requests per second, and their p99 in milliseconds.
+    fn points(&self) -> impl Iterator<Item = [f64; 3]> {
+        (0..).zip(&self.intervals).map(|(index, latencies)| {
+            let from_us = index * self.interval_us;
+            let seconds = self.interval_us.min(self.end_us - from_us) as f64 / 1e6;
+            let requests: u64 = latencies.values().sum();
+            let p99_us = Statistic::Percentile(99).of(latencies).unwrap_or(f64::NAN);
+            [from_us as f64 / 1e6, requests as f64 / seconds, p99_us / 1e3]
+        })
+    }
+}
+
+pub fn write(path: &Path, title: &str, lines: &[Line<'_>]) -> Result<()> {
+    files::write_plot(path, &figure(title, lines))
+}
+
+pub fn figure(title: &str, lines: &[Line<'_>]) -> Figure {
+    let panel = |title: &str, y, value: usize| {
+        let mut series = Vec::new();
+        for (colour, line) in lines.iter().enumerate() {
+            let points = line.timeline.points().map(|point| (point[0], point[value]));
+            series.push(Series::new(line.name, colour, Style::Line, points));
+        }
+        series.extend(fault_bands(lines));
         Panel {
             title: title.into(),
             x_label: "simulated time (s)".into(),
@@ -47,16 +89,12 @@ pub fn figure(title: &str, duration: Span, runs: &[(&str, &Report)]) -> Figure {
             series,
         }
     };
-    let served = panel("successful requests (per second)", Scale::Linear, throughput);
-    let latency = panel(
-        "99th percentile of their latency (ms)",
-        latency_scale(runs),
-        highest_p99_ms,
-    );
+    let served = panel("successful requests (per second)", Scale::Linear, 1);
+    let latency = panel("99th percentile of their latency (ms)", latency_scale(lines), 2);
 
-    let seed = runs
+    let seed = lines
         .first()
-        .map(|(_, report)| format!(", seed {}", report.seed))
+        .map(|line| format!(", seed {}", line.report.seed))
         .unwrap_or_default();
     Figure {
         title: format!("{title}{seed}"),
@@ -65,9 +103,9 @@ pub fn figure(title: &str, duration: Span, runs: &[(&str, &Report)]) -> Figure {
 }
 
 /// Returns a band for each fault. If a fault is not in every run, its name says in which.
-fn fault_bands(runs: &[(&str, &Report)]) -> Vec<Series> {
+fn fault_bands(runs: &[Line<'_>]) -> Vec<Series> {
     let mut faults: BTreeMap<&FaultPeriod, BTreeSet<&str>> = BTreeMap::new();
-    for (name, report) in runs {
+    for Line { name, report, .. } in runs {
         for fault in report.measurements.faults() {
             faults.entry(fault).or_default().insert(name);
         }
@@ -96,23 +134,15 @@ fn fault_bands(runs: &[(&str, &Report)]) -> Vec<Series> {
     bands
 }
 
-fn throughput(entries: &[TimelineEntry]) -> f64 {
-    let requests: f64 = entries.iter().map(|entry| entry.requests as f64).sum();
-    requests * ENTRIES_PER_SECOND as f64 / entries.len() as f64
-}
-
-fn highest_p99_ms(entries: &[TimelineEntry]) -> f64 {
-    let highest_us = entries.iter().filter_map(|entry| entry.p99_us).max();
-    highest_us.map_or(f64::NAN, |us| us as f64 / 1_000.0)
-}
-
-fn latency_scale(runs: &[(&str, &Report)]) -> Scale {
-    let latencies = runs
-        .iter()
-        .flat_map(|(_, report)| &report.timeline)
-        .filter_map(|entry| entry.p99_us);
-    match (latencies.clone().min(), latencies.max()) {
-        (Some(min), Some(max)) if max / LINEAR_RATIO_MAX > min => Scale::Logarithmic,
-        _ => Scale::Linear,
+fn latency_scale(lines: &[Line<'_>]) -> Scale {
+    let points = lines.iter().flat_map(|line| line.timeline.points());
+    // Both folds ignore the NaN of an empty interval.
+    let latencies = Vec::from_iter(points.map(|[.., p99_ms]| p99_ms));
+    let min = latencies.iter().copied().fold(f64::INFINITY, f64::min);
+    let max = latencies.iter().copied().fold(0.0, f64::max);
+    if min > 0.0 && max > LINEAR_RATIO_MAX * min {
+        Scale::Logarithmic
+    } else {
+        Scale::Linear
     }
 }

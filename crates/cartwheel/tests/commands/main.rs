@@ -2,6 +2,7 @@
 
 mod bench;
 mod empty_folder;
+mod experiments;
 mod failed_writes;
 mod first_steps;
 mod fuzz;

@@ -27,8 +27,9 @@ const FOLDERS_FOR_USERS: [&str; 7] = [
     "workloads",
 ];
 
-const LESSONS: [&str; 5] = [
+const LESSONS: [&str; 6] = [
     "lesson-partitioning",
+    "lesson-quorums",
     "lesson-versions",
     "lesson-hints",
     "lesson-merkle",
@@ -144,13 +145,25 @@ pub fn text(name: &str) -> Result<&'static str, String> {
 /// Parses a scenario. Rejects one that contains an application's visits.
 pub fn parse(path: &Path, text: &str) -> Result<Scenario, String> {
     let file = path.display().to_string();
-    let scenario = Scenario::parse(&file, text).map_err(|error| error.to_string())?;
+    let scenario = Scenario::parse(&file, text).map_err(|error| with_example(&error.to_string()))?;
     if !scenario.app_visit.is_empty() {
         return Err(format!(
             "{file}: it has the visits of an application; run its test with CARTWHEEL_REPLAY set to this file"
         ));
     }
     Ok(scenario)
+}
+
+/// Points the author of a file with a word for which there is no advice, or with several mistakes, to one that works.
+fn with_example(error: &str) -> String {
+    const EXAMPLE: &str = "`cartwheel help sim run` has a complete example";
+    if error.contains('\n') {
+        format!("{} mistakes; {EXAMPLE}\n{error}", error.lines().count())
+    } else if error.contains("expected one of") || error.contains("the usual ones") {
+        format!("{error}; {EXAMPLE}")
+    } else {
+        error.to_owned()
+    }
 }
 
 fn is_missing(error: &std::io::Error) -> bool {

@@ -48,6 +48,7 @@ pub fn overview(report: &Report) -> Vec<String> {
         faults::brief(report),
         measurements::service(report),
         measurements::trade(report),
+        measurements::experiment(report),
         checks::brief(report),
         identity(report),
     ]
@@ -59,6 +60,7 @@ pub fn details(report: &Report) -> Vec<String> {
     let measured = [
         measurements::service(report),
         measurements::trade(report),
+        measurements::experiment(report),
         measurements::details(report),
     ]
     .concat();

@@ -31,6 +31,7 @@ pub struct Findings {
     pub exemptions: BTreeMap<Exemption, u64>,
     pub skipped: BTreeMap<Skip, u64>,
     pub one_value: OneValueBuckets,
+    turned_off: Vec<Promise>,
 }
 
 impl Findings {
@@ -42,6 +43,15 @@ impl Findings {
         }
     }
 
+    #[must_use]
+    pub fn without(mut self, names: &[String]) -> Self {
+        let all = Promise::ALL.iter().copied();
+        self.turned_off = all
+            .filter(|promise| names.contains(&promise.to_string()))
+            .collect();
+        self
+    }
+
     /// Counts cases that an oracle checked, whatever the result.
     pub fn count(&mut self, promise: Promise, cases: usize) {
         self.cases[promise as usize] += cases as u64;
@@ -49,6 +59,10 @@ impl Findings {
 
     /// Counts a violation. Only the first few of each promise are kept, and described by calling `what`.
     pub fn add(&mut self, promise: Promise, facts: Violation, what: impl FnOnce() -> String) {
+        if self.turned_off.contains(&promise) {
+            return;
+        }
+
         let broken = self.violations.entry(promise).or_default();
         broken.count += 1;
         if broken.examples.len() < Violations::EXAMPLES_MAX {
@@ -88,6 +102,10 @@ impl Findings {
     }
 
     pub fn ruling(&self, promise: Promise) -> Ruling {
+        if self.turned_off.contains(&promise) {
+            let why = "the scenario turns it off".into();
+            return Ruling::NotChecked { why };
+        }
         self.violations(promise)
             .ruling(self.cases[promise as usize], promise.lack_of_cases())
     }

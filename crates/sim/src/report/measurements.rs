@@ -98,12 +98,24 @@ pub struct Measurements {
     /// The kinds of fault that the nemesis could have injected but did not, each with the reason.
     #[serde(skip_serializing_if = "BTreeMap::is_empty")]
     pub unused_fault_kinds: BTreeMap<String, String>,
+    /// The figures that changed code has reported, by name.
+    #[serde(skip_serializing_if = "BTreeMap::is_empty")]
+    pub experiment: BTreeMap<String, Option<f64>>,
+    /// The oracles that the scenario has turned off.
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    pub oracles_off: Vec<String>,
+    /// A sentence, if the run is red because no get, or no write, succeeded.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub(crate) lack_of_progress: Option<String>,
+    /// Whether it is red because it had neither a request nor a fault.
+    #[serde(skip_serializing_if = "std::ops::Not::not")]
+    pub(crate) is_idle: bool,
     /// The pairs of features that occurred together. Only fuzzing campaigns report these.
     #[serde(skip)]
     pub pairs: super::FeaturePairs,
     #[serde(skip)]
     pub(crate) states: super::states::ReachedStates,
-    #[serde(skip)]
+    #[serde(rename = "fault_periods")]
     pub(crate) faults: Vec<super::timeline::FaultPeriod>,
 }
 

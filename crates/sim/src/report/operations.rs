@@ -16,6 +16,8 @@ pub struct OperationRow<'a> {
     pub node: u32,
     /// The bucket and key, such as `carts/cart-0`.
     pub key: &'a str,
+    /// The key's partition of the ring, numbered from 0.
+    pub partition: u32,
     /// `get`, `put`, `delete`, or `update` for a data type operation.
     pub kind: &'static str,
     /// The request ID, shared by all attempts unless the write reuses the ID of another write. 0 for a missed

@@ -67,7 +67,7 @@ impl Timeline {
 }
 
 /// When a fault was in effect.
-#[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
+#[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 pub struct FaultPeriod {
     pub from_ns: u64,
     /// Equals `from_ns` for an event without a duration, such as a join.

@@ -274,6 +274,7 @@ impl Simulator<'_> {
 
     #[inline(always)]
     fn observe_output(&mut self, node: NodeIndex, output: &Output) {
+        self.meter.on_output(self.queue.now(), node, output);
         self.inform(|oracle, snapshot| oracle.on_output(snapshot, node, output));
         self.record(|recorder, snapshot| recorder.record_output(snapshot, node, output));
 

@@ -47,6 +47,7 @@ impl Scenario {
         self.check_visits()?;
         self.check_faults()?;
         self.check_museum()?;
+        self.check_experiment()?;
         self.check_expiry()?;
         check_range("clock.drift_max_ppm", self.clock.drift_max_ppm, 0..=999_999, None)?;
         self.check_client_clocks()?;

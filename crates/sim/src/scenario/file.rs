@@ -121,6 +121,17 @@ impl Scenario {
         self.cluster.converges() || self.further.limits_unrepaired_keys || self.expect.diverged_keys_max > 0
     }
 
+    pub(crate) fn has_faults(&self) -> bool {
+        !self.fault.is_empty() || self.nemesis.is_some() || self.network.loss.value() > 0.0
+    }
+
+    /// Returns whether a run in which no get, or no write, succeeds has failed to do its work. Listed visits may
+    /// be meant to show what a fault does to them.
+    pub(crate) fn demands_progress(&self) -> bool {
+        let is_demonstration = self.has_faults() && !self.visit.is_empty();
+        !self.further.expect.all_may_fail.unwrap_or(is_demonstration)
+    }
+
     pub(crate) fn read_policy(&self) -> ReadPolicy {
         match (self.custom_read_policy, self.cluster.read_policy) {
             (Some(custom), _) => ReadPolicy::Custom(custom),

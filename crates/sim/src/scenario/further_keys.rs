@@ -28,6 +28,9 @@ pub struct FurtherKeys {
     pub clock: FurtherClockKeys,
     /// Expectations that apply with or without a leader.
     pub expect: FurtherExpectKeys,
+    /// The `[experiment]` table.
+    #[serde(skip)]
+    pub(crate) experiment: toml::Table,
     /// Set by [`ScenarioFile::with_bug`](crate::ScenarioFile::with_bug) for a bug that is not a `Flaw`.
     #[serde(skip)]
     pub(crate) bug: Option<PlantedBug>,
@@ -56,6 +59,11 @@ pub struct FurtherExpectKeys {
     /// The maximum number of keys that do not behave like linearizable registers. By default, this is checked
     /// only in runs with a leader, where the limit is 0.
     pub nonlinearizable_keys_max: Option<u64>,
+    /// The oracles that check nothing in this run, by name.
+    pub oracles_off: Option<Vec<String>>,
+    /// Whether a run can be green in which no get, or no write, succeeds. By default, it can only if the scenario
+    /// has faults and lists its visits.
+    pub all_may_fail: Option<bool>,
 }
 
 /// The additional keys of the `[disk]` section.

@@ -70,6 +70,10 @@ impl Origin {
         }
 
         let (name, install) = match &self.commit {
+            Some(commit) if commit.contains("+uncommitted") => (
+                format!("{version} ({commit})"),
+                "that build had uncommitted changes, so only its author can make it again".into(),
+            ),
             Some(commit) => (
                 format!("{version} ({commit})"),
                 format!(

@@ -1,4 +1,4 @@
-//! The scenario file parser. Each error is one line with the location, the problem and the allowed values.
+//! The scenario file parser. Each mistake gets one line with the location, the problem and the allowed values.
 //!
 //! A file's keys are the fields of [`Scenario`], [`FurtherKeys`] and their parts, deserialized with serde.
 
@@ -6,21 +6,25 @@ use std::fmt;
 use std::path::Path;
 
 use cartwheel_toml::{Mistake, find_line};
+use serde::Deserialize;
+use toml::de::{DeTable, DeValue};
 
 use super::checks::KeyError;
 use super::further_keys::FURTHER_PATHS;
-use super::{FurtherKeys, shorthand, suggestions};
+use super::{FurtherKeys, mistakes, shorthand, suggestions};
 use crate::scenario::file::Scenario;
 use crate::scenario::origin::Origin;
 
 /// An invalid or unreadable scenario file. Displayed as `FILE:LINE: KEY: MESSAGE`, omitting the line and key
-/// if unknown.
+/// if unknown, with a line for each mistake.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 pub struct ScenarioError {
     file: String,
     line: Option<usize>,
     key: String,
     message: String,
+    /// The file's later mistakes.
+    others: Vec<Self>,
 }
 
 impl fmt::Display for ScenarioError {
@@ -32,12 +36,17 @@ impl fmt::Display for ScenarioError {
         if !self.key.is_empty() {
             write!(f, ": {}", self.key)?;
         }
-        write!(f, ": {}", self.message)
+        write!(f, ": {}", self.message)?;
+
+        for other in &self.others {
+            write!(f, "\n{other}")?;
+        }
+        Ok(())
     }
 }
 
 impl ScenarioError {
-    /// Returns the line of the error, numbered from 1, if it is known.
+    /// Returns the line of the first mistake, numbered from 1, if it is known.
     pub fn line(&self) -> Option<usize> {
         self.line
     }
@@ -48,12 +57,17 @@ impl ScenarioError {
             line: find_line(text, &key),
             key,
             message,
+            others: Vec::new(),
         }
     }
 
     #[doc(hidden)]
     pub fn without_line(self) -> Self {
-        Self { line: None, ..self }
+        Self {
+            line: None,
+            others: self.others.into_iter().map(Self::without_line).collect(),
+            ..self
+        }
     }
 
     pub(crate) fn of_mistake(file: &str, text: &str, mistake: Mistake) -> Self {
@@ -63,6 +77,7 @@ impl ScenarioError {
                 line: Some(line),
                 key: String::new(),
                 message: in_terms_of_toml(&message),
+                others: Vec::new(),
             },
             Mistake::Value { path, message } => Self::at_key(file, text, path, in_terms_of_toml(&message)),
         }
@@ -78,26 +93,34 @@ impl Scenario {
 
     /// Parses and validates `text`. `file` is the file name used in errors.
     pub fn parse(file: &str, text: &str) -> Result<Self, ScenarioError> {
-        let mut stated = cartwheel_toml::document(text)
-            .map_err(|mistake| ScenarioError::of_mistake(file, text, mistake))?;
-        shorthand::expand(&mut stated)
-            .map_err(|(key, message)| ScenarioError::at_key(file, text, key, message))?;
-        let (scenario, further) = deserialize(stated.clone())
-            .map_err(|(key, message)| ScenarioError::at_key(file, text, key, message))?;
+        Self::parse_values(file, text).map_err(|_| {
+            let mut others = mistakes::find_all(file, text);
+            let first = others.remove(0);
+            ScenarioError { others, ..first }
+        })
+    }
+
+    /// Like [`Self::parse`], but stops at the first mistake, and does not locate it.
+    pub(super) fn parse_values(file: &str, text: &str) -> Result<Self, KeyError> {
+        let mut stated = cartwheel_toml::document(text).map_err(|_| KeyError::default())?;
+        shorthand::expand(&mut stated)?;
+        let experiment = take_experiment(&mut stated)?;
+        let (scenario, further) = deserialize(stated.clone())?;
 
         let origin = Origin::read(text, scenario.seed.unwrap_or(1));
         let mut scenario = Self {
-            further,
+            further: FurtherKeys {
+                experiment,
+                ..further
+            },
             origin,
             ..scenario
         }
         .with_defaults(text);
         scenario.derive_unstated(file, &mut stated);
 
-        let scenario = scenario.checked(file, text)?;
-        scenario
-            .check_parsed()
-            .map_err(|(key, message)| ScenarioError::at_key(file, text, key, message))?;
+        scenario.check()?;
+        scenario.check_parsed()?;
         Ok(scenario)
     }
 
@@ -122,8 +145,22 @@ impl Scenario {
     }
 }
 
+fn take_experiment(document: &mut DeTable<'_>) -> Result<toml::Table, KeyError> {
+    let invalid = |message: &str| ("experiment".to_owned(), message.to_owned());
+    match document.remove("experiment").map(toml::Spanned::into_inner) {
+        None => Ok(toml::Table::new()),
+        Some(DeValue::Table(table)) => {
+            let deserializer = toml::Deserializer::from(shorthand::unspanned(table));
+            toml::Table::deserialize(deserializer).map_err(|error| invalid(error.message()))
+        }
+        Some(_) => Err(invalid(
+            "expected a table of the settings that changed code reads",
+        )),
+    }
+}
+
 /// Deserializes an expanded document, with its defaults.
-fn deserialize(mut document: toml::de::DeTable<'_>) -> Result<(Scenario, FurtherKeys), KeyError> {
+fn deserialize(mut document: DeTable<'_>) -> Result<(Scenario, FurtherKeys), KeyError> {
     // Serde stops at the first missing key, so add one default at a time and try again.
     loop {
         let error = match cartwheel_toml::split(document.clone(), &FURTHER_PATHS) {
@@ -142,6 +179,7 @@ pub(crate) fn read(path: &Path) -> Result<String, ScenarioError> {
         line: None,
         key: String::new(),
         message: format!("cannot read it: {error}"),
+        others: Vec::new(),
     })
 }
 
@@ -320,7 +358,7 @@ think = { fixed = { value = "5ms" } }
         assert!(with("storage_wait = '5s'").ends_with("did you mean `storage_wait_max`?"));
         let typo = with("colour = 5");
         assert!(
-            typo.contains("`hints`, `fallbacks_fill_reads`, `storage_wait_max`"),
+            typo.contains("the usual ones are `nodes`, `partitions`"),
             "{typo}"
         );
     }
@@ -348,7 +386,7 @@ think = { fixed = { value = "5ms" } }
         );
         let foreign = kind("registers]\nclients = 1\nkeys = 1\nrate = 1\nmix = \"a\"");
         assert!(
-            foreign.starts_with("a.toml:12: workload.registers.mix: unknown field `mix`, expected one of"),
+            foreign.starts_with("a.toml:12: workload.registers.mix: unknown field `mix`; the usual ones"),
             "{foreign}"
         );
         let mix = kind("ycsb]\nclients = 1\nkeys = 1\nrate = 1\nmix = \"g\"");

@@ -45,10 +45,12 @@ fn default_value(section: &str, key: &str) -> Option<&'static str> {
         ("workload", "carts" | "keys") => "10",
         ("workload", "of") => "'counter'",
         ("workload", "mix") => "'a'",
+        ("workload", "theta") => "0.99",
         ("nemesis", "every") => "'2s'",
         ("nemesis", "lasts") => "'1s'",
         ("fault", "at") => "'1s'",
         ("fault", "lasts") => "'2s'",
+        ("fault", "percent") => "100",
         _ => return None,
     })
 }
@@ -72,6 +74,15 @@ pub(super) fn expand(document: &mut DeTable<'_>) -> Result<(), KeyError> {
     if document.is_empty() {
         return invalid("", "the file is empty; `cartwheel help sim run` has an example");
     }
+    if document
+        .iter()
+        .all(|(key, value)| says_nothing(key.get_ref(), value.get_ref()))
+    {
+        return invalid(
+            "",
+            "the file sets nothing; `cartwheel help sim run` has an example",
+        );
+    }
 
     // A single table, such as `[fault]`, stands for a list of one.
     for name in ["fault", "zone", "visit"] {
@@ -85,8 +96,10 @@ pub(super) fn expand(document: &mut DeTable<'_>) -> Result<(), KeyError> {
             expand_kind(fault.get_mut());
         }
     }
-    for (key, value) in document.iter_mut().filter(|(key, _)| key.get_ref() != "cluster") {
-        expand_values(key.get_ref(), value.get_mut());
+    for (key, value) in document.iter_mut() {
+        if !["cluster", "experiment"].contains(&&**key.get_ref()) {
+            expand_values(key.get_ref(), value.get_mut());
+        }
     }
 
     vocabulary::translate(document)?;
@@ -98,6 +111,21 @@ pub(super) fn expand(document: &mut DeTable<'_>) -> Result<(), KeyError> {
         DeValue::Table(workload) => expand_workload(workload),
         _ => Ok(()),
     }
+}
+
+/// Returns whether an entry at the top of a file is only a label, or an empty section.
+fn says_nothing(key: &str, value: &DeValue<'_>) -> bool {
+    let is_section = [
+        "cluster",
+        "network",
+        "disk",
+        "clock",
+        "workload",
+        "expect",
+        "experiment",
+    ]
+    .contains(&key);
+    ["name", "about"].contains(&key) || (is_section && value.as_table().is_some_and(DeTable::is_empty))
 }
 
 /// Turns `kind = "crash"` beside a fault's keys into `crash = { .. }`.
@@ -239,8 +267,8 @@ fn add_request_file_defaults(kind: &str, own: &mut DeTable<'_>) -> Result<(), Ke
     Ok(())
 }
 
-/// Removes the cause of `error` if it is a key with a default, a duration in place of a distribution, or
-/// several nodes in place of one. Returns `false` for any other error.
+/// Removes the cause of `error` if it is a key with a default, a duration in place of a distribution, a
+/// distribution without its parameters, or several nodes in place of one. Returns `false` for any other error.
 pub(super) fn try_repair(document: &mut DeTable<'_>, error: &ValueError) -> bool {
     let path = error.path();
     match &error.problem {
@@ -252,6 +280,16 @@ pub(super) fn try_repair(document: &mut DeTable<'_>, error: &ValueError) -> bool
                 return false;
             };
             *value = wrapped("fixed", wrapped("value", value.clone()));
+            true
+        }
+        Problem::Other if error.message.contains("unit variant, expected struct variant") => {
+            let Some(value) = value_at(document, &path) else {
+                return false;
+            };
+            let DeValue::String(name) = value.clone() else {
+                return false;
+            };
+            *value = wrapped(name, DeValue::Table(DeTable::new()));
             true
         }
         Problem::UnknownKey(known) if known.contains(&"node") => path
@@ -292,7 +330,7 @@ fn repeat_for_each_node(document: &mut DeTable<'_>, path: &str) -> Option<()> {
 fn insert_default(document: &mut DeTable<'_>, path: &str, key: &'static str) -> bool {
     let section = path.split(['.', '[']).next().unwrap_or_default();
     // In tables inside a workload, `keys` and `of` have other meanings.
-    if section == "workload" && path.matches('.').count() > 1 {
+    if section == "workload" && path.matches('.').count() > 1 && key != "theta" {
         return false;
     }
     let Some(value) = default_value(section, key) else {

@@ -7,66 +7,15 @@ use cartwheel_toml::{Problem, ValueError};
 use super::file::Scenario;
 use super::further_keys::FURTHER_PATHS;
 use super::shorthand::WORKLOADS;
-use super::{FurtherKeys, vocabulary};
+use super::{FurtherKeys, advice, experiment, vocabulary};
 use crate::util::words::join;
 
 const SECTIONS: [&str; 9] = [
     "cluster", "", "workload", "network", "disk", "clock", "nemesis", "expiry", "expect",
 ];
 
-/// Words that users know from other systems, each followed by the key that scenario files use for it.
-const SYNONYMS: [(&str, &str); 10] = [
-    ("type", "of"),
-    ("kind", "of"),
-    ("workload", "mix"),
-    ("description", "about"),
-    ("duration", "lasts"),
-    ("for", "lasts"),
-    ("start", "at"),
-    ("time", "at"),
-    ("nodes", "side"),
-    ("node", "side"),
-];
-
-/// Words that have no key with quite their meaning, each with the key that the advice is about.
-const EXPLANATIONS: [(&[&str], &str, &str); 8] = [
-    (
-        &["vnodes", "virtual_nodes", "tokens", "num_tokens"],
-        "partitions",
-        "set `partitions`, the number of virtual nodes in the whole ring",
-    ),
-    (
-        &["quorum", "consistency", "consistency_level", "rw"],
-        "w",
-        "set `r` for gets, and `w` for puts and deletes",
-    ),
-    (
-        &["timeout"],
-        "request_timeout",
-        "`request_timeout` limits a request, and `replica_timeout` the wait for one replica",
-    ),
-    (
-        &["siblings", "vector_clocks", "lww"],
-        "last_write_wins",
-        "keys keep their siblings, unless `last_write_wins = true` or `allow_mult = false`",
-    ),
-    (
-        &["merkle_trees", "aae"],
-        "anti_entropy",
-        "`anti_entropy` turns the exchange of Merkle trees on or off",
-    ),
-    (&["size"], "partitions", "the number of members is `nodes`"),
-    (
-        &["until", "end"],
-        "lasts",
-        "set `lasts`, the time from the fault's start to its end",
-    ),
-    (
-        &["delay", "by"],
-        "factor",
-        "`factor` multiplies the node's latency; the fault `late_link` adds a delay",
-    ),
-];
+/// A refusal lists all known words only if there are at most this many.
+const LISTED_MAX: usize = 16;
 
 /// Returns the keys that a section accepts.
 ///
@@ -105,10 +54,16 @@ pub fn sections_with(key: &str) -> Vec<&'static str> {
     if let Some((section, _)) = vocabulary::spellings_of(key) {
         return vec![section];
     }
-    SECTIONS
-        .into_iter()
-        .filter(|section| keys_of(section).contains(&key))
-        .collect()
+
+    let mut sections = Vec::from_iter(
+        SECTIONS
+            .into_iter()
+            .filter(|section| keys_of(section).contains(&key)),
+    );
+    if experiment::setting_names().contains(key) {
+        sections.push("experiment");
+    }
+    sections
 }
 
 /// Returns whether `word` is a misspelling of `key`, or only lacks its last part.
@@ -136,7 +91,7 @@ fn did_you_mean(word: &str, known: &[&str]) -> Option<String> {
     (!keys.is_empty()).then(|| format!("did you mean {keys}?"))
 }
 
-/// Returns the message for `error`. It lists all known keys only if none is close.
+/// Returns the message for `error`. It lists known keys only if none is close.
 pub(super) fn explain(error: &ValueError) -> String {
     let path = error.path();
     let (table, key) = path.rsplit_once('.').unwrap_or(("", &path));
@@ -145,44 +100,58 @@ pub(super) fn explain(error: &ValueError) -> String {
             let is_workload = table
                 .strip_prefix("workload.")
                 .is_some_and(|kind| WORKLOADS.contains(&kind));
-            let further = further_keys_of(if is_workload { "workload" } else { table });
-            match tip(table, key, &[known, &further[..]].concat()) {
+            let known = [
+                known,
+                &further_keys_of(if is_workload { "workload" } else { table })[..],
+            ]
+            .concat();
+            match tip(table, key, &known) {
                 Some(tip) => format!("unknown field `{key}`; {tip}"),
-                None => further
-                    .iter()
-                    .fold(error.message.clone(), |list, key| format!("{list}, `{key}`")),
+                None => format!("unknown field `{key}`{}", choices(&known)),
             }
         }
-        Problem::UnknownVariant(name, known) => match did_you_mean(name, known) {
-            Some(tip) => format!("unknown variant `{name}`; {tip}"),
-            None => error.message.clone(),
-        },
+        Problem::UnknownVariant(name, known) => {
+            let explanation = advice::find(advice::VARIANTS, name, known).map(str::to_owned);
+            match explanation.or_else(|| did_you_mean(name, known)) {
+                Some(tip) => format!("unknown variant `{name}`; {tip}"),
+                None => format!("unknown variant `{name}`{}", choices(known)),
+            }
+        }
         _ if path == "cluster.replication" => format!("{}; the number of replicas is `n`", error.message),
         _ => error.message.clone(),
     }
 }
 
+fn choices(known: &[&str]) -> String {
+    let quoted = |words: &[&str]| join(words.iter().map(|word| format!("`{word}`")), ", ");
+    let usual = Vec::from_iter(known.iter().copied().filter(|word| advice::USUAL.contains(word)));
+    match known {
+        [] => "; there are no settings here".into(),
+        [only] => format!(", expected `{only}`"),
+        _ if known.len() <= LISTED_MAX || usual.is_empty() => format!(", expected one of {}", quoted(known)),
+        _ => format!("; the usual ones are {}", quoted(&usual)),
+    }
+}
+
 /// Returns advice for an unknown `key` in `table`: a synonym, a unit, another section, or a similar key.
 fn tip(table: &str, key: &str, known: &[&'static str]) -> Option<String> {
-    for (theirs, ours) in SYNONYMS {
-        if theirs == key && known.contains(&ours) {
+    for (theirs, ours) in advice::SYNONYMS {
+        if theirs.contains(&key) && known.contains(ours) {
             return Some(format!("did you mean `{ours}`?"));
         }
     }
-    for (words, subject, advice) in EXPLANATIONS {
-        if words.contains(&key) && known.contains(&subject) {
-            return Some(advice.into());
-        }
+    if let Some(advice) = advice::find(advice::EXPLANATIONS, key, known) {
+        return Some(advice.into());
     }
     if let Some(stem) = key.strip_suffix("_ms").filter(|stem| known.contains(stem)) {
         return Some(format!("write `{stem}` with a unit, such as \"250ms\""));
     }
 
     // In a fault, `nodes` is more likely a typo than a setting of the cluster.
-    let is_inline = table.contains("].");
+    let may_move = !table.contains("].") && !advice::AMBIGUOUS.contains(&key);
     let sections = sections_with(key)
         .into_iter()
-        .filter(|section| !is_inline && (section.is_empty() || !table.starts_with(section)));
+        .filter(|section| may_move && (section.is_empty() || !table.starts_with(section)));
     let places = Vec::from_iter(sections.map(|section| match section {
         "" => "at the top of the file, before any section".into(),
         _ => format!("in [{section}]"),

@@ -60,7 +60,7 @@ impl Scenario {
                 write_section(&mut text, section, values, &subtable(defaults, section));
             }
         }
-        for section in ["nemesis", "listing", "expiry"] {
+        for section in ["nemesis", "listing", "expiry", "experiment"] {
             if let Some(values) = settings.get(section) {
                 write_table(&mut text, &format!("[{section}]"), values);
             }
@@ -101,6 +101,10 @@ impl Scenario {
             if let (Some(Value::Table(values)), Value::Table(keys)) = (whole.get_mut(&section), keys) {
                 values.extend(keys);
             }
+        }
+
+        if !self.further.experiment.is_empty() {
+            whole.insert("experiment".into(), self.further.experiment.clone().into());
         }
 
         if self.has_real_defaults()

@@ -62,6 +62,8 @@ pub struct Campaign {
     pub requests_succeeded: u64,
     /// The highest 99th percentile of any seed for gets and for puts, or `None` if none succeeded.
     pub p99_us_max: [Option<u64>; 2],
+    /// The oracles that the scenario turns off.
+    pub oracles_off: Vec<String>,
 }
 
 /// What a campaign does when a seed fails.
@@ -240,7 +242,7 @@ impl Fuzzer {
         progress: impl Fn(&Report) -> bool,
     ) -> Option<Report> {
         // Catch a panic to stop the other threads, and to name the seed.
-        let result = panic::catch_unwind(AssertUnwindSafe(|| run(seed)));
+        let result = panic::catch_unwind(AssertUnwindSafe(|| run(seed).map(Report::into_part_of_campaign)));
         let Ok(Some(report)) = result else {
             self.stop();
             assert!(result.is_ok(), "the run of seed {seed} panicked");
@@ -303,6 +305,7 @@ impl Campaign {
         self.requests += report.operations();
 
         self.judgement.add(&report.judgement);
+        self.oracles_off.clone_from(&report.measurements.oracles_off);
         self.pairs.add(&report.measurements.pairs);
         self.states.add(report.measurements.states());
 

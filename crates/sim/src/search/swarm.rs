@@ -97,6 +97,7 @@ fn draw(seed: u64, data_type: Option<TypeSpec>) -> Scenario {
     damage::draw_journals(&mut streams.of_swarm_subject(24), &mut scenario);
     old_copies::draw_past(&mut streams.of_swarm_subject(26), &mut scenario);
     coincidences::draw(&mut streams.of_swarm_subject(25), &mut scenario);
+    allow_outage(&mut scenario);
     scenario
 }
 
@@ -115,7 +116,13 @@ fn with_variants(seed: u64, mut scenario: Scenario) -> Scenario {
     load::draw_length(&mut streams.of_swarm_subject(30), &mut scenario);
     workload::draw_request_options(&mut streams.of_swarm_subject(31), &mut scenario);
     plans::draw_death_during_change(&mut streams.of_swarm_subject(33), &mut scenario);
+    allow_outage(&mut scenario);
     scenario
+}
+
+/// Drawn faults can fail every request of a short run. Each failure still needs an excuse of its own.
+fn allow_outage(scenario: &mut Scenario) {
+    scenario.further.expect.all_may_fail = scenario.has_faults().then_some(true);
 }
 
 /// Picks an entry of `from` uniformly. Repeating a value makes it more likely.

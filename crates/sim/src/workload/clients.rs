@@ -34,6 +34,7 @@ use crate::streams::{Component, Streams};
 pub struct Clients {
     pub(super) clients: Vec<Client>,
     pub(super) keyspace: Keyspace,
+    pub(super) partitions: u32,
     pub(super) schedule: Schedule,
     pub(crate) router: Router,
     /// With a request file, the latest response for each key. All clients write with its context.
@@ -98,6 +99,7 @@ impl Clients {
                 .collect(),
             log: RequestLog::new(&spec.kind, &keyspace),
             keyspace,
+            partitions: scenario.cluster.partitions,
             schedule: Schedule::new(scenario, streams),
             router: Router::new(scenario),
             shared_views: BTreeMap::new(),

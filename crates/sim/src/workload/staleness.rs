@@ -120,6 +120,7 @@ impl Clients {
             zone: self.router.zone_of(client),
             node: NodeIndex::from_position(node).number(),
             key: self.key_name(key),
+            partition: self.keys()[key].token().partition(self.partitions).0,
             kind: kind.into(),
             request,
             start_us: finished.start_ns / 1_000,

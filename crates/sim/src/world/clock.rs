@@ -102,6 +102,11 @@ fn scale(ns: u64, part: i64, whole: i64) -> i64 {
 
 /// Formats a wall-clock time as seconds since the simulation began, such as `-0.170 s`.
 pub fn since_epoch(wall: WallTime) -> String {
+    // Preloaded keys have the first timestamps that there are.
+    if wall.0 < EPOCH_US as u64 / 1_000 {
+        return "a time before the run".into();
+    }
+
     let us = wall.0 as i64 - EPOCH_US;
     let sign = if us < 0 { "-" } else { "" };
     let seconds = us.unsigned_abs() / 1_000_000;

@@ -84,12 +84,35 @@ fn split_index(part: &str) -> (&str, Option<usize>) {
 pub fn document(text: &str) -> Result<DeTable<'_>, Mistake> {
     let document = DeTable::parse(text).map_err(|error| {
         let start = error.span().map_or(0, |span| span.start);
+        let line = line_of(text, start);
+        let cause = match error.message() {
+            // The parser takes `n1` for a misspelled `nan`.
+            message if message.contains("expected `nan`") => Some("a name needs quotes, such as \"n1\""),
+            _ => text.split('\n').nth(line - 1).and_then(likely_cause),
+        };
         Mistake::Syntax {
-            line: line_of(text, start),
-            message: one_line(error.message()),
+            line,
+            message: one_line(error.message()) + &cause.map(|cause| format!("; {cause}")).unwrap_or_default(),
         }
     })?;
     Ok(document.into_inner())
+}
+
+/// Explains a syntax error whose cause is hard to see, because a word processor or a web page has changed `line`.
+fn likely_cause(line: &str) -> Option<&'static str> {
+    let code = line.split('#').next().unwrap_or(line);
+    if code.contains(|letter: char| letter == '\u{200b}' || (letter.is_whitespace() && !letter.is_ascii())) {
+        Some("the line has a no-break space or a similar character, so type its spaces again")
+    } else if code.contains(['\u{201c}', '\u{201d}', '\u{2018}', '\u{2019}']) {
+        Some("the line has curly quotes, and TOML needs straight ones")
+    } else {
+        let (_, value) = code.split_once('=')?;
+        let has_bare_unit = value.split([' ', ',', '}', ']', '\r']).any(|word| {
+            let unit = word.trim_start_matches(|letter: char| letter.is_ascii_digit() || letter == '.');
+            unit != word && ["us", "ms", "s", "m", "h", "%"].contains(&unit)
+        });
+        has_bare_unit.then_some("a value with a unit needs quotes, such as \"10s\"")
+    }
 }
 
 fn deserialize<T: DeserializeOwned>(document: DeTable<'_>) -> Result<T, Mistake> {
@@ -107,7 +130,13 @@ pub fn find_line(text: &str, path: &str) -> Option<usize> {
 
     for part in path.split('.') {
         let (name, index) = split_index(part);
-        let Some(mut value) = table.get(name) else { break };
+        // A file can leave out a level of the path, such as the kind of a workload.
+        let Some(mut value) = table.get(name) else {
+            if found.is_none() {
+                break;
+            }
+            continue;
+        };
         if let (DeValue::Array(items), Some(index)) = (value.get_ref(), index) {
             value = items.get(index).unwrap_or(value);
         }

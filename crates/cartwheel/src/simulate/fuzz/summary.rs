@@ -43,6 +43,9 @@ fn headline(args: &Args, findings: &Findings<'_>) -> String {
 
 pub fn print_result(args: &Args, findings: &Findings<'_>) {
     print_row("result", headline(args, findings));
+    if !findings.campaign.oracles_off.is_empty() {
+        print_row("oracles off", findings.campaign.oracles_off.join(", "));
+    }
 
     if let Some(first) = findings.failures.first()
         && first.report.measurements.settle_needed_us.is_some()

@@ -11,12 +11,15 @@ use anyhow::{Result, bail};
 use cartwheel_sim::scenario::Span;
 
 use super::label::{self, Label};
+use super::plan::{BASELINE, CODE};
 use super::plot::PlotArgs;
 use super::samples::Samples;
 use super::statistics::Estimate;
+use super::summary::missing_values;
 use crate::common::output::print_line;
 use crate::common::table::Table;
 use crate::simulate::data_file::frame::{Cell, Column, Frame, Kind, RUN, text};
+use crate::simulate::rows::print_rows;
 
 /// The columns that are compared without `--column`.
 const USUAL_COLUMNS: [&str; 4] = [
@@ -87,27 +90,17 @@ impl ComparisonArgs {
         }
 
         if !self.column.is_empty() {
-            let means = combinations.table(0, &quantities, |runs, quantity| {
+            let means = combinations.table(&combinations.runs, &quantities, |runs, quantity| {
                 Some(quantity.estimate(runs)?.to_string())
             });
             print_line(&format!(
                 "\nmeans over the seeds, with 95 % confidence intervals:\n{means}"
             ));
+            let names = self.column.iter().flat_map(|name| name.split('/'));
+            print_rows(names.filter_map(|name| missing_values(frame, name)));
         }
 
-        if let [first, _, ..] = combinations.runs[..] {
-            let difference = |runs: &[Vec<Cell>], quantity: &Quantity<'_>| {
-                Some(format!(
-                    "{:+}",
-                    quantity.difference(runs, first, combinations.settings.end)?
-                ))
-            };
-            let table = combinations.table(1, &quantities, difference);
-            let first = combinations.name(&first[0]);
-            print_line(&format!(
-                "\ndifferences from{first}, paired by seed, with 95 % confidence intervals:\n{table}"
-            ));
-        }
+        combinations.print_differences(&quantities);
         Ok(())
     }
 
@@ -256,17 +249,47 @@ impl<'a> Combinations<'a> {
         self.settings.clone().map(cell).collect()
     }
 
-    /// Formats a table with a column for each quantity, and a row for each combination but the first
-    /// `skipped`.
+    /// Returns the combination that `runs` is compared with: its baseline if there is one, or else the first.
+    fn reference(&self, runs: &[Vec<Cell>]) -> Option<&'a [Vec<Cell>]> {
+        let Some(code) = self.frame.position(CODE) else {
+            return self.runs.first().copied();
+        };
+        let others = self.settings.start..code;
+        let is_its_baseline =
+            |row: &[Cell]| row[code] == BASELINE && row[others.clone()] == runs[0][others.clone()];
+        self.runs.iter().copied().find(|other| is_its_baseline(&other[0]))
+    }
+
+    fn print_differences(&self, quantities: &[Quantity<'_>]) {
+        let mut compared = self.runs.clone();
+        compared.retain(|runs| self.reference(runs).is_some_and(|reference| reference != *runs));
+        if compared.is_empty() {
+            return;
+        }
+
+        let table = self.table(&compared, quantities, |runs, quantity| {
+            let difference = quantity.difference(runs, self.reference(runs)?, self.settings.end)?;
+            Some(format!("{difference:+}"))
+        });
+        let reference = match self.frame.position(CODE) {
+            Some(_) => " the baseline".to_owned(),
+            None => self.name(&self.runs[0][0]),
+        };
+        print_line(&format!(
+            "\ndifferences from{reference}, paired by seed, with 95 % confidence intervals:\n{table}"
+        ));
+    }
+
+    /// Formats a table with a column for each quantity, and a row for each of the `combinations`.
     fn table(
         &self,
-        skipped: usize,
+        combinations: &[&[Vec<Cell>]],
         quantities: &[Quantity<'_>],
         cell: impl Fn(&[Vec<Cell>], &Quantity<'_>) -> Option<String>,
     ) -> String {
         let settings = self.headings().into_iter();
         let mut table = Table::new(settings.chain(quantities.iter().map(|quantity| &*quantity.heading)));
-        for runs in &self.runs[skipped..] {
+        for runs in combinations {
             let cells = quantities
                 .iter()
                 .map(|quantity| cell(runs, quantity).unwrap_or_else(|| "-".into()));

@@ -108,6 +108,7 @@ const RULES: &[(&str, &str, Unit)] = &[
     ("workload_data_types_*", "*", Count),
     ("workload_ycsb_*", "*", Count),
     ("workload_*", "*", Count),
+    ("experiment_*", "*", Count),
     ("cluster_*", "*", Count),
     ("*_ns", "*", Time(1e-9)),
     ("*_us", "*", Time(1e-6)),

@@ -3,7 +3,7 @@
 
 use std::fmt::Debug;
 
-use cartwheel_sim::internal::{Counter, Promise};
+use cartwheel_sim::internal::{Counter, Promise, Statistic, experiment_figures};
 use cartwheel_sim::report::{
     Exemption, Guarantee, NodeLoad, Quantiles, Report, Requests, Ruling, Service, Traffic,
 };
@@ -15,6 +15,8 @@ pub const MISSED_FAULTS: &str = "missed_faults";
 
 /// The column with the command that repeats the run.
 pub const REPLAY: &str = "replay";
+
+pub const ORACLES_OFF: &str = "oracles_off";
 
 pub const SETTLE_NEEDED: &str = "settle_needed_us";
 
@@ -65,7 +67,43 @@ pub fn measures() -> Vec<Measure> {
         Measure::new(REPLAY, Kind::Text, |_| Cell::Null),
     ]);
     all.extend(measured! { queued_visits: Int, clients: Int });
+    add_experiment_measures(&mut all);
     all
+}
+
+/// Only a sweep that turns an oracle off has this column.
+pub fn oracles_off_measure() -> Measure {
+    Measure::new(ORACLES_OFF, Kind::Text, |report| {
+        match &report.measurements.oracles_off[..] {
+            [] => Cell::Null,
+            names => names.join(" ").into(),
+        }
+    })
+}
+
+fn add_experiment_measures(all: &mut Vec<Measure>) {
+    for (figure, (_, statistic)) in experiment_figures() {
+        let is_taken =
+            ["run", "seed"].contains(&&*figure) || all.iter().any(|measure| measure.column.name == figure);
+        let name = if is_taken {
+            format!("own_{figure}")
+        } else {
+            figure.clone()
+        };
+        let kind = if statistic == Statistic::Mean {
+            Kind::Float
+        } else {
+            Kind::Int
+        };
+
+        all.push(Measure::new(name, kind, move |report| {
+            match report.measurements.experiment.get(&figure) {
+                Some(&Some(value)) if kind == Kind::Int => count(value as u64),
+                Some(&Some(value)) => value.into(),
+                _ => Cell::Null,
+            }
+        }));
+    }
 }
 
 fn basic_measures() -> Vec<Measure> {

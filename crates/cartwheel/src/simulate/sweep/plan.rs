@@ -6,9 +6,11 @@ use std::path::{Path, PathBuf};
 
 use anyhow::{Result, bail};
 use cartwheel_sim::internal::Scenario;
+use cartwheel_sim::scenario::Span;
 
 use super::SweepArgs;
-use super::measure::{Measure, measures};
+use super::baseline::Baseline;
+use super::measure::{Measure, REPLAY, measures, oracles_off_measure};
 use super::samples::Samples;
 use super::vary::VariedSetting;
 use crate::common::files::directory;
@@ -26,6 +28,9 @@ const LOSSES_MAX: &str = "nemesis.losses_max";
 const BUDGET_KEYS: [&str; 4] = [DOWN_MAX, LOSSES_MAX, "nemesis.budget", "nemesis"];
 /// The column with the file name, when several files are swept.
 const SCENARIO: &str = "scenario";
+/// The column that says which build has made a run, with `--baseline`.
+pub const CODE: &str = "code";
+pub const BASELINE: &str = "baseline";
 
 /// All runs of a sweep: every combination of values with every seed. The first setting varies slowest.
 /// Multiple files count as the last setting.
@@ -34,14 +39,17 @@ pub struct Plan {
     paths: Vec<PathBuf>,
     seeds: Range<u64>,
     measures: Vec<Measure>,
+    baseline: Option<Baseline>,
     pub runs: u64,
     pub columns: Vec<Column>,
     pub metadata: Metadata,
 }
 
 /// One file with one combination of values.
+#[derive(Clone)]
 struct Variant {
     scenario: Scenario,
+    is_baseline: bool,
     /// The index of its file.
     file: usize,
     /// The options of `sim run` that make the scenario from its file.
@@ -71,15 +79,28 @@ impl Plan {
             share_budget(&mut variants);
         }
 
+        let mut measures = measures();
+        if variants
+            .iter()
+            .any(|variant| !variant.scenario.oracles_off().is_empty())
+        {
+            measures.push(oracles_off_measure());
+        }
+        let mut labels = Vec::from_iter((!file_labels.is_empty()).then_some(SCENARIO));
+        if args.baseline.is_some() {
+            variants = variants.into_iter().flat_map(with_baseline).collect();
+            labels.push(CODE);
+        }
+
         let runs = (variants.len() as u64).saturating_mul(seeds.end - seeds.start);
         let metadata = metadata(&files, args, runs);
-        let measures = measures();
-        let columns = columns(varied, !file_labels.is_empty(), &measures);
+        let columns = columns(varied, &labels, &measures);
         Ok(Self {
             variants,
             paths: paths.to_vec(),
             seeds,
             measures,
+            baseline: args.baseline.as_deref().map(Baseline::new),
             runs,
             columns,
             metadata,
@@ -93,7 +114,18 @@ impl Plan {
         if files > 1 {
             dimensions.push(files);
         }
+        dimensions.extend(self.baseline.as_ref().map(|_| 2));
         dimensions
+    }
+
+    pub fn longest(&self) -> Span {
+        let durations = self.variants.iter().map(|variant| variant.scenario.duration);
+        durations.max().unwrap_or_default()
+    }
+
+    /// Fails if a run of the baseline has.
+    pub fn check_baseline(&self) -> Result<()> {
+        self.baseline.as_ref().map_or(Ok(()), Baseline::check)
     }
 
     pub fn runs_per_combination(&self) -> u64 {
@@ -106,22 +138,30 @@ impl Plan {
         let variant = (run / seeds) as usize;
         let seed = self.seeds.start + run % seeds;
         let Variant {
-            scenario, settings, ..
+            scenario,
+            settings,
+            is_baseline,
+            ..
         } = &self.variants[variant];
+
+        let mut row = vec![count(run)];
+        row.extend(settings.iter().cloned());
+        row.push(count(seed));
+        if let Some(baseline) = self.baseline.as_ref().filter(|_| *is_baseline) {
+            row.extend(baseline.measure(scenario, seed, &self.measures)?);
+            return Some(row);
+        }
+
         let name = format!("run {run} (seed {seed})");
         let mut report = samples.collect(run, scenario, |on_operation| {
             watch.run_observed(&name, scenario, seed, on_operation)
         })?;
         scenario.diagnose_settle(&mut report);
 
-        let mut row = Vec::with_capacity(self.columns.len());
-        row.push(count(run));
-        row.extend(settings.iter().cloned());
-        row.push(count(seed));
         row.extend(self.measures.iter().map(|measure| {
             match &*measure.column.name {
                 // The table must not depend on the folders of one machine.
-                super::measure::REPLAY => self
+                REPLAY => self
                     .replay_command(run, |path| path.file_name().map_or(path, Path::new))
                     .into(),
                 _ => measure.cell(&report),
@@ -140,6 +180,16 @@ impl Plan {
             self.variants[variant].options
         )
     }
+}
+
+fn with_baseline(mut changed: Variant) -> [Variant; 2] {
+    let mut baseline = changed.clone();
+    baseline.scenario = baseline.scenario.without_experiment();
+    baseline.is_baseline = true;
+
+    baseline.settings.push(BASELINE.into());
+    changed.settings.push("changed".into());
+    [baseline, changed]
 }
 
 /// Loads the valid combinations, and names the others. A value that is valid in no combination is an error.
@@ -177,6 +227,7 @@ fn load_variants(
             let label = file_labels.get(index).map(|label| Cell::from(label.as_str()));
             variants.push(Variant {
                 scenario: file.requests.attach(scenario)?,
+                is_baseline: false,
                 file: index,
                 options: chosen.options(),
                 settings: values.iter().cloned().chain(label).collect(),
@@ -338,15 +389,13 @@ fn file_labels(paths: &[PathBuf]) -> Result<Vec<String>> {
     Ok(whole_paths)
 }
 
-fn columns(varied: &[VariedSetting], has_several_files: bool, measures: &[Measure]) -> Vec<Column> {
+fn columns(varied: &[VariedSetting], labels: &[&str], measures: &[Measure]) -> Vec<Column> {
     let is_taken = |name: &str| {
         [RUN, "seed"].contains(&name) || measures.iter().any(|measure| measure.column.name == name)
     };
     let mut columns = vec![Column::new(RUN, Kind::Int)];
     columns.extend(varied.iter().map(|vary| vary.column(is_taken)));
-    if has_several_files {
-        columns.push(Column::new(SCENARIO, Kind::Text));
-    }
+    columns.extend(labels.iter().map(|label| Column::new(*label, Kind::Text)));
     columns.push(Column::new("seed", Kind::Int));
     columns.extend(measures.iter().map(|measure| measure.column.clone()));
     columns
@@ -363,6 +412,9 @@ fn metadata(files: &[File<'_>], args: &SweepArgs, rows: u64) -> Metadata {
     let mut varied = args.settings.options();
     varied.extend(args.vary.iter().map(|vary| format!(" --vary {vary}")));
     varied.extend(args.with.iter().map(|vary| format!(" --with {vary}")));
+    if let Some(binary) = &args.baseline {
+        varied += &format!(" --baseline {}", quoted(binary.file_name().unwrap_or_default()));
+    }
 
     let entry = |name: &str, value: String| (format!("cartwheel.{name}"), value);
     let mut metadata = vec![

@@ -5,6 +5,7 @@ use std::path::PathBuf;
 
 use anyhow::{Context, Result, anyhow, bail};
 use cartwheel_plot::{COLOURS, Figure, Panel, Point, Scale, Series, Style};
+use cartwheel_sim::scenario::Span;
 
 use super::categories;
 use super::comparison::{Combinations, Quantity};
@@ -14,7 +15,7 @@ use super::statistics::Estimate;
 use crate::common::files;
 use crate::common::output::print_progress;
 use crate::simulate::data_file::frame::{Cell, Column, Frame, text};
-use crate::simulate::timeline;
+use crate::simulate::timeline::{self, Line};
 
 #[derive(clap::Args)]
 pub struct PlotArgs {
@@ -104,8 +105,8 @@ impl PlotArgs {
         self.check(columns, &[1])
     }
 
-    pub fn samples(&self, runs_per_combination: u64) -> Samples {
-        Samples::new(&self.cdf, self.over_time, runs_per_combination)
+    pub fn samples(&self, longest: Span, runs_per_combination: u64) -> Samples {
+        Samples::new(&self.cdf, self.over_time.then_some(longest), runs_per_combination)
     }
 
     pub fn draw(
@@ -123,7 +124,7 @@ impl PlotArgs {
 
         let mut figure = match kind {
             PlotKind::Means => Figure {
-                title: title.to_owned(),
+                title: format!("{title}: means of the runs' figures"),
                 panels: quantities
                     .iter()
                     .map(|quantity| self.means(&combinations, quantity))
@@ -359,14 +360,12 @@ impl Combinations<'_> {
 fn over_time(combinations: &Combinations<'_>, samples: &Samples, title: &str) -> Figure {
     let first_runs = samples.first_runs();
     let names = combinations.legend(combinations.settings.clone());
-    let runs = Vec::from_iter(
-        names
-            .iter()
-            .zip(&first_runs)
-            .map(|(name, run)| (name.as_str(), &run.report)),
-    );
-    let duration = first_runs.iter().map(|run| run.duration).max();
-    timeline::figure(title, duration.unwrap_or_default(), &runs)
+    let lines = names.iter().zip(&first_runs).map(|(name, run)| Line {
+        name,
+        report: &run.report,
+        timeline: &run.timeline,
+    });
+    timeline::figure(title, &Vec::from_iter(lines))
 }
 
 fn is_per_request(name: &str) -> bool {

@@ -8,8 +8,10 @@ use cartwheel_sim::scenario::Span;
 use cartwheel_sim::{OperationRow, Report};
 use hdrhistogram::Histogram;
 
-/// Gives the histograms a precision of 1 %.
-const SIGNIFICANT_DIGITS: u8 = 2;
+use crate::simulate::timeline::Timeline;
+
+/// Gives the histograms a precision of 0.1 %, which is less than a pixel.
+const SIGNIFICANT_DIGITS: u8 = 3;
 
 /// A quantity that a successful request can have.
 #[derive(Clone, Copy)]
@@ -36,7 +38,8 @@ pub const REQUEST_QUANTITIES: [RequestQuantity; 3] = [
 #[derive(Default)]
 pub struct Samples {
     quantities: Vec<RequestQuantity>,
-    keeps_first_runs: bool,
+    /// The longest duration of any combination, if their timelines are wanted.
+    longest: Option<Span>,
     runs_per_combination: u64,
     collected: Mutex<Collected>,
 }
@@ -53,37 +56,27 @@ struct Collected {
 #[derive(Clone)]
 pub struct FirstRun {
     number: u64,
-    pub duration: Span,
     pub report: Report,
-}
-
-impl FirstRun {
-    fn new(number: u64, duration: Span, mut report: Report) -> Self {
-        // Next to a longer run, the time after the clients stopped would look like an outage.
-        report
-            .timeline
-            .retain(|entry| entry.from_ms * 1_000_000 < duration.ns());
-        Self {
-            number,
-            duration,
-            report,
-        }
-    }
+    pub timeline: Timeline,
 }
 
 impl Samples {
     /// Creates a collector for the quantities in `names`, ignoring any that are not [`REQUEST_QUANTITIES`].
-    pub fn new(names: &[String], keeps_first_runs: bool, runs_per_combination: u64) -> Self {
+    pub fn new(names: &[String], longest: Option<Span>, runs_per_combination: u64) -> Self {
         let quantities = REQUEST_QUANTITIES
             .into_iter()
             .filter(|quantity| names.iter().any(|name| name == quantity.name))
             .collect();
         Self {
             quantities,
-            keeps_first_runs,
+            longest,
             runs_per_combination,
             collected: Mutex::default(),
         }
+    }
+
+    pub fn needs_operations(&self) -> bool {
+        self.longest.is_some() || !self.quantities.is_empty()
     }
 
     /// Calls `simulate` for run number `run`, passing an observer if one is needed.
@@ -95,7 +88,13 @@ impl Samples {
     ) -> Option<Report> {
         let empty = || Histogram::new(SIGNIFICANT_DIGITS).expect("the precision is valid");
         let mut histograms: Vec<Histogram<u64>> = self.quantities.iter().map(|_| empty()).collect();
+        let mut timeline = self
+            .longest
+            .map(|longest| Timeline::new(scenario.duration, longest));
         let mut record = |row: &OperationRow<'_>| {
+            if let Some(timeline) = &mut timeline {
+                timeline.record(row);
+            }
             for (quantity, histogram) in self.quantities.iter().zip(&mut histograms) {
                 if row.outcome == "ok"
                     && let Some(value) = (quantity.value)(row)
@@ -104,7 +103,7 @@ impl Samples {
                 }
             }
         };
-        let report = simulate((!self.quantities.is_empty()).then_some(&mut record))?;
+        let report = simulate(self.needs_operations().then_some(&mut record))?;
 
         let combination = run / self.runs_per_combination;
         let mut collected = self.collected();
@@ -116,8 +115,14 @@ impl Samples {
         }
 
         let earlier = collected.first_runs.get(&combination);
-        if self.keeps_first_runs && earlier.is_none_or(|first| run < first.number) {
-            let first = FirstRun::new(run, scenario.duration, report.clone());
+        if let Some(timeline) = timeline
+            && earlier.is_none_or(|first| run < first.number)
+        {
+            let first = FirstRun {
+                number: run,
+                report: report.clone(),
+                timeline,
+            };
             collected.first_runs.insert(combination, first);
         }
         Some(report)
@@ -139,5 +144,89 @@ impl Samples {
 
     fn collected(&self) -> MutexGuard<'_, Collected> {
         self.collected.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use cartwheel_sim::internal::Observers;
+
+    use super::*;
+    use crate::simulate::timeline::{self, Line};
+
+    /// The seeds draw the durations, most of which are no multiple of an interval.
+    #[test]
+    fn every_point_of_a_plot_equals_a_recount_of_the_operations() {
+        for seed in 0..3 {
+            let durations_ms = [700 + 9_377 * seed, 1_300 + 21_013 * seed];
+            let longest = Span::from_ms(durations_ms[1]);
+            let samples = Samples::new(&["get_latency_us".into()], Some(longest), 2);
+
+            let mut operations = vec![Vec::new(); 4];
+            for (run, rows) in (0..).zip(&mut operations) {
+                let scenario: Scenario = format!(
+                    "duration = '{}ms'
+                    cluster = {{ nodes = 3, anti_entropy = false }}
+                    network.latency = {{ pareto = {{ min = '1ms', alpha = 2 }} }}
+                    workload.registers = {{ read = 1, rate = 20 }}",
+                    durations_ms[run as usize / 2]
+                )
+                .parse()
+                .unwrap();
+                samples.collect(run, &scenario, |record| {
+                    let record = record?;
+                    let mut both = |row: &OperationRow<'_>| {
+                        record(row);
+                        rows.extend((row.outcome == "ok").then_some((row.end_us, row.latency_us)));
+                    };
+                    let mut observers = Observers::default();
+                    observers.on_operation = Some(&mut both);
+                    Some(scenario.run_observed(seed + run, observers))
+                });
+            }
+
+            for (index, first) in samples.first_runs().iter().enumerate() {
+                check_timeline(first, &operations[2 * index], 1_000 * durations_ms[index]);
+                check_distribution(&samples, 2 * index as u64, &operations[2 * index..][..2].concat());
+            }
+        }
+    }
+
+    fn check_timeline(FirstRun { report, timeline, .. }: &FirstRun, rows: &[(u64, u64)], end_us: u64) {
+        let figure = timeline::figure(
+            "",
+            &[Line {
+                name: "",
+                report,
+                timeline,
+            }],
+        );
+        let [served, p99] = [0, 1].map(|panel| &figure.panels[panel].series[0].points);
+        let mut starts_us = Vec::from_iter(served.iter().map(|point| (point.x * 1e6).round() as u64));
+        starts_us.push(end_us);
+
+        for (index, bounds) in starts_us.windows(2).enumerate() {
+            let inside = rows
+                .iter()
+                .filter(|(end_us, _)| (bounds[0]..bounds[1]).contains(end_us));
+            let mut latencies = Vec::from_iter(inside.map(|(_, us)| *us));
+            latencies.sort_unstable();
+
+            let rate = latencies.len() as f64 * 1e6 / (bounds[1] - bounds[0]) as f64;
+            assert!((served[index].y - rate).abs() < 1e-6);
+            match (latencies.len() * 99).div_ceil(100) {
+                0 => assert!(p99[index].y.is_nan()),
+                rank => assert_eq!(p99[index].y, latencies[rank - 1] as f64 / 1e3),
+            }
+        }
+    }
+
+    fn check_distribution(samples: &Samples, run: u64, rows: &[(u64, u64)]) {
+        let mut plotted = 0;
+        for (value, count) in samples.distribution(run, "get_latency_us") {
+            plotted += count as usize;
+            assert_eq!(plotted, rows.iter().filter(|(_, us)| *us as f64 <= value).count());
+        }
+        assert_eq!(plotted, rows.len());
     }
 }

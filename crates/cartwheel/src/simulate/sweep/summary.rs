@@ -1,11 +1,13 @@
 //! The printed summary of a sweep, with one line for each combination of settings.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 
 use cartwheel_sim::internal::text::row;
+use cartwheel_sim::internal::why_unmeasured;
 
 use super::comparison::Combinations;
-use super::measure::{MISSED_FAULTS, SETTLE_NEEDED};
+use super::measure::{MISSED_FAULTS, ORACLES_OFF, SETTLE_NEEDED};
+use super::plan::{BASELINE, CODE};
 use crate::common::output::print_line;
 use crate::common::table::Table;
 use crate::simulate::data_file::frame::{Cell, Frame, RUN};
@@ -79,6 +81,62 @@ fn mean(frame: &Frame, rows: &[Vec<Cell>], name: &str) -> Option<f64> {
     Some(numbers.iter().sum::<f64>() / numbers.len() as f64)
 }
 
+/// Returns what a reader of the summary must know about its figures.
+pub fn remarks(frame: &Frame) -> Vec<String> {
+    let mut lines = Vec::new();
+    if Combinations::of(frame).is_some_and(|combinations| combinations.runs.iter().any(|runs| runs.len() > 1))
+    {
+        lines.push(row(
+            "p99",
+            "the mean of each run's; `--cdf get_latency_us` pools all requests",
+        ));
+    }
+    for name in [
+        "availability",
+        "lost_writes",
+        "stale_reads",
+        "get_p99_us",
+        "put_p99_us",
+    ] {
+        lines.extend(missing_values(frame, name));
+    }
+
+    if let Some(column) = frame.position(ORACLES_OFF) {
+        let cells = frame.rows.iter().filter_map(|row| row[column].as_str());
+        let names = BTreeSet::from_iter(cells.flat_map(str::split_whitespace));
+        lines.push(row("oracles off", Vec::from_iter(names).join(", ")));
+    }
+    lines
+}
+
+/// Returns a line that says why the column `name` is empty in some runs, if it is.
+pub fn missing_values(frame: &Frame, name: &str) -> Option<String> {
+    let column = frame.position(name)?;
+    let empty = Vec::from_iter(frame.rows.iter().filter(|row| row[column].is_null()));
+    let is_only_in_baseline = empty.iter().all(|row| is_baseline(frame, row));
+    let reason = if is_only_in_baseline && empty.len() < frame.rows.len() && !name.ends_with("_broken") {
+        format!("the baseline does not report it, or {}", why_unmeasured(name))
+    } else {
+        why_unmeasured(name).to_owned()
+    };
+
+    let text = format!(
+        "{name}, in {} of {} runs: {reason}",
+        empty.len(),
+        frame.rows.len()
+    );
+    (!empty.is_empty()).then(|| row("no value", text))
+}
+
+fn is_baseline(frame: &Frame, row: &[Cell]) -> bool {
+    frame.position(CODE).is_some_and(|code| row[code] == BASELINE)
+}
+
+pub fn baseline_build(frame: &Frame) -> Option<&str> {
+    let row = frame.rows.iter().find(|row| is_baseline(frame, row))?;
+    row[frame.position("build")?].as_str()
+}
+
 /// Returns a line for each combination of settings and each fault that was not injected in some of its runs.
 pub fn missed_faults(frame: &Frame) -> Vec<String> {
     let Some((combinations, missed)) = Combinations::of(frame).zip(frame.position(MISSED_FAULTS)) else {
@@ -138,7 +196,12 @@ pub fn print_red_runs(frame: &Frame, plan: &super::plan::Plan) {
     else {
         return;
     };
-    let red = Vec::from_iter(frame.rows.iter().filter(|row| row[verdict] == "red"));
+    let red = Vec::from_iter(
+        frame
+            .rows
+            .iter()
+            .filter(|row| row[verdict] == "red" && !is_baseline(frame, row)),
+    );
     let Some(first) = red.first().and_then(|row| row[run].as_i64()) else {
         return;
     };

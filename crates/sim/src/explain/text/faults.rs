@@ -10,12 +10,16 @@ use crate::util::words::{join, plural};
 /// The maximum number of fault kinds that a brief report counts individually.
 const KINDS_MAX: usize = 12;
 
+/// The maximum number of faults that a brief report lists with their times.
+const PERIODS_MAX: usize = 6;
+
 /// The maximum number of missed faults that a brief report lists.
 const MISSED_MAX: usize = 2;
 
 pub(super) fn brief(report: &Report) -> Vec<String> {
     let counts = whole_faults(report.counts(), &report.measurements.parts_of_faults);
     let mut rows = vec![injected_briefly(&counts)];
+    rows.extend(periods(report, PERIODS_MAX));
 
     let is_notable = |sentence: &&String| unused_kind(report, sentence).is_none();
     let listed: Vec<&String> = report.missed_faults.iter().filter(is_notable).collect();
@@ -24,6 +28,30 @@ pub(super) fn brief(report: &Report) -> Vec<String> {
     }
     if let more @ 1.. = listed.len().saturating_sub(MISSED_MAX) {
         rows.push(row("", format!("... and {more} more of the listed faults")));
+    }
+    rows
+}
+
+/// Returns a row for each of the first `max` faults, with its nodes and times.
+fn periods(report: &Report, max: usize) -> Vec<String> {
+    let seconds = |ns: u64| (ns as f64 / 1e6).round() / 1e3;
+    let faults = report.measurements.faults();
+
+    let mut rows = Vec::new();
+    for fault in faults.iter().take(max) {
+        let [from, until] = [fault.from_ns, fault.until_ns].map(seconds);
+        let end = if until > from {
+            format!(" to {until} s")
+        } else {
+            String::new()
+        };
+        rows.push(row("", format!("{from} s{end}: {}", fault.name)));
+    }
+    if faults.len() > max {
+        rows.push(row(
+            "",
+            format!("... and {} more, which --details lists", faults.len() - max),
+        ));
     }
     rows
 }
@@ -42,6 +70,7 @@ pub fn whole_faults(
 pub(super) fn details(report: &Report) -> Vec<String> {
     let counts = whole_faults(report.counts(), &report.measurements.parts_of_faults);
     let mut rows = vec![injected(&counts)];
+    rows.extend(periods(report, usize::MAX));
 
     let mut by_reason: BTreeMap<&str, Vec<&str>> = BTreeMap::new();
     for sentence in &report.missed_faults {

@@ -1,6 +1,7 @@
 //! Rows for the measurements of a run.
 
 use super::row;
+use crate::report::unmeasured::why_unmeasured;
 use crate::report::{Measurements, NodeLoad, Quantiles, Report, Requests, percent};
 use crate::scenario::counter::Counter;
 use crate::scenario::promise::Promise;
@@ -70,6 +71,19 @@ pub(super) fn trade(report: &Report) -> Vec<String> {
     if report.measurements.elections.is_none() {
         rows.push(row("siblings", siblings(report)));
         rows.push(row("hints", hints(report)));
+    }
+    rows
+}
+
+/// Returns a row for each figure that changed code has reported.
+pub(super) fn experiment(report: &Report) -> Vec<String> {
+    let mut rows = Vec::new();
+    for (name, value) in &report.measurements.experiment {
+        let label = if rows.is_empty() { "experiment" } else { "" };
+        rows.push(match value {
+            Some(value) => row(label, format!("{name} {}", (value * 1e3).round() / 1e3)),
+            None => row(label, format!("{name} unknown, because it has no sample")),
+        });
     }
     rows
 }
@@ -242,6 +256,19 @@ fn costs(report: &Report) -> Vec<String> {
     let times = join(times, ", ");
     if !times.is_empty() {
         rows.push(row("times", times));
+    }
+
+    for (name, us) in [
+        ("converge_us", measured.converge_us),
+        ("detect_first_us", measured.detect_first_us),
+        ("detect_all_us", measured.detect_all_us),
+        ("spread_us", measured.spread_us),
+        ("ring_change_us", measured.ring_change_us),
+    ] {
+        // The leader-based design, which alone counts elections, has none of these mechanisms.
+        if us.is_none() && measured.elections.is_none() {
+            rows.push(row("not measured", format!("{name}: {}", why_unmeasured(name))));
+        }
     }
     rows
 }

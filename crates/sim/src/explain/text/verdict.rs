@@ -7,6 +7,7 @@ use crate::explain::cause;
 use crate::report::failure::Failure;
 use crate::report::symptom::Symptom;
 use crate::report::{CONVERGE, NO_LOST_ACK, Report};
+use crate::scenario::counter::Counter;
 use crate::scenario::promise::Promise;
 use crate::util::words::{join, plural};
 
@@ -32,7 +33,11 @@ pub fn label(report: &Report) -> String {
         (false, true) => ", as the scenario expects",
         _ => "",
     };
-    format!("{}{remark}", report.verdict)
+    let limit = match &report.measurements.oracles_off[..] {
+        [] => String::new(),
+        names => format!(" (oracles off: {})", names.join(", ")),
+    };
+    format!("{}{remark}{limit}", report.verdict)
 }
 
 /// Returns the name of the failed check that the verdict describes.
@@ -50,13 +55,20 @@ pub fn headline(report: &Report) -> String {
     }
 
     let Some(Failure::Symptom(symptom)) = cause::failure(report) else {
+        if report.measurements.is_idle {
+            return "the run had no request and no fault; raise `duration`, or let the clients do more"
+                .into();
+        }
         return report.summary();
     };
     if symptom == Symptom::LostWrite {
         return report.describe_losses();
     }
 
-    let problem = symptom.problem_in(report);
+    let problem = match &report.measurements.lack_of_progress {
+        Some(sentence) if symptom == Symptom::Guarantee(Guarantee::Writable) => sentence.clone(),
+        _ => symptom.problem_in(report),
+    };
     let (initial, rest) = problem.split_at(problem.ceil_char_boundary(1));
     let check = Failure::Symptom(symptom).check(report);
     let ruling = checks::rulings(report).find(|(name, _)| *name == check);
@@ -133,6 +145,10 @@ impl Report {
             (0, changes) => (
                 plural(changes, "acknowledged change", "acknowledged changes") + " to data types",
                 rulings().any(|ruling| ruling.cases() > 0),
+            ),
+            (writes, 0) if writes == self.count_of(Counter::Deletes) => (
+                plural(writes, "acknowledged delete", "acknowledged deletes"),
+                self.has_checked(NO_LOST_ACK),
             ),
             _ if loaded > 0 => {
                 let writes = plural(

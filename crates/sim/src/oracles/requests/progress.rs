@@ -1,10 +1,12 @@
-//! Checks that a run without faults serves some of its gets, and some of its writes.
+//! Checks that a run serves some of its gets, and some of its writes.
 //!
-//! Overload, a short timeout or a size limit can each excuse a request. If they excuse all, the run has shown
-//! nothing about availability, and must not be green. A delete moves no value, so its success makes up only
-//! for failed deletes.
+//! A fault, overload, a short timeout or a size limit can each excuse a request. If they excuse all, the run has
+//! shown nothing, and must not be green. A delete moves no value, so its success makes up only for failed deletes.
 
-use cartwheel_check::{Guarantee, Judgement, Ruling, Service, Violation};
+use cartwheel_check::{Guarantee, Judgement, Ruling, Service, Violation, ViolationKind};
+
+use crate::report::Requests;
+use crate::scenario::file::Scenario;
 
 #[derive(Debug, Default)]
 pub struct ProgressOracle {
@@ -22,18 +24,43 @@ pub struct Attempts {
 }
 
 impl ProgressOracle {
-    /// Returns the violations of a run that had no fault.
-    pub fn judge(&self) -> Judgement {
+    /// Returns whether a run that was meant to do something has had neither a request nor a fault.
+    pub fn is_idle(&self, scenario: &Scenario, requests: u64) -> bool {
+        // `requests` leaves out the warm-up.
+        let has_sent = requests > 0 || self.gets.has_success || self.writes.has_success;
+        !has_sent && !scenario.has_faults() && scenario.visit.is_empty() && scenario.demands_progress()
+    }
+
+    /// `gets` and `puts` are what the clients have counted.
+    pub fn judge(&self, scenario: &Scenario, gets: &Requests, puts: &Requests) -> Judgement {
         let mut judgement = Judgement::default();
-        if let Some((ruling, violation)) = self.writes.judge(Guarantee::Writable.to_string(), "write") {
-            judgement.guarantees.insert(Guarantee::Writable, ruling);
-            judgement.violations.push(violation);
+        if !scenario.demands_progress() {
+            return judgement;
         }
-        if let Some((ruling, violation)) = self.gets.judge(Service::Readable.to_string(), "get") {
-            judgement.service.insert(Service::Readable, ruling);
-            judgement.violations.push(violation);
+
+        if let Some((facts, sentence)) = self.writes.failure("write", scenario, puts) {
+            judgement
+                .guarantees
+                .insert(Guarantee::Writable, broken(&sentence));
+            judgement
+                .violations
+                .push(facts.found_by(Guarantee::Writable, sentence));
+        }
+        if let Some((facts, sentence)) = self.gets.failure("get", scenario, gets) {
+            judgement.service.insert(Service::Readable, broken(&sentence));
+            judgement
+                .violations
+                .push(facts.found_by(Service::Readable, sentence));
         }
         judgement
+    }
+}
+
+fn broken(sentence: &str) -> Ruling {
+    Ruling::Broken {
+        cases: 1,
+        violations: 1,
+        examples: vec![sentence.into()],
     }
 }
 
@@ -52,48 +79,76 @@ impl Attempts {
         self.first_failure.get_or_insert(facts);
     }
 
-    fn judge(&self, check: String, request: &str) -> Option<(Ruling, Violation)> {
+    /// Describes the failure, if no request of this kind has succeeded.
+    fn failure(&self, request: &str, scenario: &Scenario, counted: &Requests) -> Option<(Violation, String)> {
         if self.has_success || (self.has_successful_delete && self.failed_deletes == self.failures) {
             return None;
         }
 
-        let facts = self.first_failure.clone()?;
+        // Only its client knows of a request that has reached no node.
+        let have_all_failed = scenario.visit.is_empty() && counted.attempted > 0 && counted.succeeded == 0;
+        let facts = match &self.first_failure {
+            Some(facts) => facts.clone(),
+            None if have_all_failed => Violation::of(ViolationKind::Other),
+            None => return None,
+        };
+
         let exception = if self.has_successful_delete {
             " other than a delete"
         } else {
             ""
         };
-        let sentence = format!(
-            "no {request}{exception} succeeded in {} attempts, although the run has no fault",
-            self.failures
-        );
-        let ruling = Ruling::Broken {
-            cases: 1,
-            violations: 1,
-            examples: vec![sentence.clone()],
+        let remark = if scenario.has_faults() {
+            "; if the faults are meant to do that, set `expect.all_may_fail = true`"
+        } else {
+            ", although the run has no fault"
         };
-        Some((ruling, facts.found_by(check, sentence)))
+        let attempts = self.failures.max(counted.attempted - counted.succeeded);
+        Some((
+            facts,
+            format!("no {request}{exception} succeeded in {attempts} attempts{remark}"),
+        ))
     }
 }
 
 #[cfg(test)]
 mod tests {
-    use cartwheel_check::ViolationKind;
-
     use super::*;
 
     #[test]
     fn a_successful_delete_makes_up_for_failed_deletes_but_not_for_failed_puts() {
         let failure = || Violation::of(ViolationKind::FailedRequest);
+        let scenario = "duration = '1s'".parse().unwrap();
+        let puts = Requests {
+            attempted: 2,
+            succeeded: 1,
+            ..Requests::default()
+        };
         let mut oracle = ProgressOracle::default();
         oracle.writes.on_success(true);
         oracle.writes.on_failure(true, failure());
-        assert!(oracle.judge().violations.is_empty());
+        assert!(
+            oracle
+                .judge(&scenario, &Requests::default(), &puts)
+                .violations
+                .is_empty()
+        );
 
         oracle.writes.on_failure(false, failure());
-        assert_eq!(oracle.judge().violations.len(), 1);
+        assert_eq!(
+            oracle
+                .judge(&scenario, &Requests::default(), &puts)
+                .violations
+                .len(),
+            1
+        );
 
         oracle.writes.on_success(false);
-        assert!(oracle.judge().violations.is_empty());
+        assert!(
+            oracle
+                .judge(&scenario, &Requests::default(), &puts)
+                .violations
+                .is_empty()
+        );
     }
 }

@@ -2,6 +2,7 @@
 
 use cartwheel_check::{Judgement, Violation};
 
+use crate::report::experiment::figures_of;
 use crate::report::{Measurements, Report};
 use crate::run::Simulator;
 use crate::run::verdict::promises;
@@ -20,7 +21,11 @@ impl Simulator<'_> {
         let verdict = evidence.check_disks(checkpoints);
         let violations = evidence.violations(&verdict);
         let unfinished = self.unfinished();
-        let judgement = self.final_judgement(violations);
+        let progress = match self.host {
+            Some(_) => Judgement::default(),
+            None => self.oracle.progress.judge(self.scenario, &gets, &puts),
+        };
+        let judgement = self.final_judgement(violations, &progress);
 
         let findings = &self.oracle.findings;
         let counts = self.meter.take_counts();
@@ -45,6 +50,17 @@ impl Simulator<'_> {
             measurements: Measurements {
                 unused_fault_kinds: self.faults.log.unused_kinds(),
                 faults: self.faults.log.periods(self.scenario),
+                experiment: figures_of(&self.experiment),
+                oracles_off: self.scenario.oracles_off().to_vec(),
+                is_idle: self.host.is_none()
+                    && self
+                        .oracle
+                        .progress
+                        .is_idle(self.scenario, gets.attempted + puts.attempted),
+                lack_of_progress: progress
+                    .violations
+                    .first()
+                    .map(|violation| violation.sentence.clone()),
                 ..self
                     .meter
                     .measurements(self.scenario, &self.nodes, &self.network, &self.clients)
@@ -65,7 +81,7 @@ impl Simulator<'_> {
     }
 
     /// Runs the checkers, and adds the verdicts of the checkpoints and the oracles' `violations`.
-    fn final_judgement(&mut self, violations: Vec<Violation>) -> Judgement {
+    fn final_judgement(&mut self, violations: Vec<Violation>, progress: &Judgement) -> Judgement {
         let listings =
             self.calls
                 .listings
@@ -79,12 +95,7 @@ impl Simulator<'_> {
             let log = std::mem::take(&mut evidence.oracle.facts.service.log);
             judgement.add(&evidence.judge_service(&log));
         }
-        let scenario = self.scenario;
-        let has_faults =
-            !scenario.fault.is_empty() || scenario.nemesis.is_some() || scenario.network.loss.value() > 0.0;
-        if checks_service && !has_faults {
-            judgement.add(&self.oracle.progress.judge());
-        }
+        judgement.add(progress);
         judgement.add(&earlier);
         judgement.violations.extend(violations);
 

@@ -237,6 +237,11 @@ impl Run<'_> {
         let client = request.client;
         let now_ns = self.now_ns;
 
+        if !matches!(response, Response::Done(_)) {
+            let is_timeout = matches!(response, Response::Timeout);
+            self.meter.add_to_digest(&[now_ns, call.0, is_timeout.into()]);
+        }
+
         let result = match response {
             Response::Done(outcome) => {
                 self.meter

@@ -8,6 +8,7 @@ use cartwheel_check::{Copy, DivergedKey, Outcome, Verdict, WriteId};
 use super::Run;
 use super::clients::answer;
 use super::store::Store;
+use crate::oracles::ProgressOracle;
 use crate::report::{
     Guarantee, Judgement, Measurements, NO_LOST_ACK, NodeLoad, Report, Ruling, Service, Traffic, Violations,
 };
@@ -27,12 +28,14 @@ impl Run<'_> {
         self.observers
             .emit_results(self.scenario, seed, &self.clients, &self.faults);
 
-        let (lost, judgement) = self.judge_writes();
+        let (lost, mut judgement) = self.judge_writes();
         let acked_writes = self
             .writes()
             .filter(|(.., outcome)| *outcome == Outcome::Acked)
             .count() as u64;
         let (gets, puts) = self.clients.requests();
+        let progress = ProgressOracle::default().judge(self.scenario, &gets, &puts);
+        judgement.add(&progress);
         let counts = self.counters();
 
         let mut report = Report {
@@ -55,6 +58,11 @@ impl Run<'_> {
             measurements: Measurements {
                 unused_fault_kinds: self.faults.log.unused_kinds(),
                 faults: self.faults.log.periods(self.scenario),
+                is_idle: ProgressOracle::default().is_idle(self.scenario, gets.attempted + puts.attempted),
+                lack_of_progress: progress
+                    .violations
+                    .first()
+                    .map(|violation| violation.sentence.clone()),
                 ..self.measurements()
             },
             unfinished: self.unfinished(),

@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 use std::num::NonZeroU32;
 
 use cartwheel_core::id::NodeId;
-use cartwheel_core::internal::{Event as CoreEvent, Input, Message};
+use cartwheel_core::internal::{Event as CoreEvent, Input, Message, Output};
 use cartwheel_core::message::ReplicaMessage;
 use cartwheel_core::ring::{Phase, RingVersion};
 use cartwheel_core::{Answer, Purpose};
@@ -155,6 +155,13 @@ impl Meter {
         let bytes = self.digest.push(now_ns, node.index(), input);
         if let Input::Peer { .. } = input {
             self.bytes_received += bytes;
+        }
+    }
+
+    pub fn on_output(&mut self, now_ns: u64, node: NodeIndex, output: &Output) {
+        // Any other output that matters comes back as an input.
+        if let Output::Reply(_) | Output::Coverage(_) | Output::AdminReply(_) = output {
+            self.digest.push(now_ns, node.index(), output);
         }
     }
 

@@ -21,6 +21,7 @@ const KEPT: [&[&str]; 3] = [
         "duration",
         "settle",
         "expect",
+        "experiment",
         "visit",
         "app_visit",
         "fault",
