@@ -178,7 +178,7 @@ groups:
         for: 30m
         labels: { severity: warning }
         annotations:
-          summary: "hints for {{ $labels.home }} keep growing: it has been unavailable for a long time"
+          summary: "hints for {{ $labels.home }} keep growing: it does not take its writes"
           runbook: docs/operate/incidents.md#cartwheelhintsgrow
       - alert: CartwheelMemberDown
         expr: max(last_over_time(cartwheel_peers_down[5m])) > 0

@@ -72,6 +72,8 @@
 #![no_std]
 
 extern crate alloc;
+// If this crate were loaded only by a researcher's first use, that edit would invalidate all incremental results.
+extern crate experiment;
 
 mod compat;
 mod env;

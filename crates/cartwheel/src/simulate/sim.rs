@@ -34,12 +34,15 @@ const EXAMPLE: &str = r#"A scenario file states only what matters. Every line of
   duration = "10s"
   [cluster]
   nodes = 5
+  spares = 1        # n6, which is no member until it joins
   w = 2             # likewise n, r, pr, pw
   sloppy_quorum = true      # false: only homes count (a strict quorum)
   last_write_wins = false   # likewise allow_mult, hinted_handoff, read_repair
   [network]
   latency = "5ms"
   loss = "0.1%"
+  [disk]
+  slow = [{ at = "2s", lasts = "1s", node = "n5", factor = 20 }]
   [workload.cart]   # or registers, data_types (of = "set"), ycsb (mix = "a")
   clients = 5       # or, in place of these two lines: rate = 100, per second
   think = "50ms"    # registers also have `keys = 100` and `read = 0.9`
@@ -50,13 +53,17 @@ const EXAMPLE: &str = r#"A scenario file states only what matters. Every line of
   [[fault]]
   slow_node = { at = "7s", lasts = "1s", node = "n3", factor = 50 }   # × latency
   [[fault]]
+  late_link = { at = "7s", from = "n1", to = "n2", by = "50ms" }
+  [[fault]]
   clock_jump = { at = "8s", node = "n4", by = "-5s" }
+  [[fault]]
+  join = { at = "9s", node = "n6" }   # or leave
   [nemesis]         # random faults, each with its weight
   every = "2s"      # on average
   crash = 1
 
-A fault starts at 1 s and lasts 2 s, unless it says otherwise.
-`cartwheel sim list faults` has more examples, and `sim list --show NAME` prints one."#;
+A fault starts at 1 s and lasts 2 s, unless it says otherwise, such as `lasts = "forever"`.
+`cartwheel sim list faults` lists scenarios with other faults, and `sim list --show NAME` prints one."#;
 
 #[derive(clap::Subcommand)]
 pub enum Command {

@@ -48,7 +48,27 @@ fn no_fault_excuses_a_run_in_which_every_put_fails() {
 fn a_file_or_a_run_without_work_is_not_green() {
     assert_eq!(run("name = 'a'\n[cluster]", "sim run s.toml").0, 2);
     let (status, text) = run("duration = '1us'", "sim run s.toml");
-    assert!(status == 1 && text.contains("no request and no fault"), "{text}");
+    assert!(status == 1 && text.contains("had no request"), "{text}");
+
+    let idle = "duration = '2s'\nworkload.rate = 0.001\nfault.crash = { node = 1, lasts = 'forever' }";
+    assert_eq!(run(idle, "sim run s.toml").0, 1);
+    assert_eq!(run(idle, "sim run s.toml --set all_may_fail=true").0, 0);
+}
+
+#[test]
+fn one_node_stands_for_a_list_of_one() {
+    let digest = |link| {
+        let (status, text) = run(
+            &format!("duration = '1s'\nfault.late_link = {{ at = '0s', {link}, by = '9ms' }}"),
+            "sim run s.toml",
+        );
+        assert_eq!(status, 0, "{text}");
+        text.lines()
+            .find(|line| line.contains("digest"))
+            .unwrap()
+            .to_owned()
+    };
+    assert_eq!(digest("from = 1, to = 'n2'"), digest("from = [1], to = [2]"));
 }
 
 #[test]

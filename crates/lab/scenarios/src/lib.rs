@@ -156,7 +156,7 @@ pub fn parse(path: &Path, text: &str) -> Result<Scenario, String> {
 
 /// Points the author of a file with a word for which there is no advice, or with several mistakes, to one that works.
 fn with_example(error: &str) -> String {
-    const EXAMPLE: &str = "`cartwheel help sim run` has a complete example";
+    const EXAMPLE: &str = "`cartwheel help sim run` has an example";
     if error.contains('\n') {
         format!("{} mistakes; {EXAMPLE}\n{error}", error.lines().count())
     } else if error.contains("expected one of") || error.contains("the usual ones") {

@@ -107,7 +107,7 @@ pub struct Measurements {
     /// A sentence, if the run is red because no get, or no write, succeeded.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub(crate) lack_of_progress: Option<String>,
-    /// Whether it is red because it had neither a request nor a fault.
+    /// Whether it is red because it had no request.
     #[serde(skip_serializing_if = "std::ops::Not::not")]
     pub(crate) is_idle: bool,
     /// The pairs of features that occurred together. Only fuzzing campaigns report these.

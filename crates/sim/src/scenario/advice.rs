@@ -220,14 +220,28 @@ pub(super) const VARIANTS: &[(&[&str], &str, &str)] = &[
         "did you mean `crash`?",
     ),
     (
+        &["slow_disk", "disk_slow", "disk_latency", "disk_stall", "slow_io"],
+        "crash",
+        "a slow disk is `slow = [{ at = \"5s\", lasts = \"8s\", node = \"n2\", factor = 20 }]` under `[disk]`",
+    ),
+    (
         &["isolate", "split", "network_partition", "netsplit", "split_brain"],
         "crash",
         "did you mean `partition`?",
     ),
     (
-        &["slow", "delay", "latency", "latency_spike"],
+        &[
+            "slow",
+            "delay",
+            "latency",
+            "latency_spike",
+            "slow_link",
+            "slow_network",
+            "link_delay",
+            "delay_link",
+        ],
         "crash",
-        "`slow_node` multiplies a node's latency, and `late_link` adds a delay",
+        "`slow_node` multiplies a node's latency, and `late_link = { from = 1, to = 2, by = \"50ms\" }` adds a delay",
     ),
     (
         &["disk_loss", "disk_failure", "lose_disk", "wipe"],
@@ -292,6 +306,7 @@ pub(super) const USUAL: &[&str] = &[
     "partition",
     "one_way",
     "slow_node",
+    "late_link",
     "wipe_disk",
     "clock_jump",
     "join",

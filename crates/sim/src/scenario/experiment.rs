@@ -37,6 +37,16 @@ impl Scenario {
             check_setting(name, value).map_err(|message| (format!("experiment.{name}"), message))?;
         }
 
+        for counter in declarations().filter(|declared| matches!(declared.kind, Kind::Counter)) {
+            let name = counter.name;
+            if declarations().any(|other| other.name == name && matches!(other.kind, Kind::Distribution)) {
+                return invalid(
+                    "experiment",
+                    format!("both `count!` and `sample!` use `{name}`; rename one"),
+                );
+            }
+        }
+
         for name in self.oracles_off() {
             if Promise::ALL.iter().any(|promise| promise.to_string() == *name) {
                 continue;

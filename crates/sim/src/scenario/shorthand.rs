@@ -91,9 +91,12 @@ pub(super) fn expand(document: &mut DeTable<'_>) -> Result<(), KeyError> {
         }
     }
 
+    let default_duration = literal(default_value("", "duration").expect("it has a default"));
+    let duration = document.get("duration").cloned().unwrap_or(default_duration);
     if let Some(DeValue::Array(faults)) = value_at(document, "fault") {
         for fault in faults.iter_mut() {
             expand_kind(fault.get_mut());
+            expand_forever(fault.get_mut(), duration.get_ref());
         }
     }
     for (key, value) in document.iter_mut() {
@@ -136,6 +139,18 @@ fn expand_kind(value: &mut DeValue<'_>) {
             table.remove(key);
             *value = wrapped(kind, value.clone());
             return;
+        }
+    }
+}
+
+/// Turns `lasts = "forever"` into the run's duration. All faults end with it, so that the cluster can settle.
+fn expand_forever<'i>(value: &mut DeValue<'i>, duration: &DeValue<'i>) {
+    let DeValue::Table(table) = value else { return };
+    for (key, value) in table.iter_mut() {
+        if key.get_ref() == "lasts" && value.get_ref().as_str() == Some("forever") {
+            *value.get_mut() = duration.clone();
+        } else {
+            expand_forever(value.get_mut(), duration);
         }
     }
 }
@@ -268,7 +283,7 @@ fn add_request_file_defaults(kind: &str, own: &mut DeTable<'_>) -> Result<(), Ke
 }
 
 /// Removes the cause of `error` if it is a key with a default, a duration in place of a distribution, a
-/// distribution without its parameters, or several nodes in place of one. Returns `false` for any other error.
+/// distribution without its parameters, several nodes in place of one, or one in place of several. Returns `false` for any other error.
 pub(super) fn try_repair(document: &mut DeTable<'_>, error: &ValueError) -> bool {
     let path = error.path();
     match &error.problem {
@@ -290,6 +305,15 @@ pub(super) fn try_repair(document: &mut DeTable<'_>, error: &ValueError) -> bool
                 return false;
             };
             *value = wrapped(name, DeValue::Table(DeTable::new()));
+            true
+        }
+        _ if error.message.contains("expected a list")
+            && NODE_KEYS.iter().any(|key| path.ends_with(&format!(".{key}"))) =>
+        {
+            let Some(value @ DeValue::Integer(_)) = value_at(document, &path) else {
+                return false;
+            };
+            *value = DeValue::Array([unspanned(value.clone())].into_iter().collect());
             true
         }
         Problem::UnknownKey(known) if known.contains(&"node") => path

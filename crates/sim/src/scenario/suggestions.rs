@@ -164,6 +164,8 @@ fn tip(table: &str, key: &str, known: &[&'static str]) -> Option<String> {
     let mut names = known.to_vec();
     if table == "cluster" {
         names.extend(vocabulary::all_names().filter(|name| !name.ends_with("_ms")));
+        // An option's bare name is taken for a setting of the cluster.
+        names.extend(experiment::setting_names());
     }
     did_you_mean(key, &names)
 }

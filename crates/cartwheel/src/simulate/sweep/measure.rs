@@ -81,6 +81,16 @@ pub fn oracles_off_measure() -> Measure {
     })
 }
 
+/// Returns the figures of changed code that have the name of another column, and so have got a prefix.
+pub fn renamed_figures(measures: &[Measure]) -> Vec<String> {
+    let is_renamed = |figure: &String| {
+        measures
+            .iter()
+            .any(|measure| measure.column.name == format!("own_{figure}"))
+    };
+    experiment_figures().into_keys().filter(is_renamed).collect()
+}
+
 fn add_experiment_measures(all: &mut Vec<Measure>) {
     for (figure, (_, statistic)) in experiment_figures() {
         let is_taken =

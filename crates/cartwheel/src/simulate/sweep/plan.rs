@@ -10,7 +10,7 @@ use cartwheel_sim::scenario::Span;
 
 use super::SweepArgs;
 use super::baseline::Baseline;
-use super::measure::{Measure, REPLAY, measures, oracles_off_measure};
+use super::measure::{Measure, REPLAY, measures, oracles_off_measure, renamed_figures};
 use super::samples::Samples;
 use super::vary::VariedSetting;
 use crate::common::files::directory;
@@ -80,6 +80,11 @@ impl Plan {
         }
 
         let mut measures = measures();
+        for name in renamed_figures(&measures) {
+            print_progress(&format!(
+                "warning: `{name}` is a built-in column, so yours is `own_{name}`"
+            ));
+        }
         if variants
             .iter()
             .any(|variant| !variant.scenario.oracles_off().is_empty())

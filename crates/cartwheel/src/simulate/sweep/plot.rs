@@ -187,11 +187,21 @@ impl PlotArgs {
         // A line would suggest that there are values between the names.
         let style = if has_names { Style::Dots } else { Style::Line };
         let other_settings = combinations.settings.clone().skip(1);
-        let legend = combinations.legend(other_settings.filter(|index| !combinations.follows_first(*index)));
+        let (followers, others): (Vec<_>, Vec<_>) =
+            other_settings.partition(|index| combinations.follows_first(*index));
+        let legend = combinations.legend(others.into_iter());
+
+        let mut x_label = x_label.to_string();
+        for index in followers {
+            x_label += &format!(
+                ", with {}",
+                Label::without_unit(&combinations.frame.columns[index].name)
+            );
+        }
 
         Ok(Panel {
             title: y_label.to_string(),
-            x_label: x_label.to_string(),
+            x_label,
             x: self.scale(Axis::X, Scale::Logarithmic, x_scale),
             y: self.scale(Axis::Y, Scale::Logarithmic, Scale::Linear),
             series: group_into_series(&legend, points, style),

@@ -313,6 +313,11 @@ fn resolve_bare_name(key: &str) -> Result<Vec<Step>, String> {
         return Err("seed cannot be varied; use --seeds (or --seed for a single run)".into());
     }
     let section = match sections_with(key)[..] {
+        [section, .., "experiment"] if section != TOP_LEVEL => {
+            return Err(format!(
+                "several sections have it; use {section}.{key} or experiment.{key}"
+            ));
+        }
         [TOP_LEVEL, ..] => return Ok(vec![Step::Key(key.into())]),
         [] | ["cluster", ..] => "cluster",
         [section] => section,

@@ -10,7 +10,7 @@ use crate::tls::TlsFileError;
 /// Why a node could not start. Its data is unchanged, unless the store's error says otherwise.
 #[derive(Debug, thiserror::Error)]
 pub enum StartError {
-    #[error("{key} = \"{address}\": cannot listen: {source}")]
+    #[error("{key} = \"{address}\": cannot listen: {source}{}", port_advice(address, source))]
     Listen {
         key: &'static str,
         address: SocketAddr,
@@ -41,6 +41,14 @@ pub enum StartError {
     Security(FileError<SecurityFileError>),
     #[error("cannot start the store's threads: {0}")]
     Threads(io::Error),
+}
+
+fn port_advice(address: &SocketAddr, error: &io::Error) -> String {
+    if error.kind() == io::ErrorKind::AddrInUse {
+        format!("; `ss -ltnp sport = :{}` shows the program", address.port())
+    } else {
+        String::new()
+    }
 }
 
 fn raise_advice(key: &str) -> &'static str {

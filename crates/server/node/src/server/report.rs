@@ -96,7 +96,12 @@ impl Server {
             );
         }
 
-        let peers: Vec<&str> = self.peers.iter().map(|peer| peer.name.as_str()).collect();
+        let is_gone = |name: &str| {
+            let mut former = members.iter().filter(|(_, member)| member.status.is_gone());
+            former.any(|(node, _)| self.peers.name(*node) == name)
+        };
+        let peers = self.peers.iter().map(|peer| peer.name.as_str());
+        let peers = Vec::from_iter(peers.filter(|name| !is_gone(name)));
         format!("has not heard enough from its peers yet ({})", peers.join(", "))
     }
 }

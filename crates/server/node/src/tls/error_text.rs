@@ -50,7 +50,7 @@ fn describe_tls_error(error: &Error) -> String {
     match error {
         Error::InvalidMessage(
             InvalidMessage::InvalidContentType | InvalidMessage::UnknownProtocolVersion,
-        ) => "the other side does not use TLS, but this port requires it".to_owned(),
+        ) => "the other side does not use TLS on this port, or is another program".to_owned(),
         Error::NoCertificatesPresented => "the other side presented no certificate".to_owned(),
         // If another authority has the same name, only the signature is wrong.
         Error::InvalidCertificate(CertificateError::UnknownIssuer | CertificateError::BadSignature) => {

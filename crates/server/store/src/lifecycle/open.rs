@@ -102,8 +102,8 @@ impl Store {
         if boot.is_some_and(|boot| !boot.is_stopped) {
             tracing::warn!(
                 dir = %dir.display(),
-                "the last run had an unclean stop, such as a crash or a power cut, or this is a copy of a \
-                 running node's data; the node recovers by itself"
+                "the last run had an unclean stop, such as a crash, a power cut or a disk error, or this is a \
+                 copy of a running node's data; the node recovers by itself"
             );
         }
 

@@ -67,6 +67,8 @@ impl Suspects<'_> {
     pub fn ask(&self, cause: &mut Cause) {
         let besides = if cause.has_slow_disks {
             " besides `disk.slow`"
+        } else if self.scenario.fault.is_empty() && self.scenario.network.loss.value() > 0.0 {
+            " besides `network.loss`"
         } else {
             ""
         };

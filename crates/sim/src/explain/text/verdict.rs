@@ -56,7 +56,7 @@ pub fn headline(report: &Report) -> String {
 
     let Some(Failure::Symptom(symptom)) = cause::failure(report) else {
         if report.measurements.is_idle {
-            return "the run had no request and no fault; raise `duration`, or let the clients do more"
+            return "the run had no request; raise `duration` or the load, or set `expect.all_may_fail = true` if it needs none"
                 .into();
         }
         return report.summary();

@@ -24,11 +24,11 @@ pub struct Attempts {
 }
 
 impl ProgressOracle {
-    /// Returns whether a run that was meant to do something has had neither a request nor a fault.
+    /// Returns whether a run that was meant to do something has had no request.
     pub fn is_idle(&self, scenario: &Scenario, requests: u64) -> bool {
         // `requests` leaves out the warm-up.
         let has_sent = requests > 0 || self.gets.has_success || self.writes.has_success;
-        !has_sent && !scenario.has_faults() && scenario.visit.is_empty() && scenario.demands_progress()
+        !has_sent && scenario.visit.is_empty() && scenario.demands_progress()
     }
 
     /// `gets` and `puts` are what the clients have counted.
