@@ -198,11 +198,12 @@ bench-growth:
     bench/growth.sh
     python3 -B bench/costs/sizing.py
 
-# Compare the CPU time of carts as applications with that of the built-in ones (docs/use/testing.md). Needs the Python package.
+# Compare the CPU time of carts as applications with the built-in ones, and of causes with shrinking (docs/use/testing.md). Needs the Python package.
 [group("measure")]
 bench-applications:
     cargo build --release -p cartwheel-app --example cart_load
     python bench/applications.py target/release/examples/cart_load
+    python bench/causes.py
 
 # Measure how soon the explorer shows a changed run, and how long a large page takes to draw (docs/design/explanations.md).
 [group("measure")]

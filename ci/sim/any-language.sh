@@ -2,7 +2,7 @@
 # Runs the examples of `cartwheel fuzz -- COMMAND`: each mistake must be found, explained and replayed, and
 # the correct program must pass.
 #
-#   ci/sim/any-language.sh [node] [go] [java] [riak] [celery] [riakdown]
+#   ci/sim/any-language.sh [node] [python] [go] [java] [riak] [celery] [riakdown]
 #
 # All run by default. The last two are public packages, which are installed from their registries.
 # Go and Java are Debian's golang-go and default-jdk-headless
@@ -29,10 +29,11 @@ finds() { # finds MISTAKE CAUSE
   seeds=100 expect 1 "fails again, with the same digest" "${program[@]}" "$1"
 }
 
-[ $# -gt 0 ] || set -- node go java riak celery riakdown
+[ $# -gt 0 ] || set -- node python go java riak celery riakdown
 for language; do
   case $language in
     node) program=(node "$examples/fuzz/shop.mjs") ;;
+    python) program=(python3 "$examples/fuzz/shop.py") ;;
     go)
       [ -z "$(gofmt -l "$examples/fuzz/go")" ]
       go vet "$examples"/fuzz/go/*.go

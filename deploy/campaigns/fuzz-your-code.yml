@@ -65,12 +65,21 @@ jobs:
           "$RUNNER_TEMP/venv/bin/pip" install --quiet "$RUNNER_TEMP"/wheel/*.whl
           echo "$RUNNER_TEMP/venv/bin" >>"$GITHUB_PATH"
       - run: |
-          export CARTWHEEL_SEEDS=0..100
-          if [ "$GITHUB_EVENT_NAME" = schedule ]; then
-            first=$((GITHUB_RUN_NUMBER * 1000000))
-            export CARTWHEEL_SEEDS=$first..$((first + 1000000)) CARTWHEEL_SECONDS=600
+          if [ "$GITHUB_EVENT_NAME" != schedule ]; then
+            CARTWHEEL_SEEDS=0..100 bash -eo pipefail -c "$FUZZ_COMMAND"
+            exit
           fi
-          bash -eo pipefail -c "$FUZZ_COMMAND"
+
+          # All tests get the same seeds in each round, so they share the time, however many there are.
+          JOB_SECONDS=600
+          CARTWHEEL_DEADLINE=$(date -d "$JOB_SECONDS seconds" +%s)
+          export CARTWHEEL_DEADLINE
+          first=$((GITHUB_RUN_NUMBER * 1000000)) count=100
+          while true; do
+            CARTWHEEL_SEEDS=$first..$((first + count)) bash -eo pipefail -c "$FUZZ_COMMAND"
+            [ "$(date +%s)" -lt "$CARTWHEEL_DEADLINE" ] || break
+            first=$((first + count)) count=$((count + count / 2))
+          done
       - if: failure()
         uses: actions/upload-artifact@v5
         with:

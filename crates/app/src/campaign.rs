@@ -4,8 +4,10 @@
 //! whether the application is deterministic, and the other seeds once, in parallel. The lowest seed that fails
 //! is shrunk, saved and reported.
 
+mod budget;
 mod causes;
 mod failure;
+mod leftovers;
 mod page;
 mod plan;
 mod progress;
@@ -20,6 +22,7 @@ mod why;
 use std::fmt;
 use std::ops::Range;
 use std::path::{Path, PathBuf};
+use std::sync::atomic::{AtomicU64, Ordering};
 use std::sync::{Mutex, MutexGuard, OnceLock};
 
 use cartwheel_core::Key;
@@ -93,6 +96,8 @@ pub struct Failure {
     pub file: Option<PathBuf>,
     /// The trace digest of the reported run.
     pub trace_digest: Option<String>,
+    /// Whether state from an earlier run may be the cause. The Python package can name such state.
+    pub(crate) suspects_state: bool,
 }
 
 struct Campaign<'a> {
@@ -108,6 +113,8 @@ struct Campaign<'a> {
     difference: OnceLock<String>,
     types: Vec<(String, Props)>,
     progress: Progress,
+    /// The simulated events of all runs so far.
+    events: AtomicU64,
 }
 
 /// Finds the mistakes in the input that [`fuzz`] would report as a failure.
@@ -122,7 +129,17 @@ pub fn validate(subject: &dyn Subject, settings: &Settings) -> Result<(), String
 pub fn fuzz(subject: &dyn Subject, settings: &Settings) -> Result<Summary, Box<Failure>> {
     let mut summary = replay_or_search(subject, settings)?;
     summary.is_of_command = subject.definition().is_command;
+    summary.lacks_check = !subject.definition().has_check;
     Ok(summary)
+}
+
+/// Runs the saved scenario in `file` once, and returns whether it fails.
+#[cfg(feature = "rust")]
+pub fn fails_once(subject: &dyn Subject, settings: &Settings, file: &Path) -> Result<bool, String> {
+    let campaign = Campaign::new(subject, settings, file)?;
+    let scenario = campaign.scenario_of(1);
+    let outcome = campaign.run(&scenario, scenario.seed.unwrap_or(1), Story::default());
+    Ok(Kind::of(&outcome).is_some())
 }
 
 fn replay_or_search(subject: &dyn Subject, settings: &Settings) -> Result<Summary, Box<Failure>> {
@@ -281,6 +298,7 @@ impl<'a> Campaign<'a> {
             difference: OnceLock::new(),
             types: Vec::new(),
             progress: Progress::new(&settings.test),
+            events: AtomicU64::new(0),
         };
         campaign.types = check(subject, &campaign.scenario_of(0))?;
         Ok(campaign)
@@ -312,7 +330,7 @@ impl<'a> Campaign<'a> {
         variation: Variation,
     ) -> Outcome {
         let scenario = &scenario.clone().into_variant();
-        self.progress.of_seed(seed, || {
+        let outcome = self.progress.of_seed(seed, || {
             run(
                 subject,
                 &self.types,
@@ -322,7 +340,9 @@ impl<'a> Campaign<'a> {
                 variation,
                 Observers::default(),
             )
-        })
+        });
+        self.events.fetch_add(outcome.report.events, Ordering::Relaxed);
+        outcome
     }
 
     /// Runs `scenario` exactly as given, without a story.
@@ -373,7 +393,9 @@ impl<'a> Campaign<'a> {
         }
 
         let summary = Mutex::new(Summary::of(first, plan));
-        let seeds = seeds.take_while(|_| !plan.is_over() && !self.subject.is_stopped());
+        // A test must not fail merely because time ran out before each visit had its turn.
+        let may_end = || lock(&summary).may_end_early(self.subject.definition());
+        let seeds = seeds.take_while(move |_| !(self.subject.is_stopped() || plan.is_over() && may_end()));
         let queue = Mutex::new(Seeds::new(seeds));
         let work =
             |subject: &dyn Subject, runner| self.run_queued_seeds(subject, runner, plan, &queue, &summary);
@@ -388,7 +410,7 @@ impl<'a> Campaign<'a> {
         work(self.subject, Runner::Main);
 
         let Some(failed) = lock(&queue).failed.take() else {
-            let mut summary = summary.into_inner().expect("no thread panics with the lock");
+            let mut summary = std::mem::take(&mut *lock(&summary));
             summary.warnings = self.warnings();
             return summary.checked(self.subject.definition());
         };
@@ -503,7 +525,7 @@ impl<'a> Campaign<'a> {
             }
 
             if fails(&outcome) {
-                return Err(self.failure_of_file(file, &outcome, recurrence));
+                return Err(self.failure_of_file(file, outcome, recurrence));
             }
             Ok(outcome)
         })

@@ -12,6 +12,7 @@ mod session;
 mod visits;
 
 use std::ffi::OsString;
+use std::path::Path;
 use std::sync::{Mutex, MutexGuard};
 use std::time::Duration;
 
@@ -126,6 +127,23 @@ impl Subject for Command<'_> {
 
     fn advice_on_determinism(&self) -> &'static str {
         "For an exact replay, take times and IDs from the `visit` line, and send one request at a time"
+    }
+
+    fn advice_on_errors(&self) -> &'static str {
+        "say `error` instead of `fail`"
+    }
+
+    fn fails_in_new_process(
+        &self,
+        _: &Path,
+        fails: &dyn Fn(&dyn Subject) -> bool,
+    ) -> Result<bool, &'static str> {
+        self.restart();
+        let has_failed = fails(self);
+        match self.breakdown() {
+            Some(_) => Err("the program could not finish the run"),
+            None => Ok(has_failed),
+        }
     }
 
     fn workers(&self) -> Vec<&dyn Subject> {

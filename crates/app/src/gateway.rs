@@ -3,6 +3,7 @@
 //! A request goes through the steps in `cartwheel_riak::serve`. Each step that accesses a key makes a round
 //! trip between the client and the node, so a multi-step request takes slightly longer than on a real node.
 
+mod changes;
 mod freshness;
 mod http;
 mod node;
@@ -15,16 +16,18 @@ use std::pin::Pin;
 use std::rc::Rc;
 use std::task::{Context, Poll, Waker};
 
-use cartwheel_core::id::{CallId, RequestId};
+use cartwheel_core::id::CallId;
 use cartwheel_core::internal::{Frozen, insert_fixed_expiry, take_fixed_expiry};
 use cartwheel_core::listing::{Entry, Listing};
-use cartwheel_core::version::{Policy, Version};
-use cartwheel_core::{Answer, ClientError, ClientOp, Key};
+use cartwheel_core::version::{Expiry, Policy, Siblings, Version};
+use cartwheel_core::{Answer, ClientError, ClientOp, Key, Quorum};
 use cartwheel_riak::pb::preference_list;
 use cartwheel_riak::props::OwnerProps;
 use cartwheel_riak::serve::{self, Step};
 use cartwheel_sim::internal::application::{AppInput, AttemptFailure, Cluster, Link, Ticket};
 
+pub use self::changes::{Change, Changes, Position};
+use self::changes::{LateWrites, Positions};
 pub use self::freshness::entries_of;
 use self::freshness::{Acknowledged, lacks};
 #[cfg(feature = "command")]
@@ -33,28 +36,20 @@ use self::node::{Answered, ListingResult, Question, SimulatedNode};
 pub use self::pb::Frames;
 pub use self::traffic::Traffic;
 use self::validity::KeysOfActors;
-use crate::program::{Definition, Reply, Request, Route};
+use crate::program::{Definition, Reply, Request, Route, Task};
 use crate::run::Variation;
 use crate::story::{Story, shown_values};
 
 /// The ticket bit that marks a request's timeout.
 const TIMEOUT: Ticket = 1 << 62;
+/// The time that a request takes if it is made to succeed.
+const SUCCESS_NS: u64 = 1_000_000;
 
 /// A request that reveals a bug in the application.
 pub struct InvalidRequest {
     pub ticket: Ticket,
     pub client: usize,
     pub why: String,
-}
-
-/// A substitute result for a single request, used to test whether a failure depends on it. An error keeps the
-/// request from reaching the cluster. An answer replaces the real one, so that nothing else changes.
-#[derive(Clone, Debug)]
-pub struct Replacement {
-    /// The number of gets and puts before this one. Its retries are replaced too.
-    pub index: usize,
-    pub result: Result<Answer, ClientError>,
-    pub after_ns: u64,
 }
 
 /// A pause that a client will take in the middle of its visit.
@@ -79,13 +74,13 @@ pub struct Gateway<'a> {
     /// Replies that are delivered when their tickets are woken, with that time.
     replies_in_flight: BTreeMap<Ticket, (u64, Reply)>,
     acknowledged: Acknowledged,
-    executions: usize,
+    /// The numbering of each client's latest visit.
+    positions: BTreeMap<usize, Positions>,
     listings: usize,
     /// The requests whose responses have reached a paused client, so that they can no longer time out.
     paused: BTreeSet<Ticket>,
     variation: Variation,
-    /// The write whose result was replaced, so that its retries can be replaced too.
-    replaced_request: Option<RequestId>,
+    late_writes: LateWrites,
 }
 
 /// A request in flight.
@@ -104,8 +99,20 @@ struct Served {
     expected: Vec<Version>,
     /// The stale and sibling reads that the client will see, unless they only prepare a write.
     reads: Traffic,
-    /// The substitute result of the current step, if any.
-    replaced: Option<Result<Answer, ClientError>>,
+    /// The answer that replaces the cluster's.
+    other_answer: Option<Answer>,
+    /// The result of a step that is not sent to the cluster.
+    made_up: Option<Answered>,
+    /// Whether the last step has already included the trip back to the client.
+    has_returned: bool,
+}
+
+impl Served {
+    fn make_up(&mut self, cluster: &mut Cluster<'_, '_>, ticket: Ticket, result: Answered, after_ns: u64) {
+        self.made_up = Some(result);
+        self.has_returned = true;
+        cluster.wake(ticket, after_ns);
+    }
 }
 
 /// Whether an input ends a request, or lets its steps continue.
@@ -128,6 +135,21 @@ fn is_answer(input: &AppInput) -> bool {
     }
 }
 
+/// Gives a put its fixed expiry back, and applies an experiment's change to it.
+fn complete_put(op: &mut ClientOp, mut fixed_expiry: Option<Expiry>, change: Option<&Change>) {
+    let ClientOp::Put { value, context, .. } = op else {
+        return;
+    };
+
+    if let Some(Change::Put(other, expiry)) = change {
+        *value = other.clone();
+        fixed_expiry = expiry.or(fixed_expiry);
+    }
+    if let Some(expiry) = fixed_expiry {
+        insert_fixed_expiry(context, expiry);
+    }
+}
+
 impl<'a> Gateway<'a> {
     pub fn new(definition: &'a Definition, n: u8, variation: Variation) -> Self {
         Self {
@@ -139,19 +161,28 @@ impl<'a> Gateway<'a> {
             requests: BTreeMap::new(),
             replies_in_flight: BTreeMap::new(),
             acknowledged: Acknowledged::default(),
-            executions: 0,
+            positions: BTreeMap::new(),
             listings: 0,
             paused: BTreeSet::new(),
             variation,
             pauses: BTreeMap::new(),
             last_request_ns: 0,
-            replaced_request: None,
+            late_writes: LateWrites::default(),
         }
     }
 
     /// Returns whether no request or sleep is pending.
     pub fn is_idle(&self) -> bool {
-        self.requests.is_empty() && self.replies_in_flight.is_empty()
+        self.requests.is_empty() && self.replies_in_flight.is_empty() && !self.has_late_writes()
+    }
+
+    /// Returns whether an experiment has acknowledged a write that the cluster does not have yet.
+    pub fn has_late_writes(&self) -> bool {
+        !self.late_writes.is_empty()
+    }
+
+    pub fn begin_task(&mut self, task: &Task) {
+        self.positions.insert(task.client, Positions::new(task));
     }
 
     /// Returns when the next sleep ends, unless a request is pending.
@@ -203,10 +234,17 @@ impl<'a> Gateway<'a> {
                 has_reached_node: false,
                 expected: Vec::new(),
                 reads: Traffic::default(),
-                replaced: None,
+                other_answer: None,
+                made_up: None,
+                has_returned: false,
             },
         );
         self.advance(cluster, story, ticket);
+    }
+
+    /// Returns the sender of a request in flight.
+    pub fn client_of(&self, ticket: Ticket) -> Option<usize> {
+        Some(self.requests.get(&ticket)?.client)
     }
 
     pub fn sleep(&mut self, cluster: &mut Cluster<'_, '_>, ticket: Ticket, ns: u64) {
@@ -230,6 +268,10 @@ impl<'a> Gateway<'a> {
         story: &mut Story,
         input: AppInput,
     ) -> Option<(Ticket, Reply)> {
+        if self.late_writes.handle(cluster, &input) {
+            return None;
+        }
+
         let is_answer = is_answer(&input);
         let (ticket, next) = match input {
             AppInput::Woken(timer) if timer & TIMEOUT != 0 => {
@@ -246,7 +288,7 @@ impl<'a> Gateway<'a> {
                 let served = self.requests.get_mut(&ticket)?;
                 let client = served.client;
                 let (listing, began_ns) = served.listing.take()?;
-                story.end_listing(cluster, ticket, &listing, &result);
+                story.end_listing(cluster, ticket, &result);
 
                 let result = match result {
                     Ok(entries) => Ok(self.on_entries(client, &listing, began_ns, entries)),
@@ -288,12 +330,12 @@ impl<'a> Gateway<'a> {
         was_running.then_some(Next::Deliver(Reply::TimedOut))
     }
 
-    /// Ends the delay of a substituted error, or of a reply in flight.
+    /// Ends the delay of a made-up result, or of a reply in flight.
     fn on_woken(&mut self, ticket: Ticket) -> Option<Next> {
         if let Some(served) = self.requests.get_mut(&ticket)
-            && let Some(Err(error)) = served.replaced.take()
+            && let Some(answered) = served.made_up.take()
         {
-            return Some(Next::Resume(Answered::Executed(Err(error.into_open().into()))));
+            return Some(Next::Resume(answered));
         }
         let (_, reply) = self.replies_in_flight.remove(&ticket)?;
         Some(Next::Deliver(reply))
@@ -378,11 +420,11 @@ impl<'a> Gateway<'a> {
         }
 
         let homes = status.map_or(0, |status| status.homes_among(key, &answer.by));
-        let answer = served.replaced.take().and_then(Result::ok).unwrap_or(answer);
+        let answer = served.other_answer.take().unwrap_or(answer);
         Some(serve::Reply { answer, homes })
     }
 
-    /// Sends a step that accesses a key to the cluster, unless the run's variation replaces it with an error.
+    /// Sends a step that accesses a key to the cluster, unless the run's variation makes up its result.
     fn execute(&mut self, cluster: &mut Cluster<'_, '_>, story: &mut Story, ticket: Ticket, step: Step) {
         let Step {
             request,
@@ -401,26 +443,39 @@ impl<'a> Gateway<'a> {
             ClientOp::Put { context, .. } => take_fixed_expiry(context),
             _ => None,
         };
-        story.begin_execution(cluster, Route { ticket, client, node }, request, &key, &op);
+        let position = self
+            .positions
+            .entry(client)
+            .or_default()
+            .of_operation(request, &op);
+        let route = Route { ticket, client, node };
+        story.begin_execution(cluster, (route, position), request, &key, &op);
         if let Some(why) = self.keys_of_actors.complaint(&key, &op) {
             self.first_invalid
                 .get_or_insert(InvalidRequest { ticket, client, why });
         }
-        if let (ClientOp::Put { context, .. }, Some(expiry)) = (&mut op, fixed_expiry) {
-            insert_fixed_expiry(context, expiry);
-        }
 
-        self.executions += 1;
-        let is_retry_of_replaced = served.is_writing && self.replaced_request == Some(request);
-        if let Variation::Request(replacement) = &self.variation
-            && (replacement.index + 1 == self.executions || is_retry_of_replaced)
-        {
-            self.replaced_request = served.is_writing.then_some(request);
-            served.replaced = Some(replacement.result.clone());
-            if replacement.result.is_err() {
-                cluster.wake(ticket, replacement.after_ns);
-                return;
+        let change = self.variation.change_at(position);
+        complete_put(&mut op, fixed_expiry, change);
+        match change {
+            Some(Change::Fail { error, after_ns }) => {
+                let result = Err(error.clone().into_open().into());
+                return served.make_up(cluster, ticket, Answered::Executed(result), *after_ns);
             }
+            Some(Change::Succeed) => {
+                let answer = if served.is_writing {
+                    self.late_writes
+                        .begin(cluster, (client, node), (request, key, op));
+                    Answer::new(&Siblings::default(), Policy::KeepSiblings, None, Vec::new())
+                } else {
+                    cluster.newest(&key)
+                };
+                let homes = self.n;
+                let result = Ok(serve::Reply { answer, homes });
+                return served.make_up(cluster, ticket, Answered::Executed(result), SUCCESS_NS);
+            }
+            Some(Change::Answer(answer)) => served.other_answer = Some(answer.clone()),
+            Some(Change::Put(..)) | None => {}
         }
 
         if served.is_writing {
@@ -444,6 +499,35 @@ impl<'a> Gateway<'a> {
             timeout,
         );
         served.call = Some((call, key));
+        served.has_returned = true;
+    }
+
+    /// Starts a listing, unless its node cannot be reached, or the run's variation makes up its result.
+    fn list(
+        &mut self,
+        cluster: &mut Cluster<'_, '_>,
+        story: &mut Story,
+        route: Route,
+        (listing, pr): (Listing, Option<Quorum>),
+    ) -> Option<()> {
+        let Route { ticket, client, node } = route;
+        self.try_round_trip(cluster, ticket)?;
+        let position = self.positions.entry(client).or_default().of_listing();
+        story.begin_listing(cluster.now_ns(), (route, position), &listing);
+
+        let served = self.requests.get_mut(&ticket)?;
+        if let Some(Change::Succeed) = self.variation.change_at(position) {
+            let newest = |key: &Key| cluster.newest(key).siblings;
+            let listed = ListingResult {
+                entries: Ok(self.acknowledged.list(&listing, newest)),
+                is_partial: false,
+            };
+            served.make_up(cluster, ticket, Answered::Listed(listed), SUCCESS_NS);
+        } else {
+            served.listing = Some((listing.clone(), cluster.now_ns()));
+            cluster.list_with_pr(ticket, node, listing, pr);
+        }
+        Some(())
     }
 
     /// Runs the steps of a request until one has to wait. Returns the reply only if the last step already
@@ -486,10 +570,7 @@ impl<'a> Gateway<'a> {
                 // The node is down, so the client gets a connection error or no reply.
                 Question::Props(_) | Question::PreferenceList(_) => _ = self.try_round_trip(cluster, ticket),
                 Question::List(listing, pr) => {
-                    served.listing = Some((listing.clone(), cluster.now_ns()));
-                    self.try_round_trip(cluster, ticket)?;
-                    story.begin_listing(cluster.now_ns(), Route { ticket, client, node }, &listing.query);
-                    cluster.list_with_pr(ticket, node, listing, pr);
+                    self.list(cluster, story, Route { ticket, client, node }, (listing, pr))?;
                 }
                 Question::Change(op) => {
                     self.try_round_trip(cluster, ticket)?;
@@ -540,8 +621,7 @@ impl<'a> Gateway<'a> {
             self.pauses.insert(served.client, pause);
         }
 
-        // A step that accessed a key has already paid for the round trip.
-        if served.call.is_some() {
+        if served.has_returned {
             self.requests.remove(&ticket);
             return Some(reply);
         }

@@ -7,6 +7,7 @@
 use std::collections::BTreeMap;
 use std::fs::File;
 use std::io::{self, BufRead, BufReader, Read, Write};
+use std::path::Path;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Mutex, MutexGuard};
 
@@ -34,6 +35,9 @@ struct Greeting {
     /// send no greeting.
     #[serde(default)]
     workers: Vec<[u32; 2]>,
+    /// The descriptors of a process that forks for each run, and so has no state from any.
+    #[serde(default)]
+    fresh: Option<[u32; 2]>,
     /// Whether the application supports `Line::Finish`.
     #[serde(default)]
     finishes: bool,
@@ -90,7 +94,8 @@ enum Step {
         headers: Vec<(String, String)>,
         body: String,
         timeout_ns: u64,
-        place: Option<String>,
+        #[serde(default)]
+        places: Vec<String>,
     },
     Sleep(Ticket, u64),
     Abandon(Ticket),
@@ -104,6 +109,7 @@ struct Process {
     definition: Definition,
     pipes: Mutex<Pipes>,
     workers: Vec<Self>,
+    fresh: Option<Box<Self>>,
     finishes: bool,
     /// `None` for a worker, because the campaign can continue without it.
     on_error: Option<fn(&str) -> !>,
@@ -124,6 +130,7 @@ pub fn serve(on_error: fn(&str) -> !) {
         definition,
         settings,
         workers,
+        fresh,
         finishes,
     } = pipes.receive().unwrap_or_else(|why| on_error(&why));
 
@@ -131,6 +138,7 @@ pub fn serve(on_error: fn(&str) -> !) {
         definition: definition.clone(),
         pipes: Mutex::new(pipes),
         workers: Vec::new(),
+        fresh: None,
         finishes,
         on_error: None,
         has_quit: AtomicBool::new(false),
@@ -141,8 +149,10 @@ pub fn serve(on_error: fn(&str) -> !) {
         .flat_map(Pipes::inherited)
         .map(worker)
         .collect();
+    let fresh = fresh.and_then(|descriptors| Pipes::inherited(descriptors).ok());
     let process = Process {
         workers,
+        fresh: fresh.map(worker).map(Box::new),
         on_error: Some(on_error),
         ..worker(pipes)
     };
@@ -222,10 +232,7 @@ impl Process {
                     on_error(&message);
                 }
                 self.has_quit.store(true, Ordering::Relaxed);
-                vec![Action::Fail(Mistake {
-                    place: "a worker".into(),
-                    message,
-                })]
+                vec![Action::Fail(Mistake::new("a worker", message))]
             }
         }
     }
@@ -249,6 +256,23 @@ impl Subject for Process {
          with its own. Pass it a seed, an ID or the time from Python, such as `random.getrandbits(32)`. \
          The application may also keep state that each run changes, such as a counter in a module, or \
          depend on the addresses of objects."
+    }
+
+    fn advice_on_errors(&self) -> &'static str {
+        "raise it `from` the client's error, or catch it in the visit"
+    }
+
+    fn fails_in_new_process(
+        &self,
+        _: &Path,
+        fails: &dyn Fn(&dyn Subject) -> bool,
+    ) -> Result<bool, &'static str> {
+        let fresh = self.fresh.as_deref().ok_or("the test could not fork one")?;
+        let has_failed = fails(fresh);
+        if fresh.has_quit() {
+            return Err("a fork of the test could not finish the run");
+        }
+        Ok(has_failed)
     }
 
     fn workers(&self) -> Vec<&dyn Subject> {
@@ -315,14 +339,15 @@ impl Program for &Process {
     }
 }
 
-/// Converts `step`. A request's source location becomes an action of its own, before the request.
+/// Converts `step`. A request's source locations become an action of their own, before the request.
 fn actions(mut step: Step) -> impl Iterator<Item = Action> {
-    let place = if let Step::Send { place, .. } = &mut step {
-        place.take()
-    } else {
-        None
+    let places = match &mut step {
+        Step::Send { ticket, places, .. } if !places.is_empty() => {
+            Some(Action::Places(*ticket, std::mem::take(places)))
+        }
+        _ => None,
     };
-    place.map(Action::Place).into_iter().chain([action(step)])
+    places.into_iter().chain([action(step)])
 }
 
 fn action(step: Step) -> Action {

@@ -1,6 +1,8 @@
 //! The language-independent interface between the simulator and application code. Clients and nodes are
 //! numbered from 0.
 
+use std::path::Path;
+
 use bytes::Bytes;
 use cartwheel_sim::internal::application::Ticket;
 use serde::{Deserialize, Serialize};
@@ -54,9 +56,9 @@ pub struct Start {
     pub nodes: Vec<Vec<u32>>,
     /// Each client's wall clock. The setup and the check see the true time.
     pub clocks: Vec<Clock>,
-    /// The request whose [source location](Action::Place) the program should report. Doing so for every
-    /// request would be too slow.
-    pub locate: Option<Ticket>,
+    /// Whether the program should report the [source locations](Action::Places) of its requests, which is
+    /// slow.
+    pub locates: bool,
     /// If `false`, no visit crashes, even if the test enables crashes.
     pub allows_crashes: bool,
 }
@@ -70,6 +72,17 @@ pub trait Subject: Sync {
 
     /// Returns the likely causes of nondeterminism in this language, and how to fix them.
     fn advice_on_determinism(&self) -> &'static str;
+
+    /// Returns how to let a visit end with an error of the application's own that reports a failed request.
+    fn advice_on_errors(&self) -> &'static str;
+
+    /// Returns whether the scenario in `file` fails in a process in which no run has been, or why that is
+    /// unknown. `fails` runs it with another subject.
+    fn fails_in_new_process(
+        &self,
+        file: &Path,
+        fails: &dyn Fn(&dyn Subject) -> bool,
+    ) -> Result<bool, &'static str>;
 
     /// Returns additional processes of the application, which run seeds in parallel with this one.
     fn workers(&self) -> Vec<&dyn Subject> {
@@ -174,8 +187,8 @@ pub enum Action {
         client: usize,
         met: Met,
     },
-    /// The file and line from which the application sent the request in `Start::locate`.
-    Place(String),
+    /// The application's own lines from which it is about to send a request, innermost first.
+    Places(Ticket, Vec<String>),
     /// A background task failed.
     Fail(Mistake),
     End {
@@ -230,6 +243,19 @@ pub struct Mistake {
     /// failures with the same place count as the same failure.
     pub place: String,
     pub message: String,
+    /// Whether this is an exception or a panic that is not known to be an assertion.
+    #[serde(default)]
+    pub is_unexpected: bool,
+}
+
+impl Mistake {
+    pub fn new(place: impl Into<String>, message: impl Into<String>) -> Self {
+        Self {
+            place: place.into(),
+            message: message.into(),
+            is_unexpected: false,
+        }
+    }
 }
 
 impl Task {

@@ -8,7 +8,7 @@
 //!
 //! After the first failure, the application gets no further input.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 
 use cartwheel_core::bucket::{Props, TypeError};
 use cartwheel_core::listing::{Entry, Indexer};
@@ -20,7 +20,7 @@ use cartwheel_sim::internal::{Observers, Scenario};
 use cartwheel_sim::scenario::AppVisit;
 
 use crate::clocks::Clock;
-use crate::gateway::{Gateway, InvalidRequest, Pause, Replacement, Traffic};
+use crate::gateway::{Change, Changes, Gateway, InvalidRequest, Pause, Position, Traffic};
 use crate::met::Met;
 use crate::program::{
     Action, CHECK, Definition, Ending, Event, Mistake, Program, Route, SETUP, Start, Subject, Task,
@@ -66,10 +66,23 @@ pub struct Outcome {
     pub story: Story,
 }
 
+impl Outcome {
+    /// Returns where the application has failed. For an invalid request, that is the line that sends it.
+    pub fn place<'a>(&'a self, mistake: &'a Mistake) -> &'a str {
+        let places = self
+            .invalid
+            .as_ref()
+            .map(|invalid| self.story.places_of(invalid.ticket));
+        places.and_then(<[String]>::first).unwrap_or(&mistake.place)
+    }
+}
+
 pub struct Blame {
     /// What failed, as the report calls it: a visit such as `add #2`, or something else, such as `teardown`.
     pub who: String,
     pub mistake: Mistake,
+    /// Whether one of the visit's requests had failed, or been given up.
+    pub follows_error: bool,
 }
 
 pub struct InvalidSend {
@@ -96,9 +109,18 @@ pub enum Variation {
     #[default]
     None,
     NoCrashes,
-    Request(Replacement),
+    Requests(Changes),
     /// The successful listing with this index returns these entries.
     Listing(usize, Vec<Entry>),
+}
+
+impl Variation {
+    pub fn change_at(&self, position: Position) -> Option<&Change> {
+        match self {
+            Self::Requests(changes) => changes.get(&position),
+            _ => None,
+        }
+    }
 }
 
 /// A wait for the nodes to agree on bucket types and properties, before the setup or the first visits.
@@ -121,6 +143,8 @@ struct Run<'a> {
     tasks: BTreeMap<usize, (Task, u64)>,
     /// The visit that each client started last, to which its requests are attributed.
     latest_tasks: BTreeMap<usize, Task>,
+    /// The clients whose latest visit has met a failed request.
+    troubled: BTreeSet<usize>,
     last_end_ns: u64,
     setup_ns: Option<u64>,
     /// `Some` while background tasks are suspended. Their inputs wait here until the check starts.
@@ -162,7 +186,7 @@ pub fn run(
         clocks: (0..clients)
             .map(|client| Clock::draw(scenario, seed, client))
             .collect(),
-        locate: story.locate,
+        locates: story.locates,
         allows_crashes: !matches!(variation, Variation::NoCrashes),
     };
     let mut run = Run {
@@ -179,6 +203,7 @@ pub fn run(
         }),
         tasks: BTreeMap::new(),
         latest_tasks: BTreeMap::new(),
+        troubled: BTreeSet::new(),
         last_end_ns: 0,
         setup_ns: None,
         held_inputs: None,
@@ -195,7 +220,7 @@ pub fn run(
     observers.wants_whole_recording = recorder.wants_whole_recording;
     let (report, expanded) = application::run(scenario, seed, &mut run, observers);
 
-    if let Some(Mistake { place, message }) = run.program.finish() {
+    if let Some(Mistake { place, message, .. }) = run.program.finish() {
         run.fail("teardown".into(), &place, message);
     }
     for client in 0..clients {
@@ -392,6 +417,8 @@ impl Run<'_> {
 
         // The client's requests so far belong to its previous visit.
         self.count_traffic(task.client);
+        self.gateway.begin_task(&task);
+        self.troubled.remove(&task.client);
         self.latest_tasks.insert(task.client, task.clone());
         self.tasks.insert(task.client, (task.clone(), cluster.now_ns()));
 
@@ -430,7 +457,7 @@ impl Run<'_> {
     }
 
     fn suspend_background_tasks(&mut self) {
-        if self.held_inputs.is_none() {
+        if self.held_inputs.is_none() && !self.gateway.has_late_writes() {
             self.held_inputs = Some(Vec::new());
         }
     }
@@ -457,7 +484,9 @@ impl Run<'_> {
         Some(skipped_ns)
     }
 
-    fn count_client_error(&mut self, client: usize, met: Met) {
+    fn count_client_error(&mut self, now_ns: u64, client: usize, met: Met) {
+        self.troubled.insert(client);
+        self.story.note_given_up(now_ns, client, met);
         if let Some(task) = self.latest_tasks.get(&client) {
             let tally = self.tallies.entry(task.name.clone()).or_default();
             *tally.met.entry(met).or_default() += 1;
@@ -514,11 +543,11 @@ impl Run<'_> {
 
     /// Records a failure, unless there is an earlier one.
     fn fail(&mut self, who: String, place: &str, message: String) {
-        let mistake = Mistake {
-            place: place.into(),
-            message,
-        };
-        self.mistake.get_or_insert(Blame { who, mistake });
+        self.mistake.get_or_insert(Blame {
+            who,
+            mistake: Mistake::new(place, message),
+            follows_error: false,
+        });
     }
 
     /// Passes `event` to the application, and carries out its actions.
@@ -544,15 +573,18 @@ impl Run<'_> {
                 }
                 #[cfg(feature = "command")]
                 Action::Anonymous(ticket) => _ = self.story.anonymous.insert(ticket),
-                Action::Abandon(ticket) => _ = self.gateway.abandon(cluster, &mut self.story, ticket),
+                Action::Abandon(ticket) => {
+                    self.troubled.extend(self.gateway.client_of(ticket));
+                    self.gateway.abandon(cluster, &mut self.story, ticket);
+                }
                 Action::Sleep(ticket, ns) => self.gateway.sleep(cluster, ticket, ns.min(CHECK_SLEEP_NS_MAX)),
                 Action::Note { client, text } => {
                     self.story
                         .note(cluster.now_ns(), client, || format!("notes: {text}"));
                 }
-                Action::Met { client, met } => self.count_client_error(client, met),
-                Action::Place(place) => self.story.place = Some(place),
-                Action::Fail(Mistake { place, message }) => {
+                Action::Met { client, met } => self.count_client_error(cluster.now_ns(), client, met),
+                Action::Places(ticket, places) => self.story.note_places(ticket, places),
+                Action::Fail(Mistake { place, message, .. }) => {
                     self.story.note_failed_task(cluster.now_ns());
                     self.fail("a task".into(), &place, message);
                 }
@@ -573,6 +605,7 @@ impl Run<'_> {
                     .note_clock(at_ns, client, "jumps to", clock.error_ns(at_ns));
             }
         }
+        self.story.end_task(cluster.now_ns(), &task);
         self.last_end_ns = cluster.now_ns();
         self.gateway.pauses.remove(&client);
 
@@ -605,9 +638,13 @@ impl Run<'_> {
                     );
                 }
             }
-            Ending::Failed(Mistake { place, message }) => {
+            Ending::Failed(mistake) => {
                 self.story.note(cluster.now_ns(), client, || "FAILS".into());
-                self.fail(task.label(), &place, message);
+                self.mistake.get_or_insert(Blame {
+                    who: task.label(),
+                    mistake,
+                    follows_error: self.troubled.contains(&client),
+                });
             }
         }
 

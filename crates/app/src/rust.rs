@@ -1,6 +1,8 @@
 //! The builder for testing an application written in Rust.
 
+mod errors;
 mod executor;
+mod new_process;
 pub(crate) mod panics;
 mod place;
 mod visit;
@@ -18,8 +20,9 @@ use cartwheel_core::flaw::Flaw;
 use futures_util::future::LocalBoxFuture;
 
 use self::executor::Executor;
+use self::new_process::{Restart, answer_if_asked};
 pub use self::visit::Visit;
-use crate::campaign::{Failure, Owner, Settings, Summary, fuzz};
+use crate::campaign::{Failure, Owner, Settings, Summary, fails_once, fuzz};
 use crate::hostile;
 use crate::program::{CHECK, Definition, Program, SETUP, Start, Subject};
 
@@ -34,7 +37,7 @@ type Function<S> = Box<dyn Fn(Rc<Visit>, Rc<S>) -> LocalBoxFuture<'static, Resul
 /// A *visit* is one action of a simulated client, and may make several requests. Each client in the scenario
 /// performs visits one at a time, picking each at random. If a visit returns a client error, that visit ends
 /// and the error is counted. A panic fails the run, even in a spawned task. So do invalid requests,
-/// [`Error::Siblings`] and [`Error::Value`].
+/// [`Error::Siblings`] and [`Error::Value`]. [`Visit::propagate`] judges the application's own errors.
 ///
 /// ```
 /// use std::cell::RefCell;
@@ -299,11 +302,7 @@ impl<S: 'static> App<S> {
 
     #[track_caller]
     fn settings(&self, scenario: &Path, seeds: Option<Range<u64>>) -> Settings {
-        // The test harness names each thread after its test.
-        let test = std::thread::current()
-            .name()
-            .filter(|name| *name != "main")
-            .map(str::to_owned);
+        let test = test_name();
         let command = match &test {
             Some(test) => cargo_test_command(test),
             None => std::env::args().collect(),
@@ -349,19 +348,34 @@ impl<S: 'static> App<S> {
         panics::install_hook();
         let guard = simulation::Campaign::begin();
 
-        // Use a new thread: the caller may be inside a tokio runtime, and each run needs its own.
-        let result = std::thread::scope(|scope| {
-            let thread = std::thread::Builder::new().name(simulation::RUN_THREAD.into());
-            thread
-                .spawn_scoped(scope, || fuzz(self, &settings))
-                .expect("a thread can be started")
-                .join()
-        });
+        let subject = Test {
+            app: self,
+            restart: Restart::new(test_name().as_deref()),
+        };
+        answer_if_asked(|file| on_new_thread(|| fails_once(&subject, &settings, file).ok()));
 
-        let mut summary = result.unwrap_or_else(|panic| std::panic::resume_unwind(panic))?;
+        let mut summary = on_new_thread(|| fuzz(&subject, &settings))?;
         summary.refused = guard.refusals();
         Ok(summary)
     }
+}
+
+/// The caller may be inside a tokio runtime, and each run needs its own.
+fn on_new_thread<T: Send>(work: impl FnOnce() -> T + Send) -> T {
+    let result = std::thread::scope(|scope| {
+        let thread = std::thread::Builder::new().name(simulation::RUN_THREAD.into());
+        thread
+            .spawn_scoped(scope, work)
+            .expect("a thread can be started")
+            .join()
+    });
+    result.unwrap_or_else(|panic| std::panic::resume_unwind(panic))
+}
+
+/// The test harness names each thread after its test.
+fn test_name() -> Option<String> {
+    let thread = std::thread::current();
+    thread.name().filter(|name| *name != "main").map(str::to_owned)
 }
 
 fn cargo_test_command(test: &str) -> Vec<String> {
@@ -388,13 +402,40 @@ fn expect_summary(result: Result<Summary, Box<Failure>>) -> Summary {
     }
 }
 
-impl<S: 'static> Subject for App<S> {
+/// An application during one campaign.
+pub(crate) struct Test<'a, S> {
+    app: &'a App<S>,
+    restart: Restart,
+}
+
+impl<'a, S> Test<'a, S> {
+    pub(crate) fn of_single_run(app: &'a App<S>) -> Self {
+        Self {
+            app,
+            restart: Restart::IMPOSSIBLE,
+        }
+    }
+}
+
+impl<S: 'static> Subject for Test<'_, S> {
     fn definition(&self) -> &Definition {
-        &self.definition
+        &self.app.definition
     }
 
     fn start(&self, start: &Start) -> Box<dyn Program + '_> {
-        Box::new(Executor::new(self, start))
+        Box::new(Executor::new(self.app, start))
+    }
+
+    fn advice_on_errors(&self) -> &'static str {
+        "return the client's error with `?`, or your own with `v.propagate(result)?`"
+    }
+
+    fn fails_in_new_process(
+        &self,
+        file: &Path,
+        _: &dyn Fn(&dyn Subject) -> bool,
+    ) -> Result<bool, &'static str> {
+        self.restart.fails(file)
     }
 
     fn advice_on_determinism(&self) -> &'static str {

@@ -1,6 +1,7 @@
 //! The story of a run: a timeline of the visits' requests and responses, with their values.
 
 mod accesses;
+mod timeline;
 mod words;
 
 use std::collections::{BTreeMap, BTreeSet};
@@ -10,30 +11,30 @@ use cartwheel_core::listing::{Entry, Listing, ListingError, Query};
 use cartwheel_core::version::{Context, Policy, Value};
 use cartwheel_core::{Answer, ClientOp, Key};
 use cartwheel_sim::internal::application::{AttemptFailure, Cluster, Ticket, operation_in_words};
-use cartwheel_sim::internal::{Scenario, fault_in_words};
 
 pub use self::accesses::{Access, Listed};
+pub use self::timeline::{Clocks, Focus};
 pub use self::words::{
-    answer_in_words, entries_in_words, one_line, shown_values, term_in_words, tokens, value_in_words,
-    value_tokens,
+    answer_in_words, bytes_in_words, entries_in_words, one_line, shown_values, term_in_words, tokens,
+    value_in_words, value_tokens,
 };
-use self::words::{options_in_words, query_in_words};
+use self::words::{failure_in_words, options_in_words, query_in_words};
 use crate::clocks::error_in_words;
-use crate::program::{Route, SETUP, Task};
+use crate::gateway::Position;
+use crate::met::Met;
+use crate::program::{Route, Task};
 
-/// The middle of a longer story is omitted.
-const LINES_MAX: usize = 60;
-const SETUP_LINES_MAX: usize = 8;
 /// The sender of a request that any visit or background task may have sent.
 const ANONYMOUS: &str = "the program";
+const NO_RESPONSE: &str = "no response in time";
 
 /// The timeline of one run. Most runs do not record it, in which case the methods do nothing.
 #[derive(Debug, Default)]
 pub struct Story {
-    /// The request whose source location the application should report.
-    pub locate: Option<Ticket>,
-    /// The source location that it has reported.
-    pub place: Option<String>,
+    /// Whether the application should report the source locations of its requests.
+    pub locates: bool,
+    /// The source locations of each request, innermost first.
+    places: BTreeMap<Ticket, Vec<String>>,
     /// The requests whose sender is unknown.
     pub anonymous: BTreeSet<Ticket>,
     is_recorded: bool,
@@ -46,7 +47,16 @@ pub struct Story {
     labels: BTreeMap<usize, String>,
     /// Each attempt of a get or a put.
     pub accesses: Vec<Access>,
+    /// The listings that have succeeded.
     pub listings: Vec<Listed>,
+    /// The other listings, including those in flight.
+    pub unanswered_listings: BTreeMap<Ticket, Listed>,
+    /// The last attempt of each request that its client has given up on.
+    pub given_up: BTreeSet<Position>,
+    /// When each visit has ended, by its label.
+    pub ends_ns: BTreeMap<String, u64>,
+    /// The index in `lines` of each client's latest request, until the client gives up on it.
+    latest: BTreeMap<usize, usize>,
     /// Descriptions of the visits' pauses.
     pub pauses: Vec<String>,
     /// The visits that crashed, and when.
@@ -64,14 +74,25 @@ struct Line {
     at_ns: u64,
     who: String,
     text: String,
-    /// The full request, of which `text` only shows a part. `None` for a note.
-    request: Option<Sent>,
+    topic: Topic,
 }
 
 #[derive(Clone, Debug, PartialEq, Eq)]
-enum Sent {
-    Operation(RequestId, Box<ClientOp>),
-    Listing,
+enum Topic {
+    Request(Sent),
+    Clock,
+    Fault,
+    Note,
+}
+
+/// A request in full, of which its line only shows a part.
+#[derive(Clone, Debug, PartialEq, Eq)]
+struct Sent {
+    position: Position,
+    /// `None` for a listing.
+    operation: Option<Box<(RequestId, Key, ClientOp)>>,
+    /// `None` while it is in flight.
+    has_succeeded: Option<bool>,
 }
 
 impl Story {
@@ -82,11 +103,20 @@ impl Story {
         }
     }
 
-    pub fn locating(ticket: Ticket) -> Self {
+    /// Also records the source location of each request.
+    pub fn locating() -> Self {
         Self {
-            locate: Some(ticket),
-            ..Self::default()
+            locates: true,
+            ..Self::recording()
         }
+    }
+
+    pub fn note_places(&mut self, ticket: Ticket, places: Vec<String>) {
+        self.places.insert(ticket, places);
+    }
+
+    pub fn places_of(&self, ticket: Ticket) -> &[String] {
+        self.places.get(&ticket).map_or(&[], Vec::as_slice)
     }
 
     pub fn note_failed_task(&mut self, at_ns: u64) {
@@ -95,7 +125,7 @@ impl Story {
                 at_ns,
                 who: "a task".into(),
                 text: "FAILS".into(),
-                request: None,
+                topic: Topic::Note,
             });
         }
     }
@@ -104,9 +134,32 @@ impl Story {
     pub fn begin_task(&mut self, at_ns: u64, task: &Task, error_ns: i64) {
         if self.is_recorded {
             self.labels.insert(task.client, task.label());
+            self.latest.remove(&task.client);
         }
         if error_ns != 0 {
             self.note_clock(at_ns, task.client, "is", error_ns);
+        }
+    }
+
+    pub fn end_task(&mut self, at_ns: u64, task: &Task) {
+        if self.is_recorded {
+            self.ends_ns.insert(task.label(), at_ns);
+        }
+    }
+
+    /// Records that a client has stopped retrying a request.
+    pub fn note_given_up(&mut self, at_ns: u64, client: usize, met: Met) {
+        // The first only qualifies another error, and the second can follow a successful read.
+        if matches!(met, Met::UnknownOutcome | Met::ConditionFailed) {
+            return;
+        }
+
+        let latest = self.latest.remove(&client).map(|line| &self.lines[line].topic);
+        match latest {
+            Some(Topic::Request(sent)) if sent.has_succeeded != Some(true) => {
+                self.given_up.insert(sent.position);
+            }
+            _ => self.note(at_ns, client, || format!("gives up a request: {}", met.label())),
         }
     }
 
@@ -114,7 +167,12 @@ impl Story {
         if let Some(who) = self.labels.get(&client) {
             let error = error_in_words(error_ns);
             self.clocks.push(format!("the clock of {who} {verb} {error}"));
-            self.note(at_ns, client, || format!("its clock {verb} {error}"));
+            self.lines.push(Line {
+                at_ns,
+                who: who.clone(),
+                text: format!("its clock {verb} {error}"),
+                topic: Topic::Clock,
+            });
         }
     }
 
@@ -141,7 +199,7 @@ impl Story {
                 at_ns,
                 who,
                 text: one_line(&text()),
-                request: None,
+                topic: Topic::Note,
             });
         }
     }
@@ -149,7 +207,7 @@ impl Story {
     pub fn begin_execution(
         &mut self,
         cluster: &Cluster<'_, '_>,
-        route: Route,
+        (route, position): (Route, Position),
         id: RequestId,
         key: &Key,
         op: &ClientOp,
@@ -184,6 +242,8 @@ impl Story {
         }
         self.accesses.push(Access {
             who,
+            ticket: route.ticket,
+            position,
             at_ns,
             ended_ns: u64::MAX,
             request: id,
@@ -198,30 +258,55 @@ impl Story {
         });
 
         let text = text + &options_in_words(op);
-        self.begin_request(at_ns, route, &text, Sent::Operation(id, Box::new(op.clone())));
+        let operation = Box::new((id, key.clone(), op.clone()));
+        self.begin_request(at_ns, (route, position), &text, Some(operation));
     }
 
-    pub fn begin_listing(&mut self, at_ns: u64, route: Route, query: &Query) {
-        if self.is_recorded {
-            let verb = if let Query::Index { .. } = query {
-                "queries"
-            } else {
-                "lists"
-            };
-            let text = format!("{verb} {}", query_in_words(query));
-            self.begin_request(at_ns, route, &text, Sent::Listing);
+    pub fn begin_listing(&mut self, at_ns: u64, (route, position): (Route, Position), listing: &Listing) {
+        if !self.is_recorded {
+            return;
         }
+
+        let listed = Listed {
+            who: self.sender(route),
+            ticket: route.ticket,
+            position,
+            at_ns,
+            ended_ns: u64::MAX,
+            listing: listing.clone(),
+            entries: Vec::new(),
+        };
+        self.unanswered_listings.insert(route.ticket, listed);
+
+        let verb = if let Query::Index { .. } = listing.query {
+            "queries"
+        } else {
+            "lists"
+        };
+        let text = format!("{verb} {}", query_in_words(&listing.query));
+        self.begin_request(at_ns, (route, position), &text, None);
     }
 
-    fn begin_request(&mut self, at_ns: u64, route: Route, text: &str, request: Sent) {
-        let Route { ticket, node, .. } = route;
+    fn begin_request(
+        &mut self,
+        at_ns: u64,
+        (route, position): (Route, Position),
+        text: &str,
+        operation: Option<Box<(RequestId, Key, ClientOp)>>,
+    ) {
+        let Route { ticket, client, node } = route;
         self.tickets.push(ticket);
         self.open.insert(ticket, self.lines.len());
+        self.latest.insert(client, self.lines.len());
         self.lines.push(Line {
             at_ns,
             who: self.sender(route),
             text: one_line(&format!("{text} at n{}", node + 1)),
-            request: Some(request),
+            topic: Topic::Request(Sent {
+                position,
+                operation,
+                has_succeeded: None,
+            }),
         });
     }
 
@@ -230,6 +315,10 @@ impl Story {
             return ANONYMOUS.into();
         }
         self.labels.get(&route.client).cloned().unwrap_or_default()
+    }
+
+    pub fn access_at(&self, position: Position) -> Option<&Access> {
+        self.accesses.iter().find(|access| access.position == position)
     }
 
     /// Returns the position of the first line of the visit `who`.
@@ -253,7 +342,7 @@ impl Story {
         if let Some(index) = self.open_accesses.remove(&ticket) {
             self.accesses[index].ended_ns = at_ns;
         }
-        self.end_request(ticket, || "no response in time".into());
+        self.end_request(ticket, false, || NO_RESPONSE.into());
     }
 
     /// Finds the unacknowledged writes that have taken effect, of the keys that satisfy `is_wanted`.
@@ -289,12 +378,10 @@ impl Story {
             .open
             .get(&ticket)
             .is_some_and(|line| self.lines[*line].is_read());
-        self.end_request(ticket, || match result {
+        self.end_request(ticket, result.is_ok(), || match result {
             Ok(answer) if is_read => answer_in_words(answer),
             Ok(_) => "ok".into(),
-            Err(AttemptFailure::Error(error)) => error.to_string(),
-            Err(AttemptFailure::Unreachable) => "the node is down".into(),
-            Err(AttemptFailure::Disconnected) => "the connection broke".into(),
+            Err(failure) => failure_in_words(failure),
         });
     }
 
@@ -302,73 +389,41 @@ impl Story {
         &mut self,
         cluster: &Cluster<'_, '_>,
         ticket: Ticket,
-        listing: &Listing,
         result: &Result<Vec<Entry>, ListingError>,
     ) {
-        if let Some(line) = self.open.get(&ticket)
-            && let Ok(entries) = result
+        if let Ok(entries) = result
+            && let Some(listed) = self.unanswered_listings.remove(&ticket)
         {
-            let Line { at_ns, who, .. } = self.lines[*line].clone();
             self.listings.push(Listed {
-                who,
-                at_ns,
                 ended_ns: cluster.now_ns(),
-                listing: listing.clone(),
                 entries: entries.clone(),
+                ..listed
             });
             self.note_stored_writes(cluster, |_| true);
         }
 
-        self.end_request(ticket, || match result {
+        self.end_request(ticket, result.is_ok(), || match result {
             Ok(entries) => entries_in_words(entries),
             Err(error) => error.to_string(),
         });
     }
 
-    fn end_request(&mut self, ticket: Ticket, result: impl FnOnce() -> String) {
-        if let Some(line) = self.open.remove(&ticket) {
-            self.lines[line].text += &format!(": {}", one_line(&result()));
+    fn end_request(&mut self, ticket: Ticket, has_succeeded: bool, result: impl FnOnce() -> String) {
+        let Some(line) = self.open.remove(&ticket) else {
+            return;
+        };
+
+        let Line { text, topic, .. } = &mut self.lines[line];
+        *text += &format!(": {}", one_line(&result()));
+        if let Topic::Request(sent) = topic {
+            sent.has_succeeded = Some(has_succeeded);
         }
-    }
-
-    /// Formats the timeline, together with the faults that `scenario` lists.
-    pub fn text(&self, scenario: &Scenario) -> String {
-        let faults = scenario.fault.iter().map(|fault| Line {
-            at_ns: fault.at().ns(),
-            who: "fault".into(),
-            text: fault_in_words(fault),
-            request: None,
-        });
-
-        let mut own = self.lines.clone();
-        let of_setup = own.iter().take_while(|line| line.who == SETUP).count();
-        // Shorten a long setup, unless the story ends with it: then its last lines show what went wrong.
-        if of_setup > SETUP_LINES_MAX + 1 && of_setup < own.len() {
-            own[SETUP_LINES_MAX].text = format!("({} more lines)", of_setup - SETUP_LINES_MAX);
-            own.drain(SETUP_LINES_MAX + 1..of_setup);
-        }
-
-        let mut lines: Vec<Line> = faults.chain(own).collect();
-        lines.sort_by_key(|line| line.at_ns);
-        let width = lines
-            .iter()
-            .map(|line| line.who.chars().count())
-            .max()
-            .unwrap_or(0);
-        let mut lines: Vec<String> = lines.iter().map(|line| line.text(width)).collect();
-
-        if lines.len() > LINES_MAX {
-            let left_out = lines.len() - LINES_MAX;
-            lines.splice(
-                LINES_MAX / 2..LINES_MAX / 2 + left_out,
-                [format!("  ({left_out} more lines)")],
-            );
-        }
-        lines.join("\n")
     }
 
     fn requests(&self) -> impl Iterator<Item = &Line> {
-        self.lines.iter().filter(|line| line.request.is_some())
+        self.lines
+            .iter()
+            .filter(|line| matches!(line.topic, Topic::Request(_)))
     }
 
     /// Returns a clause about the first request that is different in `other`.
@@ -405,8 +460,15 @@ impl Story {
 }
 
 impl Line {
+    fn operation(&self) -> Option<&(RequestId, Key, ClientOp)> {
+        match &self.topic {
+            Topic::Request(sent) => sent.operation.as_deref(),
+            _ => None,
+        }
+    }
+
     fn is_read(&self) -> bool {
-        matches!(&self.request, Some(Sent::Operation(_, op)) if matches!(**op, ClientOp::Get(_)))
+        matches!(self.operation(), Some((_, _, ClientOp::Get(_))))
     }
 
     fn text(&self, width: usize) -> String {

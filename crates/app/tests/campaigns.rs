@@ -1,6 +1,8 @@
 //! Tests what a campaign reports about misbehaving applications, and that every client feature works in a
 //! simulation.
 
+#[path = "campaigns/causes.rs"]
+mod causes;
 #[path = "campaigns/escapes.rs"]
 mod escapes;
 #[path = "campaigns/hooks.rs"]

@@ -27,6 +27,7 @@ from ._fuzz import Failure, Summary, fuzz
 from ._lab import Interrupted, Report, run, sweep
 from ._listings import Names
 from ._objects import Content, Object
+from ._options import ReadOptions, UpdateOptions, WriteOptions
 
 __all__ = [
     "App",
@@ -52,6 +53,7 @@ __all__ = [
     "Object",
     "Overloaded",
     "QuorumUnmet",
+    "ReadOptions",
     "Refused",
     "Report",
     "Set",
@@ -60,7 +62,9 @@ __all__ = [
     "TimedOut",
     "UnexpectedResponse",
     "Unreachable",
+    "UpdateOptions",
     "Visit",
+    "WriteOptions",
     "fuzz",
     "real_nodes",
     "run",

@@ -1,5 +1,6 @@
 """Applications for the simulator: their visits, and what each visit has access to."""
 
+import difflib
 import gc
 import inspect
 import platform
@@ -17,6 +18,8 @@ T = TypeVar("T")
 OLDEST_PYTHON = (3, 11)
 NEWEST_PYTHON = (3, 15)
 """The simulation relies on CPython internals. `ci/scripts.sh` tests it with these two versions."""
+
+_OTHER_NAMES_OF_CHECK = ("check_", "verify", "final", "invariant", "test")
 
 
 class Stage(Protocol):
@@ -92,7 +95,10 @@ class App:
 
     Each client in the scenario performs visits one at a time, picking each at random. Only one visit executes at any
     moment, until it has to wait. If a visit does not catch a client `Error`, that visit ends and the error is counted.
+    So it is with an exception that was raised for such an error, and with a `TimeoutError` while requests are slow.
     `Siblings`, invalid requests and all other exceptions fail the run. Visits, `setup` and `check` may be `async`.
+
+    The attributes `bucket_types` and `client_options` configure each run, as in `client_options = {"timeout": 5}`.
     """
 
     bucket_types: ClassVar[Mapping[str, Mapping[str, Any]]] = {}
@@ -146,6 +152,21 @@ def definition_of(app: type[App]) -> dict[str, Any]:
         "bucket_types": [[name, dict(props)] for name, props in app.bucket_types.items()],
         "caveat": untested_python(),
     }
+
+
+def warn_of_misspellings(app: type[App]) -> None:
+    """Warns of a member that nothing uses, and whose name resembles one that `App` looks for and has not found."""
+    own = {name: member for base in app.__mro__[: app.__mro__.index(App)] for name, member in vars(base).items()}
+    used = {name for member in own.values() if inspect.isfunction(member) for name in member.__code__.co_names}
+    unused = [name for name, member in own.items() if name not in used and name[0] != "_" and not _is_visit(member)]
+
+    for hook in vars(App):
+        if hook[0] == "_" or hook in own:
+            continue
+        for name in unused:
+            is_close = difflib.SequenceMatcher(None, hook, name.lower()).ratio() >= 0.8
+            if is_close or (hook == "check" and name.startswith(_OTHER_NAMES_OF_CHECK)):
+                warnings.warn(f"{app.__name__}.{name} is not used by `fuzz`; did you mean `{hook}`?", stacklevel=3)
 
 
 def untested_python() -> str | None:

@@ -14,6 +14,7 @@ from . import _errors as errors
 from . import _escapes as escapes
 from ._messages import CONNECT_TIMEOUT, Request, Response
 from ._nodes import Node, Nodes, remember
+from ._options import Seconds, seconds_of
 from ._responses import Reader, interpret
 from ._world import SIMULATED, AsyncWorld, Simulated, World
 
@@ -49,7 +50,7 @@ class Caller:
     def simulated(self) -> Simulated | None:
         return SIMULATED.get() if self._style else None
 
-    def begin(self, timeout: float | None = None) -> "Call":
+    def begin(self, timeout: Seconds | None = None) -> "Call":
         if simulated := self.simulated():
             if self not in simulated.views:
                 simulated.views[self] = Nodes(simulated.nodes)
@@ -66,9 +67,9 @@ class Caller:
 class Call:
     """One method call, whose requests all share a deadline."""
 
-    def __init__(self, world: World | AsyncWorld, nodes: Nodes, retries: Retries, timeout: float | None) -> None:
+    def __init__(self, world: World | AsyncWorld, nodes: Nodes, retries: Retries, timeout: Seconds | None) -> None:
         self.world, self._nodes, self._retries = world, nodes, retries
-        self._deadline = world.now() + (retries.timeout if timeout is None else timeout)
+        self._deadline = world.now() + (retries.timeout if timeout is None else seconds_of(timeout))
 
     async def send(self, request: Request, kind: Kind, read: Reader[T]) -> T:
         nodes, retries = self._nodes.all, self._retries

@@ -3,12 +3,14 @@
 from collections.abc import AsyncIterator, Iterable, Iterator
 from typing import Any, ClassVar, Self, cast
 
+from . import _addresses as addresses
 from . import _operations as operations
 from ._blocking import blocking, finish
 from ._calls import Caller, Retries, Style
 from ._data_types import AsyncCounter, AsyncHll, AsyncMap, AsyncSet, Counter, Hll, Map, Set
 from ._listings import Names, names_of
 from ._objects import Term
+from ._options import Seconds, seconds_of
 from ._pool import File, Security
 from ._requests import Name, index_path, new_request_id
 from ._world import AsyncWorld, RealWorld, World
@@ -23,8 +25,8 @@ class _BaseClient:
         self,
         nodes: str | Iterable[str] = "127.0.0.1:8098",
         *,
-        timeout: float = 30.0,
-        attempt_timeout: float | None = None,
+        timeout: Seconds = 30.0,
+        attempt_timeout: Seconds | None = None,
         attempts: int = 4,
         backoff: float = 0.05,
         ca_file: File | None = None,
@@ -34,13 +36,25 @@ class _BaseClient:
         password: str = "",
         _world: World | AsyncWorld | None = None,
     ) -> None:
-        names = [nodes] if isinstance(nodes, str) else list(nodes)
-        retries = Retries(timeout, attempt_timeout, attempts, backoff)
+        names = addresses.split(nodes)
+        silence = None if attempt_timeout is None else seconds_of(attempt_timeout)
+        retries = Retries(seconds_of(timeout), silence, attempts, backoff)
         self._real: RealWorld | None = None
         if _world is None:
             self._real = RealWorld(names, Security(ca_file, cert_file, key_file, user, password))
             _world = self._world_over(self._real)
         self._caller = Caller(_world, len(names), retries, self._style if self._real else None)
+
+    @classmethod
+    def from_url(cls, url: str, **options: Any) -> Self:
+        """Creates a client from a URL such as `https://user:password@n1:8443,n2:8443`, and the usual options.
+
+        The user and the password are percent-decoded, and take precedence over `options`.
+        """
+        nodes, login = addresses.split_url(url)
+        if login:
+            options["user"], options["password"] = login[0], login[1] or options.get("password", "")
+        return cls(nodes, **options)
 
     def new_request_id(self) -> str:
         """Returns an ID for a write that the program may retry itself."""
@@ -57,11 +71,12 @@ class _BaseClient:
 class Client(_BaseClient):
     """A client that spreads requests over the nodes of one cluster, and fails over if one goes down.
 
-    Threads and forked processes can share it. Each node is `HOST:PORT` or a URL, using its HTTP port. `timeout` limits
-    a whole call, in seconds. Each request is tried up to `attempts` times, with delays that start at `backoff`. An
-    attempt is abandoned if no byte is transferred for `attempt_timeout`; the default is 10 s, as long as there is
-    another node left to try. `ca_file` enables TLS. A user authenticates with a `password`, or with `cert_file` and
-    `key_file`.
+    Threads and forked processes can share it. Each node is `HOST:PORT` or a URL, using its HTTP port. `nodes` is a list,
+    or a string with commas. `timeout` limits a whole call, in seconds or as a `timedelta`.
+
+    Each request is tried up to `attempts` times, with delays that start at `backoff`. An attempt is abandoned if no
+    byte is transferred for `attempt_timeout`; the default is 10 s, as long as there is another node left to try.
+    `ca_file` enables TLS. A user authenticates with a `password`, or with `cert_file` and `key_file`.
 
     Methods take Riak's options as keyword arguments, such as `r=2` or `w="all"`, as well as their own `timeout`. They
     raise `Error` on failure.
@@ -102,7 +117,7 @@ class Client(_BaseClient):
         bucket_type: Name | None = None,
         term_regex: str | None = None,
         pr: int | str | None = None,
-        timeout: float | None = None,
+        timeout: Seconds | None = None,
     ) -> Iterator[str]:
         """Yields the keys whose index value is `term`, or in the inclusive range from `term` to `to`."""
         pages = _Pages(self, index_path(bucket_type, bucket, index, term, to), term_regex, pr, timeout)
@@ -119,7 +134,7 @@ class Client(_BaseClient):
         bucket_type: Name | None = None,
         term_regex: str | None = None,
         pr: int | str | None = None,
-        timeout: float | None = None,
+        timeout: Seconds | None = None,
     ) -> Iterator[Names]:
         """Like `query`, but yields lists of keys, each of which says whether it `is_partial`."""
         pages = _Pages(self, index_path(bucket_type, bucket, index, term, to), term_regex, pr, timeout)
@@ -178,7 +193,7 @@ class AsyncClient(_BaseClient):
         bucket_type: Name | None = None,
         term_regex: str | None = None,
         pr: int | str | None = None,
-        timeout: float | None = None,
+        timeout: Seconds | None = None,
     ) -> AsyncIterator[str]:
         """Yields the keys whose index value is `term`, or in the inclusive range from `term` to `to`."""
         pages = _Pages(self, index_path(bucket_type, bucket, index, term, to), term_regex, pr, timeout)
@@ -196,7 +211,7 @@ class AsyncClient(_BaseClient):
         bucket_type: Name | None = None,
         term_regex: str | None = None,
         pr: int | str | None = None,
-        timeout: float | None = None,
+        timeout: Seconds | None = None,
     ) -> AsyncIterator[Names]:
         """Like `query`, but yields lists of keys, each of which says whether it `is_partial`."""
         pages = _Pages(self, index_path(bucket_type, bucket, index, term, to), term_regex, pr, timeout)
@@ -226,7 +241,7 @@ class _Pages:
     """The pages of a query. Each gets the full timeout, because the program decides when to read it."""
 
     def __init__(
-        self, client: _BaseClient, path: str, term_regex: str | None, pr: int | str | None, timeout: float | None
+        self, client: _BaseClient, path: str, term_regex: str | None, pr: int | str | None, timeout: Seconds | None
     ) -> None:
         self._client, self._path = client, path
         self._options = {"max_results": PAGE_SIZE, "term_regex": term_regex, "pr": pr, "timeout": timeout}

@@ -2,7 +2,7 @@
 
 import json
 from collections.abc import Iterable, Mapping
-from typing import Any, ClassVar
+from typing import Any, ClassVar, Unpack
 
 from ._blocking import blocking
 from ._calls import Call, Caller
@@ -10,6 +10,7 @@ from ._contexts import Memory, Part, Place, Receipt, effects, removal_of
 from ._errors import Denied, Error, QuorumUnmet, Refused
 from ._messages import Request, Response
 from ._objects import homes_of
+from ._options import ReadOptions, WriteOptions, showing_options
 from ._requests import (
     ESCAPED_NAMES,
     READ_OPTIONS,
@@ -156,11 +157,34 @@ class AsyncCounter(_DataType):
 
     _kinds = ("counter",)
 
-    async def fetch(self, /, **options: Any) -> int:
+    @showing_options
+    async def fetch(self, /, **options: Unpack[ReadOptions]) -> int:
         return int(await self._fetch(options, 0))
 
-    async def increment(self, /, by: int = 1, *, request_id: str | None = None, **options: Any) -> None:
+    @showing_options
+    async def increment(
+        self, /, by: int = 1, *, request_id: str | None = None, **options: Unpack[WriteOptions]
+    ) -> None:
         await self._change(by if self._is_old_counter else {"increment": by}, request_id, options)
+
+    @showing_options
+    async def increment_and_fetch(
+        self, /, by: int = 1, *, request_id: str | None = None, **options: Unpack[WriteOptions]
+    ) -> int:
+        """Increments the counter, and returns a value that includes this increment.
+
+        The value may lack concurrent increments, so two callers can get the same one. It is no unique number.
+        """
+        call = self._caller.begin(options.get("timeout"))
+        content_type, returns, change = "application/json", "returnbody=true", json.dumps({"increment": by})
+        if self._is_old_counter:
+            content_type, returns, change = "text/plain", "returnvalue=true", json.dumps(by)
+
+        query = query_of(options, WRITE_OPTIONS, f"datatype=counter&{returns}")
+        request = Request("POST", self._path + query, {"Content-Type": content_type}, change.encode())
+        name_write(call, request, request_id)
+        found, _ = await call.send(request, "numbered write", self._parse)
+        return int(found["value"])
 
 
 class AsyncSet(_DataType):
@@ -168,14 +192,17 @@ class AsyncSet(_DataType):
 
     _kinds = ("set", "gset")
 
-    async def fetch(self, /, **options: Any) -> list[str]:
+    @showing_options
+    async def fetch(self, /, **options: Unpack[ReadOptions]) -> list[str]:
         """Returns the elements in sorted order."""
         return sorted(await self._fetch(options, []))
 
-    async def add(self, /, *elements: str, request_id: str | None = None, **options: Any) -> None:
+    @showing_options
+    async def add(self, /, *elements: str, request_id: str | None = None, **options: Unpack[WriteOptions]) -> None:
         await self._change({"add_all": elements}, request_id, options)
 
-    async def remove(self, /, *elements: str, request_id: str | None = None, **options: Any) -> None:
+    @showing_options
+    async def remove(self, /, *elements: str, request_id: str | None = None, **options: Unpack[WriteOptions]) -> None:
         """Removes the elements as this handle last fetched or added them. If it has done neither, reads first."""
         await self._change({"remove_all": elements}, request_id, options)
 
@@ -185,10 +212,12 @@ class AsyncHll(_DataType):
 
     _kinds = ("hll",)
 
-    async def fetch(self, /, **options: Any) -> int:
+    @showing_options
+    async def fetch(self, /, **options: Unpack[ReadOptions]) -> int:
         return int(await self._fetch(options, 0))
 
-    async def add(self, /, *elements: str, request_id: str | None = None, **options: Any) -> None:
+    @showing_options
+    async def add(self, /, *elements: str, request_id: str | None = None, **options: Unpack[WriteOptions]) -> None:
         await self._change({"add_all": elements}, request_id, options)
 
 
@@ -197,9 +226,11 @@ class AsyncMap(_DataType):
 
     _kinds = ("map",)
 
-    async def fetch(self, /, **options: Any) -> dict[str, Any]:
+    @showing_options
+    async def fetch(self, /, **options: Unpack[ReadOptions]) -> dict[str, Any]:
         return dict(await self._fetch(options, {}))
 
+    @showing_options
     async def update(
         self,
         /,
@@ -207,7 +238,7 @@ class AsyncMap(_DataType):
         *,
         remove: Iterable[str] = (),
         request_id: str | None = None,
-        **options: Any,
+        **options: Unpack[WriteOptions],
     ) -> None:
         """Updates fields, given in Riak's JSON format.
 
@@ -223,6 +254,7 @@ class Counter(_DataType):
     _kinds = AsyncCounter._kinds
     fetch = blocking(AsyncCounter.fetch)
     increment = blocking(AsyncCounter.increment)
+    increment_and_fetch = blocking(AsyncCounter.increment_and_fetch)
 
 
 class Set(_DataType):

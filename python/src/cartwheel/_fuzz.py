@@ -8,13 +8,14 @@ from dataclasses import dataclass, field
 from pathlib import Path
 from typing import TYPE_CHECKING, Any
 
-from ._app import App, definition_of, has_teardown, untested_python
+from ._app import App, definition_of, has_teardown, untested_python, warn_of_misspellings
 from ._command import Scenario, scenario_file, seed_range, started
 
 if TYPE_CHECKING:
     from ._simulation.session import Session
 
 _DEFAULT_SEEDS = 100
+_VARIABLES_MAX = 10
 _HASH_NOTE = """
 Python orders sets of strings differently in each process. If the requests depend on that, set PYTHONHASHSEED=0."""
 
@@ -52,6 +53,8 @@ class Summary:
     """
     siblings_max: int = 0
     """The most siblings that any key had when it was read or written."""
+    skipped: dict[str, int] = field(default_factory=dict)
+    """How many cases the checks of the store's guarantees have skipped, by reason."""
 
     def __repr__(self) -> str:
         return self.text
@@ -76,6 +79,7 @@ def fuzz(
     By default, each seed generates a short scenario with long outages, stale reads and clock skew. It runs 100 seeds,
     or as many as start within `seconds`. `shard=(2, 4)` runs the second of every four seeds, and `fresh_seeds` shifts
     them to a random start. `CARTWHEEL_SECONDS`, `CARTWHEEL_SHARD` and `CARTWHEEL_SEEDS` override these options.
+    `CARTWHEEL_DEADLINE` ends the search of all tests at one time.
     A `scenario` such as `{"name": "hostile", "cluster": {"r": 1}}` changes settings of the default scenarios.
 
     If a seed fails, this shrinks it, saves the result in the directory `failures`, and raises a `Failure`, which is an
@@ -89,9 +93,11 @@ def fuzz(
     __tracebackhide__ = True
     # Imported here, so that programs that only use the client do not load the simulation.
     from ._simulation.session import Session, patched
+    from ._simulation.shared_state import variables
     from ._simulation.workers import Workers, cores
 
     definition = definition_of(app)
+    warn_of_misspellings(app)
     numbers = seed_range(_DEFAULT_SEEDS if seeds is None else seeds)
     _check_options(crashes, workers, blocked_seconds)
     _check_limits(seconds, shard)
@@ -119,29 +125,49 @@ def fuzz(
         assert process.stdin and process.stdout
         session = Session(app, crashes, blocked_seconds, has_teardown(app), refusals, process.stdin, process.stdout)
         stack.callback(session.collect_garbage)
-        greeting = {"definition": definition, "settings": settings, "workers": pipes, "finishes": True}
+        before = variables(app)
+        forks.before_runs(session)
+        greeting = {
+            "definition": definition,
+            "settings": settings,
+            "fresh": pipes[0] if pipes else None,
+            "workers": pipes[1:],
+            "finishes": True,
+        }
         result = session.serve(session.exchange(greeting), lambda: forks.after_run(session))
         if result["kind"] == "end":
             raise RuntimeError(f"the simulator exited with status {process.wait()}; see its standard error")
     if result["kind"] != "passed":
-        raise _failure(result, session)
+        raise _failure(result, session, before)
+    session.captured.discard_runs()
     summary = Summary(**{name: result[name] for name in Summary.__dataclass_fields__ if name in result})
     print(summary, file=sys.stderr)
     return summary
 
 
-def _failure(result: dict[str, Any], session: "Session") -> Failure:
-    from ._simulation.shared_state import filled_caches
+def _failure(result: dict[str, Any], session: "Session", before: dict[str, int]) -> Failure:
+    """`before` has the application's variables from before the first run."""
+    from ._simulation.pytest_output import opens_debugger
+    from ._simulation.shared_state import filled_caches, variables
 
     story = result["story"]
     if result["file"] and not _hash_seed():
         story += _HASH_NOTE
-    if story.startswith("The application is not deterministic") and (caches := filled_caches()):
-        story += f"\nThese caches outlive a run: {', '.join(caches)}. Call their `cache_clear()` in `__init__`."
+    if result.get("suspects_state"):
+        changed = [f"`{name}`" for name, now in variables(session.app).items() if before.get(name, now) != now]
+        if caches := filled_caches():
+            story += f"\nThese caches outlive a run: {', '.join(caches)}. Call their `cache_clear()` in `__init__`."
+        if changed:
+            names = ", ".join(sorted(changed)[:_VARIABLES_MAX])
+            story += f"\nRuns have changed these variables, which outlive them: {names}. Set them in `__init__`."
+
     failure = Failure(story)
     for name in ("seed", "visits", "file", "trace_digest"):
         setattr(failure, name, result[name])
     failure.__cause__ = next((cause for place, cause in session.exceptions.items() if f"{place}: " in story), None)
+    if failure.__cause__ and opens_debugger():
+        # The debugger starts in the innermost frame of the last exception.
+        return failure.with_traceback(failure.__cause__.__traceback__)
     return failure
 
 

@@ -65,10 +65,16 @@ class Content:
     ) -> "Content":
         return cls(_to_json(value).encode(), "application/json", meta or {}, indexes or {})
 
+    @property
+    def text(self) -> str:
+        """The value as text, honoring its charset and the `gzip` and `deflate` encodings. The default is UTF-8."""
+        charset = _CHARSET.search(self.content_type)
+        return _decompressed(self).decode(charset[1] if charset else "utf-8")
+
 
 @dataclass(frozen=True)
 class Object:
-    """The result of a read."""
+    """The result of a read. It counts as true in an `if` even for a missing key, so test `is_found`."""
 
     contents: list[Content]
     """Empty if the key does not exist, and several after concurrent writes. The order is arbitrary."""
@@ -89,11 +95,28 @@ class Object:
         return [_from_json(content) for content in self.contents]
 
     @property
+    def is_found(self) -> bool:
+        """Whether the key has any value."""
+        return bool(self.contents)
+
+    @property
     def value(self) -> bytes | None:
         """The only value, or `None` if there is none. Raises `Siblings` if there are several."""
+        return content.value if (content := self._only()) else None
+
+    @property
+    def text(self) -> str | None:
+        """Like `value`, but as text."""
+        return content.text if (content := self._only()) else None
+
+    def json(self, default: Any = None) -> Any:
+        """Returns the only value parsed as JSON, or `default` if there is none. Raises `Siblings` for several."""
+        return _from_json(content) if (content := self._only()) else default
+
+    def _only(self) -> Content | None:
         if len(self.contents) > 1:
             raise Siblings(f"{len(self.contents)} siblings were found; merge them, and write with their context")
-        return self.contents[0].value if self.contents else None
+        return self.contents[0] if self.contents else None
 
 
 def with_metadata_of(found: Object, content: Content) -> Content:
@@ -118,10 +141,15 @@ def with_metadata_of(found: Object, content: Content) -> Content:
 _to_json = json.JSONEncoder(separators=(",", ":"), allow_nan=False).encode
 
 
+def _decompressed(content: Content) -> bytes:
+    encoding = (content.content_encoding or "").lower()
+    if encoding == "deflate":
+        return zlib.decompress(content.value)
+    return gzip.decompress(content.value) if encoding in ("gzip", "x-gzip") else content.value
+
+
 def _from_json(content: Content) -> Any:
-    value, encoding = content.value, (content.content_encoding or "").lower()
-    if encoding in ("gzip", "x-gzip", "deflate"):
-        value = zlib.decompress(value) if encoding == "deflate" else gzip.decompress(value)
+    value = _decompressed(content)
     try:
         return json.loads(value)
     except UnicodeDecodeError:

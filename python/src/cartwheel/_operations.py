@@ -6,7 +6,7 @@ import sys
 import warnings
 from collections.abc import Awaitable, Callable, Mapping, Sequence
 from dataclasses import replace
-from typing import Any, Protocol, TypeVar, cast, overload
+from typing import Any, Protocol, TypeVar, Unpack, cast, overload
 
 from ._calls import Call, Caller
 from ._errors import ConditionFailed, Denied, Error, QuorumUnmet
@@ -14,6 +14,7 @@ from ._listings import Names, names_of
 from ._messages import PING, Request
 from ._nodes import remember
 from ._objects import Content, Object, Term, header_value, headers_of, object_of, with_metadata_of
+from ._options import ReadOptions, Seconds, UpdateOptions, WriteOptions, showing_options
 from ._requests import (
     ESCAPED_NAMES,
     READ_OPTIONS,
@@ -52,27 +53,38 @@ class AsyncUpdate(Protocol[V_co]):
         merge: Callable[[V_co], Awaitable[T]],
         *,
         bucket_type: Name | None = None,
-        **options: Any,
+        **options: Unpack[UpdateOptions],
     ) -> T: ...
 
     @overload
     async def __call__(
-        self, bucket: Name, key: Name, merge: Callable[[V_co], T], *, bucket_type: Name | None = None, **options: Any
+        self,
+        bucket: Name,
+        key: Name,
+        merge: Callable[[V_co], T],
+        *,
+        bucket_type: Name | None = None,
+        **options: Unpack[UpdateOptions],
     ) -> T: ...
 
 
-async def ping(self: AnyClient, /, *, timeout: float | None = None) -> None:
+async def ping(self: AnyClient, /, *, timeout: Seconds | None = None) -> None:
     """Succeeds as soon as any node responds."""
     await self._caller.begin(timeout).send(PING, "read", pong)
 
 
+@showing_options
 async def get(
-    self: AnyClient, /, bucket: Name, key: Name, *, bucket_type: Name | None = None, **options: Any
+    self: AnyClient, /, bucket: Name, key: Name, *, bucket_type: Name | None = None, **options: Unpack[ReadOptions]
 ) -> Object:
-    """Returns all values of a key, and their context. A key that does not exist has no values."""
+    """Returns all values of a key, and their context.
+
+    For a key that does not exist, the result is not `None`, and counts as true in an `if`. Test its `is_found`.
+    """
     return await _read(self._caller.begin(options.get("timeout")), key_path(bucket_type, bucket, key), options)
 
 
+@showing_options
 async def put(
     self: AnyClient,
     /,
@@ -88,12 +100,12 @@ async def put(
     if_none_match: bool = False,
     if_not_modified: bool = False,
     request_id: str | None = None,
-    **options: Any,
+    **options: Unpack[WriteOptions],
 ) -> Name:
     """Stores bytes, a string, a `Content`, or anything else as JSON. Returns the key, which is generated if `None`.
 
     The write replaces the values of the read that returned `context`. All other values are kept as siblings. With
-    `ttl`, the value expires after that many whole seconds; 0 means no expiry.
+    `ttl`, the value expires after that many whole seconds, or that `timedelta`; 0 means no expiry.
     """
     call, content = self._caller.begin(options.get("timeout")), Content.of(value)
     if content_type or meta is not None or indexes is not None:
@@ -129,6 +141,7 @@ async def put(
     return key
 
 
+@showing_options
 async def delete(
     self: AnyClient,
     /,
@@ -138,7 +151,7 @@ async def delete(
     *,
     bucket_type: Name | None = None,
     request_id: str | None = None,
-    **options: Any,
+    **options: Unpack[UpdateOptions],
 ) -> None:
     """Deletes the values of the read that returned `context`. Without a context, reads the key first."""
     call, path = self._caller.begin(options.get("timeout")), key_path(bucket_type, bucket, key)
@@ -164,6 +177,7 @@ async def delete(
         call.open_deletes.pop(own, None)
 
 
+@showing_options
 async def update(
     self: AnyClient,
     /,
@@ -173,7 +187,7 @@ async def update(
     *,
     bucket_type: Name | None = None,
     keep_metadata: bool | None = None,
-    **options: Any,
+    **options: Unpack[UpdateOptions],
 ) -> T:
     """Passes all values of a key to `merge`, replaces them with its result, and returns that result.
 
@@ -190,6 +204,7 @@ async def update(
     )
 
 
+@showing_options
 async def update_json(
     self: AnyClient,
     /,
@@ -199,7 +214,7 @@ async def update_json(
     *,
     bucket_type: Name | None = None,
     keep_metadata: bool | None = None,
-    **options: Any,
+    **options: Unpack[UpdateOptions],
 ) -> T:
     """Like `update`, but for JSON values."""
     path = key_path(bucket_type, bucket, key)
@@ -216,7 +231,7 @@ async def keys(
     *,
     bucket_type: Name | None = None,
     pr: int | str | None = None,
-    timeout: float | None = None,
+    timeout: Seconds | None = None,
 ) -> Names:
     """Lists all keys of a bucket, up to 64 MiB of them. `query(bucket, "$bucket", "_")` reads them in pages.
 
@@ -227,14 +242,14 @@ async def keys(
 
 
 async def buckets(
-    self: AnyClient, /, *, bucket_type: Name | None = None, pr: int | str | None = None, timeout: float | None = None
+    self: AnyClient, /, *, bucket_type: Name | None = None, pr: int | str | None = None, timeout: Seconds | None = None
 ) -> Names:
     found = await listing(self, buckets_path(bucket_type), "buckets", {"buckets": True, "pr": pr, "timeout": timeout})
     return names_of(found, "buckets")
 
 
 async def props(
-    self: AnyClient, /, bucket: Name, *, bucket_type: Name | None = None, timeout: float | None = None
+    self: AnyClient, /, bucket: Name, *, bucket_type: Name | None = None, timeout: Seconds | None = None
 ) -> dict[str, Any]:
     request = Request("GET", f"{bucket_path(bucket_type, bucket)}/props", {})
     return dict((await self._caller.begin(timeout).send(request, "read", json_with("props", dict)))["props"])
@@ -247,7 +262,7 @@ async def set_props(
     props: Mapping[str, Any],
     *,
     bucket_type: Name | None = None,
-    timeout: float | None = None,
+    timeout: Seconds | None = None,
 ) -> None:
     content = Content.json({"props": dict(props)})
     request = Request("PUT", f"{bucket_path(bucket_type, bucket)}/props", headers_of(content), content.value)

@@ -11,8 +11,8 @@ from functools import cached_property
 from typing import Any
 
 import h11
-from urllib3.util import parse_url
 
+from . import _addresses as addresses
 from ._connection import Connection, Timer, Wait, connect
 from ._errors import Broken, Denied, TimedOut, Unreachable
 from ._messages import Request, Response
@@ -49,9 +49,10 @@ class Security:
 class Pool:
     def __init__(self, node: str, security: Security) -> None:
         has_files = bool(security.ca_file or security.cert_file)
-        url = parse_url(node if "://" in node else f"{'https' if has_files else 'http'}://{node}")
-        if url.scheme not in ("http", "https") or not url.host or url.path not in (None, "/") or url.auth:
-            raise ValueError(f"node {node!r}; expected HOST:PORT, or a URL such as https://HOST:PORT")
+        url = addresses.parse(node, "https" if has_files else "http")
+        assert url.host
+        # Messages include the name, and a query may have a password.
+        node = node.partition("?")[0]
         self._has_tls = url.scheme == "https"
         if (has_files or security.user is not None) and not self._has_tls:
             raise ValueError(

@@ -3,18 +3,20 @@
 import re
 import zlib
 from collections.abc import Mapping
+from datetime import timedelta
 from functools import lru_cache
 from typing import Any
 from urllib.parse import quote, urlencode
 
 from ._calls import Call, Kind
 from ._messages import Request
+from ._options import ReadOptions, WriteOptions, seconds_of, ttl_of
 
 Name = str | bytes
 Options = Mapping[str, Any]
 
-READ_OPTIONS = frozenset(["r", "pr", "basic_quorum", "notfound_ok", "sloppy_quorum", "n_val", "timeout", "fill"])
-WRITE_OPTIONS = frozenset(["w", "pw", "dw", "node_confirms", "sloppy_quorum", "n_val", "timeout", "ttl"])
+READ_OPTIONS = ReadOptions.__optional_keys__
+WRITE_OPTIONS = WriteOptions.__optional_keys__
 
 TIMEOUT_MS_MAX = 2**31
 ESCAPED_NAMES = "names=escaped"
@@ -86,7 +88,9 @@ def query_of(options: Options, allowed: frozenset[str] | None = None, more: str 
 @lru_cache(maxsize=256, typed=True)
 def _parameter(name: str, value: Any) -> str:
     if name == "timeout":
-        value = round(min(max(value * 1000, 1), TIMEOUT_MS_MAX))
+        value = round(min(max(seconds_of(value) * 1000, 1), TIMEOUT_MS_MAX))
+    elif name == "ttl" and isinstance(value, timedelta):
+        value = ttl_of(value)
     return urlencode({name: str(value).lower() if isinstance(value, bool) else value}, quote_via=quote) + "&"
 
 

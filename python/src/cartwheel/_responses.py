@@ -10,6 +10,7 @@ from urllib.parse import unquote_plus
 from . import _errors as errors
 from . import _older_releases
 from ._messages import PING, Request, Response
+from ._riak_texts import plain
 
 T = TypeVar("T")
 
@@ -107,7 +108,7 @@ def json_with(field: str, kind: type) -> Reader[dict[str, Any]]:
         expect(response.status == 200 and isinstance(found, dict))
         if "error" in found:
             error = _LISTING_ERRORS.get(str(found["error"]))
-            raise error(f"the listing failed: {found['error']}") if error else _unexpected(response)
+            raise error(f"the listing failed: {plain(found['error'])}") if error else _unexpected(response)
         expect(isinstance(found[field], kind))
         return found
 
@@ -129,7 +130,7 @@ def _error_of(request: Request, response: Response) -> errors.Error:
     if kind is errors.NoSuchType and is_typed:
         return kind(f"Unknown bucket type: {unquote_plus(request.path.split('/')[2])}")
     text = body.removeprefix("Error:\n") if body and not body.startswith("<") else f"status {status}"
-    error = kind(details or _MESSAGES.get(status, text))
+    error = kind(details or _MESSAGES.get(status) or plain(text, request.path))
     error.may_be_done = code == "undecodable"
     return error
 

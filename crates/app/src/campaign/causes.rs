@@ -1,7 +1,5 @@
 //! Finds out what a failure depends on, by repeating its run with changes.
 
-use std::time::{Duration, Instant};
-
 use cartwheel_sim::internal::cause::{Cause, Effort, Suspects};
 use cartwheel_sim::internal::{Observers, Scenario};
 
@@ -9,15 +7,15 @@ use super::repeats::{RERUNS, Recurrence};
 use super::verdict::Kind;
 use super::{Campaign, why};
 use crate::run::{Blame, Outcome, Variation};
-use crate::story::Story;
+use crate::story::{Focus, Story};
 
 /// An application can be slow, and shrinking may have stopped early.
-const TIME_MAX: Duration = Duration::from_secs(20);
+const SECONDS_MAX: f64 = 20.0;
 /// If runs do not repeat exactly, a change must make this many in a row pass.
 const PASSES_MIN: u32 = 4;
 
 impl Campaign<'_> {
-    pub(super) fn why(&self, outcome: &Outcome, recurrence: Option<Recurrence>) -> Cause {
+    pub(super) fn why(&self, outcome: &Outcome, recurrence: Option<Recurrence>) -> (Cause, Focus) {
         self.progress.set("testing what the failure depends on".into());
         let report = &outcome.report;
         // A run that passes says nothing about a change, unless the unchanged one always fails.
@@ -25,6 +23,7 @@ impl Campaign<'_> {
             recurrence.is_none_or(|recurrence| recurrence.failures >= recurrence.runs.max(RERUNS));
 
         let mut cause = Cause::default();
+        let mut focus = Focus::default();
         if let Some(Kind::Store(symptom) | Kind::KnownLimit(symptom)) = Kind::of(outcome) {
             if recurrence.is_none() {
                 cause = Cause::of_repeated_run(report, symptom, |on_recording| {
@@ -34,11 +33,11 @@ impl Campaign<'_> {
                     self.run_observed(scenario, report.seed, observers);
                 });
             }
-        } else if let Some(Blame { who, mistake }) = &outcome.mistake {
-            let place = outcome.story.place.as_ref().unwrap_or(&mistake.place);
+        } else if let Some(Blame { who, mistake, .. }) = &outcome.mistake {
+            let place = outcome.place(mistake);
             cause.say(format!("{who} fails at {place}"));
             if is_testable && outcome.invalid.is_none() {
-                self.test_requests(outcome, who, &mut cause);
+                focus = self.test_requests(outcome, who, &mut cause);
             }
         }
 
@@ -47,17 +46,17 @@ impl Campaign<'_> {
         } else {
             cause.say("It has not failed ten times in a row, so Cartwheel cannot test what it depends on");
         }
-        cause
+        (cause, focus)
     }
 
     fn passes_needed(&self) -> u32 {
         if self.is_exact() { 1 } else { PASSES_MIN }
     }
 
-    fn test_requests(&self, failed: &Outcome, who: &str, cause: &mut Cause) {
-        let end = Instant::now() + TIME_MAX;
+    fn test_requests(&self, failed: &Outcome, who: &str, cause: &mut Cause) -> Focus {
+        let budget = self.budget(SECONDS_MAX);
         let run = |scenario: &Scenario, story, variation: &Variation| {
-            if Instant::now() >= end || self.subject.is_stopped() {
+            if !budget.is_left() || self.subject.is_stopped() {
                 return None;
             }
             let outcome = self.run_in(
@@ -80,20 +79,20 @@ impl Campaign<'_> {
             }
             Some(outcome)
         };
-        why::explain(failed, who, self.subject.definition(), &repeat, cause);
+        why::explain(failed, who, self.subject.definition(), &repeat, cause)
     }
 
     fn test_suspects(&self, outcome: &Outcome, cause: &mut Cause) {
         // Removing faults is shrinking too, and the runs of a command can be slow.
-        let time = match Duration::try_from_secs_f64(self.settings.shrink_seconds) {
-            Ok(time) if self.subject.definition().is_command => time.min(TIME_MAX),
-            _ => TIME_MAX,
+        let budget = if self.subject.definition().is_command {
+            self.budget(self.settings.shrink_seconds.min(SECONDS_MAX))
+        } else {
+            self.budget(SECONDS_MAX)
         };
-        let end = Instant::now() + time;
         let effort = Effort {
             seeds: None,
             threads: self.settings.threads,
-            may_continue: &|| Instant::now() < end && !self.subject.is_stopped(),
+            may_continue: &|| budget.is_left() && !self.subject.is_stopped(),
         };
         let kind = Kind::of(outcome);
         let fails = |scenario: &Scenario, seed| {
@@ -119,16 +118,16 @@ impl Campaign<'_> {
 fn hits_same_request(variation: &Variation, original: &Story, changed: &Story) -> bool {
     match variation {
         Variation::None | Variation::NoCrashes => true,
-        Variation::Request(replacement) => {
-            let meant = &original.accesses[replacement.index];
-            changed.accesses.get(replacement.index).is_some_and(|hit| {
-                // A random key has another name in each run.
-                let is_new_key = original.accesses.iter().all(|access| access.key != hit.key);
-                hit.who == meant.who
-                    && hit.is_read() == meant.is_read()
-                    && (hit.key == meant.key || is_new_key)
-            })
-        }
+        Variation::Requests(changes) => changes.keys().all(|position| {
+            let [meant, hit] = [original, changed].map(|story| story.access_at(*position));
+            let (Some(meant), Some(hit)) = (meant, hit) else {
+                // A listing is no access.
+                return meant.is_none();
+            };
+            // A random key has another name in each run.
+            let is_new_key = original.accesses.iter().all(|access| access.key != hit.key);
+            hit.who == meant.who && (hit.key == meant.key || is_new_key)
+        }),
         Variation::Listing(index, _) => {
             let hit = changed.listings.get(*index);
             hit.is_some_and(|hit| hit.who == original.listings[*index].who)

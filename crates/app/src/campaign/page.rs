@@ -10,10 +10,16 @@ use cartwheel_sim::trace::Recording;
 use super::repeats::RERUNS;
 use super::{Campaign, saved, verdict};
 use crate::run::Outcome;
+use crate::story::Focus;
 
 impl Campaign<'_> {
     /// Repeats a failed run to record it, and writes its page to `path`.
-    pub(super) fn write_page(&self, path: &Path, outcome: &Outcome, cause: &Cause) -> std::io::Result<()> {
+    pub(super) fn write_page(
+        &self,
+        path: &Path,
+        outcome: &Outcome,
+        (cause, focus): (&Cause, &Focus),
+    ) -> std::io::Result<()> {
         let scenario = &outcome.expanded.clone().into_variant();
         let mut attempts = (0..RERUNS).map(|_| self.record(scenario, outcome.report.seed));
         let Some((again, recording)) = attempts.find(|(again, _)| self.fails_like(outcome, again)) else {
@@ -37,7 +43,12 @@ impl Campaign<'_> {
             summary: verdict::cause(outcome).trim_end_matches('.').into(),
             findings: vec![(
                 "The visits".into(),
-                outcome.story.text(scenario).lines().map(String::from).collect(),
+                outcome
+                    .story
+                    .text(scenario, focus)
+                    .lines()
+                    .map(String::from)
+                    .collect(),
             )],
             kept: Vec::new(),
             expectations: Vec::new(),

@@ -3,7 +3,7 @@
 
 use std::hash::{BuildHasher, RandomState};
 use std::ops::Range;
-use std::time::{Duration, Instant};
+use std::time::{Duration, Instant, SystemTime, UNIX_EPOCH};
 
 use cartwheel_sim::internal::fuzz::{Shard, parse_seeds, parse_shard};
 
@@ -12,6 +12,12 @@ use super::Settings;
 const SEEDS: &str = "CARTWHEEL_SEEDS";
 const SECONDS: &str = "CARTWHEEL_SECONDS";
 const SHARD: &str = "CARTWHEEL_SHARD";
+/// The time at which all tests of a job stop searching, in seconds since 1970.
+const DEADLINE: &str = "CARTWHEEL_DEADLINE";
+/// An earlier deadline, in 2001, is taken for a duration.
+const DEADLINE_MIN: f64 = 1e9;
+/// A later one is taken for milliseconds.
+const DEADLINE_MAX: f64 = 1e11;
 
 /// The highest seed that a scenario file can hold.
 const SEED_MAX: u64 = i64::MAX as u64;
@@ -56,7 +62,10 @@ impl Plan {
 
         let seeds = choose_seeds(settings, seconds, variable(SEEDS).as_deref())?;
 
-        let budget = seconds.and_then(|seconds| Duration::try_from_secs_f64(seconds).ok());
+        let own = seconds.and_then(|seconds| Duration::try_from_secs_f64(seconds).ok());
+        let deadline = variable(DEADLINE).map(|text| parse_deadline(&text)).transpose()?;
+        let of_job = deadline.map(|deadline| deadline.duration_since(SystemTime::now()).unwrap_or_default());
+        let budget = own.into_iter().chain(of_job).min();
         Ok(Self {
             seeds,
             shard,
@@ -77,6 +86,25 @@ impl Plan {
 
     pub fn is_over(&self) -> bool {
         self.deadline.is_some_and(|deadline| Instant::now() >= deadline)
+    }
+}
+
+/// Returns how long ago the job's deadline was, or zero.
+pub fn time_since_deadline() -> Duration {
+    let deadline = std::env::var(DEADLINE)
+        .ok()
+        .and_then(|text| parse_deadline(text.trim()).ok());
+    deadline
+        .and_then(|deadline| deadline.elapsed().ok())
+        .unwrap_or_default()
+}
+
+fn parse_deadline(text: &str) -> Result<SystemTime, String> {
+    match text.parse::<f64>() {
+        Ok(seconds @ DEADLINE_MIN..DEADLINE_MAX) => Ok(UNIX_EPOCH + Duration::from_secs_f64(seconds)),
+        _ => Err(format!(
+            "{DEADLINE}={text:?}; expected seconds since 1970, such as $(($(date +%s) + 600))"
+        )),
     }
 }
 
@@ -157,6 +185,19 @@ mod tests {
     }
 
     #[test]
+    fn the_earlier_of_the_budget_and_the_deadline_ends_the_search() {
+        assert!(
+            plan(&[(SECONDS, "600"), (DEADLINE, "1000000000")])
+                .unwrap()
+                .is_over()
+        );
+
+        let far = plan(&[(DEADLINE, "99000000000")]).unwrap();
+        assert!(!far.is_over());
+        assert_eq!(far.count(), Some(10));
+    }
+
+    #[test]
     fn fresh_seeds_differ_each_time() {
         let [one, other] = [(); 2].map(|()| plan(&[(SEEDS, "fresh")]).unwrap());
         assert_ne!(one.seeds, other.seeds);
@@ -171,6 +212,8 @@ mod tests {
             (SECONDS, "1m"),
             (SECONDS, "nan"),
             (SEEDS, "5..5"),
+            (DEADLINE, "600"),
+            (DEADLINE, "1800000000000"),
         ] {
             assert!(plan(&[(name, value)]).unwrap_err().starts_with(name));
         }

@@ -7,11 +7,10 @@ use std::fmt;
 use std::time::{Duration, Instant};
 
 use cartwheel_sim::internal::Scenario;
-use cartwheel_sim::internal::application::Ticket;
 
 use super::verdict::{Kind, is_same_failure};
 use super::{Campaign, Failure};
-use crate::run::{InvalidSend, Outcome};
+use crate::run::Outcome;
 use crate::story::Story;
 
 /// How often a failure that does not replay exactly is run again.
@@ -19,9 +18,11 @@ pub(super) const RERUNS: u32 = 10;
 const RERUNS_TIME_MAX: Duration = Duration::from_secs(60);
 
 /// The likely cause if a seed's second and third runs match, but its first run differs.
-const ADVICE_ON_LEFTOVER_STATE: &str = "A third run matches the second, so the first one left state behind, \
-    such as a cache or a lazily initialized global. Clear it at the start of each run, or keep it in the \
-    run's state.";
+const ADVICE_ON_LEFTOVER_STATE: &str = "A third run matches the second, so the first one left state behind that \
+    outlives a run, such as a cache or a lazily initialized global. Clear it at the start of each run, or \
+    keep it in the run's state.";
+
+const OUTCOMES_DIFFER: &str = "No request differs, but the runs have different outcomes.\n";
 
 /// How often a scenario failed when it was run again.
 #[derive(Clone, Copy, Default)]
@@ -52,11 +53,17 @@ impl Campaign<'_> {
     pub(super) fn compare(&self, one: &Outcome, other: &Outcome) {
         if !is_same_run(one, other) {
             let why = "two runs of one seed differ, as with timestamps or random keys";
-            self.difference
-                .get_or_init(|| match one.story.first_different_request(&other.story) {
-                    Some(request) => format!("{why}, first when {request}"),
-                    None => why.into(),
-                });
+            self.note_difference(|| match one.story.first_different_request(&other.story) {
+                Some(request) => format!("{why}, first when {request}"),
+                None => why.into(),
+            });
+        }
+    }
+
+    /// Records how runs have differed, unless that is because the program could not be run at all.
+    pub(super) fn note_difference(&self, how: impl FnOnce() -> String) {
+        if self.subject.breakdown().is_none() {
+            self.difference.get_or_init(how);
         }
     }
 
@@ -119,43 +126,51 @@ impl Campaign<'_> {
     fn require_same_run(
         &self,
         scenario: &Scenario,
-        mut first: Outcome,
+        first: Outcome,
         second: &Outcome,
     ) -> Result<Outcome, Box<Failure>> {
-        let seed = first.report.seed;
-        if let Some((mut difference, ticket)) = first.story.first_difference(&second.story) {
-            let third = self.run(scenario, seed, Story::recording());
-            let advice = match second.story.first_difference(&third.story) {
-                None => ADVICE_ON_LEFTOVER_STATE,
-                Some(_) => self.subject.advice_on_determinism(),
-            };
-            if let Some(ticket) = ticket
-                && let Some(place) = self.place_of(scenario, seed, ticket)
-            {
-                difference += &format!("\nThe application sends it at {place}.");
-            }
-            return Err(Self::not_deterministic(seed, &difference, advice));
-        }
-        if !is_same_run(&first, second) {
-            return Err(self.outcomes_differ(seed));
+        if is_same_run(&first, second) {
+            return Ok(first);
         }
 
-        first.story.place = match first.invalid {
-            Some(InvalidSend { ticket, .. }) => self.place_of(scenario, seed, ticket),
-            None => None,
+        let seed = first.report.seed;
+        let third = self.run(scenario, seed, Story::recording());
+        let advice = if is_same_run(second, &third) {
+            ADVICE_ON_LEFTOVER_STATE
+        } else {
+            self.subject.advice_on_determinism()
         };
-        Ok(first)
+
+        let Some((mut difference, ticket)) = first.story.first_difference(&second.story) else {
+            return Err(Self::not_deterministic(seed, OUTCOMES_DIFFER, advice));
+        };
+        if let Some(ticket) = ticket
+            && let [place, ..] = self
+                .run(scenario, seed, Story::locating())
+                .story
+                .places_of(ticket)
+        {
+            difference += &format!("\nThe application sends it at {place}.");
+        }
+        Err(Self::not_deterministic(seed, &difference, advice))
     }
 
-    /// Repeats a run to find the source location that sends `request`.
-    fn place_of(&self, scenario: &Scenario, seed: u64, request: Ticket) -> Option<String> {
-        self.run(scenario, seed, Story::locating(request)).story.place
+    /// Repeats a failed run to learn the source locations of its requests, which a command does not report.
+    pub(super) fn with_places(&self, failed: Outcome) -> Outcome {
+        if self.subject.definition().is_command {
+            return failed;
+        }
+        let again = self.run(&failed.expanded, failed.report.seed, Story::locating());
+        if is_same_run(&failed, &again) {
+            again
+        } else {
+            failed
+        }
     }
 
     /// Reports two runs of `seed` that ended differently, without a request to blame.
     pub(super) fn outcomes_differ(&self, seed: u64) -> Box<Failure> {
-        let difference = "No request differs, but the runs have different outcomes.\n";
-        Self::not_deterministic(seed, difference, self.subject.advice_on_determinism())
+        Self::not_deterministic(seed, OUTCOMES_DIFFER, self.subject.advice_on_determinism())
     }
 
     fn not_deterministic(seed: u64, difference: &str, advice: &str) -> Box<Failure> {
@@ -166,6 +181,7 @@ impl Campaign<'_> {
         Box::new(Failure {
             story,
             seed: Some(seed),
+            suspects_state: true,
             ..Failure::default()
         })
     }

@@ -1,7 +1,5 @@
 //! Shrinks a failed run, and confirms the result.
 
-use std::time::{Duration, Instant};
-
 use cartwheel_sim::counted;
 use cartwheel_sim::internal::Scenario;
 use cartwheel_sim::internal::shrink::application;
@@ -42,8 +40,7 @@ impl Campaign<'_> {
             if !self.subject.definition().is_command {
                 return Err(self.outcomes_differ(first.report.seed));
             }
-            self.difference
-                .get_or_init(|| "a run that had failed ended differently in a new process".into());
+            self.note_difference(|| "a run that had failed ended differently in a new process".into());
         }
 
         let fails = |outcome: &Outcome| self.fails_like(&first, outcome);
@@ -78,10 +75,9 @@ impl Campaign<'_> {
                 self.fails_like(first, &outcome) && (self.is_exact() || self.fails_like(first, &run()));
             (fails, outcome.report)
         };
-        let began = Instant::now();
-        let budget = Duration::try_from_secs_f64(self.settings.shrink_seconds).unwrap_or(Duration::MAX);
+        let budget = self.budget(self.settings.shrink_seconds);
         let may_continue =
-            || began.elapsed() < budget && !self.subject.is_stopped() && self.subject.breakdown().is_none();
+            || budget.is_left() && !self.subject.is_stopped() && self.subject.breakdown().is_none();
         let (small, runs) = application::shrink(
             first.expanded.clone(),
             first.report.clone(),
@@ -92,6 +88,8 @@ impl Campaign<'_> {
         let runs = counted(runs as usize, "run");
         let cut_short = if may_continue() {
             ""
+        } else if !budget.has_work() {
+            ", until the limit on work"
         } else {
             ", until the time limit"
         };

@@ -57,6 +57,8 @@ pub struct Summary {
     #[serde(skip)]
     pub(super) is_of_command: bool,
     #[serde(skip)]
+    pub(super) lacks_check: bool,
+    #[serde(skip)]
     cases: BTreeMap<Promise, u64>,
     #[serde(skip)]
     traffic: BTreeMap<String, Traffic>,
@@ -142,10 +144,26 @@ impl Summary {
 
     /// Returns the summary, or a failure if the runs left some part of the application untested.
     pub(super) fn checked(self, definition: &Definition) -> Result<Self, Box<Failure>> {
+        match self.complaint(definition) {
+            Some(complaint) => Err(complaint.into()),
+            None => Ok(self),
+        }
+    }
+
+    /// Returns whether these runs are enough for a verdict.
+    pub(super) fn may_end_early(&self, definition: &Definition) -> bool {
+        /// If so many seeds have left a visit untested, more are unlikely to help.
+        const SEEDS_ENOUGH: u64 = 20;
+
+        self.seeds >= SEEDS_ENOUGH || self.complaint(definition).is_none()
+    }
+
+    /// Says what the runs have left untested.
+    fn complaint(&self, definition: &Definition) -> Option<String> {
         let seeds = counted(self.seeds as usize, "seed");
         for name in definition.task_names() {
             if let Some(why) = self.why_untested(name) {
-                return Err(format!("The test has not checked `{name}`: in {seeds}, it {why}").into());
+                return Some(format!("The test has not checked `{name}`: in {seeds}, it {why}"));
             }
         }
 
@@ -167,9 +185,9 @@ impl Summary {
                 answered_writes: 0,
                 ..
             } => "all writes by visits failed. Propagate their errors to see why",
-            _ => return Ok(self),
+            _ => return None,
         };
-        Err(format!("The test has checked nothing: in {seeds}, {why}.").into())
+        Some(format!("The test has checked nothing: in {seeds}, {why}."))
     }
 
     /// Returns why the runs did not test the visit `name`, or `None` if they did.
@@ -216,6 +234,10 @@ impl Summary {
         }
         writeln!(f)?;
 
+        if self.lacks_check {
+            let text = "the test has no `check`, so nothing was checked about the application's final data";
+            writeln!(f, "{}", row("UNCHECKED", text))?;
+        }
         if self.idle_seeds > 0 {
             let seeds = counted(self.idle_seeds, "seed");
             writeln!(
@@ -337,6 +359,11 @@ impl fmt::Display for Summary {
                 writeln!(f, "{name:13} {words}: {}", Ruling::Held { cases })?;
             }
         }
-        write!(f, "{}", self.judgement)
+
+        // What the store's checks have skipped, or found no case for, says nothing about the application.
+        let mut judgement = self.judgement.clone();
+        judgement.skipped.clear();
+        judgement.guarantees.retain(|_, ruling| ruling.cases() > 0);
+        write!(f, "{judgement}")
     }
 }

@@ -122,8 +122,8 @@ pub fn cause(outcome: &Outcome) -> String {
              intended, use `allow_invalid_requests`."
         ));
     }
-    if let Some(Blame { who, mistake }) = &outcome.mistake {
-        let place = outcome.story.place.as_ref().unwrap_or(&mistake.place);
+    if let Some(Blame { who, mistake, .. }) = &outcome.mistake {
+        let place = outcome.place(mistake);
         lines.push(format!("{who} fails at {place}: {}", mistake.message));
     }
     lines.join("\n")

@@ -3,34 +3,39 @@
 //! There is no way to know which data an assertion depends on, so each hypothesis is tested by experiment:
 //! the run is repeated with one change, such as a read that also returns an overwritten value. Only changes
 //! that make the failure disappear are reported.
+//!
+//! `what_if`, `races` and `dropped` look for the request that is the cause. `reads`, `updates` and `listings`
+//! start from the effect: they look for what the failed visit should have read, and trace it to a write.
 
+mod dropped;
 mod listings;
+mod races;
 mod reads;
 mod updates;
+mod what_if;
 mod writes;
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use cartwheel_core::{Answer, ClientError, Key, UnmetCondition};
+use cartwheel_core::{Answer, Key};
 use cartwheel_sim::internal::Scenario;
+use cartwheel_sim::internal::application::Ticket;
 use cartwheel_sim::internal::cause::Cause;
 use cartwheel_sim::scenario::{AppVisit, FurtherClockKeys, Span};
 
 use self::reads::concurrency_in_words;
 use self::writes::Write;
 use super::verdict::is_same_failure;
-use crate::gateway::Replacement;
+use crate::gateway::Position;
 use crate::program::{CHECK, Definition};
 use crate::run::{Outcome, Variation};
-use crate::story::{Access, Story, answer_in_words, one_line};
+use crate::story::{Access, Clocks, Focus, Listed, Story, answer_in_words, one_line};
 
 /// How many of the latest reads, and of the latest writes of each kind, are examined.
 const SUSPECTS_MAX: usize = 32;
-const FINDINGS_MAX: usize = 2;
+const FINDINGS_MAX: usize = 3;
 /// How many of the latest pauses, and of the latest clock offsets, are mentioned.
 const CIRCUMSTANCES_MAX: usize = 4;
-/// The longest time that a write waits for a substituted error.
-const ERROR_DELAY_NS_MAX: u64 = 10_000_000_000;
 /// A sequential run lasts the original duration times the number of clients, plus this margin.
 const SERIAL_MARGIN_NS: u64 = 10_000_000_000;
 
@@ -49,9 +54,13 @@ struct Inquiry<'a> {
 }
 
 /// An explanation that an experiment has confirmed.
+#[derive(Default)]
 struct Finding {
-    key: Key,
+    /// `None` for a listing.
+    key: Option<Key>,
     sentences: Vec<String>,
+    /// The requests whose lines the user should look at.
+    blamed: Vec<Blamed>,
     /// Whether this is a plain overwrite or a failed condition. Applications expect those, so they are only
     /// reported if there is no other finding.
     is_ordinary: bool,
@@ -59,23 +68,72 @@ struct Finding {
     is_effect: bool,
 }
 
+#[derive(Clone)]
+struct Blamed {
+    who: String,
+    /// The kind of request, such as `write`.
+    what: &'static str,
+    at_ns: u64,
+    ticket: Ticket,
+    position: Position,
+}
+
+impl From<&Access> for Blamed {
+    fn from(access: &Access) -> Self {
+        Self {
+            who: access.who.clone(),
+            what: if access.is_read() { "read" } else { "write" },
+            at_ns: access.at_ns,
+            ticket: access.ticket,
+            position: access.position,
+        }
+    }
+}
+
+impl From<&Listed> for Blamed {
+    fn from(listed: &Listed) -> Self {
+        Self {
+            who: listed.who.clone(),
+            what: "query",
+            at_ns: listed.at_ns,
+            ticket: listed.ticket,
+            position: listed.position,
+        }
+    }
+}
+
 impl Finding {
     fn new(key: &Key, sentences: impl IntoIterator<Item = String>) -> Self {
         Self {
-            key: key.clone(),
+            key: Some(key.clone()),
             sentences: sentences.into_iter().collect(),
-            is_ordinary: false,
-            is_effect: false,
+            ..Self::default()
         }
     }
 
     fn say(&mut self, sentence: impl Into<String>) {
         self.sentences.push(sentence.into());
     }
+
+    fn blaming(mut self, request: impl Into<Blamed>) -> Self {
+        self.blamed.push(request.into());
+        self
+    }
+
+    /// Returns whether this names what has gone wrong, rather than a consequence.
+    fn is_cause(&self) -> bool {
+        !self.is_ordinary && !self.is_effect
+    }
 }
 
-/// Adds to `cause` the reasons why the visit `who` failed.
-pub fn explain(failed: &Outcome, who: &str, definition: &Definition, repeat: Repeat<'_>, cause: &mut Cause) {
+/// Adds to `cause` the reasons why the visit `who` failed, and returns what they are about.
+pub fn explain(
+    failed: &Outcome,
+    who: &str,
+    definition: &Definition,
+    repeat: Repeat<'_>,
+    cause: &mut Cause,
+) -> Focus {
     let accesses = &failed.story.accesses;
     let inquiry = Inquiry {
         failed,
@@ -86,12 +144,14 @@ pub fn explain(failed: &Outcome, who: &str, definition: &Definition, repeat: Rep
         repeat,
     };
 
-    let circumstances: Vec<String> = inquiry
-        .crashes()
-        .into_iter()
-        .chain(inquiry.pauses())
-        .chain(inquiry.clocks())
-        .collect();
+    let (clocks, of_clocks) = inquiry.clocks();
+    let circumstances = Vec::from_iter(
+        inquiry
+            .crashes()
+            .into_iter()
+            .chain(inquiry.pauses())
+            .chain(of_clocks),
+    );
 
     let (ordinary, mut findings): (Vec<_>, Vec<_>) = inquiry
         .findings()
@@ -100,19 +160,47 @@ pub fn explain(failed: &Outcome, who: &str, definition: &Definition, repeat: Rep
     if findings.is_empty() && ordinary.len() == 1 {
         findings = ordinary;
     }
-
-    let mut sentences: Vec<String> = findings
-        .into_iter()
-        .take(FINDINGS_MAX)
-        .flat_map(|finding| finding.sentences)
-        .collect();
-    if sentences.is_empty() {
-        sentences = inquiry.compare_with_serial_run(&circumstances);
+    if findings.is_empty() {
+        findings.push(inquiry.compare_with_serial_run(!circumstances.is_empty()));
     }
+    findings.truncate(FINDINGS_MAX);
+    findings.extend(circumstances);
 
-    for sentence in sentences.iter().chain(&circumstances) {
-        cause.say(one_line(sentence));
+    let mut focus = Focus {
+        clocks,
+        ..Focus::default()
+    };
+    let mut blamed = Vec::new();
+    for finding in findings {
+        for sentence in &finding.sentences {
+            cause.say(one_line(sentence));
+        }
+        focus.keys.extend(finding.key);
+        focus
+            .requests
+            .extend(finding.blamed.iter().map(|request| request.position));
+        blamed.extend(finding.blamed);
     }
+    for sentence in places_in_words(&failed.story, &blamed) {
+        cause.say(one_line(&sentence));
+    }
+    focus
+}
+
+/// Says where in the application's code the requests come from, once for each place.
+fn places_in_words(story: &Story, requests: &[Blamed]) -> Vec<String> {
+    let mut named = BTreeSet::new();
+    let mut sentences = Vec::new();
+    for request in requests {
+        let places = story.places_of(request.ticket);
+        if !places.is_empty() && named.insert(places) {
+            let Blamed { who, what, .. } = request;
+            let at = request.at_ns as f64 / 1e9;
+            let places = places.join(", called from ");
+            sentences.push(format!("The {what} of {who} at {at:.4} s comes from {places}"));
+        }
+    }
+    sentences
 }
 
 impl<'a> Inquiry<'a> {
@@ -156,7 +244,7 @@ impl<'a> Inquiry<'a> {
         (self.repeat)(scenario, Story::default(), variation).is_some_and(|outcome| self.has_passed(&outcome))
     }
 
-    /// Looks for the cause in the failed visit's reads, then in writes, and then in other visits' reads.
+    /// Returns the findings, causes first.
     fn findings(&self) -> Vec<Finding> {
         let own_listing = self.wrong_listing(|listed| listed.who == self.who);
         let mut of_reads = Vec::new();
@@ -172,15 +260,25 @@ impl<'a> Inquiry<'a> {
         // Changing the result of a write changes everything after it, so a run can pass by chance. The reads
         // show which keys matter.
         let is_certain = of_reads.iter().any(|finding| !finding.is_ordinary);
-        let of_write = self.wrong_write(|write| !is_certain || keys.contains(write.key()));
+        let is_suspect = |write: &&Write<'a>| !is_certain || keys.contains(&Some(write.key().clone()));
+        let writes = Vec::from_iter(self.writes.iter().filter(is_suspect));
 
-        let mut findings: Vec<Finding> = of_write.into_iter().chain(of_reads).collect();
-        if findings.iter().all(|finding| finding.is_effect) {
-            let stale = self
-                .reads(|read| read.who != self.who)
-                .into_iter()
-                .find_map(|index| self.stale_read(index));
-            findings.extend(stale.or_else(|| self.wrong_listing(|listed| listed.who != self.who)));
+        let mut findings = Vec::from_iter(self.failed_read());
+        findings.extend(
+            self.unknown_outcome(&writes)
+                .or_else(|| self.second_winner(&writes)),
+        );
+        findings.extend(of_reads);
+        findings.extend(self.dropped_part(&writes));
+
+        // Many a run passes without one of its errors, or with another order, so these come last.
+        if !findings.iter().any(Finding::is_cause) {
+            let others = self.reads(|read| read.who != self.who);
+            let cause = (others.into_iter().find_map(|index| self.stale_read(index)))
+                .or_else(|| self.wrong_listing(|listed| listed.who != self.who))
+                .or_else(|| self.failed_write())
+                .or_else(|| self.race());
+            findings.extend(cause);
         }
         findings
     }
@@ -192,85 +290,8 @@ impl<'a> Inquiry<'a> {
             .or_else(|| self.wrong_updates(index))
     }
 
-    /// Examines the failed and the conditional writes that satisfy `is_suspect`, latest first.
-    fn wrong_write(&self, is_suspect: impl Fn(&Write<'_>) -> bool) -> Option<Finding> {
-        let suspects = self.writes.iter().rev().filter(|write| is_suspect(write));
-
-        let failed = suspects
-            .clone()
-            .filter(|write| write.is_in_doubt && write.acknowledgement().is_none());
-        if let Some(finding) = failed
-            .take(SUSPECTS_MAX)
-            .find_map(|write| self.unknown_outcome(write))
-        {
-            return Some(finding);
-        }
-
-        let conditional =
-            suspects.filter(|write| write.is_conditional() && write.acknowledgement().is_some());
-        conditional
-            .take(SUSPECTS_MAX)
-            .find_map(|write| self.second_winner(write))
-    }
-
-    /// Returns whether the failure goes away if `write` never reaches the cluster, and fails with `error`.
-    fn passes_without(&self, write: &Write<'_>, error: ClientError) -> bool {
-        let ended_ns = write.first.ended_ns.min(write.last.ended_ns);
-        let after_ns = ended_ns.saturating_sub(write.first.at_ns).min(ERROR_DELAY_NS_MAX);
-        self.passes(Variation::Request(Replacement {
-            index: write.index,
-            result: Err(error),
-            after_ns,
-        }))
-    }
-
-    /// Tests whether the failure depends on a write that took effect despite returning an error.
-    fn unknown_outcome(&self, write: &Write<'a>) -> Option<Finding> {
-        if !write.has_taken_effect()
-            || !self.passes_without(write, ClientError::Timeout { needed: 2, got: 0 })
-        {
-            return None;
-        }
-
-        let wrote = write.first.in_words();
-        let mut finding = Finding::new(write.key(), []);
-        finding.say(format!(
-            "{wrote}, and got an error. But the write took effect, which can happen"
-        ));
-        let mut retries = self.writes.iter().filter(|later| later.is_retry_of(write));
-        if let Some(retry) = retries.find(|retry| retry.has_taken_effect()) {
-            let again = retry.first.in_words();
-            finding.say(format!(
-                "Then {again}. That retry had a new request id, so it took effect too"
-            ));
-        }
-        finding.say("If the failed write has no effect, the run passes");
-        Some(finding)
-    }
-
-    /// Tests whether the failure depends on a conditional write that succeeded despite a concurrent write.
-    fn second_winner(&self, write: &Write<'a>) -> Option<Finding> {
-        let other = self
-            .writes_of(write.key())
-            .rev()
-            .find(|other| other.index < write.index && other.is_concurrent_with(write))?;
-
-        if !self.passes_without(write, ClientError::Unfit(UnmetCondition::Found)) {
-            return None;
-        }
-
-        let who = &write.first.who;
-        let mut finding = Finding::new(write.key(), [concurrency_in_words(other, write)]);
-        finding.say(format!(
-            "The condition of {who} still held. A node checks it with a read before the write, so it is not \
-             a lock"
-        ));
-        finding.say("If that condition fails, the run passes");
-        Some(finding)
-    }
-
     /// Tests whether the failure depends on crashed visits, and describes one, preferably one that wrote.
-    fn crashes(&self) -> Option<String> {
+    fn crashes(&self) -> Option<Finding> {
         let crashes = &self.failed.story.crashes;
         let last_write = |who: &str| {
             self.writes
@@ -295,13 +316,18 @@ impl<'a> Inquiry<'a> {
             String::new()
         };
         let at = *at_ns as f64 / 1e9;
-        Some(format!(
+        let mut finding = Finding::default();
+        finding.say(format!(
             "{before}{who} crashed at {at:.4} s, before its next request.{others} Without crashes, the \
              run passes"
-        ))
+        ));
+        finding
+            .blamed
+            .extend(last_write(who).map(|write| write.first.into()));
+        Some(finding)
     }
 
-    fn pauses(&self) -> Option<String> {
+    fn pauses(&self) -> Option<Finding> {
         let pauses = &self.failed.story.pauses;
         let latest = pauses.rchunks(CIRCUMSTANCES_MAX).next()?.join(", and ");
 
@@ -309,18 +335,33 @@ impl<'a> Inquiry<'a> {
         for visit in &mut scenario.app_visit {
             visit.pause = None;
         }
-        self.passes_in(&scenario, Variation::None)
-            .then(|| format!("{latest}, as for a garbage collection. Without pauses, the run passes"))
+
+        let mut finding = Finding::default();
+        finding.say(format!(
+            "{latest}, as for a garbage collection. Without pauses, the run passes"
+        ));
+        self.passes_in(&scenario, Variation::None).then_some(finding)
     }
 
-    fn clocks(&self) -> Option<String> {
-        let clocks = &self.failed.story.clocks;
-        let latest = clocks.rchunks(CIRCUMSTANCES_MAX).next()?.join(", and ");
+    fn clocks(&self) -> (Clocks, Option<Finding>) {
+        let Some(latest) = self.failed.story.clocks.rchunks(CIRCUMSTANCES_MAX).next() else {
+            return (Clocks::Irrelevant, None);
+        };
 
         let mut scenario = self.failed.expanded.clone();
         scenario.further.clock = FurtherClockKeys::default();
-        self.passes_in(&scenario, Variation::None)
-            .then(|| format!("Clients have wrong clocks: {latest}. With correct clocks, the run passes"))
+        match (self.repeat)(&scenario, Story::default(), Variation::None) {
+            Some(outcome) if self.has_passed(&outcome) => {
+                let latest = latest.join(", and ");
+                let mut finding = Finding::default();
+                finding.say(format!(
+                    "Clients have wrong clocks: {latest}. With correct clocks, the run passes"
+                ));
+                (Clocks::Matter, Some(finding))
+            }
+            Some(_) => (Clocks::Irrelevant, None),
+            None => (Clocks::Unknown, None),
+        }
     }
 
     /// Runs the same visits sequentially on one client without faults. Returns `None` if that shows nothing,
@@ -368,40 +409,36 @@ impl<'a> Inquiry<'a> {
         visits
     }
 
-    /// Looks for a read whose result in a sequential run makes the failure disappear. `circumstances` are the
-    /// explanations that have already been found.
-    fn compare_with_serial_run(&self, circumstances: &[String]) -> Vec<String> {
+    /// Looks for a read whose result in a sequential run makes the failure disappear.
+    fn compare_with_serial_run(&self, has_other_explanation: bool) -> Finding {
         let order = "the visits run sequentially on one client, without faults";
 
-        let mut sentences = Vec::new();
+        let mut finding = Finding::default();
         match &self.run_serially() {
             Some(serial) if self.has_passed(serial) => {
-                let findings: Vec<Vec<String>> = self
-                    .own_reads()
-                    .into_iter()
-                    .filter_map(|index| self.other_result(index, serial))
-                    .collect();
-                if let [finding] = &findings[..] {
-                    return finding.clone();
+                let reads = self.own_reads().into_iter();
+                let mut findings = Vec::from_iter(reads.filter_map(|index| self.other_result(index, serial)));
+                if findings.len() == 1 {
+                    return findings.remove(0);
                 }
-                if circumstances.is_empty() {
-                    sentences.push(format!("The run passes if {order}"));
+                if !has_other_explanation {
+                    finding.say(format!("The run passes if {order}"));
                 }
             }
             Some(serial) if is_same_failure(self.failed, serial, self.definition) => {
-                sentences.push(format!("It also fails if {order}"));
+                finding.say(format!("It also fails if {order}"));
             }
             _ => {}
         }
 
-        if circumstances.is_empty() {
-            sentences.push("Cartwheel cannot tell which read or write caused the failure".into());
+        if !has_other_explanation {
+            finding.say("Cartwheel cannot tell which read or write caused the failure");
         }
-        sentences
+        finding
     }
 
     /// Tests whether the failure goes away if the read at `index` returns what it does in the run `serial`.
-    fn other_result(&self, index: usize, serial: &Outcome) -> Option<Vec<String>> {
+    fn other_result(&self, index: usize, serial: &Outcome) -> Option<Finding> {
         let read = &self.accesses[index];
         let answer = read.answer()?;
         // If this is the visit's second read of the key, compare it with the second one in the serial run.
@@ -418,7 +455,7 @@ impl<'a> Inquiry<'a> {
              the run passes",
             answer_in_words(other)
         ));
-        Some(sentences)
+        Some(Finding::new(&read.key, sentences).blaming(read))
     }
 
     /// Describes the writes that best explain why the read at `index` returned `answer`.

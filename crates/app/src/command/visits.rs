@@ -314,15 +314,18 @@ impl<'a> Visits<'a> {
             Line::Error(text) if may_avoid_nodes => Ending::Error(text),
             // A visit that gives up on a request has a timeout of its own.
             Line::Error(text) if visit.has_failed_request || self.is_waiting(task.id) => Ending::Error(text),
-            Line::Error(message) => Ending::Failed(Mistake {
-                place: "an error that no failed request explains".into(),
-                message,
-            }),
+            Line::Error(message) => {
+                Ending::Failed(Mistake::new("an error that no failed request explains", message))
+            }
             Line::Fail(message) if self.is_unprepared(visit) => {
                 self.habits.excused_failure.get_or_init(|| message.clone());
                 Ending::Error(message)
             }
-            Line::Fail(message) => Ending::Failed(assertion(task, message)),
+            // The protocol does not tell an assertion from another exception.
+            Line::Fail(message) => Ending::Failed(Mistake {
+                is_unexpected: visit.has_failed_request,
+                ..assertion(task, message)
+            }),
             _ => Ending::Done,
         };
 
@@ -367,18 +370,12 @@ impl<'a> Visits<'a> {
     fn break_down(&self, why: &str) -> Mistake {
         let breakdown = &self.habits.breakdown;
         let message = breakdown.get_or_init(|| format!("{why}\n\nThis happened in seed {}.", self.seed));
-        Mistake {
-            place: PROTOCOL.into(),
-            message: message.clone(),
-        }
+        Mistake::new(PROTOCOL, message)
     }
 }
 
 fn assertion(task: &Task, message: String) -> Mistake {
-    Mistake {
-        place: format!("an assertion in `{}`", task.name),
-        message,
-    }
+    Mistake::new(format!("an assertion in `{}`", task.name), message)
 }
 
 impl Program for Visits<'_> {

@@ -63,6 +63,16 @@ impl Acknowledged {
             .unwrap_or_default()
     }
 
+    /// Returns the result of `listing` if each key that was ever written is in the state that `state_of` gives.
+    pub fn list(&self, listing: &Listing, state_of: impl Fn(&Key) -> Siblings) -> Vec<Entry> {
+        let mut entries = BTreeSet::new();
+        for key in self.0.keys() {
+            let (_, wanted) = entries_of(listing, &[], key, &state_of(key));
+            entries.extend(wanted);
+        }
+        entries.into_iter().collect()
+    }
+
     /// Returns whether a listing is out of date for a recently written key. Only keys that have been
     /// [settled](Writes::is_settled) since the listing began count, because others have no single right
     /// state.

@@ -8,7 +8,7 @@ use cartwheel_sim::trace::Recording;
 use crate::App;
 use crate::campaign::{check, verdict};
 use crate::run::{Variation, run};
-use crate::rust::panics;
+use crate::rust::{Test, panics};
 use crate::story::Story;
 
 /// Runs one seed, without shrinking or explaining a failure.
@@ -26,9 +26,10 @@ pub fn run_once<S: 'static>(
     let mut observers = Observers::default();
     observers.on_recording = on_recording.map(|callback| callback as _);
 
+    let subject = &Test::of_single_run(app);
     let outcome = run(
-        app,
-        &check(app, scenario)?,
+        subject,
+        &check(subject, scenario)?,
         scenario,
         seed,
         Story::default(),

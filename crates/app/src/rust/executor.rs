@@ -20,6 +20,7 @@ use tokio::task::coop::unconstrained;
 use tokio::task::yield_now;
 use tokio::time::{Instant, advance};
 
+use super::errors::mistake_in;
 use super::visit::Instances;
 use super::world::{CLIENT, Outbox, SimulatedWorld, address};
 use super::{App, Visit, panics};
@@ -50,17 +51,10 @@ async fn run_parts(
 ) -> Ending {
     for part in parts {
         let Err(error) = part.await else { continue };
-        let place = match error {
-            // No fault excuses these: the application misinterpreted what the store returned.
-            Error::Siblings { .. } | Error::Value(_) => "a value",
-            // The client detects these itself, so the gateway never sees them.
-            Error::Setup(_) | Error::WrongType(_) if !allows_invalid_requests => "a client call",
-            _ => return Ending::Error(error.to_string()),
+        return match mistake_in(&error, allows_invalid_requests) {
+            Some(place) => Ending::Failed(Mistake::new(place, error.to_string())),
+            None => Ending::Error(error.to_string()),
         };
-        return Ending::Failed(Mistake {
-            place: place.into(),
-            message: error.to_string(),
-        });
     }
     Ending::Done
 }
@@ -87,10 +81,10 @@ impl<'a, S: 'static> Executor<'a, S> {
             seed,
             nodes,
             clocks,
-            locate,
+            locates,
             allows_crashes,
         } = start;
-        let outbox = Outbox::new(*locate);
+        let outbox = Outbox::new(*locates);
         let of_blocking_tasks = outbox.clone();
         let runtime = runtime::Builder::new_current_thread()
             .enable_time()
@@ -155,6 +149,7 @@ impl<'a, S: 'static> Executor<'a, S> {
                 Arc::clone(&self.clocks[client])
             },
             instances: instances.clone(),
+            allows_invalid_requests: self.app.definition.allows_invalid_requests,
             outbox,
         });
 

@@ -50,6 +50,8 @@ fn mistake_of(panic: &panic::PanicHookInfo<'_>) -> Mistake {
     Mistake {
         place,
         message: message.into(),
+        // An assertion with a message of its own looks like any other panic.
+        is_unexpected: !message.starts_with("assertion") && message.contains([':', '(']),
     }
 }
 
@@ -65,8 +67,7 @@ pub fn take_caught() -> Option<Mistake> {
 
 /// Returns the panic to report for a visit that has unwound.
 pub fn take_last() -> Mistake {
-    FIRST.take().unwrap_or_else(|| Mistake {
-        place: "an unknown location".into(),
-        message: "a panic".into(),
-    })
+    FIRST
+        .take()
+        .unwrap_or_else(|| Mistake::new("an unknown location", "a panic"))
 }

@@ -1,4 +1,4 @@
-//! Finds the source location in the application that is awaiting a request.
+//! Finds the source locations in the application that are awaiting a request.
 
 use std::backtrace::Backtrace;
 
@@ -13,10 +13,12 @@ const CRATES: [&str; 7] = [
     "cartwheel_client::",
 ];
 const DIRECTORIES: [&str; 4] = ["/rustc/", "/rustlib/", "/registry/src/", "/git/checkouts/"];
+const PLACES_MAX: usize = 4;
 
-/// Returns the file and line, or just the function if the build has no debug information. Parses the
+/// Returns the innermost callers, each as a file and line, or just as a function if the build has no debug information. Parses the
 /// backtrace's text, because the standard library offers no other access to its frames.
-pub fn of_caller() -> Option<String> {
+pub fn of_callers() -> Vec<String> {
+    let mut places = Vec::new();
     let text = Backtrace::force_capture().to_string();
     let mut lines = text.lines().map(str::trim).peekable();
     while let Some(line) = lines.next() {
@@ -28,10 +30,13 @@ pub fn of_caller() -> Option<String> {
 
         if function.contains("::") && !is_library(function, file) {
             let place = file.unwrap_or(function.trim_end_matches("::{{closure}}"));
-            return Some(place.trim_start_matches("./").into());
+            places.push(place.trim_start_matches("./").to_owned());
         }
     }
-    None
+
+    places.dedup();
+    places.truncate(PLACES_MAX);
+    places
 }
 
 fn is_library(function: &str, file: Option<&str>) -> bool {

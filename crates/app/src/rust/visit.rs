@@ -6,11 +6,12 @@ use std::collections::BTreeMap;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::{Duration, SystemTime};
 
-use cartwheel_client::Client;
+use cartwheel_client::{Client, Error};
 use cartwheel_sim::internal::application::EPOCH_NS;
 use cartwheel_sim::streams::Draws;
 use tokio::time::Instant;
 
+use super::errors::failed_request_in;
 use super::executor::tick;
 use super::world::Outbox;
 use crate::clocks::Clock;
@@ -41,6 +42,7 @@ pub struct Visit {
     pub(super) run_began: Instant,
     pub(super) clock: Arc<Clock>,
     pub(super) instances: Instances,
+    pub(super) allows_invalid_requests: bool,
     pub(super) outbox: Outbox,
 }
 
@@ -99,6 +101,38 @@ impl Visit {
         // Ask for a tick at the deadline, because the executor's own ticks could come later.
         self.outbox.push(tick(now_ns, now_ns.saturating_add(ns)));
         tokio::time::sleep(duration).await;
+    }
+
+    /// Converts an error of the application's own type, so that a visit can return it with `?`.
+    ///
+    /// ```
+    /// # use cartwheel_client::Client;
+    /// async fn save(client: &Client) -> Result<(), Box<dyn std::error::Error>> {
+    ///     client.bucket("orders").put("1", "tea").await?;
+    ///     Ok(())
+    /// }
+    ///
+    /// let app = cartwheel_app::App::new(|| ()).visit("save", async |v, ()| v.propagate(save(v.client()).await));
+    /// ```
+    ///
+    /// # Errors
+    ///
+    /// Returns an error if the application's was caused by a failed request, or by a `tokio::time::timeout`
+    /// in a run whose requests have been slow. That only ends the visit.
+    ///
+    /// # Panics
+    ///
+    /// Panics with any other error, which fails the run.
+    #[track_caller]
+    pub fn propagate<T>(&self, result: Result<T, impl Into<Box<dyn std::error::Error>>>) -> Result<T, Error> {
+        let error = match result {
+            Ok(value) => return Ok(value),
+            Err(error) => error.into(),
+        };
+        match failed_request_in(&*error, &self.outbox, self.allows_invalid_requests) {
+            Some(failed) => Err(failed),
+            None => panic!("{error} (no failed request is among the sources of this error)"),
+        }
     }
 
     /// Adds a line to the failure report.

@@ -1,7 +1,7 @@
 //! Connects the real client to simulated nodes.
 
 use std::cell::RefCell;
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::io::{self, ErrorKind};
 use std::pin::Pin;
 use std::sync::{Arc, Mutex, MutexGuard};
@@ -31,7 +31,11 @@ struct State {
     actions: Vec<Action>,
     waiting: BTreeMap<Ticket, oneshot::Sender<Reply>>,
     last_ticket: Ticket,
-    locate: Option<Ticket>,
+    locates: bool,
+    /// The messages of the requests that have failed.
+    errors: BTreeSet<String>,
+    /// Whether the application has stopped waiting for any reply.
+    has_abandoned: bool,
 }
 
 /// A request that is waiting for its reply. Dropping it abandons the request.
@@ -42,9 +46,9 @@ struct Pending {
 }
 
 impl Outbox {
-    pub fn new(locate: Option<Ticket>) -> Self {
+    pub fn new(locates: bool) -> Self {
         Self(Arc::new(Mutex::new(State {
-            locate,
+            locates,
             ..State::default()
         })))
     }
@@ -55,6 +59,17 @@ impl Outbox {
 
     pub fn push(&self, action: Action) {
         self.state().actions.push(action);
+    }
+
+    /// Returns whether `message` includes that of a request that has failed in this run.
+    pub fn quotes_failed_request(&self, message: &str) -> bool {
+        self.state().errors.iter().any(|error| message.contains(error))
+    }
+
+    /// Returns whether any request of this run has failed, or been abandoned.
+    pub fn has_met_trouble(&self) -> bool {
+        let state = self.state();
+        state.has_abandoned || !state.errors.is_empty()
     }
 
     pub fn len(&self) -> usize {
@@ -88,8 +103,8 @@ impl Outbox {
         let (sender, reply) = oneshot::channel();
         state.last_ticket += 1;
         let ticket = state.last_ticket;
-        if state.locate == Some(ticket) {
-            state.actions.extend(place::of_caller().map(Action::Place));
+        if state.locates {
+            state.actions.push(Action::Places(ticket, place::of_callers()));
         }
 
         state.waiting.insert(ticket, sender);
@@ -112,6 +127,7 @@ impl Drop for Pending {
     fn drop(&mut self) {
         let mut state = self.outbox.state();
         if state.waiting.remove(&self.ticket).is_some() {
+            state.has_abandoned = true;
             state.actions.push(Action::Abandon(self.ticket));
         }
     }
@@ -204,6 +220,10 @@ impl World for SimulatedWorld {
             Error::Condition(_) => Some(Met::ConditionFailed),
             _ => None,
         };
+
+        if kind.is_some() {
+            self.outbox.state().errors.insert(error.to_string());
+        }
 
         // A spawned task cannot be attributed to a visit.
         let Ok(client) = CLIENT.try_with(|client| *client) else {

@@ -4,15 +4,21 @@ use cartwheel_core::id::RequestId;
 use cartwheel_core::listing::{Entry, Listing, Query};
 use cartwheel_core::version::Value;
 use cartwheel_core::{Answer, ClientOp, Key};
-use cartwheel_sim::internal::application::{AttemptFailure, operation_in_words};
+use cartwheel_sim::internal::application::{AttemptFailure, Ticket, operation_in_words};
 
-use super::{ANONYMOUS, answer_in_words, entries_in_words, query_in_words, value_in_words};
+use super::{
+    ANONYMOUS, NO_RESPONSE, answer_in_words, entries_in_words, failure_in_words, query_in_words,
+    value_in_words,
+};
+use crate::gateway::Position;
 
 /// One attempt of a get or a put.
 #[derive(Clone, Debug)]
 pub struct Access {
     /// The label of the visit.
     pub who: String,
+    pub ticket: Ticket,
+    pub position: Position,
     pub at_ns: u64,
     /// When the attempt ended, or `u64::MAX` while it is in flight.
     pub ended_ns: u64,
@@ -29,10 +35,12 @@ pub struct Access {
     pub updates: Vec<RequestId>,
 }
 
-/// A successful listing or index query.
+/// One attempt of a listing or an index query.
 #[derive(Clone, Debug)]
 pub struct Listed {
     pub who: String,
+    pub ticket: Ticket,
+    pub position: Position,
     pub at_ns: u64,
     pub ended_ns: u64,
     pub listing: Listing,
@@ -41,6 +49,14 @@ pub struct Listed {
 
 impl Listed {
     pub fn in_words(&self) -> String {
+        format!(
+            "{}, and got {}",
+            self.request_in_words(),
+            entries_in_words(&self.entries)
+        )
+    }
+
+    pub fn request_in_words(&self) -> String {
         let verb = if let Query::Index { .. } = self.listing.query {
             "queried"
         } else {
@@ -48,8 +64,7 @@ impl Listed {
         };
         let query = query_in_words(&self.listing.query);
         let at = self.at_ns as f64 / 1e9;
-        let entries = entries_in_words(&self.entries);
-        format!("{} {verb} {query} at {at:.4} s, and got {entries}", self.who)
+        format!("{} {verb} {query} at {at:.4} s", self.who)
     }
 }
 
@@ -64,6 +79,14 @@ impl Access {
 
     pub fn answer(&self) -> Option<&Answer> {
         self.result.as_ref()?.as_ref().ok()
+    }
+
+    /// Describes why this attempt has no answer.
+    pub fn error_in_words(&self) -> String {
+        match &self.result {
+            Some(Err(failure)) => failure_in_words(failure),
+            _ => NO_RESPONSE.into(),
+        }
     }
 
     /// Returns the value of a put, which may be a tombstone.

@@ -10,6 +10,7 @@ use cartwheel_core::version::Value;
 use cartwheel_core::{Answer, ClientOp, Quorum};
 use cartwheel_riak::content::Content;
 use cartwheel_riak::index::Kind;
+use cartwheel_sim::internal::application::AttemptFailure;
 use cartwheel_sim::trace::data_type_in_words;
 
 const SIBLINGS_MAX: usize = 6;
@@ -99,6 +100,14 @@ pub fn answer_in_words(answer: &Answer) -> String {
     }
 }
 
+pub(super) fn failure_in_words(failure: &AttemptFailure) -> String {
+    match failure {
+        AttemptFailure::Error(error) => error.to_string(),
+        AttemptFailure::Unreachable => "the node is down".into(),
+        AttemptFailure::Disconnected => "the connection broke".into(),
+    }
+}
+
 pub(super) fn query_in_words(query: &Query) -> String {
     match query {
         Query::Buckets { .. } => "the buckets".into(),
@@ -156,7 +165,7 @@ pub fn value_in_words(value: &Value) -> String {
     }
 }
 
-fn bytes_in_words(bytes: &[u8]) -> String {
+pub fn bytes_in_words(bytes: &[u8]) -> String {
     let Ok(text) = std::str::from_utf8(bytes) else {
         return format!("{} bytes", bytes.len());
     };

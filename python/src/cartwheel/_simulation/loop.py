@@ -10,10 +10,11 @@ from contextvars import Context
 from typing import TYPE_CHECKING, Any, NoReturn
 
 from . import clocks
+from .errors import assertion_in
 from .guards import REAL_CONNECTION
 from .patches import Patches, Real, switch
 from .scheduler import HERE, SimulatedThread, Stopped, ns
-from .visits import VISIT, assertion_in, pending_assertion
+from .visits import VISIT, pending_assertion
 
 if TYPE_CHECKING:
     from .run import Run

@@ -7,7 +7,8 @@ holder never gets a turn to release it. With real threads, the wait would have e
 from typing import TYPE_CHECKING
 
 from . import places
-from .visits import VisitState, causes
+from .errors import causes
+from .visits import VisitState
 
 if TYPE_CHECKING:
     from .run import Run

@@ -10,6 +10,7 @@ from typing import Any
 Frames = Iterable[tuple[FrameType, int]]
 """Frames with their line numbers, innermost last."""
 
+_CALLERS_MAX = 4
 _RUNTIME = (os.path.dirname(os.path.dirname(__file__)) + os.sep, "<frozen ")
 _LIBRARIES = (*_RUNTIME, os.path.dirname(os.__file__) + os.sep)
 
@@ -38,7 +39,18 @@ def _last_own(frames: Frames) -> tuple[str, int]:
 
 
 def place(frames: Frames) -> str:
-    file, line = _last_own(frames)
+    return _in_words(*_last_own(frames))
+
+
+def callers(frames: Frames) -> list[str]:
+    """Returns the application's innermost lines, innermost first."""
+    frames = list(frames)
+    lines = [(frame.f_code.co_filename, line) for frame, line in reversed(frames)]
+    own = dict.fromkeys(_in_words(file, line) for file, line in lines if is_own(file))
+    return list(own)[:_CALLERS_MAX] or [place(frames)]
+
+
+def _in_words(file: str, line: int) -> str:
     return text(f"{file.removeprefix(os.getcwd() + os.sep)}:{line}")
 
 

@@ -12,18 +12,21 @@ from functools import partial
 from types import AsyncGeneratorType, GeneratorType
 from typing import TYPE_CHECKING, Any, NoReturn, TypeVar
 
-from .. import App, AsyncClient, Client, Error, Failure, Refused, Visit
+from .. import App, AsyncClient, Client, Error, Failure, Refused, Siblings, Visit
 from .._app import Stream, untested_python
 from .._world import Simulated
 from . import native_locks, places
+from .errors import Trouble, assertion_in, causes, failure_behind, leaves
 from .loop import SharedLoop
 from .scheduler import HERE, Line, Scheduler, SimulatedThread, Stopped, ns
 from .unwinding import Unwinder
-from .visits import VISIT, VisitState, assertion_in, identity_of, is_mistake, worst_of
+from .visits import VISIT, VisitState, identity_of
 from .world import AsyncWorld, World
 
 if TYPE_CHECKING:
     from .session import Session
+
+__tracebackhide__ = True
 
 T = TypeVar("T")
 
@@ -55,7 +58,8 @@ class Run:
         app, self.session = session.app, session
         self.seed: int = start["seed"]
         self.epoch_ns: int = start["epoch_ns"]
-        self.located_ticket: int | None = start.get("locate")
+        self.locates: bool = start.get("locates", False)
+        self.trouble = Trouble()
         self.scheduler = Scheduler(self, session.exchange)
         self.loop = SharedLoop(self)
         self.random = Stream(self.seed)
@@ -196,21 +200,34 @@ class Run:
             self.fail(visit, exception)
         if visit.ending or self.scheduler.has_ended:
             return
-        exception = worst_of(exception)
+        exception, failure = self._judge(visit, exception)
         # The simulator checks requests that nodes reject, but does not see those that the client itself rejects.
-        is_invalid = type(exception) is Refused and visit.last_status < 400 and not self._class.allow_invalid_requests
+        is_invalid = type(failure) is Refused and visit.last_status < 400 and not self._class.allow_invalid_requests
         # A crash also takes down the visits that are waiting for one of its tasks.
         if self._has_crashed and isinstance(exception, asyncio.CancelledError):
-            exception = Stopped().with_traceback(exception.__traceback__)
-        if is_invalid or is_mistake(exception):
+            exception = failure = Stopped().with_traceback(exception.__traceback__)
+        # No error is excused in the check, and the application's own has the better message.
+        if is_invalid or failure is None or (visit.name == "check" and not isinstance(exception, Error | Stopped)):
             self._end(visit, {"failed": self._mistake(visit, exception)})
-        elif not isinstance(exception, Stopped):
-            self._end(visit, {"error": places.text(exception)})
+        elif not isinstance(failure, Stopped):
+            if isinstance(failure, TimeoutError):
+                self.scheduler.steps.append({"met": [visit.client, "timed_out"]})
+            self._end(visit, {"error": places.text(exception if isinstance(exception, Error) else repr(exception))})
         elif visit.id:
             self._end(visit, "crashed")
         else:
             message = "it waits for a task of a visit that has crashed. Use `gather(..., return_exceptions=True)`"
             self._end(visit, {"failed": {**places.mistake(exception), "message": message}})
+
+    def _judge(self, visit: VisitState, exception: BaseException) -> tuple[BaseException, BaseException | None]:
+        """Returns the most serious exception of a group, and the failed request that it reports, if any."""
+        # A later exception never hides a failed assertion.
+        if assertion := assertion_in(exception):
+            return assertion, None
+
+        has_trouble = self.trouble.is_between(visit.began_ns, self.scheduler.now_ns)
+        judged = [(leaf, failure_behind(leaf, excuses_timeout=has_trouble)) for leaf in leaves(exception)]
+        return max(judged, key=lambda pair: (pair[1] is None, isinstance(pair[1], Stopped)))
 
     def _end(self, visit: VisitState, ending: Any) -> None:
         if not visit.ending:
@@ -230,9 +247,9 @@ class Run:
 
     def fail(self, visit: VisitState, exception: BaseException) -> None:
         """Reports an exception from a task, a thread or a callback."""
-        exception = worst_of(exception)
+        exception, failure = self._judge(visit, exception)
         is_excused = visit.ending == "crashed" and not assertion_in(exception)
-        if is_mistake(exception) and not is_excused and not self.scheduler.has_ended:
+        if failure is None and not is_excused and not self.scheduler.has_ended:
             mistake = self._mistake(visit, exception)
             mistake["message"] += f" (in a task or thread that {visit.label} started)"
             self.scheduler.steps.append({"fail": [visit.client, mistake]})
@@ -245,8 +262,10 @@ class Run:
             kinds = [_MET.get(type(error).__name__), "unknown_outcome" if error.may_be_done else None]
             self.scheduler.steps += [{"met": [self.visit.client, kind]} for kind in kinds if kind]
 
-    def _mistake(self, visit: VisitState, exception: BaseException) -> dict[str, str]:
-        mistake = places.mistake(exception)
+    def _mistake(self, visit: VisitState, exception: BaseException) -> dict[str, Any]:
+        mistake: dict[str, Any] = places.mistake(exception)
+        is_self_explanatory = assertion_in(exception) or any(isinstance(cause, Siblings) for cause in causes(exception))
+        mistake["is_unexpected"] = not (is_self_explanatory or isinstance(exception, Error) or visit.name == "check")
         if why := native_locks.complaint(self, visit, exception):
             self.scheduler.end(self.refusal(mistake["place"], why))
         self.session.exceptions[mistake["place"]] = exception
@@ -297,7 +316,10 @@ class Run:
 
     def place(self) -> str:
         """Returns the caller's source location or, if a task only runs library code, where its visit is waiting."""
-        return places.place([*self.visit.frames(), *places.stack(sys._getframe())])
+        return places.place(self.frames())
+
+    def frames(self) -> places.Frames:
+        return [*self.visit.frames(), *places.stack(sys._getframe())]
 
     def refusal(self, place: str, why: str) -> Failure:
         failure = Failure(f"Seed {self.seed} cannot be simulated at {place}: {why}. {untested_python() or ''}".strip())

@@ -8,7 +8,6 @@ import json
 import os
 import tempfile
 import threading
-import traceback
 from collections.abc import Awaitable, Callable, Iterator
 from concurrent.futures import ThreadPoolExecutor
 from contextlib import contextmanager, suppress
@@ -21,9 +20,9 @@ from .. import _escapes
 from .._app import App
 from . import clocks, guards, loop, places, randomness, threads
 from .patches import Patches
+from .pytest_output import Captured
 from .run import Run
 from .scheduler import END, HERE, Line, Stopped
-from .visits import causes
 from .watchdog import TICK_SECONDS, Watchdog
 
 _encode = json.JSONEncoder(separators=(",", ":"), check_circular=False).encode
@@ -72,6 +71,7 @@ class Session:
     """The source locations at which an outside thread tried to use a client on behalf of a visit."""
     exceptions: dict[str, BaseException | None] = field(default_factory=dict)
     """The source locations at which runs failed, each with its last exception."""
+    captured: Captured = field(default_factory=Captured)
 
     def exchange(self, message: Any) -> Line:
         try:
@@ -96,6 +96,7 @@ class Session:
                 line = self.exchange(steps)
                 steps = []
                 continue
+            self.captured.discard_runs()
             run = Run(self, line)
             try:
                 line = self._run(run)
@@ -105,11 +106,19 @@ class Session:
             after_run()
         return line
 
+    def serve_once(self, start: Line) -> None:
+        """Serves one run, and reads no line after its end."""
+        run = Run(self, start)
+        self._run(run)
+        self.output.write(_encode(self._tear_down(run)).encode() + b"\n")
+        self.output.flush()
+
     def collect_garbage(self) -> None:
-        """Runs the finalizers of the runs' objects before real nodes are allowed again, as they may use a client."""
-        for exception in self.exceptions.values():
-            for cause in causes(exception):
-                traceback.clear_frames(cause.__traceback__)
+        """Runs the finalizers of the runs' objects before real nodes are allowed again, as they may use a client.
+
+        That includes the variables in the exceptions' frames, which stay there for a debugger.
+        """
+        _Finalized(self)
         gc.collect()
 
     def _tear_down(self, run: Run) -> list[Any]:
@@ -156,6 +165,17 @@ class Session:
         if isinstance(result, BaseException):
             raise result
         return result
+
+
+class _Finalized:
+    """Turns a session's exceptions into garbage, and takes them back. Python finalizes an object only once."""
+
+    def __init__(self, session: Session) -> None:
+        self._session, self._cycle = session, self
+        self._exceptions, session.exceptions = session.exceptions, {}
+
+    def __del__(self) -> None:
+        self._session.exceptions = self._exceptions
 
 
 async def _awaited(awaitable: Awaitable[None]) -> None:

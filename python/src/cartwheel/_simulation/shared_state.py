@@ -21,28 +21,64 @@ CONNECTIONS = itertools.count()
 """A real connection can change the state of another service."""
 
 _OBJECTS_MAX = 200_000
+_OBJECTS_OF_VARIABLE_MAX = 1_000
+_CODE = (type, ModuleType, FunctionType)
 _PLAIN = {str, bytes, int, float, bool, type(None)}
 _OPAQUE = (Client, AsyncClient, _DataType, Visit, logging.Logger, threading.local, weakref.ref, FrameType)
 
 
 def fingerprint(app: type) -> int | None:
     """Hashes the state that is reachable from `app`. Returns `None` if there are too many objects to inspect."""
-    package = app.__module__.partition(".")[0]
-    todo: list[Any] = [app, CONNECTIONS, *(out for out in (sys.stdout, sys.stderr) if hasattr(out, "getvalue"))]
-    seen: dict[int, object] = {}
+    roots = [app, CONNECTIONS, *(out for out in (sys.stdout, sys.stderr) if hasattr(out, "getvalue"))]
+    facts = _facts(roots, _package_of(app), {}, _OPAQUE, _OBJECTS_MAX)
+    return hash(tuple(facts)) if len(facts) <= _OBJECTS_MAX else None
+
+
+def variables(app: type) -> dict[str, int]:
+    """Hashes each class attribute, global and closure variable that the application's code can reach, by name."""
+    package = _package_of(app)
+    reached: dict[int, object] = {}
+    _facts([app], package, reached, _OPAQUE, _OBJECTS_OF_VARIABLE_MAX * 20)
+
+    hashes = {}
+    for owner in reached.values():
+        for name, value in _variables_of(owner, package):
+            if name not in hashes and not issubclass(type(value), _CODE):
+                hashes[name] = hash(tuple(_facts([value], package, {}, _OPAQUE + _CODE, _OBJECTS_OF_VARIABLE_MAX)))
+    return hashes
+
+
+def _package_of(app: type) -> str:
+    return app.__module__.partition(".")[0]
+
+
+def _facts(
+    todo: list[Any], package: str, seen: dict[int, object], opaque: tuple[type, ...], limit: int
+) -> list[object]:
+    """Describes what is reachable from `todo`, and adds it to `seen`. Stops after `limit` facts."""
     facts: list[object] = []
-    while todo:
-        if len(facts) > _OBJECTS_MAX:
-            return None
+    while todo and len(facts) <= limit:
         value = todo.pop()
         if type(value) in _PLAIN:
             facts.append(repr(value) if type(value) is float or value == -1 else value)
-        elif id(value) not in seen and not issubclass(type(value), _OPAQUE):
+        elif id(value) not in seen and not issubclass(type(value), opaque):
             seen[id(value)] = value
             parts = list(_parts(value, package))
             facts.append((id(type(value)), len(parts)))
             todo += parts
-    return hash(tuple(facts))
+    return facts
+
+
+def _variables_of(owner: Any, package: str) -> Iterator[tuple[str, object]]:
+    kind = type(owner)
+    if kind is FunctionType and _is_of_application(owner.__globals__, package):
+        module = owner.__globals__
+        yield from ((f"{module['__name__']}.{name}", module[name]) for name in _names(owner.__code__) if name in module)
+        for name, cell in zip(owner.__code__.co_freevars, owner.__closure__ or (), strict=True):
+            yield from ((name, value) for value in gc.get_referents(cell))
+    elif issubclass(kind, type | ModuleType) and _parts(owner, package):
+        members = vars(owner).copy().items()
+        yield from ((f"{owner.__name__}.{name}", value) for name, value in members if name[:2] != "__")
 
 
 def filled_caches() -> list[str]:

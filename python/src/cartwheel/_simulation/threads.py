@@ -13,9 +13,10 @@ from queue import SimpleQueue
 from typing import TYPE_CHECKING, Any
 from weakref import WeakSet
 
+from .errors import assertion_in
 from .patches import Patches, Real
 from .scheduler import HERE, outside
-from .visits import VisitState, assertion_in
+from .visits import VisitState
 
 if TYPE_CHECKING:
     from .run import Run

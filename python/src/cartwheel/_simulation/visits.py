@@ -5,7 +5,7 @@ import gc
 import random
 import sys
 import threading
-from collections.abc import Callable, Iterator
+from collections.abc import Callable
 from contextvars import ContextVar
 from dataclasses import dataclass, field
 from functools import partial
@@ -13,10 +13,9 @@ from types import FunctionType
 from typing import Any
 
 from .._app import Stream
-from .._errors import Error, Siblings
 from .._world import SIMULATED, Simulated
 from . import places
-from .scheduler import Stopped, outside
+from .scheduler import outside
 
 
 @dataclass(eq=False, slots=True)
@@ -93,47 +92,3 @@ def pending_assertion(task: asyncio.Task[Any]) -> BaseException | None:
                 return value
         coroutine = coroutine.cr_await
     return None
-
-
-def worst_of(exception: BaseException) -> BaseException:
-    """Returns the most serious exception in a group. A later exception never hides a failed assertion."""
-    return assertion_in(exception) or max(
-        _leaves(exception), key=lambda leaf: (is_mistake(leaf), isinstance(leaf, Stopped))
-    )
-
-
-def assertion_in(exception: BaseException | None) -> BaseException | None:
-    """Returns the failed assertion that `exception` is, contains, or has interrupted."""
-    return next(
-        (cause for cause in causes(exception) if isinstance(cause, AssertionError) or _is_of_pytest(cause)), None
-    )
-
-
-def _is_of_pytest(exception: BaseException) -> bool:
-    """`pytest.fail` and `pytest.raises` do not use `AssertionError`."""
-    return type(exception).__name__ == "Failed" and not isinstance(exception, Exception)
-
-
-def causes(exception: BaseException | None) -> Iterator[BaseException]:
-    """Yields `exception` and all the exceptions that led to it."""
-    todo = [exception]
-    seen: set[int] = set()
-    while todo:
-        if (current := todo.pop()) is not None and id(current) not in seen:
-            seen.add(id(current))
-            yield current
-            todo += [current.__context__, current.__cause__]
-            if isinstance(current, BaseExceptionGroup):
-                todo += reversed(current.exceptions)
-
-
-def is_mistake(exception: BaseException) -> bool:
-    return isinstance(exception, Siblings) or not isinstance(exception, Error | Stopped)
-
-
-def _leaves(exception: BaseException) -> Iterator[BaseException]:
-    if isinstance(exception, BaseExceptionGroup):
-        for member in exception.exceptions:
-            yield from _leaves(member)
-    else:
-        yield exception

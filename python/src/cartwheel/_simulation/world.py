@@ -6,6 +6,7 @@ from typing import TYPE_CHECKING
 
 from .._errors import Broken, TimedOut, Unreachable
 from .._world import PING, Request, Response
+from . import places
 from .scheduler import HERE, Line, ns
 from .visits import VisitState
 
@@ -43,9 +44,21 @@ class _Nodes:
             "body": request.body.decode("latin-1"),
             "timeout_ns": ns(timeout),
         }
-        if ticket == self._run.located_ticket:
-            step["place"] = self._run.place()
+        if self._run.locates:
+            step["places"] = places.callers(self._run.frames())
         self._scheduler.steps.append({"send": step})
+        return ticket
+
+    def _request(
+        self, visit: VisitState, node: int, request: Request, timeout: float, on_reply: Callable[[Line], object]
+    ) -> int:
+        def on_end(line: Line) -> None:
+            has_failed = line["kind"] != "response" or line["status"] >= 500
+            self._run.trouble.on_ended(ticket, self._scheduler.now_ns, has_failed=has_failed)
+            on_reply(line)
+
+        ticket = self._send(visit, node, request, timeout, on_end)
+        self._run.trouble.on_sent(ticket, self._scheduler.now_ns)
         return ticket
 
     def _response(self, visit: VisitState, line: Line, node: int, timeout: float) -> Response:
@@ -70,7 +83,7 @@ class World(_Nodes):
             replies.append(line)
             self._scheduler.ready.append(thread)
 
-        self._send(visit, node, request, timeout, on_reply)
+        self._request(visit, node, request, timeout, on_reply)
         self._scheduler.park()
         return self._response(visit, replies[0], node, timeout)
 
@@ -86,11 +99,12 @@ class AsyncWorld(_Nodes):
             if not reply.done() and not reply.get_loop().is_closed():
                 reply.set_result(line)
 
-        ticket = self._send(visit, node, request, timeout, on_reply)
+        ticket = self._request(visit, node, request, timeout, on_reply)
         try:
             return self._response(visit, await reply, node, timeout)
         finally:
             self._scheduler.abandon(ticket)
+            self._run.trouble.on_ended(ticket, self._scheduler.now_ns, has_failed=True)
 
     async def sleep(self, seconds: float) -> None:
         await asyncio.sleep(seconds)

@@ -67,10 +67,12 @@ impl Inquiry<'_> {
 
         let write = blamed?;
         let proof = self.proof(index, entries)?;
-        Some(Finding::new(
-            write.key(),
-            [listed.in_words(), self.why_unlisted(listed, write), proof],
-        ))
+        let sentences = [listed.in_words(), self.why_unlisted(listed, write), proof];
+        Some(
+            Finding::new(write.key(), sentences)
+                .blaming(listed)
+                .blaming(write.first),
+        )
     }
 
     /// Looks for failed writes that the application has taken for successful.
@@ -126,7 +128,8 @@ impl Inquiry<'_> {
             });
             if let Some(proof) = self.proof(index, entries) {
                 let wrote = format!("{}, {why}", write.first.in_words());
-                findings.push(Finding::new(write.key(), [listed.in_words(), wrote, proof]));
+                findings
+                    .push(Finding::new(write.key(), [listed.in_words(), wrote, proof]).blaming(write.first));
             }
         }
 

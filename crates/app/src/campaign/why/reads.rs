@@ -9,7 +9,7 @@ use cartwheel_core::version::{Actor, Dot, Expiry, Policy, Siblings, Value, Versi
 
 use super::writes::Write;
 use super::{Finding, Inquiry};
-use crate::gateway::Replacement;
+use crate::gateway::{Change, Changes};
 use crate::run::Variation;
 use crate::story::{Access, answer_in_words, value_in_words, value_tokens};
 
@@ -31,12 +31,10 @@ impl<'a> Inquiry<'a> {
             seen: Some(original.context()),
             ..original.clone()
         };
-        let replacement = Replacement {
-            index,
-            result: Ok(answer),
-            after_ns: 0,
-        };
-        self.passes(Variation::Request(replacement))
+        self.passes(Variation::Requests(Changes::from([(
+            read.position,
+            Change::Answer(answer),
+        )])))
     }
 
     /// Looks for a write that was acknowledged before the read started, but is missing from its result.
@@ -60,7 +58,7 @@ impl<'a> Inquiry<'a> {
         }
 
         let wrote = last.first.in_words();
-        let mut finding = Finding::new(&read.key, [read.in_words()]);
+        let mut finding = Finding::new(&read.key, [read.in_words()]).blaming(read);
         finding.say(format!(
             "That read was stale, which is possible unless PR + PW > N: {wrote}, which was acknowledged \
              before the read began. With a fresh response, the run passes"
@@ -171,7 +169,7 @@ impl<'a> Inquiry<'a> {
         let mut finding = Finding::new(&read.key, [read.in_words()]);
         let replacing = self
             .writes_of(&read.key)
-            .find(|write| write.is_applied() && write.replaces(wanted));
+            .find(|write| write.first.at_ns < read.ended_ns && write.is_applied() && write.replaces(wanted));
 
         finding.is_ordinary = wanted.has_unmet_condition() && !wanted.has_taken_effect();
 
@@ -205,6 +203,13 @@ impl<'a> Inquiry<'a> {
         }
 
         finding.say(format!("If the read {proof}, the run passes"));
+        finding.blamed.extend(replacing.map(|write| write.first.into()));
+        if replacing.is_none() {
+            let is_sibling = |other: &&Write<'a>| other.is_among(answer) && other.is_concurrent_with(wanted);
+            let sibling = self.writes_of(&read.key).find(is_sibling);
+            finding = finding.blaming(wanted.first);
+            finding.blamed.extend(sibling.map(|write| write.first.into()));
+        }
         Some(finding)
     }
 

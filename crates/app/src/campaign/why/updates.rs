@@ -81,6 +81,7 @@ impl Inquiry<'_> {
             finding.say(format!("It lacks this change: {}", self.update_in_words(write)));
         }
         finding.say(format!("If the read returns {wanted}, the run passes"));
+        finding.blamed.extend(toggled.map(|write| write.first.into()));
         Some(finding)
     }
 

@@ -54,7 +54,10 @@ pub fn of(accesses: &[Access]) -> Vec<Write<'_>> {
         let Some(answer) = access.answer() else { continue };
         for version in answer.siblings.versions() {
             if let Some(place) = places.get(&(&access.key, version.request))
-                && writes[*place].dots().all(|dot| dot != version.dot)
+                && writes[*place]
+                    .versions
+                    .iter()
+                    .all(|known| known.dot != version.dot)
             {
                 writes[*place].versions.push(version);
             }

@@ -9,7 +9,8 @@ use cartwheel_core::datatype::Op;
 use cartwheel_core::id::{CallId, RequestId};
 use cartwheel_core::internal::{Frozen, Input};
 use cartwheel_core::listing::{Entry, Indexer, Listing, ListingOp, ListingReply, ListingRequest};
-use cartwheel_core::version::Siblings;
+use cartwheel_core::time::WallTime;
+use cartwheel_core::version::{Policy, Siblings};
 use cartwheel_core::{AdminOp, AdminReply, AdminRequest, Answer, ClientError, ClientOp, Key, Quorum, Status};
 
 use super::calls::Call;
@@ -251,6 +252,22 @@ impl Cluster<'_, '_> {
                 state.versions().iter().any(|version| version.request == request)
                     || self.updates_in(key, state).contains(&request)
             })
+    }
+
+    /// Returns what a get would if it reached every disk.
+    #[doc(hidden)]
+    pub fn newest(&self, key: &Key) -> Answer {
+        let status = self.0.nodes.iter().find_map(|process| process.status());
+        let policy = status.map_or(Policy::KeepSiblings, |status| {
+            status.effective_props_of_key(key).policy
+        });
+
+        let mut state = Siblings::default();
+        for process in self.0.nodes.iter() {
+            state = state.merge(process.disk.read(key), policy);
+        }
+        let now = WallTime((EPOCH_NS + self.now_ns()) / 1_000);
+        Answer::new(&state.expired(now), policy, None, Vec::new())
     }
 
     /// Returns what `client` would find if it connected to `node` now.

@@ -1,0 +1,50 @@
+"""Parses the addresses of nodes. No message repeats a part of an address that could be a password."""
+
+import re
+from collections.abc import Iterable
+from urllib.parse import unquote
+
+from urllib3.util import Url, parse_url
+
+_FORMS = "expected HOST:PORT, or a URL such as https://HOST:PORT"
+
+
+def split(nodes: str | Iterable[str]) -> list[str]:
+    """Returns the addresses in a list, or in a string in which commas separate them."""
+    texts = [nodes] if isinstance(nodes, str) else list(nodes)
+    if any("@" in text for text in texts):
+        raise ValueError("a node's address cannot have a user or a password; use `Client.from_url`, or pass `user`")
+    return [node.strip() for text in texts for node in text.strip().rstrip(",").split(",")]
+
+
+def parse(node: str, default_scheme: str) -> Url:
+    try:
+        url = parse_url(node if "://" in node else f"{default_scheme}://{node}")
+    except ValueError:
+        url = None
+    if url and url.scheme in ("http", "https") and url.host and url.path in (None, "/"):
+        return url
+
+    # What follows the host may be a password without its `@`, or a query with one.
+    start = re.match(r"(\w+://)?[\w.-]*(:\d+\b)?", node)
+    shown = start[0] if start else ""
+    raise ValueError(f"node {shown + '...' * (shown != node)!r}; {_FORMS}")
+
+
+def split_url(url: str) -> tuple[list[str], tuple[str, str] | None]:
+    """Returns the nodes, and the user and password, of URLs such as `https://user:password@a:8443,b:8443`."""
+    nodes: list[str] = []
+    logins = set()
+    for one in re.split(r",\s*(?=https?://)", url.strip()):
+        scheme, _, rest = one.partition("://")
+        if scheme not in ("http", "https"):
+            raise ValueError("expected a URL such as https://USER:PASSWORD@HOST:PORT,HOST:PORT")
+        login, _, hosts = rest.rpartition("@")
+        nodes += [f"{scheme}://{host}" for host in split(hosts)]
+        if login:
+            user, _, password = login.partition(":")
+            logins.add((unquote(user), unquote(password)))
+
+    if len(logins) > 1:
+        raise ValueError("the URLs have different users or passwords, but a client has only one")
+    return nodes, logins.pop() if logins else None
