@@ -266,8 +266,17 @@ impl Oracle {
         let node = node.id();
         let facts = found(ViolationKind::Other, node, snapshot.at_ns);
         self.findings.add(Promise::DurableAck, facts, || {
-            let keys = join(&loss.synced, " ");
-            format!("the undamaged disk of {node} was missing synced data at {at}: [{keys}]")
+            if loss.synced.is_empty() {
+                return format!(
+                    "the store of {node} reported at {at} that it had lost synced data, although no fault had \
+                     damaged its disk, and no synced update was missing"
+                );
+            }
+            let keys = join(&loss.synced, ", ");
+            format!(
+                "{node} had reported updates of {keys} as synced, but they were missing at {at}, although no fault \
+                 had damaged its disk"
+            )
         });
     }
 

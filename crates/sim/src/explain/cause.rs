@@ -12,6 +12,7 @@
 //! The last sentence comes from additional runs: [`Suspects`] removes faults and counts the seeds that still
 //! fail.
 
+mod circumstances;
 mod clocks;
 mod copies;
 mod custody;
@@ -326,6 +327,7 @@ impl Cause {
         }
 
         if !is_complete {
+            circumstances::tell(trail, &mut cause);
             // Leave room for at least one quoted event.
             cause.sentences.truncate(CHAIN_MAX - 1);
             last_events::quote(trail, &mut cause);

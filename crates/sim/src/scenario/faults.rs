@@ -1,9 +1,12 @@
 //! The faults that a scenario can inject.
 
+mod traits;
+
 use std::cell::RefCell;
 
 use serde::{Deserialize, Serialize};
 
+pub(crate) use self::traits::Trait;
 use super::count;
 use super::units::{QuorumSpec, Span};
 use crate::util::growing_enum;
@@ -527,26 +530,10 @@ impl Fault {
             // The length of a rolling restart depends on the number of members, so this assumes the worst
             // case.
             Self::RollingRestart { at, .. } => Some((*at, Span::from_ns(u64::MAX))),
-            Self::Pause { .. } | Self::Suspend { .. } | Self::CrashLoop { .. } => self.period(),
-            _ if self.stops_nodes() => self.period(),
+            Self::CrashLoop { .. } => self.period(),
+            _ if self.has(Trait::StopsNodes) || self.has(Trait::Pauses) => self.period(),
             _ => None,
         }
-    }
-
-    /// Returns whether the fault stops its nodes once, and restarts them after `lasts`.
-    pub(crate) fn stops_nodes(&self) -> bool {
-        matches!(
-            self,
-            Self::Crash { .. }
-                | Self::Kill { .. }
-                | Self::Restart { .. }
-                | Self::RestoreDisk { .. }
-                | Self::StartCopy { .. }
-                | Self::WipeDisk { .. }
-                | Self::DamageDisk { .. }
-                | Self::CopyStopped { .. }
-                | Self::RollBack { .. }
-        )
     }
 
     fn period(&self) -> Option<(Span, Span)> {

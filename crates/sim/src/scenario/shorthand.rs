@@ -283,7 +283,8 @@ fn add_request_file_defaults(kind: &str, own: &mut DeTable<'_>) -> Result<(), Ke
 }
 
 /// Removes the cause of `error` if it is a key with a default, a duration in place of a distribution, a
-/// distribution without its parameters, several nodes in place of one, or one in place of several. Returns `false` for any other error.
+/// distribution without its parameters, several nodes in place of one, or one in place of several. Returns `false`
+/// for any other error.
 pub(super) fn try_repair(document: &mut DeTable<'_>, error: &ValueError) -> bool {
     let path = error.path();
     match &error.problem {
@@ -307,7 +308,7 @@ pub(super) fn try_repair(document: &mut DeTable<'_>, error: &ValueError) -> bool
             *value = wrapped(name, DeValue::Table(DeTable::new()));
             true
         }
-        _ if error.message.contains("expected a list")
+        _ if error.message.contains("expected a sequence")
             && NODE_KEYS.iter().any(|key| path.ends_with(&format!(".{key}"))) =>
         {
             let Some(value @ DeValue::Integer(_)) = value_at(document, &path) else {

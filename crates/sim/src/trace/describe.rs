@@ -1,5 +1,6 @@
 //! Human-readable descriptions of messages, updates, events and faults.
 
+mod options;
 mod peer_messages;
 
 use bytes::Bytes;
@@ -134,6 +135,7 @@ pub(crate) fn request(request: &ClientRequest, truth: &Truth) -> (MessageKind, S
     if !is_sloppy {
         fields.push(Field::Strict);
     }
+    fields.extend(options::in_words(&request.op).map(|words| Field::Options(words.into())));
     (kind, text, fields)
 }
 

@@ -44,6 +44,8 @@ pub(crate) enum Field {
     Bytes(u64),
     /// The request allows no fallbacks.
     Strict,
+    /// The options of a request that differ from the defaults, such as `r = 1 and pr = 2`.
+    Options(Box<str>),
     Fence(u64),
     /// The home for which the receiver of a write must store a hint.
     HintFor(NodeId),

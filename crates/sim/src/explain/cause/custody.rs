@@ -10,7 +10,7 @@ use cartwheel_core::version::Dot;
 
 use super::Cause;
 use super::trail::{Event, Trail, hits};
-use crate::scenario::faults::Fault;
+use crate::scenario::faults::{Fault, Trait};
 use crate::trace::fields::UpdateKind;
 use crate::trace::record_change::{DiskChange, Occasion, State};
 use crate::trace::{Lane, MessageKind, request_name};
@@ -189,10 +189,9 @@ impl Custody<'_> {
             return describe_indirect_loss(trail, event, change.occasion, cause);
         };
 
-        let is_plain_stop = matches!(
-            fault.fault(),
-            Some(Fault::Crash { .. } | Fault::PowerCut { .. } | Fault::Kill { .. } | Fault::Restart { .. })
-        );
+        let is_plain_stop = fault.fault().is_some_and(|fault| {
+            (fault.has(Trait::StopsNodes) || fault.has(Trait::StopsCluster)) && !fault.has(Trait::LosesData)
+        });
         let name = cause.blame(fault);
         let was_synced = match change.occasion {
             Occasion::Stop { was_synced } if is_plain_stop => was_synced,
@@ -222,9 +221,7 @@ fn describe_indirect_loss(trail: &Trail, event: &Event, occasion: Occasion, caus
             format!("started over with an empty disk at {at}{after}")
         }
         Occasion::Stop { .. } => {
-            let fault = last_fault(trail, event, |fault| {
-                matches!(fault, Fault::SyncErrors { .. } | Fault::DiskFull { .. })
-            });
+            let fault = last_fault(trail, event, |fault| fault.has(Trait::FailsSyncs));
             let during = cause.blame_with(" during", fault.filter(|fault| fault.lasts_at(event.at_ns)));
             format!("had not synced it yet, and stopped at {at}{during}")
         }
@@ -248,23 +245,11 @@ fn last_fault<'a>(trail: &'a Trail, event: &Event, is_wanted: fn(&Fault) -> bool
 }
 
 fn brings_old_data(fault: &Fault) -> bool {
-    matches!(
-        fault,
-        Fault::RestoreDisk { .. }
-            | Fault::StartCopy { .. }
-            | Fault::CopyBeside { .. }
-            | Fault::RollBack { .. }
-            | Fault::DamageDisk { .. }
-            | Fault::LyingSync { .. }
-    )
+    fault.has(Trait::BringsOldData)
 }
 
-/// Returns whether `fault` can take a node away for good.
 pub fn destroys(fault: &Fault) -> bool {
-    matches!(
-        fault,
-        Fault::Remove { .. } | Fault::Replace { .. } | Fault::Cancel { .. }
-    )
+    fault.has(Trait::DestroysNodes)
 }
 
 /// Groups the nodes that share a predicate: `n1 and n2 lost it; n3 dropped it`. Every predicate must

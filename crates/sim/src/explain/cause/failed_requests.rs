@@ -7,7 +7,7 @@ use cartwheel_core::internal::ClientError;
 
 use super::obstacles::{self, Kind};
 use super::trail::{Event, Trail};
-use super::{Cause, settings};
+use super::{Cause, circumstances, settings};
 use crate::report::percent;
 use crate::scenario::counter::Counter;
 use crate::trace::fields::Error;
@@ -79,7 +79,11 @@ fn describe_attempt<'a>(trail: &'a Trail, sent: &'a Event, cause: &mut Cause) ->
         found.retain(|(_, obstacle)| obstacle.fault.is_some() || matches!(obstacle.kind, Kind::SlowDisk(_)));
     }
     let reasons = if found.is_empty() {
-        "; the recording shows no fault that affected it".into()
+        let replies = match trail.arrival(sent, end) {
+            Some(arrival) => format!(", and {}", circumstances::replies(trail, arrival, end)),
+            None => String::new(),
+        };
+        format!("; the recording shows no fault that affected it{replies}")
     } else {
         format!(": {}", obstacles::describe(&found, cause))
     };
@@ -88,8 +92,9 @@ fn describe_attempt<'a>(trail: &'a Trail, sent: &'a Event, cause: &mut Cause) ->
     cause.tell(
         end,
         format!(
-            "{client} asked {node} for {} at {}, and {result} at {}{reasons}",
+            "{client} asked {node} for {}{} at {}, and {result} at {}{reasons}",
             trail.key(),
+            sent.options(),
             sent.at(),
             end.at()
         ),

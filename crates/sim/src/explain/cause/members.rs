@@ -6,31 +6,16 @@ use cartwheel_core::internal::Event as Note;
 
 use super::Cause;
 use super::trail::{Event, Trail, hits, lane};
-use crate::scenario::faults::Fault;
+use crate::scenario::faults::{Fault, Trait};
 use crate::trace::MessageKind;
 use crate::util::words::{and, counted};
 
 pub fn changes_members(fault: &Fault) -> bool {
-    matches!(
-        fault,
-        Fault::Join { .. }
-            | Fault::Leave { .. }
-            | Fault::Replace { .. }
-            | Fault::Remove { .. }
-            | Fault::Reshare { .. }
-            | Fault::RaiseN { .. }
-            | Fault::Cancel { .. }
-    )
+    fault.has(Trait::ChangesMembers)
 }
 
 pub fn sets_props(fault: &Fault) -> bool {
-    matches!(
-        fault,
-        Fault::SetBucketProps { .. }
-            | Fault::SetProps { .. }
-            | Fault::ResetProps { .. }
-            | Fault::SetQuorums { .. }
-    )
+    fault.has(Trait::SetsProps)
 }
 
 pub fn misplaced(trail: &Trail, violation: &Violation, cause: &mut Cause) -> Option<()> {

@@ -12,7 +12,7 @@ use super::trail::{Event, Store, Trail, hits, lane};
 use super::{Cause, members};
 use crate::report::Traffic;
 use crate::scenario::SlowDisk;
-use crate::scenario::faults::{Fault, Stall};
+use crate::scenario::faults::{Fault, Stall, Trait};
 use crate::trace::fields::Error;
 use crate::trace::recording::StepKind;
 use crate::trace::{Lane, MessageKind};
@@ -356,8 +356,7 @@ pub fn down_or_paused<'a>(trail: &'a Trail, node: Lane, now: &'a Event) -> Optio
         ));
     }
 
-    let pauses =
-        |fault: &Fault| matches!(fault, Fault::Pause { .. } | Fault::Suspend { .. }) && hits(fault, node);
+    let pauses = |fault: &Fault| fault.has(Trait::Pauses) && hits(fault, node);
     let fault = trail.lasting_fault(now, pauses)?;
     Some(Obstacle::new(Kind::Paused, fault, Some(fault)))
 }
@@ -393,13 +392,13 @@ pub fn fault_behind_stop<'a>(trail: &'a Trail, down: &Event, now: &Event) -> Opt
 
     // No fault stopped the node directly, so it may have stopped itself because its disk failed.
     trail.lasting_fault(down, |fault| {
-        matches!(fault, Fault::SyncErrors { .. } | Fault::DiskFull { .. }) && hits(fault, down.lane)
+        fault.has(Trait::FailsSyncs) && hits(fault, down.lane)
     })
 }
 
 fn stops_node(fault: &Fault, node: Lane) -> bool {
-    let stops_all = matches!(fault, Fault::PowerCut { .. } | Fault::RestoreCluster { .. });
-    stops_all || ((fault.stops_nodes() || destroys(fault)) && targets_existing(fault, node))
+    let stops_own = fault.has(Trait::StopsNodes) || destroys(fault);
+    fault.has(Trait::StopsCluster) || (stops_own && targets_existing(fault, node))
 }
 
 /// Like [`hits`], but excludes the joining node of a `replace`.
@@ -578,17 +577,7 @@ pub fn fault_behind_start<'a>(trail: &'a Trail, node: Lane, now: &Event) -> Opti
 
 /// Returns the last fault that forces `node` to refetch its data.
 pub fn fault_behind_recovery<'a>(trail: &'a Trail, node: Lane, now: &Event) -> Option<&'a Event> {
-    let takes_data = |fault: &Fault| {
-        matches!(
-            fault,
-            Fault::WipeDisk { .. }
-                | Fault::RestoreDisk { .. }
-                | Fault::StartCopy { .. }
-                | Fault::DamageDisk { .. }
-                | Fault::RollBack { .. }
-                | Fault::RestoreCluster { .. }
-                | Fault::LyingSync { .. }
-        )
-    };
-    trail.fault(..=now.at_ns, |fault| takes_data(fault) && hits(fault, node))
+    trail.fault(..=now.at_ns, |fault| {
+        fault.has(Trait::ForcesRecovery) && hits(fault, node)
+    })
 }

@@ -295,10 +295,14 @@ pub fn short_quorum(trail: &Trail, violation: &Violation, cause: &mut Cause) -> 
         "acknowledged a write"
     };
     let by = and(answer.quorum());
+    let request = trail.before(answer).find(|event| {
+        event.arrival().is_some() && event.request.is_some() && event.request == answer.request
+    });
+    let options = request.map(Event::options).unwrap_or_default();
     cause.tell(
         answer,
         format!(
-            "{node} {what} of {} at {} on behalf of {by}, but {problem}",
+            "{node} {what} of {}{options} at {} on behalf of {by}, but {problem}",
             trail.key(),
             answer.at()
         ),

@@ -8,7 +8,7 @@ use crate::report::Feature;
 use crate::run::Simulator;
 use crate::scenario::Span;
 use crate::scenario::counter::Counter;
-use crate::scenario::faults::{DiskDamage, Fault};
+use crate::scenario::faults::{DiskDamage, Fault, Trait};
 use crate::streams::Draws;
 use crate::util::node_index::NodeIndex;
 use crate::world::disk::errors::ErrorRate;
@@ -55,12 +55,7 @@ impl Simulator<'_> {
             _ => unreachable!("{} is not a disk fault", fault.name()),
         }
 
-        // These faults take effect only when an operation fails.
-        let waits = matches!(
-            fault,
-            Fault::ReadErrors { .. } | Fault::WriteErrors { .. } | Fault::SyncErrors { .. }
-        );
-        if waits {
+        if fault.has(Trait::FailsAtRandom) {
             Err("no operation on the disk failed while it lasted")
         } else {
             Ok(())

@@ -8,7 +8,7 @@
 use cartwheel_core::Key;
 use cartwheel_core::ring::Ring;
 
-use crate::scenario::faults::Fault;
+use crate::scenario::faults::{Fault, Trait};
 use crate::scenario::file::Scenario;
 use crate::util::node_index::NodeIndex;
 use crate::workload::Clients;
@@ -36,9 +36,7 @@ impl Healing {
     }
 
     pub fn note_possible_loss(&mut self, now_ns: u64, fault: &Fault, after_ns: u64) {
-        if !lossy_nodes(fault).is_empty()
-            || matches!(fault, Fault::RollBack { .. } | Fault::RestoreCluster { .. })
-        {
+        if !lossy_nodes(fault).is_empty() || fault.has(Trait::RollsBack) {
             self.note_loss(now_ns, after_ns);
         }
     }

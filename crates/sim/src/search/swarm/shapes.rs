@@ -5,7 +5,7 @@ use cartwheel_core::Quorum;
 
 use super::cluster::settle;
 use super::{damage, old_copies, pick, tenths};
-use crate::scenario::faults::Fault;
+use crate::scenario::faults::{Fault, Trait};
 use crate::scenario::file::Scenario;
 use crate::scenario::nemesis::NemesisSpec;
 use crate::scenario::{
@@ -45,10 +45,7 @@ pub(super) fn draw(stream: &mut Stream, scenario: &mut Scenario) {
 }
 
 pub(super) fn has_rollback(scenario: &Scenario) -> bool {
-    scenario
-        .fault
-        .iter()
-        .any(|fault| matches!(fault, Fault::RollBack { .. } | Fault::RestoreCluster { .. }))
+    scenario.fault.iter().any(|fault| fault.has(Trait::RollsBack))
 }
 
 /// Sets the number of founding members to `nodes`, and drops the listed faults of all other nodes.

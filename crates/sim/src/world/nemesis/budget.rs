@@ -4,7 +4,7 @@ use std::collections::BTreeSet;
 
 use cartwheel_core::Quorum;
 
-use crate::scenario::faults::{DiskDamage, Fault, Trigger};
+use crate::scenario::faults::{DiskDamage, Fault, Trait, Trigger};
 use crate::scenario::file::Scenario;
 use crate::scenario::{ClusterSpec, QuorumSpec, Span};
 
@@ -78,7 +78,7 @@ impl Budget {
         Self {
             down_max,
             lossy_nodes_max,
-            lossy_nodes: scenario.all_faults().flat_map(lossy_nodes).copied().collect(),
+            lossy_nodes: scenario.all_faults().flat_map(lossy_nodes).collect(),
         }
     }
 
@@ -94,7 +94,7 @@ impl Budget {
 
     /// Returns whether the data loss of `fault` is within the budget. If so, charges its nodes.
     fn try_charge(&mut self, fault: &Fault) -> bool {
-        let nodes: BTreeSet<u32> = fault.parts().iter().flat_map(lossy_nodes).copied().collect();
+        let nodes: BTreeSet<u32> = fault.parts().iter().flat_map(lossy_nodes).collect();
         let waits_for_healing = matches!(fault, Fault::After { event, .. } if *event == Trigger::Healed);
         if !waits_for_healing {
             for node in nodes {
@@ -192,29 +192,19 @@ impl Scenario {
 
 /// Returns the nodes that can lose data through `fault`. A rollback of all nodes returns none, because it is
 /// not a loss that peers could repair.
-pub(crate) fn lossy_nodes(fault: &Fault) -> &[u32] {
+pub(crate) fn lossy_nodes(fault: &Fault) -> Vec<u32> {
     /// A pseudo-node for all damaged blocks. No real node has this number.
-    const ALL_BLOCKS: &[u32] = &[0];
+    const ALL_BLOCKS: u32 = 0;
 
     match fault {
         Fault::DamageDisk {
             what: DiskDamage::Block,
             ..
-        } => ALL_BLOCKS,
-        Fault::WipeDisk { node, .. }
-        | Fault::RestoreDisk { node, .. }
-        | Fault::StartCopy { node, .. }
-        | Fault::CopyBeside { node, .. }
-        | Fault::WipeKey { node, .. }
-        | Fault::CorruptRecord { node, .. }
-        | Fault::LyingSync { node, .. }
-        | Fault::DamageDisk { node, .. }
-        | Fault::Replace { node, .. }
-        | Fault::Remove { node, .. } => std::slice::from_ref(node),
-        Fault::RollBack { nodes, .. }
-        | Fault::RestoreCluster { empty: nodes, .. }
-        | Fault::Cancel { dead: nodes, .. } => nodes,
-        _ => &[],
+        } => vec![ALL_BLOCKS],
+        // The node that takes its place has nothing to lose.
+        Fault::Replace { node, .. } => vec![*node],
+        _ if fault.has(Trait::LosesData) => fault.nodes(),
+        _ => Vec::new(),
     }
 }
 

@@ -3,7 +3,7 @@
 
 use super::{Draw, Nemesis};
 use crate::scenario::Span;
-use crate::scenario::faults::Fault;
+use crate::scenario::faults::{Fault, Trait};
 use crate::scenario::nemesis::FaultKind;
 
 #[derive(Clone, Copy, Debug)]
@@ -33,20 +33,7 @@ impl Nemesis {
     /// Decides whether a follow-up fault hits the same node. Consumes no random numbers if the scenario has
     /// no follow-up faults.
     pub(super) fn plan_follow_up(&mut self, fault: &Fault) {
-        let is_operator_action = matches!(
-            fault,
-            Fault::Join { .. }
-                | Fault::Leave { .. }
-                | Fault::Replace { .. }
-                | Fault::Remove { .. }
-                | Fault::SetProps { .. }
-                | Fault::SetBucketProps { .. }
-                | Fault::SetType { .. }
-                | Fault::Reshare { .. }
-                | Fault::RestoreCluster { .. }
-                | Fault::After { .. }
-        );
-        if is_operator_action {
+        if fault.is_request() || fault.has(Trait::StopsCluster) || matches!(fault, Fault::After { .. }) {
             return;
         }
         let [node] = fault.nodes()[..] else { return };

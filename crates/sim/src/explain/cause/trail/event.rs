@@ -196,6 +196,13 @@ impl Event {
         self.all_fields().any(|field| matches!(field, Field::Strict))
     }
 
+    /// Returns the options of a client's request as the end of a sentence, such as ` with r = 1`.
+    pub fn options(&self) -> String {
+        field!(self, Options)
+            .map(|options| format!(" with {options}"))
+            .unwrap_or_default()
+    }
+
     pub fn update(&self) -> Option<UpdateKind> {
         field!(self, Update).copied()
     }
