@@ -101,3 +101,14 @@ def test_errors_are_plain_text(client, call, message):
     with pytest.raises(cartwheel.Refused) as caught:
         call(client)
     assert str(caught.value) == message
+
+
+def test_text_is_stored_in_the_charset_that_its_type_names(client):
+    client.put("charsets", "k", "é", content_type="text/plain; charset=latin-1", ttl=60.0)
+    found = client.get("charsets", "k")
+    assert (found.value, found.text) == (b"\xe9", "é")
+
+
+def test_a_url_from_a_variable_that_is_not_set_is_refused():
+    with pytest.raises(TypeError, match="is its variable set"):
+        cartwheel.Client.from_url(None)

@@ -91,8 +91,37 @@ def test_an_exception_for_a_failed_request_only_ends_its_visit(handler):
     assert cartwheel.fuzz(app_of(handling(handler)), OUTAGE, 1).errors == {"go": 1}
 
 
-def test_an_error_among_the_arguments_is_a_cause():
-    assert cartwheel.fuzz(app_of(after_handling(SaveFailed)), OUTAGE, 1).errors == {"go": 1}
+class GaveUp(Exception):
+    def __init__(self, last):
+        super().__init__("gave up")
+        self.last = last
+
+
+@pytest.mark.parametrize("exception_of", [SaveFailed, GaveUp, lambda error: SaveFailed("attempts", [error])])
+def test_an_error_that_an_exception_holds_is_its_cause(exception_of):
+    assert cartwheel.fuzz(app_of(after_handling(exception_of)), OUTAGE, 1).errors == {"go": 1}
+
+
+def raising(kind):
+    def handler(error):
+        raise kind
+
+    return handler
+
+
+@pytest.mark.parametrize("kind", [ValueError, KeyError, NotImplementedError])
+def test_a_function_that_rejects_the_call_of_a_handler_fails_the_test(story, kind):
+    assert kind.__name__ in story(handling(raising(kind)))
+
+
+def test_a_framework_may_answer_a_failed_request_with_a_server_error(story):
+    def abort(status):
+        names = {"Abort": type("Abort", (Exception,), {"code": status})}
+        exec(compile("def abort(error): raise Abort", json.__file__, "exec"), names)
+        return names["abort"]
+
+    assert cartwheel.fuzz(app_of(handling(abort(503))), OUTAGE, 1).errors == {"go": 1}
+    assert "Abort" in story(handling(abort(404)))
 
 
 @pytest.mark.parametrize("go", [waits, wraps_its_timeout])

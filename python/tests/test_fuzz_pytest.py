@@ -96,6 +96,18 @@ def test_state_that_outlives_a_run_is_named_instead_of_a_story():
     assert caught.value.file is None and not any(Path("fuzz-failures").iterdir())
 
 
+def test_a_check_that_app_hides_is_reported():
+    class Checks:
+        def check(self, v):
+            pass
+
+    class Mixed(app_of(write), Checks):
+        pass
+
+    with pytest.warns(UserWarning, match="list Checks before App"):
+        cartwheel.fuzz(Mixed, CALM, 1)
+
+
 def test_a_misspelt_check_is_reported():
     with pytest.warns(UserWarning, match="Small.chek is not used by `fuzz`; did you mean `check`"):
         summary = cartwheel.fuzz(app_of(write, chek=lambda self, v: None), CALM, 1)

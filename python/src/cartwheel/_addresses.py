@@ -33,6 +33,9 @@ def parse(node: str, default_scheme: str) -> Url:
 
 def split_url(url: str) -> tuple[list[str], tuple[str, str] | None]:
     """Returns the nodes, and the user and password, of URLs such as `https://user:password@a:8443,b:8443`."""
+    if not isinstance(url, str):
+        raise TypeError(f"the URL must be a string, not {type(url).__name__}; is its variable set?")
+
     nodes: list[str] = []
     logins = set()
     for one in re.split(r",\s*(?=https?://)", url.strip()):

@@ -163,6 +163,10 @@ def warn_of_misspellings(app: type[App]) -> None:
     for hook in vars(App):
         if hook[0] == "_" or hook in own:
             continue
+        for base in app.__mro__[app.__mro__.index(App) + 1 :]:
+            if hook in vars(base):
+                text = f"{base.__name__}.{hook} is not used by `fuzz`; list {base.__name__} before App among the bases"
+                warnings.warn(text, stacklevel=3)
         for name in unused:
             is_close = difflib.SequenceMatcher(None, hook, name.lower()).ratio() >= 0.8
             if is_close or (hook == "check" and name.startswith(_OTHER_NAMES_OF_CHECK)):

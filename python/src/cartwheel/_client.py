@@ -28,7 +28,7 @@ class _BaseClient:
         timeout: Seconds = 30.0,
         attempt_timeout: Seconds | None = None,
         attempts: int = 4,
-        backoff: float = 0.05,
+        backoff: Seconds = 0.05,
         ca_file: File | None = None,
         cert_file: File | None = None,
         key_file: File | None = None,
@@ -38,7 +38,7 @@ class _BaseClient:
     ) -> None:
         names = addresses.split(nodes)
         silence = None if attempt_timeout is None else seconds_of(attempt_timeout)
-        retries = Retries(seconds_of(timeout), silence, attempts, backoff)
+        retries = Retries(seconds_of(timeout), silence, attempts, seconds_of(backoff))
         self._real: RealWorld | None = None
         if _world is None:
             self._real = RealWorld(names, Security(ca_file, cert_file, key_file, user, password))

@@ -119,6 +119,15 @@ class Object:
         return self.contents[0] if self.contents else None
 
 
+def encoded(text: str, content_type: str) -> bytes:
+    """Encodes `text` in the charset that `content_type` names, which readers will use. The default is UTF-8."""
+    charset = _CHARSET.search(content_type)
+    try:
+        return text.encode(charset[1] if charset else "utf-8")
+    except LookupError:
+        return text.encode()
+
+
 def with_metadata_of(found: Object, content: Content) -> Content:
     """Adds the siblings' expiry, and their metadata and index entries under each name that `content` does not set."""
     meta: dict[str, str] = {}

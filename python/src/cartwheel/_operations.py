@@ -13,7 +13,7 @@ from ._errors import ConditionFailed, Denied, Error, QuorumUnmet
 from ._listings import Names, names_of
 from ._messages import PING, Request
 from ._nodes import remember
-from ._objects import Content, Object, Term, header_value, headers_of, object_of, with_metadata_of
+from ._objects import Content, Object, Term, encoded, header_value, headers_of, object_of, with_metadata_of
 from ._options import ReadOptions, Seconds, UpdateOptions, WriteOptions, showing_options
 from ._requests import (
     ESCAPED_NAMES,
@@ -111,6 +111,7 @@ async def put(
     if content_type or meta is not None or indexes is not None:
         content = replace(
             content,
+            value=encoded(value, content_type) if content_type and isinstance(value, str) else content.value,
             content_type=content_type or content.content_type,
             meta=content.meta if meta is None else meta,
             indexes=content.indexes if indexes is None else indexes,

@@ -65,7 +65,7 @@ class Pool:
         # Without Accept-Encoding, a node returns a value in any encoding, and a proxy adds none.
         self._headers = {"Host": host, "User-Agent": "cartwheel-python"}
         if security.user is not None:
-            login = base64.b64encode(f"{security.user}:{security.password}".encode())
+            login = base64.b64encode(f"{security.user}:{security.password}".encode(errors="surrogateescape"))
             self._headers["Authorization"] = f"Basic {login.decode()}"
         self._idle: deque[Connection] = deque(maxlen=CONNECTIONS_MAX)
         self.responded_at = 0.0
@@ -130,6 +130,8 @@ class Pool:
                 on_error.pop_all()
         except OSError as error:
             if type(error) in (ssl.SSLError, ssl.SSLCertVerificationError):
-                raise Denied(f"TLS with {self.name} failed: {error}") from error
+                is_plain = getattr(error, "reason", None) in ("WRONG_VERSION_NUMBER", "RECORD_LAYER_FAILURE")
+                hint = "; that port does not use TLS, so try the node's HTTPS port, or http://" if is_plain else ""
+                raise Denied(f"TLS with {self.name} failed: {error}{hint}") from error
             raise Unreachable(f"{self.name} cannot be reached: {error}") from error
         return connection

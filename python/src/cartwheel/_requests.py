@@ -91,6 +91,8 @@ def _parameter(name: str, value: Any) -> str:
         value = round(min(max(seconds_of(value) * 1000, 1), TIMEOUT_MS_MAX))
     elif name == "ttl" and isinstance(value, timedelta):
         value = ttl_of(value)
+    elif name == "ttl" and isinstance(value, float) and value.is_integer():
+        value = int(value)
     return urlencode({name: str(value).lower() if isinstance(value, bool) else value}, quote_via=quote) + "&"
 
 

@@ -252,7 +252,10 @@ impl Campaign<'_> {
 
         Some(if *follows_error {
             let how = self.subject.advice_on_errors();
-            format!("A request of {who} had failed. If this error only reports that, {how}.")
+            format!(
+                "A request of {who} had failed. If your code took that for a result, such as a missing key, \
+                 that is the bug. If this error only reports the failure, {how}."
+            )
         } else {
             format!(
                 "No request of {who} had failed. If this error is an expected result, catch it in the test."

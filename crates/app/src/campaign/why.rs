@@ -23,7 +23,6 @@ use cartwheel_sim::internal::application::Ticket;
 use cartwheel_sim::internal::cause::Cause;
 use cartwheel_sim::scenario::{AppVisit, FurtherClockKeys, Span};
 
-use self::reads::concurrency_in_words;
 use self::writes::Write;
 use super::verdict::is_same_failure;
 use crate::gateway::Position;
@@ -145,13 +144,7 @@ pub fn explain(
     };
 
     let (clocks, of_clocks) = inquiry.clocks();
-    let circumstances = Vec::from_iter(
-        inquiry
-            .crashes()
-            .into_iter()
-            .chain(inquiry.pauses())
-            .chain(of_clocks),
-    );
+    let circumstances = Vec::from_iter(inquiry.crashes().into_iter().chain(inquiry.pauses()));
 
     let (ordinary, mut findings): (Vec<_>, Vec<_>) = inquiry
         .findings()
@@ -161,10 +154,12 @@ pub fn explain(
         findings = ordinary;
     }
     if findings.is_empty() {
-        findings.push(inquiry.compare_with_serial_run(!circumstances.is_empty()));
+        findings.push(inquiry.compare_with_serial_run(!circumstances.is_empty() || of_clocks.is_some()));
     }
     findings.truncate(FINDINGS_MAX);
     findings.extend(circumstances);
+    // Code that only works with exact clocks is wrong, whichever requests have shown it.
+    findings.splice(..0, of_clocks);
 
     let mut focus = Focus {
         clocks,
@@ -277,6 +272,11 @@ impl<'a> Inquiry<'a> {
             let cause = (others.into_iter().find_map(|index| self.stale_read(index)))
                 .or_else(|| self.wrong_listing(|listed| listed.who != self.who))
                 .or_else(|| self.failed_write())
+                .or_else(|| {
+                    self.own_reads()
+                        .into_iter()
+                        .find_map(|index| self.unmerged_field(index))
+                })
                 .or_else(|| self.race());
             findings.extend(cause);
         }
@@ -414,7 +414,16 @@ impl<'a> Inquiry<'a> {
         let order = "the visits run sequentially on one client, without faults";
 
         let mut finding = Finding::default();
-        match &self.run_serially() {
+        if self.failed.expanded.app_visit.is_empty() && !has_other_explanation {
+            finding.say(
+                "It fails without any visit. Either it is wrong for an empty store, or state outlives a run, \
+                 such as in a file or another database",
+            );
+            return finding;
+        }
+
+        let serial = self.run_serially();
+        match &serial {
             Some(serial) if self.has_passed(serial) => {
                 let reads = self.own_reads().into_iter();
                 let mut findings = Vec::from_iter(reads.filter_map(|index| self.other_result(index, serial)));
@@ -433,6 +442,9 @@ impl<'a> Inquiry<'a> {
 
         if !has_other_explanation {
             finding.say("Cartwheel cannot tell which read or write caused the failure");
+            if serial.is_none() {
+                finding.say("It may have run out of time, so replay the saved case on a quiet machine");
+            }
         }
         finding
     }
@@ -469,7 +481,7 @@ impl<'a> Inquiry<'a> {
         for later in writes().take(SUSPECTS_MAX) {
             let earlier = writes().find(|other| other.index < later.index && other.is_concurrent_with(later));
             if let Some(earlier) = earlier {
-                return Some(concurrency_in_words(earlier, later));
+                return Some(self.concurrency_in_words(earlier, later));
             }
         }
 

@@ -9,6 +9,7 @@ from .scheduler import Stopped, ns
 
 _SLOW_NS = ns(0.1)
 _RAISE = dis.opmap["RAISE_VARARGS"]
+_MISUSES = (ValueError, TypeError, LookupError, AttributeError, NameError, ArithmeticError)
 
 
 class Trouble:
@@ -52,7 +53,17 @@ def _reported_by(exception: BaseException) -> BaseException | None:
         return exception.__cause__
     if exception.__context__ is not None and _is_deliberate(exception, exception.__context__):
         return exception.__context__
-    return next((argument for argument in exception.args if isinstance(argument, BaseException)), None)
+    return next((part for part in _parts_of(exception) if isinstance(part, BaseException)), None)
+
+
+def _parts_of(exception: BaseException) -> Iterator[object]:
+    """Yields the arguments and attributes, and the members of those that are collections."""
+    for part in (*exception.args, *vars(exception).values()):
+        yield part
+        if isinstance(part, dict):
+            yield from part.values()
+        elif isinstance(part, list | tuple):
+            yield from part
 
 
 def _is_deliberate(exception: BaseException, handled: BaseException) -> bool:
@@ -63,8 +74,15 @@ def _is_deliberate(exception: BaseException, handled: BaseException) -> bool:
     if last is None or last.tb_frame.f_code.co_code[last.tb_lasti] != _RAISE:
         return False
 
-    is_in_handler = handled.__traceback__ is not None and handled.__traceback__.tb_frame is last.tb_frame
-    return is_in_handler or places.is_own(last.tb_frame.f_code.co_filename)
+    if isinstance(exception, NotImplementedError):
+        return False
+    if handled.__traceback__ is not None and handled.__traceback__.tb_frame is last.tb_frame:
+        return True
+
+    # A function that the block has called either reports the failure for it, or rejects its arguments.
+    if places.is_own(last.tb_frame.f_code.co_filename):
+        return not (isinstance(exception, _MISUSES) and type(exception).__module__ == "builtins")
+    return any(getattr(exception, name, None) in range(500, 600) for name in ("code", "status_code"))
 
 
 def assertion_in(exception: BaseException | None) -> BaseException | None:

@@ -10,7 +10,7 @@ from typing import Any
 Frames = Iterable[tuple[FrameType, int]]
 """Frames with their line numbers, innermost last."""
 
-_CALLERS_MAX = 4
+_CALLERS_MAX = 6
 _RUNTIME = (os.path.dirname(os.path.dirname(__file__)) + os.sep, "<frozen ")
 _LIBRARIES = (*_RUNTIME, os.path.dirname(os.__file__) + os.sep)
 

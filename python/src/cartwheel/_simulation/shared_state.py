@@ -73,7 +73,8 @@ def _variables_of(owner: Any, package: str) -> Iterator[tuple[str, object]]:
     kind = type(owner)
     if kind is FunctionType and _is_of_application(owner.__globals__, package):
         module = owner.__globals__
-        yield from ((f"{module['__name__']}.{name}", module[name]) for name in _names(owner.__code__) if name in module)
+        prefix = module.get("__name__", "<exec>")
+        yield from ((f"{prefix}.{name}", module[name]) for name in _names(owner.__code__) if name in module)
         for name, cell in zip(owner.__code__.co_freevars, owner.__closure__ or (), strict=True):
             yield from ((name, value) for value in gc.get_referents(cell))
     elif issubclass(kind, type | ModuleType) and _parts(owner, package):

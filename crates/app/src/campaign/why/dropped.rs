@@ -1,9 +1,13 @@
-//! Asks what would have happened if a put had kept a part of the value that it replaced.
+//! Asks what would have happened if a put had kept a part of the value that it replaced, or a merge a part of a
+//! sibling.
+
+use std::collections::BTreeSet;
 
 use cartwheel_core::version::{Expiry, Value, Version};
 use cartwheel_riak::content::{Content, Pair};
-use serde_json::Value as Json;
+use serde_json::{Map, Value as Json, json};
 
+use super::reads::as_siblings;
 use super::what_if::Hypothesis;
 use super::writes::Write;
 use super::{Finding, Inquiry, SUSPECTS_MAX};
@@ -42,6 +46,55 @@ impl<'a> Inquiry<'a> {
                     .collect(),
             )
         })
+    }
+
+    /// Tests whether the code after the read at `index` loses a field when it merges JSON siblings.
+    pub(super) fn unmerged_field(&self, index: usize) -> Option<Finding> {
+        let read = &self.accesses[index];
+        let answer = read.answer()?;
+        let contents = answer
+            .siblings
+            .versions()
+            .iter()
+            .filter_map(|version| content_of(&version.value));
+        let siblings: Vec<(Content, Map<String, Json>)> = contents
+            .map(|content| {
+                serde_json::from_slice(&content.value)
+                    .ok()
+                    .map(|fields| (content, fields))
+            })
+            .collect::<Option<_>>()?;
+
+        let names = BTreeSet::from_iter(siblings.iter().flat_map(|(_, fields)| fields.keys()));
+        for name in names.into_iter().take(SUSPECTS_MAX) {
+            let mut parts = Vec::new();
+            let mut values = Vec::new();
+            for (content, fields) in &siblings {
+                let mut completed = Json::Object(fields.clone());
+                for value in siblings.iter().filter_map(|(_, other)| other.get(name)) {
+                    add_json(&mut completed, json!({ name: value }), None, &mut parts);
+                }
+                values.push(
+                    Content {
+                        value: completed.to_string().into(),
+                        ..content.clone()
+                    }
+                    .to_value(),
+                );
+            }
+
+            if !parts.is_empty()
+                && self.passes_with(index, as_siblings(values.iter(), answer.context().0.latest()))
+            {
+                let name = bytes_in_words(name.as_bytes());
+                let proof = format!(
+                    "If each sibling also has the `{name}` of the others, the run passes. So the code after that \
+                     read must merge them, and loses a part of `{name}`"
+                );
+                return Some(Finding::new(&read.key, [read.in_words(), proof]).blaming(read));
+            }
+        }
+        None
     }
 
     /// Returns the hypothesis that `write` should have kept `part`, if it has dropped any of that.
@@ -187,8 +240,6 @@ fn add_json(new: &mut Json, old: Json, field: Option<&str>, parts: &mut Vec<Stri
 
 #[cfg(test)]
 mod tests {
-    use serde_json::json;
-
     use super::*;
 
     #[test]

@@ -6,7 +6,7 @@ use bytes::Bytes;
 use cartwheel_core::listing::{Entry, Query};
 use cartwheel_core::version::{Siblings, Value};
 
-use super::reads::{as_siblings, concurrency_in_words};
+use super::reads::as_siblings;
 use super::writes::Write;
 use super::{Finding, Inquiry, SUSPECTS_MAX};
 use crate::gateway::entries_of;
@@ -170,7 +170,7 @@ impl Inquiry<'_> {
         } else if let Some(other) = others().find(|other| other.is_concurrent_with(write)) {
             format!(
                 "{}. A query matches every value that is kept",
-                concurrency_in_words(other, write)
+                self.concurrency_in_words(other, write)
             )
         } else if write.has_ttl() {
             format!("{wrote}, with a time to live. It had expired, or the result was stale")

@@ -259,19 +259,37 @@ impl<'a> Inquiry<'a> {
             .filter(|write| write.is_among(read))
             .or_else(|| shown().next())?;
         let other = shown().find(|other| one.is_concurrent_with(other))?;
-        Some(concurrency_in_words(one, other))
+        Some(self.concurrency_in_words(one, other))
     }
 }
 
-pub fn concurrency_in_words(one: &Write<'_>, other: &Write<'_>) -> String {
-    let result = if one.last.keeps_one_value || other.last.keeps_one_value {
-        "and this bucket shows only one"
-    } else {
-        "so the store kept both as siblings"
-    };
-    let one = one.first.in_words();
-    let other = other.first.in_words();
-    format!("{one}, and {other}. Neither had read the other's value, {result}")
+impl Inquiry<'_> {
+    pub(super) fn concurrency_in_words(&self, one: &Write<'_>, other: &Write<'_>) -> String {
+        let result = if one.last.keeps_one_value || other.last.keeps_one_value {
+            "and this bucket shows only one"
+        } else {
+            "so the store kept both as siblings"
+        };
+        let has_read = |reader: &Write<'_>, written: &Write<'_>| {
+            let answers = self.earlier_answers(reader.index);
+            answers.iter().any(|answer| written.is_among(answer))
+        };
+        let reason = match [(other, one), (one, other)]
+            .into_iter()
+            .find(|(reader, written)| has_read(reader, written))
+        {
+            Some((reader, _)) => format!(
+                "{} had read the other value, but did not send the context of that read",
+                reader.first.who
+            ),
+            None => "Neither had read the other's value".to_owned(),
+        };
+        format!(
+            "{}, and {}. {reason}, {result}",
+            one.first.in_words(),
+            other.first.in_words()
+        )
+    }
 }
 
 /// Returns a dot that no node has issued.

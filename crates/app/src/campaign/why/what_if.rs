@@ -2,7 +2,6 @@
 
 use cartwheel_core::{ClientError, UnmetCondition};
 
-use super::reads::concurrency_in_words;
 use super::writes::Write;
 use super::{Finding, Inquiry, SUSPECTS_MAX};
 use crate::gateway::{Change, Changes, Position};
@@ -158,8 +157,13 @@ impl<'a> Inquiry<'a> {
             let mut retries = self.writes.iter().filter(|later| later.is_retry_of(write));
             if let Some(retry) = retries.find(|retry| retry.has_taken_effect()) {
                 let again = retry.first.in_words();
+                let novelty = if retry.key() == write.key() {
+                    "request id"
+                } else {
+                    "key"
+                };
                 finding.say(format!(
-                    "Then {again}. That retry had a new request id, so it took effect too"
+                    "Then {again}. That retry had a new {novelty}, so it took effect too"
                 ));
                 finding = finding.blaming(retry.first);
             }
@@ -191,7 +195,7 @@ impl<'a> Inquiry<'a> {
 
             let who = &write.first.who;
             let mut finding =
-                Finding::new(write.key(), [concurrency_in_words(other, write)]).blaming(write.first);
+                Finding::new(write.key(), [self.concurrency_in_words(other, write)]).blaming(write.first);
             finding.say(format!(
                 "The condition of {who} still held. A node checks it with a read before the write, so it is not \
                  a lock"
