@@ -13,6 +13,7 @@ from pathlib import Path
 from typing import Any
 
 import bulk_etcd
+import bulk_shapes
 from cluster import PB_OFFSET, PORT_STEP
 from programs import BenchmarkError, cartwheel_binary, run, start
 from stopwatch import Stopwatch, fetch, wait_until
@@ -110,6 +111,14 @@ def measure_cartwheel(binary: Path, port: int, keys: int, watch: Stopwatch, fold
     with running_nodes(binary, port) as nodes, watch.measure("import"):
         nodes.command("import", folder / "export.jsonl")
 
+    with dev_cluster([binary], folder / "four", port, "--nodes", 4):
+        node = f"--node=http://127.0.0.1:{port}"
+        run(binary, "import", folder / "export.jsonl", node)
+        run(binary, "cluster", "leave", "n4", node)
+        with watch.measure("one of four nodes leaves, idle"):
+            run(binary, "cluster", "commit", node)
+            run(binary, "cluster", "transfers", "--watch", node)
+
 
 def main() -> None:
     parser = argparse.ArgumentParser(description=__doc__)
@@ -117,9 +126,17 @@ def main() -> None:
     parser.add_argument("--runs", type=int, default=3)
     parser.add_argument("--port", type=int, default=23098)
     parser.add_argument("--etcd", action="store_true", help="also measure etcd, which needs etcd and etcdctl on PATH")
+    parser.add_argument("--only", choices=["moves", "shapes"], help="print only the first table, or only the second")
     args = parser.parse_args()
 
     binary = cartwheel_binary()
+    if args.only != "shapes":
+        measure_moves(binary, args)
+    if args.only != "moves":
+        bulk_shapes.measure(binary, args.port)
+
+
+def measure_moves(binary: Path, args: argparse.Namespace) -> None:
     watch = Stopwatch()
     for _ in range(args.runs):
         if args.etcd:

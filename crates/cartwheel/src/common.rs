@@ -12,5 +12,6 @@ mod lookup;
 pub mod output;
 pub mod provenance;
 pub mod signals;
+pub mod source;
 pub mod survey;
 pub mod table;

@@ -58,10 +58,10 @@ pub enum Command {
     Export(Connected<export::Args>),
     /// Import an export or plain data into a cluster, or roll keys back to a file's values.
     ///
-    /// An export is merged with the existing data. Plain data (CSV or JSON Lines, with the columns `key` and
+    /// An export is merged with the existing data. Plain data (CSV, TSV or JSON Lines, with the columns `key` and
     /// `value`) replaces the values of its keys. Repeating an import makes no siblings.
     ///
-    /// Exit status: 0 if the whole file was imported, 1 on a cluster error, if a key failed or if the file is
+    /// Exit status: 0 if every row was imported or set aside, 1 on a cluster error, if a key failed or if the file is
     /// too recent for a rollback, 2 if the file contains an invalid line.
     Import(Connected<import::Args>),
 }

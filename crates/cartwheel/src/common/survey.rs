@@ -188,7 +188,7 @@ impl GivenAddresses {
 }
 
 /// Runs `tasks` concurrently, and returns their results in the same order.
-async fn join_in_order<T: Send + 'static>(
+pub async fn join_in_order<T: Send + 'static>(
     tasks: impl IntoIterator<Item = impl Future<Output = T> + Send + 'static>,
 ) -> Vec<T> {
     let mut running = JoinSet::new();

@@ -4,6 +4,8 @@ use std::process::ExitCode;
 use std::sync::atomic::Ordering;
 use std::time::{Duration, Instant};
 
+use cartwheel_node::ClusterReport;
+
 use crate::common::client::Client;
 use crate::common::output::{counted, spinner, warn};
 use crate::common::survey::{NodeSurvey, members};
@@ -34,27 +36,67 @@ pub fn finish_listing(client: &Client) -> ExitCode {
     ExitCode::from(MAY_BE_INCOMPLETE)
 }
 
-/// Returns the reasons why a listing could currently miss acknowledged keys. A listing does not query
-/// fallbacks, which may have the only copies.
+/// Returns the reasons why a listing could currently miss acknowledged keys.
 pub async fn doubts_about_listings(client: &Client) -> Vec<String> {
+    wait_for_hints(client).await.1
+}
+
+/// Waits for hints to be delivered, since fallbacks may have the only copies of a key, and are not read. Returns
+/// the members, and the reasons why hints may remain.
+pub async fn wait_for_hints(client: &Client) -> (Vec<NodeSurvey>, Vec<String>) {
     let began = Instant::now();
     let bar = spinner("waiting for hints to be delivered");
     loop {
         let nodes = match members(client).await {
             Ok(nodes) => nodes,
-            Err(why) => return vec![format!("cannot query the members for hints ({why})")],
+            Err(why) => {
+                return (
+                    Vec::new(),
+                    vec![format!("cannot query the members for hints ({why})")],
+                );
+            }
         };
 
         let mut doubts = pending_hints(&nodes);
         if doubts.is_empty() || began.elapsed() > HINT_WAIT_MAX {
-            let silent = nodes.iter().filter(|node| node.report.is_none());
-            doubts.extend(silent.map(|node| format!("{} did not report whether it has hints", node.name)));
-            return doubts;
+            for NodeSurvey { name, report, .. } in &nodes {
+                match report {
+                    None => doubts.push(format!("{name} did not report whether it has hints")),
+                    Some(report) if !report.serves => doubts.push(format!("{name} is not serving")),
+                    Some(_) => {}
+                }
+            }
+            return (nodes, doubts);
         }
 
         bar.tick();
         tokio::time::sleep(POLL_INTERVAL).await;
     }
+}
+
+/// Returns the reasons why the cluster itself may lack acknowledged keys.
+pub fn of_lost_data(cluster: &ClusterReport, nodes: &[NodeSurvey]) -> Vec<String> {
+    let mut doubts = Vec::new();
+    if let Some(lost) = cluster.lost_partitions.as_ref().filter(|lost| !lost.is_empty()) {
+        let partitions = counted(lost.len(), "partition");
+        doubts.push(format!(
+            "the cluster has lost data of {partitions}; see `cartwheel cluster status`"
+        ));
+    }
+
+    let has_single_copies = cluster.ring.lowest_n_val.unwrap_or(cluster.ring.n) == 1;
+    for NodeSurvey { name, report, .. } in nodes {
+        if has_single_copies
+            && report
+                .as_ref()
+                .is_some_and(|report| !report.quarantined.is_empty())
+        {
+            doubts.push(format!(
+                "{name} has set a data directory aside, and some keys have only one copy"
+            ));
+        }
+    }
+    doubts
 }
 
 /// Returns a warning for each member whose deletes an `import --undelete` could not see.
@@ -77,15 +119,27 @@ pub async fn unseen_deletes(client: &Client) -> Vec<String> {
 }
 
 fn pending_hints(nodes: &[NodeSurvey]) -> Vec<String> {
+    // A member that does not serve gets no hints, and is a doubt of its own.
+    let serves = |name: &String| {
+        let mut reports = nodes
+            .iter()
+            .filter(|node| node.name == *name)
+            .filter_map(|node| node.report.as_ref());
+        reports.any(|report| report.serves)
+    };
+
     let mut pending = Vec::new();
     for NodeSurvey { name, report, .. } in nodes {
         let Some(report) = report else { continue };
         for hint in &report.hints {
-            // A listing does not query a replica that is down.
-            if hint.keys > 0 && !report.down.contains(&hint.home) {
+            let is_gone = nodes.iter().all(|node| node.name != hint.home);
+            if hint.keys > 0 && (is_gone || serves(&hint.home)) {
                 let hints = counted(hint.keys as usize, "hint");
                 pending.push(format!("{name} has {hints} for {}", hint.home));
             }
+        }
+        if report.serves && !report.hints_idle && report.hints.is_empty() {
+            pending.push(format!("{name} has not yet checked whether it has hints"));
         }
     }
     pending

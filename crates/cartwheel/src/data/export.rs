@@ -1,26 +1,36 @@
 //! `cartwheel export` writes buckets to a file.
 
-use std::collections::HashSet;
+mod plan;
+mod ranges;
+
+use std::collections::{BTreeMap, BTreeSet};
 use std::path::PathBuf;
 use std::process::ExitCode;
 
 use anyhow::{Context, Result, anyhow, bail};
+use bytes::Bytes;
+use cartwheel_bulk::distinct::DistinctBuckets;
 use cartwheel_bulk::input::is_standard_stream;
 use cartwheel_bulk::plain::Format;
 use cartwheel_core::Key;
-use cartwheel_node::data::{KeyLine, PropsLine, UserBytes};
+use cartwheel_core::id::NodeId;
+use cartwheel_node::data::{KeyLine, PageRequest, PropsLine, UserBytes};
 use indicatif::{HumanBytes, ProgressBar};
 use serde::Serialize;
 
 use super::doubts;
 use super::export_file::{CopyTimes, Times, Writer, last_written_us};
 use super::from_backup::MergedBackup;
-use super::names::{NameArgs, Reading, bucket_name, name};
-use super::pages::{self, Scope};
+use super::names::{NameArgs, Reading, name};
+use super::pages::{self, Pages, Scope};
 use crate::common::client::Client;
 use crate::common::duration::{date, now_ms};
-use crate::common::output::{counted, print_line, print_progress, spinner, to_json};
+use crate::common::output::{counted, print_line, print_progress, spinner, to_json, warn};
 use crate::common::signals::stop_signal;
+use crate::common::survey::NodeSurvey;
+
+/// Listing a bucket costs about as much as reading this much of a node's disk.
+const BYTES_PER_LISTING: u64 = 256 << 10;
 
 #[derive(clap::Args)]
 #[group(skip)]
@@ -43,9 +53,12 @@ pub struct Args {
     /// How to interpret names. By default a name is literal, unless only its printed interpretation exists.
     #[arg(long, value_name = "HOW")]
     names: Option<Reading>,
-    /// Replace the file if it exists, which is also the default.
-    #[arg(long = "force")]
-    _force: bool,
+    /// Sort all keys by type, bucket and name. This is slower, especially with many buckets.
+    #[arg(long, conflicts_with = "from_backup")]
+    sorted: bool,
+    /// Keep no copy of an existing file, even if the new export may lack keys.
+    #[arg(long)]
+    force: bool,
 }
 
 #[derive(Default, Serialize)]
@@ -60,6 +73,9 @@ struct Exported {
     warnings: Vec<String>,
     #[serde(skip_serializing_if = "Option::is_none")]
     backup: Option<CopyTimes>,
+    /// Where the file that a doubtful export has replaced is now.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    previous: Option<String>,
 }
 
 impl Exported {
@@ -92,6 +108,12 @@ pub async fn run(client: Option<&Client>, file: Writer, args: &Args, json: bool)
         export(client, args, file).await?
     };
     doubts::warn_of_missed_keys(&exported.warnings);
+    if let Some(previous) = &exported.previous {
+        warn(&format!(
+            "the earlier {} is kept as {previous}",
+            args.file.display()
+        ));
+    }
 
     let text = if json { to_json(&exported) } else { exported.text() };
     let is_output_taken = is_standard_stream(&args.file) || args.file.as_os_str() == "/dev/stdout";
@@ -112,7 +134,9 @@ async fn export(client: Option<&Client>, args: &Args, file: Writer) -> Result<Ex
     let mut export = Export {
         file,
         bar: spinner("{human_pos} keys exported{msg}"),
-        buckets: HashSet::new(),
+        keys: 0,
+        buckets: DistinctBuckets::default(),
+        written_until: Bytes::new(),
         props: Vec::new(),
         backup: None,
         times: Times::default(),
@@ -123,14 +147,14 @@ async fn export(client: Option<&Client>, args: &Args, file: Writer) -> Result<Ex
     };
 
     let (scope, warnings) = match client {
-        Some(client) => export.read_cluster(client, &names, args.bucket.as_ref()).await?,
+        Some(client) => export.read_cluster(client, &names, args).await?,
         None => {
             let backup = MergedBackup::open(&args.from_backup)?;
             export.read_backup(backup, &names, args.bucket.as_ref()).await?
         }
     };
 
-    let keys = export.bar.position();
+    let keys = export.keys;
     let types = export.props.iter().filter(|line| line.bucket.is_none()).count();
     let has_bucket_props = export.props.len() > types;
     if let Some(bucket) = scope.only_bucket()
@@ -150,14 +174,15 @@ async fn export(client: Option<&Client>, args: &Args, file: Writer) -> Result<Ex
     } else {
         0
     };
-    let bytes = export.file.finish(keys, &export.times)?;
+    let (bytes, previous) = export.file.finish(keys, &export.times, &warnings, args.force)?;
     Ok(Exported {
         keys,
-        buckets: export.buckets.len(),
+        buckets: export.buckets.count(),
         types: types_written,
         bytes,
         warnings,
         backup: export.backup,
+        previous: previous.map(|path| path.display().to_string()),
     })
 }
 
@@ -173,10 +198,11 @@ fn check_backup_has_type(scope: &Scope, props: &[PropsLine]) -> Result<()> {
 
 struct Export {
     file: Writer,
-    /// Also counts the keys.
     bar: ProgressBar,
-    /// The type and name of each bucket that has had a key.
-    buckets: HashSet<[UserBytes; 2]>,
+    keys: u64,
+    buckets: DistinctBuckets,
+    /// The disk key up to which all keys are in the file.
+    written_until: Bytes,
     props: Vec<PropsLine>,
     backup: Option<CopyTimes>,
     times: Times,
@@ -188,9 +214,9 @@ impl Export {
         &mut self,
         client: &Client,
         names: &NameArgs,
-        bucket: Option<&UserBytes>,
+        args: &Args,
     ) -> Result<(Scope, Vec<String>)> {
-        let scope = match bucket {
+        let scope = match &args.bucket {
             Some(name) => Scope::from(names.find_bucket(client, name).await),
             None => Scope {
                 bucket_type: names.find_type(client).await,
@@ -199,24 +225,65 @@ impl Export {
         };
 
         let props = client.props().await?;
-        let mut warnings = doubts::doubts_about_listings(client).await;
-        self.begin(&client.cluster().await?.cluster, &scope, props)?;
+        let (nodes, mut warnings) = doubts::wait_for_hints(client).await;
+        let cluster = client.cluster().await?;
+        warnings.extend(doubts::of_lost_data(&cluster, &nodes));
+        self.begin(&cluster.cluster, &scope, props)?;
 
-        for bucket in pages::buckets(client, &scope).await? {
+        let is_done = !args.sorted
+            && are_ranges_cheaper(client, &scope, &nodes).await?
+            && self
+                .read_ranges(clients_of(client, &nodes), &self.types(&scope))
+                .await?;
+        if !is_done {
+            self.read_listings(client, &scope).await?;
+        }
+        self.times.copied_until_ms = Some(now_ms());
+
+        warnings.extend(doubts::of_partial_listings(client));
+        match client.cluster().await {
+            Ok(later) if later.lost_partitions == cluster.lost_partitions => {}
+            Ok(later) => warnings.extend(doubts::of_lost_data(&later, &[])),
+            Err(why) => warnings.push(format!("cannot check whether data was lost meanwhile ({why})")),
+        }
+        Ok((scope, warnings))
+    }
+
+    /// Returns the bucket types within `scope` that can have keys.
+    fn types(&self, scope: &Scope) -> BTreeSet<Vec<u8>> {
+        let active = self.props.iter().filter(|line| line.active == Some(true));
+        let names = active
+            .map(|line| line.bucket_type.0.clone())
+            .chain([Key::DEFAULT_TYPE.to_vec()]);
+        names.filter(|name| scope.contains(name, None)).collect()
+    }
+
+    /// Exports the keys that are not in the file yet, with a listing for each bucket and a get for each key.
+    async fn read_listings(&mut self, client: &Client, scope: &Scope) -> Result<()> {
+        for bucket in pages::buckets(client, scope).await? {
             let mut pages = pages::prefetch_export(client.clone(), bucket.request());
             while let Some(lines) = pages.recv().await.context("the requests have stopped")?? {
                 for line in lines {
-                    self.add(line)?;
+                    if !self.has_written(&line) {
+                        self.add(&line)?;
+                    }
                 }
-                let name = bucket_name(&bucket.bucket_type, &bucket.name);
-                self.bar
-                    .set_message(format!(", {}, at {name}", HumanBytes(self.file.bytes)));
+                self.show_progress(0, &bucket.to_string());
             }
         }
+        Ok(())
+    }
 
-        self.times.copied_until_ms = Some(now_ms());
-        warnings.extend(doubts::of_partial_listings(client));
-        Ok((scope, warnings))
+    fn has_written(&self, line: &KeyLine) -> bool {
+        let key = || Key::typed(&line.bucket_type.0, &line.bucket.0, &line.key.0);
+        !self.written_until.is_empty() && cartwheel_wire::encode_key(&key()) <= self.written_until
+    }
+
+    /// Shows the keys so far, of which some are `unwritten`.
+    fn show_progress(&self, unwritten: usize, place: &str) {
+        self.bar.set_position(self.keys + unwritten as u64);
+        self.bar
+            .set_message(format!(", {}, at {place}", HumanBytes(self.file.bytes)));
     }
 
     /// Like [`Self::read_cluster`], for a backup.
@@ -246,7 +313,8 @@ impl Export {
         while let Some((key, state)) = backup.next()? {
             if scope.contains(key.bucket_type(), Some(key.bucket())) {
                 if state.is_found() {
-                    self.add(KeyLine::encode(&key, state)?)?;
+                    self.add(&KeyLine::encode(&key, state)?)?;
+                    self.bar.inc(1);
                 } else {
                     self.times.last_deleted_us =
                         self.times.last_deleted_us.max(Some(last_written_us(&state)));
@@ -272,10 +340,45 @@ impl Export {
         self.file.begin(cluster, scope, self.backup, &self.props)
     }
 
-    fn add(&mut self, line: KeyLine) -> Result<()> {
-        self.file.write_key(&line)?;
-        self.buckets.insert([line.bucket_type, line.bucket]);
-        self.bar.inc(1);
+    fn add(&mut self, line: &KeyLine) -> Result<()> {
+        self.file.write_key(line)?;
+        self.count(&line.bucket_type.0, &line.bucket.0);
         Ok(())
     }
+
+    fn count(&mut self, bucket_type: &[u8], bucket: &[u8]) {
+        self.keys += 1;
+        self.buckets.add(bucket_type, bucket);
+    }
+}
+
+fn clients_of(client: &Client, nodes: &[NodeSurvey]) -> BTreeMap<NodeId, Client> {
+    let reachable = nodes
+        .iter()
+        .filter_map(|node| Some((NodeId::from_name(&node.name), node.client(client).ok()?)));
+    reachable.collect()
+}
+
+/// Returns whether to read all of the cluster's records, rather than list each bucket within `scope`.
+async fn are_ranges_cheaper(client: &Client, scope: &Scope, nodes: &[NodeSurvey]) -> Result<bool> {
+    let Some(bucket_type) = &scope.bucket_type else {
+        return Ok(true);
+    };
+    if scope.bucket.is_some() {
+        return Ok(false);
+    }
+
+    let disks = nodes
+        .iter()
+        .filter_map(|node| node.report.as_ref()?.disk.as_ref());
+    let bytes: u64 = disks.filter_map(|disk| disk.data_bytes).sum();
+    let mut buckets = 0;
+    let mut pages = Pages::new(client, "buckets", PageRequest::first(bucket_type.clone(), None));
+    while let Some(names) = pages.next::<Vec<UserBytes>>().await? {
+        buckets += names.len() as u64;
+        if buckets * BYTES_PER_LISTING > bytes {
+            return Ok(true);
+        }
+    }
+    Ok(false)
 }

@@ -1,10 +1,13 @@
 //! The export file format. Each line is a JSON object: first the header, then the properties, then the keys,
 //! and finally the key count.
 
-use std::fs::File;
+use std::ffi::OsString;
+use std::fs::{self, File};
 use std::io::{self, BufWriter, Write};
 use std::os::fd::AsFd;
+use std::os::unix::fs::FileExt;
 use std::path::{Path, PathBuf};
+use std::time::{Duration, UNIX_EPOCH};
 
 use anyhow::{Result, anyhow, bail, ensure};
 use cartwheel_bulk::input::{Input, is_standard_stream, json_error};
@@ -17,7 +20,7 @@ use serde_json::{Value, json};
 use tempfile::TempPath;
 
 use super::pages::Scope;
-use crate::common::duration::moment_us;
+use crate::common::duration::{date, moment_us};
 use crate::common::files::{
     Readers, cannot_write, check_format, directory, is_replaceable, open_in_place, resolve_links,
     temporary_for,
@@ -144,30 +147,91 @@ impl Writer {
         self.write_bytes(b"\n")
     }
 
-    fn write_bytes(&mut self, bytes: &[u8]) -> Result<()> {
+    pub fn write_bytes(&mut self, bytes: &[u8]) -> Result<()> {
         self.bytes += bytes.len() as u64;
         self.out
             .write_all(bytes)
             .map_err(|error| cannot_write(&self.path, &error))
     }
 
-    /// Writes the trailer, makes the file durable, and returns its size.
-    pub fn finish(mut self, keys: u64, times: &Times) -> Result<u64> {
-        self.write_export_line(&json!({ "exported_keys": keys, "times": times }))?;
-        self.persist().map_err(|error| cannot_write(&self.path, &error))?;
-        Ok(self.bytes)
+    /// Writes the trailer, and makes the file durable. Returns its size, and where the file that it replaces is
+    /// kept if there are `doubts` and no `force`.
+    pub fn finish(
+        mut self,
+        keys: u64,
+        times: &Times,
+        doubts: &[String],
+        force: bool,
+    ) -> Result<(u64, Option<PathBuf>)> {
+        let mut trailer = json!({ "exported_keys": keys, "times": times });
+        if !doubts.is_empty() {
+            trailer["doubts"] = json!(doubts);
+        }
+        self.write_export_line(&trailer)?;
+
+        let keeps_previous = !doubts.is_empty() && !force;
+        let previous = self
+            .persist(keeps_previous)
+            .map_err(|error| cannot_write(&self.path, &error))?;
+        Ok((self.bytes, previous))
     }
 
-    fn persist(&mut self) -> io::Result<()> {
+    fn persist(&mut self, keeps_previous: bool) -> io::Result<Option<PathBuf>> {
         self.out.flush()?;
         let Some(temporary) = self.temporary.take() else {
-            return Ok(());
+            return Ok(None);
         };
-
         self.out.get_ref().sync_all()?;
+
         let path = resolve_links(&self.path);
+        let previous = if keeps_previous && may_be_complete(&path) {
+            Some(keep_under_dated_name(&path)?)
+        } else {
+            None
+        };
         temporary.persist(&path)?;
-        File::open(directory(&path))?.sync_all()
+        File::open(directory(&path))?.sync_all()?;
+        Ok(previous)
+    }
+}
+
+/// Returns whether there is a file at `path` that does not end with a trailer that has doubts.
+fn may_be_complete(path: &Path) -> bool {
+    const TRAILER_BYTES_MAX: u64 = 64 << 10;
+
+    let size = fs::metadata(path).map_or(0, |file| file.len());
+    let mut end = vec![0; size.min(TRAILER_BYTES_MAX) as usize];
+    _ = File::open(path).and_then(|file| file.read_exact_at(&mut end, size - size.min(TRAILER_BYTES_MAX)));
+
+    let last_line = end
+        .trim_ascii_end()
+        .rsplit(|byte| *byte == b'\n')
+        .next()
+        .unwrap_or_default();
+    let trailer: Value = serde_json::from_slice(last_line).unwrap_or_default();
+    size > 0 && (trailer.get("exported_keys").is_none() || trailer.get("doubts").is_none())
+}
+
+/// Gives `shop.jsonl` a second name such as `shop.20261128T093000Z.jsonl`, from the time at which it was written.
+fn keep_under_dated_name(path: &Path) -> io::Result<PathBuf> {
+    let mut written = fs::metadata(path)?
+        .modified()?
+        .duration_since(UNIX_EPOCH)
+        .unwrap_or_default();
+    loop {
+        let mut extension = OsString::from(date(written.as_millis() as u64).replace(['-', ':'], ""));
+        if let Some(own) = path.extension() {
+            extension.push(".");
+            extension.push(own);
+        }
+
+        let dated = path.with_extension(extension);
+        if fs::symlink_metadata(&dated).is_err() {
+            // Not every file system has hard links.
+            fs::hard_link(path, &dated).or_else(|_| fs::rename(path, &dated))?;
+            return Ok(dated);
+        }
+        written += Duration::from_secs(1);
     }
 }
 
@@ -182,6 +246,8 @@ pub struct Reader {
     pub scopes: Vec<Scope>,
     /// The latest times of the exports that have been read to their end.
     pub times: Times,
+    /// Why those exports may lack keys.
+    pub doubts: Vec<String>,
     /// When the current export began.
     began_ms: Option<u64>,
     /// The number of keys since the header, or `None` if a header must come next. Exports can be
@@ -195,6 +261,7 @@ impl Reader {
             input,
             scopes: Vec::new(),
             times: Times::default(),
+            doubts: Vec::new(),
             began_ms: None,
             keys: None,
         }
@@ -248,6 +315,8 @@ impl Reader {
                 "`exported_keys` is {exported}, but there were {keys}; correct it if you have edited the file"
             );
             self.add_times(&value);
+            self.doubts
+                .extend(Vec::<String>::deserialize(&value["doubts"]).unwrap_or_default());
             return Ok(None);
         }
 

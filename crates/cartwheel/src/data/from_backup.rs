@@ -88,13 +88,14 @@ pub fn check_paths(backup: &Path, output: &Path) -> Result<()> {
     Ok(())
 }
 
-fn default_props(cluster: &Cluster, manifest: Option<&Manifest>) -> EffectiveProps {
+/// Returns the properties of buckets that have none, as far as they decide what an export contains.
+pub fn default_props(cluster: &Cluster, riak_defaults: bool) -> EffectiveProps {
     // The properties do not depend on the node, so any ID will do.
     let mut defaults = EffectiveProps {
         n: cluster.n,
         ..Config::new(NodeId(0), cluster.ring.clone()).effective_props()
     };
-    if manifest.is_some_and(|manifest| manifest.riak_defaults) {
+    if riak_defaults {
         defaults.policy = Policy::OneValue;
     }
     defaults
@@ -138,7 +139,8 @@ impl MergedBackup {
 
         let (cluster_name, cluster) = merged.context("no backup was given")?;
         let manifest = Manifest::read(&dirs[0])?;
-        let defaults = default_props(&cluster, manifest.as_ref());
+        let riak_defaults = manifest.as_ref().is_some_and(|manifest| manifest.riak_defaults);
+        let defaults = default_props(&cluster, riak_defaults);
 
         let now = WallTime(now_ms() * 1_000);
         Ok(Self {

@@ -1,24 +1,26 @@
 //! `cartwheel import` merges an export into a cluster, loads plain data, or rolls keys back to a file's values.
-//! It stops at the first invalid line, after importing all earlier lines.
+//! Without `--rejects`, it stops at the first invalid line, after importing all earlier lines.
 
 mod batch;
 mod props;
+mod rejects;
 mod rollback;
 mod summary;
 mod window;
 
-use std::collections::{BTreeSet, HashSet};
+use std::collections::{BTreeSet, HashMap, HashSet};
 use std::hash::{BuildHasher, RandomState};
 use std::path::PathBuf;
 use std::process::ExitCode;
 
 use anyhow::{Error, Result, anyhow};
 use cartwheel_bulk::input::Input;
-use cartwheel_bulk::plain::{self, Columns, Format};
+use cartwheel_bulk::plain::{self, Format, Options, Parsed};
 use cartwheel_node::data::{KEYS_PER_REQUEST_MAX, KeyLine, ReplaceOutcome, UserBytes, Window};
 use indicatif::ProgressBar;
 
-use self::batch::SentBatch;
+use self::batch::{Origin, SentBatch};
+use self::rejects::Rejects;
 use self::summary::{ListedKey, Replacing, Summary};
 use self::window::Period;
 use super::export_file::{self, Line};
@@ -36,11 +38,8 @@ const BATCH_BYTES_MAX: usize = 2 << 20;
 #[derive(clap::Args)]
 #[group(skip)]
 pub struct Args {
-    /// File written by `cartwheel export`, plain CSV or JSON Lines, or `-` for standard input.
+    /// File written by `cartwheel export`, plain CSV, TSV or JSON Lines, or `-` for standard input.
     pub file: PathBuf,
-    /// Format of the file. By default it is detected.
-    #[arg(long)]
-    format: Option<Format>,
     /// Also restore keys that were deleted from this cluster since the export.
     ///
     /// By default they stay deleted, as long as the cluster still has their tombstones. With --rollback, this
@@ -67,8 +66,13 @@ pub struct Args {
     bucket: Option<UserBytes>,
     #[command(flatten, next_help_heading = "Plain data")]
     names: NameArgs,
+    /// Write invalid rows to this file and go on, instead of stopping at the first.
+    ///
+    /// The file has the header and the rows as they were, so you can correct and import it.
+    #[arg(long, value_name = "FILE", help_heading = "Plain data")]
+    rejects: Option<PathBuf>,
     #[command(flatten)]
-    columns: Columns,
+    options: Options,
 }
 
 impl Args {
@@ -107,16 +111,12 @@ impl File {
             return refuse("--type needs --bucket");
         }
 
-        let is_plain =
-            args.bucket.is_some() || args.columns.key_column.is_some() || args.columns.value_column.is_some();
-        let format = input
-            .detect_format(args.format, is_plain)
-            .map_err(Stop::BadInput)?;
-        match format {
-            Format::Export if is_plain => refuse(
-                "the file is an export, but --bucket and the columns are for plain data; select with \
-                 `export --bucket`",
-            ),
+        let is_plain = args.bucket.is_some() || args.rejects.is_some();
+        match args
+            .options
+            .prepare(&mut input, is_plain)
+            .map_err(Stop::BadInput)?
+        {
             Format::Export if args.dry_run && !args.rollback => {
                 refuse("--dry-run needs --rollback or plain data")
             }
@@ -131,7 +131,7 @@ impl File {
                         bucket_type: bucket.bucket_type.0,
                         name: bucket.name.0,
                     });
-                let reader = plain::Reader::new(input, format, args.columns.clone(), bucket, props);
+                let reader = plain::Reader::new(input, format, args.options.clone(), bucket, props);
                 Ok(Self::Plain(Box::new(reader.map_err(Stop::BadInput)?)))
             }
         }
@@ -143,13 +143,6 @@ impl File {
             Self::Plain(reader) => &reader.input,
         }
     }
-
-    fn next(&mut self) -> Result<Option<Line>> {
-        match self {
-            Self::Export(reader) => reader.next(),
-            Self::Plain(reader) => Ok(reader.next_key()?.map(Line::Key)),
-        }
-    }
 }
 
 struct Import<'a> {
@@ -158,8 +151,8 @@ struct Import<'a> {
     json: bool,
     file: File,
     bar: ProgressBar,
-    /// The keys that have not been sent yet, with their line numbers.
-    batch: Vec<(u64, KeyLine)>,
+    /// The keys that have not been sent yet.
+    batch: Vec<(Origin, KeyLine)>,
     batch_bytes: usize,
     in_flight: Option<SentBatch>,
     hasher: RandomState,
@@ -170,6 +163,9 @@ struct Import<'a> {
     buckets: BTreeSet<Bucket>,
     /// The number of keys whose values in the file were written in the window of a rollback.
     bad_values: usize,
+    /// In a dry run of plain data, the digest of the values that each key would have by now.
+    predicted: HashMap<u64, u64>,
+    rejects: Option<Rejects>,
     summary: &'a mut Summary,
 }
 
@@ -229,6 +225,12 @@ async fn import(
     summary: &mut Summary,
 ) -> Result<(), Stop> {
     let file = File::open(client, args, input).await?;
+    let rejects = match (&args.rejects, &file) {
+        (Some(path), File::Plain(reader)) => {
+            Some(Rejects::create(path, &args.file, reader.header(), args.dry_run).map_err(Stop::BadInput)?)
+        }
+        _ => None,
+    };
     if args.rollback || matches!(file, File::Plain(_)) {
         summary.replacing = Some(Replacing {
             rollback: args.rollback,
@@ -264,14 +266,14 @@ async fn import(
         seen: HashSet::new(),
         buckets: BTreeSet::new(),
         bad_values: 0,
+        predicted: HashMap::new(),
+        rejects,
         summary,
     };
     let sent = import.send_file().await;
-    if let File::Plain(reader) = &import.file {
-        import.summary.warnings.extend(reader.omissions());
-    }
-    import.summary.warn_of_repeated_batches();
+    import.add_warnings();
     sent?;
+    import.check_not_all_rejected()?;
     if let Some(window) = args.window() {
         import.check_age_of_file(window);
         import.list_keys_not_in_file(window).await?;
@@ -283,9 +285,22 @@ impl Import<'_> {
     async fn send_file(&mut self) -> Result<(), Stop> {
         let mut known = None;
         loop {
-            let next = self.file.next();
+            let (next, digest) = match &mut self.file {
+                File::Export(reader) => (reader.next(), 0),
+                File::Plain(reader) => match reader.next_key() {
+                    Ok(Some(Parsed::Key { line, digest })) => (Ok(Some(Line::Key(line))), digest),
+                    Ok(Some(Parsed::Invalid(why))) => {
+                        let origin = self.origin(0);
+                        match self.reject(&origin, &why) {
+                            Ok(()) => continue,
+                            Err(why) => (Err(why), 0),
+                        }
+                    }
+                    end => (end.map(|_| None), 0),
+                },
+            };
             if let Ok(Some(Line::Key(line))) = next {
-                self.add(line).await?;
+                self.add(self.origin(digest), line).await?;
                 continue;
             }
 
@@ -304,11 +319,41 @@ impl Import<'_> {
         }
     }
 
+    /// Describes the lines that were last read.
+    fn origin(&self, digest: u64) -> Origin {
+        let text = match &self.file {
+            File::Plain(reader) if self.rejects.is_some() => reader.text().to_vec(),
+            _ => Vec::new(),
+        };
+        Origin {
+            line: self.file.input().line,
+            text,
+            digest,
+        }
+    }
+
+    fn add_warnings(&mut self) {
+        let warnings = &mut self.summary.warnings;
+        match &self.file {
+            File::Plain(reader) => warnings.extend(reader.warnings()),
+            File::Export(reader) => {
+                warnings.extend(
+                    reader
+                        .doubts
+                        .iter()
+                        .map(|why| format!("the export may lack keys: {why}")),
+                );
+            }
+        }
+        warnings.extend(self.rejects.iter().flat_map(Rejects::warnings));
+        self.summary.warn_of_repeated_batches();
+    }
+
     fn hash_of(&self, line: &KeyLine) -> u64 {
         self.hasher.hash_one([&line.bucket_type, &line.bucket, &line.key])
     }
 
-    async fn add(&mut self, line: KeyLine) -> Result<(), Stop> {
+    async fn add(&mut self, origin: Origin, line: KeyLine) -> Result<(), Stop> {
         let hash = self.hash_of(&line);
         // Two writes to one key in the same batch would be concurrent.
         if self.seen.contains(&hash) {
@@ -332,7 +377,7 @@ impl Import<'_> {
         }
 
         self.batch_bytes += line.versions.len() + line.key.0.len();
-        self.batch.push((self.file.input().line, line));
+        self.batch.push((origin, line));
         if self.batch_bytes >= BATCH_BYTES_MAX || self.batch.len() == KEYS_PER_REQUEST_MAX {
             self.send_batch().await?;
         }

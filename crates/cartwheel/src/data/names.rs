@@ -75,7 +75,7 @@ impl NameArgs {
             name: unescaped(name),
         };
         let split = if self.bucket_type.is_none() {
-            whole.split()
+            split_at_escaped_type(name).or_else(|| whole.split())
         } else {
             None
         };
@@ -247,6 +247,16 @@ impl fmt::Display for Bucket {
     }
 }
 
+/// Parses `TYPE/BUCKET` if the type has a slash of its own, which is printed as an escape.
+fn split_at_escaped_type(printed: &UserBytes) -> Option<Bucket> {
+    let (bucket_type, name) = str::from_utf8(&printed.0).ok()?.split_once('/')?;
+    let bucket_type = UserBytes(unescape(bucket_type)?);
+    bucket_type.0.contains(&b'/').then(|| Bucket {
+        bucket_type,
+        name: unescaped(&name.as_bytes().into()),
+    })
+}
+
 /// Reverses the escaping in a printed name. A name that no command could have printed with escapes is
 /// returned unchanged.
 fn unescaped(name: &UserBytes) -> UserBytes {
@@ -256,8 +266,11 @@ fn unescaped(name: &UserBytes) -> UserBytes {
     }
 }
 
-/// Returns whether `raw` is more than printable ASCII, and some command prints it as `printed`.
+/// Returns whether `raw` needs escapes, and some command prints it as `printed`.
 fn is_escaped_as(raw: &UserBytes, printed: &UserBytes) -> bool {
+    if raw.0.contains(&b'/') && with_escaped_slashes(raw).as_bytes() == printed.0 {
+        return true;
+    }
     if raw.0.iter().all(|byte| matches!(byte, b' '..=b'~')) {
         return false;
     }
@@ -315,10 +328,16 @@ pub fn name() -> impl TypedValueParser<Value = UserBytes> {
     })
 }
 
+fn with_escaped_slashes(bucket_type: &UserBytes) -> String {
+    bucket_type.0.escape_ascii().to_string().replace('/', r"\x2f")
+}
+
 /// Formats a bucket name for display.
 pub fn bucket_name(bucket_type: &UserBytes, bucket: &UserBytes) -> String {
     if *bucket_type == UserBytes::default_type() {
         bucket.to_string()
+    } else if bucket_type.0.contains(&b'/') {
+        format!("{}/{bucket}", with_escaped_slashes(bucket_type))
     } else {
         format!("{bucket_type}/{bucket}")
     }
@@ -327,6 +346,22 @@ pub fn bucket_name(bucket_type: &UserBytes, bucket: &UserBytes) -> String {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn a_slash_in_a_type_does_not_print_like_one_in_a_bucket() {
+        let names = NameArgs {
+            bucket_type: None,
+            reading: Some(Reading::Printed),
+        };
+        for (bucket_type, name, printed) in [("a/b", "c", r"a\x2fb/c"), ("a", "b/c", "a/b/c")] {
+            let bucket = Bucket {
+                bucket_type: bucket_type.as_bytes().into(),
+                name: name.as_bytes().into(),
+            };
+            assert_eq!(bucket.to_string(), printed);
+            assert!(names.buckets(&printed.as_bytes().into()) == [bucket]);
+        }
+    }
 
     #[test]
     fn printed_names_round_trip() {

@@ -22,6 +22,7 @@ mod displaced;
 mod draining;
 mod expiry;
 mod export;
+mod export_ranges;
 mod fake_clock;
 mod filled_gets;
 mod flight;

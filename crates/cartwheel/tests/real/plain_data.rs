@@ -123,7 +123,7 @@ fn a_bad_line_is_named() {
             "line 3: text follows a closing quote",
         ),
         (b"key,value\n,a\n", "line 2: `key` must be"),
-        (b"key,value\n1,5 \x80\n", "line 2: the file is not in UTF-8"),
+        (b"key,value\n1,5 \x80\n", "line 2: the text is not in UTF-8"),
         (b"key,value,price\n1,a,2\n", "line 2: unknown column `price`"),
         (
             b"bucket,key,value\nx,1,a\ny,1,a\n",
@@ -139,4 +139,53 @@ fn a_bad_line_is_named() {
         let errors = import(&cluster, content, &["-b", "b"], 2);
         assert!(errors.contains(problem), "{errors}");
     }
+}
+
+#[test]
+fn rows_that_the_file_or_the_node_refuses_are_set_aside() {
+    let cluster = single_node();
+    let rejects = path_in(&cluster, "rejects.csv");
+    let long = "k".repeat(70_000);
+    let bad = format!(",empty\n{long},long\n{long}2,longer\n");
+    let file = format!("id,t\n1,a\n{bad}2,b\n3,c\n4,d\n");
+    let options = ["-b", "b", "--key-column", "id", "--rejects"];
+
+    let errors = import(&cluster, &file, &[&options[..], &[&rejects]].concat(), 0);
+    assert!(errors.contains("line 4 and 1 more: set aside"), "{errors}");
+    assert_eq!(fs::read_to_string(&rejects).unwrap(), format!("id,t\n{bad}"));
+    assert_eq!(contents(&cluster.nodes[0]).len(), 4);
+
+    import(
+        &cluster,
+        "id,t\n1,a\n",
+        &[&options[..], &[&rejects, "--dry-run"]].concat(),
+        0,
+    );
+    assert!(fs::read_to_string(&rejects).unwrap().ends_with(&bad));
+
+    let errors = import(&cluster, "id,t\n,a\n", &[&options[..], &[&rejects]].concat(), 2);
+    assert!(errors.contains("no row is valid"), "{errors}");
+    let input = path_in(&cluster, "input");
+    import(&cluster, &file, &[&options[..], &[&input]].concat(), 2);
+    assert_eq!(fs::read_to_string(input).unwrap(), file);
+}
+
+#[test]
+fn a_dry_run_predicts_the_counts_of_repeated_keys() {
+    let cluster = single_node();
+    let node = &cluster.nodes[0];
+    import(&cluster, r#"{"key":"old","value":{"a":1}}"#, &["-b", "b"], 0);
+    let file = path_in(&cluster, "rows.csv");
+    fs::write(&file, "key,value\na,1\na,1\nb,1\nb,2\nb,1\nold,text\nold,text\n").unwrap();
+
+    let [predicted, real] = [&["--dry-run"][..], &[]].map(|more| {
+        let report = run_json(node, &[&["import", &file, "-b", "b"], more].concat(), 0);
+        ["imported", "replaced", "unchanged"].map(|count| report[count].clone())
+    });
+    assert_eq!(real, [2, 3, 2]);
+    assert_eq!(predicted, real);
+    assert!(
+        contents(node)[2].contains("text/plain"),
+        "text is not labelled as JSON"
+    );
 }

@@ -87,7 +87,7 @@ pub struct Config {
     pub start_wait: Duration,
     /// The interval at which this node looks for records that belong to other nodes.
     pub handoff_interval: Duration,
-    /// The maximum number of records in flight during ownership handoff.
+    /// The maximum number of records in flight during ownership handoff, while clients use the node.
     pub handoff_batch_max: u32,
     /// The delay before a node asks all members whether a tombstone can be reaped, and again before it asks
     /// them to confirm. Safety does not depend on it, but members do not agree while a request for the key is

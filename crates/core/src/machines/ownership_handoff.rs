@@ -248,14 +248,9 @@ impl OwnershipHandoff {
 
     fn request_page(&mut self, cx: &mut Cx, after: Option<Key>) {
         let Some(pass) = &mut self.pass else { return };
-        let Admission { records: limit, at } = cx.background_step(
-            cx.env
-                .config
-                .handoff_batch_max
-                .min(cx.env.config.step_records_max),
-            cx.longest_distance(),
-            &mut pass.last_step,
-        );
+        let most = cx.step_records_max(cx.env.config.handoff_batch_max, pass.last_step);
+        let Admission { records: limit, at } =
+            cx.background_step(most, cx.longest_distance(), &mut pass.last_step);
         let at = at.max(self.pause.until);
         if at <= cx.time() {
             self.scan(cx, after, limit);

@@ -1,5 +1,7 @@
 //! The file or pipe that `cartwheel import` reads.
 
+mod decoding;
+
 use std::fmt::Display;
 use std::fs::File;
 use std::io::{self, BufRead, BufReader, Chain, Cursor, IsTerminal, Read};
@@ -8,7 +10,10 @@ use std::path::{Path, PathBuf};
 
 use anyhow::{Error, Result, anyhow, bail};
 use cartwheel_node::data::LINE_BYTES_MAX;
+use encoding_rs::Encoding;
 
+use self::decoding::Decoding;
+pub(crate) use self::decoding::encoding_named;
 use super::plain::Format;
 
 const BUFFER_BYTES: usize = 256 << 10;
@@ -66,6 +71,23 @@ impl Input {
             line: 0,
             line_bytes_max: LINE_BYTES_MAX,
         })
+    }
+
+    /// Converts the file to UTF-8 as it is read. Call this before reading.
+    pub(crate) fn decode_from(&mut self, encoding: &'static Encoding) -> Result<()> {
+        let (_, rest) = self.bytes.get_mut();
+        let mut source = std::mem::replace(rest, Box::new(io::empty()));
+
+        // The first bytes of an archive must stay recognizable.
+        let start = source
+            .fill_buf()
+            .map_err(|error| anyhow!("{}: cannot read: {error}", self.name))?;
+        if problem_with_start(start, Format::Csv).is_some() {
+            *rest = source;
+        } else {
+            *rest = Box::new(BufReader::new(Decoding::new(source, encoding)));
+        }
+        Ok(())
     }
 
     /// Checks the start of the file, and returns its format unless the user has `stated` one. `is_plain` is
@@ -177,7 +199,7 @@ fn problem_with_start(start: &[u8], format: Format) -> Option<&'static str> {
     }
 
     if starts_with_any(&UTF16_STARTS) {
-        return Some("the file is in UTF-16; save it as UTF-8");
+        return Some("the file is in UTF-16; give --encoding utf-16, or save it as UTF-8");
     }
     match start {
         b"{" => Some("each JSON object must be on one line; reformat the file with `jq -c .`"),

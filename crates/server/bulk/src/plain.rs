@@ -2,8 +2,13 @@
 
 #[cfg(test)]
 mod laws;
+mod options;
+mod quoting;
 mod reader;
 mod record;
+mod table;
+#[cfg(test)]
+mod tests;
 
 use anyhow::{Context, Result, anyhow};
 use base64::prelude::{BASE64_STANDARD, Engine};
@@ -12,11 +17,12 @@ use cartwheel_core::id::{NodeId, RequestId, StoreId};
 use cartwheel_core::time::WallTime;
 use cartwheel_core::version::{Actor, Dot, Expiry, Policy, Siblings, Value, Version, VersionVector};
 use cartwheel_core::{Answer, Key};
-use cartwheel_node::data::{ROW_BYTES_MAX, shown};
+use cartwheel_node::data::{KeyLine, ROW_BYTES_MAX, shown};
 use cartwheel_riak::content::Content;
 use cartwheel_riak::datatype::{json, kind_name};
 
-pub use self::reader::{Columns, Reader};
+pub use self::options::{InputFormat, Options};
+pub use self::reader::{Parsed, Reader};
 
 /// The columns of an export. `base64` lists those of the first five that are in base64, and `siblings` is the
 /// number of consecutive rows that belong to the key.
@@ -32,8 +38,9 @@ pub const COLUMNS: [&str; 8] = [
 ];
 
 const JSON: &str = "application/json";
+const TEXT: &str = "text/plain";
 
-#[derive(Clone, Copy, PartialEq, Eq, clap::ValueEnum)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq, clap::ValueEnum)]
 pub enum Format {
     /// Everything about a key, in a form that only Cartwheel reads.
     Export,
@@ -53,8 +60,14 @@ struct Row {
     siblings: usize,
 }
 
-/// Returns the lines for the values of a key.
+/// Returns the lines that a file of any `format` has for a key.
 pub fn lines(key: &Key, state: &Siblings, format: Format) -> Result<Vec<u8>> {
+    if format == Format::Export {
+        let mut line = crate::json::encode_key(&KeyLine::encode(key, state.clone())?);
+        line.push(b'\n');
+        return Ok(line);
+    }
+
     let versions = shown(Answer::new(state, Policy::KeepSiblings, None, Vec::new()));
     let mut lines = Vec::new();
     for version in &versions {

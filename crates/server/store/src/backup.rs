@@ -15,7 +15,7 @@
 
 pub mod catalog;
 pub mod download;
-mod pages;
+pub mod pages;
 pub mod restore;
 pub mod verify;
 

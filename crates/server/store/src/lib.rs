@@ -45,6 +45,7 @@ mod worker;
 
 pub use backup::catalog::{BackupScope, StoredBackup, size_of_tree};
 pub use backup::download::{Download, DownloadError, VerifiedDownload};
+pub use backup::pages::Page as BackupPage;
 pub use backup::restore::RestoreError;
 pub use backup::verify::VerifiedBackup;
 pub use backup::{Backup, BackupError};

@@ -1,5 +1,6 @@
 //! CSV files, as in RFC 4180, with a header line.
 
+mod layout;
 mod quotes;
 mod reader;
 mod utf8_stream;
@@ -7,6 +8,7 @@ mod utf8_stream;
 use std::fs::File;
 use std::io;
 
+pub use self::layout::{Dialect, Header};
 pub use self::reader::Reader;
 use crate::frame::{Cell, Column, text};
 
@@ -32,12 +34,15 @@ impl Writer {
 
 /// Returns one row in a form that [`unguarded`] restores. No cell may [hide a formula](hides_formula).
 pub fn line(cells: impl IntoIterator<Item = String>) -> Vec<u8> {
+    let cells = Vec::from_iter(cells.into_iter().map(guarded));
+
+    // The writer searches the rest of a cell for quotes whenever its buffer is full, which a small buffer
+    // would make quadratic.
+    let bytes_max: usize = cells.iter().map(|cell| 2 * cell.len() + 4).sum();
     let mut writer = csv::WriterBuilder::new()
-        .buffer_capacity(256)
+        .buffer_capacity(bytes_max + 4)
         .from_writer(Vec::new());
-    writer
-        .write_record(cells.into_iter().map(guarded))
-        .expect("writing to memory cannot fail");
+    writer.write_record(cells).expect("writing to memory cannot fail");
     writer.into_inner().expect("writing to memory cannot fail")
 }
 

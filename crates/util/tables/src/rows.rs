@@ -108,7 +108,7 @@ impl Rows {
         let Source::Csv(csv) = &self.source else {
             return Notation::Point;
         };
-        let unknown = if csv.separator == b',' {
+        let unknown = if csv.separator() == b',' {
             Notation::ProbablyPoint
         } else {
             Notation::Unknown

@@ -1,6 +1,7 @@
 //! Sending batches of keys. The next batch is read while the cluster writes one, but only one is in flight, so
 //! that lines take effect in order, and none is sent after a refusal.
 
+use std::collections::VecDeque;
 use std::hash::BuildHasher;
 
 use anyhow::{Error, Result, anyhow};
@@ -12,9 +13,25 @@ use super::{File, Import, Stop};
 use crate::common::client::Repeatable;
 use crate::common::output::counted;
 
+/// Where in the file a key is from.
+pub struct Origin {
+    pub line: u64,
+    /// The key's lines. Empty without `--rejects`.
+    pub text: Vec<u8>,
+    /// Identifies the values of a key of plain data.
+    pub digest: u64,
+}
+
+type Keys = VecDeque<(Origin, KeyLine)>;
+
+struct Request {
+    keys: Keys,
+    route: &'static str,
+    body: Vec<u8>,
+}
+
 pub struct SentBatch {
-    line_numbers: Vec<u64>,
-    lines: Vec<KeyLine>,
+    keys: Keys,
     response: JoinHandle<Result<Repeatable>>,
 }
 
@@ -27,15 +44,23 @@ impl Import<'_> {
 
     /// Sends the keys so far, once the previous batch is imported.
     pub(super) async fn send_batch(&mut self) -> Result<(), Stop> {
-        let (line_numbers, lines): (Vec<u64>, Vec<KeyLine>) = self.batch.drain(..).unzip();
-        let Some(&first_line) = line_numbers.first() else {
+        if self.batch.is_empty() {
             return Ok(());
-        };
+        }
         self.batch_bytes = 0;
         if !self.args.rollback {
             self.seen.clear();
         }
 
+        let keys = std::mem::take(&mut self.batch).into();
+        let request = self.encode(keys);
+        self.finish_batch().await?;
+        self.in_flight = Some(self.send(request));
+        Ok(())
+    }
+
+    fn encode(&self, keys: Keys) -> Request {
+        let (origins, lines): (Vec<Origin>, Vec<KeyLine>) = keys.into_iter().unzip();
         let undelete = self.args.undelete;
         let (route, body, lines) = if self.summary.replacing.is_none() {
             let request = ImportRequest { lines, undelete };
@@ -47,7 +72,7 @@ impl Import<'_> {
                 window: self.args.window(),
                 undelete,
                 dry_run: self.args.dry_run,
-                nonce: self.hasher.hash_one(first_line),
+                nonce: self.hasher.hash_one(origins[0].line),
             };
             let route = if request.plain {
                 "replace?plain=true"
@@ -57,50 +82,32 @@ impl Import<'_> {
             (route, encode_replace(&request), request.lines)
         };
 
-        self.finish_batch().await?;
+        let keys = origins.into_iter().zip(lines).collect();
+        Request { keys, route, body }
+    }
+
+    fn send(&self, Request { keys, route, body }: Request) -> SentBatch {
         let client = self.client.clone();
         let path = format!("/cartwheel/data/{route}");
         let response = tokio::spawn(async move { client.send_repeatable(&path, body.into()).await });
-        self.in_flight = Some(SentBatch {
-            line_numbers,
-            lines,
-            response,
-        });
-        Ok(())
+        SentBatch { keys, response }
     }
 
     /// Waits for the batch in flight, and counts its outcomes.
     async fn finish_batch(&mut self) -> Result<(), Stop> {
-        let Some(SentBatch {
-            line_numbers,
-            lines,
-            response,
-        }) = self.in_flight.take()
-        else {
+        let Some(sent) = self.in_flight.take() else {
             return Ok(());
         };
-        let stopped = |why| anyhow!("{why}; stopped at line {}", line_numbers[0]);
-        let Repeatable {
-            response,
-            was_repeated,
-        } = response.await.map_err(Error::from)?.map_err(stopped)?;
 
-        let counted_before = self.summary.keys();
-        let unchanged_before = self.summary.unchanged;
-        let accepted = if self.summary.replacing.is_none() {
-            self.count_all_merged(self.client.decode(&response).map_err(stopped)?)
-        } else {
-            self.count_all_replaced(&lines, self.client.decode(&response).map_err(stopped)?)
-        };
-
-        if was_repeated && !self.args.dry_run {
-            self.summary.maybe_written += self.summary.unchanged - unchanged_before;
-        }
-
-        // Lines are counted in order, so the first uncounted one is the one that was refused or unanswered.
-        if let Some(&number) = line_numbers.get(self.summary.keys() - counted_before) {
-            accepted.map_err(|why| Stop::BadInput(self.file.input().error_at(number, why)))?;
-            return Err(anyhow!("{} returned no result for line {number}", self.client).into());
+        // A node stops at a key that it refuses. The parts start small, because it may refuse all others too.
+        let mut rest = self.count_outcomes(sent).await?;
+        let mut size = 1;
+        while !rest.is_empty() {
+            let part = rest.drain(..size.min(rest.len())).collect();
+            let mut unanswered = self.count_outcomes(self.send(self.encode(part))).await?;
+            size = if unanswered.is_empty() { 2 * size } else { 1 };
+            unanswered.append(&mut rest);
+            rest = unanswered;
         }
 
         self.bar.set_position(self.file.input().bytes_read);
@@ -108,19 +115,73 @@ impl Import<'_> {
         Ok(())
     }
 
-    /// Stops at the first refused line, and returns its reason.
-    fn count_all_merged(&mut self, outcomes: Vec<ImportOutcome>) -> Result<()> {
+    /// Waits for a batch, and returns the keys that follow a refused one, if that could be set aside.
+    async fn count_outcomes(&mut self, SentBatch { mut keys, response }: SentBatch) -> Result<Keys, Stop> {
+        let first_line = keys[0].0.line;
+        let stopped = |why| anyhow!("{why}; stopped at line {first_line}");
+        let Repeatable {
+            response,
+            was_repeated,
+        } = response.await.map_err(Error::from)?.map_err(stopped)?;
+
+        let unchanged_before = self.summary.unchanged;
+        let counted = if self.summary.replacing.is_none() {
+            self.count_all_merged(&mut keys, self.client.decode(&response).map_err(stopped)?)
+        } else {
+            self.count_all_replaced(&mut keys, self.client.decode(&response).map_err(stopped)?)
+        };
+        if was_repeated && !self.args.dry_run {
+            self.summary.maybe_written += self.summary.unchanged - unchanged_before;
+        }
+
+        match (keys.pop_front(), counted) {
+            (Some((origin, _)), Err(why)) => self.reject(&origin, &why).map_err(Stop::BadInput)?,
+            (Some((origin, _)), Ok(())) => {
+                return Err(anyhow!("{} returned no result for line {}", self.client, origin.line).into());
+            }
+            (None, _) => {}
+        }
+        Ok(keys)
+    }
+
+    /// Removes the `keys` that it counts. Stops at the first refused one, and returns its reason.
+    fn count_all_merged(&mut self, keys: &mut Keys, outcomes: Vec<ImportOutcome>) -> Result<()> {
         for outcome in outcomes {
             self.summary.add_merged(outcome)?;
+            keys.pop_front();
         }
         Ok(())
     }
 
-    /// Stops at the first refused line, and returns its reason.
-    fn count_all_replaced(&mut self, lines: &[KeyLine], outcomes: Vec<ReplaceOutcome>) -> Result<()> {
-        for (line, outcome) in lines.iter().zip(outcomes) {
-            self.count_replaced(line, outcome)?;
+    /// Like [`Self::count_all_merged`], for plain data and rollbacks.
+    fn count_all_replaced(&mut self, keys: &mut Keys, outcomes: Vec<ReplaceOutcome>) -> Result<()> {
+        for outcome in outcomes {
+            let Some((origin, line)) = keys.front() else { break };
+            match self.after_earlier_rows(origin, line, outcome) {
+                ReplaceOutcome::Failed(why) if self.rejects.is_some() => self.reject(origin, &why)?,
+                outcome => self.count_replaced(line, outcome)?,
+            }
+            keys.pop_front();
         }
         Ok(())
+    }
+
+    /// Corrects the outcome of a dry run for a repeated key, since the node has not written its earlier row.
+    fn after_earlier_rows(
+        &mut self,
+        origin: &Origin,
+        line: &KeyLine,
+        outcome: ReplaceOutcome,
+    ) -> ReplaceOutcome {
+        use ReplaceOutcome::{Created, Replaced, Unchanged};
+
+        if !self.args.dry_run || self.args.rollback || !matches!(outcome, Created | Replaced | Unchanged) {
+            return outcome;
+        }
+        match self.predicted.insert(self.hash_of(line), origin.digest) {
+            Some(earlier) if earlier == origin.digest => Unchanged,
+            Some(_) => Replaced,
+            None => outcome,
+        }
     }
 }

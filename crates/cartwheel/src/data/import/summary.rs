@@ -54,6 +54,10 @@ pub struct Replacing {
     pub earlier: usize,
     pub later: usize,
     pub failed: usize,
+    /// The rows that were set aside.
+    pub rejected: usize,
+    #[serde(skip)]
+    pub rejects_file: String,
     /// The keys that only the cluster has.
     pub not_in_file: usize,
     /// Those of them that have a version from the window.
@@ -226,6 +230,11 @@ impl Summary {
 
         let mut lines = vec![self.headline(replacing)];
         lines.extend(self.other_outcomes(replacing));
+        if replacing.rejected > 0 {
+            let verb = if replacing.dry_run { "would be set" } else { "set" };
+            let rows = counted(replacing.rejected, "row");
+            lines.push(format!("{rows} {verb} aside in {}", replacing.rejects_file));
+        }
         if self.props_set > 0 {
             lines.push(format!(
                 "buckets and bucket types whose properties were set: {}",

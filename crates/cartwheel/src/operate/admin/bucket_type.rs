@@ -4,6 +4,7 @@ use std::process::ExitCode;
 use std::time::{Duration, Instant};
 
 use anyhow::{Result, bail};
+use cartwheel_node::data::UserBytes;
 use cartwheel_node::{TypeReport, TypeRequest, describe_ignored_props};
 use serde_json::{Map, Value};
 
@@ -144,7 +145,7 @@ async fn wait_until_known(name: &str, client: &Client) -> Result<()> {
 async fn list(client: &Client) -> Result<ExitCode> {
     for TypeReport { name, active, .. } in client.get::<Vec<TypeReport>>("/cartwheel/types").await? {
         let status = if active { "active" } else { "not active" };
-        print_line(&format!("{name} ({status})"));
+        print_line(&format!("{} ({status})", UserBytes(name.into())));
     }
     Ok(ExitCode::SUCCESS)
 }

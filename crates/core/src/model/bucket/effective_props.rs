@@ -1,5 +1,6 @@
 //! Resolves the properties that apply to a request, from those of its bucket, its bucket type and the node.
 
+use alloc::vec::Vec;
 use core::ops::RangeInclusive;
 
 use super::props::{Bucket, Props};
@@ -166,6 +167,19 @@ impl Cluster {
 
     pub(crate) fn home_counts_of_bucket(&self, bucket: &Bucket, n: u8) -> RangeInclusive<u8> {
         self.home_counts(&bucket.bucket_type, &bucket.name, self.props.get(bucket), n)
+    }
+
+    /// Returns whether some key may have been written to fewer than N homes.
+    #[doc(hidden)]
+    pub fn has_had_fewer_homes(&self, defaults: &EffectiveProps) -> bool {
+        let of_types = self.types.keys().map(|name| Bucket {
+            bucket_type: name.clone(),
+            name: Vec::new(),
+        });
+        of_types.chain(self.props.keys().cloned()).any(|bucket| {
+            let n = self.effective_props_of(&bucket, defaults).n;
+            *self.home_counts_of_bucket(&bucket, n).start() < self.homes_per_key()
+        })
     }
 
     /// Returns the range of home counts that a bucket may have had.

@@ -44,24 +44,17 @@ fn text(mut bits: u32) -> Vec<u8> {
 fn import(file: &[u8], format: Format) -> (Vec<(Key, Siblings)>, Vec<String>) {
     let copy = tempfile::NamedTempFile::new().unwrap();
     std::fs::write(&copy, file).unwrap();
-    let columns = Columns {
-        key_column: None,
-        value_column: None,
-    };
-    let mut reader = Reader::new(
-        Input::open(copy.path()).unwrap(),
-        format,
-        columns,
-        None,
-        Vec::new(),
-    )
-    .unwrap();
+    let input = Input::open(copy.path()).unwrap();
+    let mut reader = Reader::new(input, format, Options::default(), None, Vec::new()).unwrap();
 
     let mut keys = Vec::new();
-    while let Some(line) = reader.next_key().unwrap() {
-        keys.push(line.decode().unwrap());
+    while let Some(parsed) = reader.next_key().unwrap() {
+        match parsed {
+            Parsed::Key { line, .. } => keys.push(line.decode().unwrap()),
+            Parsed::Invalid(why) => panic!("{why}"),
+        }
     }
-    (keys, reader.omissions().collect())
+    (keys, reader.warnings().collect())
 }
 
 fn state(key: &Key, values: Vec<Vec<u8>>) -> Siblings {

@@ -1,29 +1,31 @@
 //! Turns the rows of a plain file into keys.
 
-use std::collections::{BTreeSet, HashSet};
+use std::borrow::Cow;
+use std::collections::HashSet;
+use std::hash::{BuildHasher, Hash, Hasher, RandomState};
 
-use anyhow::{Context, Error, Result, anyhow, bail, ensure};
+use anyhow::{Context, Error, Result, bail, ensure};
 use cartwheel_core::Key;
 use cartwheel_core::bucket::Bucket;
 use cartwheel_core::datatype::Kind;
 use cartwheel_core::version::{SIBLINGS_MAX, Siblings};
 use cartwheel_node::data::{KeyLine, PropsLine};
 use cartwheel_riak::datatype::kind_name;
-use cartwheel_tables::csv_file;
 
 use super::record::{Cell, Record};
-use super::{COLUMNS, Format, JSON, ROW_BYTES_MAX, Row};
+use super::table::Table;
+use super::{Format, JSON, Options, ROW_BYTES_MAX, Row, TEXT};
 use crate::input::Input;
 
-#[derive(Clone, clap::Args)]
-#[group(skip)]
-pub struct Columns {
-    /// Column of plain data that has the key, if it is not `key`. The value is then the whole row, as JSON.
-    #[arg(long, value_name = "NAME")]
-    pub key_column: Option<String>,
-    /// Column of plain data that has the value. The other columns are ignored.
-    #[arg(long, value_name = "NAME")]
-    pub value_column: Option<String>,
+/// What the next rows of a file are.
+pub enum Parsed {
+    Key {
+        line: KeyLine,
+        /// Equal for two keys of a file that have the same values.
+        digest: u64,
+    },
+    /// Why the rows cannot be imported. Those that follow are not affected.
+    Invalid(Error),
 }
 
 #[derive(Clone, PartialEq, Eq)]
@@ -34,14 +36,24 @@ struct StatedBucket {
 
 pub struct Reader {
     pub input: Input,
-    csv: Option<csv_file::Reader>,
-    columns: Columns,
+    /// `None` for JSON Lines.
+    table: Option<Table>,
+    options: Options,
     /// Whether the rows have the [columns](super::COLUMNS) of an export. The first row decides.
     is_export: Option<bool>,
     bucket: Option<Bucket>,
     /// The bucket that the first row names.
     first_bucket: Option<StatedBucket>,
     props: Vec<PropsLine>,
+    hasher: RandomState,
+    /// The hashes of the keys to which a row has given a content type that a later row must not inherit.
+    typed_keys: HashSet<u64>,
+    /// The rows that were last parsed, as the file has them.
+    text: Vec<u8>,
+    /// A row that was read too early, with its text.
+    unread: Option<(Row, Vec<u8>)>,
+    /// Why no further row can be read.
+    fatal: Option<Error>,
 }
 
 impl Reader {
@@ -49,40 +61,60 @@ impl Reader {
     pub fn new(
         mut input: Input,
         format: Format,
-        columns: Columns,
+        options: Options,
         bucket: Option<Bucket>,
         props: Vec<PropsLine>,
     ) -> Result<Self> {
         input.line_bytes_max = ROW_BYTES_MAX;
-        let key = columns.key_column.as_deref().unwrap_or("key");
-        let csv = if format == Format::Csv {
-            Some(open_csv(&mut input, key)?)
+        let table = if format == Format::Csv {
+            Some(Table::open(&mut input, &options)?)
         } else {
             None
         };
 
         Ok(Self {
             input,
-            csv,
-            columns,
+            table,
+            options,
             is_export: None,
             bucket,
             first_bucket: None,
             props,
+            hasher: RandomState::new(),
+            typed_keys: HashSet::new(),
+            text: Vec::new(),
+            unread: None,
+            fatal: None,
         })
     }
 
-    pub fn next_key(&mut self) -> Result<Option<KeyLine>> {
-        self.read_key().map_err(|why| self.input.error(why))
+    /// Reads the rows of the next key. Fails if the rest of the file cannot be read.
+    pub fn next_key(&mut self) -> Result<Option<Parsed>> {
+        self.text.clear();
+        let parsed = self.read_key().unwrap_or_else(|why| Some(Parsed::Invalid(why)));
+        match self.fatal.take() {
+            Some(why) => Err(self.input.error(why)),
+            None => Ok(parsed),
+        }
     }
 
-    /// Returns a sentence for each kind of text that was left out so far.
-    pub fn omissions(&self) -> impl Iterator<Item = String> {
-        self.csv.iter().flat_map(csv_file::Reader::omissions)
+    /// Returns the header of a table as the file has it.
+    pub fn header(&self) -> Option<&[u8]> {
+        self.table.as_ref()?.header.as_deref()
+    }
+
+    /// Returns the lines that [`Self::next_key`] has last read.
+    pub fn text(&self) -> &[u8] {
+        &self.text
+    }
+
+    /// Returns a sentence for each guess so far, and for each kind of text that was left out.
+    pub fn warnings(&self) -> impl Iterator<Item = String> {
+        self.table.iter().flat_map(Table::warnings)
     }
 
     /// Reads the rows of one key, which has a row for each sibling.
-    fn read_key(&mut self) -> Result<Option<KeyLine>> {
+    fn read_key(&mut self) -> Result<Option<Parsed>> {
         let Some(first) = self.next_row()? else {
             return Ok(None);
         };
@@ -90,9 +122,9 @@ impl Reader {
         let key = first.key.clone();
         let count = first.siblings;
         let mut bytes = first.value.len();
-        let mut versions = vec![first.into_version(0)?];
-        for sibling in 1..count {
-            let row = self.next_row()?.filter(|row| row.key == key);
+        let mut rows = vec![first];
+        for _ in 1..count {
+            let row = self.next_sibling(&key)?;
             let row =
                 row.with_context(|| format!("`siblings` announces {count} consecutive rows for {key}"))?;
             bytes += row.value.len();
@@ -100,75 +132,95 @@ impl Reader {
                 bytes <= ROW_BYTES_MAX,
                 "the siblings of {key} are too large: the limit is {ROW_BYTES_MAX} bytes"
             );
-            versions.push(row.into_version(sibling as u64)?);
+            rows.push(row);
         }
-        Ok(Some(KeyLine::encode(&key, Siblings::from_versions(versions))?))
+        self.reset_earlier_type(&key, &mut rows);
+
+        let mut digest = self.hasher.build_hasher();
+        let mut versions = Vec::new();
+        for (row, sibling) in rows.into_iter().zip(0..) {
+            (&row.value, row.content_type.as_deref().unwrap_or(TEXT.as_bytes())).hash(&mut digest);
+            versions.push(row.into_version(sibling)?);
+        }
+        Ok(Some(Parsed::Key {
+            line: KeyLine::encode(&key, Siblings::from_versions(versions))?,
+            digest: digest.finish(),
+        }))
     }
 
-    fn next_record(&mut self) -> Result<Option<Record>> {
-        let Some(csv) = &mut self.csv else {
-            return self.input.next_line()?.map(Record::of_json).transpose();
+    /// Returns the next row if it has this `key`. Another is left for the next key.
+    fn next_sibling(&mut self, key: &Key) -> Result<Option<Row>> {
+        let start = self.text.len();
+        match self.next_row()? {
+            Some(row) if row.key != *key => {
+                self.unread = Some((row, self.text.split_off(start)));
+                Ok(None)
+            }
+            row => Ok(row),
+        }
+    }
+
+    /// A value without a content type keeps that of its key. But if an earlier row has set that, it only
+    /// describes that row's value.
+    fn reset_earlier_type(&mut self, key: &Key, rows: &mut [Row]) {
+        let stores_whole_rows = self.options.value_column.is_none() && self.is_export == Some(false);
+        if stores_whole_rows {
+            return;
+        }
+
+        let hash = self.hasher.hash_one(key);
+        if self.typed_keys.contains(&hash) {
+            for row in rows.iter_mut() {
+                row.content_type.get_or_insert_with(|| TEXT.into());
+            }
+        }
+        let is_typed = |row: &Row| {
+            row.content_type
+                .as_ref()
+                .is_some_and(|name| name != TEXT.as_bytes())
         };
+        if rows.iter().any(is_typed) {
+            self.typed_keys.insert(hash);
+        }
+    }
 
-        let has_row = csv.advance();
-        self.input.line = csv.line;
-        self.input.bytes_read = csv.bytes_read();
-        if !has_row.map_err(Error::msg)? {
-            return Ok(None);
-        }
+    /// Returns `None` at the end of the file, and after a fatal error.
+    fn next_record(&mut self) -> Option<Result<Record>> {
+        let next = match &mut self.table {
+            Some(table) => table
+                .next(&mut self.input)
+                .inspect(|_| self.text.extend(table.text())),
+            None => self.input.next_line().map(|line| {
+                self.text.extend(line.iter().flatten());
+                line.map(Record::of_json)
+            }),
+        };
+        self.text.push(b'\n');
 
-        ensure!(
-            csv.is_unicode,
-            "the file is not in UTF-8; save it as \"CSV UTF-8\""
-        );
-        if csv.has_stray_quote {
-            bail!("text follows a closing quote; put the whole cell in quotes, and double those inside it");
-        }
-        if csv.is_short() {
-            bail!(
-                "the row has fewer cells than the {} of the header",
-                csv.names.len()
-            );
-        }
-
-        let cells = cells_of(
-            csv,
-            self.columns.key_column.is_none() && self.columns.value_column.is_none(),
-        );
-        if cells.iter().all(|cell| cell.text.trim() == cell.name) {
-            bail!("the header is repeated; remove this line");
-        }
-        Ok(Some(Record { cells, json: None }))
+        next.unwrap_or_else(|why| {
+            self.fatal = Some(why);
+            None
+        })
     }
 
     fn next_row(&mut self) -> Result<Option<Row>> {
-        let Some(record) = self.next_record()? else {
-            return Ok(None);
-        };
-
-        let Columns {
-            key_column,
-            value_column,
-        } = self.columns.clone();
-        let has_defaults = key_column.is_none() && value_column.is_none();
-        let is_export = *self
-            .is_export
-            .get_or_insert(has_defaults && record.get("value").is_some());
-
-        let key_column = key_column.as_deref().unwrap_or("key");
-        let key = record.get(key_column).ok_or_else(|| no_key(key_column))?;
-        if key.text.is_empty() || (key.is_json && key.text.parse::<i128>().is_err()) {
-            bail!("`{key_column}` must be a whole number, or text that is not empty");
+        if let Some((row, text)) = self.unread.take() {
+            self.text.extend(text);
+            return Ok(Some(row));
         }
 
-        let whole;
-        let value = match value_column.as_deref() {
+        let Some(record) = self.next_record().transpose()? else {
+            return Ok(None);
+        };
+        let is_export = *self
+            .is_export
+            .get_or_insert(self.options.has_default_columns() && record.get("value").is_some());
+
+        let key = record.key(self.options.key_column())?;
+        let value = match &self.options.value_column {
             Some(name) => record.required(name)?,
             None if is_export => record.required("value")?,
-            None => {
-                whole = record.as_cell();
-                &whole
-            }
+            None => Cow::Owned(record.as_cell()),
         };
 
         // Only in an export do the other columns describe the value.
@@ -177,7 +229,7 @@ impl Reader {
         } else {
             &Record::default()
         };
-        self.build_row(key, value, details).map(Some)
+        self.build_row(&key, &value, details).map(Some)
     }
 
     fn build_row(&mut self, key: &Cell, value: &Cell, details: &Record) -> Result<Row> {
@@ -232,60 +284,6 @@ impl Reader {
     }
 }
 
-fn open_csv(input: &mut Input, key_column: &str) -> Result<csv_file::Reader> {
-    let is_key = |name: &str| name.eq_ignore_ascii_case(key_column);
-    let mut csv = input.parse_with(|bytes| csv_file::Reader::new(bytes, is_key))?;
-    csv.set_row_bytes_max(ROW_BYTES_MAX);
-    input.line = csv.line;
-
-    if !csv.names.iter().any(|name| is_key(name)) {
-        return Err(input.error(no_key(key_column)));
-    }
-
-    let mut seen = HashSet::new();
-    for name in csv.names.iter().filter(|name| !name.is_empty()) {
-        if !seen.insert(name) {
-            return Err(input.error(format!("two columns are named {name:?}")));
-        }
-    }
-    Ok(csv)
-}
-
-/// Returns the cells of the current row. Only a file that is, or `may_be_export`, loses its formula guards.
-fn cells_of(csv: &mut csv_file::Reader, may_be_export: bool) -> Vec<Cell> {
-    let is_export = csv.names == COLUMNS;
-    let has_guards = is_export || (may_be_export && csv.names.iter().any(|name| name == "value"));
-
-    let mut cells = Vec::new();
-    let mut omissions = BTreeSet::new();
-    for (index, name) in csv.names.iter().enumerate() {
-        let field = csv.field(index);
-        let text = if has_guards {
-            csv_file::unguarded(field)
-        } else {
-            field
-        };
-        if text.len() < field.len() && !is_export {
-            omissions.insert("the apostrophe that an export puts before a formula; --value-column keeps it");
-        }
-
-        if !name.is_empty() {
-            cells.push(Cell {
-                name: name.clone(),
-                text: text.to_owned(),
-                is_json: false,
-            });
-        } else if !text.is_empty() {
-            omissions.insert("a cell whose column has no name");
-        }
-    }
-
-    for what in omissions {
-        csv.note_omission(what);
-    }
-    cells
-}
-
 fn sibling_count(details: &Record) -> Result<usize> {
     // pandas writes whole numbers as `2.0` if their column has gaps.
     let text = details.text("siblings").unwrap_or("1").trim_end_matches(".0");
@@ -293,10 +291,6 @@ fn sibling_count(details: &Record) -> Result<usize> {
         Ok(count @ 1..=SIBLINGS_MAX) => Ok(count),
         _ => bail!("`siblings` must be from 1 to {SIBLINGS_MAX}"),
     }
-}
-
-fn no_key(column: &str) -> Error {
-    anyhow!("there is no column `{column}`; name the one that has the keys with --key-column")
 }
 
 fn kind(name: &str) -> Result<Kind> {

@@ -1,5 +1,6 @@
 //! A row of a plain file, whose cells are looked up by column name.
 
+use std::borrow::Cow;
 use std::fmt;
 
 use anyhow::{Context, Result, anyhow, bail, ensure};
@@ -11,6 +12,9 @@ use serde_json::value::RawValue;
 use super::COLUMNS;
 use crate::input::json_error;
 
+pub const NOT_UTF8: &str = "the text is not in UTF-8, or in the stated encoding; name the file's with --encoding, such as windows-1252";
+
+#[derive(Clone)]
 pub struct Cell {
     pub name: String,
     pub text: String,
@@ -59,7 +63,7 @@ impl Cell {
 
 impl Record {
     pub fn of_json(line: Vec<u8>) -> Result<Self> {
-        let line = String::from_utf8(line).map_err(|_| anyhow!("the file is not in UTF-8"))?;
+        let line = String::from_utf8(line).map_err(|_| anyhow!(NOT_UTF8))?;
         // Raw values keep the order of their fields, and all digits of their numbers.
         let Fields(mut fields) = serde_json::from_str(&line).map_err(|error| json_error(&error))?;
 
@@ -129,11 +133,46 @@ impl Record {
         })
     }
 
-    /// Like [`Self::get`], but fails if the cell is missing or null.
-    pub fn required(&self, name: &str) -> Result<&Cell> {
-        self.get(name)
+    /// Like [`Self::get`], but a name that no column has can be a path into a JSON object, such as `user.id`.
+    pub fn find(&self, path: &str) -> Option<Cow<'_, Cell>> {
+        if let Some(cell) = self.get(path) {
+            return Some(Cow::Borrowed(cell));
+        }
+
+        path.match_indices('.').find_map(|(dot, _)| {
+            let outer = self.get(&path[..dot]).filter(|cell| cell.is_json)?;
+            let inner = Self::of_json(outer.text.clone().into()).ok()?;
+            Some(Cow::Owned(inner.find(&path[dot + 1..])?.into_owned()))
+        })
+    }
+
+    /// Like [`Self::find`], but fails if the cell is missing or null.
+    pub fn required(&self, path: &str) -> Result<Cow<'_, Cell>> {
+        self.find(path)
             .filter(|cell| !cell.is_null())
-            .with_context(|| format!("`{name}` is missing or null"))
+            .with_context(|| format!("`{path}` is missing or null"))
+    }
+
+    /// Returns the cell at `path` if it can be a key.
+    pub fn key(&self, path: &str) -> Result<Cow<'_, Cell>> {
+        let Some(key) = self.find(path) else {
+            bail!("there is no column `{path}`; name the one that has the keys with --key-column");
+        };
+
+        if key.is_json
+            && key.text.starts_with('{')
+            && let Some(field) = Self::of_json(key.text.clone().into())?.cells.first()
+        {
+            bail!(
+                "`{path}` is an object; choose one of its fields, as with --key-column '{path}.{}'",
+                field.name
+            );
+        }
+        let digits = key.text.strip_prefix('-').unwrap_or(&key.text);
+        if key.text.is_empty() || (key.is_json && !digits.bytes().all(|byte| byte.is_ascii_digit())) {
+            bail!("`{path}` must be a whole number, or text that is not empty");
+        }
+        Ok(key)
     }
 
     pub fn text(&self, name: &str) -> Option<&str> {

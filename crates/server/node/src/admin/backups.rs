@@ -19,6 +19,9 @@ pub struct Header {
     /// The node's default write quorum. Release 0.1.3 does not send it.
     #[serde(default)]
     pub w: Option<u8>,
+    /// The node's clock, which decides what has expired. Not sent before 0.1.5.
+    #[serde(default)]
+    pub now_ms: Option<u64>,
 }
 
 /// `POST data/backup-page`, which returns the next records for a [`cartwheel_store::Download`].

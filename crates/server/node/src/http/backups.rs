@@ -96,6 +96,7 @@ impl ClientApi {
             store,
             riak_defaults,
             w,
+            now_ms: Some(UNIX_EPOCH.elapsed().unwrap_or_default().as_millis() as u64),
         })
     }
 
@@ -123,7 +124,13 @@ impl ClientApi {
             let _permit = permit;
             store.prune_backups(&dir, &request.keep, &request.delete)
         };
-        json(&self.on_disk(prune).await?)
+        match self.with_store(prune).await? {
+            Ok(()) => json(&()),
+            Err(error) if error.kind() == ErrorKind::InvalidInput => {
+                Err(AdminError::invalid(error.to_string()))
+            }
+            Err(error) => Err(AdminError::new(AdminErrorKind::StorageFailed, error.to_string())),
+        }
     }
 
     pub(super) async fn record_backup(&self, request: RecordRequest) -> Result<Response, AdminError> {

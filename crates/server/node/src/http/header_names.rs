@@ -24,7 +24,7 @@ use super::HEADERS_MAX;
 use crate::util::sync::lock;
 
 /// All header names, except those of index entries (which are lower case) and metadata fields.
-const NAMES: [&str; 18] = [
+const NAMES: [&str; 19] = [
     // hyper itself can add these four to a response.
     "connection",
     "content-length",
@@ -39,6 +39,7 @@ const NAMES: [&str; 18] = [
     "x-cartwheel-homes",
     "allow",
     "content-encoding",
+    "content-security-policy",
     "location",
     "www-authenticate",
     "x-cartwheel-error",

@@ -10,7 +10,10 @@ use crate::tls::TlsFileError;
 /// Why a node could not start. Its data is unchanged, unless the store's error says otherwise.
 #[derive(Debug, thiserror::Error)]
 pub enum StartError {
-    #[error("{key} = \"{address}\": cannot listen: {source}{}", port_advice(address, source))]
+    #[error(
+        "{key} = \"{address}\": cannot listen: {source}{}",
+        port_advice(address, source)
+    )]
     Listen {
         key: &'static str,
         address: SocketAddr,

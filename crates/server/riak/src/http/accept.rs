@@ -3,13 +3,13 @@
 use http::HeaderMap;
 use http::header::{ACCEPT, ACCEPT_ENCODING, HeaderName};
 
-/// The ranges of an `Accept` or `Accept-Encoding` header, most preferred first. If there are none, the client
-/// accepts everything.
+/// The ranges of an `Accept` or `Accept-Encoding` header with their qualities, most preferred first. If there
+/// are none, the client accepts everything.
 ///
 /// Among ranges of equal quality, the last one is preferred, as in Riak. Riak's PHP client sends
 /// `*/*, multipart/mixed`, and needs siblings as `multipart/mixed`.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub(super) struct AcceptHeader(Vec<String>);
+pub(super) struct AcceptHeader(Vec<(u16, String)>);
 
 impl AcceptHeader {
     pub fn media_types(headers: &HeaderMap) -> Self {
@@ -32,13 +32,7 @@ impl AcceptHeader {
         // The sort is stable, so reversing first makes the last of equal ranges win.
         ranges.reverse();
         ranges.sort_by_key(|&(quality, _)| std::cmp::Reverse(quality));
-        Self(
-            ranges
-                .into_iter()
-                .filter(|&(quality, _)| quality > 0)
-                .map(|(_, range)| range)
-                .collect(),
-        )
+        Self(ranges)
     }
 
     /// Returns the offer that the client prefers. Without a preference, this is the first offer.
@@ -46,9 +40,17 @@ impl AcceptHeader {
         if self.0.is_empty() {
             return offers.first().copied();
         }
-        self.0
-            .iter()
-            .find_map(|range| offers.iter().copied().find(|offer| admits(range, offer)))
+        self.0.iter().find_map(|(_, range)| {
+            let mut offers = offers.iter().copied();
+            offers.find(|offer| admits(range, offer) && !self.refuses(offer))
+        })
+    }
+
+    /// Returns whether the most specific range that covers `offer` has the quality 0.
+    pub fn refuses(&self, offer: &str) -> bool {
+        let covering = self.0.iter().filter(|(_, range)| admits(range, offer));
+        let most_specific = covering.min_by_key(|(_, range)| (range.starts_with('*'), range.ends_with('*')));
+        most_specific.is_some_and(|(quality, _)| *quality == 0)
     }
 
     pub fn admits(&self, offer: &str) -> bool {
@@ -132,10 +134,17 @@ mod tests {
         );
         assert_eq!(chosen("multipart/mixed, */*"), Some("text/plain"));
         assert_eq!(chosen("application/json"), None);
-        assert_eq!(
-            chosen("*/*;q=0"),
-            Some("text/plain"),
-            "refusing everything is no preference"
-        );
+    }
+
+    #[test]
+    fn a_quality_of_zero_refuses_unless_a_narrower_range_accepts() {
+        assert_eq!(chosen("*/*;q=0"), None);
+        assert_eq!(chosen("text/plain;q=0, */*"), Some("multipart/mixed"));
+        assert_eq!(chosen("text/*;q=0.0, text/plain;q=0.1"), Some("text/plain"));
+
+        let headers =
+            HeaderMap::from_iter([(ACCEPT_ENCODING, "gzip;q=0, *".parse().expect("a header value"))]);
+        let encodings = AcceptHeader::encodings(&headers);
+        assert!(!encodings.admits("gzip") && encodings.admits("br"));
     }
 }

@@ -88,9 +88,10 @@ impl Get {
     fn render_one(&self, answer: &Answer, version: &Version) -> Result<Response, ContentError> {
         let rendered = RenderedVersion::new(version)?;
 
-        let can_decode = rendered
-            .encoding()
-            .is_none_or(|encoding| self.encodings.admits(&encoding));
+        let can_decode = match rendered.encoding() {
+            Some(encoding) => self.encodings.admits(&encoding),
+            None => !self.encodings.refuses("identity"),
+        };
         if !can_decode || !self.accept.admits(&rendered.content_type()) {
             return Ok(response::refused(&Refusal::NotAcceptable));
         }

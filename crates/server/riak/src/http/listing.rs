@@ -34,6 +34,8 @@ pub enum ListTarget {
 pub enum ResponseForm {
     /// An empty object, because the client did not ask for the items.
     Nothing,
+    /// The response to a HEAD request, for which no listing runs.
+    HeadOnly,
     Whole,
     /// A sequence of objects, sent while the nodes are still finding items.
     Stream,
@@ -58,7 +60,7 @@ impl ListRequest {
         head: &Head,
     ) -> Result<Self, Refusal> {
         let form = match head.query.text(target.name()) {
-            _ if head.method == Method::HEAD => ResponseForm::Nothing,
+            Some("true" | "stream") if head.method == Method::HEAD => ResponseForm::HeadOnly,
             Some("true") => ResponseForm::Whole,
             Some("stream") => ResponseForm::Stream,
             _ => ResponseForm::Nothing,

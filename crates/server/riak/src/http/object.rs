@@ -7,7 +7,7 @@ use bytes::Bytes;
 use cartwheel_core::time::WallTime;
 use cartwheel_core::version::{Value, Version};
 use http::StatusCode;
-use http::header::{CONTENT_ENCODING, ETAG, HeaderName, LAST_MODIFIED, LINK};
+use http::header::{CONTENT_ENCODING, CONTENT_SECURITY_POLICY, ETAG, HeaderName, LAST_MODIFIED, LINK};
 use httpdate::HttpDate;
 
 use super::fields::{self, INDEX_PREFIX, META_PREFIX};
@@ -19,6 +19,17 @@ use crate::{datatype, vtag};
 /// The same as the limit on request headers. Protocol buffers can store more fields, but few HTTP clients
 /// could read them.
 const CUSTOM_HEADERS_MAX: usize = 1_000;
+
+/// Gives a stored page an origin of its own, so that its scripts cannot use the node's API as their visitor.
+const SANDBOX: &[u8] = b"sandbox allow-scripts allow-forms allow-popups allow-modals allow-downloads";
+
+/// The usual types of values, which are spared the sandbox's header. Browsers refuse a PDF that has it.
+const INERT_TYPES: [&str; 4] = [
+    "application/json",
+    "text/plain",
+    "application/octet-stream",
+    "application/pdf",
+];
 
 pub(super) struct RenderedVersion {
     pub vtag: String,
@@ -136,8 +147,18 @@ impl RenderedVersion {
         if self.deleted {
             set(&mut response, response::DELETED, b"true");
         }
+        if !is_inert(&content_type) {
+            set(&mut response, CONTENT_SECURITY_POLICY, SANDBOX);
+        }
         response
     }
+}
+
+/// Returns whether no browser runs scripts in a value of this type. Browsers use the last type of a list, and
+/// guess at types that they cannot parse.
+fn is_inert(content_type: &str) -> bool {
+    let essence = content_type.split(';').next().unwrap_or_default();
+    INERT_TYPES.contains(&essence) && !content_type.contains(',')
 }
 
 pub(super) fn not_modified(etag: &str) -> Response {

@@ -9,7 +9,7 @@ use cartwheel_core::version::Context;
 use cartwheel_core::{Answer, ClientOp, Key, ReadOptions, WriteOptions};
 use cartwheel_wire::ContextFormat;
 use http::StatusCode;
-use http::header::{CONTENT_LENGTH, CONTENT_TYPE, LOCATION};
+use http::header::{CONTENT_LENGTH, CONTENT_RANGE, CONTENT_TYPE, LOCATION};
 
 use super::accept::AcceptHeader;
 use super::call::{Head, attempt};
@@ -44,6 +44,10 @@ pub struct Put {
 
 impl Put {
     pub(super) fn parse(path: BucketPath, key: Option<Vec<u8>>, head: &Head) -> Result<Self, Refusal> {
+        if head.headers.contains_key(CONTENT_RANGE) {
+            return Err(Refusal::PartialWrite);
+        }
+
         let options = WriteOptions {
             condition: condition::for_put(head.headers)?,
             ..head.query.write_options()?

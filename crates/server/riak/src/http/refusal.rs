@@ -60,6 +60,8 @@ pub enum Refusal {
     /// The status is 412, or 304 for a read.
     #[error("a precondition does not hold")]
     Precondition(StatusCode),
+    #[error("Content-Range is not supported: send the whole value\n")]
+    PartialWrite,
     #[error("Missing Content-Type request header")]
     NoContentType,
     #[error("\"{0}\" is not a valid media type for the Content-type header.\n")]

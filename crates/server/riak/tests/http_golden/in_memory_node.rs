@@ -133,7 +133,7 @@ impl InMemoryNode {
                 delete.render(&self.run(&delete.key, delete.write_op(context)))
             }
             Ok(Call::List(list)) => match self.run_listing(list.listing()) {
-                _ if list.form == ResponseForm::Nothing => list.nothing(),
+                _ if matches!(list.form, ResponseForm::Nothing | ResponseForm::HeadOnly) => list.nothing(),
                 Ok(entries) => {
                     let props = list
                         .props

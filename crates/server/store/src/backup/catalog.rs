@@ -86,7 +86,10 @@ pub fn prune(dir: &Path, mut backups: Vec<StoredBackup>, kept: &str, names: &[St
         .iter()
         .any(|backup| backup.name == kept && backup.is_finished);
     if !has_kept {
-        return Err(io::Error::other(format!("there is no backup {kept:?}")));
+        return Err(io::Error::new(
+            io::ErrorKind::InvalidInput,
+            format!("there is no backup {kept:?}"),
+        ));
     }
     Store::verify(&dir.join(kept), |_| ()).map_err(io::Error::other)?;
 

@@ -10,9 +10,11 @@ use std::ops::Bound;
 use std::{fs, io};
 
 use bytes::{Buf, BufMut, Bytes};
+use cartwheel_core::internal::Record;
 use cartwheel_core::ring::Token;
 
 use super::{BackupError, FILES};
+use crate::database::record::decode_with_checksum;
 use crate::database::{Gaps, Keyspace, Tokens, with_checksum, without_checksum};
 use crate::directory::boot::BootFile;
 use crate::engine::{Engine, token_range};
@@ -31,6 +33,7 @@ pub const COMMITS: &str = "commits";
 /// The header's entry that identifies the store and its boot.
 pub const SOURCE: &str = "source";
 
+/// A page of a backup, or its header.
 #[derive(Default)]
 pub struct Page {
     pub entries: Vec<(Bytes, Bytes)>,
@@ -56,6 +59,16 @@ impl Page {
             .iter()
             .find(|(key, _)| key == name)
             .map(|(_, value)| &value[..])
+    }
+
+    /// Returns the store and the boot that have sent a header, as requests for pages must name them.
+    pub fn source(&self) -> Option<String> {
+        String::from_utf8(self.get(SOURCE)?.to_vec()).ok()
+    }
+
+    /// Decodes the value of an entry. Returns `None` if it is damaged.
+    pub fn record(disk_key: &[u8], value: &Bytes) -> Option<Record> {
+        decode_with_checksum(disk_key, value).ok()
     }
 }
 

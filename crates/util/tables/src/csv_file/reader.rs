@@ -1,20 +1,15 @@
-//! A CSV reader that detects the separator and the header row.
+//! A CSV reader that tolerates what spreadsheets and people add to a table, and notes what it leaves out.
 
-use std::cmp::Reverse;
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeMap;
 use std::fs::File;
 use std::io::{Cursor, Read};
 use std::path::Path;
 use std::sync::Arc;
 
-use csv::{ByteRecord, StringRecord};
+use csv::{ByteRecord, StringRecord, Terminator};
 
+use super::layout::{Dialect, Header, Layout};
 use super::utf8_stream::{CELLS_MAX, Source, Utf8Stream};
-
-const SEPARATORS: [u8; 4] = *b",;\t|";
-
-/// Titles, comments and Excel's `sep=` line can precede the header.
-const ROWS_ABOVE_HEADER_MAX: usize = 100;
 
 /// The header must end within this many bytes.
 const START_BYTES_MAX: u64 = 1 << 20;
@@ -23,8 +18,8 @@ pub struct Reader {
     csv: csv::Reader<Utf8Stream>,
     /// The current record. `None` only while the next one is being read.
     record: Option<StringRecord>,
-    pub separator: u8,
-    rows_above_header: usize,
+    dialect: Dialect,
+    layout: Layout,
     pub names: Vec<String>,
     /// Whether the header has a space after each separator, in which case spaces around cells are trimmed.
     is_padded: bool,
@@ -32,7 +27,7 @@ pub struct Reader {
     pub line: u64,
     /// The lines so far that ended with a bare CR inside quotes, which the parser does not count.
     quoted_returns: u64,
-    /// Whether all records so far were valid Unicode. Others are read as Latin-1.
+    /// Whether the current record is valid Unicode. If not, it is read as Latin-1.
     pub is_unicode: bool,
     /// Whether text follows a closing quote in the current record, which may then have swallowed other rows.
     pub has_stray_quote: bool,
@@ -40,22 +35,17 @@ pub struct Reader {
     omissions: BTreeMap<&'static str, (u64, u64)>,
 }
 
-/// How much a row looks like the header. Fields are compared in order, and the greatest score wins.
-#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
-struct HeaderScore {
-    expected_names: usize,
-    rows_above: Reverse<usize>,
-    cells: usize,
-}
-
 impl Reader {
     pub fn open(path: &Path, is_expected: impl Fn(&str) -> bool) -> Result<Self, String> {
-        Self::new(open_file(path)?, is_expected)
+        Self::new(open_file(path)?, &Dialect::default(), is_expected)
     }
 
-    /// Reads up to the first row. Tries each separator on each of the first rows. The header is the first row
-    /// with the most different names that `is_expected` accepts.
-    pub fn new(mut source: Source, is_expected: impl Fn(&str) -> bool) -> Result<Self, String> {
+    /// Reads up to the first row. The header is the first row with the most names that `is_expected` accepts.
+    pub fn new(
+        mut source: Source,
+        dialect: &Dialect,
+        is_expected: impl Fn(&str) -> bool,
+    ) -> Result<Self, String> {
         let mut start = Vec::new();
         source
             .by_ref()
@@ -64,41 +54,31 @@ impl Reader {
             .map_err(|error| error.to_string())?;
         let start = Cursor::new(Arc::<[u8]>::from(start));
 
-        let mut best = None;
-        for separator in SEPARATORS {
-            let mut reader = Self::at_start(Box::new(start.clone()), separator)?;
-            for rows_above in 0..=ROWS_ABOVE_HEADER_MAX {
-                match reader.read_record() {
-                    Ok(true) => {}
-                    Err(error) if best.is_none() => return Err(format!("line {}: {error}", reader.line)),
-                    _ => break,
-                }
-
-                let names = reader.fields().map(str::trim).filter(|name| is_expected(name));
-                let score = HeaderScore {
-                    expected_names: BTreeSet::from_iter(names.map(str::to_lowercase)).len(),
-                    rows_above: Reverse(rows_above),
-                    cells: reader.fields().count(),
-                };
-                if best.is_none_or(|(best, _)| score > best) {
-                    best = Some((score, separator));
-                }
-            }
-        }
-
-        let (score, separator) = best.ok_or("the file is empty")?;
-        Self::below_header(Box::new(start.chain(source)), separator, score.rows_above.0)
+        let open_start = |separator| {
+            let layout = Layout::NoHeader {
+                separator,
+                columns: 0,
+            };
+            Self::at_start(Box::new(start.clone()), dialect, layout)
+        };
+        let layout = Layout::detect(dialect, &open_start, is_expected)?;
+        Self::before_first_row(Box::new(start.chain(source)), dialect, layout)
     }
 
     /// Returns another reader for the same file, positioned before the first row.
     pub fn reopen(&self, path: &Path) -> Result<Self, String> {
-        Self::below_header(open_file(path)?, self.separator, self.rows_above_header)
+        Self::before_first_row(open_file(path)?, &self.dialect, self.layout)
     }
 
-    fn at_start(source: Source, separator: u8) -> Result<Self, String> {
-        let stream = Utf8Stream::new(source, separator).map_err(|error| error.to_string())?;
+    fn at_start(source: Source, dialect: &Dialect, layout: Layout) -> Result<Self, String> {
+        let stream =
+            Utf8Stream::new(source, dialect, layout.separator()).map_err(|error| error.to_string())?;
         let csv = csv::ReaderBuilder::new()
-            .delimiter(separator)
+            .delimiter(layout.separator())
+            .quoting(dialect.quote.is_some())
+            .quote(dialect.quote.unwrap_or(b'"'))
+            .escape(dialect.escape)
+            .terminator(Terminator::Any(b'\n'))
             .has_headers(false)
             .flexible(true)
             .from_reader(stream);
@@ -106,8 +86,8 @@ impl Reader {
         Ok(Self {
             csv,
             record: None,
-            separator,
-            rows_above_header: 0,
+            dialect: dialect.clone(),
+            layout,
             names: Vec::new(),
             is_padded: false,
             line: 0,
@@ -118,8 +98,19 @@ impl Reader {
         })
     }
 
-    fn below_header(source: Source, separator: u8, rows_above_header: usize) -> Result<Self, String> {
-        let mut reader = Self::at_start(source, separator)?;
+    fn before_first_row(source: Source, dialect: &Dialect, layout: Layout) -> Result<Self, String> {
+        let reader = Self::at_start(source, dialect, layout)?;
+        let names = match (layout, &dialect.header) {
+            (Layout::Header { rows_above, .. }, _) => return Self::below_header(reader, rows_above),
+            (_, Header::Given(names)) => names.clone(),
+            (Layout::NoHeader { columns, .. }, _) => {
+                (0..columns).map(|index| format!("column{index}")).collect()
+            }
+        };
+        Ok(Self { names, ..reader })
+    }
+
+    fn below_header(mut reader: Self, rows_above_header: usize) -> Result<Self, String> {
         for _ in 0..rows_above_header {
             reader.read_record()?;
             if !reader.field(0).starts_with("sep=") {
@@ -144,7 +135,6 @@ impl Reader {
         }
 
         Ok(Self {
-            rows_above_header,
             names,
             is_padded,
             ..reader
@@ -153,22 +143,29 @@ impl Reader {
 
     /// Moves to the next row that is neither blank nor a comment, and returns whether there is one.
     pub fn advance(&mut self) -> Result<bool, String> {
+        let has_row = self.advance_to_any_width()?;
+        if has_row && self.is_long() {
+            let (cells, columns) = (self.cells(), self.names.len());
+            let separator = char::from(self.separator());
+            return Err(format!(
+                "the row has {cells} cells, but the header has {columns}; a cell that contains \
+                 {separator:?} needs quotes"
+            ));
+        }
+        Ok(has_row)
+    }
+
+    /// Like [`advance`](Self::advance), but accepts a row that [is too long](Self::is_long).
+    pub fn advance_to_any_width(&mut self) -> Result<bool, String> {
         while self.read_record()? {
-            let cells = self.record.as_ref().map_or(0, StringRecord::len);
-            if cells == 1 && self.names.len() > 1 && self.field(0).starts_with('#') {
+            if self.names.len() > 1 && self.looks_like_comment() {
                 self.note_omission("a comment");
                 continue;
             }
-
-            // Surplus cells are tolerated if they are blank.
-            let columns = self.names.len();
-            if cells > columns && self.fields().skip(columns).any(|cell| !cell.trim().is_empty()) {
-                let separator = char::from(self.separator);
-                return Err(format!(
-                    "the row has {cells} cells, but the header has {columns}; a cell that contains \
-                     {separator:?} needs quotes"
-                ));
+            if self.line == 1 && self.text().len() == "sep=,".len() && self.text().starts_with(b"sep=") {
+                continue;
             }
+
             if self.is_padded {
                 self.note_omission(
                     "the spaces and quotes around cells, because the header has such spaces too",
@@ -177,6 +174,11 @@ impl Reader {
             return Ok(true);
         }
         Ok(false)
+    }
+
+    /// Returns whether the row is one cell that starts like a comment, or like the fence of a Markdown block.
+    pub(super) fn looks_like_comment(&self) -> bool {
+        self.cells() == 1 && (self.field(0).starts_with('#') || self.field(0).starts_with("```"))
     }
 
     /// Records that `what` is left out of the current row.
@@ -206,10 +208,27 @@ impl Reader {
 
         // The parser does not recognize a quote after a space.
         let field = field.trim_matches(' ');
-        field
-            .strip_prefix('"')
-            .and_then(|rest| rest.strip_suffix('"'))
+        let quote = self.dialect.quote.map(char::from);
+        quote
+            .and_then(|quote| field.strip_prefix(quote)?.strip_suffix(quote))
             .unwrap_or(field)
+    }
+
+    /// Returns the current row as the file has it, without its line end.
+    pub fn text(&self) -> &[u8] {
+        let mut text = self.csv.get_ref().row_until(self.bytes_read());
+        while let [b'\n', rest @ ..] | [rest @ .., b'\n'] = text {
+            text = rest;
+        }
+        text
+    }
+
+    pub const fn separator(&self) -> u8 {
+        self.layout.separator()
+    }
+
+    pub fn cells(&self) -> usize {
+        self.record.as_ref().map_or(0, StringRecord::len)
     }
 
     pub fn set_row_bytes_max(&mut self, bytes: usize) {
@@ -221,21 +240,29 @@ impl Reader {
     }
 
     pub fn is_short(&self) -> bool {
-        self.fields().count() < self.names.len()
+        self.cells() < self.names.len()
     }
 
-    fn fields(&self) -> impl Iterator<Item = &str> {
+    /// Returns whether the row has surplus cells. Blank ones do not count.
+    pub fn is_long(&self) -> bool {
+        self.fields()
+            .skip(self.names.len())
+            .any(|cell| !cell.trim().is_empty())
+    }
+
+    pub(super) fn fields(&self) -> impl Iterator<Item = &str> {
         self.record.iter().flatten()
     }
 
     /// Reads the next record that has a non-blank cell.
-    fn read_record(&mut self) -> Result<bool, String> {
+    pub(super) fn read_record(&mut self) -> Result<bool, String> {
         loop {
             let mut bytes = self
                 .record
                 .take()
                 .map_or_else(ByteRecord::new, StringRecord::into_byte_record);
-            self.csv.get_mut().begin_row();
+            let start = self.bytes_read();
+            self.csv.get_mut().begin_row(start);
             let has_record = self
                 .csv
                 .read_byte_record(&mut bytes)
@@ -248,13 +275,9 @@ impl Reader {
             let end = self.bytes_read();
             self.has_stray_quote = self.csv.get_mut().quotes.take_strays_before(end);
 
-            let record = match StringRecord::from_byte_record(bytes) {
-                Ok(record) => record,
-                Err(error) => {
-                    self.is_unicode = false;
-                    error.into_byte_record().iter().map(decode).collect()
-                }
-            };
+            let record = StringRecord::from_byte_record(bytes);
+            self.is_unicode = record.is_ok();
+            let record = record.unwrap_or_else(|error| error.into_byte_record().iter().map(decode).collect());
             let is_blank = record.as_slice().trim_start().is_empty();
             if is_blank && !record.as_slice().is_empty() {
                 self.note_omission("a row of only white space");

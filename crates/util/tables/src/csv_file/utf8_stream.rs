@@ -3,6 +3,7 @@
 use std::io::{self, BufRead, BufReader, Read};
 use std::ops::Range;
 
+use super::layout::Dialect;
 use super::quotes::Quotes;
 
 /// Keeps an unclosed quote from pulling the rest of the file into memory.
@@ -12,6 +13,9 @@ const ROW_BYTES_MAX: usize = 4 << 20;
 pub const CELLS_MAX: usize = 1_000_000;
 
 const CHUNK_BYTES: u64 = 8 << 10;
+
+/// Stands for a code unit that cannot be decoded, since UTF-8 never has it.
+const INVALID: u8 = 0xff;
 
 const HIGH_SURROGATES: Range<u16> = 0xd800..0xdc00;
 
@@ -28,6 +32,10 @@ pub struct Utf8Stream {
     /// The number of bytes in `converted` that have been read.
     position: usize,
     has_last_line_feed: bool,
+    /// The bytes that have been read from the offset `kept_from` on, which include the current row.
+    kept: Vec<u8>,
+    kept_from: u64,
+    row_start: u64,
     row_bytes: usize,
     pub row_bytes_max: usize,
     pub quotes: Quotes,
@@ -36,7 +44,7 @@ pub struct Utf8Stream {
 }
 
 impl Utf8Stream {
-    pub fn new(file: Source, separator: u8) -> io::Result<Self> {
+    pub fn new(file: Source, dialect: &Dialect, separator: u8) -> io::Result<Self> {
         // Without a byte order mark, UTF-16 shows in the zero bytes of its ASCII characters.
         let mut file = BufReader::new(file);
         let (mark_bytes, byte_order): (_, Option<ByteOrder>) = match file.fill_buf()? {
@@ -55,16 +63,31 @@ impl Utf8Stream {
             converted: Vec::new(),
             position: 0,
             has_last_line_feed: false,
+            kept: Vec::new(),
+            kept_from: 0,
+            row_start: 0,
             row_bytes: 0,
             row_bytes_max: ROW_BYTES_MAX,
-            quotes: Quotes::new(separator),
+            quotes: Quotes::new(dialect, separator),
             is_exhausted: false,
         })
     }
 
-    pub const fn begin_row(&mut self) {
+    /// Notes that the next row starts at `offset`.
+    pub fn begin_row(&mut self, offset: u64) {
+        self.row_start = offset;
         self.row_bytes = 0;
         self.quotes.separators = 0;
+
+        if offset - self.kept_from > CHUNK_BYTES {
+            self.kept.drain(..(offset - self.kept_from) as usize);
+            self.kept_from = offset;
+        }
+    }
+
+    /// Returns the current row, which ends at `offset`.
+    pub fn row_until(&self, offset: u64) -> &[u8] {
+        &self.kept[(self.row_start - self.kept_from) as usize..(offset - self.kept_from) as usize]
     }
 
     /// Replaces `converted` with the next chunk of the file, or with a last line feed at its end.
@@ -98,9 +121,16 @@ impl Utf8Stream {
             self.append_from_file(2)?;
         }
 
-        let (pairs, _) = self.converted.as_chunks();
-        let units: Vec<u16> = pairs.iter().copied().map(byte_order).collect();
-        self.converted = String::from_utf16_lossy(&units).into_bytes();
+        let (pairs, half_unit) = self.converted.as_chunks();
+        let mut decoded = Vec::new();
+        for letter in char::decode_utf16(pairs.iter().copied().map(byte_order)) {
+            match letter {
+                Ok(letter) => decoded.extend(letter.encode_utf8(&mut [0; 4]).bytes()),
+                Err(_) => decoded.push(INVALID),
+            }
+        }
+        decoded.extend(half_unit.iter().map(|_| INVALID));
+        self.converted = decoded;
         Ok(())
     }
 }
@@ -118,6 +148,7 @@ impl Read for Utf8Stream {
             (&self.converted[self.position..]).read(buffer)?
         };
 
+        self.kept.extend_from_slice(&buffer[..bytes]);
         self.position += bytes;
         self.row_bytes += bytes;
         self.is_exhausted = bytes == 0;

@@ -1,5 +1,6 @@
 //! Reads one column of a row group, and interprets its values according to their logical type.
 
+use num_bigint::{BigInt, BigUint};
 use parquet::basic::{ConvertedType, LogicalType, TimeUnit, Type};
 use parquet::column::reader::{ColumnReader, ColumnReaderImpl};
 use parquet::data_type::{ByteArray, DataType};
@@ -99,15 +100,17 @@ impl Meaning {
     }
 
     fn of_bytes(self, bytes: &[u8]) -> Stored {
-        let big_endian = |start: i128| bytes.iter().fold(start, |sum, byte| sum << 8 | i128::from(*byte));
         match self {
-            Self::Decimal { .. } => {
-                // The bytes are in two's complement, so a negative number is extended with ones.
-                let is_negative = bytes.first().is_some_and(|byte| *byte >= 0x80);
-                self.of_integer(big_endian(if is_negative { -1 } else { 0 }))
+            Self::Decimal { scale } => {
+                let integer = BigInt::from_signed_bytes_be(bytes);
+                match i128::try_from(&integer) {
+                    Ok(integer) => self.of_integer(integer),
+                    Err(_) if scale > 0 => Stored::Text(format!("{integer}e-{scale}")),
+                    Err(_) => Stored::Text(integer.to_string()),
+                }
             }
             Self::Uuid => {
-                let mut text = format!("{:032x}", big_endian(0));
+                let mut text = format!("{:032x}", BigUint::from_bytes_be(bytes));
                 for index in UUID_HYPHENS {
                     text.insert(index, '-');
                 }

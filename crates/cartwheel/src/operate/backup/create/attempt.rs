@@ -10,7 +10,6 @@ use std::thread;
 use std::time::{Duration, Instant};
 
 use anyhow::{Result, anyhow, bail};
-use cartwheel_core::anti_entropy::Leaf;
 use cartwheel_core::id::NodeId;
 use cartwheel_core::membership::MemberStatus;
 use cartwheel_core::ring::Partition;
@@ -24,6 +23,7 @@ use super::transfer::{Transfer, copy_in_order};
 use crate::common::backup_folder::{self, Copied, Manifest, State, is_recent, member_folder};
 use crate::common::duration::{age, now_ms};
 use crate::common::output::counted;
+use crate::common::source::tokens_of;
 
 /// How often a long backup checks that the ring still has the same target.
 const RING_CHECK_INTERVAL: Duration = Duration::from_mins(1);
@@ -207,10 +207,7 @@ impl Attempt {
         finder: &Finder,
         meter: &Meter,
     ) -> Result<(), Interruption> {
-        let partitions = sources.cluster.ring.partitions();
-        let (first, _) = Leaf(0).tokens(partition, partitions);
-        let (_, last) = Leaf(u16::MAX).tokens(partition, partitions);
-        let tokens = first.0..=last.0;
+        let tokens = tokens_of(partition, &sources.cluster.ring);
 
         let mut transfers = Vec::new();
         for (name, download) in &mut self.downloads {

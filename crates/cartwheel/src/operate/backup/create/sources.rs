@@ -5,25 +5,22 @@ use std::thread::sleep;
 use std::time::{Duration, Instant};
 
 use anyhow::{Context, Result, bail};
-use bytes::Bytes;
 use cartwheel_core::Quorum;
 use cartwheel_core::id::NodeId;
 use cartwheel_core::membership::Cluster;
 use cartwheel_core::ring::RingVersion;
-use cartwheel_http::Connection;
 use cartwheel_node::ClusterReport;
-use cartwheel_node::backups::{Header, PageRequest};
-use cartwheel_store::Download;
 use tokio::runtime::Runtime;
 
 use super::meter::Meter;
 use super::order::{Order, target};
 use crate::common::backup_folder::{FORMAT, Manifest, Member, Redundancy};
-use crate::common::client::{Client, NoResponse};
+use crate::common::client::Client;
 use crate::common::duration::now_ms;
+use crate::common::source::Source;
 use crate::common::survey::{NodeSurvey, members};
 
-/// How long to wait for a lost connection, and for a member that the backup can do without.
+/// How long to wait for a member that the backup can do without.
 const SHORT_WAIT: Duration = Duration::from_secs(5);
 /// How long to wait for members that the backup needs.
 const LONG_WAIT: Duration = Duration::from_secs(30);
@@ -32,60 +29,6 @@ const FORMING_WAIT: Duration = Duration::from_secs(15);
 const RETRY_PAUSE: Duration = Duration::from_millis(250);
 /// The number of failed downloads after which the backup does without a member.
 const FAILURES_MAX: usize = 3;
-
-/// A member that has agreed to be copied.
-pub struct Source {
-    pub client: Client,
-    pub header: Bytes,
-    pub cluster: Cluster,
-    riak_defaults: bool,
-    w: Option<u8>,
-    connection: Option<Connection>,
-}
-
-impl Source {
-    async fn connect(client: Client) -> Result<Self> {
-        let Header {
-            store,
-            riak_defaults,
-            w,
-        } = client.post("/cartwheel/data/backup-header", &()).await?;
-        let header = Bytes::from(store.0);
-        let cluster = Download::cluster_in(&header).context("it has not saved a cluster state yet")?;
-        Ok(Self {
-            client,
-            header,
-            cluster,
-            riak_defaults,
-            w,
-            connection: None,
-        })
-    }
-
-    /// Returns whether this member, `name`, is in the same boot as when it saved the state `earlier`.
-    ///
-    /// A page request identifies the boot only by its number, which a node reuses after it is restored from a
-    /// backup. So this compares the member's boots as the cluster state records them.
-    pub fn has_run_since(&self, name: &str, earlier: &Cluster) -> bool {
-        let node = NodeId::from_name(name);
-        let [before, after] = [earlier, &self.cluster].map(|state| state.members.get(&node));
-        before.map(|member| &member.boots) == after.map(|member| &member.boots)
-    }
-
-    /// Fetches a page. A lost connection is retried, because a failure costs the partition's earlier pages.
-    pub async fn page(&mut self, request: &PageRequest) -> Result<Bytes> {
-        let path = "/cartwheel/data/backup-page";
-        let started = Instant::now();
-        loop {
-            match self.client.download(&mut self.connection, path, request).await {
-                Err(error) if error.is::<NoResponse>() && started.elapsed() < SHORT_WAIT => {
-                    tokio::time::sleep(RETRY_PAUSE).await;
-                }
-                result => return result,
-            }
-        }
-    }
-}
 
 /// The members of a cluster at one moment.
 pub struct Sources {

@@ -12,7 +12,8 @@ use cartwheel_store::{Download, DownloadError};
 use tokio::runtime::Runtime;
 
 use super::meter::Meter;
-use super::sources::{Source, Sources};
+use super::sources::Sources;
+use crate::common::source::Source;
 
 /// Enough to keep fetching while a table is synced.
 const PREFETCHED_PAGES_MAX: usize = 4;

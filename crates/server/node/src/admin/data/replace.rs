@@ -20,6 +20,7 @@ use cartwheel_core::{Answer, ClientOp, WriteOptions};
 use cartwheel_riak::content::Content;
 use cartwheel_riak::datatype::edit::{self, Unreachable};
 use cartwheel_riak::datatype::kind_of;
+use serde::de::IgnoredAny;
 use serde::{Deserialize, Serialize};
 
 use super::KeyLine;
@@ -352,6 +353,9 @@ fn with_details_of(plain: &Version, replaced: Option<&Version>) -> Version {
         content.charset = None;
         content.content_encoding = None;
         content.value = new.value;
+        if is_mislabelled_as_json(&content) {
+            content.content_type = Some("text/plain".into());
+        }
     }
     content.content_type = new.content_type.or(content.content_type);
 
@@ -364,6 +368,12 @@ fn content_of(version: &Version) -> Option<Content> {
         Value::Data(data) => Content::from_data(data).ok(),
         _ => None,
     }
+}
+
+fn is_mislabelled_as_json(content: &Content) -> bool {
+    let content_type = content.content_type.as_deref().unwrap_or_default();
+    let is_declared = content_type.starts_with(b"application/json") || content_type.ends_with(b"+json");
+    is_declared && serde_json::from_slice::<IgnoredAny>(&content.value).is_err()
 }
 
 /// Returns whether `new` is the JSON document `old` without its line breaks, which JSON Lines cannot have.

@@ -34,8 +34,10 @@ enum Kind {
 impl ListingCall {
     /// Prepares a listing of keys or buckets. The error is the response, if it needs no listing.
     pub async fn of_names(node: &impl Node, list: ListRequest) -> Result<Self, Box<Response>> {
-        if list.form == ResponseForm::Nothing {
-            return Err(list.nothing().into());
+        match list.form {
+            ResponseForm::Nothing => return Err(list.nothing().into()),
+            ResponseForm::HeadOnly => return Err(of_unknown_length(list.nothing()).into()),
+            ResponseForm::Whole | ResponseForm::Stream => {}
         }
 
         let props = match &list.props {
@@ -55,7 +57,7 @@ impl ListingCall {
     pub fn of_index(index: Box<Index>, random: u128) -> Result<Self, Box<Response>> {
         let filter = index.term_filter().map_err(|refusal| boxed_response(&refusal))?;
         if index.is_head {
-            return Err(index.whole(&[]).into());
+            return Err(of_unknown_length(index.whole(&[])).into());
         }
 
         let boundary = format!("{random:032x}");
@@ -184,6 +186,12 @@ impl ListingCall {
         chunks.push(index.end(boundary));
         chunks
     }
+}
+
+/// Removes the body and the length from the response to a HEAD request, since only the listing would tell them.
+fn of_unknown_length(mut response: Response) -> Response {
+    response.headers_mut().remove(CONTENT_LENGTH);
+    response.map(|_| Bytes::new())
 }
 
 /// Adds the field `partial` to the JSON object that ends `text`.
