@@ -47,7 +47,7 @@ allow cartwheel-explorer "cartwheel-core cartwheel-scenarios cartwheel-sim"
 allow cartwheel-app "cartwheel-client cartwheel-core cartwheel-riak cartwheel-scenarios cartwheel-sim"
 allow cartwheel-paper "cartwheel-core cartwheel-plot cartwheel-sim"
 allow cartwheel-node "cartwheel-core cartwheel-wire cartwheel-link cartwheel-store cartwheel-flight cartwheel-riak cartwheel-toml cartwheel-dial"
-allow cartwheel-bulk "cartwheel-core cartwheel-node cartwheel-riak cartwheel-tables"
+allow cartwheel-bulk "cartwheel-core cartwheel-node cartwheel-riak cartwheel-store cartwheel-tables cartwheel-wire"
 allow cartwheel-real "cartwheel-core cartwheel-check cartwheel-wire cartwheel-http cartwheel-sim cartwheel-node cartwheel-riak"
 # The feature `testing` also depends on the node, but it is off here.
 allow cartwheel-client "cartwheel-core cartwheel-riak cartwheel-dial"

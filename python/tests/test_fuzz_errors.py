@@ -117,7 +117,7 @@ def test_a_function_that_rejects_the_call_of_a_handler_fails_the_test(story, kin
 def test_a_framework_may_answer_a_failed_request_with_a_server_error(story):
     def abort(status):
         names = {"Abort": type("Abort", (Exception,), {"code": status})}
-        exec(compile("def abort(error): raise Abort", json.__file__, "exec"), names)
+        exec(compile("def abort(error): raise Abort", json.__file__, "exec"), names)  # noqa: S102
         return names["abort"]
 
     assert cartwheel.fuzz(app_of(handling(abort(503))), OUTAGE, 1).errors == {"go": 1}

@@ -89,7 +89,7 @@ fn ranges_have_what_listings_and_gets_find() {
     // A majority of three homes would miss some of these keys.
     set_props(node, "single", &json!({ "n_val": 1 }));
     in_parallel(30, |number| {
-        put(&cluster, &format!("/buckets/single/keys/{number}"), "v")
+        put(&cluster, &format!("/buckets/single/keys/{number}"), "v");
     });
     assert_eq!(contents(node).len(), 33);
     assert_eq!(contents(node), listed(&cluster));
