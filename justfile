@@ -60,6 +60,11 @@ tools:
 mutants *options:
     ci/sim/mutants.sh {{options}}
 
+# List the functions of the core that fewer than 1 seed in 500 executes. `--lines` lists lines.
+[group("check")]
+reach *options:
+    ci/sim/reach.py {{options}}
+
 # Fuzz a decoder: hello, peer_frames, link, message, http, pb, cluster or security_file. Needs `cargo install cargo-fuzz`.
 [group("check")]
 fuzz-bytes target="message" seconds="60":

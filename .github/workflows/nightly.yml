@@ -33,7 +33,7 @@ jobs:
         shard: [0, 1, 2, 3]
     steps:
       - uses: actions/checkout@v5
-      - run: rustup toolchain install 1.95 --profile minimal && rustup default 1.95
+      - run: rustup toolchain install 1.95 --profile minimal --component llvm-tools && rustup default 1.95
       - env:
           SHARD: ${{ matrix.shard }}
         run: ci/sim/campaign.sh $((GITHUB_RUN_NUMBER * 10000000 + SHARD * 1000000))

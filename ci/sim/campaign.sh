@@ -55,3 +55,6 @@ done
 
 echo "nothing was found by the swarm, or with this many seeds of the others:"
 for index in "${!searches[@]}"; do printf '%8d %s\n' "${seeds_run[index]}" "${searches[index]%:*}"; done
+
+echo "=== the functions that the swarm hardly reaches"
+ci/sim/reach.py --first "$first" --minutes "$((minutes / 10))" || echo "the reach was not measured"

@@ -22,8 +22,8 @@ from pathlib import Path
 ROOT = Path(__file__).resolve().parents[2]
 TARGET = ROOT / os.environ.get("CARGO_TARGET_DIR", "target")
 FOLDERS = ("crates/core/src", "crates/server/journal/src", "crates/server/link/src")
-# The copies of released types, which the simulator does not use.
-IGNORED = "crates/core/src/compat"
+# The copies of released types, which the simulator does not use, and the bugs that only the museum turns on.
+IGNORED = re.compile(r"/compat[/.]|planted_bugs")
 RARE_ONE_IN = 500
 GROUP_SEEDS = 25
 
@@ -90,7 +90,9 @@ def run_group(binary: Path, llvm: Path, seeds: range) -> Reach:
     with tempfile.TemporaryDirectory() as folder:
         raw, profile = Path(folder, "raw"), Path(folder, "profile")
         command = [str(binary), "fuzz", "--seeds", f"{seeds.start}..{seeds.stop}", "--threads", "1", "--digests"]
-        ended = subprocess.run(command, env={"LLVM_PROFILE_FILE": str(raw)}, capture_output=True, text=True, check=False)
+        ended = subprocess.run(
+            command, env={"LLVM_PROFILE_FILE": str(raw)}, capture_output=True, text=True, check=False
+        )
         if ended.returncode != 0:
             print(f"`cartwheel {' '.join(command[1:-3])}` exits with {ended.returncode}", file=sys.stderr)
 
@@ -108,7 +110,7 @@ def parse_lcov(text: str, seeds: int) -> Reach:
         first, _, second = value.partition(",")
         if kind == "SF":
             file = os.path.relpath(value, ROOT)
-        elif file.startswith(IGNORED):
+        elif IGNORED.search(file):
             continue
         elif kind == "FN":
             line_of[second] = int(first)
@@ -134,14 +136,14 @@ def print_report(reach: Reach, *, shows_lines: bool) -> None:
         for place in places:
             print(f"  {place[1]:5}  {shown[place] or 'no':>2} seeds  {source_of(place):.100}")
 
-    print(f"\n{f'of {reach.seeds:,} seeds':28} functions            lines")
+    one_in = min(RARE_ONE_IN, reach.seeds)
+    print(f"\nof {reach.seeds:,} seeds, at least 1 in {one_in} reaches\n{'':29}{'functions':20}lines")
     for folder in FOLDERS:
         cells = []
-        for places in (functions, reach.lines):
-            own = Counter({place: groups for place, groups in places.items() if place[0].startswith(folder)})
+        for counts in (functions, reach.lines):
+            own = Counter({place: groups for place, groups in counts.items() if place[0].startswith(folder)})
             cells.append(f"{1 - len(reach.rare(own)) / len(own):6.1%} of {len(own):<9,}")
-        print(f"{folder:28}{' '.join(cells)}")
-    print(f"are reached by at least 1 seed in {min(RARE_ONE_IN, reach.seeds)}")
+        print(f"{folder:28}{' '.join(cells)}".rstrip())
 
 
 def main() -> None:

@@ -69,7 +69,6 @@ jobs:
             CARTWHEEL_SEEDS=0..100 bash -eo pipefail -c "$FUZZ_COMMAND"
             exit
           fi
-
           # All tests get the same seeds in each round, so they share the time, however many there are.
           JOB_SECONDS=600
           CARTWHEEL_DEADLINE=$(date -d "$JOB_SECONDS seconds" +%s)

@@ -376,6 +376,23 @@ fn a_pass_goes_page_by_page() {
     assert!(!handoff.is_idle());
 }
 
+#[test]
+fn pages_are_larger_while_no_client_sends_a_request() {
+    let mut node = TestNode::new();
+    let mut handoff = OwnershipHandoff::default();
+    let (partition, records) = foreign_records(&node, 1);
+    let next = Some(records[0].0.clone());
+    node.run(|cx| handoff.schedule_check(cx, partition));
+    assert_eq!(begin_pass(&mut node, &mut handoff, partition).1, 64);
+
+    receive_page(&mut node, &mut handoff, partition, &[], next.clone());
+    assert_eq!(take_scan(&mut node, partition), Some((next.clone(), 512)));
+
+    node.run(|cx| cx.foreground_request());
+    receive_page(&mut node, &mut handoff, partition, &[], next.clone());
+    assert_eq!(take_scan(&mut node, partition), Some((next, 64)));
+}
+
 /// After the wait, the pass continues at the same key.
 #[test]
 fn a_page_waits_until_the_background_budget_is_refilled() {
