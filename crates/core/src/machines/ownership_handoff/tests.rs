@@ -2,6 +2,7 @@ use alloc::vec;
 use core::time::Duration;
 
 use super::*;
+use crate::io::node_config::UNLIMITED_RATE;
 use crate::io::storage::Ticket;
 use crate::machines::test_node::{ME, TestNode, data, state};
 use crate::model::membership::MemberStatus;
@@ -378,7 +379,7 @@ fn a_pass_goes_page_by_page() {
 
 #[test]
 fn pages_are_larger_while_no_client_sends_a_request() {
-    let mut node = TestNode::new();
+    let mut node = TestNode::with(|config| config.background_rate_max = UNLIMITED_RATE);
     let mut handoff = OwnershipHandoff::default();
     let (partition, records) = foreign_records(&node, 1);
     let next = Some(records[0].0.clone());
