@@ -185,7 +185,8 @@ def boot(binary: str) -> Iterator[dict[str, Machine]]:
         raise
 
     for machine in filter(lambda machine: machine.pid, machines.values()):
-        if "panicked" in (log := machine.run("journalctl -u 'cartwheel*'")):
+        # A filter by unit fails on a machine that has never run one of ours.
+        if "panicked" in (log := machine.run("journalctl -t cartwheel -t systemd")):
             raise NodeError(f"{machine.name} has panicked:\n{log}")
 
 

@@ -160,7 +160,7 @@ impl<'a> Inquiry<'a> {
                 let novelty = if retry.key() == write.key() {
                     "request id"
                 } else {
-                    "key"
+                    "request id and a new key"
                 };
                 finding.say(format!(
                     "Then {again}. That retry had a new {novelty}, so it took effect too"

@@ -28,7 +28,9 @@ impl ProgressOracle {
     pub fn is_idle(&self, scenario: &Scenario, requests: u64) -> bool {
         // `requests` leaves out the warm-up.
         let has_sent = requests > 0 || self.gets.has_success || self.writes.has_success;
-        !has_sent && scenario.visit.is_empty() && scenario.demands_progress()
+        // Faults test the preloaded keys even if no client asks for them.
+        let tests_stored_keys = scenario.preloaded_keys() > 0 && scenario.has_faults();
+        !has_sent && !tests_stored_keys && scenario.visit.is_empty() && scenario.demands_progress()
     }
 
     /// `gets` and `puts` are what the clients have counted.
