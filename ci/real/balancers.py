@@ -52,9 +52,9 @@ def main(binary: str) -> int:
         install(operator)
         # Before this, the first nodes rightly warn that the others are not running.
         journal = f"journalctl -u cartwheel --since @{int(time.time()) + 1}"
-        operator.write("/root/load.py", Path(__file__).with_name("balancer_load.py").read_text())
+        operator.write("/opt/load.py", Path(__file__).with_name("balancer_load.py").read_text())
         load = subprocess.Popen(
-            operator.command("python3 load.py"), stdin=subprocess.PIPE, stdout=subprocess.PIPE, text=True
+            operator.command("python3 /opt/load.py"), stdin=subprocess.PIPE, stdout=subprocess.PIPE, text=True
         )
 
         for node in NODES:

@@ -1,7 +1,7 @@
 #!/usr/bin/env python3
 """Boots Debian machines with real systemd, on a network of their own. Needs root, and `ci/tools.sh install all`.
 
-The machine `operator` has the package in /root, and reaches n1.example to n4.example with `ssh`. It is also
+The machine `operator` has the package in its home folder, and reaches n1.example to n4.example with `ssh`. It is also
 carts.example, for a load balancer. To look around, run this file with a binary:
 
     ci/real/machines.py BINARY
@@ -86,7 +86,7 @@ class Machine:
         self.pid = 0
 
     def command(self, script: str) -> list[str]:
-        """Returns the words that run `script` as root, in /root."""
+        """Returns the words that run `script` as root, in its home folder."""
         variables = [f"{name}={value}" for name, value in ENVIRONMENT.items()]
         shell = ["bash", "-eo", "pipefail", "-c", f"cd\n{script}"]
         return ["nsenter", "--all", "--target", str(self.pid), "env", "-i", *variables, *shell]

@@ -212,6 +212,7 @@ fn add_pairs(new: &mut Vec<Pair>, mut old: Vec<Pair>, what: &str, parts: &mut Ve
 /// Adds the fields and items that `new` lacks, at any depth. `field` is the name under which both stand.
 fn add_json(new: &mut Json, old: Json, field: Option<&str>, parts: &mut Vec<String>) {
     let of = field.map(|name| format!(" of `{name}`")).unwrap_or_default();
+
     match (new, old) {
         (Json::Object(new), Json::Object(old)) => {
             for (name, value) in old {
@@ -226,10 +227,8 @@ fn add_json(new: &mut Json, old: Json, field: Option<&str>, parts: &mut Vec<Stri
         (Json::Array(new), Json::Array(old)) => {
             for item in old {
                 if !new.contains(&item) {
-                    parts.push(format!(
-                        "the item {}{of}",
-                        bytes_in_words(item.to_string().as_bytes())
-                    ));
+                    let words = bytes_in_words(item.to_string().as_bytes());
+                    parts.push(format!("the item {words}{of}"));
                     new.push(item);
                 }
             }

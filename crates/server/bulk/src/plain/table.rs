@@ -160,7 +160,8 @@ impl Table {
              backslash, or --quote none if all quotes are text"
         );
 
-        let (cells, columns) = (csv.cells(), csv.names.len());
+        let cells = csv.cells();
+        let columns = csv.names.len();
         let source = match self.dialect.header {
             Header::InFile => "the header",
             Header::Given(_) => "--columns",

@@ -30,7 +30,9 @@ fn tell_of_request(trail: &Trail, node: Lane, cause: &mut Cause) -> Option<()> {
         .find(|event| event.lane == node && event.arrival().is_some() && event.request == response.request)?;
 
     let kind = arrival.message.as_ref()?.kind.name();
-    let (client, at, options) = (arrival.peer()?, arrival.at(), arrival.options());
+    let client = arrival.peer()?;
+    let at = arrival.at();
+    let options = arrival.options();
     let replies = replies(trail, arrival, response);
     cause.tell(
         arrival,

@@ -145,7 +145,8 @@ impl Reader {
     pub fn advance(&mut self) -> Result<bool, String> {
         let has_row = self.advance_to_any_width()?;
         if has_row && self.is_long() {
-            let (cells, columns) = (self.cells(), self.names.len());
+            let cells = self.cells();
+            let columns = self.names.len();
             let separator = char::from(self.separator());
             return Err(format!(
                 "the row has {cells} cells, but the header has {columns}; a cell that contains \
