@@ -162,3 +162,13 @@ def test_any_value_from_protocol_buffers_can_be_read(connect, cluster, key):
         for got in contents:
             assert (got.value, got.content_type, got.content_encoding, got.omitted) == (b"v", "süß", "br", 5)
             assert (len(got.meta["long"]), got.meta["raw"], got.meta["twice"]) == (200_000, "\udcff\udc85", "a, \\n")
+
+
+def test_a_handle_removes_an_add_that_it_has_forgotten(client, key):
+    cart = client.set("b", key, bucket_type="sets")
+    cart.add("bread", w="all")
+    cart.fetch()
+    cart.add("tea", w="all")
+    cart.add(*map(str, range(10_001)), w="all")
+    cart.remove("tea", w="all")
+    assert "tea" not in cart.fetch()

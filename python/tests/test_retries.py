@@ -182,3 +182,16 @@ def test_the_code_of_an_error_overrides_its_text(
     with pytest.raises(kind) as caught:
         cartwheel.Client(["n1"], attempts=1, _world=Failing()).put("b", "k", "v")
     assert caught.value.may_be_done == may_be_done
+
+
+def test_refused_writes_do_not_displace_one_in_doubt() -> None:
+    world = Script(cartwheel.TimedOut, *[cartwheel.Unreachable] * 8192)
+    client = cartwheel.Client(["n1"], attempts=1, _world=world)
+    with pytest.raises(cartwheel.TimedOut) as caught:
+        client.put("b", "k", "v")
+    for _ in range(8192):
+        with pytest.raises(cartwheel.Unreachable):
+            client.put("b", "other", "v")
+
+    client.put("b", "k", "v", request_id=caught.value.request_id)
+    assert world.headers("X-Cartwheel-Attempt")[-1] == "1"

@@ -49,3 +49,20 @@ def test_a_read_shows_a_concurrent_delete(client):
     client.delete("ended", "k", found.context, w="all")
     client.put("ended", "k", 2, found.context, w="all")
     assert client.get("ended", "k").has_concurrent_delete and not found.has_concurrent_delete
+
+
+def test_an_update_renews_a_key_in_a_bucket_with_a_ttl(cluster):
+    # One node, because the others learn of the property later.
+    with Client(cluster.nodes[0]) as client:
+        client.set_props("renewed", {"ttl": 3600})
+        client.put("renewed", "k", 1, ttl=60, w="all")
+        client.update_json("renewed", "k", sum, keep_metadata=True, w="all")
+        [content] = client.get("renewed", "k").contents
+    assert content.expires.timestamp() > time.time() + 600
+
+
+def test_an_update_of_a_permanent_sibling_does_not_expire(client):
+    client.put("kept", "mixed", 1, w="all")
+    client.put("kept", "mixed", 2, ttl=600, w="all")
+    client.update_json("kept", "mixed", sum, keep_metadata=True, w="all")
+    assert [content.expires for content in client.get("kept", "mixed").contents] == [None]

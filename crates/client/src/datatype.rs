@@ -413,12 +413,13 @@ impl<K: Kind> DataType<K> {
         self.unconfirmed = is_repeatable.then(|| (message.clone(), retry));
 
         let result = self.send(client, &message, retry).await;
-        if let (Ok(()), Some(id)) = (&result, &own_id) {
-            open_updates.confirm(id);
+        let is_refused = result.as_ref().is_err_and(|error| error.fate() == Fate::NotDone);
+        // An update that is not in doubt must not displace those that are.
+        let is_settled = result.is_ok() || (is_refused && message.attempt.is_none());
+        if is_settled && let Some(id) = &own_id {
+            open_updates.forget(id);
         }
-        if let Err(error) = &result
-            && error.fate() == Fate::NotDone
-        {
+        if is_refused {
             self.pending = pending;
             self.pending_id = id;
             self.unconfirmed = None;

@@ -13,7 +13,7 @@ from typing import Literal, TypeVar
 from . import _errors as errors
 from . import _escapes as escapes
 from ._messages import CONNECT_TIMEOUT, Request, Response
-from ._nodes import Node, Nodes, remember
+from ._nodes import Node, Nodes
 from ._options import Seconds, seconds_of
 from ._responses import Reader, interpret
 from ._world import SIMULATED, AsyncWorld, Simulated, World
@@ -107,7 +107,7 @@ class Call:
             in_doubt += is_in_doubt
             is_pinned = is_in_doubt and (has_responded or isinstance(error, errors.Broken))
             if numbered_id:
-                remember(self._nodes.open_writes, numbered_id, earlier + in_doubt)
+                self._nodes.note_attempts(numbered_id, earlier + in_doubt)
                 is_pinned &= in_doubt < 2
             is_final = _is_permanent(error, response) or (in_doubt and kind == "write once")
             pause = retries.backoff * 2 ** min(attempt - 1, 8) * (0.5 + self.world.random_bits(8) / 510)
@@ -130,7 +130,7 @@ class Call:
 
     def _numbered(self, request: Request, request_id: str, number: int) -> Request:
         """Counts the attempt before it is sent, because the program may cancel the call at any time."""
-        remember(self._nodes.open_writes, request_id, number + 1)
+        self._nodes.note_attempts(request_id, number + 1)
         return request._replace(headers=request.headers | {"X-Cartwheel-Attempt": str(number)}) if number else request
 
     def _patience(self, attempt: int, silences: int) -> tuple[float, float]:

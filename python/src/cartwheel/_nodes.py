@@ -35,9 +35,16 @@ class Nodes:
         self.all = [Node() for _ in range(count)]
         self._selections = 0
         self.open_writes: dict[str, int] = {}
-        """The IDs of the latest failed writes, each with the number of its attempts that may have been applied."""
+        """The IDs of the latest writes in doubt, each with the number of its attempts that may have been applied."""
         self.open_deletes: dict[tuple[str, str], str] = {}
         """The contexts of the latest deletes that may have been applied, by ID and path."""
+
+    def note_attempts(self, request_id: str, in_doubt: int) -> None:
+        """Records how many attempts of a write may have been applied. Refused writes must not displace the others."""
+        if in_doubt:
+            remember(self.open_writes, request_id, in_doubt)
+        else:
+            self.open_writes.pop(request_id, None)
 
     def choose(self, tried: dict[int, int]) -> int:
         """Selects the available node with the fewest requests, round-robin, or else the one with the least backoff.

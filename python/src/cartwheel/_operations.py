@@ -173,8 +173,15 @@ async def delete(
         request = Request("DELETE", path + query_of(for_write), {"X-Riak-Vclock": header_value(context)})
         kind = name_object_write(call, request, request_id)
         own = (request.headers["X-Cartwheel-Request-Id"].lower(), path)
+        is_retry = own in call.open_deletes
         remember(call.open_deletes, own, context)
-        await call.send(request, kind, deleted)
+        try:
+            await call.send(request, kind, deleted)
+        except Error as error:
+            # Refused deletes must not displace those in doubt.
+            if not (error.may_be_done or is_retry):
+                call.open_deletes.pop(own, None)
+            raise
         call.open_deletes.pop(own, None)
 
 

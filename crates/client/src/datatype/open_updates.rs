@@ -11,7 +11,7 @@ use bytes::Bytes;
 
 const UPDATES_MAX: usize = 4_096;
 
-/// The IDs of a client's latest unconfirmed updates, each with the highest attempt number so far.
+/// The IDs of a client's latest updates in doubt, each with the highest attempt number so far.
 #[derive(Debug, Default)]
 pub(crate) struct OpenUpdates(Mutex<VecDeque<(Bytes, Arc<AtomicU32>)>>);
 
@@ -32,7 +32,7 @@ impl OpenUpdates {
         attempt
     }
 
-    pub fn confirm(&self, id: &Bytes) {
+    pub fn forget(&self, id: &Bytes) {
         let mut updates = self.0.lock().unwrap_or_else(PoisonError::into_inner);
         updates.retain(|(known, _)| known != id);
     }

@@ -84,3 +84,21 @@ async fn updates_that_keep_metadata_keep_the_exact_expiry() {
     }
     assert_eq!(expiries().await, before);
 }
+
+#[tokio::test]
+async fn the_ttl_of_a_bucket_renews_an_update_that_keeps_metadata() {
+    let cluster = TestCluster::start(1).await.expect("a cluster");
+    let sessions = cluster.client().bucket("sessions").keep_metadata(true);
+    let props = Props {
+        ttl: Some(3_600),
+        ..Props::default()
+    };
+    sessions.set_props(&props).await.expect("set");
+    let first = sessions.put("k", "first").ttl(Duration::from_secs(60));
+    first.await.expect("written");
+    sessions.update("k", |_| "next").await.expect("updated");
+
+    let object = sessions.get("k").await.expect("read");
+    let expires = object.values().next().and_then(Content::expires);
+    assert!(expires > Some(std::time::SystemTime::now() + Duration::from_secs(600)));
+}

@@ -267,3 +267,16 @@ async fn an_update_keeps_metadata_only_on_request() {
         );
     }
 }
+
+#[tokio::test]
+async fn the_context_of_another_cluster_replaces_nothing() {
+    let old = TestCluster::start(1).await.expect("a cluster");
+    let new = TestCluster::start(1).await.expect("a cluster");
+    let [from, to] = [&old, &new].map(|cluster| cluster.client().bucket("carts"));
+    from.put("alice", "milk").await.expect("written");
+    to.put("alice", "tea").await.expect("written");
+
+    let foreign = from.get("alice").await.expect("read").context;
+    to.put("alice", "milk").context(foreign).await.expect("written");
+    assert_eq!(to.get("alice").await.expect("read").values().count(), 2);
+}

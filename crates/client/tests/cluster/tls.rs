@@ -146,3 +146,9 @@ fn a_builder_does_not_print_its_password() {
     assert!(printed.contains("alice"), "{printed}");
     assert!(!printed.contains("sesame"), "{printed}");
 }
+
+#[tokio::test]
+async fn a_password_needs_tls() {
+    let built = Client::builder().user("alice", "milk").build(["127.0.0.1:8087"]);
+    assert!(matches!(built, Err(Error::Setup(why)) if why.contains("tls")));
+}

@@ -257,6 +257,31 @@ async fn another_handle_continues_to_number_the_attempts_of_an_id() {
 }
 
 #[tokio::test]
+async fn refused_updates_do_not_displace_one_in_doubt() {
+    let node =
+        ScriptedNode::start(|earlier, _| Reply::error(if earlier == 0 { "timeout" } else { "overload" }))
+            .await;
+    let client = Client::builder()
+        .attempts(1)
+        .build([node.address()])
+        .expect("settings");
+    let add = async |id| {
+        let mut set = client.bucket_type("sets").bucket("b").set("k");
+        let result = set.add("milk").request_id(RequestId(id)).store().await.map(drop);
+        result.expect_err("the node fails all updates").fate()
+    };
+
+    assert_eq!(add(1).await, Fate::Unknown);
+    for id in 2..=4_097 {
+        assert_eq!(add(id).await, Fate::NotDone);
+    }
+    add(1).await;
+
+    let retry = node.requests(code::DT_UPDATE_REQ).pop().expect("a request");
+    assert_eq!(DtUpdateReq::decode(retry).expect("an update").attempt(), 1);
+}
+
+#[tokio::test]
 async fn without_ids_counter_updates_are_not_retried() {
     let node = ScriptedNode::start(|_, _| Reply::Close).await;
     let client = Client::builder()
@@ -696,4 +721,20 @@ async fn a_call_tries_a_busy_node_before_it_returns_to_those_that_refuse() {
     unanswered.abort();
     let puts = [busy, first, second].map(|node| node.requests(code::PUT_REQ).len());
     assert_eq!(puts, [2, 1, 1]);
+}
+
+#[tokio::test]
+async fn an_update_in_doubt_does_not_start_over() {
+    let node = ScriptedNode::start(|earlier, _| match earlier {
+        0 => Reply::message(&RpbGetResp::default()),
+        _ => Reply::error("timeout"),
+    });
+    let node = node.await;
+    let bucket = client(&[&node]).bucket("b");
+    let error = bucket.update("k", |_| "v").await.expect_err("unconfirmed");
+
+    assert_eq!(error.fate(), Fate::Unknown);
+    assert_eq!(node.requests(code::GET_REQ).len(), 1);
+    let ids = put_ids(&node);
+    assert!(ids.len() > 1 && ids.iter().all(|id| *id == ids[0]), "{ids:?}");
 }
