@@ -34,9 +34,36 @@ def value(bucket, key):
     return bucket.get(key).value
 
 
+def put_siblings(bucket, key, number):
+    vclock = bucket.get(key).vclock
+    for sibling in (number, number + 10):
+        item = bucket.new(key)
+        item.vclock = vclock
+        item.content_type, item.encoded_data = "text/plain", b"%d" % sibling
+        item.usermeta, item.links, item.indexes = {"by": str(sibling)}, [("b", "k", "next")], {("n_int", sibling)}
+        item.store(return_body=False)
+
+
+def siblings(bucket, key):
+    found = bucket.get(key).siblings
+    return sorted((one.encoded_data, sorted(one.usermeta.items()), sorted(one.links), sorted(one.indexes)) for one in found)
+
+
+def replace_register(bucket, key, number):
+    fields = bucket.get(key)
+    for name, kind in list(fields.value):
+        if kind == "register":
+            del fields.registers[name]
+    fields.registers["r%d" % number].assign("x")
+    fields.counters["n"].increment(number)
+    fields.store()
+
+
 # For each kind of value: the bucket type, a function that changes a value, and one that reads it.
 KINDS = {
     "object": ("plain", put, lambda bucket, key: bucket.get(key).encoded_data),
+    "siblings": ("plain", put_siblings, siblings),
+    "map": ("maps", replace_register, value),
     "counter": ("counters", increment, value),
     "set": ("sets", add, value),
     "counter of Riak 1.4": ("default", riak.bucket.RiakBucket.update_counter, riak.bucket.RiakBucket.get_counter),

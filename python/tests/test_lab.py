@@ -1,6 +1,7 @@
 """Tests `run` and `sweep`, and campaigns that are stopped."""
 
 import json
+import os
 import signal
 import subprocess
 from pathlib import Path
@@ -110,3 +111,17 @@ def test_the_job_for_kubernetes_has_valid_arguments(tmp_path):
     [container] = job["spec"]["template"]["spec"]["containers"]
     arguments = [arg.replace("$(JOB_COMPLETION_INDEX)", "0").replace("50m", "0s") for arg in container["args"]]
     assert json.loads(command(*arguments, cwd=tmp_path).stdout)["stopped_by"] == "budget"
+
+
+@pytest.mark.parametrize(
+    ("event", "seeds"), [("push", ["0..100"]), ("schedule", ["1000000..1000100", "1000100..1000250"])]
+)
+def test_the_workflow_tries_new_seeds_until_a_test_fails(event, seeds):
+    workflow = yaml.safe_load((Path(__file__).parents[2] / "deploy/campaigns/fuzz-your-code.yml").read_text())
+    [script] = [step["run"] for step in workflow["jobs"]["fuzz"]["steps"] if "FUZZ_COMMAND" in step.get("run", "")]
+    test = 'echo "$CARTWHEEL_SEEDS"; [ "$CARTWHEEL_SEEDS" = 1000000..1000100 ]'
+    environment = {**os.environ, "GITHUB_EVENT_NAME": event, "GITHUB_RUN_NUMBER": "1", "FUZZ_COMMAND": test}
+    result = subprocess.run(
+        ["bash", "-ec", script], env=environment, capture_output=True, text=True, check=False, timeout=60
+    )
+    assert (result.returncode, result.stdout.split()) == (1, seeds)

@@ -158,6 +158,11 @@ fn a_concurrently_added_element_survives_a_remove() {
     let refused = update(&cluster, 0, path, None, "{\"remove\":\"zz\"}").expect("answered");
     assert_eq!(refused.status, 500);
     assert!(refused.body.contains("{precondition,{not_present,<<\"zz\">>}}"));
+    // A set adds before it removes, whatever the order of the fields.
+    let both = update(&cluster, 0, path, None, "{\"remove\":\"c\",\"add\":\"c\"}");
+    assert_eq!(both.expect("answered").status, 204);
+    let fetched = get(cluster.http(0), &format!("{path}?r=3")).expect("answered");
+    assert_eq!(json(&fetched)["value"], serde_json::json!(["a"]));
     // This covers a key that the server generates, and a delete through the path for objects.
     let made = update(
         &cluster,

@@ -64,6 +64,11 @@ fn a_sloppy_read_is_reported_and_is_not_used_for_a_delete() {
         assert_eq!(set.homes(), Some(1));
         for result in [
             bucket.delete(key.clone()).await,
+            client
+                .bucket("single")
+                .update_json(single.clone(), |_: Vec<u8>| 1)
+                .await
+                .map(drop),
             client.bucket("single").update(single, |_| "v").await.map(drop),
             set.remove("x").store().await.map(drop),
         ] {

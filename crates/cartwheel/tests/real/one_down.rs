@@ -101,6 +101,18 @@ fn an_unmet_quorum_is_an_error_with_the_number_of_replicas() {
         get(cluster.http(2), &path(0)).expect("answered").values(),
         ["milk"]
     );
+    assert_eq!(refused.header("x-cartwheel-applied"), None);
+
+    cluster.nodes[2].kill();
+    let mut key = 0;
+    wait_until("the last node refuses a write without storing it", || {
+        key += 1;
+        let url = format!("{}?timeout=500", path(key));
+        let response = put(cluster.http(0), &url, None, "milk").expect("answered");
+        response.header("x-cartwheel-applied") == Some("no")
+    });
+    let own = get(cluster.http(0), &format!("{}?r=1", path(key))).expect("answered");
+    assert_eq!(own.status, 404);
 }
 
 #[test]

@@ -217,3 +217,23 @@ fn not_found_is_an_empty_message_unless_the_client_asks_for_the_homes() {
     assert_eq!(get(None), RpbGetResp::default());
     assert_eq!(get(Some(true)).homes, Some(1));
 }
+
+#[test]
+fn a_timeout_is_marked_only_if_nothing_was_applied() {
+    for is_not_applied in [false, true] {
+        let failure = super::Failure {
+            error: ClientError::Timeout { needed: 2, got: 1 },
+            is_not_applied,
+        };
+        let message = crate::pb::Refusal::from(failure).message_with_code(false);
+        assert_eq!(message.not_applied, is_not_applied.then_some(true));
+    }
+}
+
+#[test]
+fn a_part_of_a_value_is_not_written() {
+    let node = FixedNode::with_values(1);
+    let result = node.http("PUT", "", &[("content-range", "bytes 0-1/9")]);
+    assert!(matches!(result, Err(Refusal::PartialWrite)));
+    assert_eq!(crate::http::refused(&Refusal::PartialWrite).status(), 400);
+}
