@@ -68,6 +68,13 @@ impl Peaks {
         self.0.drain(..self.position(at_ns));
     }
 
+    /// Returns the longest duration in the slices from `at_ns` on, or 0 if none was recorded.
+    #[doc(hidden)]
+    pub fn since(&self, at_ns: u64) -> u64 {
+        let slices = &self.0[self.position(at_ns)..];
+        slices.iter().map(|(_, peak)| *peak).max().unwrap_or(0)
+    }
+
     /// Returns the longest duration in the slices that `attempt` overlaps, or 0 if none was recorded.
     pub(crate) fn during(&self, attempt: &Attempt) -> u64 {
         let last_slice = attempt.ended_ns / Self::SLICE_NS;

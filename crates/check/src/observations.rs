@@ -69,6 +69,10 @@ pub struct KeyHistory {
     pub reads: Vec<Read>,
     /// The reads taken after the cluster healed and all writes ended.
     pub final_reads: Vec<Read>,
+    /// Whether each remove of a set lists in [`Write::seen`] the adds of its elements that its context covers.
+    /// It need list only those that were acknowledged before it was sent. Otherwise the checker assumes that a
+    /// remove may have seen any earlier add.
+    pub removes_list_adds: bool,
 }
 
 impl KeyHistory {

@@ -34,6 +34,7 @@ use cartwheel_check::{Violation, ViolationKind};
 use cartwheel_core::Key;
 use cartwheel_core::id::NodeId;
 use cartwheel_core::membership::StoreMark;
+use cartwheel_core::ring::Ring;
 
 use self::codecs::CodecOracle;
 use self::evidence::NodeKnowledge;
@@ -48,7 +49,7 @@ use self::evidence::version_drops::VersionDrops;
 pub(crate) use self::findings::Findings;
 use self::findings::found;
 use self::inspection::InspectionSchedule;
-use self::membership::cancels::CancelOracle;
+use self::membership::cancels;
 use self::membership::inventory::InventoryOracle;
 use self::membership::old_copies::OldCopyOracle;
 use self::membership::operator_acts::OperatorActOracle;
@@ -98,8 +99,8 @@ pub(crate) struct Oracle {
     pub findings: Findings,
     /// Details of the first lost writes.
     pub lost: Vec<Violation>,
-    /// Whether the current input is an operator's cancel.
-    pub is_cancelling: bool,
+    /// The node's ring before the current input, if that is an operator's cancel.
+    pub cancelled_ring: Option<Ring>,
     inspections: InspectionSchedule,
     codecs: CodecOracle,
 
@@ -149,7 +150,6 @@ pub(crate) struct Oracle {
     retention: RetentionOracle,
 
     // Membership
-    cancels: CancelOracle,
     inventory: InventoryOracle,
     old_copies: OldCopyOracle,
     pub operator_acts: OperatorActOracle,
@@ -191,7 +191,7 @@ impl Oracle {
 
     pub fn on_start(&mut self, snapshot: &ClusterSnapshot<'_>, node: NodeIndex, start: NodeStart) {
         // A start produces outputs, which must not be attributed to the previous input.
-        self.is_cancelling = false;
+        self.cancelled_ring = None;
         self.fences.on_input();
 
         let mark = StoreMark {
@@ -318,23 +318,15 @@ impl Oracle {
 
     pub fn on_ring_changed(&mut self, snapshot: &ClusterSnapshot<'_>, node: NodeIndex) {
         let node = node.id();
-        if self.is_cancelling
-            && let Some(ring) = snapshot.ring(node)
-        {
-            self.cancels.on_cancel(ring.version());
+        if let Some((before, after)) = self.cancelled_ring.as_ref().zip(snapshot.ring(node)) {
+            cancels::check(snapshot.at_ns, node, before, after, &mut self.findings);
         }
         if let Some(status) = snapshot.status(node) {
             self.settled_ring.on_ring_changed(status.cluster());
         }
 
-        // The order matters. Once the overlap oracle has seen two rival rings, the run counts as contested
-        // and cancels are no longer checked, even if it was a wrong cancel that produced the second ring.
         let findings = &mut self.findings;
-        if !self.overlap.is_contested() {
-            self.cancels.on_ring_changed(snapshot, node, findings);
-        }
         self.overlap.on_ring_changed(snapshot, node, findings);
-
         self.placement.on_ring_changed(snapshot, node, findings);
         self.ring_steps
             .on_ring_changed(snapshot, &self.known.losses, &self.ledger, node, findings);

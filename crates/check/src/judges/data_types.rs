@@ -178,8 +178,24 @@ fn is_subset_sum(sum: i128, amounts: &[i128]) -> bool {
 struct ElementHistory<'a> {
     adds: Vec<&'a Write>,
     removes: Vec<&'a Write>,
-    /// No remove can have seen an add that started after this time.
-    last_read_ns: Option<u64>,
+    removes_list_adds: bool,
+}
+
+impl ElementHistory<'_> {
+    /// Returns whether `remove` had seen `add`, or `None` if their clients cannot tell.
+    fn has_seen(&self, remove: &Write, add: &Write) -> Option<bool> {
+        if matches!(remove.change, Change::Remove { read_ns, .. } if read_ns < add.began_ns()) {
+            return Some(false);
+        }
+        // The remove's read has returned the element.
+        if self.adds.len() == 1 || (self.removes_list_adds && remove.seen.contains(&add.id)) {
+            return Some(true);
+        }
+
+        // A client learns the dot of only the attempt that is acknowledged.
+        let has_known_dot = add.outcome() == Outcome::Acked && !add.is_repeated();
+        (self.removes_list_adds && has_known_dot && add.ended_ns() < remove.began_ns()).then_some(false)
+    }
 }
 
 fn element_histories(key: &KeyHistory) -> BTreeMap<&str, ElementHistory<'_>> {
@@ -191,14 +207,12 @@ fn element_histories(key: &KeyHistory) -> BTreeMap<&str, ElementHistory<'_>> {
         match &write.change {
             Change::Add(element) => elements.entry(element).or_default().adds.push(write),
             Change::Remove {
-                elements: removed,
-                read_ns,
+                elements: removed, ..
             } => {
                 for element in removed {
                     let history = elements.entry(element).or_default();
                     history.removes.push(write);
-                    let last_read_ns = history.last_read_ns.unwrap_or(0);
-                    history.last_read_ns = Some(last_read_ns.max(*read_ns));
+                    history.removes_list_adds = key.removes_list_adds;
                 }
             }
             _ => {}
@@ -208,7 +222,7 @@ fn element_histories(key: &KeyHistory) -> BTreeMap<&str, ElementHistory<'_>> {
 }
 
 /// Checks that a set contains an element if no remove can have seen an acknowledged add of it, and does not
-/// if an acknowledged remove saw its only add. With several adds, a client cannot tell which ones it saw.
+/// if acknowledged removes saw all its adds.
 pub(super) fn check_set(checker: &mut Checker<'_>, key: &KeyHistory) {
     let elements = element_histories(key);
     let refused = key
@@ -255,9 +269,8 @@ fn check_adds(
 ) {
     let is_shown = shown.contains(element);
     for add in &history.adds {
-        let may_be_removed = history
-            .last_read_ns
-            .is_some_and(|read_ns| add.began_ns() <= read_ns);
+        let mut removes = history.removes.iter().rev();
+        let may_be_removed = removes.any(|remove| history.has_seen(remove, add) != Some(false));
         if may_be_removed || checker.outcome_after_expiry(add) != Outcome::Acked {
             continue;
         }
@@ -288,7 +301,7 @@ fn check_adds(
     }
 }
 
-/// Checks that `element` is not shown if an acknowledged remove had seen its only add.
+/// Checks that `element` is not shown if an acknowledged remove had seen each of its adds.
 fn check_removes(
     checker: &mut Checker<'_>,
     key: &KeyHistory,
@@ -296,37 +309,43 @@ fn check_removes(
     shown: &BTreeSet<String>,
     element: &str,
 ) {
-    let [add] = history.adds[..] else {
+    let remove_of = |add: &Write| {
+        let removes = history.removes.iter().filter(|remove| {
+            checker.outcome_after_expiry(remove) == Outcome::Acked
+                && history.has_seen(remove, add) == Some(true)
+        });
+        // Prefer a remove that cannot have been undone: `None` sorts first.
+        removes
+            .min_by_key(|remove| checker.undo_exemption(remove))
+            .copied()
+    };
+    // The latest add is the least likely to have a remove.
+    let removes: Option<Vec<&Write>> = history.adds.iter().rev().map(|add| remove_of(add)).collect();
+    let Some((removes, add)) = removes.zip(history.adds.last()) else {
         return;
     };
 
-    // Prefer a remove that cannot have been undone: `None` sorts first.
-    let remove = history
-        .removes
-        .iter()
-        .filter(|remove| checker.outcome_after_expiry(remove) == Outcome::Acked)
-        .min_by_key(|remove| checker.undo_exemption(remove));
-    let Some(remove) = remove else {
-        return;
-    };
-
-    checker.count(Guarantee::StaysDeleted, 1);
-    if !add.is_repeated() {
-        checker.count(Guarantee::Once, 1);
-    }
+    let sent_once = history.adds.iter().filter(|add| !add.is_repeated()).count();
+    checker.count(Guarantee::StaysDeleted, history.adds.len());
+    checker.count(Guarantee::Once, sent_once);
     if !shown.contains(element) {
         return;
     }
 
-    if let Some(exemption) = checker.undo_exemption(remove) {
+    if let Some(exemption) = removes.iter().find_map(|remove| checker.undo_exemption(remove)) {
         checker.exempt(exemption);
-    } else if add.is_repeated() {
+    } else if sent_once < history.adds.len() {
         checker.exempt(Exemption::RepeatedByClient);
     } else {
-        let facts = key.violation(Returned).write(add.id).successor(remove.id);
+        let facts = key.violation(Returned).write(add.id).successor(removes[0].id);
         checker.report(Guarantee::StaysDeleted, facts, || {
-            let remove = describe(key, remove);
-            format!("{element} is back at the end, although {remove} had seen its only add")
+            let remove = describe(key, removes[0]);
+            let adds = if history.adds.len() == 1 {
+                "its only add"
+            } else {
+                "its last add, and the others were removed too"
+            };
+            format!("{element} is back at the end, although {remove} had seen {adds}")
         });
     }
 }

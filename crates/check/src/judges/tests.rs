@@ -307,6 +307,29 @@ fn a_set_keeps_unseen_adds_and_no_removed_ones() {
 }
 
 #[test]
+fn removes_that_list_their_adds_decide_an_element_that_was_added_twice() {
+    let broken = |seen: &[u64], removes_list_adds, shown: &[&str]| {
+        let add = |id| write(id, Change::Add("milk".into()), &[], &[Acked]);
+        let remove = Change::Remove {
+            elements: vec!["milk".into()],
+            read_ns: 3 * SECOND,
+        };
+        let writes = [add(1), add(2), write(3, remove, seen, &[Acked])];
+        let shown = Reading::Elements(shown.iter().map(ToString::to_string).collect());
+        let mut observations = run(KeyKind::Set, &writes, shown);
+        observations.keys[0].removes_list_adds = removes_list_adds;
+        result(&observations).0
+    };
+
+    assert_eq!(broken(&[1], true, &[]), [Kept, AllShown]);
+    assert_eq!(broken(&[1], true, &["milk"]), []);
+    assert_eq!(broken(&[1, 2], true, &[]), []);
+    assert_eq!(broken(&[1, 2], true, &["milk"]), [StaysDeleted]);
+    assert_eq!(broken(&[], false, &[]), []);
+    assert_eq!(broken(&[], false, &["milk"]), []);
+}
+
+#[test]
 fn listings_must_agree_with_gets() {
     let keys = |names: &[&str]| names.iter().map(|name| (*name).to_owned()).collect();
     let judge = |listed| {

@@ -168,6 +168,13 @@ impl<'a> Status<'a> {
         self.node.machines.requests_running()
     }
 
+    /// Returns whether this node coordinates a put of `key`. A put continues after its response, until each
+    /// home has the write or a hint for it exists.
+    #[doc(hidden)]
+    pub fn has_put(&self, key: &Key) -> bool {
+        self.node.machines.puts.is_running(key)
+    }
+
     /// Returns the number of listings that this node coordinates. Its scans for other coordinators do not
     /// count. A listing queries all partitions for keys, buckets or index entries.
     pub fn listings_running(&self) -> usize {

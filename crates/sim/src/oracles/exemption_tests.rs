@@ -88,7 +88,12 @@ impl Fixture {
 
     /// Returns the exemption used when the third home is missing the write, which was acknowledged at
     /// second 20.
-    fn excuse_of_missing_hint(mut self) -> Option<Exemption> {
+    fn excuse_of_missing_hint(self) -> Option<Exemption> {
+        self.excuse_of_missing_hint_after(|_| {})
+    }
+
+    /// Like [`Self::excuse_of_missing_hint`], with `events` between the acknowledgement and the check.
+    fn excuse_of_missing_hint_after(mut self, events: impl FnOnce(&mut Self)) -> Option<Exemption> {
         (0..2).for_each(|place| self.store(place, None));
         let coordinator = self.nodes[0];
         let write = self.write;
@@ -97,8 +102,9 @@ impl Fixture {
             oracle
                 .hints_suffice
                 .on_put_acknowledged(now, coordinator, now.at_ns, &key(), write);
-            oracle.on_drained(now, &ring);
         });
+        events(&mut self);
+        self.at(21, |oracle, now| oracle.on_drained(now, &ring));
         self.excuse(Promise::HintsSuffice)
     }
 
@@ -192,6 +198,20 @@ fn a_lost_copy_must_have_mattered_and_excuses_nothing_after_its_repair() {
         (0..3).for_each(|place| fixture.store(place, None));
     };
     assert_eq!(Fixture::new().excuse_of_stale_get(lose_and_repair), None);
+}
+
+#[test]
+fn a_stopped_coordinator_excuses_only_the_puts_that_it_had_not_finished() {
+    let excuse = |has_finished| {
+        Fixture::new().excuse_of_missing_hint_after(|fixture| {
+            if has_finished {
+                fixture.at(20, |oracle, now| oracle.hints_suffice.finish_puts(now));
+            }
+            let coordinator = NodeIndex::from_id(fixture.nodes[0]);
+            fixture.processes[coordinator.position()].node = None;
+        })
+    };
+    assert_eq!([excuse(false), excuse(true)], [Some(Exemption::CopyLost), None]);
 }
 
 #[test]
@@ -513,4 +533,33 @@ fn only_an_operation_that_is_slow_itself_stalls_a_disk_and_only_until_it_ends() 
         [is_stalled(SECOND, 3), is_stalled(SECOND, 4), is_stalled(1, 0)],
         [true, false, false]
     );
+}
+
+#[test]
+fn only_a_change_of_its_n_ends_the_check_of_a_pending_get() {
+    let violations = |n: u8| {
+        let mut fixture = Fixture::new();
+        let homes = fixture.nodes[..3].to_vec();
+        let write = fixture.write;
+        let call = cartwheel_core::id::CallId(1);
+        let stale = Answer {
+            siblings: siblings(&[]),
+            seen: None,
+            dot: None,
+            by: homes.clone(),
+        };
+        fixture.at(20, |oracle, now| {
+            let overlap = &mut oracle.overlap;
+            overlap.on_put(now, homes[0], RequestId(1));
+            overlap.on_put_acknowledged(now, homes[0], RequestId(1), &key(), write, &homes);
+            overlap.on_get(now, homes[0], call, &key());
+
+            let later = ClusterSnapshot { n, ..*now };
+            overlap.on_put_acknowledged(&later, homes[0], RequestId(1), &key(), write, &homes);
+            let reaped = &oracle.known.reaped_tombstones;
+            overlap.on_get_response(now, (homes[0], call), Some(&stale), reaped, &mut oracle.findings);
+        });
+        fixture.oracle.findings.violations(Promise::Overlap).count
+    };
+    assert_eq!([3, 2].map(violations), [1, 0]);
 }

@@ -16,8 +16,13 @@ impl Oracle {
         self.node_outages.on_input(snapshot, node);
         self.facts.on_input(snapshot, node, input);
         self.local_reads.on_input(input);
-        self.is_cancelling =
+        let is_cancel =
             matches!(input, Input::Admin(request) if matches!(request.op, AdminOp::Cancel { .. }));
+        self.cancelled_ring = if is_cancel {
+            snapshot.ring(node.id()).cloned()
+        } else {
+            None
+        };
 
         let node = node.id();
         self.watch_input(snapshot, node, input);

@@ -32,6 +32,7 @@ impl Oracle {
         if let Some(hit) = self.destroyed.take_unassessed() {
             self.assess_losses(snapshot, &hit);
         }
+        self.hints_suffice.finish_puts(snapshot);
         let Some(in_turn) = self.inspections.start(snapshot.at_ns, snapshot.processes.len()) else {
             return false;
         };
@@ -56,7 +57,6 @@ impl Oracle {
         self.deadlines.forget_old(snapshot.at_ns);
         self.overlap.inspect(snapshot);
         self.hints.inspect(snapshot, &mut self.findings);
-        self.hints_suffice.finish_old_puts(snapshot);
         self.ring_converge.record_departures(snapshot);
 
         self.check_trees(snapshot, in_turn, "during a periodic check");

@@ -261,8 +261,9 @@ impl Oracle {
             answer.and_then(|answer| self.quorums.without_abstainers(call, answer, &self.known.losses));
         let reaped = &self.known.reaped_tombstones;
         let findings = &mut self.findings;
+        let evidence = (&self.known.losses, &self.facts, &self.expiry);
         self.quorums
-            .check_read(snapshot, call, &reply.result, &self.known.losses, findings);
+            .check_read(snapshot, call, &reply.result, evidence, findings);
         self.regular_reads
             .on_get_response(snapshot, call, of_voters.as_ref().or(answer), reaped, findings);
         self.overlap

@@ -201,10 +201,9 @@ impl Oracle {
         change: &Change,
     ) {
         let entries_max = snapshot.processes[node.position()].config.past_entries_max as usize;
-        if let Some(write) = update.write()
-            && !pruned_dots(&write.context.0, entries_max, before, change).is_empty()
-        {
-            self.ledger.on_pruned(key);
+        if let Some(write) = update.write() {
+            let pruned = pruned_dots(&write.context.0, entries_max, before, change);
+            self.ledger.on_pruned(key, &pruned);
         }
 
         if let Some((write, dot)) = update.write().zip(change.dot)

@@ -5,7 +5,7 @@ use std::time::Duration;
 
 use cartwheel_core::id::NodeId;
 use cartwheel_core::internal::{
-    Event, ForwardMessage, Input, LinkMessage, Message, Output, StorageOp, Update,
+    DotsMessage, Event, ForwardMessage, Input, LinkMessage, Message, Output, StorageOp, Update,
 };
 use cartwheel_core::membership::MemberStatus;
 use cartwheel_core::message::{MembershipMessage, ReapMessage, ReplicaMessage};
@@ -13,7 +13,7 @@ use cartwheel_core::{ClientOp, ClientRequest};
 
 use super::Oracle;
 use super::codecs::Origin;
-use super::requests::durable;
+use super::requests::{durable, quorum};
 use crate::world::cluster_snapshot::ClusterSnapshot;
 
 impl Oracle {
@@ -27,6 +27,7 @@ impl Oracle {
     }
 
     fn watch_request(&mut self, snapshot: &ClusterSnapshot<'_>, node: NodeId, request: &ClientRequest) {
+        quorum::check_homes(snapshot, node, &request.key, &mut self.findings);
         if let Some(timeout) = request.timeout {
             self.timeouts
                 .on_request(node, request.call, snapshot.monotonic_time(node) + timeout);
@@ -80,6 +81,8 @@ impl Oracle {
             Message::Replica(ReplicaMessage::Write { ref key, fence, .. }) => {
                 self.fences.on_write(to, key, fence);
             }
+            Message::Replica(ReplicaMessage::ReadReply { result: Err(_), .. })
+            | Message::Dots(DotsMessage::Reply { dots: None, .. }) => self.ledger.on_refusal(to),
             Message::Link(LinkMessage::InTransit { .. }) => self.deadlines.on_in_transit(snapshot.at_ns, to),
             Message::Reap(ReapMessage::Ask { op, fence, .. }) => self.fences.on_question(to, from, op, fence),
             Message::Membership(MembershipMessage::Greeting { mine, yours, .. })

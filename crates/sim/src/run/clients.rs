@@ -8,7 +8,7 @@ mod preload;
 
 use cartwheel_core::id::CallId;
 use cartwheel_core::internal::{ClientError, Input};
-use cartwheel_core::listing::{ListingOp, ListingRequest};
+use cartwheel_core::listing::{ListingOp, ListingRequest, Query};
 use cartwheel_core::version::Value;
 use cartwheel_core::{Answer, ClientOp, ClientRequest};
 
@@ -371,7 +371,11 @@ impl Simulator<'_> {
         let nodes = members.len() as u64;
         let node = NodeIndex::from_position(members[(number % nodes) as usize]);
         let call = self.calls.next_id();
-        self.begin_listing(call, node, number / nodes);
+        let mut query = listings::query(self.scenario, number / nodes);
+        if number % 7 >= 5 {
+            query = listings::by_index(query);
+        }
+        self.begin_listing(call, node, query);
     }
 
     /// Requests the next part of a listing, unless the node has restarted.
@@ -402,13 +406,12 @@ impl Simulator<'_> {
             // The node may reply immediately, so register the call first.
             let call = self.calls.next_id();
             self.calls.listings.set_final_call(call);
-            self.begin_listing(call, *node, number);
+            self.begin_listing(call, *node, listings::query(self.scenario, number));
         }
         false
     }
 
-    pub fn begin_listing(&mut self, call: CallId, node: NodeIndex, number: u64) {
-        let query = listings::query(self.scenario, number);
+    pub fn begin_listing(&mut self, call: CallId, node: NodeIndex, query: Query) {
         if let Some(request) = self.calls.listings.begin(&self.nodes, call, node, query) {
             self.meter.features.note(Feature::Listing);
             self.handle(node, Input::Coverage(request));

@@ -213,7 +213,11 @@ impl Simulator<'_> {
 
         if process.config.compares_clocks {
             self.follow_clock_jumps(node);
-            self.inform(|oracle, snapshot| oracle.expiry.on_step(snapshot, node, outbox.outputs()));
+            self.inform(|oracle, snapshot| {
+                oracle
+                    .expiry
+                    .on_step(snapshot, node, outbox.outputs(), &mut oracle.findings)
+            });
         }
         self.execute_outputs(node, &mut outbox);
         self.nodes.outbox = outbox;
@@ -408,7 +412,7 @@ impl Simulator<'_> {
                 self.nodes.update_ring(self.queue.now(), node);
                 self.record(|recorder, snapshot| recorder.record_ring(snapshot, node));
                 self.inform(|oracle, snapshot| oracle.on_ring_changed(snapshot, node));
-                if self.oracle.is_cancelling {
+                if self.oracle.cancelled_ring.is_some() {
                     self.note_state(node, State::ChangeCancelled, None);
                 }
             }

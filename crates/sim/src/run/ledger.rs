@@ -18,15 +18,17 @@ use cartwheel_core::{
 };
 
 use super::Simulator;
+use super::clients::listings;
 use crate::oracles::Oracle;
 use crate::oracles::versions::ledger::Intent;
 use crate::report::Feature;
 use crate::report::states::State;
-use crate::scenario::Span;
 use crate::scenario::file::Scenario;
+use crate::scenario::{KindSpec, Span};
 use crate::streams::{Component, Stream, Streams};
 use crate::util::node_index::NodeIndex;
 use crate::workload::AttemptFailure;
+use crate::workload::changes::padded;
 use crate::workload::entries::{self, ENTRIES_MAX};
 use crate::world::event_queue::Event;
 
@@ -401,7 +403,7 @@ impl Simulator<'_> {
                 let call = self.calls.next_id();
                 self.ledger.listing = Some(call);
                 let bucket = index as u64 % u64::from(self.scenario.workload.buckets);
-                self.begin_listing(call, node, bucket);
+                self.begin_listing(call, node, listings::query(self.scenario, bucket));
                 return;
             }
             Choice::Import => import(),
@@ -476,31 +478,39 @@ impl Simulator<'_> {
         self.send_ledger_request(index, node, Step::Writing { features }, write.id, write.op);
     }
 
-    /// Deletes a shared key, or writes or removes one of a few entries, so that the owners' requests conflict.
+    /// Deletes a shared key, or writes, changes or removes one of a few entries, so that the owners' requests
+    /// conflict.
     fn write_shared_key(&mut self, index: usize, node: NodeIndex, read: &Answer) {
         let Owner { kind, stream, .. } = &mut self.ledger.owners[index];
         let number = stream.below(10) as u8;
+        let context = (!stream.one_in(3)).then(|| read.context());
         let options = WriteOptions {
             ttl: Some(0),
             ..WriteOptions::default()
         };
 
-        let op = match stream.below(8) {
-            0 | 1 if read.siblings.is_found() => ClientOp::Put {
+        let mut op = match (stream.below(8), *kind) {
+            (0, _) if read.siblings.is_found() => ClientOp::Put {
                 context: read.context(),
                 value: Value::Tombstone,
                 options,
             },
-            2 | 3 if read.siblings.is_found() && *kind != Some(Kind::Counter) => {
-                entries::remove(*kind, number, Some(read.context()))
-            }
-            2 | 3 if *kind == Some(Kind::Counter) => ClientOp::Update {
+            (1 | 2, Some(Kind::Counter)) => ClientOp::Update {
                 op: Op::Counter(-(entries::entry(number) as i64)),
                 context: None,
                 options,
             },
+            (1 | 2, _) if read.siblings.is_found() => entries::remove(*kind, number, context),
+            (3 | 4, Some(Kind::Map)) => entries::change_field(number, context),
             _ => entries::write(*kind, number, read.context(), options),
         };
+
+        // Where the workload has large data types, these are large too.
+        if let ClientOp::Update { op, .. } = &mut op
+            && matches!(self.scenario.workload.kind, KindSpec::DataTypes { .. })
+        {
+            *op = padded(op.clone(), self.scenario.further.workload.value_bytes);
+        }
         self.send_ledger_request(index, node, Step::Writing { features: 0 }, None, op);
     }
 

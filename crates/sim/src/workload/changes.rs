@@ -102,7 +102,7 @@ pub(super) fn blind_change(of: TypeSpec, request: RequestId) -> Op {
 }
 
 /// Pads each element and assigned value with zeros to at least `size` bytes.
-pub(super) fn padded(op: Op, size: Option<u32>) -> Op {
+pub(crate) fn padded(op: Op, size: Option<u32>) -> Op {
     let Some(size) = size else { return op };
     op.with_values(&|value| {
         let mut value = value.to_vec();

@@ -217,7 +217,11 @@ pub fn remove(kind: Option<Kind>, number: u8, context: Option<Context>) -> Clien
             removes: vec![name],
         })
     };
+    update_of(op, context)
+}
 
+/// Returns the request for `op`, after which the value does not expire.
+fn update_of(op: Op, context: Option<Context>) -> ClientOp {
     ClientOp::Update {
         op,
         context,
@@ -226,6 +230,26 @@ pub fn remove(kind: Option<Kind>, number: u8, context: Option<Context>) -> Clien
             ..WriteOptions::default()
         },
     }
+}
+
+/// Returns an update of the map field for entry `number` that [`write()`] never makes: it removes the element of
+/// a set, disables a flag, assigns a register with a context, or changes a counter in a nested map.
+pub fn change_field(number: u8, context: Option<Context>) -> ClientOp {
+    let name = Bytes::from(vec![number]);
+    let field = |op| MapOp {
+        removes: Vec::new(),
+        updates: vec![(name.clone(), op)],
+    };
+    let op = match field_kind(number) {
+        FieldKind::Set => FieldOp::Set(SetOp {
+            adds: Vec::new(),
+            removes: vec![name.clone()],
+        }),
+        FieldKind::Flag => FieldOp::Flag(FlagOp::Disable),
+        FieldKind::Register => FieldOp::Register(name.clone()),
+        FieldKind::Map | FieldKind::Counter => FieldOp::Map(field(FieldOp::Counter(1))),
+    };
+    update_of(Op::Map(field(op)), context)
 }
 
 /// Returns the type of the map field that represents entry `number`.

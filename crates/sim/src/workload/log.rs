@@ -7,9 +7,10 @@ use bytes::Bytes;
 use cartwheel_check::{
     Attempt, Change, Failure, KeyHistory, KeyKind, Outcome, Read, Reading, Write, WriteId,
 };
+use cartwheel_core::Answer;
 use cartwheel_core::datatype::{DataType, MergedValue, Op};
 use cartwheel_core::id::RequestId;
-use cartwheel_core::version::{Dot, Siblings};
+use cartwheel_core::version::{Dot, Siblings, VersionVector};
 
 use super::changes::{self, Effect, Path};
 use super::keyspace::Keyspace;
@@ -29,6 +30,8 @@ pub(crate) struct RequestLog {
     changes_begun: u64,
     /// The write that assigned each register value.
     assignments: BTreeMap<Bytes, WriteId>,
+    /// The dot in the response to each acknowledged add to a set.
+    dots_of_adds: BTreeMap<WriteId, Dot>,
 }
 
 impl RequestLog {
@@ -48,6 +51,7 @@ impl RequestLog {
                 let field_name = [&[name], &path[..]].concat().join(".");
                 let mut history = KeyHistory::new(field_name, kind.clone());
                 history.map = (!path.is_empty()).then(|| name.into());
+                history.removes_list_adds = true;
                 histories.push(history);
             }
         }
@@ -59,6 +63,7 @@ impl RequestLog {
             changes: BTreeMap::new(),
             changes_begun: 0,
             assignments: BTreeMap::new(),
+            dots_of_adds: BTreeMap::new(),
         }
     }
 
@@ -111,21 +116,21 @@ impl RequestLog {
         });
     }
 
-    /// Logs a change. `read` is the value whose context it carries, and when the client received that.
+    /// Logs a change. `read` is the response whose context it carries, and when the client received that.
     pub fn begin_change(
         &mut self,
         client: usize,
         key: usize,
         request: RequestId,
         op: &Op,
-        read: Option<(&Siblings, u64)>,
+        read: Option<(&Answer, u64)>,
     ) {
         let Some(effect) = changes::effect(op) else { return };
         self.changes_begun += 1;
         let id = WriteId(self.changes_begun);
         self.changes.insert(request, id);
 
-        let value = read.and_then(|(state, _)| MergedValue::of_any(state));
+        let value = read.and_then(|(answer, _)| MergedValue::of_any(&answer.siblings));
         let mut seen = Vec::new();
         let (path, change) = match effect {
             Effect::Count(path, amount) => (path, Change::Increment(amount)),
@@ -149,7 +154,38 @@ impl RequestLog {
             .iter()
             .position(|(of, _)| *of == path)
             .expect("the workload knows its fields");
-        self.begin_write(client, key * self.fields.len() + field, id, change, seen);
+        let history = key * self.fields.len() + field;
+        if let Change::Remove { elements, .. } = &change
+            && let Some((answer, _)) = read
+        {
+            seen = self.covered_adds(history, elements, &answer.context().0);
+        }
+        self.begin_write(client, history, id, change, seen);
+    }
+
+    /// Returns the acknowledged adds of `elements` whose dots are in `context`.
+    fn covered_adds(&self, history: usize, elements: &[String], context: &VersionVector) -> Vec<WriteId> {
+        let is_covered = |write: &&Write| {
+            matches!(&write.change, Change::Add(element) if elements.contains(element))
+                && self
+                    .dots_of_adds
+                    .get(&write.id)
+                    .is_some_and(|dot| context.contains(*dot))
+        };
+        let covered = self.histories[history].writes.iter().filter(is_covered);
+        covered.map(|write| write.id).collect()
+    }
+
+    /// Logs the dot with which the pending write of `client` was acknowledged. Real nodes return none.
+    pub fn note_dot(&mut self, client: usize, dot: Option<Dot>) {
+        let Some((history, write)) = self.pending_write(client) else {
+            return;
+        };
+        match (&write.change, dot) {
+            (Change::Add(_), Some(dot)) => _ = self.dots_of_adds.insert(write.id, dot),
+            (Change::Add(_), None) => self.histories[history].removes_list_adds = false,
+            _ => {}
+        }
     }
 
     /// Returns the write that assigned the register's value. ID 0, which no write has, stands for a value
@@ -330,6 +366,7 @@ impl RequestLog {
             }
         }
         self.assignments.retain(|_, id| !forgotten.contains(id));
+        self.dots_of_adds.retain(|id, _| !forgotten.contains(id));
 
         let sums: BTreeMap<WriteId, i64> = obsolete
             .sums
@@ -339,10 +376,9 @@ impl RequestLog {
 
         let remembered: BTreeSet<WriteId> = self.changes.values().copied().collect();
         for KeyHistory { writes, .. } in &mut self.histories {
-            // To decide whether an add can have been removed, the checker compares the add's start with the
-            // latest read on which a remove of its element was based. The remove with that read must
-            // therefore stay, even if it is obsolete.
-            let needed = latest_removes(writes);
+            // Without its remove, an add would have to be in the set.
+            let mut needed = latest_removes(writes);
+            needed.extend(first_removes(writes, &remembered));
             writes.retain(|write| remembered.contains(&write.id) || needed.contains(&write.id));
             for write in writes {
                 if let Some(sum) = sums.get(&write.id) {
@@ -366,6 +402,19 @@ fn latest_removes(writes: &[Write]) -> BTreeSet<WriteId> {
         }
     }
     last_reads.into_values().map(|(_, id)| id).collect()
+}
+
+/// Returns, for each of the `adds`, the first acknowledged remove that lists it.
+fn first_removes(writes: &[Write], adds: &BTreeSet<WriteId>) -> Vec<WriteId> {
+    let mut first = BTreeMap::new();
+    for write in writes.iter().filter(|write| write.outcome() == Outcome::Acked) {
+        if let Change::Remove { .. } = write.change {
+            for add in write.seen.iter().filter(|add| adds.contains(add)) {
+                first.entry(*add).or_insert(write.id);
+            }
+        }
+    }
+    first.into_values().collect()
 }
 
 fn versions(truth: &Truth, state: &Siblings) -> Reading {

@@ -257,6 +257,7 @@ impl Clients {
                 self.clients[client].last_node = Some(pending.node);
             }
             self.log.end_attempt(client, now_ns, Outcome::Acked);
+            self.log.note_dot(client, answer.dot);
             self.log
                 .add_read(&self.truth, key, pending.node, now_ns, &answer.siblings);
         }

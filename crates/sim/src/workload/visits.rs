@@ -128,7 +128,7 @@ impl Clients {
         let (op, context) = changes::removal(of, request, read)?;
         let op = changes::padded(op, self.settings.value_bytes);
         self.log
-            .begin_change(client, key, request, &op, Some((&read.siblings, read_ns)));
+            .begin_change(client, key, request, &op, Some((read, read_ns)));
         Some(Action::Changing {
             op,
             context: Some(context),

@@ -562,10 +562,13 @@ impl Disk {
     }
 }
 
+/// The name of the index that [`indexer`] fills.
+pub(crate) const INDEX: &[u8] = b"write";
+
 /// Indexes a value by the ID of its write, so that runs also exercise the indexes.
 pub(crate) fn indexer(value: &Bytes) -> Vec<(Bytes, Bytes)> {
     let Some(id) = value.first_chunk::<8>() else {
         return Vec::new();
     };
-    vec![(Bytes::from_static(b"write"), Bytes::copy_from_slice(id))]
+    vec![(Bytes::from_static(INDEX), Bytes::copy_from_slice(id))]
 }

@@ -116,6 +116,11 @@ impl Facts {
         }
     }
 
+    /// Returns since when `node` has suspected `peer`, and heard nothing from it.
+    pub fn suspected_since_ns(&self, node: NodeIndex, peer: NodeIndex) -> Option<u64> {
+        self.nodes[node.position()].peers[peer.position()].suspected_since_ns
+    }
+
     pub fn was_recovering(&self, since_ns: u64, node: NodeIndex) -> bool {
         self.nodes[node.position()].recovering_ns >= Some(since_ns)
     }

@@ -5,11 +5,11 @@
 //! for it. Once all homes are up and no hint is left, every home must therefore hold the write or a later
 //! version.
 //!
-//! A write is exempt if its coordinator stopped, paused or had a failing disk before the put finished, or if
-//! a fault has since hit a home or a node that had stored it. A home is exempt if there was no room for its
-//! hint during the put.
+//! A write is exempt if its coordinator stopped or had a failing disk while the put was still running, or if a
+//! fault has since hit a home or a node that had stored it. A home is exempt if there was no room for its hint
+//! during the put.
 
-use std::collections::{BTreeMap, VecDeque};
+use std::collections::BTreeMap;
 
 use cartwheel_check::{Exemption, ViolationKind, WriteId};
 use cartwheel_core::Key;
@@ -27,11 +27,9 @@ use crate::world::cluster_snapshot::ClusterSnapshot;
 
 #[derive(Debug, Default)]
 pub struct HintsSufficeOracle {
-    /// The longest a put may continue after its response, or `None` if the invariant does not apply to this
-    /// run.
-    put_duration_max_ns: Option<u64>,
+    applies: bool,
     /// The acknowledged puts that may still be running, oldest first.
-    running: VecDeque<AckedPut>,
+    running: Vec<AckedPut>,
     finished: Vec<FinishedPut>,
     /// For each key and home, when there was last no room for a hint.
     refused_hints: BTreeMap<Key, BTreeMap<NodeId, u64>>,
@@ -86,13 +84,8 @@ impl FinishedPut {
 impl HintsSufficeOracle {
     pub fn new(scenario: &Scenario) -> Self {
         let cluster = &scenario.cluster;
-        // In the worst case, all homes and fallbacks time out in turn before the coordinator stores the hint.
-        let nodes = u64::from(cluster.nodes + cluster.spares);
-        let put_duration_max_ns = 3_000_000_000 + 2 * (nodes + 1) * cluster.replica_timeout.ns();
-
-        let applies = cluster.hints && !cluster.anti_entropy;
         Self {
-            put_duration_max_ns: applies.then_some(put_duration_max_ns),
+            applies: cluster.hints && !cluster.anti_entropy,
             ..Self::default()
         }
     }
@@ -106,14 +99,14 @@ impl HintsSufficeOracle {
         key: &Key,
         write: WriteId,
     ) {
-        if self.put_duration_max_ns.is_none() {
+        if !self.applies {
             return;
         }
 
         for home in snapshot.homes(key) {
             self.on_stored(snapshot.at_ns, *home, key);
         }
-        self.running.push_back(AckedPut {
+        self.running.push(AckedPut {
             received_ns,
             acknowledged_ns: snapshot.at_ns,
             coordinator,
@@ -137,24 +130,24 @@ impl HintsSufficeOracle {
     }
 
     pub fn on_stored(&mut self, at_ns: u64, node: NodeId, key: &Key) {
-        if self.put_duration_max_ns.is_some() {
+        if self.applies {
             self.holders.entry(key.clone()).or_default().insert(node, at_ns);
         }
     }
 
-    pub fn finish_old_puts(&mut self, snapshot: &ClusterSnapshot<'_>) {
-        if let Some(put_duration_max_ns) = self.put_duration_max_ns {
-            self.finish_puts(snapshot, snapshot.at_ns.saturating_sub(put_duration_max_ns));
-        }
-    }
+    /// Finishes the puts whose coordinators have nothing left to do for them. A later fault there is no excuse.
+    pub fn finish_puts(&mut self, snapshot: &ClusterSnapshot<'_>) {
+        let has_ended = |put: &mut AckedPut| {
+            let status = snapshot.status(put.coordinator);
+            status.is_none_or(|status| !status.has_put(&put.key))
+        };
 
-    /// Finishes the puts acknowledged before `until_ns`. Homes must hold a write if its coordinator stayed
-    /// healthy throughout.
-    fn finish_puts(&mut self, snapshot: &ClusterSnapshot<'_>, until_ns: u64) {
-        while let Some(put) = self.running.pop_front_if(|put| put.acknowledged_ns < until_ns) {
-            let healthy_since = snapshot.process(put.coordinator).well_since(snapshot.at_ns);
+        for put in self.running.extract_if(.., has_ended) {
+            let process = snapshot.process(put.coordinator);
+            let has_run = process.node.is_some() && process.started_ns <= put.received_ns;
+            let disk_works_since = process.disk_errors.none_since(snapshot.at_ns);
             self.finished.push(FinishedPut {
-                was_healthy: healthy_since.is_some_and(|since_ns| since_ns <= put.received_ns),
+                was_healthy: has_run && disk_works_since.is_some_and(|since_ns| since_ns <= put.received_ns),
                 unhinted: nodes_since(self.refused_hints.get(&put.key), put.received_ns).collect(),
                 put,
             });
@@ -169,7 +162,7 @@ impl HintsSufficeOracle {
         known: &NodeKnowledge,
         findings: &mut Findings,
     ) {
-        self.finish_puts(snapshot, u64::MAX);
+        self.finish_puts(snapshot);
         findings.count(Promise::HintsSuffice, self.finished.len());
 
         for finished in &self.finished {

@@ -38,6 +38,7 @@ use crate::scenario::promise::Promise;
 use crate::util::node_index::NodeIndex;
 use crate::util::words::{readable, seconds};
 use crate::world::cluster_snapshot::ClusterSnapshot;
+use crate::world::disk::indexer;
 
 /// A check costs more than the listing itself. In an application's run, the oracle therefore checks this many
 /// listings during the faults and as many after them, and beyond those only one in [`SAMPLE_EVERY`].
@@ -46,8 +47,8 @@ const SAMPLE_EVERY: u64 = 11;
 
 #[derive(Debug, Default)]
 pub struct ListingOracle {
-    /// Only an application queries indexes.
-    indexer: Option<Indexer>,
+    /// `None` unless this is an application's run.
+    application_indexer: Option<Indexer>,
     faults_end_ns: u64,
     begun_during_faults: u64,
     begun_after_faults: u64,
@@ -78,8 +79,8 @@ struct ActiveListing {
     permitted: BTreeSet<Key>,
     /// The keys whose latest version was a tombstone on some disk. A single-value bucket need not list them.
     hidden: BTreeSet<Key>,
-    /// All states with a value that disks have held since the listing started, or `None` if nothing expires
-    /// in this scenario.
+    /// All states with a value that disks have held since the listing started, or `None` if this is no index
+    /// query and nothing expires.
     states: Option<Vec<(Key, Siblings)>>,
     returned: Vec<Entry>,
 }
@@ -124,7 +125,7 @@ impl ListingOracle {
     }
 
     pub fn serve_application(&mut self, indexer: Indexer) {
-        self.indexer = Some(indexer);
+        self.application_indexer = Some(indexer);
         self.has_expiry = true;
     }
 
@@ -136,7 +137,7 @@ impl ListingOracle {
             &mut self.begun_after_faults
         };
         *begun += 1;
-        self.indexer.is_none() || *begun <= FIRST_LISTINGS || begun.is_multiple_of(SAMPLE_EVERY)
+        self.application_indexer.is_none() || *begun <= FIRST_LISTINGS || begun.is_multiple_of(SAMPLE_EVERY)
     }
 
     pub fn on_request(
@@ -185,6 +186,7 @@ impl ListingOracle {
         let hidden = permitted
             .iter()
             .filter(|key| snapshot.copies(key).any(|(_, held)| is_hidden(held)));
+        let needs_states = self.has_expiry || matches!(listing.query, Query::Index { .. });
 
         ActiveListing {
             query: listing.query.clone(),
@@ -195,7 +197,7 @@ impl ListingOracle {
             required_of_first_homes: keys_of_first_homes(snapshot, node, &undeleted, &durable, findings),
             majority: Majority::of(snapshot, node, &permitted, &durable, findings),
             hidden: hidden.cloned().collect(),
-            states: self.has_expiry.then(|| states_of(snapshot, &permitted)),
+            states: needs_states.then(|| states_of(snapshot, &permitted)),
             permitted,
             is_replanned: false,
             returned: Vec::new(),
@@ -247,7 +249,7 @@ impl ListingOracle {
         }
 
         findings.count(Promise::ListingTruth, 1);
-        let terms = running.terms(self.indexer, expiry, findings);
+        let terms = running.terms(self.application_indexer.unwrap_or(indexer), expiry, findings);
         running.check(&terms, |key, problem| {
             running.report(snapshot.at_ns, node, key, problem, findings);
         });
@@ -395,17 +397,11 @@ impl ActiveListing {
     }
 
     /// Returns the terms of each key. Empty unless this is an index query.
-    fn terms(
-        &self,
-        indexer: Option<Indexer>,
-        expiry: &ExpiryOracle,
-        findings: &Findings,
-    ) -> BTreeMap<Key, Terms> {
+    fn terms(&self, indexer: Indexer, expiry: &ExpiryOracle, findings: &Findings) -> BTreeMap<Key, Terms> {
         let mut all = BTreeMap::new();
         let Query::Index { field, span, .. } = &self.query else {
             return all;
         };
-        let Some(indexer) = indexer else { return all };
 
         let terms_of = |state: &Siblings| -> BTreeSet<Bytes> {
             let entries = index_entries(state, indexer).into_iter();
@@ -736,5 +732,45 @@ mod tests {
         assert!(deletes(&tombstone(&seen), &held, Policy::KeepSiblings));
         assert!(!deletes(&tombstone(&[]), &held, Policy::KeepSiblings));
         assert!(!deletes(&Siblings::default(), &held, Policy::KeepSiblings));
+    }
+
+    #[test]
+    fn a_partial_listing_may_lack_the_key_of_a_majority_but_not_of_all_homes() {
+        let problems = |is_partial: bool, required: BTreeSet<Key>| {
+            let listing = ActiveListing {
+                query: Query::Buckets {
+                    bucket_type: "default".into(),
+                },
+                after: None,
+                limit: None,
+                began_ns: 0,
+                required,
+                required_of_first_homes: BTreeSet::new(),
+                majority: Majority {
+                    present: [key()].into(),
+                    ..Majority::default()
+                },
+                is_replanned: false,
+                permitted: [key()].into(),
+                hidden: BTreeSet::new(),
+                states: None,
+                returned: Vec::new(),
+            };
+            let call = (NodeId(1), CallId(1));
+            let mut oracle = ListingOracle {
+                running: [(call, listing)].into(),
+                ..ListingOracle::default()
+            };
+            if is_partial {
+                oracle.on_partial(call.0, call.1, &mut Findings::default());
+            }
+
+            let mut count = 0;
+            oracle.running[&call].check(&BTreeMap::new(), |_, _| count += 1);
+            count
+        };
+        assert_eq!(problems(false, BTreeSet::new()), 1);
+        assert_eq!(problems(true, BTreeSet::new()), 0);
+        assert_eq!(problems(true, [key()].into()), 1);
     }
 }

@@ -153,4 +153,17 @@ mod tests {
                 .is_empty()
         );
     }
+
+    #[test]
+    fn only_faults_on_preloaded_keys_excuse_a_run_without_requests() {
+        let is_idle = |preload: u32, fault: &str| {
+            let text = format!("duration = '2s'\nworkload = {{ rate = 20, preload = {preload} }}\n{fault}");
+            ProgressOracle::default().is_idle(&text.parse().unwrap(), 0)
+        };
+        let crash = "fault.crash = { node = 1, lasts = 'forever' }";
+        assert_eq!(
+            [is_idle(4, ""), is_idle(0, crash), is_idle(4, crash)],
+            [true, true, false]
+        );
+    }
 }

@@ -3,30 +3,35 @@
 //! For a put, each listed node durably holds the write or a later version at the time of the response. For a
 //! get, each was asked after the get started, and the result contains what they returned and nothing else. A
 //! fallback or a recovering home without the key counts only together with an intact home or a node that has
-//! a copy. The same replies must justify the outcome of a [conditional put](conditions).
+//! a copy, and only after [waiting](patience) for the homes. The same replies must justify the outcome of a
+//! [conditional put](conditions).
 
 mod conditions;
 mod gets;
 pub(crate) mod needs;
+mod patience;
 
 use std::collections::BTreeMap;
 use std::ops::RangeInclusive;
 use std::time::Duration;
 
 use cartwheel_check::ViolationKind;
+use cartwheel_core::bucket::Bucket;
 use cartwheel_core::id::{CallId, NodeId, OpId, RequestId};
 use cartwheel_core::internal::ClientError;
 use cartwheel_core::version::{Digest, Dot, Policy, Siblings};
-use cartwheel_core::{Answer, ClientOp, ClientRequest, Key, Quorum};
+use cartwheel_core::{Answer, ClientOp, ClientRequest, Key, Quorum, Status};
 
 use self::gets::{PendingGet, find_get_problem};
 use self::needs::{QuorumNeeds, default_w, find_quorum_problem, needs_of};
 use super::durable::Claim;
 use crate::oracles::Findings;
 use crate::oracles::evidence::NodeKnowledge;
+use crate::oracles::evidence::facts::Facts;
 use crate::oracles::evidence::losses::Losses;
 use crate::oracles::evidence::one_value::Missing;
 use crate::oracles::findings::found;
+use crate::oracles::versions::expiry::ExpiryOracle;
 use crate::scenario::promise::Promise;
 use crate::util::lookup::Lookup;
 use crate::util::words::{join, seconds};
@@ -64,6 +69,8 @@ pub struct QuorumOracle {
     responses: Lookup<RequestId, Vec<(Dot, Vec<NodeId>)>>,
     /// The gets, including those with which conditional puts start.
     gets: BTreeMap<(NodeId, CallId), PendingGet>,
+    /// The lowest `n_val` below N with which each running node has received a request for a bucket.
+    fewest_homes: BTreeMap<(NodeId, Bucket), u8>,
 }
 
 impl QuorumOracle {
@@ -84,7 +91,13 @@ impl QuorumOracle {
             self.waiting.insert((node, request.call), request.op.clone());
         }
 
-        if let Some(get) = PendingGet::of(at_ns, &request.op, &status, &key) {
+        let usual_timeout = snapshot.process(node).config.request_timeout;
+        let timeout = request
+            .timeout
+            .map_or(usual_timeout, |own| own.min(usual_timeout));
+        let fewest_homes = self.note_homes(&status, &key);
+        if let Some(mut get) = PendingGet::of(at_ns, timeout.as_nanos() as u64, &request.op, &status, &key) {
+            get.fewest_homes = fewest_homes;
             self.gets.insert((node, request.call), get);
         }
         if !matches!(request.op, ClientOp::Get(_)) {
@@ -98,6 +111,25 @@ impl QuorumOracle {
             };
             self.puts.insert((node, request.call), put);
         }
+    }
+
+    /// Records the `n_val` that a node has for `key`, and returns the lowest so far if that is below N.
+    fn note_homes(&mut self, status: &Status<'_>, key: &Key) -> Option<u8> {
+        let cluster = status.cluster();
+        if cluster.props.is_empty() || !status.serves() {
+            return None;
+        }
+
+        let n = status.effective_props_of_key(key).n;
+        let bucket = (status.node(), Bucket::of(key));
+        if n < cluster.homes_per_get() {
+            let fewest = self.fewest_homes.entry(bucket.clone()).or_insert(n);
+            *fewest = n.min(*fewest);
+        }
+        self.fewest_homes
+            .get(&bucket)
+            .copied()
+            .filter(|fewest| *fewest < n)
     }
 
     /// Recomputes the quorums of the requests that `node` started after a wait, since it may have learned new
@@ -118,7 +150,7 @@ impl QuorumOracle {
                 (put.needs, _) = needs_of(&op, &status, &put.key);
             }
             if let Some(get) = self.gets.get_mut(&call)
-                && let Some(started) = PendingGet::of(get.at_ns, &op, &status, &get.key)
+                && let Some(started) = PendingGet::of(get.at_ns, get.timeout_ns, &op, &status, &get.key)
             {
                 *get = started;
             }
@@ -260,26 +292,28 @@ impl QuorumOracle {
         snapshot: &ClusterSnapshot<'_>,
         (node, call): (NodeId, CallId),
         result: &Result<Answer, ClientError>,
-        losses: &Losses,
+        (losses, facts, expiry): (&Losses, &Facts, &ExpiryOracle),
         findings: &mut Findings,
     ) {
         let Some(mut get) = self.gets.remove(&(node, call)) else {
             return;
         };
         if let Some(condition) = get.condition.take() {
-            conditions::check(snapshot, node, get, &condition, result, findings);
+            let times = expiry.earliest_wall(get.at_ns)..=expiry.latest_wall;
+            conditions::check(snapshot, node, get, (&condition, &times), result, findings);
             return;
         }
         let Ok(answer) = result else { return };
         findings.count(Promise::QuorumTruth, 1);
-        let mut early = None;
-        if !get.notfound_ok
-            && answer.siblings.is_empty()
-            && let Some(status) = snapshot.status(node)
-        {
-            let w = default_w(&status, &get.key, get.needs.n);
-            early = get.find_early_not_found(node, w, &silent_nodes(snapshot, node, get.at_ns));
-        }
+
+        let early = if get.notfound_ok || !answer.siblings.is_empty() {
+            patience::find_early_response(snapshot, facts, node, &get)
+        } else {
+            snapshot.status(node).and_then(|status| {
+                let w = default_w(&status, &get.key, get.needs.n);
+                get.find_early_not_found(node, w, &silent_nodes(snapshot, node, get.at_ns))
+            })
+        };
 
         get.needs
             .relax_for(snapshot.replicas_of_get(node, &get.key), findings);
@@ -306,6 +340,7 @@ impl QuorumOracle {
     pub fn on_crash(&mut self, node: NodeId) {
         self.puts.retain(|(other, _), _| *other != node);
         self.gets.retain(|(other, _), _| *other != node);
+        self.fewest_homes.retain(|(other, _), _| *other != node);
     }
 }
 
@@ -428,6 +463,30 @@ pub fn check_n_in_force(
         findings.add(Promise::QuorumTruth, facts, || {
             let at = seconds(snapshot.at_ns);
             format!("{node} acknowledged a put of {key} with {copies} copies at {at}, when N was {n}")
+        });
+    }
+}
+
+/// Checks that `node` gives `key` the number of homes that its bucket, its type or else the cluster has. The other
+/// checks rely on that number.
+pub fn check_homes(snapshot: &ClusterSnapshot<'_>, node: NodeId, key: &Key, findings: &mut Findings) {
+    let Some(status) = snapshot.status(node) else {
+        return;
+    };
+    let cluster = status.cluster();
+    if cluster.props.is_empty() && cluster.types.is_empty() {
+        return;
+    }
+
+    let of_bucket = cluster.props_of(&Bucket::of(key)).n_val;
+    let n_val = of_bucket.or_else(|| cluster.props_of_type(key.bucket_type())?.n_val);
+    let expected = n_val.unwrap_or(u8::MAX).min(cluster.homes_per_key());
+    let n = status.effective_props_of_key(key).n;
+    if n != expected {
+        let facts = found(ViolationKind::Other, node, snapshot.at_ns).key(key);
+        findings.add(Promise::QuorumTruth, facts, || {
+            let at = seconds(snapshot.at_ns);
+            format!("{node} gives {key} {n} homes at {at}, instead of {expected}")
         });
     }
 }

@@ -16,7 +16,7 @@ use std::fmt;
 
 use cartwheel_check::{Violation, ViolationKind, WriteId};
 use cartwheel_core::id::{NodeId, RequestId};
-use cartwheel_core::internal::{Message, Output, StorageOp, take_fixed_expiry};
+use cartwheel_core::internal::{Message, Output, StorageOp, Update, take_fixed_expiry};
 use cartwheel_core::replica::{Write, WriteContent};
 use cartwheel_core::time::WallTime;
 use cartwheel_core::version::{Dot, Expiry, Siblings, Value, Version};
@@ -183,6 +183,21 @@ fn is_gossip(output: &Output) -> bool {
     )
 }
 
+/// Returns whether `output` looks for expired values to delete, or deletes those of a key.
+fn deletes_expired(output: &Output) -> bool {
+    let Output::Storage(request) = output else {
+        return false;
+    };
+    match request.op {
+        StorageOp::ScanExpired { now, .. }
+        | StorageOp::Apply {
+            update: Update::Expire { now, .. },
+            ..
+        } => now > WallTime(0),
+        _ => false,
+    }
+}
+
 fn wall_time(at_ns: u64, lead_us: i64) -> WallTime {
     WallTime((at_ns / 1_000).saturating_add_signed(lead_us))
 }
@@ -222,7 +237,13 @@ impl ExpiryOracle {
 
     /// Widens the bounds on the clock errors by those of `node`. Called after it has handled an input, before
     /// its outputs are executed.
-    pub fn on_step(&mut self, snapshot: &ClusterSnapshot<'_>, node: NodeIndex, outputs: &[Output]) {
+    pub fn on_step(
+        &mut self,
+        snapshot: &ClusterSnapshot<'_>,
+        node: NodeIndex,
+        outputs: &[Output],
+        findings: &mut Findings,
+    ) {
         if self.bucket_ttl.is_none() || outputs.iter().all(is_gossip) {
             return;
         }
@@ -243,6 +264,14 @@ impl ExpiryOracle {
         if errors.has_majority {
             errors.of_reads.add_to(&mut self.of_tombstones);
             self.note_time(at_ns, errors.of_reads);
+        } else if outputs.iter().any(deletes_expired) {
+            let facts = found(ViolationKind::WrongExpiry, status.node(), at_ns);
+            findings.add(Promise::Expires, facts, || {
+                let at = seconds(at_ns);
+                format!(
+                    "{node} began to delete expired values at {at}, without having read most members' clocks"
+                )
+            });
         }
 
         let passed = if errors.has_majority && !status.awaits_clocks(now) {

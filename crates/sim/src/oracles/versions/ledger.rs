@@ -9,6 +9,8 @@
 //! example, once a remove of entry 3 is sent, that entry need not be present. Once it is acknowledged, the
 //! entry must be absent, provided that the client had read all versions of the key.
 
+mod missed_deletes;
+
 use std::collections::{BTreeMap, BTreeSet};
 
 use cartwheel_check::{Exemption, Skip, Violation, ViolationKind};
@@ -17,9 +19,10 @@ use cartwheel_core::id::NodeId;
 use cartwheel_core::import::Outcome;
 use cartwheel_core::internal::Update;
 use cartwheel_core::replica::WriteContent;
-use cartwheel_core::version::{Expiry, Policy, Siblings, Value, Version, VersionVector};
+use cartwheel_core::version::{Actor, Dot, Expiry, Policy, Siblings, Value, Version, VersionVector};
 use cartwheel_core::{Answer, ClientOp, Key};
 
+use self::missed_deletes::SentUpdate;
 use super::merged;
 use crate::oracles::Findings;
 use crate::scenario::file::Scenario;
@@ -67,7 +70,10 @@ struct Account {
     applied_apart: Entries,
     /// The entries that were written with a TTL.
     expiring: Entries,
-    is_pruned: bool,
+    /// The plain entries that each actor has written.
+    written_by: BTreeMap<Actor, Entries>,
+    /// The entries whose dots a coordinator has pruned from a causal history.
+    pruned: Entries,
     was_reaped: bool,
     /// The entries on the stale disks that were kept after the key had been reaped.
     revived: Entries,
@@ -77,6 +83,8 @@ struct Account {
     seen: VersionVector,
     /// The nodes that started a get since the in-flight write, or one of unknown outcome, was sent.
     readers: BTreeSet<NodeId>,
+    /// The last write, unless an earlier one may still take effect.
+    sent: Option<SentUpdate>,
 }
 
 #[derive(Clone, Copy, Debug, Default)]
@@ -139,6 +147,7 @@ impl LedgerOracle {
         };
         account.begin_write(intent);
         account.pending = Claims::default();
+        account.sent = (!account.is_in_doubt).then(|| SentUpdate::new(snapshot, key));
 
         let seen = read.context().0;
         let mut stored = snapshot.all_copies(key).flat_map(Siblings::versions);
@@ -165,6 +174,15 @@ impl LedgerOracle {
         }
     }
 
+    /// Called when a replica tells `node` that it cannot answer a read.
+    pub fn on_refusal(&mut self, node: NodeId) {
+        for sent in self.0.values_mut().filter_map(|account| account.sent.as_mut()) {
+            if !sent.refused.contains(&node) {
+                sent.refused.push(node);
+            }
+        }
+    }
+
     /// Called when `node` has applied `update`.
     pub fn on_update(
         &mut self,
@@ -175,9 +193,10 @@ impl LedgerOracle {
         (before, after): (&Siblings, &Siblings),
         findings: &mut Findings,
     ) {
-        let Some(account) = self.0.get_mut(key) else {
+        let Some(account) = self.0.get_mut(key).filter(|account| !account.is_shared) else {
             return;
         };
+        account.note_writers(after);
         if let Update::Merge { siblings, .. } = update {
             let latest = account.claims.latest;
             account.on_merge(siblings);
@@ -204,19 +223,23 @@ impl LedgerOracle {
             account.on_expiring_update(entries::of(after), findings);
         }
         if matches!(mutation.op, Op::Counter(_) | Op::GSet(_) | Op::Hll { .. }) {
-            account.on_grow_only_update(snapshot, node, key, entries::of(before), findings);
+            account.on_grow_only_update(snapshot, node, key, before, findings);
         }
     }
 
-    pub fn on_pruned(&mut self, key: &Key) {
-        if let Some(account) = self.0.get_mut(key) {
-            account.is_pruned |= !account.is_data_type;
+    pub fn on_pruned(&mut self, key: &Key, dots: &[Dot]) {
+        let Some(account) = self.0.get_mut(key) else {
+            return;
+        };
+        for dot in dots {
+            account.pruned |= account.written_by.get(&dot.actor).copied().unwrap_or(0);
         }
     }
 
     pub fn on_unknown_outcome(&mut self, key: &Key) {
         if let Some(account) = self.0.get_mut(key) {
             account.is_in_doubt = true;
+            account.sent = None;
             account.repeated |= account.written;
         }
     }
@@ -316,6 +339,14 @@ impl Account {
         }
     }
 
+    fn note_writers(&mut self, state: &Siblings) {
+        for version in state.versions() {
+            if let Value::Data(bytes) = &version.value {
+                *self.written_by.entry(version.dot.actor).or_default() |= entries::entry(bytes[0]);
+            }
+        }
+    }
+
     fn check_present(&self, key: &Key, held: Entries, findings: &mut Findings) {
         let present = if findings.one_value.contains(key) {
             self.claims.latest
@@ -338,13 +369,12 @@ impl Account {
     }
 
     fn check_absent(&self, key: &Key, held: Entries, findings: &mut Findings) {
-        if self.is_pruned {
-            findings.skip(Skip::MayReturn);
-            return;
-        }
         findings.count(Promise::NoResurrect, self.claims.absent.count_ones() as usize);
+        if self.claims.absent & held & self.pruned != 0 {
+            findings.exempt(Exemption::PrunedPast);
+        }
 
-        let returned = self.claims.absent & held;
+        let returned = self.claims.absent & held & !self.pruned;
         let what = "is back, although it was deleted or replaced";
         report_first(
             key,
@@ -452,25 +482,31 @@ impl Account {
         }
     }
 
-    /// If the coordinator's copy had missed a delete, the entries that it `held` survive along with a new
-    /// increment or grow-only element. However, a home with a pending hint must at least have tried to read
-    /// the key first, unless its stale disk says that there is no other member to ask.
+    /// If the coordinator's copy `own` had missed a delete, its entries survive along with a new increment or
+    /// grow-only element, unless the node [had to find the delete](missed_deletes). A home with a pending hint
+    /// must at least have tried to read the key, unless its stale disk says that there is no other member to ask.
     fn on_grow_only_update(
         &mut self,
         snapshot: &ClusterSnapshot<'_>,
         node: NodeId,
         key: &Key,
-        held: Entries,
+        own: &Siblings,
         findings: &mut Findings,
     ) {
-        let has_hint = |disk: &Disk| disk.hint_index.get(&node).is_some_and(|keys| keys.contains(key));
-        let must_read = snapshot.homes(key).contains(&node)
-            && snapshot
-                .processes
-                .iter()
-                .any(|process| process.exists && has_hint(&process.disk));
+        let deleted = self.claims.absent & entries::of(own);
+        if deleted == 0 {
+            return;
+        }
 
-        if must_read && !self.readers.contains(&node) && self.claims.absent & held != 0 {
+        let is_hinted = |disk: &Disk| disk.hint_index.get(&node).is_some_and(|keys| keys.contains(key));
+        let has_hint = snapshot.homes(key).contains(&node) && snapshot.disks().any(is_hinted);
+        let had_to_find =
+            |sent: &SentUpdate| sent.must_find(own, deleted, has_hint) && sent.could_ask(snapshot, node, key);
+        if self.sent.as_ref().is_some_and(had_to_find) {
+            return;
+        }
+
+        if has_hint && !self.readers.contains(&node) {
             let is_alone = snapshot
                 .status(node)
                 .is_some_and(|status| status.cluster().ring.members() == [node]);
@@ -478,11 +514,10 @@ impl Account {
                 return;
             }
             findings.exempt(Exemption::OldDataKept);
-        } else if self.claims.absent & held != 0 {
+        } else {
             findings.skip(Skip::MayReturn);
         }
-
-        self.claims.absent &= !held;
+        self.claims.absent &= !deleted;
     }
 
     /// A data type expires as a whole by the TTL of its last update. If that update had an unknown outcome,

@@ -1,4 +1,4 @@
-//! Simulated clients that list all keys of a bucket, or all buckets. During the fault phase, listings start
+//! Simulated clients that list the keys of a bucket, its index, or all buckets. During the fault phase, listings start
 //! at regular intervals. Once the cluster has converged, everything is listed one last time.
 //! `oracles/requests/listing.rs` checks the results.
 
@@ -17,6 +17,7 @@ use crate::scenario::file::Scenario;
 use crate::util::node_index::NodeIndex;
 use crate::workload::Clients;
 use crate::workload::entries::PREFIX;
+use crate::world::disk::INDEX;
 use crate::world::event_queue::{Event, EventQueue};
 use crate::world::nodes::Nodes;
 
@@ -100,7 +101,11 @@ impl Listings {
         };
         // Two listings in five ask for a page. The final ones are compared with all keys.
         if self.final_round.is_none() && self.begun % 5 >= 3 {
-            listing.after.clone_from(&self.cursor);
+            let has_terms = matches!(listing.query, Query::Index { .. });
+            listing.after = self
+                .cursor
+                .clone()
+                .filter(|entry| entry.term.is_empty() != has_terms);
             listing.limit = Some(1 + self.begun as u32 % 7);
         }
         Some(ListingRequest {
@@ -221,6 +226,15 @@ pub fn query(scenario: &Scenario, number: u64) -> Query {
         bucket: bucket_of(scenario, number as u32),
         span: Span::default(),
     }
+}
+
+/// Returns the query of the simulator's index that finds the same keys as `query`, if they have plain values.
+pub fn by_index(query: Query) -> Query {
+    let Query::Keys { bucket, span } = query else {
+        return query;
+    };
+    let field = Bytes::from_static(INDEX);
+    Query::Index { bucket, field, span }
 }
 
 fn query_count(scenario: &Scenario) -> u64 {

@@ -2,7 +2,7 @@
 
 use cartwheel_core::bucket::{Bucket, Props, TypeError};
 use cartwheel_core::id::CallId;
-use cartwheel_core::membership::PlanError;
+use cartwheel_core::membership::{Cluster, PlanError};
 use cartwheel_core::{AdminOp, AdminReply, AdminRequest, Key};
 
 use super::{Command, Console, Operator, RETRY_NS};
@@ -14,6 +14,7 @@ use crate::scenario::{QuorumSpec, TypeStep};
 use crate::util::node_index::NodeIndex;
 use crate::world::event_queue::{Event, Origin};
 use crate::world::nodes::Nodes;
+use crate::world::nodes::process::Process;
 
 #[derive(Debug)]
 pub(crate) struct SettingTask {
@@ -97,21 +98,30 @@ impl Operator {
     /// Returns whether a bucket type may yet reach all nodes: an operator is still creating one, or a
     /// remaining node has one or is down.
     fn may_get_type(&self, nodes: &Nodes) -> bool {
-        let is_creating = self
+        self.has_open_task(|op| matches!(op, AdminOp::CreateType { .. }))
+            || may_have_state(nodes, |cluster| !cluster.types.is_empty())
+    }
+
+    /// Like [`Self::may_get_type`], for an active type.
+    fn may_get_active_type(&self, nodes: &Nodes) -> bool {
+        self.has_open_task(|op| matches!(op, AdminOp::ActivateType { .. }))
+            || may_have_state(nodes, |cluster| {
+                cluster.types.keys().any(|name| cluster.has_type(name))
+            })
+    }
+
+    fn has_open_task(&self, is_wanted: impl Fn(&AdminOp) -> bool) -> bool {
+        let mut open = self
             .settings
             .iter()
-            .any(|task| matches!(task.op, AdminOp::CreateType { .. }) && task.state != SettingState::Done);
-        is_creating
-            || nodes.remaining().any(|process| {
-                process
-                    .status()
-                    .is_none_or(|status| !status.cluster().types.is_empty())
-            })
+            .filter(|task| task.state != SettingState::Done);
+        open.any(|task| is_wanted(&task.op))
     }
 
     pub fn on_setting_reply(&mut self, console: &mut Console<'_>, reply: &AdminReply) {
         let requested = SettingState::Requested(reply.call);
         let may_get_type = self.may_get_type(console.nodes);
+        let may_get_active_type = self.may_get_active_type(console.nodes);
         let task = self.settings.iter_mut().find(|task| task.state == requested);
         let Some(task) = task else { return };
 
@@ -125,6 +135,11 @@ impl Operator {
                 if !may_get_type && !console.queue.is_fault_phase() =>
             {
                 Err("nobody had created the type")
+            }
+            Err(PlanError::Type(TypeError::NotActive))
+                if !may_get_active_type && !console.queue.is_fault_phase() =>
+            {
+                Err("nobody had activated the type")
             }
             Err(PlanError::Props(_)) => {
                 Err("the properties were invalid, perhaps only together with earlier ones")
@@ -143,6 +158,12 @@ impl Operator {
             console.meter.on_setting_changed(console.queue.now());
         }
     }
+}
+
+/// Returns whether a remaining node is down, or has a cluster state that satisfies `is_wanted`.
+fn may_have_state(nodes: &Nodes, is_wanted: impl Fn(&Cluster) -> bool) -> bool {
+    let mut statuses = nodes.remaining().map(Process::status);
+    statuses.any(|status| status.is_none_or(|status| is_wanted(status.cluster())))
 }
 
 /// Returns the node that `fault` specifies, and the request to send to it.

@@ -6,12 +6,14 @@
 //! A retry that finds its own earlier attempt has succeeded, so such replies justify no rejection.
 
 use std::collections::BTreeSet;
+use std::ops::RangeInclusive;
 
 use cartwheel_check::{Skip, ViolationKind};
 use cartwheel_core::boundary::UnmetCondition;
 use cartwheel_core::id::NodeId;
 use cartwheel_core::internal::ClientError;
-use cartwheel_core::version::{Digest, Expiry, Policy, Siblings, Value};
+use cartwheel_core::time::WallTime;
+use cartwheel_core::version::{Digest, Policy, Siblings};
 use cartwheel_core::{Answer, Condition};
 
 use super::gets::PendingGet;
@@ -21,11 +23,14 @@ use crate::scenario::promise::Promise;
 use crate::util::words::seconds;
 use crate::world::cluster_snapshot::ClusterSnapshot;
 
+/// The times that the majority's clocks may have shown during a put.
+type Times = RangeInclusive<WallTime>;
+
 pub(super) fn check(
     snapshot: &ClusterSnapshot<'_>,
     node: NodeId,
     mut get: PendingGet,
-    condition: &Condition,
+    (condition, times): (&Condition, &Times),
     result: &Result<Answer, ClientError>,
     findings: &mut Findings,
 ) {
@@ -47,7 +52,7 @@ pub(super) fn check(
     findings.count(Promise::QuorumTruth, 1);
     get.needs
         .relax_for(snapshot.replicas_of_get(node, &get.key), findings);
-    if is_justified(&get, condition, unmet) {
+    if is_justified(&get, condition, times, unmet) {
         return;
     }
 
@@ -63,7 +68,12 @@ pub(super) fn check(
 }
 
 /// Returns whether some quorum of the replies violates `condition` in this way, or for `None`, meets it.
-pub(super) fn is_justified(get: &PendingGet, condition: &Condition, unmet: Option<UnmetCondition>) -> bool {
+pub(super) fn is_justified(
+    get: &PendingGet,
+    condition: &Condition,
+    times: &Times,
+    unmet: Option<UnmetCondition>,
+) -> bool {
     // The merges of all subsets of the replies. Few differ, because most replies supersede each other.
     let mut merges = vec![Merge::default()];
     for (_, reply) in &get.answers {
@@ -80,7 +90,7 @@ pub(super) fn is_justified(get: &PendingGet, condition: &Condition, unmet: Optio
     }
 
     merges.iter().any(|merge| {
-        allows(condition, &merge.state, unmet)
+        allows(condition, &merge.state, times, unmet)
             && !get.finds_own_attempt(&merge.state)
             && has_quorum(get, merge)
     })
@@ -119,28 +129,25 @@ fn has_quorum(get: &PendingGet, merge: &Merge) -> bool {
     nodes.len() >= needed
 }
 
-/// Returns whether a read of `state` can have this outcome. A value with a TTL may or may not have expired.
-fn allows(condition: &Condition, state: &Siblings, unmet: Option<UnmetCondition>) -> bool {
-    let mut values = state
-        .versions()
-        .iter()
-        .filter(|version| version.value != Value::Tombstone);
-    let may_be_missing = values.all(|version| version.expiry != Expiry::NEVER);
+/// Returns whether a read of `state` can have this outcome, at one of `times`.
+fn allows(condition: &Condition, state: &Siblings, times: &Times, unmet: Option<UnmetCondition>) -> bool {
+    let may_be_found = state.expired(*times.start()).is_found();
+    let may_be_missing = !state.expired(*times.end()).is_found();
 
     match (condition, unmet) {
         (Condition::NoneMatch, None) | (Condition::NotModified(_), Some(UnmetCondition::NotFound)) => {
             may_be_missing
         }
-        (Condition::NoneMatch, Some(UnmetCondition::Found)) => state.is_found(),
+        (Condition::NoneMatch, Some(UnmetCondition::Found)) => may_be_found,
         (Condition::NotModified(seen), None) => {
-            state.is_found()
+            may_be_found
                 && state
                     .versions()
                     .iter()
                     .all(|version| seen.0.contains(version.dot))
         }
         (Condition::NotModified(seen), Some(UnmetCondition::Modified)) => {
-            state.is_found() && *seen != state.context()
+            may_be_found && *seen != state.context()
         }
         _ => false,
     }

@@ -7,6 +7,7 @@
 use std::collections::BTreeSet;
 
 use cartwheel_core::id::{NodeId, RequestId};
+use cartwheel_core::ring::RingVersion;
 use cartwheel_core::time::WallTime;
 use cartwheel_core::version::{Digest, Siblings, Value, Version, VersionVector};
 use cartwheel_core::{Answer, ClientOp, Condition, Key, ReadOptions, Status};
@@ -19,6 +20,12 @@ use crate::workload::Truth;
 #[derive(Debug)]
 pub(super) struct PendingGet {
     pub at_ns: u64,
+    /// The request's timeout, or the node's if that is shorter.
+    pub timeout_ns: u64,
+    /// The node's ring when the get started.
+    pub ring: RingVersion,
+    /// The lowest `n_val` that the node had known for the key's bucket by then, if that is below N.
+    pub fewest_homes: Option<u8>,
     pub key: Key,
     pub needs: QuorumNeeds,
     pub notfound_ok: bool,
@@ -104,7 +111,7 @@ pub(super) fn find_get_problem(
 
 impl PendingGet {
     /// Returns the get that `op` is or starts with, if its result decides the response.
-    pub fn of(at_ns: u64, op: &ClientOp, status: &Status<'_>, key: &Key) -> Option<Self> {
+    pub fn of(at_ns: u64, timeout_ns: u64, op: &ClientOp, status: &Status<'_>, key: &Key) -> Option<Self> {
         let (options, condition, value) = match op {
             ClientOp::Get(options) => (*options, None, None),
             ClientOp::Put { options, value, .. } => {
@@ -125,6 +132,9 @@ impl PendingGet {
                 .unwrap_or_else(|| status.effective_props_of_key(key).basic_quorum);
         Some(Self {
             at_ns,
+            timeout_ns,
+            ring: status.cluster().ring.version(),
+            fewest_homes: None,
             key: key.clone(),
             needs,
             notfound_ok,

@@ -1,3 +1,5 @@
+use cartwheel_core::time::WallTime;
+
 use super::*;
 use crate::oracles::test_history::{dot, key, siblings, version};
 
@@ -45,6 +47,8 @@ fn each_node_counts_once_and_fallbacks_do_not_count_as_homes() {
     );
 }
 
+const NOW: RangeInclusive<WallTime> = WallTime(10)..=WallTime(20);
+
 fn get(notfound_ok: bool, answers: &[(u64, &Siblings)]) -> PendingGet {
     let answers = answers
         .iter()
@@ -54,6 +58,9 @@ fn get(notfound_ok: bool, answers: &[(u64, &Siblings)]) -> PendingGet {
     let digests = Vec::new();
     PendingGet {
         at_ns: 0,
+        timeout_ns: 1_000,
+        ring: Default::default(),
+        fewest_homes: None,
         key: key(),
         needs,
         notfound_ok,
@@ -235,7 +242,7 @@ fn the_outcome_of_a_condition_needs_a_quorum_of_replies_that_gives_it() {
     let allowed = |condition: &Condition, states: &[&Siblings]| {
         let get = get(true, &Vec::from_iter((1..).zip(states.iter().copied())));
         let mut outcomes = vec![None, Some(Found), Some(NotFound), Some(Modified)];
-        outcomes.retain(|unmet| conditions::is_justified(&get, condition, *unmet));
+        outcomes.retain(|unmet| conditions::is_justified(&get, condition, &NOW, *unmet));
         outcomes
     };
 
@@ -270,7 +277,7 @@ fn a_reply_counts_for_a_condition_although_the_latest_version_has_pruned_it() {
             needs: needs(quorum, 0, true),
             ..get(true, &[(1, &first), (2, &second), (3, &third)])
         };
-        conditions::is_justified(&get, &Condition::NotModified(second.context()), unmet)
+        conditions::is_justified(&get, &Condition::NotModified(second.context()), &NOW, unmet)
     };
 
     assert!(is_justified(3, Some(Modified)));
@@ -294,7 +301,7 @@ fn a_retry_may_not_be_rejected_because_of_its_own_earlier_attempt() {
             value: Some(Value::Data(value.into())),
             ..get(true, &[(1, &stored), (2, &stored)])
         };
-        conditions::is_justified(&get, &Condition::NoneMatch, Some(Found))
+        conditions::is_justified(&get, &Condition::NoneMatch, &NOW, Some(Found))
     };
 
     assert!(!may_reject(1, "milk"));
@@ -316,4 +323,42 @@ fn a_home_abstains_only_if_it_has_lost_data_and_has_said_so() {
         [1, 2, 3].map(|node| get.has_abstained(NodeId(node), &losses)),
         [true, false, false]
     );
+}
+
+#[test]
+fn a_condition_may_ignore_a_value_only_if_that_may_have_expired() {
+    use cartwheel_core::Condition;
+    use cartwheel_core::boundary::UnmetCondition::Found;
+    use cartwheel_core::version::{Expiry, Value, Version};
+
+    let allowed = |expires| {
+        let stored = siblings(&[Version {
+            value: Value::Data("milk".into()),
+            expiry: Expiry(WallTime(expires)),
+            ..version(dot(1, 1), &[], 1)
+        }]);
+        let get = get(true, &[(1, &stored), (2, &stored)]);
+        [None, Some(Found)].map(|unmet| conditions::is_justified(&get, &Condition::NoneMatch, &NOW, unmet))
+    };
+
+    assert_eq!(
+        [10, 20, 21].map(allowed),
+        [[true, false], [true, true], [false, true]]
+    );
+}
+
+#[test]
+fn a_fallback_replaces_only_homes_that_are_down_or_have_refused() {
+    let state = Siblings::default();
+    let homes = [1, 2, 3].map(NodeId);
+    let mut early = get(true, &[(1, &state), (4, &state)]);
+    let is_up = |home| home == NodeId(3);
+
+    assert_eq!(early.awaited_home(&homes, 2, is_up), Some(NodeId(3)));
+    assert_eq!(early.awaited_home(&homes, 2, |_| false), None);
+    early.failed.push(NodeId(3));
+    assert_eq!(early.awaited_home(&homes, 2, is_up), None);
+
+    let of_homes = get(true, &[(1, &state), (2, &state)]);
+    assert_eq!(of_homes.awaited_home(&homes, 2, is_up), None);
 }

@@ -1,6 +1,7 @@
 use cartwheel_core::datatype::{DataType, Kind, Mutation};
 use cartwheel_core::id::RequestId;
 use cartwheel_core::replica::Write;
+use cartwheel_core::storage::Ticket;
 use cartwheel_core::time::WallTime;
 use cartwheel_core::version::Context;
 
@@ -137,13 +138,65 @@ fn a_home_with_a_hint_may_skip_its_read_only_if_it_knows_no_other_member() {
             ..Account::default()
         };
         simulator.inform(|_, snapshot| {
-            account.on_grow_only_update(snapshot, NodeId(1), &key(), 1, &mut Findings::default());
+            let own = entries::foreign_export(Some(Kind::Counter), 0, WallTime(1));
+            account.on_grow_only_update(snapshot, NodeId(1), &key(), &own, &mut Findings::default());
         });
         account.claims.absent == 1
     };
     assert!(!stays_deleted(1, 1));
     assert!(stays_deleted(1, 2), "its disk is not stale");
     assert!(stays_deleted(2, 1));
+}
+
+#[test]
+fn a_deleted_count_may_return_only_if_too_few_homes_had_the_delete_or_they_were_out_of_reach() {
+    let own = entries::foreign_export(Some(Kind::Counter), 0, WallTime(1));
+    let delete = Update::Merge {
+        siblings: siblings(&[version(dot(2, 1), &[own.versions()[0].dot], 2)]),
+        owed: None,
+        policy: Policy::KeepSiblings,
+    };
+
+    let stays_deleted = |homes_with_delete: usize, is_refused: bool| {
+        let scenario = crate::oracles::test_history::scenario();
+        let mut simulator = Simulator::new(&scenario, 1, Observers::default());
+        simulator.run();
+        for process in simulator.nodes.iter_mut().skip(1).take(homes_with_delete) {
+            process.disk.apply(Ticket(1 << 40), &key(), &delete).unwrap();
+        }
+
+        let mut account = Account::default();
+        account.claims.absent = entries::entry(0);
+        simulator.inform(|_, snapshot| {
+            let sent = account.sent.insert(SentUpdate::new(snapshot, &key()));
+            sent.refused.extend(is_refused.then_some(NodeId(1)));
+            account.on_grow_only_update(snapshot, NodeId(1), &key(), &own, &mut Findings::default());
+        });
+        account.claims.absent != 0
+    };
+    assert!(stays_deleted(2, false));
+    assert!(!stays_deleted(1, false));
+    assert!(!stays_deleted(2, true));
+}
+
+#[test]
+fn pruning_excuses_only_the_entries_of_the_pruned_actor() {
+    let mut account = Account::default();
+    let entry_of = |node: u8| Version {
+        value: Value::Data(vec![node].into()),
+        ..version(dot(node.into(), 1), &[], node.into())
+    };
+    account.note_writers(&siblings(&[entry_of(1), entry_of(2)]));
+    account.claims.absent = entries::entry(1) | entries::entry(2);
+    let mut oracle = LedgerOracle([(key(), account)].into());
+    oracle.on_pruned(&key(), &[dot(1, 1)]);
+
+    let violations = |number| {
+        let mut findings = Findings::default();
+        oracle.0[&key()].check_absent(&key(), entries::entry(number), &mut findings);
+        findings.violations(Promise::NoResurrect).count
+    };
+    assert_eq!([violations(1), violations(2)], [0, 1]);
 }
 
 #[test]
