@@ -13,6 +13,7 @@ mod connections;
 mod damage;
 mod expiry;
 mod faults;
+mod lag;
 mod large_values;
 mod listings;
 mod load;
@@ -21,6 +22,7 @@ mod network;
 mod old_copies;
 mod places;
 mod plans;
+mod pressure;
 mod reaping;
 mod resurrections;
 mod service;
@@ -44,9 +46,7 @@ const DATA_TYPES: [TypeSpec; 3] = [TypeSpec::Counter, TypeSpec::Set, TypeSpec::M
 
 /// Returns the scenario for `seed`. Its faults stay within the fault budget, so every failing run is a bug.
 pub fn scenario(seed: u64) -> Scenario {
-    let mut scenario = with_variants(seed, draw(seed, None));
-    connections::share_one_large_set(&mut scenario);
-    scenario
+    with_variants(seed, draw(seed, None))
 }
 
 /// Returns the scenario for `seed` with a workload of counters, sets or maps. It has no single-value buckets,
@@ -116,6 +116,14 @@ fn with_variants(seed: u64, mut scenario: Scenario) -> Scenario {
     load::draw_length(&mut streams.of_swarm_subject(30), &mut scenario);
     workload::draw_request_options(&mut streams.of_swarm_subject(31), &mut scenario);
     plans::draw_death_during_change(&mut streams.of_swarm_subject(33), &mut scenario);
+    workload::draw_anonymous_requests(&mut streams.of_swarm_subject(42), &mut scenario);
+    machines::draw_ties(&mut streams.of_swarm_subject(39), &mut scenario);
+    connections::share_one_large_set(&mut streams.of_swarm_subject(41), &mut scenario);
+    pressure::draw_contention(&mut streams.of_swarm_subject(35), &mut scenario);
+    pressure::draw_short_queues(&mut streams.of_swarm_subject(36), &mut scenario);
+    old_copies::draw_forgetting(&mut streams.of_swarm_subject(37), &mut scenario);
+    lag::draw(&mut streams.of_swarm_subject(38), &mut scenario);
+    reaping::avoid_idle_scans(&mut scenario);
     allow_outage(&mut scenario);
     scenario
 }

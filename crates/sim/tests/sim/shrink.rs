@@ -86,7 +86,14 @@ fn shrinking_keeps_a_rare_coincidence() {
 #[test]
 #[ignore = "second tier: slow"]
 fn a_cluster_without_fallbacks_keeps_its_homes() {
-    check_shrinking(Flaw::ClaimIgnoresWrap, swarm::scenario(58), 58, 600);
+    let flaw = Flaw::ClaimIgnoresWrap;
+    let is_suitable = |seed: &u64| {
+        let scenario = swarm::scenario(*seed);
+        u32::from(scenario.cluster.n) == scenario.cluster.nodes
+            && !scenario.with_flaw(Some(flaw)).run(*seed).expectations_hold
+    };
+    let seed = (0..200).find(is_suitable).expect("the swarm finds the bug");
+    check_shrinking(flaw, swarm::scenario(seed), seed, 600);
 }
 
 #[test]

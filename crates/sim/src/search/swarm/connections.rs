@@ -31,7 +31,7 @@ pub(super) fn draw(stream: &mut Stream, scenario: &mut Scenario) {
     draw_padding(stream, scenario);
 }
 
-/// Enlarges the values of sets, maps and registers, unless they are padded already.
+/// Enlarges plain values and the elements of sets and maps, unless they are padded already.
 fn draw_padding(stream: &mut Stream, scenario: &mut Scenario) {
     // A rollback is survivable only after N has been raised, which a saturated link would delay.
     let faults = &scenario.fault;
@@ -47,7 +47,8 @@ fn draw_padding(stream: &mut Stream, scenario: &mut Scenario) {
             of: TypeSpec::Set | TypeSpec::Map,
             ..
         } => large_values::draw(stream, scenario),
-        KindSpec::Registers { .. } if has_no_size_limits(scenario) => {
+        KindSpec::DataTypes { .. } => {}
+        _ if has_no_size_limits(scenario) => {
             let median = pick(stream, &[100, 500]);
             scenario.further.workload.value_bytes = Some(median);
 
@@ -65,7 +66,7 @@ fn draw_padding(stream: &mut Stream, scenario: &mut Scenario) {
 }
 
 /// Has many clients change one large set for a moment, so that its versions queue up on the links.
-pub(super) fn share_one_large_set(scenario: &mut Scenario) {
+pub(super) fn share_one_large_set(stream: &mut Stream, scenario: &mut Scenario) {
     let is_set = matches!(
         scenario.workload.kind,
         KindSpec::DataTypes {
@@ -75,7 +76,7 @@ pub(super) fn share_one_large_set(scenario: &mut Scenario) {
     );
     let has_drawn_settings = scenario.further.cluster.defaults.is_none();
     let is_suitable = is_set && scenario.fault.is_empty() && is_light(scenario) && has_drawn_settings;
-    if !is_suitable {
+    if stream.below(3) == 0 || !is_suitable {
         return;
     }
 
@@ -83,14 +84,15 @@ pub(super) fn share_one_large_set(scenario: &mut Scenario) {
     scenario.workload.buckets = 1;
     scenario.further.workload.rate_changes = None;
 
-    scenario.network.bandwidth_kib = 12_000;
+    scenario.network.bandwidth_kib = pick(stream, &[1_500, 3_000]);
     scenario.further.network = FurtherNetworkKeys {
         connections: Some(true),
         peer_queue_bytes_max: Some(256 << 10),
         ..FurtherNetworkKeys::default()
     };
 
-    scenario.further.workload.value_bytes = Some(5_000);
+    // The set must become large, but stay below half of the queue's limit.
+    scenario.further.workload.value_bytes = Some(2_200);
     scenario.further.workload.value_bytes_sigma = None;
     scenario.cluster.data_type_bytes_max = None;
     scenario.disk.record_bytes_max = DiskSpec::default().record_bytes_max;

@@ -7,10 +7,10 @@ use crate::scenario::file::Scenario;
 use crate::scenario::{ArrivalSpec, ClockSpec, ExpirySpec, KindSpec, ListingSpec, Probability, Span};
 use crate::streams::Stream;
 
-/// For one seed in six, makes values expire. Half of these seeds have exact clocks, so that no clock error
+/// For one seed in four, makes values expire. Half of these seeds have exact clocks, so that no clock error
 /// excuses an early or late expiry. Independently, half of them have one clock that is off by a day.
 pub(super) fn draw(stream: &mut Stream, scenario: &mut Scenario) {
-    if stream.below(6) != 0 {
+    if stream.below(4) != 0 {
         return;
     }
 

@@ -6,13 +6,13 @@ use crate::scenario::file::Scenario;
 use crate::scenario::{ListingSpec, Span};
 use crate::streams::Stream;
 
-/// For one seed in four, has clients list keys and buckets during the run. Some buckets with fewer than N
+/// For one seed in three, has clients list keys and buckets during the run. Some buckets with fewer than N
 /// homes are later raised to N. Their existing keys are then only on the first homes until anti-entropy has
 /// copied them.
 pub(super) fn draw(stream: &mut Stream, scenario: &mut Scenario) {
     let every = Span::from_ms(stream.between(150, 800));
     let at = Span::from_ms(stream.between(500, 4_000));
-    if stream.below(4) != 0 {
+    if stream.below(3) != 0 {
         return;
     }
     scenario.listing = Some(ListingSpec { every });

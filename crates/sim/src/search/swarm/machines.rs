@@ -59,3 +59,13 @@ pub(super) fn draw_clock_use(stream: &mut Stream, scenario: &mut Scenario) {
     scenario.cluster.last_write_wins = stream.below(8) == 0;
     scenario.expect.lost_writes_max = scenario.cluster.last_write_wins.then_some(UNLIMITED_LOSSES);
 }
+
+/// For half of the runs with last-write-wins, makes the clocks coarse and equal, so that concurrent writes tie.
+pub(super) fn draw_ties(stream: &mut Stream, scenario: &mut Scenario) {
+    if scenario.cluster.last_write_wins && stream.below(2) == 0 {
+        scenario.clock = ClockSpec {
+            tick: Span::from_ms(1_000),
+            ..ClockSpec::default()
+        };
+    }
+}

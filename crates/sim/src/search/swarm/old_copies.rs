@@ -6,7 +6,7 @@ use cartwheel_core::Quorum;
 use super::service::draw_plain_cluster;
 use super::shapes::{keep_harmless_faults, resize, speed_up};
 use super::{pick, tenths};
-use crate::scenario::faults::Fault;
+use crate::scenario::faults::{Fault, Trait};
 use crate::scenario::file::Scenario;
 use crate::scenario::{KindSpec, QuorumSpec, RequestMix, Span};
 use crate::search::UNLIMITED_LOSSES;
@@ -242,6 +242,43 @@ pub(super) fn draw_past(stream: &mut Stream, scenario: &mut Scenario) {
         });
     }
     scenario.fault.sort_by_key(Fault::at);
+}
+
+/// Between the copy of a disk and its return, lets the cluster forget what the copy has: it reaps tombstones, and
+/// the other nodes may restart. Only then is a stale disk dangerous, and hard to recognize.
+pub(super) fn draw_forgetting(stream: &mut Stream, scenario: &mut Scenario) {
+    let Some((copied_ns, node)) = scenario.fault.iter().find_map(disk_copy) else {
+        return;
+    };
+    let Some(rollback) = scenario.fault.iter().find(|fault| fault.has(Trait::RollsBack)) else {
+        return;
+    };
+    let back_ns = rollback.at().ns();
+    let has_data_types = matches!(scenario.workload.kind, KindSpec::DataTypes { .. });
+    let is_suitable = rolls_back_one_node(scenario) && scenario.cluster.n > 1 && scenario.cluster.nodes > 2;
+    if stream.below(3) == 0 || !is_suitable || has_data_types {
+        return;
+    }
+
+    scenario.cluster.reap_after = Span::from_ms(100);
+    scenario.cluster.gossip_interval = Span::from_ms(100);
+    scenario.further.cluster.tombstone_retention = None;
+    scenario.workload.delete = tenths(3);
+    scenario.workload.keys = scenario.workload.keys.max(30);
+
+    if stream.below(2) == 0 {
+        let lasts = Span::from_ms(10);
+        let peers = (1..=scenario.cluster.nodes).filter(|peer| *peer != node);
+        for (peer, turn) in peers.zip(1..) {
+            let at = Span::from_ns(back_ns.saturating_sub(2 * turn * lasts.ns()).max(copied_ns));
+            scenario.fault.push(Fault::Restart {
+                at,
+                lasts,
+                node: peer,
+            });
+        }
+        scenario.fault.sort_by_key(Fault::at);
+    }
 }
 
 /// For a copy or a restore of disks, returns when the copy is made, in nanoseconds, and its first node.

@@ -62,6 +62,19 @@ pub(super) fn draw_many_deletes(stream: &mut Stream, scenario: &mut Scenario) {
     workload.crash = Probability::default();
 }
 
+/// Makes nodes scan for tombstones only rarely if there will be none, because such scans would be a large part of
+/// the run.
+pub(super) fn avoid_idle_scans(scenario: &mut Scenario) {
+    let workload = &scenario.workload;
+    let has_tombstones = workload.delete.value() + workload.requests.blind_delete.value() > 0.0
+        || scenario.further.workload.ledger_every.is_some()
+        || scenario.expiry.is_some();
+    let reap_after = &mut scenario.cluster.reap_after;
+    if !has_tombstones && !reap_after.is_zero() {
+        *reap_after = Span::from_ms(2_000).max(*reap_after);
+    }
+}
+
 fn draw_slow_links(stream: &mut Stream, scenario: &mut Scenario) {
     let one_way_ms = pick(stream, &[20, 50, 100]);
     scenario.network.client = Some(scenario.network.latency.clone());

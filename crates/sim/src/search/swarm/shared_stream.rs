@@ -3,8 +3,8 @@
 //! Tests and `ci/sim/digests.txt` identify scenarios by seed.
 
 use super::{
-    buckets, cluster, faults, listings, machines, network, old_copies, places, plans, resurrections, shapes,
-    workload,
+    buckets, cluster, faults, listings, machines, network, old_copies, places, plans, pressure,
+    resurrections, shapes, workload,
 };
 use crate::scenario::expect::ExpectSpec;
 use crate::scenario::file::Scenario;
@@ -14,6 +14,7 @@ use crate::streams::{Component, Stream, Streams};
 pub(super) fn draw(streams: Streams, data_type: Option<TypeSpec>) -> Scenario {
     let stream = &mut streams.stream(Component::Swarm);
     let mut scenario = draw_base(stream);
+    pressure::draw_default_quorums(&mut streams.of_swarm_subject(34), &mut scenario);
     // This must precede the options, some of which restrict the nemesis to harmless faults.
     faults::draw_weights(
         &mut streams.of_swarm_subject(15),

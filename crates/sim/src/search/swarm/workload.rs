@@ -47,7 +47,7 @@ pub(super) fn draw(stream: &mut Stream) -> WorkloadSpec {
 /// Generates the rest of the workload: its kind, key popularity, arrivals and client crashes.
 pub(super) fn draw_variant(stream: &mut Stream, workload: &mut WorkloadSpec) {
     let read = tenths(stream.below(8));
-    let mix = [Mix::A, Mix::B, Mix::C, Mix::D, Mix::E, Mix::F][stream.index(6)];
+    let mix = draw_mix(stream);
     let scan_max = stream.between(1, 10) as u32;
     match stream.below(8) {
         0..4 => {}
@@ -82,16 +82,26 @@ pub(super) fn draw_variant(stream: &mut Stream, workload: &mut WorkloadSpec) {
     };
 }
 
+/// Picks one of YCSB's mixes. Most of them hardly write, and so find little.
+fn draw_mix(stream: &mut Stream) -> Mix {
+    let mixes = [Mix::B, Mix::C, Mix::D, Mix::E];
+    match stream.index(6 * mixes.len()) {
+        index if index < mixes.len() => mixes[index],
+        index if index % 2 == 0 => Mix::A,
+        _ => Mix::F,
+    }
+}
+
 /// Sometimes adds keys. With many, some are used so rarely that nodes reap their tombstones during the run.
 pub(super) fn draw_more_keys(stream: &mut Stream, scenario: &mut Scenario) {
     let keys = scenario.workload.keys;
     scenario.workload.keys = pick(stream, &[keys, keys, keys, keys, 16, 16, 30, 60]);
 }
 
-/// Switches the workload to a data type: always if one is `wanted`, otherwise for one seed in eight.
+/// Switches the workload to a data type: always if one is `wanted`, otherwise for one seed in five.
 pub(super) fn draw_data_type(stream: &mut Stream, scenario: &mut Scenario, wanted: Option<TypeSpec>) {
     let drawn = pick(stream, &DATA_TYPES);
-    let is_drawn = stream.below(8) == 0;
+    let is_drawn = stream.below(5) == 0;
     let of = match wanted {
         Some(wanted) => wanted,
         None if is_drawn => drawn,
@@ -163,12 +173,21 @@ pub(super) fn draw_checkpoints(stream: &mut Stream, scenario: &mut Scenario) {
     scenario.judge_every = Span::from_ms(pick(stream, &[10_000, 10_000, 10_000, 1_000]));
 }
 
-/// For about one seed in five, makes some puts and deletes conditional.
+/// For about one seed in three, makes some puts and deletes conditional.
 pub(super) fn draw_conditions(stream: &mut Stream, scenario: &mut Scenario) {
     let every = pick(stream, &[2, 5]);
     // The load on disks with queues leaves no room for additional gets.
     scenario.further.workload.conditional_every =
-        (stream.below(5) == 0 && scenario.disk.device.is_none()).then_some(every);
+        (stream.below(3) == 0 && scenario.disk.device.is_none()).then_some(every);
+}
+
+/// For one seed in eight, sends requests without IDs, as Riak's clients do. Their retries would count twice in a
+/// data type.
+pub(super) fn draw_anonymous_requests(stream: &mut Stream, scenario: &mut Scenario) {
+    if stream.below(8) == 0 && !matches!(scenario.workload.kind, KindSpec::DataTypes { .. }) {
+        scenario.further.workload.request_ids = Some(false);
+        scenario.workload.requests.reuse_id = Probability::default();
+    }
 }
 
 /// For one light scenario in eight, gives all requests an option that overrides the bucket's setting.
@@ -195,12 +214,12 @@ pub(super) fn draw_request_options(stream: &mut Stream, scenario: &mut Scenario)
     }
 }
 
-/// For one seed in four, adds the ledger to the workload if the scenario allows it. Half of these seeds also
-/// create a bucket type named `ledger`.
+/// For one seed in three, adds the ledger to the workload if the scenario allows it. Half of these seeds also
+/// create a bucket type named `ledger`, and later change it.
 pub(super) fn draw_ledger(stream: &mut Stream, scenario: &mut Scenario) {
     let every = Span::from_ms(pick(stream, &[350, 700]));
     let is_possible = scenario.disk.device.is_none() && scenario.cluster.anti_entropy;
-    let has_ledger = stream.below(4) == 0 && is_possible;
+    let has_ledger = stream.below(3) == 0 && is_possible;
     let writers = pick(stream, &[None, Some(2), Some(3)]);
     scenario.further.workload.ledger_every = has_ledger.then_some(every);
     scenario.further.workload.ledger_writers = if has_ledger { writers } else { None };
@@ -215,6 +234,13 @@ pub(super) fn draw_ledger(stream: &mut Stream, scenario: &mut Scenario) {
             node_confirms: None,
         });
         scenario.fault.extend(steps);
+        scenario.fault.push(Fault::SetType {
+            at: Span::from_ns(stream.between(at.ns(), scenario.duration.ns() - 1)),
+            node: stream.between(1, scenario.cluster.nodes.into()) as u32,
+            name: "ledger".into(),
+            step: TypeStep::Update,
+            node_confirms: Some(1),
+        });
         scenario.fault.sort_by_key(Fault::at);
     }
 }
