@@ -523,3 +523,30 @@ fn a_chain_without_a_rule_ends_with_the_last_events_of_its_key() {
     assert_eq!(cause.sentences.len(), 4);
     check_events("no rule", &cause, &recording);
 }
+
+/// Returns the chain for the run of `scenario`, as if no rule knew its violation.
+fn chain_without_rule(scenario: &Scenario) -> String {
+    let (mut report, recording) = scenario.run_recorded(1);
+    for violation in &mut report.judgement.violations {
+        violation.kind = ViolationKind::Other;
+    }
+    Cause::of_recording(&report, &recording).unwrap().to_string()
+}
+
+#[test]
+fn a_chain_without_a_rule_shows_the_options_and_replies_of_its_request() {
+    let chain = chain_without_rule(&planted("errors-are-votes"));
+    for part in [
+        "was answering the get",
+        "with notfound_ok = true",
+        "had received `",
+    ] {
+        assert!(chain.contains(part), "{chain}");
+    }
+}
+
+#[test]
+fn a_chain_without_a_rule_shows_the_last_stop_of_its_node() {
+    let chain = chain_without_rule(&planted("fallback-asleep-after-restart"));
+    assert!(chain.contains("had last stopped at"), "{chain}");
+}

@@ -83,6 +83,20 @@ fn tell_confirmations(
             changed.at()
         ),
     );
+
+    let is_refusal = |reply: &&Event| {
+        reply.lane == node
+            && reply.has_key
+            && reply.receives(MessageKind::WriteReply)
+            && reply.error().is_some()
+    };
+    if let Some(refusal) = trail.between(changed, event).rfind(is_refusal) {
+        let home = refusal.peer()?;
+        cause.tell(
+            refusal,
+            format!("{home} had replied `{}` at {}", refusal.text, refusal.at()),
+        );
+    }
     Some(())
 }
 

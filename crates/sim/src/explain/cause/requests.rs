@@ -76,9 +76,10 @@ pub fn applied_twice(trail: &Trail, violation: &Violation, cause: &mut Cause) ->
         ),
     );
 
-    let forward = trail
-        .before(second)
-        .find(|step| forwards(step, write) && step.peer() == Some(node))?;
+    let is_forward = |step: &&Event| forwards(step, write) && step.peer() == Some(node);
+    let Some(forward) = trail.before(second).find(is_forward) else {
+        return earlier_forward(trail, second, write, cause);
+    };
     let request = |event: &Event| event.message.as_ref()?.request;
     let id = if request(forward) == request(put) {
         ""
@@ -107,7 +108,8 @@ fn forwards(event: &Event, write: WriteId) -> bool {
     event.sends(MessageKind::Forward) && event.write() == Some(write)
 }
 
-/// Describes how the sender of `forward` had already forwarded `write` to another node.
+/// Describes how a node had already forwarded `write` to another one before `forward`, in which it forwards or
+/// coordinates it.
 fn earlier_forward(trail: &Trail, forward: &Event, write: WriteId, cause: &mut Cause) -> Option<()> {
     let from = forward.lane;
     let earlier = trail
@@ -121,7 +123,15 @@ fn earlier_forward(trail: &Trail, forward: &Event, write: WriteId, cause: &mut C
         .during(earlier.at_ns..=forward.at_ns)
         .filter(is_reply)
         .any(Event::is_lost);
-    let reply = if is_lost {
+    let is_refusal = |step: &&Event| {
+        step.receives(MessageKind::ForwardReply)
+            && step.lane == from
+            && step.op() == earlier.op()
+            && step.error().is_some()
+    };
+    let reply = if let Some(refusal) = trail.between(earlier, forward).find(is_refusal) {
+        format!(", and had received `{}`", refusal.text)
+    } else if is_lost {
         format!(", but a reply from {other} was lost")
     } else {
         String::new()
