@@ -12,9 +12,9 @@ use cartwheel_core::id::{CallId, NodeId, RequestId, StoreId};
 use cartwheel_core::internal::{self, Frozen, Stamp};
 use cartwheel_core::replica::{LastHintAction, Record, Update, Write};
 use cartwheel_core::ring::Ring;
-use cartwheel_core::storage::{StorageCompletion, StorageOp, StorageRequest};
+use cartwheel_core::storage::{StorageCompletion, StorageOp, StorageRequest, Ticket};
 use cartwheel_core::time::{Now, WallTime};
-use cartwheel_core::version::{Actor, Context, Dot, Expiry, Policy, Value};
+use cartwheel_core::version::{Actor, Context, Dot, Expiry, Policy, Siblings, Value};
 use cartwheel_core::{
     Answer, Boot, ClientOp, ClientRequest, Config, Input, Key, Node, Outbox, Output, Quorum, ReadOptions,
     WriteOptions,
@@ -86,9 +86,8 @@ impl Driver {
     }
 }
 
-#[test]
-#[expect(deprecated, reason = "the test is about that constructor")]
-fn a_node_from_the_deprecated_constructor_serves_puts_and_gets() {
+#[expect(deprecated, reason = "programs for older releases use that constructor")]
+fn sole_node() -> Driver {
     let id = NodeId::from_name("n1");
     let mut config = Config::new(id, Ring::new(&[id], 8, 1).unwrap());
     config.n = 1;
@@ -103,12 +102,28 @@ fn a_node_from_the_deprecated_constructor_serves_puts_and_gets() {
         seed: [7; 32],
     };
     let node = Node::new(config, boot, Now::default(), &mut Outbox::new());
-    let mut driver = Driver {
+    Driver {
         node,
         records: BTreeMap::new(),
         calls: 0,
-    };
+    }
+}
 
+#[test]
+#[should_panic(expected = "storage completion of a request that belongs to None")]
+fn a_store_must_not_complete_what_it_was_never_asked() {
+    let completion = StorageCompletion::Read {
+        ticket: Ticket(1_000),
+        result: Ok(Siblings::default()),
+    };
+    sole_node()
+        .node
+        .handle(Now::default(), Input::Storage(completion), &mut Outbox::new());
+}
+
+#[test]
+fn a_node_from_the_deprecated_constructor_serves_puts_and_gets() {
+    let mut driver = sole_node();
     let value = Value::Data(Bytes::from_static(b"milk"));
     let put = ClientOp::Put {
         context: Context::default(),

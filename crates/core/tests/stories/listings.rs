@@ -432,6 +432,20 @@ fn a_listing_times_out_even_if_the_client_takes_no_more_parts() {
 }
 
 #[test]
+fn a_listing_ends_at_its_timeout_even_if_no_other_timer_comes_first() {
+    let mut cluster = TestCluster::new(5);
+    cluster.is_delayed = |_, _, message| matches!(message, Message::Coverage(_));
+    let timeout = Duration::from_micros(1);
+    let listing = Listing {
+        timeout: Some(timeout),
+        ..keys_of("carts")
+    };
+    let call = cluster.list(1, listing);
+    cluster.advance(timeout);
+    assert_eq!(cluster.parts[&call], [Err(ListingError::Timeout)]);
+}
+
+#[test]
 fn a_cancelled_listing_leaves_no_state() {
     let mut cluster = TestCluster::new(5);
     fill(&mut cluster, 40);

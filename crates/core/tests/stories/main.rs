@@ -15,6 +15,7 @@ mod lost_data;
 mod old_copies;
 mod outgrown_copies;
 mod overlap;
+mod printing;
 mod props;
 mod props_changes;
 mod puts;

@@ -14,7 +14,7 @@ use cartwheel_core::{AdminOp, Quorum, WriteOptions};
 use crate::LONG;
 use crate::lab::{TestCluster, key, key_in};
 
-fn delete_and_reap(cluster: &mut TestCluster) {
+pub fn delete_and_reap(cluster: &mut TestCluster) {
     let read = cluster.get(1, Quorum::All);
     let context = cluster.reply(read).unwrap().as_ref().unwrap().context();
     cluster.delete_key(1, key(), context);

@@ -21,6 +21,23 @@ fn set(cluster: &mut TestCluster, nodes: &[u64], props: &Props) {
     }
 }
 
+#[test]
+fn the_cluster_remembers_that_a_bucket_has_had_fewer_homes() {
+    let mut cluster = TestCluster::new(3);
+    let defaults = cluster.status(1).effective_props(&Bucket::of(&key()));
+    assert!(!cluster.status(1).cluster().has_had_fewer_homes(&defaults));
+
+    for n_val in [1, 3] {
+        let props = Props {
+            n_val: Some(n_val),
+            ..Props::default()
+        };
+        set(&mut cluster, &[1], &props);
+        assert_eq!(cluster.status(1).effective_props(&Bucket::of(&key())).n, n_val);
+        assert!(cluster.status(1).cluster().has_had_fewer_homes(&defaults));
+    }
+}
+
 fn policy(allow_mult: bool, last_write_wins: bool) -> Props {
     Props {
         allow_mult: Some(allow_mult),

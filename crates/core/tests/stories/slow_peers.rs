@@ -13,6 +13,7 @@ use cartwheel_core::{AdminOp, ClientOp, Quorum, QuorumKind, WriteOptions};
 
 use crate::LONG;
 use crate::lab::TestCluster;
+use crate::old_copies::delete_and_reap;
 
 #[test]
 fn a_node_that_reaches_no_quorum_refuses_a_put_immediately_and_stores_nothing() {
@@ -218,4 +219,57 @@ fn states_that_are_out_of_date_on_arrival_get_one_answer() {
         cluster.deliver(2, 1, Message::Membership(state));
     }
     assert_eq!(cluster.delayed.len(), 1);
+}
+
+/// Starts n1 on a stale disk with a write that only it has, and lets half a minute pass in which its rescue does
+/// not arrive.
+fn rescue_slowly(is_moving: bool) -> TestCluster {
+    let mut cluster = TestCluster::new(3);
+    cluster.put(1, "milk", Context::EMPTY);
+    let copy = cluster.copy_disk(1);
+    delete_and_reap(&mut cluster);
+    cluster.cut.insert(1);
+    cluster.restart_all(vec![copy]);
+    cluster.advance(LONG);
+
+    let options = WriteOptions {
+        w: Quorum::One,
+        ..WriteOptions::default()
+    };
+    cluster.put_with(1, "bread", options);
+    cluster.advance(LONG);
+    cluster.restart_with_silent_peers(1);
+    cluster.is_delayed =
+        |from, _, message| from == 1 && matches!(message, Message::Replica(ReplicaMessage::Write { .. }));
+    cluster.cut.clear();
+
+    for _ in 0..300 {
+        cluster.advance(Duration::from_millis(100));
+        for (_, peer, message) in cluster.delayed.clone() {
+            if is_moving && let Message::Replica(ReplicaMessage::Write { op, .. }) = message {
+                cluster.deliver(peer, 1, Message::Link(LinkMessage::InTransit { ops: vec![op] }));
+            }
+        }
+    }
+    cluster
+}
+
+#[test]
+fn a_rescue_is_sent_again_only_if_it_has_stopped_moving() {
+    let mut cluster = rescue_slowly(true);
+    assert_eq!(cluster.delayed.len(), 2, "one write for each of the other homes");
+    assert!(rescue_slowly(false).delayed.len() > 2);
+
+    cluster.end_delays();
+    cluster.advance(LONG);
+    let get = cluster.get(2, Quorum::All);
+    assert_eq!(cluster.values(get), ["bread"]);
+}
+
+#[test]
+fn a_malformed_probe_is_counted_and_has_no_effect() {
+    let mut cluster = TestCluster::new(3);
+    cluster.deliver(2, 1, Message::Swim("?".into()));
+    assert_eq!(cluster.status(1).swim_ignored().malformed, 1);
+    assert_eq!(cluster.status(1).suspected(), []);
 }

@@ -328,6 +328,12 @@ fn single_node(peers: u64) -> (Swim, Vec<SwimEffect>) {
 }
 
 #[test]
+fn an_empty_message_is_called_malformed() {
+    let error = Packet::decode(&[]).expect_err("no header");
+    assert_eq!(alloc::format!("{error}"), "malformed failure-detection message");
+}
+
+#[test]
 fn malformed_messages_are_counted_and_ignored() {
     fn is_lawful(mut payloads: Vec<Vec<u8>>) -> bool {
         // A few random bytes can be a packet.

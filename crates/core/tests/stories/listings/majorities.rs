@@ -130,6 +130,23 @@ fn a_list_of_buckets_is_partial_while_the_only_home_of_some_keys_is_down() {
 }
 
 #[test]
+fn a_bucket_with_one_home_is_listed_while_a_node_without_its_key_is_down() {
+    let mut cluster = TestCluster::new(5);
+    set_n_val(&mut cluster, "carts", 1);
+    cluster.put_key(1, Key::new(b"carts", b"only"), Value::Data("x".into()));
+    cluster.advance(LONG);
+    let home = (1..=5).find(|node| cluster.records(*node) == 1).unwrap();
+
+    for down in (1..=5).filter(|node| *node != home) {
+        stop(&mut cluster, &[down], home);
+        assert_eq!(buckets(&mut cluster, home), ["carts"], "n{down} is down");
+        cluster.cut.clear();
+        cluster.deliver(down, home, Message::Link(LinkMessage::Connected(true)));
+        cluster.advance(LONG);
+    }
+}
+
+#[test]
 fn after_a_cut_a_listing_waits_for_the_connections_that_return_last() {
     let mut cluster = TestCluster::new(5);
     cluster.cut.insert(3);

@@ -29,6 +29,23 @@ fn synced_batches_survive_failed_syncs_and_full_disks_before_a_power_cut() {
     }
 }
 
+#[test]
+fn a_journal_that_has_failed_stays_failed() {
+    let mut directory = Journal::create(Directory::default(), 1, 7)
+        .expect("the journal is created")
+        .files()
+        .clone();
+    directory.cut_power_after(20);
+    let mut model = Model::default();
+    let (mut journal, _) = model.reopen(directory, 8);
+    journal.begin().expect("the power is still on");
+    write_until_failure(&mut journal, &mut model, &mut Rng(1));
+
+    for result in [journal.begin(), journal.sync()] {
+        assert!(format!("{result:?}").contains("must be reopened"), "{result:?}");
+    }
+}
+
 /// Runs a program that crashes [`CUTS`] times, usually from a power cut. `prepare` can inject disk faults
 /// before each run.
 fn survives_cuts(seed: u64, prepare: impl Fn(&mut Directory, &mut Rng)) {

@@ -59,6 +59,19 @@ fn missing_after(damage: impl FnOnce(&mut Directory)) -> (u64, DamageReport) {
 }
 
 #[test]
+fn a_report_names_all_that_is_missing() {
+    let report = DamageReport {
+        damaged: vec![(3, 4)],
+        lost_segments: vec![2],
+        torn: Some(9),
+    };
+    assert_eq!(
+        report.to_string(),
+        "batches 3 to 4 are damaged, 2.wal is missing or unreadable, batch 9 is incomplete"
+    );
+}
+
+#[test]
 fn a_flipped_bit_damages_at_most_one_batch_and_is_reported() {
     let (directory, model) = create_journal();
     for name in directory.list().expect("listed") {

@@ -45,6 +45,21 @@ fn pauses_between_attempts_grow_until_the_peer_returns() {
 }
 
 #[test]
+fn a_cleared_sender_has_nothing_left_to_send() {
+    let mut path = path();
+    path.bytes_per_ms = 10;
+    path.sender.push(write(1, 100_000), Foreground);
+    path.run(ms(100));
+
+    path.sender.clear();
+    assert_eq!(path.sender.queued(), 0);
+    assert!(
+        !path.sender.can_transmit(),
+        "the rest of a message must not follow"
+    );
+}
+
+#[test]
 fn a_very_slow_connection_is_kept_and_a_silent_one_gets_more_time_with_each_stall() {
     let mut path = path();
     path.bytes_per_ms = 10;

@@ -7,6 +7,7 @@ use alloc::vec::Vec;
 use bytes::Bytes;
 
 use crate::model::canonical::digest;
+use crate::model::datatype::deferred::{Removal, RemovalTarget};
 use crate::model::datatype::form::Form;
 use crate::model::datatype::{DataType, Field, FieldKind, FieldOp, FlagOp, Kind, MapOp, Mutation, Op, SetOp};
 use crate::model::id::{NodeId, RequestId, StoreId};
@@ -234,6 +235,32 @@ fn a_difference_has_only_what_has_changed() {
         base.with_difference(&difference).is_none(),
         "a corrupt delta must be rejected"
     );
+}
+
+#[test]
+fn a_difference_must_not_remove_a_field_and_leave_its_content() {
+    let set = SetOp {
+        adds: elements(0..2_000),
+        removes: Vec::new(),
+    };
+    let op = MapOp {
+        removes: Vec::new(),
+        updates: vec![("set".into(), FieldOp::Set(set))],
+    };
+    let Form::Large(large) = change(&DataType::new(Kind::Map), 0, Op::Map(op)).state else {
+        panic!("the map is small");
+    };
+
+    let field = Removal {
+        path: vec![Field {
+            name: "set".into(),
+            kind: FieldKind::Set,
+        }],
+        removed: RemovalTarget::Field,
+    };
+    let (unchanged, _) = large.changes_since(&large).expect("no changes");
+    assert!(large.with_changes(&unchanged, &[]).is_some());
+    assert!(large.with_changes(&unchanged, &[field]).is_none());
 }
 
 /// These digests are stored in journals and exchanged with peers running other releases.
