@@ -141,6 +141,30 @@ fn a_bucket_may_have_fewer_homes_and_the_others_get_their_copies_later() {
 }
 
 #[test]
+fn a_get_takes_a_value_that_lost_to_a_delete_from_former_homes_too() {
+    let mut props = Props {
+        allow_mult: Some(false),
+        ..Props::default()
+    };
+    let mut cluster = cluster_with(props.clone());
+    cluster.cut.insert(1);
+    cluster.put(2, "bread", Context::EMPTY);
+    cluster.advance(SHORT / 10);
+
+    props.n_val = Some(1);
+    set(&mut cluster, 1, props);
+    cluster.delete_key(1, key(), Context::EMPTY);
+    cluster.cut.clear();
+    assert_eq!(cluster.disk(3).0, ["bread"]);
+
+    let get = cluster.get(1, Quorum::Default);
+    assert!(!cluster.reply(get).unwrap().as_ref().unwrap().siblings.is_found());
+    for node in [2, 3] {
+        assert!(!cluster.disk(node).0.contains(&"bread".to_owned()), "n{node}");
+    }
+}
+
+#[test]
 fn with_one_home_a_get_finds_the_write_on_a_fallback_before_hint_delivery() {
     let mut cluster = cluster_with(Props {
         n_val: Some(1),
