@@ -1,6 +1,8 @@
 #!/usr/bin/env python3
 """Lists the functions of `core`, `journal` and `link` that fewer than 1 seed in 500 of the swarm executes.
 
+Beside each stands its test from unreached.txt.
+
 Seeds run in groups, since reading a profile takes longer than a seed. A group counts as one seed for code that few
 groups reach, so low shares are nearly exact, and high ones are lower bounds.
 """
@@ -24,6 +26,7 @@ TARGET = ROOT / os.environ.get("CARGO_TARGET_DIR", "target")
 FOLDERS = ("crates/core/src", "crates/server/journal/src", "crates/server/link/src")
 # The copies of released types, which the simulator does not use, and the bugs that only the museum turns on.
 IGNORED = re.compile(r"/compat[/.]|planted_bugs")
+UNREACHED = Path(__file__).with_name("unreached.txt")
 RARE_ONE_IN = 500
 GROUP_SEEDS = 25
 
@@ -127,14 +130,40 @@ def source_of(place: Place) -> str:
     return (ROOT / file).read_text().splitlines()[line - 1].strip()
 
 
+def function_at(place: Place) -> str | None:
+    """Returns `None` for a closure."""
+    match = re.search(r"\bfn (\w+)", source_of(place))
+    return match[1] if match else None
+
+
+def read_tests() -> dict[tuple[str, str], list[str]]:
+    """Returns the tests of unreached.txt by file and function, except those that no longer exist."""
+    existing = set(output_of("git", "-C", ROOT, "grep", "-ohP", r"\bfn \K\w+", "--", "*.rs").split())
+    tests: dict[tuple[str, str], list[str]] = {}
+    file = ""
+    for line in UNREACHED.read_text().splitlines():
+        if line.startswith("crates/"):
+            file = line
+        elif line.startswith(" "):
+            function, test = line.split(maxsplit=1)
+            if test in existing or test.startswith("(") or (ROOT / test).is_file():
+                tests.setdefault((file, function), []).append(test)
+    return tests
+
+
 def print_report(reach: Reach, *, shows_lines: bool) -> None:
-    # Closures count as lines.
-    functions = Counter({place: n for place, n in reach.functions.items() if re.search(r"\bfn ", source_of(place))})
+    functions = Counter({place: groups for place, groups in reach.functions.items() if function_at(place)})
     shown = reach.lines if shows_lines else functions
+    tests = read_tests()
     for file, places in groupby(reach.rare(shown), key=lambda place: place[0]):
         print(file)
         for place in places:
-            print(f"  {place[1]:5}  {shown[place] or 'no':>2} seeds  {source_of(place):.100}")
+            if shows_lines:
+                text = source_of(place)[:100]
+            else:
+                name = function_at(place) or ""
+                text = f"{name}  {', '.join(tests.get((file, name), ['NO TEST']))}"
+            print(f"  {place[1]:5}  {shown[place] or 'no':>2} seeds  {text}")
 
     one_in = min(RARE_ONE_IN, reach.seeds)
     print(f"\nof {reach.seeds:,} seeds, at least 1 in {one_in} reaches\n{'':29}{'functions':20}lines")
