@@ -35,8 +35,9 @@ mod variation;
 mod workload;
 
 pub(crate) use self::variation::vary;
+use crate::scenario::faults::Fault;
 use crate::scenario::file::Scenario;
-use crate::scenario::{Probability, TypeSpec};
+use crate::scenario::{Probability, Span, TypeSpec};
 use crate::streams::{Component, Stream, Streams};
 
 /// The name of every scenario in the general swarm.
@@ -97,6 +98,11 @@ fn draw(seed: u64, data_type: Option<TypeSpec>) -> Scenario {
     damage::draw_journals(&mut streams.of_swarm_subject(24), &mut scenario);
     old_copies::draw_past(&mut streams.of_swarm_subject(26), &mut scenario);
     coincidences::draw(&mut streams.of_swarm_subject(25), &mut scenario);
+
+    // A generator that adds a nemesis leaves its faults without a length, which a file may not.
+    if let Some(nemesis) = &mut scenario.nemesis {
+        nemesis.lasts = nemesis.lasts.max(Span::from_ms(1));
+    }
     allow_outage(&mut scenario);
     scenario
 }
@@ -105,8 +111,16 @@ fn draw(seed: u64, data_type: Option<TypeSpec>) -> Scenario {
 /// Then varies what does not depend on those.
 fn with_variants(seed: u64, mut scenario: Scenario) -> Scenario {
     let streams = Streams::new(seed);
-    small_limits::draw_hot_key(&mut streams.of_swarm_subject(21), &mut scenario);
-    small_limits::draw_large_values(&mut streams.of_swarm_subject(22), &mut scenario);
+    draw_if_valid(
+        small_limits::draw_hot_key,
+        streams.of_swarm_subject(21),
+        &mut scenario,
+    );
+    draw_if_valid(
+        small_limits::draw_large_values,
+        streams.of_swarm_subject(22),
+        &mut scenario,
+    );
     connections::draw(&mut streams.of_swarm_subject(23), &mut scenario);
     shipped::draw(&mut streams.of_swarm_subject(27), &mut scenario);
 
@@ -116,14 +130,27 @@ fn with_variants(seed: u64, mut scenario: Scenario) -> Scenario {
     load::draw_length(&mut streams.of_swarm_subject(30), &mut scenario);
     workload::draw_request_options(&mut streams.of_swarm_subject(31), &mut scenario);
     plans::draw_death_during_change(&mut streams.of_swarm_subject(33), &mut scenario);
-    workload::draw_anonymous_requests(&mut streams.of_swarm_subject(42), &mut scenario);
-    machines::draw_ties(&mut streams.of_swarm_subject(39), &mut scenario);
-    connections::share_one_large_set(&mut streams.of_swarm_subject(41), &mut scenario);
-    pressure::draw_contention(&mut streams.of_swarm_subject(35), &mut scenario);
+    draw_if_valid(machines::draw_ties, streams.of_swarm_subject(39), &mut scenario);
+    draw_if_valid(
+        connections::share_one_large_set,
+        streams.of_swarm_subject(41),
+        &mut scenario,
+    );
+    draw_if_valid(
+        pressure::draw_contention,
+        streams.of_swarm_subject(35),
+        &mut scenario,
+    );
     pressure::draw_short_queues(&mut streams.of_swarm_subject(36), &mut scenario);
     old_copies::draw_forgetting(&mut streams.of_swarm_subject(37), &mut scenario);
     lag::draw(&mut streams.of_swarm_subject(38), &mut scenario);
+    draw_if_valid(
+        workload::draw_anonymous_requests,
+        streams.of_swarm_subject(42),
+        &mut scenario,
+    );
     reaping::avoid_idle_scans(&mut scenario);
+    load::drop_changes_after_the_end(&mut scenario);
     allow_outage(&mut scenario);
     scenario
 }
@@ -131,6 +158,38 @@ fn with_variants(seed: u64, mut scenario: Scenario) -> Scenario {
 /// Drawn faults can fail every request of a short run. Each failure still needs an excuse of its own.
 fn allow_outage(scenario: &mut Scenario) {
     scenario.further.expect.all_may_fail = scenario.has_faults().then_some(true);
+}
+
+/// Applies a generator, unless its result contradicts what earlier ones have chosen.
+fn draw_if_valid(draw: fn(&mut Stream, &mut Scenario), mut stream: Stream, scenario: &mut Scenario) {
+    let mut drawn = scenario.clone();
+    draw(&mut stream, &mut drawn);
+    if drawn != *scenario && drawn.check().is_ok() {
+        *scenario = drawn;
+    }
+}
+
+/// Returns whether the scenario has a nemesis, and lists nothing but settings and wrong clocks.
+fn has_only_random_faults(scenario: &Scenario) -> bool {
+    scenario.nemesis.is_some() && scenario.fault.iter().all(is_setting)
+}
+
+fn is_setting(fault: &Fault) -> bool {
+    matches!(
+        fault,
+        Fault::SetBucketProps { .. }
+            | Fault::SetQuorums { .. }
+            | Fault::ResetProps { .. }
+            | Fault::SetType { .. }
+            | Fault::ClockJump { .. }
+    )
+}
+
+fn add_within_budget(scenario: &mut Scenario, fault: Fault) {
+    scenario.fault.push(fault);
+    if !scenario.is_within_budget() || scenario.check().is_err() {
+        scenario.fault.pop();
+    }
 }
 
 /// Picks an entry of `from` uniformly. Repeating a value makes it more likely.

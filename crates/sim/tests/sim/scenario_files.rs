@@ -8,6 +8,17 @@ use cartwheel_sim::scenario::{ListingSpec, Span};
 use cartwheel_sim::streams::{Component, Streams};
 
 #[test]
+#[ignore = "second tier: slow"]
+fn every_scenario_of_the_swarms_is_valid() {
+    for seed in 0..20_000 {
+        for draw in [swarm::scenario, swarm::data_types, swarm::large_data_types] {
+            let read = draw(seed).to_file().parse::<Scenario>();
+            assert_eq!(read.err(), None, "seed {seed}");
+        }
+    }
+}
+
+#[test]
 fn a_written_scenario_can_be_read_again() {
     for seed in 0..30 {
         let scenario = swarm::scenario(seed);

@@ -12,9 +12,9 @@ use crate::streams::Stream;
 /// The approximate size of a request without padding.
 const REQUEST_BYTES: u64 = 100;
 
-/// For one in ten of the light scenarios with few clients, sends messages over connections.
+/// For one in seven of the light scenarios with few clients, sends messages over connections.
 pub(super) fn draw(stream: &mut Stream, scenario: &mut Scenario) {
-    if stream.below(10) > 0 || !is_light(scenario) || scenario.workload.clients > 8 {
+    if stream.below(7) > 0 || !is_light(scenario) || scenario.workload.clients > 8 {
         return;
     }
 

@@ -4,8 +4,8 @@
 //! hints and read repair close a gap within moments.
 
 use super::cluster::settle;
-use super::pick;
 use super::small_limits::is_light;
+use super::{add_within_budget, has_only_random_faults, pick};
 use crate::scenario::faults::{DiskDamage, Fault};
 use crate::scenario::file::Scenario;
 use crate::scenario::{KindSpec, Probability, Span};
@@ -14,10 +14,12 @@ use crate::streams::Stream;
 /// How long anti-entropy takes at least to compare all partitions with one peer.
 const ROUND_MIN: Span = Span::from_ms(3_000);
 
-/// For half of the scenarios that list no faults but settings and wrong clocks, cuts a node off for a long time.
+/// For half of the scenarios with only random faults, cuts a node off for a long time.
 pub(super) fn draw(stream: &mut Stream, scenario: &mut Scenario) {
-    let has_random_faults = scenario.nemesis.is_some() && scenario.fault.iter().all(is_setting);
-    if stream.below(2) != 0 || !has_random_faults || !is_light(scenario) || scenario.cluster.n == 1 {
+    let is_suitable = has_only_random_faults(scenario) && is_light(scenario) && scenario.cluster.n > 1;
+    // Runs with many late messages need the repairs that this would slow down.
+    let has_echoes = scenario.network.duplication.value() >= 0.2;
+    if stream.below(2) != 0 || !is_suitable || has_echoes {
         return;
     }
 
@@ -51,18 +53,17 @@ pub(super) fn draw(stream: &mut Stream, scenario: &mut Scenario) {
     let at = Span::from_ns(stream.between(until_ns - tenth_ns / 2, until_ns + tenth_ns));
     let other = (node + stream.below((nodes - 1).into()) as u32) % nodes + 1;
     draw_event(stream, scenario, at, other);
-    scenario.fault.sort_by_key(Fault::at);
-}
 
-fn is_setting(fault: &Fault) -> bool {
-    matches!(
-        fault,
-        Fault::SetBucketProps { .. }
-            | Fault::SetQuorums { .. }
-            | Fault::ResetProps { .. }
-            | Fault::SetType { .. }
-            | Fault::ClockJump { .. }
-    )
+    // With the rest out of reach, the node that is behind is the only one to ask.
+    if stream.below(2) == 0 {
+        let rest = Fault::Partition {
+            at,
+            lasts: Span::from_ns(2 * tenth_ns),
+            side: vec![node, other],
+        };
+        add_within_budget(scenario, rest);
+    }
+    scenario.fault.sort_by_key(Fault::at);
 }
 
 fn slow_down_repairs(stream: &mut Stream, scenario: &mut Scenario) {
@@ -131,11 +132,4 @@ fn draw_event(stream: &mut Stream, scenario: &mut Scenario, at: Span, node: u32)
         _ => Fault::Crash { at, lasts, node },
     };
     add_within_budget(scenario, event);
-}
-
-fn add_within_budget(scenario: &mut Scenario, fault: Fault) {
-    scenario.fault.push(fault);
-    if !scenario.is_within_budget() || scenario.check().is_err() {
-        scenario.fault.pop();
-    }
 }

@@ -77,3 +77,17 @@ pub(super) fn draw_length(stream: &mut Stream, scenario: &mut Scenario) {
         *span = Span::from_ns(factor * span.ns());
     }
 }
+
+/// Removes the changes of the load that a later generator has cut off by shortening the run.
+pub(super) fn drop_changes_after_the_end(scenario: &mut Scenario) {
+    let end = scenario.duration;
+    let further = &mut scenario.further;
+    further
+        .disk
+        .slow
+        .take_if(|disks| disks.iter().any(|disk| disk.at > end));
+    further
+        .workload
+        .rate_changes
+        .take_if(|changes| changes.iter().any(|change| change.at > end));
+}

@@ -1,8 +1,11 @@
 //! The fault-free behaviour of disks and clocks.
 
-use super::pick;
+use super::shapes::write_busily;
+use super::small_limits::is_light;
+use super::{add_within_budget, has_only_random_faults, pick};
+use crate::scenario::faults::Fault;
 use crate::scenario::file::Scenario;
-use crate::scenario::{ClockSpec, DiskSpec, Latency, Span};
+use crate::scenario::{ClockSpec, DiskSpec, KindSpec, Latency, Span};
 use crate::search::UNLIMITED_LOSSES;
 use crate::streams::Stream;
 
@@ -62,10 +65,28 @@ pub(super) fn draw_clock_use(stream: &mut Stream, scenario: &mut Scenario) {
 
 /// For half of the runs with last-write-wins, makes the clocks coarse and equal, so that concurrent writes tie.
 pub(super) fn draw_ties(stream: &mut Stream, scenario: &mut Scenario) {
-    if scenario.cluster.last_write_wins && stream.below(2) == 0 {
-        scenario.clock = ClockSpec {
-            tick: Span::from_ms(1_000),
-            ..ClockSpec::default()
-        };
+    if !scenario.cluster.last_write_wins || stream.below(2) != 0 {
+        return;
     }
+    scenario.clock = ClockSpec {
+        tick: Span::from_ms(1_000),
+        ..ClockSpec::default()
+    };
+
+    let has_plain_values = !matches!(scenario.workload.kind, KindSpec::DataTypes { .. });
+    let is_suitable = has_plain_values && is_light(scenario) && !scenario.has_real_defaults();
+    if !is_suitable || !has_only_random_faults(scenario) {
+        return;
+    }
+
+    // The next write to a key ends its tie. So each key gets about one write on each side of a partition, which
+    // lies in the last tick.
+    write_busily(scenario, Span::from_ms(2_900), 24, 60.0);
+    let partition = Fault::Partition {
+        at: Span::from_ms(2_100),
+        lasts: Span::from_ms(800),
+        side: (1..=scenario.cluster.nodes / 2).collect(),
+    };
+    add_within_budget(scenario, partition);
+    scenario.fault.sort_by_key(Fault::at);
 }

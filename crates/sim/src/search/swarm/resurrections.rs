@@ -1,10 +1,10 @@
 //! Settings and faults that make deleted records likely to come back.
 
 use super::small_limits::is_light;
-use super::{pick, tenths};
+use super::{has_only_random_faults, pick, tenths};
 use crate::scenario::file::Scenario;
 use crate::scenario::nemesis::NemesisSpec;
-use crate::scenario::{Latency, Probability, Span};
+use crate::scenario::{KindSpec, Latency, Probability, Span};
 use crate::streams::Stream;
 
 /// For one seed in five, makes deleted records likely to come back: clients delete often, nodes reap
@@ -57,16 +57,18 @@ pub(super) fn draw_without_other_faults(stream: &mut Stream, scenario: &mut Scen
     scenario.workload.delete = tenths(3);
 }
 
-/// For some runs that reap early, delivers writes again much later, to nodes that restart often. A node must
-/// reject those, although it has forgotten which keys it agreed to reap.
+/// For some runs of carts, reaps early and delivers writes and repairs again much later, to nodes that restart often. A
+/// node must reject those, although it has forgotten which keys it agreed to reap.
 pub(super) fn draw_echoes(stream: &mut Stream, scenario: &mut Scenario) {
-    let reaps_early =
-        scenario.cluster.reap_after <= Span::from_ms(300) && scenario.workload.delete.value() > 0.0;
-    let is_suitable = reaps_early
-        && scenario.fault.is_empty()
+    let shows_one_value = scenario.expect.lost_writes_max.is_some_and(|lost| lost > 0);
+    let is_suitable = matches!(scenario.workload.kind, KindSpec::Cart { .. })
+        && !shows_one_value
+        && scenario.cluster.read_repair
+        && scenario.cluster.n > 1
+        && has_only_random_faults(scenario)
         && is_light(scenario)
         && scenario.further.network.connections.is_none();
-    if stream.below(3) != 0 || !is_suitable {
+    if stream.below(2) != 0 || !is_suitable {
         return;
     }
     let Some(nemesis) = &mut scenario.nemesis else {
@@ -76,7 +78,8 @@ pub(super) fn draw_echoes(stream: &mut Stream, scenario: &mut Scenario) {
     *nemesis = NemesisSpec {
         restart: 1,
         crash: 1,
-        every: Span::from_ms(300),
+        wipe_key: 3,
+        every: Span::from_ms(120),
         lasts: Span::from_ms(30),
         ..NemesisSpec::default()
     };
@@ -90,7 +93,8 @@ pub(super) fn draw_echoes(stream: &mut Stream, scenario: &mut Scenario) {
         min: Span::default(),
         mean: Span::from_ms(800),
     };
-    scenario.workload.keys = scenario.workload.keys.max(30);
+    scenario.workload.clients = scenario.workload.clients.max(6);
+    scenario.workload.keys = scenario.workload.keys.max(pick(stream, &[8, 30]));
     scenario.workload.delete = tenths(6);
 }
 

@@ -181,13 +181,17 @@ pub(super) fn draw_conditions(stream: &mut Stream, scenario: &mut Scenario) {
         (stream.below(3) == 0 && scenario.disk.device.is_none()).then_some(every);
 }
 
-/// For one seed in eight, sends requests without IDs, as Riak's clients do. Their retries would count twice in a
-/// data type.
+/// For one seed in twelve, sends requests without IDs, as Riak's clients do. Such requests cannot be retried.
 pub(super) fn draw_anonymous_requests(stream: &mut Stream, scenario: &mut Scenario) {
-    if stream.below(8) == 0 && !matches!(scenario.workload.kind, KindSpec::DataTypes { .. }) {
-        scenario.further.workload.request_ids = Some(false);
-        scenario.workload.requests.reuse_id = Probability::default();
+    let has_plain_values = !matches!(scenario.workload.kind, KindSpec::DataTypes { .. });
+    if stream.below(12) != 0 || !has_plain_values || scenario.has_real_defaults() {
+        return;
     }
+
+    scenario.further.workload.request_ids = Some(false);
+    scenario.workload.retries = 0;
+    scenario.workload.crash = Probability::default();
+    scenario.workload.requests.reuse_id = Probability::default();
 }
 
 /// For one light scenario in eight, gives all requests an option that overrides the bucket's setting.
