@@ -81,6 +81,11 @@ sim seed="42":
 swarm seeds="0..100" *options:
     cargo run --profile quick -- fuzz --seeds {{seeds}} {{options}}
 
+# Fuzz the scenarios whose runs your change alters. `just aim main` compares with a branch.
+[group("simulate")]
+aim *options:
+    ci/sim/aim.py {{options}}
+
 # Run the cart scenario and the swarms with many seeds, and the other scenarios with a few.
 [group("simulate")]
 fuzz seeds="0..1000":
