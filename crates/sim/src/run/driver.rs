@@ -216,7 +216,7 @@ impl Simulator<'_> {
             self.inform(|oracle, snapshot| {
                 oracle
                     .expiry
-                    .on_step(snapshot, node, outbox.outputs(), &mut oracle.findings)
+                    .on_step(snapshot, node, outbox.outputs(), &mut oracle.findings);
             });
         }
         self.execute_outputs(node, &mut outbox);
