@@ -17,6 +17,7 @@ use super::findings::found;
 use super::repair::handoff::Removal;
 use super::versions::siblings::pruned_dots;
 use super::versions::version_with;
+use crate::oracles::versions::reaped_tombstones::Merge;
 use crate::scenario::promise::Promise;
 use crate::util::node_index::NodeIndex;
 use crate::util::words::seconds;
@@ -150,14 +151,13 @@ impl Oracle {
         let may_return = self.applied.may_return(&self.once_per_request, &self.siblings);
         let is_excused = |write| may_return(write) || self.stale_disks.may_share(node, write);
 
-        // A stale disk may already hold deleted versions, so only what it receives is checked.
-        let states = if self.stale_disks.contains(node) {
-            (incoming, incoming)
-        } else {
-            (incoming, after)
+        let merge = Merge {
+            incoming,
+            after,
+            is_on_stale_disk: self.stale_disks.contains(node),
         };
         let reaped = &mut self.known.reaped_tombstones;
-        reaped.on_merge(snapshot, node, key, states, is_excused, &mut self.findings);
+        reaped.on_merge(snapshot, node, key, &merge, is_excused, &mut self.findings);
     }
 
     fn check_attempts(

@@ -37,6 +37,27 @@ struct KeyTombstones {
     last_reaped: Option<WriteId>,
 }
 
+/// An update of a disk, which receives `incoming` and then holds `after`.
+pub struct Merge<'a> {
+    pub incoming: &'a Siblings,
+    pub after: &'a Siblings,
+    pub is_on_stale_disk: bool,
+}
+
+impl Merge<'_> {
+    /// Returns the writes that must not be deleted ones. A stale disk may hold those already. And it has
+    /// forgotten the fence, so it may receive one, as long as it does not store it.
+    fn arrivals(&self, truth: &Truth) -> Vec<WriteId> {
+        let incoming = truth.of_siblings(self.incoming);
+        if self.is_on_stale_disk {
+            let is_stored = |write: &WriteId| truth.of_siblings(self.after).any(|held| held == *write);
+            incoming.filter(is_stored).collect()
+        } else {
+            incoming.chain(truth.of_siblings(self.after)).collect()
+        }
+    }
+}
+
 impl ReapedTombstones {
     pub fn on_reaped(&mut self, snapshot: &ClusterSnapshot<'_>, key: &Key, tombstone: &Siblings) {
         let known = self.keys.entry(key.clone()).or_default();
@@ -100,13 +121,12 @@ impl ReapedTombstones {
             .all(|write| self.is_optional(truth, key, write))
     }
 
-    /// Checks an update to `node`'s disk, which receives `incoming` and then holds `after`.
     pub fn on_merge(
         &mut self,
         snapshot: &ClusterSnapshot<'_>,
         node: NodeId,
         key: &Key,
-        (incoming, after): (&Siblings, &Siblings),
+        merge: &Merge<'_>,
         may_return: impl Fn(WriteId) -> bool,
         findings: &mut Findings,
     ) {
@@ -119,7 +139,7 @@ impl ReapedTombstones {
         }
 
         let truth = snapshot.truth;
-        for write in truth.of_siblings(incoming).chain(truth.of_siblings(after)) {
+        for write in merge.arrivals(truth) {
             if !truth.is_among(write, &known.superseded) {
                 continue;
             }
@@ -165,8 +185,8 @@ mod tests {
     use crate::oracles::test_history::{TestHistory, dot, key, siblings, version};
 
     /// Returns the findings if `incoming` reaches a disk after the second write, a tombstone that superseded
-    /// the first, was reaped. The other disks hold `left`.
-    fn check_merge(incoming: u128, left: &[u128]) -> Vec<String> {
+    /// the first, was reaped.
+    fn check_merge(incoming: u128, after: u128, is_on_stale_disk: bool) -> Vec<String> {
         let mut history = TestHistory::new(3);
         let first = history.write(&[]);
         history.write(&[first]);
@@ -175,28 +195,34 @@ mod tests {
         let mut oracle = ReapedTombstones::default();
         let mut findings = Findings::new(Policy::KeepSiblings);
         oracle.on_reaped(&snapshot, &key(), &state(2));
-        let left: Vec<Siblings> = left.iter().map(|request| state(*request)).collect();
-        oracle
-            .keys
-            .get_mut(&key())
-            .unwrap()
-            .update_reaped(&snapshot, &left);
-        let states = (&state(incoming), &state(incoming));
-        oracle.on_merge(&snapshot, NodeId(3), &key(), states, |_| false, &mut findings);
+        oracle.keys.get_mut(&key()).unwrap().update_reaped(&snapshot, &[]);
+        let merge = Merge {
+            incoming: &state(incoming),
+            after: &state(after),
+            is_on_stale_disk,
+        };
+        oracle.on_merge(&snapshot, NodeId(3), &key(), &merge, |_| false, &mut findings);
         findings.examples(Promise::NoResurrect).to_vec()
     }
 
     #[test]
     fn a_version_may_not_return_after_all_nodes_have_reaped_its_tombstone() {
         assert_eq!(
-            check_merge(1, &[]),
+            check_merge(1, 1, false),
             ["w1 of b/k reached n3 at 0.002 s: it had been deleted, and all nodes had reaped the tombstone"]
         );
         assert_eq!(
-            check_merge(2, &[]),
+            check_merge(2, 2, false),
             [] as [&str; 0],
             "the tombstone itself may, and is reaped again"
         );
+    }
+
+    #[test]
+    fn only_a_stale_disk_may_receive_a_deleted_version_and_it_must_not_store_it() {
+        assert_eq!(check_merge(1, 2, true).len(), 0);
+        assert_eq!(check_merge(1, 1, true).len(), 1);
+        assert_eq!(check_merge(1, 2, false).len(), 1);
     }
 
     #[test]
