@@ -54,6 +54,11 @@ pub(super) fn draw(stream: &mut Stream, scenario: &mut Scenario) {
     let other = (node + stream.below((nodes - 1).into()) as u32) % nodes + 1;
     draw_event(stream, scenario, at, other);
 
+    // The event does not wait until the cluster has healed from an earlier loss.
+    if let Some(nemesis) = &mut scenario.nemesis {
+        nemesis.losses_after_healing = false;
+    }
+
     // With the rest out of reach, the node that is behind is the only one to ask.
     if stream.below(2) == 0 {
         let rest = Fault::Partition {
