@@ -141,14 +141,14 @@ impl Startup {
         .verdict()
     }
 
-    /// Returns whether a member that has lost its cluster state may only have received an outdated one.
+    /// Returns whether a member without a saved cluster state may only have received an outdated one.
     ///
-    /// A message that was sent to its previous process can arrive late, with a ring that the cluster has long
-    /// left behind. A state that lists this boot cannot be older than the boot.
+    /// A message that was sent to its previous process can arrive late, and know neither that process nor the
+    /// current ring. A state that lists this boot cannot be older than the boot.
     fn awaits_current_state(&self, env: &Env, now: Instant) -> bool {
         let me = env.config.node;
-        let has_run_before = env.cluster.is_active(me) && env.cluster.is_lost(me);
-        has_run_before && self.confirmed_by.is_empty() && !self.is_time_up(env, now)
+        let has_peers = env.cluster.members.keys().any(|node| *node != me);
+        env.cluster.is_active(me) && has_peers && self.confirmed_by.is_empty() && !self.is_time_up(env, now)
     }
 
     /// Returns the verdict in [`Stage::Stale`].

@@ -5,6 +5,9 @@
 //! Any member may know that the disk is stale, and the node may restart before it hears from that one. So
 //! until it has heard from all, it saves its boot number before it acknowledges such a write. It keeps that
 //! number until its hints are delivered.
+//!
+//! What sounds like a member's answer can be a late message to the previous process. So the node also waits
+//! for a majority to confirm its boot, which no such message can do.
 
 use alloc::collections::BTreeSet;
 use alloc::vec::Vec;
@@ -39,7 +42,8 @@ pub(super) struct UnreplicatedWrites {
     saved: RescueNotes,
     /// The members that have not yet reported what they remember of this store.
     unheard: BTreeSet<NodeId>,
-    is_known_to_majority: bool,
+    /// Whether the disk lists other members, and no majority has confirmed this boot yet.
+    awaits_majority: bool,
     is_stale: bool,
     /// Whether acknowledgements are held back until `boots` is on disk.
     awaits_save: bool,
@@ -55,6 +59,7 @@ impl Startup {
             .active()
             .filter(|node| *node != env.config.node)
             .collect();
+        self.unreplicated.awaits_majority = !self.unreplicated.unheard.is_empty();
     }
 
     pub fn note_heard(&mut self, member: NodeId) {
@@ -62,14 +67,13 @@ impl Startup {
     }
 
     pub fn disk_confirmed_by(&self, env: &Env) -> ConfirmedBy {
-        if !self.is_serving() {
+        let has_majority = self.trusts_disk(env) || self.is_confirmed(env);
+        if !self.is_serving() || !has_majority {
             ConfirmedBy::Minority
         } else if self.unreplicated.unheard.is_empty() {
             ConfirmedBy::All
-        } else if self.trusts_disk(env) {
-            ConfirmedBy::Majority
         } else {
-            ConfirmedBy::Minority
+            ConfirmedBy::Majority
         }
     }
 
@@ -128,13 +132,14 @@ impl Startup {
             return;
         }
 
-        let UnreplicatedWrites { unheard, saved, .. } = &self.unreplicated;
+        let saved = &self.unreplicated.saved;
         assert!(
             self.has_unreplicated_writes(),
             "a node forgets that it has the only copy of a write"
         );
         assert!(
-            unheard.is_empty() || saved.boots.is_some_and(|boots| boots.first_with_w1.is_some()),
+            !self.unreplicated.is_in_doubt()
+                || saved.boots.is_some_and(|boots| boots.first_with_w1.is_some()),
             "a node acknowledges the only copy of a write before it has saved that it has one"
         );
     }
@@ -183,13 +188,19 @@ impl UnreplicatedWrites {
         }
     }
 
+    /// Returns whether some member may still turn out to know that the disk is stale.
+    fn is_in_doubt(&self) -> bool {
+        self.awaits_majority || !self.unheard.is_empty()
+    }
+
     pub fn record_write_quorum(&mut self, boot: u64, w: u8) {
         // Writes with W > 1 matter only if this node has been removed, which an unheard member may know.
-        if w > 1 && (self.unheard.is_empty() || (self.must_be_saved && self.boots.is_some())) {
+        if w > 1 && (!self.is_in_doubt() || (self.must_be_saved && self.boots.is_some())) {
             return;
         }
 
         let before = self.to_save();
+        let is_in_doubt = self.is_in_doubt();
         let boots = self.boots.get_or_insert(UnreplicatedBoots {
             first: boot,
             were_heard: true,
@@ -199,8 +210,8 @@ impl UnreplicatedWrites {
             boots.first_with_w1.get_or_insert(boot);
         }
 
-        if !self.unheard.is_empty() {
-            boots.were_heard &= self.is_known_to_majority;
+        if is_in_doubt {
+            boots.were_heard &= !self.awaits_majority;
             self.must_be_saved = true;
         }
         self.save_if_changed(&before);
@@ -233,7 +244,7 @@ impl UnreplicatedWrites {
 
     /// Call this regularly while a majority knows this boot.
     pub fn on_known_to_majority(&mut self, has_hints: bool) {
-        self.is_known_to_majority = true;
+        self.awaits_majority = false;
         let is_disk_accepted = self.unheard.is_empty() && !self.is_stale;
         if !is_disk_accepted {
             return;
@@ -273,6 +284,7 @@ mod tests {
 
         let mut writes = UnreplicatedWrites {
             unheard: [NodeId(2)].into(),
+            awaits_majority: true,
             ..UnreplicatedWrites::default()
         };
         writes.record_write_quorum(4, 1);
@@ -284,9 +296,22 @@ mod tests {
     }
 
     #[test]
+    fn late_messages_from_all_members_do_not_end_the_doubt() {
+        let mut writes = UnreplicatedWrites {
+            awaits_majority: true,
+            ..UnreplicatedWrites::default()
+        };
+        writes.record_write_quorum(4, 1);
+
+        assert!(writes.awaits_save);
+        assert!(!writes.to_save().boots.unwrap().were_heard);
+    }
+
+    #[test]
     fn a_write_with_w1_is_not_attributed_to_an_earlier_boot() {
         let mut writes = UnreplicatedWrites {
             unheard: [NodeId(2)].into(),
+            awaits_majority: true,
             ..UnreplicatedWrites::default()
         };
         writes.record_write_quorum(4, 2);
@@ -301,6 +326,7 @@ mod tests {
     fn writes_in_isolation_count_as_unheard_until_all_members_have_accepted_the_disk() {
         let mut writes = UnreplicatedWrites {
             unheard: [NodeId(2)].into(),
+            awaits_majority: true,
             ..UnreplicatedWrites::default()
         };
         writes.record_write_quorum(4, 1);
