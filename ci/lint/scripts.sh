@@ -1,5 +1,5 @@
 #!/usr/bin/env bash
-# Lints and type-checks all Python and JavaScript, lints the GitHub workflows, and tests ci/steps.py.
+# Lints and type-checks all Python and JavaScript, lints the GitHub workflows, and tests ci/steps.py and ci/sim/aim.py.
 set -euo pipefail
 shopt -s globstar
 cd "$(dirname "$0")/../.."
@@ -16,4 +16,4 @@ mypy --strict --cache-dir "$tools/mypy" bench/costs
 eslint --config ci/lint/eslint.config.mjs examples/fetch examples/fuzz examples/node/fuzz.mjs ci/lint ci/pages ci/sim/packages ci/site crates/**/src/**/*.js
 tsc --project ci/lint
 actionlint deploy/campaigns/*.yml .github/workflows/*.yml
-pytest --quiet -p no:cacheprovider ci/test_steps.py
+pytest --quiet -p no:cacheprovider ci/test_steps.py ci/sim/test_aim.py

@@ -118,3 +118,32 @@ fn parts(kind: &Kind, nodes: usize) -> Vec<Part> {
 pub fn ns(time: Duration) -> u64 {
     time.as_nanos() as u64
 }
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::names::Lookups;
+
+    /// Returns whether requests may fail at second 8, while lookups do, after the given earlier faults.
+    fn is_excused_after(earlier: &[Kind]) -> bool {
+        let fault = |at, lasts, kind| Fault {
+            at: Duration::from_secs(at),
+            lasts: Duration::from_secs(lasts),
+            kind,
+        };
+        let mut plan = Plan::of(0);
+        plan.faults = earlier.iter().map(|kind| fault(2, 1, kind.clone())).collect();
+        plan.faults.push(fault(6, 4, Kind::Lookups(Lookups::Failing)));
+
+        let at_ns = ns(Duration::from_secs(8));
+        outages(&plan).iter().any(|outage| outage.period.contains(&at_ns))
+    }
+
+    #[test]
+    fn broken_lookups_excuse_failures_only_if_two_nodes_may_have_lost_an_address() {
+        assert!(!is_excused_after(&[]));
+        assert!(!is_excused_after(&[Kind::Kill(0), Kind::Pause(1)]));
+        assert!(is_excused_after(&[Kind::Kill(0), Kind::Kill(1)]));
+        assert!(is_excused_after(&[Kind::Move(0)]));
+    }
+}

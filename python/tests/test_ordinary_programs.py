@@ -69,6 +69,10 @@ def test_a_client_may_avoid_failed_nodes_for_a_while():
     assert "the requests of others had failed" in fuzz("add breaker one-client", 0, seeds=8)
 
 
+def test_a_visit_with_its_own_client_may_not_give_up_after_a_successful_request():
+    assert "no failed request explains: Unavailable('not today')" in fuzz("sulk", 1)
+
+
 def test_a_404_excuses_nothing():
     assert "no failed request explains" in fuzz("look", 1, seeds=1)
 

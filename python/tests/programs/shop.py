@@ -20,6 +20,7 @@ promised = []
 ports = []
 latest = []
 is_tripped = threading.Event()
+is_offended = threading.Event()
 lock = threading.Lock() if "lock" in STYLE else contextlib.nullcontext()
 
 
@@ -153,6 +154,17 @@ def look(_, port):
         raise Unavailable("no price")
 
 
+def sulk(number, port):
+    call(port, "GET", "/keys/mood")
+    if is_offended.is_set():
+        raise Unavailable("not today")
+    try:
+        log(number, port)
+    except FAILURES:
+        is_offended.set()
+        raise
+
+
 def check_once(_):
     with Path("runs").open("a") as runs:
         runs.write("x")
@@ -172,6 +184,7 @@ visit, check = {
     "log_later": (log_later, check_log),
     "rank": (rank, check_ranks),
     "look": (look, check_log),
+    "sulk": (sulk, check_log),
     "once": (log, check_once),
     "size": (log, check_size),
 }[VISIT]

@@ -5,7 +5,7 @@ use std::sync::Arc;
 use cartwheel_check::{Exemption, WriteId};
 use cartwheel_core::Answer;
 use cartwheel_core::id::RequestId;
-use cartwheel_core::internal::Update;
+use cartwheel_core::internal::{Output, StorageOp, StorageRequest, Update};
 use cartwheel_core::message::ReplicaMessage;
 use cartwheel_core::replica::Write;
 use cartwheel_core::ring::Ring;
@@ -39,9 +39,14 @@ struct Fixture {
 
 impl Fixture {
     fn new() -> Self {
+        Self::with(|_| {})
+    }
+
+    fn with(change: impl FnOnce(&mut Scenario)) -> Self {
         let text = "name = 'idle'\nabout = ''\nduration = '1s'\nsettle = '9s'\n[cluster]\nnodes = 4\npartitions = 8\nold_ring = true
             anti_entropy = false\nhint_bytes_max = 1\nsiblings_bytes_max = 100\n[workload.registers]\nkeys = 1\nclients = 1\nrate = 0.001";
-        let scenario: Scenario = text.parse().unwrap();
+        let mut scenario: Scenario = text.parse().unwrap();
+        change(&mut scenario);
         let mut simulator = Simulator::new(&scenario, 1, Observers::default());
         simulator.run();
         let ring = simulator.nodes.latest_ring();
@@ -367,6 +372,35 @@ fn a_write_without_a_ttl_may_expire_only_as_an_attempt_of_a_retried_request() {
     assert_eq!(violations(true, WallTime(0)), 0);
     assert_eq!(violations(false, WallTime(0)), 1);
     assert_eq!(violations(true, WallTime(1)), 1);
+}
+
+#[test]
+fn a_node_may_delete_expired_values_only_once_it_has_read_most_clocks() {
+    let violations = |clocks_read, now| {
+        let mut fixture = Fixture::with(|scenario| scenario.expiry = Some(Default::default()));
+        let mut expiry = ExpiryOracle::new(&fixture.scenario);
+        let clocks = &mut fixture.processes[0].peer_clocks.last;
+        while clocks.len() > clocks_read {
+            clocks.pop_last();
+        }
+
+        let op = StorageOp::ScanExpired {
+            now,
+            stamped_by: WallTime(0),
+            limit: 1,
+        };
+        let outputs = [Output::Storage(StorageRequest {
+            ticket: Ticket(1),
+            op,
+        })];
+        fixture.at(20, |oracle, now| {
+            expiry.on_step(now, NodeIndex::from_number(1), &outputs, &mut oracle.findings);
+        });
+        fixture.oracle.findings.violations(Promise::Expires).count
+    };
+    assert_eq!(violations(2, WallTime(1)), 0);
+    assert_eq!(violations(1, WallTime(0)), 0);
+    assert_eq!(violations(1, WallTime(1)), 1);
 }
 
 #[test]

@@ -37,7 +37,7 @@ mod workload;
 pub(crate) use self::variation::vary;
 use crate::scenario::faults::Fault;
 use crate::scenario::file::Scenario;
-use crate::scenario::{Probability, Span, TypeSpec};
+use crate::scenario::{Probability, TypeSpec};
 use crate::streams::{Component, Stream, Streams};
 
 /// The name of every scenario in the general swarm.
@@ -99,10 +99,6 @@ fn draw(seed: u64, data_type: Option<TypeSpec>) -> Scenario {
     old_copies::draw_past(&mut streams.of_swarm_subject(26), &mut scenario);
     coincidences::draw(&mut streams.of_swarm_subject(25), &mut scenario);
 
-    // A generator that adds a nemesis leaves its faults without a length, which a file may not.
-    if let Some(nemesis) = &mut scenario.nemesis {
-        nemesis.lasts = nemesis.lasts.max(Span::from_ms(1));
-    }
     allow_outage(&mut scenario);
     scenario
 }
@@ -164,7 +160,13 @@ fn allow_outage(scenario: &mut Scenario) {
 fn draw_if_valid(draw: fn(&mut Stream, &mut Scenario), mut stream: Stream, scenario: &mut Scenario) {
     let mut drawn = scenario.clone();
     draw(&mut stream, &mut drawn);
-    if drawn != *scenario && drawn.check().is_ok() {
+    if drawn != *scenario {
+        adopt_if_valid(scenario, drawn);
+    }
+}
+
+fn adopt_if_valid(scenario: &mut Scenario, drawn: Scenario) {
+    if drawn.check().is_ok() {
         *scenario = drawn;
     }
 }
@@ -199,4 +201,31 @@ fn pick<T: Copy>(stream: &mut Stream, from: &[T]) -> T {
 
 fn tenths(count: u64) -> Probability {
     Probability::new(count as f64 / 10.0).unwrap_or_default()
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn no_generator_is_always_dropped_as_invalid() {
+        let generators: [fn(&mut Stream, &mut Scenario); 6] = [
+            small_limits::draw_hot_key,
+            small_limits::draw_large_values,
+            machines::draw_ties,
+            connections::share_one_large_set,
+            pressure::draw_contention,
+            workload::draw_anonymous_requests,
+        ];
+
+        for (index, generator) in generators.into_iter().enumerate() {
+            let is_adopted = |seed| {
+                let before = draw(seed, None);
+                let mut after = before.clone();
+                draw_if_valid(generator, Streams::new(seed).of_swarm_subject(0), &mut after);
+                after != before
+            };
+            assert!((0..1_000).any(is_adopted), "generator {index}");
+        }
+    }
 }

@@ -612,6 +612,18 @@ mod tests {
     }
 
     #[test]
+    fn a_disrupted_connection_excuses_only_its_own_link_until_it_has_recovered() {
+        let mut network = network(0.0);
+        network.set_disrupted(1, (A, B), true);
+        assert_eq!(network.clear_since(A, B), None);
+        assert_eq!(network.clear_since(B, A), Some(0));
+
+        network.set_disrupted(5, (A, B), false);
+        network.set_disrupted(9, (A, B), false);
+        assert_eq!(network.clear_since(A, B), Some(5));
+    }
+
+    #[test]
     fn messages_queue_for_a_link_with_little_bandwidth() {
         let spec = NetworkSpec {
             latency: Latency::Fixed {

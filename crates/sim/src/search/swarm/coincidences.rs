@@ -1,9 +1,8 @@
 //! How often faults coincide with rare protocol states.
 
+use super::faults::ensure_nemesis;
 use super::{pick, tenths};
-use crate::scenario::Span;
 use crate::scenario::file::Scenario;
-use crate::scenario::nemesis::NemesisSpec;
 use crate::streams::Stream;
 use crate::world::nemesis::lossy_nodes;
 
@@ -16,12 +15,7 @@ pub(super) fn draw(stream: &mut Stream, scenario: &mut Scenario) {
     let coincide = tenths(pick(stream, &[0, 1, 3, 6]));
     let loses_data = scenario.all_faults().any(|fault| !lossy_nodes(fault).is_empty());
     if loses_data && scenario.cluster.nodes > 2 && coincide.value() > 0.0 {
-        let lasts = Span::from_ms(300);
-        scenario.nemesis.get_or_insert(NemesisSpec {
-            every: lasts,
-            lasts,
-            ..NemesisSpec::default()
-        });
+        ensure_nemesis(scenario);
     }
 
     if let Some(nemesis) = &mut scenario.nemesis {

@@ -46,8 +46,18 @@ pub(super) const AFTER: Weight = Weight(|nemesis| &mut nemesis.after, &[0, 0, 3,
 /// choice.
 pub(super) const FURTHER_WEIGHTS: &[Weight] = &[];
 
+/// Returns the scenario's nemesis, after adding one without any weights if there is none.
+pub(super) fn ensure_nemesis(scenario: &mut Scenario) -> &mut NemesisSpec {
+    let pace = Span::from_ms(300);
+    scenario.nemesis.get_or_insert(NemesisSpec {
+        every: pace,
+        lasts: pace,
+        ..NemesisSpec::default()
+    })
+}
+
 pub(super) fn draw_weights(stream: &mut Stream, scenario: &mut Scenario, weights: &[Weight]) {
-    let nemesis = scenario.nemesis.get_or_insert_default();
+    let nemesis = ensure_nemesis(scenario);
     for Weight(field, values) in weights {
         *field(nemesis) = pick(stream, values);
     }
@@ -83,15 +93,15 @@ pub(super) fn draw(stream: &mut Stream) -> NemesisSpec {
 
 /// Sometimes enables rollbacks. A rollback needs a copy, so the two kinds of fault are enabled together.
 pub(super) fn draw_rollbacks(stream: &mut Stream, scenario: &mut Scenario) {
-    let nemesis = scenario.nemesis.get_or_insert_default();
+    let nemesis = ensure_nemesis(scenario);
     nemesis.copy_stopped = pick(stream, &[0, 0, 0, 0, 2]);
     nemesis.roll_back = 2 * nemesis.copy_stopped;
 }
 
 pub(super) fn draw_follow_ups(stream: &mut Stream, scenario: &mut Scenario) {
-    scenario.nemesis.get_or_insert_default().follow_up = tenths(pick(stream, &[0, 0, 3, 7]));
+    ensure_nemesis(scenario).follow_up = tenths(pick(stream, &[0, 0, 3, 7]));
 }
 
 pub(super) fn draw_losses_after_healing(stream: &mut Stream, scenario: &mut Scenario) {
-    scenario.nemesis.get_or_insert_default().losses_after_healing = stream.below(2) == 0;
+    ensure_nemesis(scenario).losses_after_healing = stream.below(2) == 0;
 }

@@ -81,9 +81,10 @@ pub(super) fn draw_ties(stream: &mut Stream, scenario: &mut Scenario) {
 
     // The next write to a key ends its tie. So each key gets about one write on each side of a partition, which
     // lies in the last tick.
-    write_busily(scenario, Span::from_ms(2_900), 24, 60.0);
+    let last_tick_ms = scenario.duration.ns() / 1_000_000_000 * 1_000;
+    write_busily(scenario, Span::from_ms(last_tick_ms + 900), 24, 60.0);
     let partition = Fault::Partition {
-        at: Span::from_ms(2_100),
+        at: Span::from_ms(last_tick_ms + 100),
         lasts: Span::from_ms(800),
         side: (1..=scenario.cluster.nodes / 2).collect(),
     };

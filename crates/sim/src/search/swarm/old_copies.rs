@@ -3,6 +3,7 @@
 
 use cartwheel_core::Quorum;
 
+use super::faults::ensure_nemesis;
 use super::service::draw_plain_cluster;
 use super::shapes::{keep_harmless_faults, resize, speed_up};
 use super::{pick, tenths};
@@ -200,7 +201,7 @@ pub(super) fn draw_only_home(stream: &mut Stream, scenario: &mut Scenario) {
 /// Adds disk failures, and crashes at chosen protocol steps, to the histories with a stale disk.
 pub(super) fn draw_extra_faults(stream: &mut Stream, scenario: &mut Scenario) {
     if rolls_back_one_node(scenario) && stream.below(2) == 0 {
-        let nemesis = scenario.nemesis.get_or_insert_default();
+        let nemesis = ensure_nemesis(scenario);
         nemesis.read_errors = 1;
         nemesis.write_errors = 1;
         nemesis.disk_full = 1;
@@ -217,7 +218,7 @@ pub(super) fn draw_past(stream: &mut Stream, scenario: &mut Scenario) {
         .nemesis
         .is_some_and(|nemesis| nemesis.restore_disk + nemesis.start_copy + nemesis.copy_beside > 0);
     if has_random_copies && stream.below(3) == 0 {
-        scenario.nemesis.get_or_insert_default().rolling_restart += 3;
+        ensure_nemesis(scenario).rolling_restart += 3;
     }
 
     let Some((copied_ns, node)) = scenario.fault.iter().find_map(disk_copy) else {

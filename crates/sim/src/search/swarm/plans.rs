@@ -2,6 +2,7 @@
 
 use cartwheel_core::Quorum;
 
+use super::adopt_if_valid;
 use super::cluster::settle;
 use super::pick;
 use super::service::draw_plain_cluster;
@@ -65,7 +66,7 @@ pub(super) fn draw(stream: &mut Stream, scenario: &mut Scenario) {
         fault.push(Fault::Cancel { at, dead: Vec::new() });
     }
 
-    adopt_if_valid(scenario, drawn);
+    adopt_changes(scenario, drawn);
 }
 
 /// Returns a random time in the first half of a run, in milliseconds.
@@ -75,12 +76,10 @@ fn draw_ms_in_first_half(stream: &mut Stream, duration: Span) -> u64 {
 }
 
 /// Replaces `scenario` with `drawn`, which has additional membership changes, unless that is invalid.
-fn adopt_if_valid(scenario: &mut Scenario, mut drawn: Scenario) {
+fn adopt_changes(scenario: &mut Scenario, mut drawn: Scenario) {
     // These changes move the keys once more.
     drawn.settle = Span::from_ns(2 * drawn.settle.max(settle(&drawn.cluster)).ns());
-    if drawn.check().is_ok() {
-        *scenario = drawn;
-    }
+    adopt_if_valid(scenario, drawn);
 }
 
 /// A node joins. While data is moving, that node or a member is destroyed, and an operator removes it.
@@ -111,7 +110,7 @@ pub(super) fn draw_death_during_change(stream: &mut Stream, scenario: &mut Scena
     ];
 
     if Budget::of(&drawn).covers(&drawn) {
-        adopt_if_valid(scenario, drawn);
+        adopt_changes(scenario, drawn);
     }
 }
 
@@ -163,7 +162,7 @@ pub(super) fn draw_interrupted_leave(stream: &mut Stream, scenario: &mut Scenari
         });
     }
 
-    adopt_if_valid(scenario, drawn);
+    adopt_changes(scenario, drawn);
 }
 
 pub(super) fn draw_operator_habits(stream: &mut Stream, scenario: &mut Scenario) {

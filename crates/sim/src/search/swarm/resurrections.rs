@@ -1,5 +1,6 @@
 //! Settings and faults that make deleted records likely to come back.
 
+use super::faults::ensure_nemesis;
 use super::small_limits::is_light;
 use super::{has_only_random_faults, pick, tenths};
 use crate::scenario::file::Scenario;
@@ -20,7 +21,7 @@ pub(super) fn draw_among_other_faults(stream: &mut Stream, scenario: &mut Scenar
     scenario.cluster.gossip_interval = Span::from_ms(100);
     scenario.workload.delete = Probability::new(0.3).unwrap_or_default();
 
-    let nemesis = scenario.nemesis.get_or_insert_default();
+    let nemesis = ensure_nemesis(scenario);
     nemesis.late_link += 5;
     nemesis.wipe_key += 4;
 }

@@ -4,6 +4,7 @@
 use cartwheel_core::Quorum;
 
 use super::cluster::settle;
+use super::faults::ensure_nemesis;
 use super::shapes::keep_harmless_faults;
 use super::{pick, tenths};
 use crate::scenario::faults::{Fault, Stall};
@@ -149,5 +150,5 @@ fn draw_slow_links(stream: &mut Stream, scenario: &mut Scenario) {
     scenario.settle = Span::from_ms(600_000);
     scenario.workload.keys = scenario.workload.keys.min(40);
     keep_harmless_faults(scenario);
-    scenario.nemesis.get_or_insert_default().every = Span::from_ms(5_000);
+    ensure_nemesis(scenario).every = Span::from_ms(5_000);
 }

@@ -4,6 +4,7 @@
 use cartwheel_core::Quorum;
 
 use super::cluster::settle;
+use super::faults::ensure_nemesis;
 use super::{damage, old_copies, pick, tenths};
 use crate::scenario::faults::{Fault, Trait};
 use crate::scenario::file::Scenario;
@@ -74,7 +75,7 @@ fn draw_membership_churn(stream: &mut Stream, scenario: &mut Scenario) {
     scenario.cluster.spares = 4;
 
     // The weights are relative to those of the other faults, so that these cannot crowd the changes out.
-    let nemesis = scenario.nemesis.get_or_insert_default();
+    let nemesis = ensure_nemesis(scenario);
     let others: u32 = nemesis.weights().iter().map(|(.., weight)| weight).sum();
     nemesis.join = others / 3 + 1;
     nemesis.leave = others / 3 + 1;
@@ -255,5 +256,5 @@ fn draw_many_keys(stream: &mut Stream, scenario: &mut Scenario) {
     // Each copy of a key can be moved, repaired, expired, timestamped and reaped, and is scanned for these.
     let steps = 8 * u64::from(workload.keys) * u64::from(cluster.n);
     scenario.settle = Span::from_ns(scenario.settle.ns() + steps * 1_000_000_000 / u64::from(rate));
-    scenario.nemesis.get_or_insert_default().every = Span::from_ms(700);
+    ensure_nemesis(scenario).every = Span::from_ms(700);
 }

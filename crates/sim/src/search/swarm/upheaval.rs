@@ -2,6 +2,7 @@
 
 use cartwheel_core::Quorum;
 
+use super::faults::ensure_nemesis;
 use super::pick;
 use super::service::draw_plain_cluster;
 use super::shapes::{keep_harmless_faults, speed_up};
@@ -85,7 +86,7 @@ pub(super) fn draw(stream: &mut Stream, scenario: &mut Scenario) {
     scenario.further.cluster.reuses_names = Some(true);
     scenario.further.cluster.careful_operators = Some(is_careful);
     keep_harmless_faults(scenario);
-    scenario.nemesis.get_or_insert_default().every = Span::from_ms(2_500);
+    ensure_nemesis(scenario).every = Span::from_ms(2_500);
 }
 
 /// Gives nodes 2 and 3 stale disks. Node 4 loses data too, or else a bucket has had only three homes from

@@ -2,6 +2,7 @@
 
 use cartwheel_core::Quorum;
 
+use super::faults::ensure_nemesis;
 use super::small_limits::is_light;
 use super::{DATA_TYPES, pick, tenths};
 use crate::scenario::faults::Fault;
@@ -129,7 +130,7 @@ pub(super) fn draw_data_type(stream: &mut Stream, scenario: &mut Scenario, wante
         retries: scenario.workload.retries + 1,
         ..scenario.workload.clone()
     };
-    scenario.nemesis.get_or_insert_default().set_props = 0;
+    ensure_nemesis(scenario).set_props = 0;
 }
 
 /// Generates custom timeouts, colliding request IDs, wrong or missing contexts, and listings at the end of
