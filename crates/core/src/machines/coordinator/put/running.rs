@@ -256,6 +256,12 @@ fn placement_and_tally(cx: &Cx, request: &PutRequest) -> (Placement, Tally) {
         n_of_sets = [cx.n(), needs.n];
     }
 
+    // One set must have the whole quorum, even if that can fail the put after a cancelled increase.
+    let needed = needs.total.max(needs.homes);
+    if n_of_sets.iter().all(|n| *n < needed) {
+        n_of_sets[1] = needs.n;
+    }
+
     let tally = if placement.joint.is_some() {
         Tally::joint(needs).within(n_of_sets)
     } else {
