@@ -275,14 +275,19 @@ impl Record {
 
     /// Returns the timestamp of the version that `write` creates.
     ///
-    /// In a bucket that shows one value, a write must be later than all versions that it replaces. Otherwise
-    /// a version that one of those had hidden could be later than the write, and become visible again.
+    /// A write must also be later than the versions that it replaces without having read them. Otherwise an older
+    /// version, which one of those had hidden or deleted, could beat it by timestamp and come back.
     fn time_of(&self, write: &Write, policy: Policy) -> WallTime {
-        match self.siblings.latest_time() {
-            Some(WallTime(latest)) if policy == Policy::OneValue && !self.may_be_outdated(write) => {
-                write.written_at.max(WallTime(latest.saturating_add(1)))
-            }
-            _ => write.written_at,
+        let latest_unread = if policy == Policy::OneValue && !self.may_be_outdated(write) {
+            self.siblings.latest_time()
+        } else {
+            let tombstones = self.spent_tombstones(&write.context.0);
+            tombstones.map(|tombstone| tombstone.written_at).max()
+        };
+
+        match latest_unread {
+            Some(WallTime(latest)) => write.written_at.max(WallTime(latest.saturating_add(1))),
+            None => write.written_at,
         }
     }
 

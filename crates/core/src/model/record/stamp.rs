@@ -112,12 +112,15 @@ impl Record {
 
 #[cfg(test)]
 mod tests {
+    use alloc::sync::Arc;
     use alloc::vec;
 
     use super::*;
     use crate::model::id::{NodeId, RequestId, StoreId};
-    use crate::model::record::Update;
-    use crate::model::version::{Actor, Dot, Expiry, Policy, Siblings, Value, Version, VersionVector};
+    use crate::model::record::{Update, Write};
+    use crate::model::version::{
+        Actor, Context, Dot, Expiry, Policy, Siblings, Value, Version, VersionVector,
+    };
 
     fn tombstone(counter: u64) -> Siblings {
         let dot = Dot {
@@ -209,6 +212,46 @@ mod tests {
             after(&woken(&record), &stamp(8, 900, 10)).waits_since(),
             Some(WallTime(900))
         );
+    }
+
+    #[test]
+    fn a_blind_write_from_a_slow_clock_is_later_than_the_retained_tombstone_that_it_replaces() {
+        let deleted = Version {
+            written_at: WallTime(50),
+            ..tombstone(1).versions()[0].clone()
+        };
+        let siblings = Siblings::from_versions(vec![deleted.clone()]);
+        let stamp = Stamp::new(siblings.digest(), 7, WallTime(60), Duration::from_micros(100));
+        let record = Record {
+            siblings,
+            ..Record::default()
+        };
+        let record = after(&record, &Update::Stamp { stamp, valid_from: 1 });
+
+        let write = Write {
+            request: RequestId(2),
+            context: Context::EMPTY,
+            value: Value::Data("milk".into()).into(),
+            written_at: WallTime(3),
+            expiry: Expiry::NEVER,
+        };
+        let put = Update::Coordinate {
+            write: Arc::new(write),
+            made: None,
+            mint: Actor {
+                node: NodeId(9),
+                ..deleted.dot.actor
+            },
+            continuous_since: 0,
+            past_entries_max: 10,
+            owed: None,
+            policy: Policy::KeepSiblings,
+            flaw: None,
+        };
+        let written = after(&record, &put).siblings;
+
+        assert_eq!(written.versions().len(), 1);
+        assert_eq!(written.latest_time(), Some(WallTime(51)));
     }
 
     #[test]
