@@ -147,6 +147,39 @@ fn a_bucket_with_one_home_is_listed_while_a_node_without_its_key_is_down() {
 }
 
 #[test]
+fn spare_copies_of_deleted_keys_do_not_keep_a_bucket_with_few_homes_in_the_list() {
+    for n_val in [1, 2] {
+        let mut cluster = TestCluster::new(5);
+        cluster.is_delayed = |_, _, message| matches!(message, Message::AntiEntropy(_));
+        fill(&mut cluster, 40);
+        set_n_val(&mut cluster, "carts", n_val);
+
+        for name in even_names(40) {
+            let key = Key::new(b"carts", name.as_bytes());
+            let read = cluster.get_key(1, key.clone());
+            let context = cluster.reply(read).unwrap().as_ref().unwrap().context();
+            cluster.delete_key(1, key, context);
+        }
+        assert_eq!(buckets(&mut cluster, 1), ["orders"], "n_val = {n_val}");
+    }
+}
+
+#[test]
+fn a_bucket_with_two_homes_does_not_make_the_list_of_buckets_partial_while_one_node_is_down() {
+    let all_buckets = unlimited_listing(Query::Buckets {
+        bucket_type: "default".into(),
+    });
+    let mut cluster = TestCluster::new(5);
+    set_n_val(&mut cluster, "carts", 2);
+    fill(&mut cluster, 40);
+    stop(&mut cluster, &[2], 1);
+
+    let call = cluster.list(1, all_buckets);
+    let expected = vec!["carts".to_owned(), "orders".to_owned()];
+    assert_eq!(outcome(&mut cluster, 1, call), Ok((expected, false)));
+}
+
+#[test]
 fn after_a_cut_a_listing_waits_for_the_connections_that_return_last() {
     let mut cluster = TestCluster::new(5);
     cluster.cut.insert(3);

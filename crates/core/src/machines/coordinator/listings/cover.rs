@@ -105,14 +105,17 @@ impl Cover {
     }
 
     fn dispute(&self, cx: &Cx, entry: &Entry, holders: Vec<NodeId>) -> Option<Dispute> {
+        let mut others = Vec::new();
+        if matches!(self.query, Query::Buckets { .. }) {
+            // The keys of a bucket can be in any partition. If it has few homes, any number of nodes can name it
+            // for spare copies, which learn of a delete only through anti-entropy.
+            let is_disputed = holders.len() < *self.readers.start() || self.homes.are_fewer_for(&entry.key);
+            return is_disputed.then_some(Dispute { holders, others });
+        }
         if holders.len() >= *self.readers.end() {
             return None;
         }
-        let mut others = Vec::new();
-        let Some(key) = self.key_of(entry) else {
-            // The keys of a bucket can be in any partition.
-            return (holders.len() < *self.readers.start()).then_some(Dispute { holders, others });
-        };
+        let key = self.key_of(entry)?;
 
         let partition = cx.env.cluster.ring.partition(key.token());
         for stream in &self.streams {

@@ -1,6 +1,6 @@
 //! Chooses the homes that a listing reads, from what it has experienced of each.
 
-use alloc::collections::BTreeMap;
+use alloc::collections::{BTreeMap, BTreeSet};
 use alloc::vec;
 use alloc::vec::Vec;
 
@@ -25,6 +25,8 @@ pub(super) struct Homes {
     pub n: u8,
     /// The smallest number of homes that a key has. In a list of buckets, it can be lower than `n`.
     lowest_n: u8,
+    /// In a list of buckets, the names of those with fewer than `n` homes.
+    with_few_homes: BTreeSet<Vec<u8>>,
     /// The smallest number of homes with which a key may have been written.
     fewest: u8,
     /// The number of homes that overlap every write.
@@ -85,6 +87,7 @@ impl Homes {
         let n = props.n.min(cluster.homes_per_get());
         let mut lowest_n = n;
         let mut fewest = n;
+        let mut with_few_homes = BTreeSet::new();
         for bucket in &buckets {
             let own_n = cluster
                 .effective_props_of(bucket, &defaults)
@@ -92,6 +95,9 @@ impl Homes {
                 .min(cluster.homes_per_get());
             lowest_n = lowest_n.min(own_n);
             fewest = fewest.min(*cluster.home_counts_of_bucket(bucket, own_n).start());
+            if own_n < n {
+                with_few_homes.insert(bucket.name.clone());
+            }
         }
 
         let majority = n / 2 + 1;
@@ -106,6 +112,7 @@ impl Homes {
         Self {
             n,
             lowest_n,
+            with_few_homes,
             fewest,
             quorum: r.max(pr).clamp(majority, n).into(),
             pr: pr.max(1).into(),
@@ -118,6 +125,11 @@ impl Homes {
 
     pub fn majority(&self) -> usize {
         usize::from(self.n / 2 + 1)
+    }
+
+    /// Returns whether this is a list of buckets, in which `bucket` has fewer homes than its type.
+    pub fn are_fewer_for(&self, bucket: &[u8]) -> bool {
+        self.with_few_homes.contains(bucket)
     }
 
     /// Returns whether the listing must fail instead of being partial.

@@ -92,13 +92,17 @@ impl Reader {
             }
 
             if let Some((bucket, keys)) = &mut self.probe {
-                if keys.next(cx, 1, gets)?.is_some() {
+                let has_key = keys.next(cx, 1, gets)?.is_some();
+                if has_key {
                     self.queue.push_back((bucket.clone(), None));
                 } else if !keys.is_done() {
                     return Ok(None);
                 }
                 keys.close(cx);
-                self.cover.uncovered = self.cover.uncovered.or(keys.cover.uncovered);
+                // A majority of two homes is both, so a key that one of them has is not deleted.
+                if !has_key || keys.cover.homes.n > 2 {
+                    self.cover.uncovered = self.cover.uncovered.or(keys.cover.uncovered);
+                }
                 // Probes run one at a time, so each takes as long as many gets.
                 for &node in keys.cover.homes.mistakes.keys() {
                     self.must_reassign |= self.cover.homes.add_mistakes(node, MISTAKES_MAX);
