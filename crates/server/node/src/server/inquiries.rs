@@ -17,11 +17,20 @@ impl Server {
             .members
             .iter()
             .map(|(node, member)| (*node, member.contact.value.name.clone()));
+        // Only the configuration has the name of a founding member that has never been in contact.
+        let or_configured = |(node, name): (_, String)| {
+            let name = if name.is_empty() {
+                self.peers.name(node)
+            } else {
+                name
+            };
+            (node, name)
+        };
         let joining = cluster.remaining_nodes().filter(|node| !cluster.is_active(*node));
 
         Directory {
             me: status.node(),
-            names: names.filter(|(_, name)| !name.is_empty()).collect(),
+            names: names.map(or_configured).collect(),
             members: cluster
                 .active()
                 .map(|node| (node, self.peers.get(node)))
