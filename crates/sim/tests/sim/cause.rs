@@ -404,6 +404,17 @@ fn two_writes_with_one_dot_are_not_blamed_on_clocks() {
 }
 
 #[test]
+#[ignore = "second tier: slow"]
+fn a_write_that_was_deleted_is_lost_because_an_older_one_is_back() {
+    let (mut report, recording) = planted("reap-with-home-down").run_recorded(0);
+    let violations = &mut report.judgement.violations;
+    violations.retain(|violation| violation.kind != ViolationKind::Returned);
+
+    let cause = Cause::of_recording(&report, &recording).unwrap().to_string();
+    assert!(cause.contains(" back, which w"), "{cause}");
+}
+
+#[test]
 fn a_passing_run_has_no_cause() {
     let scenario = Scenario {
         flaw: None,

@@ -24,10 +24,13 @@ pub fn quote(trail: &Trail, cause: &mut Cause) {
         .take(room)
         .collect();
 
-    let subject = key
-        .or(node.map(|node| node.to_string()))
-        .unwrap_or_else(|| "the nodes".into());
-    let mut opening = format!("The last events of {subject}, which may be unrelated: at");
+    // The trail has all events of its key, but omits most others.
+    let subject = match (key, node) {
+        (Some(key), _) => format!("events of {key}"),
+        (None, Some(node)) => format!("notable events of {node}"),
+        (None, None) => "notable events of the nodes".into(),
+    };
+    let mut opening = format!("The last {subject}, which may be unrelated: at");
     for event in events.iter().rev() {
         cause.tell(
             event,

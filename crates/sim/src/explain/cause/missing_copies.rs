@@ -2,7 +2,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use cartwheel_check::{Violation, ViolationKind};
+use cartwheel_check::{Violation, ViolationKind, WriteId};
 use cartwheel_core::version::Value;
 
 use super::custody::{Custody, Subject, clauses};
@@ -90,7 +90,37 @@ pub fn fate<'a>(trail: &'a Trail, subject: &Subject<'a>, end: &'a Event, cause: 
 
     let removals = describe_removals(trail, subject, &copies, cause);
     cause.tell(last, removals);
+    if last.is_reaping() {
+        tell_return(trail, subject, last, cause);
+    }
     why_no_more_copies(trail, subject, &copies, last, cause)
+}
+
+/// Says which write came back after `reaping`, although the subject had replaced it. Otherwise, a write that was
+/// deleted would not count as lost.
+fn tell_return(trail: &Trail, subject: &Subject<'_>, reaping: &Event, cause: &mut Cause) -> Option<()> {
+    let written = subject.coordination.state()?;
+    let was_replaced = |write: WriteId| {
+        !written.has(write) && Subject::of_write(trail, write).is_some_and(|older| older.is_in(written))
+    };
+
+    for event in trail.after(reaping) {
+        let Some((_, change)) = event.store() else {
+            continue;
+        };
+        let mut writes = change.after.versions().map(|(write, _)| write);
+        if let Some(write) = writes.find(|write| !change.before.has(*write) && was_replaced(*write)) {
+            let node = event.lane;
+            let name = &subject.name;
+            let at = event.at();
+            cause.tell(
+                event,
+                format!("At {at}, {node} got {write} back, which {name} had replaced"),
+            );
+            return Some(());
+        }
+    }
+    None
 }
 
 fn describe_holders(trail: &Trail, subject: &Subject<'_>, holders: &[Lane], end: &Event) -> String {

@@ -1,10 +1,10 @@
 //! Runs that send their messages over the link layer of real nodes, with small limits and values that are
 //! large relative to them.
 
+use super::load::must_raise_n_in_time;
 use super::shapes::write_busily;
 use super::small_limits::is_light;
 use super::{large_values, pick};
-use crate::scenario::faults::Fault;
 use crate::scenario::file::Scenario;
 use crate::scenario::{DiskSpec, FurtherNetworkKeys, KindSpec, NetworkSpec, Probability, Span, TypeSpec};
 use crate::streams::Stream;
@@ -14,7 +14,10 @@ const REQUEST_BYTES: u64 = 100;
 
 /// For one in seven of the light scenarios with few clients, sends messages over connections.
 pub(super) fn draw(stream: &mut Stream, scenario: &mut Scenario) {
-    if stream.below(7) > 0 || !is_light(scenario) || scenario.workload.clients > 8 {
+    let is_padded = scenario.further.workload.value_bytes.is_some();
+    let is_hurried = must_raise_n_in_time(scenario);
+    let is_suitable = is_light(scenario) && scenario.workload.clients <= 8 && !(is_padded && is_hurried);
+    if stream.below(7) > 0 || !is_suitable {
         return;
     }
 
@@ -28,20 +31,13 @@ pub(super) fn draw(stream: &mut Stream, scenario: &mut Scenario) {
 
     use_streams(&mut scenario.network);
     scenario.network.bandwidth_kib = scenario.network.bandwidth_kib.max(100);
-    draw_padding(stream, scenario);
+    if !is_padded && !is_hurried {
+        draw_padding(stream, scenario);
+    }
 }
 
-/// Enlarges plain values and the elements of sets and maps, unless they are padded already.
+/// Enlarges plain values and the elements of sets and maps.
 fn draw_padding(stream: &mut Stream, scenario: &mut Scenario) {
-    // A rollback is survivable only after N has been raised, which a saturated link would delay.
-    let faults = &scenario.fault;
-    let raises_n = faults.iter().any(|fault| matches!(fault, Fault::RaiseN { .. }));
-    let rolls_back = faults.iter().any(|fault| matches!(fault, Fault::RollBack { .. }));
-    let is_padded = scenario.further.workload.value_bytes.is_some();
-    if (raises_n && rolls_back) || is_padded {
-        return;
-    }
-
     match scenario.workload.kind {
         KindSpec::DataTypes {
             of: TypeSpec::Set | TypeSpec::Map,

@@ -49,12 +49,11 @@ pub(super) fn draw(stream: &mut Stream, scenario: &mut Scenario) {
     }
 }
 
-/// Returns whether a rollback at a fixed time would destroy the only copy of a write, should a slow disk or a
-/// long timeout delay the raise of N.
+/// Returns whether a rollback at a fixed time could destroy all copies of a write, should a slow disk, a saturated
+/// link or a long timeout delay the raise of N.
 pub(super) fn must_raise_n_in_time(scenario: &Scenario) -> bool {
     let faults = &scenario.fault;
-    scenario.cluster.n == 1
-        && faults.iter().any(|fault| matches!(fault, Fault::RaiseN { .. }))
+    faults.iter().any(|fault| matches!(fault, Fault::RaiseN { .. }))
         && faults.iter().any(|fault| matches!(fault, Fault::RollBack { .. }))
 }
 
