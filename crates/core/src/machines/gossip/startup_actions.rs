@@ -33,11 +33,6 @@ impl Gossip {
         if has_remains || cx.startup.is_store_damaged() {
             self.set_lost(cx, true);
         }
-
-        // After a crash, a disk with writes but no cluster state would count as damaged.
-        if cx.env.boot.cluster.is_none() {
-            self.save(cx);
-        }
     }
 
     /// Continues with the stale disk, if that is the verdict. The node's "not found" does not count until it
