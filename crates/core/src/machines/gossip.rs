@@ -101,19 +101,6 @@ struct SavedState {
     revision: u64,
 }
 
-impl SavedState {
-    fn of(cx: &Cx, revision: u64) -> Self {
-        Self {
-            digest: cx.env.cluster_digest,
-            ring: cx.env.cluster.ring.version(),
-            fence: cx.env.cluster.fence,
-            reaping_fence: cx.env.cluster.reaping_fence(),
-            rescue_notes: cx.startup.notes_to_save(),
-            revision,
-        }
-    }
-}
-
 /// The work in progress that can delay a change in this node's membership.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) struct WorkInProgress {
@@ -152,7 +139,7 @@ impl Gossip {
 
     pub fn start(&mut self, cx: &mut Cx) {
         if cx.env.boot.cluster.is_some() {
-            self.saved = SavedState::of(cx, self.revision);
+            self.saved = self.state_to_save(cx);
             cx.startup.expect_all_members(cx.env);
             let is_lost = cx.env.cluster.is_lost(cx.me());
             cx.env.needs_recovery = is_lost && !cx.has(Flaw::RecoveryForgottenByRestart);
@@ -355,7 +342,7 @@ impl Gossip {
 
     /// Answers an operator's call once the changed state is on disk.
     pub fn answer_when_saved(&mut self, cx: &mut Cx, call: CallId, plan: Option<Plan>) {
-        if self.saved == SavedState::of(cx, self.revision) {
+        if self.saved == self.state_to_save(cx) {
             admin_reply(cx, call, Ok(plan));
             return;
         }
@@ -608,6 +595,17 @@ impl Gossip {
         }
     }
 
+    fn state_to_save(&self, cx: &Cx) -> SavedState {
+        SavedState {
+            digest: cx.env.cluster_digest,
+            ring: cx.env.cluster.ring.version(),
+            fence: cx.startup.fence_to_save(cx.env, self.saved.fence),
+            reaping_fence: cx.env.cluster.reaping_fence(),
+            rescue_notes: cx.startup.notes_to_save(),
+            revision: self.revision,
+        }
+    }
+
     /// Saves the state, unless it is already on disk.
     ///
     /// On a new disk, the node saves nothing until it has heard from the cluster. Otherwise the next start
@@ -617,10 +615,13 @@ impl Gossip {
             return;
         }
 
-        let state = SavedState::of(cx, self.revision);
+        let state = self.state_to_save(cx);
         if self.saving.is_none() && state != self.saved && cx.storage_has_room() {
-            let cluster =
+            let mut cluster =
                 Arc::clone(&cx.env.cluster).with_rescue_notes(&state.rescue_notes, cx.env.boot.store);
+            if state.fence < cluster.fence {
+                Arc::make_mut(&mut cluster).fence = state.fence;
+            }
             self.saving = Some(state);
             cx.storage(StorageOp::SaveCluster { cluster }, Waiter::ClusterSaved);
         }
