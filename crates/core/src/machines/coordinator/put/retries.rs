@@ -85,8 +85,9 @@ impl Puts {
 
         // A put that has failed for all of its callers no longer tries to meet W.
         let has_given_up = put.callers.is_empty() && !cx.has(Flaw::PutKeepsOldRing);
+        let would_time_out = put.pauses_until(waiting.expires_at);
         put.add_caller(cx, op, waiting);
-        if has_given_up {
+        if has_given_up || would_time_out {
             self.restart(cx, op, &[]);
         } else {
             self.restart_if_outdated(cx, op);

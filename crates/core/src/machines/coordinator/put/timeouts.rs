@@ -136,6 +136,11 @@ impl Puts {
 }
 
 impl Put {
+    /// Returns whether no link has reported the state as in transit, and it will not be sent again before `deadline`.
+    pub(super) fn pauses_until(&self, deadline: Instant) -> bool {
+        self.in_transit_at.is_empty() && self.resend.due_at >= deadline
+    }
+
     /// Arms the timer for `at`, or for a caller's deadline if that is earlier.
     pub fn rearm(&mut self, cx: &mut Cx, op: OpId, at: Instant) {
         cx.disarm(self.timer_at, Timer::Put(op));
