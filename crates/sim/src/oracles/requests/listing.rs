@@ -243,6 +243,7 @@ impl ListingOracle {
 
         let may_ask_others = running.is_replanned || snapshot.at_ns - running.began_ns >= self.patience_ns;
         running.allow_for_expiry(expiry, findings);
+        running.allow_for_stopped_homes(snapshot, findings);
         if may_ask_others && !running.required_of_first_homes.is_empty() {
             findings.skip(Skip::Unreachable);
             running.required_of_first_homes.clear();
@@ -373,6 +374,18 @@ impl ActiveListing {
             self.required.remove(key);
             self.required_of_first_homes.remove(key);
             self.majority.present.remove(key);
+        }
+    }
+
+    /// Stops requiring keys of a first home that has not been running throughout.
+    fn allow_for_stopped_homes(&mut self, snapshot: &ClusterSnapshot<'_>, findings: &mut Findings) {
+        let has_run = |home: &NodeId| {
+            let up_since = snapshot.process(*home).up_since(snapshot.at_ns);
+            up_since.is_some_and(|since_ns| since_ns <= self.began_ns)
+        };
+        let has_stopped = |key: &Key| !snapshot.first_homes(key, 1).iter().all(has_run);
+        for _ in self.required_of_first_homes.extract_if(.., has_stopped) {
+            findings.skip(Skip::Unreachable);
         }
     }
 
@@ -654,19 +667,14 @@ mod tests {
     use crate::oracles::test_history::{TestHistory, key};
     use crate::run::{Observers, Simulator};
 
-    #[test]
-    fn a_suspicion_excuses_only_the_keys_of_that_first_home_at_that_coordinator() {
-        let history = TestHistory::new(3);
-        let snapshot = history.snapshot(0);
-        let first = snapshot.first_homes(&key(), 1)[0];
-        let other = NodeId(first.0 % 3 + 1);
-        let listing = ActiveListing {
+    fn listing_that_needs_a_first_home(began_ns: u64) -> ActiveListing {
+        ActiveListing {
             query: Query::Buckets {
                 bucket_type: "default".into(),
             },
             after: None,
             limit: None,
-            began_ns: 0,
+            began_ns,
             required: BTreeSet::new(),
             required_of_first_homes: [key()].into(),
             majority: Majority::default(),
@@ -675,7 +683,37 @@ mod tests {
             hidden: BTreeSet::new(),
             states: None,
             returned: Vec::new(),
+        }
+    }
+
+    #[test]
+    fn a_stop_excuses_only_the_keys_of_that_first_home_in_the_listings_of_that_time() {
+        let excused = |node: u64, began_ns| {
+            let text = format!(
+                "duration = '300ms'\ncluster.nodes = 3\nworkload.registers = {{ keys = 1, clients = 1, rate = 100 }}
+                [[fault]]\nrestart = {{ at = '100ms', lasts = '50ms', node = {node} }}"
+            );
+            let scenario = Scenario::parse("test", &text).unwrap();
+            let mut simulator = Simulator::new(&scenario, 1, Observers::default());
+            simulator.run();
+
+            let mut listing = listing_that_needs_a_first_home(began_ns);
+            simulator
+                .inform(|_, snapshot| listing.allow_for_stopped_homes(snapshot, &mut Findings::default()));
+            listing.required_of_first_homes.is_empty()
         };
+
+        assert_eq!((1..=3).filter(|node| excused(*node, 120_000_000)).count(), 1);
+        assert_eq!((1..=3).filter(|node| excused(*node, 200_000_000)).count(), 0);
+    }
+
+    #[test]
+    fn a_suspicion_excuses_only_the_keys_of_that_first_home_at_that_coordinator() {
+        let history = TestHistory::new(3);
+        let snapshot = history.snapshot(0);
+        let first = snapshot.first_homes(&key(), 1)[0];
+        let other = NodeId(first.0 % 3 + 1);
+        let listing = listing_that_needs_a_first_home(0);
         let call = (NodeId(9), CallId(1));
         let mut oracle = ListingOracle {
             running: [(call, listing)].into(),
