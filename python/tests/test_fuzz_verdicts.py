@@ -135,7 +135,7 @@ def test_why_blames_no_key_whose_siblings_are_all_there(why):
         v.client.update_json("counts", "k", lambda siblings: max(siblings, default=0) + 1)
 
     def check(self, v):
-        assert len(read(v, "items")) == max(v.client.get("counts", "k").json_values)
+        assert len(read(v, "items")) == max(v.client.get("counts", "k").json_values, default=0)
 
     text = why(app_of(go, check=check))
     assert "counts/k" in text and "items/k" not in text

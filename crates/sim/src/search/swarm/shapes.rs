@@ -161,7 +161,7 @@ pub(super) fn keep_harmless_faults(scenario: &mut Scenario) {
         late_link,
         drop_acks,
         ..
-    } = scenario.nemesis.unwrap_or_default();
+    } = *ensure_nemesis(scenario);
     let crash = crash.max(1);
     scenario.nemesis = Some(NemesisSpec {
         every,
