@@ -74,6 +74,16 @@ fn any_scenario_has_the_same_digest_after_it_was_written_and_read() {
         drawn.duration = end;
         drawn.fault.retain(|fault| fault.at() < end);
         drawn.visit.retain(|visit| visit.at < end);
+        drawn
+            .further
+            .disk
+            .slow
+            .take_if(|disks| disks.iter().any(|disk| disk.at > end));
+        drawn
+            .further
+            .workload
+            .rate_changes
+            .take_if(|changes| changes.iter().any(|change| change.at > end));
         drawn.further.cluster.fallbacks_fill_reads = fills_reads;
         drawn.further.cluster.storage_wait_max = wait_ms.map(|ms| Span::from_ms(ms.into()));
         let (report, explicit) = drawn.run_and_spell_out(seed);
@@ -86,6 +96,8 @@ fn any_scenario_has_the_same_digest_after_it_was_written_and_read() {
 
         // Few clusters converge so quickly, so there is usually a failure to shrink.
         drawn.settle = Span::from_us(1);
+        // A file's times to live must end while it settles.
+        drawn.expiry = None;
         let steps = Cell::new(0);
         let Some(shrunk) = drawn.shrink_failure(seed, &|| steps.replace(steps.get() + 1) < 8) else {
             return;
