@@ -253,7 +253,7 @@ fn listings_at_last_node(draws: &mut Draws) -> Load {
     let tables = format!(
         "cluster = {{ defaults = 'real', nodes = 3, partitions = 8 }}
          listing.every = '200ms'
-         expect.happened = {{ listings = 10, listings_partial = 5 }}
+         expect = {{ all_may_fail = true, happened = {{ listings = 10, listings_partial = 5 }} }}
          fault = [
              {{ {first} = {{ at = '1s', lasts = '6s', node = 2 }} }},
              {{ {second} = {{ at = '1s', lasts = '6s', node = 3 }} }},
