@@ -151,7 +151,7 @@ impl Oracle {
                 self.on_left(snapshot, node);
             }
             Output::Event(Event::Suspected { node: peer }) => {
-                self.listing.on_suspicion(snapshot, node, *peer, findings);
+                self.listing.on_suspicion(node, *peer);
             }
             Output::Event(Event::OldCopy { .. } | Event::PartitionRecovered { .. }) => {
                 self.old_copies.on_noticed(node);

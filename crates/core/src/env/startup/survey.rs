@@ -389,13 +389,17 @@ impl Startup {
         self.is_known_to_majority || env.boot.cluster.is_none()
     }
 
+    /// Returns whether the disk is new, or a majority of the earlier or of the current members has accepted it.
+    pub(super) fn is_trusted_or_confirmed(&self, env: &Env) -> bool {
+        self.trusts_disk(env) || self.is_confirmed(env)
+    }
+
     /// Returns the fence to save, if `saved` is the last one that this boot has saved.
     ///
     /// A low fence is what gives a stale disk away. A higher one may have come with a late message, which knows
     /// nothing of the reaping that followed. So it stays off the disk until a majority has accepted that.
     pub fn fence_to_save(&self, env: &Env, saved: u64) -> u64 {
-        let is_settled =
-            self.trusts_disk(env) || self.is_confirmed(env) || self.data == LocalData::KeptDespiteRisk;
+        let is_settled = self.is_trusted_or_confirmed(env) || self.data == LocalData::KeptDespiteRisk;
         match &env.boot.cluster {
             Some(at_start) if !is_settled => saved.max(at_start.fence),
             _ => env.cluster.fence,

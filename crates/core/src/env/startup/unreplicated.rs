@@ -67,8 +67,7 @@ impl Startup {
     }
 
     pub fn disk_confirmed_by(&self, env: &Env) -> ConfirmedBy {
-        let has_majority = self.trusts_disk(env) || self.is_confirmed(env);
-        if !self.is_serving() || !has_majority {
+        if !self.is_serving() || !self.is_trusted_or_confirmed(env) {
             ConfirmedBy::Minority
         } else if self.unreplicated.unheard.is_empty() {
             ConfirmedBy::All

@@ -100,7 +100,7 @@ pub enum Event {
     /// The write of this call has had no effect, even if the kind of its error leaves that open. The reply is
     /// the next output.
     NotApplied { call: CallId },
-    /// This listing has had to do without a majority of some partition's homes. Its next part is the next
-    /// output.
+    /// This listing has had to do without a majority of some partition's homes, or of those from before a raise
+    /// of `n_val`. Its next part is the next output.
     ListingPartial { call: CallId },
 }

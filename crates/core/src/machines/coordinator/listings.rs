@@ -201,12 +201,16 @@ impl Listings {
 
         let is_last = listing.entries_left == 0 || listing.reader.is_done();
         if is_last || listing.is_part_full() {
-            if let Some(partition) = listing.reader.cover.uncovered {
-                if listing.reader.cover.homes.demands_majority() {
-                    return self.end(cx, call, ListingError::Uncovered { partition });
-                }
+            let cover = &listing.reader.cover;
+            if let Some(partition) = cover.uncovered
+                && cover.homes.demands_majority()
+            {
+                return self.end(cx, call, ListingError::Uncovered { partition });
+            }
+            if cover.uncovered.is_some() || cover.lacks_former_homes {
                 cx.event(Event::ListingPartial { call });
             }
+
             let entries = core::mem::take(&mut listing.part);
             listing.part_bytes = 0;
             listing.is_part_requested = false;

@@ -130,6 +130,24 @@ fn a_list_of_buckets_is_partial_while_the_only_home_of_some_keys_is_down() {
 }
 
 #[test]
+fn after_a_bucket_gets_more_homes_a_listing_without_a_first_home_is_partial_but_does_not_fail() {
+    let mut cluster = TestCluster::new(5);
+    cluster.is_delayed = |_, _, message| matches!(message, Message::AntiEntropy(_));
+    set_n_val(&mut cluster, "carts", 1);
+    fill(&mut cluster, 40);
+    set_n_val(&mut cluster, "carts", 3);
+    stop(&mut cluster, &[2], 1);
+
+    let call = cluster.list_with_pr(1, keys_of("carts"), Quorum::Majority);
+    let (keys, is_partial) = outcome(&mut cluster, 1, call).unwrap();
+    assert!(keys.len() < even_names(40).len(), "{keys:?}");
+    assert!(is_partial);
+
+    let call = cluster.list(1, keys_of("orders"));
+    assert!(matches!(outcome(&mut cluster, 1, call), Ok((_, false))));
+}
+
+#[test]
 fn a_bucket_with_one_home_is_listed_while_a_node_without_its_key_is_down() {
     let mut cluster = TestCluster::new(5);
     set_n_val(&mut cluster, "carts", 1);

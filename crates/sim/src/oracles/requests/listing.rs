@@ -4,8 +4,8 @@
 //!
 //! Unless it is marked as partial, it also reflects every write and delete that a [majority](majority) of the
 //! homes held. After a bucket gains homes, its old keys may exist only on their first homes, and the listing
-//! must contain them if it could ask those homes. It need not contain a key that another disk knows to be
-//! deleted.
+//! must contain them, unless it could not ask those homes and is marked as partial. It need not contain a key
+//! that another disk knows to be deleted.
 //!
 //! If a fault silently removed keys from a disk, the oracle stops requiring them. A home that is recovering a
 //! lost disk counts as holding what the other homes held at the time of the loss.
@@ -69,10 +69,13 @@ struct ActiveListing {
     began_ns: u64,
     /// The keys that the listing must contain, because all their homes have held them since it started.
     required: BTreeSet<Key>,
-    /// The keys that the listing must also contain if it asks all first homes. Their buckets may have gained
-    /// homes, and their first homes have held them since the listing started.
+    /// The keys that the listing must also contain because their buckets may have gained homes, and their first
+    /// homes have held them since the listing started.
     required_of_first_homes: BTreeSet<Key>,
+    /// The nodes that the coordinator has had a reason not to ask.
+    avoided: BTreeSet<NodeId>,
     majority: Majority,
+    is_partial: bool,
     /// Whether a home has refused a page, or the ring has changed, so that other homes may be asked.
     is_replanned: bool,
     /// The keys that the listing may contain, because at least one disk has held them since it started.
@@ -194,11 +197,13 @@ impl ListingOracle {
             limit: listing.limit,
             began_ns: snapshot.at_ns,
             required: required.cloned().collect(),
-            required_of_first_homes: keys_of_first_homes(snapshot, node, &undeleted, &durable, findings),
+            required_of_first_homes: keys_of_first_homes(snapshot, node, &undeleted, &durable),
+            avoided: avoided_by(snapshot, node),
             majority: Majority::of(snapshot, node, &permitted, &durable, findings),
             hidden: hidden.cloned().collect(),
             states: needs_states.then(|| states_of(snapshot, &permitted)),
             permitted,
+            is_partial: false,
             is_replanned: false,
             returned: Vec::new(),
         }
@@ -241,13 +246,8 @@ impl ListingOracle {
             return;
         }
 
-        let may_ask_others = running.is_replanned || snapshot.at_ns - running.began_ns >= self.patience_ns;
         running.allow_for_expiry(expiry, findings);
-        running.allow_for_stopped_homes(snapshot, findings);
-        if may_ask_others && !running.required_of_first_homes.is_empty() {
-            findings.skip(Skip::Unreachable);
-            running.required_of_first_homes.clear();
-        }
+        running.allow_for_unasked_homes(snapshot, self.patience_ns, findings);
 
         findings.count(Promise::ListingTruth, 1);
         let terms = running.terms(self.application_indexer.unwrap_or(indexer), expiry, findings);
@@ -259,6 +259,7 @@ impl ListingOracle {
 
     pub fn on_partial(&mut self, node: NodeId, call: CallId, findings: &mut Findings) {
         if let Some(running) = self.running.get_mut(&(node, call)) {
+            running.is_partial = true;
             running.majority = Majority::default();
             findings.skip(Skip::Unreachable);
         }
@@ -340,18 +341,9 @@ impl ListingOracle {
     }
 
     /// Called when `node` starts to suspect `peer`. Its listings may then avoid that peer.
-    pub fn on_suspicion(
-        &mut self,
-        snapshot: &ClusterSnapshot<'_>,
-        node: NodeId,
-        peer: NodeId,
-        findings: &mut Findings,
-    ) {
-        let is_avoided = |key: &Key| snapshot.first_homes(key, 1).contains(&peer);
+    pub fn on_suspicion(&mut self, node: NodeId, peer: NodeId) {
         for running in self.running_at(node) {
-            for _ in running.required_of_first_homes.extract_if(.., is_avoided) {
-                findings.skip(Skip::Unreachable);
-            }
+            running.avoided.insert(peer);
         }
     }
 
@@ -377,14 +369,24 @@ impl ActiveListing {
         }
     }
 
-    /// Stops requiring keys of a first home that has not been running throughout.
-    fn allow_for_stopped_homes(&mut self, snapshot: &ClusterSnapshot<'_>, findings: &mut Findings) {
-        let has_run = |home: &NodeId| {
+    /// Stops requiring the keys of first homes that a partial listing may have been unable to ask.
+    fn allow_for_unasked_homes(
+        &mut self,
+        snapshot: &ClusterSnapshot<'_>,
+        patience_ns: u64,
+        findings: &mut Findings,
+    ) {
+        if !self.is_partial {
+            return;
+        }
+
+        let may_ask_others = self.is_replanned || snapshot.at_ns - self.began_ns >= patience_ns;
+        let could_ask = |home: &NodeId| {
             let up_since = snapshot.process(*home).up_since(snapshot.at_ns);
-            up_since.is_some_and(|since_ns| since_ns <= self.began_ns)
+            !self.avoided.contains(home) && up_since.is_some_and(|since_ns| since_ns <= self.began_ns)
         };
-        let has_stopped = |key: &Key| !snapshot.first_homes(key, 1).iter().all(has_run);
-        for _ in self.required_of_first_homes.extract_if(.., has_stopped) {
+        let is_excused = |key: &Key| may_ask_others || !snapshot.first_homes(key, 1).iter().all(could_ask);
+        if self.required_of_first_homes.extract_if(.., is_excused).count() > 0 {
             findings.skip(Skip::Unreachable);
         }
     }
@@ -582,23 +584,32 @@ fn found_keys(snapshot: &ClusterSnapshot<'_>, query: &Query) -> BTreeSet<Key> {
     keys.into_iter().cloned().collect()
 }
 
-/// Returns the keys that a listing at `node` must get from their first homes, omitting those whose first home
-/// `node` cannot ask.
+/// Returns the nodes that a new listing at `node` cannot ask.
+fn avoided_by(snapshot: &ClusterSnapshot<'_>, node: NodeId) -> BTreeSet<NodeId> {
+    let Some(status) = snapshot.status(node) else {
+        return BTreeSet::new();
+    };
+
+    let mut avoided = BTreeSet::from_iter(status.suspected());
+    let cluster = status.cluster();
+    avoided.extend(cluster.members.keys().filter(|member| cluster.is_gone(**member)));
+    if status.recovering() > 0 {
+        avoided.insert(node);
+    }
+    avoided
+}
+
+/// Returns the keys that a listing at `node` must get from their first homes.
 fn keys_of_first_homes(
     snapshot: &ClusterSnapshot<'_>,
     node: NodeId,
     keys: &BTreeSet<Key>,
     durable: &DurableKeys<'_>,
-    findings: &mut Findings,
 ) -> BTreeSet<Key> {
     let Some(status) = snapshot.status(node) else {
         return BTreeSet::new();
     };
     let cluster = status.cluster();
-    let suspected = status.suspected();
-    let is_avoided = |home: &NodeId| {
-        suspected.contains(home) || cluster.is_gone(*home) || (*home == node && status.recovering() > 0)
-    };
 
     let mut required = BTreeSet::new();
     for key in keys {
@@ -612,13 +623,7 @@ fn keys_of_first_homes(
             continue;
         }
         let homes = snapshot.first_homes(key, 1);
-        if !homes.iter().all(|home| durable.contains(*home, key)) {
-            continue;
-        }
-
-        if homes.iter().any(is_avoided) {
-            findings.skip(Skip::Unreachable);
-        } else {
+        if homes.iter().all(|home| durable.contains(*home, key)) {
             required.insert(key.clone());
         }
     }
@@ -664,7 +669,7 @@ fn matches_query(query: &Query, key: &Key) -> bool {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::oracles::test_history::{TestHistory, key};
+    use crate::oracles::test_history::key;
     use crate::run::{Observers, Simulator};
 
     fn listing_that_needs_a_first_home(began_ns: u64) -> ActiveListing {
@@ -677,6 +682,8 @@ mod tests {
             began_ns,
             required: BTreeSet::new(),
             required_of_first_homes: [key()].into(),
+            avoided: BTreeSet::new(),
+            is_partial: true,
             majority: Majority::default(),
             is_replanned: false,
             permitted: BTreeSet::new(),
@@ -686,22 +693,26 @@ mod tests {
         }
     }
 
+    /// Returns whether `listing` need not contain its key, if `node` was down from 100 to 150 ms.
+    fn is_excused_after_restart(node: u64, mut listing: ActiveListing) -> bool {
+        let text = format!(
+            "duration = '300ms'\ncluster.nodes = 3\nworkload.registers = {{ keys = 1, clients = 1, rate = 100 }}
+            [[fault]]\nrestart = {{ at = '100ms', lasts = '50ms', node = {node} }}"
+        );
+        let scenario = Scenario::parse("test", &text).unwrap();
+        let mut simulator = Simulator::new(&scenario, 1, Observers::default());
+        simulator.run();
+
+        simulator.inform(|_, snapshot| {
+            listing.allow_for_unasked_homes(snapshot, u64::MAX, &mut Findings::default());
+        });
+        listing.required_of_first_homes.is_empty()
+    }
+
     #[test]
     fn a_stop_excuses_only_the_keys_of_that_first_home_in_the_listings_of_that_time() {
-        let excused = |node: u64, began_ns| {
-            let text = format!(
-                "duration = '300ms'\ncluster.nodes = 3\nworkload.registers = {{ keys = 1, clients = 1, rate = 100 }}
-                [[fault]]\nrestart = {{ at = '100ms', lasts = '50ms', node = {node} }}"
-            );
-            let scenario = Scenario::parse("test", &text).unwrap();
-            let mut simulator = Simulator::new(&scenario, 1, Observers::default());
-            simulator.run();
-
-            let mut listing = listing_that_needs_a_first_home(began_ns);
-            simulator
-                .inform(|_, snapshot| listing.allow_for_stopped_homes(snapshot, &mut Findings::default()));
-            listing.required_of_first_homes.is_empty()
-        };
+        let excused =
+            |node, began_ns| is_excused_after_restart(node, listing_that_needs_a_first_home(began_ns));
 
         assert_eq!((1..=3).filter(|node| excused(*node, 120_000_000)).count(), 1);
         assert_eq!((1..=3).filter(|node| excused(*node, 200_000_000)).count(), 0);
@@ -709,23 +720,31 @@ mod tests {
 
     #[test]
     fn a_suspicion_excuses_only_the_keys_of_that_first_home_at_that_coordinator() {
-        let history = TestHistory::new(3);
-        let snapshot = history.snapshot(0);
-        let first = snapshot.first_homes(&key(), 1)[0];
-        let other = NodeId(first.0 % 3 + 1);
-        let listing = listing_that_needs_a_first_home(0);
         let call = (NodeId(9), CallId(1));
-        let mut oracle = ListingOracle {
-            running: [(call, listing)].into(),
-            ..ListingOracle::default()
+        let excused = |node, peer| {
+            let mut oracle = ListingOracle {
+                running: [(call, listing_that_needs_a_first_home(200_000_000))].into(),
+                ..ListingOracle::default()
+            };
+            oracle.on_suspicion(node, NodeId(peer));
+            is_excused_after_restart(1, oracle.running.remove(&call).unwrap())
         };
-        let mut is_required_after = |node, peer| {
-            oracle.on_suspicion(&snapshot, node, peer, &mut Findings::default());
-            oracle.running[&call].required_of_first_homes.contains(&key())
-        };
-        assert!(is_required_after(call.0, other));
-        assert!(is_required_after(other, first));
-        assert!(!is_required_after(call.0, first));
+
+        assert_eq!((1..=3).filter(|peer| excused(call.0, *peer)).count(), 1);
+        assert_eq!((1..=3).filter(|peer| excused(NodeId(1), *peer)).count(), 0);
+    }
+
+    #[test]
+    fn nothing_excuses_the_keys_of_first_homes_in_a_listing_without_the_mark() {
+        for node in 1..=3 {
+            let listing = ActiveListing {
+                avoided: [NodeId(node)].into(),
+                is_partial: false,
+                is_replanned: true,
+                ..listing_that_needs_a_first_home(120_000_000)
+            };
+            assert!(!is_excused_after_restart(node, listing));
+        }
     }
 
     #[test]
@@ -745,8 +764,7 @@ mod tests {
             simulator.inform(|_, snapshot| {
                 let keys = snapshot.disks().flat_map(|disk| disk.keys()).cloned().collect();
                 let durable = DurableKeys::of(snapshot);
-                required =
-                    keys_of_first_homes(snapshot, NodeId(1), &keys, &durable, &mut Findings::default());
+                required = keys_of_first_homes(snapshot, NodeId(1), &keys, &durable);
             });
             required.len()
         };
@@ -784,6 +802,8 @@ mod tests {
                 began_ns: 0,
                 required,
                 required_of_first_homes: BTreeSet::new(),
+                avoided: BTreeSet::new(),
+                is_partial: false,
                 majority: Majority {
                     present: [key()].into(),
                     ..Majority::default()

@@ -26,6 +26,10 @@ pub(super) struct Cover {
     pub streams: Vec<Stream>,
     /// A partition that has been read without a majority of its homes, which makes the listing partial.
     pub uncovered: Option<Partition>,
+    /// Whether keys from before a raise of `n_val` may be missing. That makes the listing partial, but `pr` does not
+    /// make it fail: no node knows when anti-entropy has copied all such keys, so the bucket could never again do
+    /// without one node.
+    pub lacks_former_homes: bool,
     /// The fewest and the most nodes that are read for one partition.
     readers: RangeInclusive<usize>,
     /// The last entry that was merged.
@@ -46,6 +50,7 @@ impl Cover {
             homes,
             streams: Vec::new(),
             uncovered: None,
+            lacks_former_homes: false,
             readers: 0..=0,
             last: after,
         };
@@ -254,6 +259,7 @@ impl Cover {
         if let Some(index) = choices.iter().position(|choice| choice.is_partial) {
             self.uncovered = Some(Partition(index as u32));
         }
+        self.lacks_former_homes |= choices.iter().any(|choice| choice.lacks_former_homes);
 
         let mut former = core::mem::take(&mut self.streams);
         for assignment in plan(choices, cx.me()) {

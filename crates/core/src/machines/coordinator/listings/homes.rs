@@ -222,6 +222,7 @@ impl Homes {
         let mut choice = Choice {
             count,
             is_partial: count < self.majority() || !overlaps(up_to(Rank::Late), homes, self.lowest_n),
+            lacks_former_homes: !overlaps(up_to(Rank::Late), homes, self.fewest),
             ..Choice::default()
         };
         for (rank, home) in ranked {

@@ -23,6 +23,8 @@ pub(super) struct Choice {
     pub count: usize,
     /// Whether a majority of some key's homes can have a write that none of these has.
     pub is_partial: bool,
+    /// Whether the same holds for the homes that a key may have had before its `n_val` was raised.
+    pub lacks_former_homes: bool,
     pub preferred: Vec<NodeId>,
     pub others: Vec<NodeId>,
 }
@@ -89,9 +91,9 @@ mod tests {
             let (preferred, others) = ring.read_homes(partition, 3).split_at(preferred);
             Choice {
                 count,
-                is_partial: false,
                 preferred: preferred.to_vec(),
                 others: others.to_vec(),
+                ..Choice::default()
             }
         };
         (0..64).map(Partition).map(choice).collect()
