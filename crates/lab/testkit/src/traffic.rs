@@ -197,9 +197,6 @@ impl Worker {
         };
         let query = format!("the query of {:.3?} (parity {parity:?})", asked - self.began);
         let listed = listed.map_err(|error| Symptom::FailedQuery.with(format!("{query} fails: {error}")))?;
-        if is_partial {
-            return Err(Symptom::WrongQuery.with(format!("{query} is marked as partial")));
-        }
 
         let listed = BTreeSet::from_iter(listed);
         for key in &self.keys {
@@ -212,6 +209,10 @@ impl Worker {
                 let verb = if is_due { "misses" } else { "lists" };
                 return Err(Symptom::WrongQuery.with(self.describe(key, &format!("{query} {verb} it"))));
             }
+        }
+
+        if is_partial {
+            return Err(Symptom::PartialQuery.with(format!("{query} is marked as partial")));
         }
         Ok(())
     }

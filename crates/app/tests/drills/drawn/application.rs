@@ -136,15 +136,15 @@ impl State {
                 continue;
             };
 
-            let is_query = matches!(problem.symptom, Symptom::FailedQuery | Symptom::WrongQuery);
-            let is_wrong = matches!(problem.symptom, Symptom::WrongAnswer | Symptom::WrongQuery);
+            let is_query = !matches!(problem.symptom, Symptom::FailedCall | Symptom::WrongAnswer);
+            let has_failed = matches!(problem.symptom, Symptom::FailedCall | Symptom::FailedQuery);
             let may_have_written = !is_query && !worker.is_read_only;
-            let lacks: &[Lack] = if is_wrong {
-                &[Lack::Majority]
-            } else {
-                &[Lack::Home, Lack::Quorum]
+            let lacks: &[Lack] = match problem.symptom {
+                Symptom::FailedCall | Symptom::FailedQuery => &[Lack::Home, Lack::Quorum],
+                Symptom::WrongAnswer | Symptom::WrongQuery => &[Lack::Majority],
+                Symptom::PartialQuery => &[Lack::Majority, Lack::FirstHome],
             };
-            let lost_two_nodes = !is_wrong && self.plan.restarts_twice_during(&(began..turn.visit.now()));
+            let lost_two_nodes = has_failed && self.plan.restarts_twice_during(&(began..turn.visit.now()));
             turn.findings().excused += u64::from(lost_two_nodes);
             if may_have_written || !(lost_two_nodes || turn.excuse(lacks, began)) {
                 turn.findings()

@@ -11,6 +11,8 @@ const RECONNECT_MS: u64 = 8_000;
 pub enum Lack {
     /// A majority of the key's homes. Quorums need not overlap, so a read may be stale.
     Majority,
+    /// The first home of a key whose `n_val` was raised. A query must be right, but may be marked as partial.
+    FirstHome,
     /// Any home that has the data. A read or query may fail.
     Home,
     /// W nodes. Any call may fail.
