@@ -36,11 +36,11 @@ pub enum Command {
     Delete(Connected<write::DeleteArgs>),
     /// List the keys in a bucket, in sorted order.
     ///
-    /// Exits with status 3 if the listing is partial, because most replicas of some keys are unavailable.
+    /// Exits with status 3 if the listing is partial, because too many replicas of some keys are unavailable.
     Keys(Connected<bucket::KeysArgs>),
     /// List, measure or delete buckets.
     ///
-    /// Exits with status 3 if the listing is partial, because most replicas of some keys are unavailable.
+    /// Exits with status 3 if the listing is partial, because too many replicas of some keys are unavailable.
     Bucket(Connected<bucket::Args>),
     /// Show a key on each of its replicas: versions, vector clocks, hints and differences.
     ///
