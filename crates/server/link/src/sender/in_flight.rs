@@ -20,6 +20,8 @@ pub(super) struct InFlight {
     /// The number of acknowledged frames.
     pub acknowledged: u64,
     acknowledged_bytes: u64,
+    /// When the last acknowledged frame was sent, or the first one after an idle period.
+    sending_since: Instant,
     /// The bytes that arrived per [`CHUNK_TIME`], while the last acknowledged frame was in flight.
     rate: u64,
 }
@@ -30,6 +32,8 @@ struct Frame {
     bytes: u64,
     /// The value of [`InFlight::acknowledged_bytes`] when the frame was sent.
     acknowledged_before: u64,
+    /// The value of [`InFlight::sending_since`] then.
+    sending_since: Instant,
 }
 
 impl InFlight {
@@ -39,6 +43,7 @@ impl InFlight {
             frames: VecDeque::new(),
             acknowledged: 0,
             acknowledged_bytes: 0,
+            sending_since: Instant::default(),
             rate: 0,
         }
     }
@@ -50,10 +55,14 @@ impl InFlight {
 
     /// Records a frame that the receiver will acknowledge. A probe has no bytes.
     pub fn on_sent(&mut self, now: Instant, bytes: u64) {
+        if self.frames.is_empty() {
+            self.sending_since = now;
+        }
         self.frames.push_back(Frame {
             sent_at: now,
             bytes,
             acknowledged_before: self.acknowledged_bytes,
+            sending_since: self.sending_since,
         });
     }
 
@@ -73,14 +82,43 @@ impl InFlight {
         let Frame {
             sent_at,
             acknowledged_before,
+            sending_since,
             ..
         } = self.frames[0];
         let round_trip = now.since(sent_at);
+        self.sending_since = self.frames[new - 1].sent_at;
         self.acknowledged = count;
         self.acknowledged_bytes += self.frames.drain(..new).map(|frame| frame.bytes).sum::<u64>();
 
+        // After a stall, the acknowledgements of all that was sent during it come at once. As in BBR, the rate is
+        // therefore no higher than the one at which those bytes were sent.
+        let interval = round_trip.max(self.sending_since.since(sending_since));
         let bytes = u128::from(self.acknowledged_bytes - acknowledged_before);
-        self.rate = (bytes * CHUNK_TIME.as_nanos() / round_trip.as_nanos().max(1)) as u64;
+        self.rate = (bytes * CHUNK_TIME.as_nanos() / interval.as_nanos().max(1)) as u64;
         Ok(round_trip)
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn the_acknowledgements_after_a_stall_do_not_make_the_path_look_fast() {
+        let at = |ms: u64| Instant::default() + Duration::from_millis(ms);
+        let mut in_flight = InFlight::new(64);
+        for ms in 0..600 {
+            in_flight.on_sent(at(ms), 500);
+        }
+
+        in_flight.on_ack(at(600), 1).unwrap();
+        in_flight.on_sent(at(600), 500);
+        in_flight.on_ack(at(601), 600).unwrap();
+        in_flight.on_ack(at(602), 601).unwrap();
+        assert_eq!(
+            in_flight.chunk_bytes(),
+            1_000,
+            "the path carries 500 bytes per millisecond"
+        );
     }
 }
