@@ -146,8 +146,9 @@ impl<T: Send + Sync + 'static> Listing<T> {
         self
     }
 
-    /// Returns whether the node has had to do without a majority of some keys' primary replicas. The listing
-    /// may then lack keys, or have deleted ones. The answer is final once the listing has ended.
+    /// Returns whether the node has had to do without a majority of some keys' primary replicas, or of those that
+    /// they had before a change of `n_val`. The listing may then lack keys, or have deleted ones. The answer is final
+    /// once the listing has ended.
     pub fn is_partial(&self) -> bool {
         self.shared.lock().is_partial
     }

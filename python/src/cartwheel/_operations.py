@@ -281,7 +281,7 @@ async def listing(client: AnyClient, path: str, field: str, options: Options) ->
     request = Request("GET", path + query_of(options, more=ESCAPED_NAMES), {})
     found = await client._caller.begin(options["timeout"]).send(request, "read", json_with(field, list))
     if found.get("partial") and not client._caller.simulated():
-        logging.getLogger("cartwheel").warning("%s is partial: most replicas of some keys are unavailable", path)
+        logging.getLogger("cartwheel").warning("%s is partial: too many replicas of some keys are unavailable", path)
     return found
 
 

@@ -19,7 +19,7 @@ pub const MAY_BE_INCOMPLETE: u8 = 3;
 
 /// Returns a warning if any of the client's listings so far was partial.
 pub fn of_partial_listings(client: &Client) -> Option<String> {
-    let warning = "a majority of some keys' replicas is down or recovering, so the listing is partial; \
+    let warning = "too many replicas of some keys are down or recovering, so the listing is partial; \
                    run the command again when `cartwheel cluster status` shows them as up";
     client
         .saw_partial_listing

@@ -202,12 +202,10 @@ impl Listings {
         let is_last = listing.entries_left == 0 || listing.reader.is_done();
         if is_last || listing.is_part_full() {
             let cover = &listing.reader.cover;
-            if let Some(partition) = cover.uncovered
-                && cover.homes.demands_majority()
-            {
+            if let Some(partition) = cover.partition_below_pr() {
                 return self.end(cx, call, ListingError::Uncovered { partition });
             }
-            if cover.uncovered.is_some() || cover.lacks_former_homes {
+            if cover.uncovered.or(cover.lacks_former_homes).is_some() {
                 cx.event(Event::ListingPartial { call });
             }
 

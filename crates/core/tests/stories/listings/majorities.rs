@@ -5,7 +5,7 @@ use std::time::Duration;
 use cartwheel_core::bucket::Props;
 use cartwheel_core::id::CallId;
 use cartwheel_core::internal::{LinkMessage, Message};
-use cartwheel_core::listing::{ListingError, Query};
+use cartwheel_core::listing::{ListingError, ListingMessage, Query};
 use cartwheel_core::message::LivenessMessage;
 use cartwheel_core::version::Value;
 use cartwheel_core::{AdminOp, Key, Quorum};
@@ -129,22 +129,71 @@ fn a_list_of_buckets_is_partial_while_the_only_home_of_some_keys_is_down() {
     assert!(outcome(&mut cluster, 1, call).is_err());
 }
 
-#[test]
-fn after_a_bucket_gets_more_homes_a_listing_without_a_first_home_is_partial_but_does_not_fail() {
+/// Returns five nodes on which the keys of `carts` have one copy, although they now have three homes.
+fn cluster_after_a_raise(keys: u32) -> TestCluster {
     let mut cluster = TestCluster::new(5);
     cluster.is_delayed = |_, _, message| matches!(message, Message::AntiEntropy(_));
     set_n_val(&mut cluster, "carts", 1);
-    fill(&mut cluster, 40);
+    fill(&mut cluster, keys);
     set_n_val(&mut cluster, "carts", 3);
+    cluster
+}
+
+#[test]
+fn after_a_bucket_gets_more_homes_a_listing_without_a_first_home_is_partial_or_fails_with_pr() {
+    let mut cluster = cluster_after_a_raise(40);
+    let call = cluster.list_with_pr(1, keys_of("carts"), Quorum::Majority);
+    assert_eq!(outcome(&mut cluster, 1, call), Ok((even_names(40), false)));
+
+    stop(&mut cluster, &[2], 1);
+    let call = cluster.list(1, keys_of("carts"));
+    assert!(matches!(outcome(&mut cluster, 1, call), Ok((_, true))));
+    let call = cluster.list_with_pr(1, keys_of("carts"), Quorum::Majority);
+    assert!(matches!(
+        outcome(&mut cluster, 1, call),
+        Err(ListingError::Uncovered { .. })
+    ));
+
+    let call = cluster.list_with_pr(1, keys_of("orders"), Quorum::Majority);
+    assert!(matches!(outcome(&mut cluster, 1, call), Ok((_, false))));
+}
+
+#[test]
+fn the_pr_of_a_bucket_that_got_more_homes_does_not_make_its_listings_depend_on_every_node() {
+    let mut cluster = cluster_after_a_raise(40);
+    let props = Props {
+        pr: Some(Quorum::Majority),
+        ..Props::default()
+    };
+    let bucket = bucket("carts");
+    cluster.administer(1, AdminOp::SetProps { bucket, props });
     stop(&mut cluster, &[2], 1);
 
-    let call = cluster.list_with_pr(1, keys_of("carts"), Quorum::Majority);
+    let call = cluster.list(1, keys_of("carts"));
     let (keys, is_partial) = outcome(&mut cluster, 1, call).unwrap();
     assert!(keys.len() < even_names(40).len(), "{keys:?}");
     assert!(is_partial);
+}
 
-    let call = cluster.list(1, keys_of("orders"));
-    assert!(matches!(outcome(&mut cluster, 1, call), Ok((_, false))));
+#[test]
+fn a_list_of_buckets_is_partial_if_the_first_home_of_an_old_key_falls_silent_before_the_probe() {
+    let mut cluster = cluster_after_a_raise(1);
+    let home = (1..=5).find(|node| cluster.records(*node) == 1).unwrap();
+    let coordinator = home % 5 + 1;
+    let all_buckets = unlimited_listing(Query::Buckets {
+        bucket_type: "default".into(),
+    });
+
+    // Only the probe asks for keys, so the home has named the bucket by then.
+    cluster.is_delayed = |_, _, message| match message {
+        Message::Coverage(ListingMessage::Ask { scan, .. }) => matches!(scan.query, Query::Keys { .. }),
+        _ => matches!(message, Message::AntiEntropy(_)),
+    };
+    let call = cluster.list(coordinator, all_buckets);
+    cluster.is_delayed = |_, _, message| matches!(message, Message::AntiEntropy(_));
+    cluster.cut.insert(home);
+
+    assert_eq!(outcome(&mut cluster, coordinator, call), Ok((vec![], true)));
 }
 
 #[test]

@@ -26,10 +26,8 @@ pub(super) struct Cover {
     pub streams: Vec<Stream>,
     /// A partition that has been read without a majority of its homes, which makes the listing partial.
     pub uncovered: Option<Partition>,
-    /// Whether keys from before a raise of `n_val` may be missing. That makes the listing partial, but `pr` does not
-    /// make it fail: no node knows when anti-entropy has copied all such keys, so the bucket could never again do
-    /// without one node.
-    pub lacks_former_homes: bool,
+    /// A partition that has been read without its homes from before a raise of `n_val`, which also makes it partial.
+    pub lacks_former_homes: Option<Partition>,
     /// The fewest and the most nodes that are read for one partition.
     readers: RangeInclusive<usize>,
     /// The last entry that was merged.
@@ -50,7 +48,7 @@ impl Cover {
             homes,
             streams: Vec::new(),
             uncovered: None,
-            lacks_former_homes: false,
+            lacks_former_homes: None,
             readers: 0..=0,
             last: after,
         };
@@ -129,6 +127,18 @@ impl Cover {
             }
         }
         (!others.is_empty()).then_some(Dispute { holders, others })
+    }
+
+    /// Returns a partition because of which the listing must fail instead of being partial.
+    ///
+    /// The former homes count only if the request has its own `pr`. No node knows when anti-entropy has copied the
+    /// last old key, so a bucket's `pr` would make all its queries depend on every node for good.
+    pub fn partition_below_pr(&self) -> Option<Partition> {
+        if !self.homes.demands_majority() {
+            return None;
+        }
+        let lacks_former_homes = self.lacks_former_homes.filter(|_| self.homes.is_pr_of_request);
+        self.uncovered.or(lacks_former_homes)
     }
 
     /// Returns the quorum of a get that settles `dispute`: as many homes as the listing reads, whatever the
@@ -259,7 +269,9 @@ impl Cover {
         if let Some(index) = choices.iter().position(|choice| choice.is_partial) {
             self.uncovered = Some(Partition(index as u32));
         }
-        self.lacks_former_homes |= choices.iter().any(|choice| choice.lacks_former_homes);
+        if let Some(index) = choices.iter().position(|choice| choice.lacks_former_homes) {
+            self.lacks_former_homes = Some(Partition(index as u32));
+        }
 
         let mut former = core::mem::take(&mut self.streams);
         for assignment in plan(choices, cx.me()) {

@@ -33,6 +33,8 @@ pub(super) struct Homes {
     pub quorum: usize,
     /// The number of homes without which the listing fails.
     pr: usize,
+    /// Whether `pr` comes from the request, rather than from the bucket.
+    pub is_pr_of_request: bool,
     /// Whether the bucket asks for reads of a single replica, which even an isolated node serves.
     allows_minority: bool,
     /// The worst and the time of the last trouble with each node.
@@ -103,6 +105,7 @@ impl Homes {
         let majority = n / 2 + 1;
         let (r, pr_of_bucket) = Needs::of_read(&ReadOptions::default(), &props)
             .map_or((n, 0), |needs| (needs.total, needs.homes));
+        let is_pr_of_request = pr.is_some_and(|pr| pr != Quorum::Default);
         let pr = match pr {
             None | Some(Quorum::Default) => pr_of_bucket.min(majority),
             Some(Quorum::Count(count)) => count,
@@ -116,6 +119,7 @@ impl Homes {
             fewest,
             quorum: r.max(pr).clamp(majority, n).into(),
             pr: pr.max(1).into(),
+            is_pr_of_request,
             allows_minority: r == 1,
             troubles: BTreeMap::new(),
             missing: BTreeMap::new(),

@@ -103,7 +103,10 @@ impl Reader {
                 if !has_key || keys.cover.homes.n > 2 {
                     self.cover.uncovered = self.cover.uncovered.or(keys.cover.uncovered);
                 }
-                self.cover.lacks_former_homes |= !has_key && keys.cover.lacks_former_homes;
+                if !has_key {
+                    self.cover.lacks_former_homes =
+                        self.cover.lacks_former_homes.or(keys.cover.lacks_former_homes);
+                }
                 // Probes run one at a time, so each takes as long as many gets.
                 for &node in keys.cover.homes.mistakes.keys() {
                     self.must_reassign |= self.cover.homes.add_mistakes(node, MISTAKES_MAX);
