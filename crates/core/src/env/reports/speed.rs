@@ -126,7 +126,11 @@ impl Cx<'_> {
 
     pub fn is_in_own_zone(&self, node: NodeId) -> bool {
         let members = &self.env.cluster.members;
-        let zone_of = |node: NodeId| members.get(&node).map(|member| &member.share.value.zone);
+        // Most clusters have no zones, and glibc's `memcmp` is very slow on the dangling pointer of an empty string.
+        let zone_of = |node: NodeId| {
+            let zone = &members.get(&node)?.share.value.zone;
+            Some((!zone.is_empty()).then_some(zone))
+        };
         zone_of(node) == zone_of(self.me())
     }
 

@@ -62,14 +62,20 @@ impl Record {
     /// Returns when the retention of this record's tombstones started, if it is in progress. An unknown start
     /// counts as long ago.
     pub fn waits_since(&self) -> Option<WallTime> {
-        let stamp = self.current_stamp().filter(|stamp| stamp.due.is_some())?;
+        let stamp = self
+            .stamp
+            .filter(|stamp| stamp.due.is_some() && self.fits(stamp))?;
         Some(stamp.since.unwrap_or_default())
     }
 
     /// Returns whether [`ScanExpired`](crate::internal::StorageOp::ScanExpired) with these times returns this
     /// record.
     pub fn is_due(&self, now: WallTime, stamped_by: WallTime) -> bool {
-        self.siblings.next_expiry().is_due(now) || self.waits_since().is_some_and(|since| since <= stamped_by)
+        // The time is compared first, because `waits_since` computes a digest.
+        let is_old = self
+            .stamp
+            .is_some_and(|stamp| stamp.since.unwrap_or_default() <= stamped_by);
+        self.siblings.next_expiry().is_due(now) || (is_old && self.waits_since().is_some())
     }
 
     /// Returns whether the tombstones of this record are only kept in case a node restarts on a stale disk.

@@ -354,7 +354,7 @@ impl Disk {
             .iter()
             .filter(|(_, record)| record.is_due(now, stamped_by));
         let mut due: Vec<_> = due.collect();
-        due.sort_by_key(|(key, record)| (record.waits_since(), record.siblings.next_expiry(), *key));
+        due.sort_by_cached_key(|(key, record)| (record.waits_since(), record.siblings.next_expiry(), *key));
         self.page(due.into_iter(), limit)
     }
 
