@@ -220,6 +220,18 @@ fn a_stopped_coordinator_excuses_only_the_puts_that_it_had_not_finished() {
 }
 
 #[test]
+fn a_stopped_coordinator_excuses_no_home_for_which_a_fallback_had_the_hint() {
+    let excuse = |owed: usize| {
+        Fixture::new().excuse_of_missing_hint_after(|fixture| {
+            fixture.store(3, Some(fixture.nodes[owed]));
+            let coordinator = NodeIndex::from_id(fixture.nodes[0]);
+            fixture.processes[coordinator.position()].node = None;
+        })
+    };
+    assert_eq!([excuse(1), excuse(2)], [Some(Exemption::CopyLost), None]);
+}
+
+#[test]
 fn a_write_that_is_gone_when_acknowledged_counts_as_destroyed_only_if_a_fault_hit_it_in_flight() {
     let is_destroyed = |sent_second: u64, place| {
         let mut fixture = Fixture::new();

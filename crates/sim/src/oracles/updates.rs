@@ -154,7 +154,7 @@ impl Oracle {
         let merge = Merge {
             incoming,
             after,
-            is_on_stale_disk: self.stale_disks.contains(node),
+            stale_fence: self.stale_disks.contains(node).then(|| snapshot.fence(node)),
         };
         let reaped = &mut self.known.reaped_tombstones;
         reaped.on_merge(snapshot, node, key, &merge, is_excused, &mut self.findings);

@@ -64,6 +64,7 @@ pub fn large_data_types(seed: u64) -> Scenario {
     let mut scenario = draw(seed, Some(DATA_TYPES[1 + (seed % 2) as usize]));
     large_values::draw(&mut Streams::new(seed).of_swarm_subject(14), &mut scenario);
     connections::draw(&mut Streams::new(seed).of_swarm_subject(23), &mut scenario);
+    old_copies::wait_for_growth(&mut scenario);
     scenario.name = "large-data-types-swarm".into();
     scenario
 }
@@ -148,6 +149,7 @@ fn with_variants(seed: u64, mut scenario: Scenario) -> Scenario {
     reaping::avoid_idle_scans(&mut scenario);
     load::drop_changes_after_the_end(&mut scenario);
     allow_outage(&mut scenario);
+    old_copies::wait_for_growth(&mut scenario);
     scenario
 }
 

@@ -108,6 +108,11 @@ impl<'a> ClusterSnapshot<'a> {
         self.processes.get(NodeIndex::from_id(node).position())?.status()
     }
 
+    /// Returns the fence that `node` knows, or 0 if it is not running.
+    pub fn fence(&self, node: NodeId) -> u64 {
+        self.status(node).map_or(0, |status| status.cluster().fence)
+    }
+
     pub fn monotonic_time(&self, node: NodeId) -> Instant {
         self.process(node).clock.read(self.at_ns).monotonic
     }

@@ -5,9 +5,8 @@
 //! for it. Once all homes are up and no hint is left, every home must therefore hold the write or a later
 //! version.
 //!
-//! A write is exempt if its coordinator stopped or had a failing disk while the put was still running, or if a
-//! fault has since hit a home or a node that had stored it. A home is exempt if there was no room for its hint
-//! during the put.
+//! A write is exempt if a fault has since hit a home or a node that had stored it. A home is exempt if there was no
+//! room for its hint during the put, or if the coordinator stopped or had a failing disk before any disk had that hint.
 
 use std::collections::BTreeMap;
 
@@ -24,6 +23,7 @@ use crate::scenario::file::Scenario;
 use crate::scenario::promise::Promise;
 use crate::util::words::seconds;
 use crate::world::cluster_snapshot::ClusterSnapshot;
+use crate::world::nodes::process::Process;
 
 #[derive(Debug, Default)]
 pub struct HintsSufficeOracle {
@@ -46,16 +46,49 @@ struct AckedPut {
     write: WriteId,
 }
 
+impl AckedPut {
+    /// Returns whether the disk of `process` has had no error since the put was received.
+    fn has_working_disk(&self, snapshot: &ClusterSnapshot<'_>, process: &Process) -> bool {
+        let works_since = process.disk_errors.none_since(snapshot.at_ns);
+        works_since.is_some_and(|since_ns| since_ns <= self.received_ns)
+    }
+
+    /// Returns the homes for which a working disk has a hint, and durably holds the write.
+    fn hinted_homes(&self, snapshot: &ClusterSnapshot<'_>) -> Vec<NodeId> {
+        let truth = snapshot.truth;
+        let mut homes = Vec::new();
+        for process in snapshot.remaining() {
+            let held = truth.known_in(process.disk.durable(&self.key));
+            if truth.is_among(self.write, &held) && self.has_working_disk(snapshot, process) {
+                let hints = process.disk.hint_index.iter();
+                homes.extend(
+                    hints
+                        .filter(|(_, keys)| keys.contains(&self.key))
+                        .map(|(home, _)| *home),
+                );
+            }
+        }
+        homes
+    }
+}
+
 #[derive(Debug)]
 struct FinishedPut {
     put: AckedPut,
     was_healthy: bool,
+    /// The homes that had a hint with the write when a fault at the coordinator ended the put.
+    hinted: Vec<NodeId>,
     /// The homes for which there was no room for a hint before the put finished.
     unhinted: Vec<NodeId>,
 }
 
 impl FinishedPut {
-    /// Returns a home that lacks the write, preferably one that is not excused by a refused hint.
+    /// Returns whether a fault at the coordinator has left `home` without a hint.
+    fn has_abandoned(&self, home: NodeId) -> bool {
+        !self.was_healthy && !self.hinted.contains(&home)
+    }
+
+    /// Returns a home that lacks the write, preferably one that is not excused.
     fn lacking_home(
         &self,
         snapshot: &ClusterSnapshot<'_>,
@@ -72,7 +105,7 @@ impl FinishedPut {
             if snapshot.truth.is_among(self.put.write, &shown) {
                 continue;
             }
-            if !self.unhinted.contains(&home) {
+            if !self.unhinted.contains(&home) && !self.has_abandoned(home) {
                 return Some(home);
             }
             excused.get_or_insert(home);
@@ -145,9 +178,15 @@ impl HintsSufficeOracle {
         for put in self.running.extract_if(.., has_ended) {
             let process = snapshot.process(put.coordinator);
             let has_run = process.node.is_some() && process.started_ns <= put.received_ns;
-            let disk_works_since = process.disk_errors.none_since(snapshot.at_ns);
+            let was_healthy = has_run && put.has_working_disk(snapshot, process);
+            let hinted = if was_healthy {
+                Vec::new()
+            } else {
+                put.hinted_homes(snapshot)
+            };
             self.finished.push(FinishedPut {
-                was_healthy: has_run && disk_works_since.is_some_and(|since_ns| since_ns <= put.received_ns),
+                was_healthy,
+                hinted,
                 unhinted: nodes_since(self.refused_hints.get(&put.key), put.received_ns).collect(),
                 put,
             });
@@ -180,7 +219,7 @@ impl HintsSufficeOracle {
             let mut holders = nodes_since(self.holders.get(key), *received_ns);
             if finished.unhinted.contains(&home) {
                 findings.exempt(Exemption::HintRefused);
-            } else if !finished.was_healthy
+            } else if finished.has_abandoned(home)
                 || holders.any(|node| known.losses.is_hit_since(*received_ns, node, key))
             {
                 findings.exempt(Exemption::CopyLost);

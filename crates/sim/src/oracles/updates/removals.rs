@@ -119,7 +119,10 @@ impl Oracle {
             let stale_disks = self.stale_disks.nodes();
             HandoffOracle::on_reaped(snapshot, removal, may_return, stale_disks, &mut self.findings);
             self.retention.on_reaped(snapshot, removal, &mut self.findings);
-            self.known.reaped_tombstones.on_reaped(snapshot, key, state);
+            let fence = snapshot.fence(node);
+            self.known
+                .reaped_tombstones
+                .on_reaped(snapshot, key, state, fence);
         } else {
             let receivers = receivers.unwrap_or_else(|| snapshot.homes_by_ring(key));
             HandoffOracle::on_handoff(

@@ -500,8 +500,9 @@ impl Account {
 
         let is_hinted = |disk: &Disk| disk.hint_index.get(&node).is_some_and(|keys| keys.contains(key));
         let has_hint = snapshot.homes(key).contains(&node) && snapshot.disks().any(is_hinted);
-        let had_to_find =
-            |sent: &SentUpdate| sent.must_find(own, deleted, has_hint) && sent.could_ask(snapshot, node, key);
+        let had_to_find = |sent: &SentUpdate| {
+            sent.must_find(own, deleted, has_hint, &sent.homes_in_reach(snapshot, node, key))
+        };
         if self.sent.as_ref().is_some_and(had_to_find) {
             return;
         }

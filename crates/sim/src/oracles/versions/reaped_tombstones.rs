@@ -2,7 +2,7 @@
 //! superseded must not reappear.
 //!
 //! Until then, a copy of the tombstone suppresses those versions. Afterwards, no node knows what the delete's
-//! client had seen, so gets need not return that. Even a stale disk must not bring anything back, because its
+//! client had seen, so gets need not return that. Even a stale disk must not pass anything on, because its
 //! node detects that it is stale. A version may reappear only if a causal history was pruned, or if a request
 //! was executed twice.
 
@@ -35,32 +35,39 @@ struct KeyTombstones {
     /// The writes superseded by tombstones that all nodes have reaped. They must not reappear.
     superseded: WriteSet,
     last_reaped: Option<WriteId>,
+    /// The highest fence that a node had when it reaped a tombstone.
+    fence: u64,
 }
 
 /// An update of a disk, which receives `incoming` and then holds `after`.
 pub struct Merge<'a> {
     pub incoming: &'a Siblings,
     pub after: &'a Siblings,
-    pub is_on_stale_disk: bool,
+    /// The fence of the node, if its disk is stale.
+    pub stale_fence: Option<u64>,
 }
 
 impl Merge<'_> {
-    /// Returns the writes that must not be deleted ones. A stale disk may hold those already. And it has
-    /// forgotten the fence, so it may receive one, as long as it does not store it.
-    fn arrivals(&self, truth: &Truth) -> Vec<WriteId> {
+    /// Returns the writes that must not have been deleted behind `fence`. A stale disk may hold those already. It
+    /// cannot refuse a late one either, until its node has learned of that fence again.
+    fn arrivals(&self, truth: &Truth, fence: u64) -> Vec<WriteId> {
         let incoming = truth.of_siblings(self.incoming);
-        if self.is_on_stale_disk {
-            let is_stored = |write: &WriteId| truth.of_siblings(self.after).any(|held| held == *write);
-            incoming.filter(is_stored).collect()
-        } else {
-            incoming.chain(truth.of_siblings(self.after)).collect()
+        match self.stale_fence {
+            None => incoming.chain(truth.of_siblings(self.after)).collect(),
+            Some(known) if known < fence => Vec::new(),
+            Some(_) => {
+                let is_stored = |write: &WriteId| truth.of_siblings(self.after).any(|held| held == *write);
+                incoming.filter(is_stored).collect()
+            }
         }
     }
 }
 
 impl ReapedTombstones {
-    pub fn on_reaped(&mut self, snapshot: &ClusterSnapshot<'_>, key: &Key, tombstone: &Siblings) {
+    /// Called when a node that has `fence` reaps `tombstone`.
+    pub fn on_reaped(&mut self, snapshot: &ClusterSnapshot<'_>, key: &Key, tombstone: &Siblings, fence: u64) {
         let known = self.keys.entry(key.clone()).or_default();
+        known.fence = known.fence.max(fence);
         known.optional_writes.join(&snapshot.truth.known_in(tombstone));
         known.last_reaped = known.last_reaped.max(snapshot.truth.of_siblings(tombstone).max());
         if !known.partly_reaped.contains(tombstone) {
@@ -88,6 +95,7 @@ impl ReapedTombstones {
     pub fn on_rollback(&mut self) {
         for known in self.keys.values_mut() {
             known.partly_reaped.clear();
+            known.fence = 0;
             known.superseded = WriteSet::default();
         }
     }
@@ -139,7 +147,7 @@ impl ReapedTombstones {
         }
 
         let truth = snapshot.truth;
-        for write in merge.arrivals(truth) {
+        for write in merge.arrivals(truth, known.fence) {
             if !truth.is_among(write, &known.superseded) {
                 continue;
             }
@@ -185,8 +193,8 @@ mod tests {
     use crate::oracles::test_history::{TestHistory, dot, key, siblings, version};
 
     /// Returns the findings if `incoming` reaches a disk after the second write, a tombstone that superseded
-    /// the first, was reaped.
-    fn check_merge(incoming: u128, after: u128, is_on_stale_disk: bool) -> Vec<String> {
+    /// the first, was reaped behind fence 5.
+    fn check_merge(incoming: u128, after: u128, stale_fence: Option<u64>) -> Vec<String> {
         let mut history = TestHistory::new(3);
         let first = history.write(&[]);
         history.write(&[first]);
@@ -194,12 +202,12 @@ mod tests {
         let snapshot = history.snapshot(2_000_000);
         let mut oracle = ReapedTombstones::default();
         let mut findings = Findings::new(Policy::KeepSiblings);
-        oracle.on_reaped(&snapshot, &key(), &state(2));
+        oracle.on_reaped(&snapshot, &key(), &state(2), 5);
         oracle.keys.get_mut(&key()).unwrap().update_reaped(&snapshot, &[]);
         let merge = Merge {
             incoming: &state(incoming),
             after: &state(after),
-            is_on_stale_disk,
+            stale_fence,
         };
         oracle.on_merge(&snapshot, NodeId(3), &key(), &merge, |_| false, &mut findings);
         findings.examples(Promise::NoResurrect).to_vec()
@@ -208,21 +216,22 @@ mod tests {
     #[test]
     fn a_version_may_not_return_after_all_nodes_have_reaped_its_tombstone() {
         assert_eq!(
-            check_merge(1, 1, false),
+            check_merge(1, 1, None),
             ["w1 of b/k reached n3 at 0.002 s: it had been deleted, and all nodes had reaped the tombstone"]
         );
         assert_eq!(
-            check_merge(2, 2, false),
+            check_merge(2, 2, None),
             [] as [&str; 0],
             "the tombstone itself may, and is reaped again"
         );
     }
 
     #[test]
-    fn only_a_stale_disk_may_receive_a_deleted_version_and_it_must_not_store_it() {
-        assert_eq!(check_merge(1, 2, true).len(), 0);
-        assert_eq!(check_merge(1, 1, true).len(), 1);
-        assert_eq!(check_merge(1, 2, false).len(), 1);
+    fn only_a_stale_disk_may_receive_a_deleted_version_and_store_it_only_if_it_lacks_the_fence() {
+        assert_eq!(check_merge(1, 1, Some(4)).len(), 0);
+        assert_eq!(check_merge(1, 1, Some(5)).len(), 1);
+        assert_eq!(check_merge(1, 2, Some(5)).len(), 0);
+        assert_eq!(check_merge(1, 2, None).len(), 1);
     }
 
     #[test]
@@ -234,7 +243,7 @@ mod tests {
         let state = |request: u128| siblings(&[version(dot(1, request as u64), &[], request)]);
         let snapshot = history.snapshot(2_000_000);
         let mut oracle = ReapedTombstones::default();
-        oracle.on_reaped(&snapshot, &key(), &state(2));
+        oracle.on_reaped(&snapshot, &key(), &state(2), 5);
         let optional = [1, 2, 3].map(|request| oracle.are_optional(snapshot.truth, &key(), &state(request)));
         assert_eq!(optional, [true, true, false]);
     }

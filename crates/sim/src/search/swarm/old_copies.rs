@@ -7,7 +7,7 @@ use super::faults::ensure_nemesis;
 use super::service::draw_plain_cluster;
 use super::shapes::{keep_harmless_faults, resize, speed_up};
 use super::{pick, tenths};
-use crate::scenario::faults::{Fault, Trait};
+use crate::scenario::faults::{Fault, Trait, Trigger};
 use crate::scenario::file::Scenario;
 use crate::scenario::{KindSpec, QuorumSpec, RequestMix, Span};
 use crate::search::UNLIMITED_LOSSES;
@@ -166,6 +166,36 @@ pub(super) fn draw_outgrown_copy(stream: &mut Stream, scenario: &mut Scenario) {
     scenario.fault = faults;
     scenario.nemesis = None;
     scenario.duration = Span::from_ms(at_ms + 3_000);
+}
+
+/// Makes the rollback of [`draw_outgrown_copy`], and the faults that follow it, wait until the cluster has grown.
+/// Slow links and failing disks can delay that, and until then the founder has the only copy of some keys.
+///
+/// This must come last, because other generators do not look for a rollback inside [`Fault::After`].
+pub(super) fn wait_for_growth(scenario: &mut Scenario) {
+    let faults = &mut scenario.fault;
+    let Some(at) = faults
+        .iter()
+        .find(|fault| matches!(fault, Fault::RollBack { .. }))
+        .map(Fault::at)
+    else {
+        return;
+    };
+    if !faults.iter().any(|fault| matches!(fault, Fault::RaiseN { .. })) {
+        return;
+    }
+
+    let mut then = Vec::new();
+    for fault in faults.extract_if(.., |fault| fault.at() >= at) {
+        let delay = Span::from_ns(fault.at().ns() - at.ns());
+        then.push(fault.struck_at(delay));
+    }
+    faults.push(Fault::After {
+        at,
+        event: Trigger::Healed,
+        node: None,
+        then,
+    });
 }
 
 fn draw_leaving_founder(stream: &mut Stream, founders: u32) -> Option<u32> {

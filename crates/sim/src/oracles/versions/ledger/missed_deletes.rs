@@ -1,7 +1,7 @@
 //! Decides whether a coordinator whose copy has missed a delete had to learn of it before an update.
 //!
 //! Counts and grow-only elements have no dots, so an update of such a copy brings them back for good. That is
-//! allowed only if the coordinator could not ask a home with the delete, or had no reason to.
+//! allowed only if the coordinator could not ask a majority that includes a home with the delete, or had no reason to.
 
 use cartwheel_core::Key;
 use cartwheel_core::id::NodeId;
@@ -16,7 +16,7 @@ use crate::world::cluster_snapshot::ClusterSnapshot;
 pub(super) struct SentUpdate {
     at_ns: u64,
     /// The copies that the homes had then.
-    copies: Vec<Siblings>,
+    copies: Vec<(NodeId, Siblings)>,
     /// The nodes that a replica has since refused to answer.
     pub refused: Vec<NodeId>,
 }
@@ -26,30 +26,40 @@ impl SentUpdate {
         let homes = snapshot.homes(key).iter();
         Self {
             at_ns: snapshot.at_ns,
-            copies: homes.map(|home| snapshot.disk(*home).read(key).clone()).collect(),
+            copies: homes
+                .map(|&home| (home, snapshot.disk(home).read(key).clone()))
+                .collect(),
             refused: Vec::new(),
         }
     }
 
-    /// Returns whether so many homes had the delete of `deleted` that a node with the copy `own` must find it:
-    /// a majority, or any if the node has a hint.
-    pub fn must_find(&self, own: &Siblings, deleted: Entries, has_hint: bool) -> bool {
-        let has_delete =
-            |copy: &&Siblings| entries::of(&own.merge(copy, Policy::KeepSiblings)) & deleted == 0;
-        let homes = self.copies.iter().filter(has_delete).count();
-        2 * homes > self.copies.len() || (has_hint && homes > 0)
+    /// Returns whether a node with the copy `own`, which could ask `homes`, must find the delete of `deleted`.
+    ///
+    /// Those homes must be a majority, and one of them must have had the delete. The node has a reason to ask that
+    /// one if a majority had it, or if the node has a hint.
+    pub fn must_find(&self, own: &Siblings, deleted: Entries, has_hint: bool, homes: &[NodeId]) -> bool {
+        let mut holders = Vec::new();
+        for (home, copy) in &self.copies {
+            if entries::of(&own.merge(copy, Policy::KeepSiblings)) & deleted == 0 {
+                holders.push(*home);
+            }
+        }
+
+        let is_majority = |nodes: &[NodeId]| 2 * nodes.len() > self.copies.len();
+        let could_find = is_majority(homes) && homes.iter().any(|home| holders.contains(home));
+        could_find && (has_hint || is_majority(&holders))
     }
 
-    /// Returns whether `node` could get an answer from every home of `key`, and has not run out of time.
-    pub fn could_ask(&self, snapshot: &ClusterSnapshot<'_>, node: NodeId, key: &Key) -> bool {
+    /// Returns the homes of `key` from which `node` could get an answer, or none if it has run out of time.
+    pub fn homes_in_reach(&self, snapshot: &ClusterSnapshot<'_>, node: NodeId, key: &Key) -> Vec<NodeId> {
         let Some(status) = snapshot.status(node) else {
-            return false;
+            return Vec::new();
         };
         let config = &snapshot.process(node).config;
         let wait_ns = config.replica_timeout.min(config.request_timeout / 8).as_nanos() as u64 / 5 * 4;
         let has_waited = snapshot.at_ns - self.at_ns >= wait_ns;
-        if has_waited || self.refused.contains(&node) || !status.suspected().is_empty() {
-            return false;
+        if has_waited || self.refused.contains(&node) {
+            return Vec::new();
         }
 
         // A node does not wait for a peer that has recently been slow.
@@ -58,14 +68,18 @@ impl SentUpdate {
             .saturating_sub(config.request_timeout.as_nanos() as u64);
         let outages = &snapshot.network.outages;
         if outages.last_disruption_ns >= Some(since_ns) || 2 * outages.times.since(since_ns) >= wait_ns {
-            return false;
+            return Vec::new();
         }
 
         let homes = snapshot.homes(key);
-        homes.len() == snapshot.read_homes(node, key).len()
-            && homes
-                .iter()
-                .all(|home| is_usable(snapshot, node, *home, since_ns))
+        if homes.len() != snapshot.read_homes(node, key).len() {
+            return Vec::new();
+        }
+
+        let suspected = status.suspected();
+        let is_in_reach =
+            |home: &NodeId| !suspected.contains(home) && is_usable(snapshot, node, *home, since_ns);
+        homes.iter().copied().filter(is_in_reach).collect()
     }
 }
 

@@ -157,12 +157,15 @@ fn a_deleted_count_may_return_only_if_too_few_homes_had_the_delete_or_they_were_
         policy: Policy::KeepSiblings,
     };
 
-    let stays_deleted = |homes_with_delete: usize, is_refused: bool| {
+    let stays_deleted = |homes_with_delete: usize, stopped: usize, is_refused: bool| {
         let scenario = crate::oracles::test_history::scenario();
         let mut simulator = Simulator::new(&scenario, 1, Observers::default());
         simulator.run();
         for process in simulator.nodes.iter_mut().skip(1).take(homes_with_delete) {
             process.disk.apply(Ticket(1 << 40), &key(), &delete).unwrap();
+        }
+        for process in simulator.nodes.iter_mut().skip(1).take(stopped) {
+            process.node = None;
         }
 
         let mut account = Account::default();
@@ -174,9 +177,11 @@ fn a_deleted_count_may_return_only_if_too_few_homes_had_the_delete_or_they_were_
         });
         account.claims.absent != 0
     };
-    assert!(stays_deleted(2, false));
-    assert!(!stays_deleted(1, false));
-    assert!(!stays_deleted(2, true));
+    assert!(stays_deleted(2, 0, false));
+    assert!(stays_deleted(2, 1, false), "one home that is down is no excuse");
+    assert!(!stays_deleted(2, 2, false));
+    assert!(!stays_deleted(1, 0, false));
+    assert!(!stays_deleted(2, 0, true));
 }
 
 #[test]
