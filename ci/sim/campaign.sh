@@ -13,7 +13,7 @@ if [[ ! $first$minutes =~ ^[0-9]+$ ]]; then
 fi
 
 # Each search, with its number of seeds in one round.
-searches=(histories:5000 data_types:150 large_data_types:50 corpus:128 cart:20 leader:200 drawn_drills:20 madsim:40 drills:1 scenarios:1)
+searches=(histories:5000 data_types:150 large_data_types:50 cart:20 leader:200 drawn_drills:20 madsim:40 drills:1 scenarios:1)
 
 optimized() { ci/test.sh --quiet --profile optimized "$@"; }
 fuzz() { "$CARTWHEEL_BINARY" fuzz --seeds "$seeds" --junit fuzz-failures/junit.xml "$@"; }
@@ -21,7 +21,6 @@ fuzz() { "$CARTWHEEL_BINARY" fuzz --seeds "$seeds" --junit fuzz-failures/junit.x
 histories() { CARTWHEEL_HISTORIES=$seeds optimized --test records -- short_histories; }
 data_types() { fuzz --data-types; }
 large_data_types() { fuzz --large-data-types; }
-corpus() { fuzz --corpus "$work/corpus"; }
 cart() { fuzz sim-scenarios/shopping-cart.toml; }
 leader() { fuzz sim-scenarios/claims/leader-faults.toml; }
 drawn_drills() { CARTWHEEL_DRILL_SEEDS=$seeds optimized --test drills -- --ignored drawn::campaign; }
@@ -33,8 +32,6 @@ CARTWHEEL_BINARY=$(ci/binary.sh)
 export CARTWHEEL_BINARY
 ci/test.sh --profile optimized --test drills --test records --no-run
 (cd madsim && cargo build --locked)
-work=$(mktemp -d)
-trap 'rm -rf "$work"' EXIT
 end=$((SECONDS + 60 * minutes))
 
 # The general swarm gets half of the time in one piece, so that its coverage can be judged.

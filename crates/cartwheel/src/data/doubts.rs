@@ -19,8 +19,9 @@ pub const MAY_BE_INCOMPLETE: u8 = 3;
 
 /// Returns a warning if any of the client's listings so far was partial.
 pub fn of_partial_listings(client: &Client) -> Option<String> {
-    let warning = "too many replicas of some keys are down or recovering, so the listing is partial; \
-                   run the command again when `cartwheel cluster status` shows them as up";
+    let warning = "the listing is partial, because too many replicas of some keys are down or recovering (one is \
+                   enough if a bucket's n_val is or was 1); run the command again when `cartwheel cluster status` \
+                   shows every member as healthy";
     client
         .saw_partial_listing
         .load(Ordering::Relaxed)
