@@ -143,6 +143,8 @@ impl Gossip {
             cx.startup.expect_all_members(cx.env);
             let is_lost = cx.env.cluster.is_lost(cx.me());
             cx.env.needs_recovery = is_lost && !cx.has(Flaw::RecoveryForgottenByRestart);
+        } else {
+            cx.startup.expect_first_save();
         }
 
         for (node, member) in cx.env.cluster.members.iter() {

@@ -6,7 +6,7 @@ use cartwheel_core::internal::Message;
 use cartwheel_core::membership::MemberStatus;
 use cartwheel_core::message::MembershipMessage;
 use cartwheel_core::version::{Context, Value};
-use cartwheel_core::{Key, Quorum};
+use cartwheel_core::{Key, Quorum, WriteOptions};
 use std::time::Duration;
 
 use crate::LONG;
@@ -258,4 +258,30 @@ fn a_member_on_a_new_disk_does_not_serve_with_a_state_from_before_its_boot() {
 
     cluster.end_delays();
     assert!(cluster.status(1).serves());
+}
+
+/// Without a cluster state, the next start would take the data for the remains of a damaged store, and quarantine it.
+#[test]
+fn a_new_disk_does_not_acknowledge_the_only_copy_of_a_write_before_it_has_a_cluster_state() {
+    let mut cluster = TestCluster::new(3);
+    cluster.advance(LONG);
+    cluster.cannot_save.insert(1);
+    cluster.lose_disk(1);
+    assert!(cluster.status(1).serves());
+
+    cluster.cut.insert(1);
+    let options = WriteOptions {
+        w: Quorum::One,
+        ..WriteOptions::default()
+    };
+    let put = cluster.put_with(1, "milk", options);
+    assert_eq!(cluster.reply(put), None);
+
+    cluster.cannot_save.clear();
+    cluster.advance(Duration::from_secs(1));
+    assert!(
+        matches!(cluster.reply(put), Some(Ok(_))),
+        "{:?}",
+        cluster.reply(put)
+    );
 }

@@ -8,6 +8,9 @@
 //!
 //! What sounds like a member's answer can be a late message to the previous process. So the node also waits
 //! for a majority to confirm its boot, which no such message can do.
+//!
+//! A new disk is not stale, but needs that save too: after a crash, data without a cluster state would look like the
+//! remains of a damaged store.
 
 use alloc::collections::BTreeSet;
 use alloc::vec::Vec;
@@ -45,6 +48,8 @@ pub(super) struct UnreplicatedWrites {
     /// Whether the disk lists other members, and no majority has confirmed this boot yet.
     awaits_majority: bool,
     is_stale: bool,
+    /// Whether the disk has no cluster state yet.
+    is_disk_new: bool,
     /// Whether acknowledgements are held back until `boots` is on disk.
     awaits_save: bool,
     /// Whether gossip has yet to start that save.
@@ -52,6 +57,11 @@ pub(super) struct UnreplicatedWrites {
 }
 
 impl Startup {
+    /// Call this at the start, if the disk has no cluster state.
+    pub fn expect_first_save(&mut self) {
+        self.unreplicated.is_disk_new = true;
+    }
+
     /// Call this at the start, if the disk has a cluster state.
     pub fn expect_all_members(&mut self, env: &Env) {
         self.unreplicated.unheard = env
@@ -137,7 +147,7 @@ impl Startup {
             "a node forgets that it has the only copy of a write"
         );
         assert!(
-            !self.unreplicated.is_in_doubt()
+            !(self.unreplicated.is_in_doubt() || self.unreplicated.is_disk_new)
                 || saved.boots.is_some_and(|boots| boots.first_with_w1.is_some()),
             "a node acknowledges the only copy of a write before it has saved that it has one"
         );
@@ -199,7 +209,7 @@ impl UnreplicatedWrites {
         }
 
         let before = self.to_save();
-        let is_in_doubt = self.is_in_doubt();
+        let is_in_doubt = self.is_in_doubt() || self.is_disk_new;
         let boots = self.boots.get_or_insert(UnreplicatedBoots {
             first: boot,
             were_heard: true,
@@ -236,6 +246,7 @@ impl UnreplicatedWrites {
 
     pub fn on_saved(&mut self, saved: RescueNotes) {
         self.saved = saved;
+        self.is_disk_new = false;
         if self.saved == self.to_save() {
             self.awaits_save = false;
         }

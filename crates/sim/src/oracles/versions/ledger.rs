@@ -197,6 +197,9 @@ impl LedgerOracle {
             return;
         };
         account.note_writers(after);
+        if account.is_data_type && account.expiring != 0 {
+            account.forget_expired_removes(&merged(snapshot.readable_copies(key)), findings);
+        }
         if let Update::Merge { siblings, .. } = update {
             let latest = account.claims.latest;
             account.on_merge(siblings);
@@ -519,6 +522,16 @@ impl Account {
             findings.skip(Skip::MayReturn);
         }
         self.claims.absent &= !deleted;
+    }
+
+    /// An expired data type forgets its removes, so a copy that has missed them and was renewed keeps those entries.
+    /// `stored` is the merge of all copies.
+    fn forget_expired_removes(&mut self, stored: &Siblings, findings: &mut Findings) {
+        let returning = self.claims.absent & entries::of(stored);
+        if returning != 0 && stored.versions().iter().any(Version::has_expired) {
+            findings.skip(Skip::MayReturn);
+            self.claims.absent &= !returning;
+        }
     }
 
     /// A data type expires as a whole by the TTL of its last update. If that update had an unknown outcome,

@@ -185,6 +185,26 @@ fn a_deleted_count_may_return_only_if_too_few_homes_had_the_delete_or_they_were_
 }
 
 #[test]
+fn a_removed_element_may_return_only_beside_an_expired_version() {
+    let renewed = entries::foreign_export(Some(Kind::Set), 0, WallTime(1));
+    let stays_removed = |expiry| {
+        let tombstone = Version {
+            value: Value::Tombstone,
+            expiry,
+            ..version(dot(2, 1), &[], 2)
+        };
+        let stored = renewed.merge(&siblings(&[tombstone]), Policy::KeepSiblings);
+
+        let mut account = Account::default();
+        account.claims.absent = entries::entry(0);
+        account.forget_expired_removes(&stored, &mut Findings::default());
+        account.claims.absent != 0
+    };
+    assert!(stays_removed(Expiry::NEVER));
+    assert!(!stays_removed(Expiry::after(WallTime(5), 1)));
+}
+
+#[test]
 fn pruning_excuses_only_the_entries_of_the_pruned_actor() {
     let mut account = Account::default();
     let entry_of = |node: u8| Version {
