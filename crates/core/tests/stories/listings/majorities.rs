@@ -7,7 +7,7 @@ use cartwheel_core::id::CallId;
 use cartwheel_core::internal::{LinkMessage, Message};
 use cartwheel_core::listing::{ListingError, ListingMessage, Query};
 use cartwheel_core::message::LivenessMessage;
-use cartwheel_core::version::Value;
+use cartwheel_core::version::{Context, Value};
 use cartwheel_core::{AdminOp, Key, Quorum};
 
 use super::{
@@ -194,6 +194,32 @@ fn a_list_of_buckets_is_partial_if_the_first_home_of_an_old_key_falls_silent_bef
     cluster.cut.insert(home);
 
     assert_eq!(outcome(&mut cluster, coordinator, call), Ok((vec![], true)));
+}
+
+#[test]
+fn a_listing_is_partial_if_a_first_home_falls_silent_before_it_can_refute_an_old_tombstone() {
+    let outcome_without = |silent: u64| {
+        let key = Key::new(b"carts", b"only");
+        let mut cluster = TestCluster::new(5);
+        cluster.is_delayed = |_, _, message| matches!(message, Message::AntiEntropy(_));
+        cluster.delete_key(1, key.clone(), Context::EMPTY);
+        set_n_val(&mut cluster, "carts", 1);
+        cluster.put_key(1, key, Value::Data("x".into()));
+        set_n_val(&mut cluster, "carts", 3);
+
+        // All pages arrive, and only the get that checks the key has to do without a node.
+        let coordinator = silent % 5 + 1;
+        cluster.is_delayed = |_, _, message| matches!(message, Message::AntiEntropy(_) | Message::Replica(_));
+        let call = cluster.list(coordinator, keys_of("carts"));
+        cluster.is_delayed = |_, _, message| matches!(message, Message::AntiEntropy(_));
+        cluster.cut.insert(silent);
+        outcome(&mut cluster, coordinator, call).unwrap()
+    };
+
+    let mut outcomes: Vec<_> = (1..=5).map(outcome_without).collect();
+    outcomes.sort();
+    outcomes.dedup();
+    assert_eq!(outcomes, [(vec![], true), (vec!["only".to_owned()], false)]);
 }
 
 #[test]

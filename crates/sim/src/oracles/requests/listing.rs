@@ -246,7 +246,7 @@ impl ListingOracle {
             return;
         }
 
-        running.allow_for_expiry(expiry, findings);
+        running.allow_for_expiry(snapshot, expiry, findings);
         running.allow_for_unasked_homes(snapshot, self.patience_ns, findings);
 
         findings.count(Promise::ListingTruth, 1);
@@ -380,7 +380,9 @@ impl ActiveListing {
             return;
         }
 
-        let may_ask_others = self.is_replanned || snapshot.at_ns - self.began_ns >= patience_ns;
+        let may_miss_reply = snapshot.network.outages.last_disruption_ns >= Some(self.began_ns);
+        let may_ask_others =
+            self.is_replanned || may_miss_reply || snapshot.at_ns - self.began_ns >= patience_ns;
         let could_ask = |home: &NodeId| {
             let up_since = snapshot.process(*home).up_since(snapshot.at_ns);
             !self.avoided.contains(home) && up_since.is_some_and(|since_ns| since_ns <= self.began_ns)
@@ -392,7 +394,12 @@ impl ActiveListing {
     }
 
     /// Stops permitting the keys that had certainly expired, and requiring those that may have.
-    fn allow_for_expiry(&mut self, expiry: &ExpiryOracle, findings: &Findings) {
+    fn allow_for_expiry(
+        &mut self,
+        snapshot: &ClusterSnapshot<'_>,
+        expiry: &ExpiryOracle,
+        findings: &Findings,
+    ) {
         let Some(states) = &self.states else { return };
 
         let earliest = expiry.earliest_wall(self.began_ns);
@@ -402,8 +409,12 @@ impl ActiveListing {
         self.permitted = unexpired.map(|(key, _)| key.clone()).collect();
 
         for (key, state) in states {
+            let may_expire = state.next_expiry().is_due(expiry.latest_wall);
             let state = state.expired(expiry.latest_wall);
-            if !state.is_found() || (is_hidden(&state) && findings.one_value.contains(key)) {
+            // The siblings that are left may be ones whose delete this copy has missed.
+            let deletes_rest = |(_, other)| deletes(other, &state, policy_of(key, findings));
+            let is_gone = !state.is_found() || (may_expire && snapshot.copies(key).any(deletes_rest));
+            if is_gone || (is_hidden(&state) && findings.one_value.contains(key)) {
                 self.required.remove(key);
                 self.required_of_first_homes.remove(key);
                 self.majority.present.remove(key);

@@ -129,6 +129,16 @@ impl Cover {
         (!others.is_empty()).then_some(Dispute { holders, others })
     }
 
+    /// Makes the listing partial if the nodes that have `replied` to the check of `entry` lack its former homes. The
+    /// others may still have a tombstone that a later write has replaced.
+    pub fn note_check(&mut self, cx: &Cx, entry: &Entry, replied: &[NodeId]) {
+        let Some(key) = self.key_of(entry) else { return };
+        let partition = cx.env.cluster.ring.partition(key.token());
+        if !self.homes.overlaps_former_homes(cx, partition, replied) {
+            self.lacks_former_homes = Some(partition);
+        }
+    }
+
     /// Returns a partition because of which the listing must fail instead of being partial.
     ///
     /// The former homes count only if the request has its own `pr`. No node knows when anti-entropy has copied the

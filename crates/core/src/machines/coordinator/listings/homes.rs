@@ -141,6 +141,12 @@ impl Homes {
         self.pr >= self.majority()
     }
 
+    /// Returns whether `nodes` overlap every majority that may have acknowledged a write under a lower `n_val`.
+    pub fn overlaps_former_homes(&self, cx: &Cx, partition: Partition, nodes: &[NodeId]) -> bool {
+        let homes = cx.env.cluster.ring.read_homes(partition, self.n);
+        self.fewest >= self.n || overlaps(nodes.iter().copied(), homes, self.fewest)
+    }
+
     /// Returns the homes for another query, which avoids the same nodes.
     pub fn for_query(&self, cx: &Cx, query: &Query) -> Self {
         Self {
@@ -207,10 +213,11 @@ impl Homes {
         ranked.sort_unstable();
 
         let up_to = |worst| &ranked[..ranked.partition_point(|(rank, _)| *rank <= worst)];
+        let nodes_up_to = |worst| up_to(worst).iter().map(|(_, home)| *home);
         let has_stale_home = ranked.iter().any(|(rank, _)| matches!(rank, Rank::Behind(_)));
         let wanted = if self.fewest >= self.n {
             self.quorum
-        } else if has_stale_home && overlaps(up_to(Rank::Far), homes, self.fewest) {
+        } else if has_stale_home && overlaps(nodes_up_to(Rank::Far), homes, self.fewest) {
             self.quorum.max(up_to(Rank::Far).len())
         } else {
             homes.len()
@@ -225,8 +232,8 @@ impl Homes {
 
         let mut choice = Choice {
             count,
-            is_partial: count < self.majority() || !overlaps(up_to(Rank::Late), homes, self.lowest_n),
-            lacks_former_homes: !overlaps(up_to(Rank::Late), homes, self.fewest),
+            is_partial: count < self.majority() || !overlaps(nodes_up_to(Rank::Late), homes, self.lowest_n),
+            lacks_former_homes: !overlaps(nodes_up_to(Rank::Late), homes, self.fewest),
             ..Choice::default()
         };
         for (rank, home) in ranked {
@@ -263,9 +270,9 @@ impl Homes {
 }
 
 /// Returns whether `chosen` includes half of the first `n` of the `homes`, for each lower `n` from `lowest_n` on.
-fn overlaps(chosen: &[(Rank, NodeId)], homes: &[NodeId], lowest_n: u8) -> bool {
+fn overlaps(chosen: impl Iterator<Item = NodeId> + Clone, homes: &[NodeId], lowest_n: u8) -> bool {
     (usize::from(lowest_n)..homes.len()).all(|n| {
-        let included = chosen.iter().filter(|(_, home)| homes[..n].contains(home));
+        let included = chosen.clone().filter(|home| homes[..n].contains(home));
         2 * included.count() >= n
     })
 }

@@ -198,6 +198,10 @@ impl Reader {
             self.settle(op, true);
             return;
         }
+        if !has_heard_holder && let Some((entry, _)) = self.queue.iter().find(|(_, check)| *check == Some(op))
+        {
+            self.cover.note_check(cx, entry, &answer.by);
+        }
 
         let siblings = answer.expired(|| cx.cluster_time().for_reads).siblings;
         if let Query::Index { field, .. } = &self.cover.query
