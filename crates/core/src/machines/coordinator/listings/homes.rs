@@ -144,7 +144,7 @@ impl Homes {
     /// Returns whether `nodes` overlap every majority that may have acknowledged a write under a lower `n_val`.
     pub fn overlaps_former_homes(&self, cx: &Cx, partition: Partition, nodes: &[NodeId]) -> bool {
         let homes = cx.env.cluster.ring.read_homes(partition, self.n);
-        self.fewest >= self.n || overlaps(nodes.iter().copied(), homes, self.fewest)
+        self.fewest >= self.n || overlaps(nodes, homes, self.fewest)
     }
 
     /// Returns the homes for another query, which avoids the same nodes.
@@ -213,7 +213,8 @@ impl Homes {
         ranked.sort_unstable();
 
         let up_to = |worst| &ranked[..ranked.partition_point(|(rank, _)| *rank <= worst)];
-        let nodes_up_to = |worst| up_to(worst).iter().map(|(_, home)| *home);
+        let nodes: Vec<NodeId> = ranked.iter().map(|(_, home)| *home).collect();
+        let nodes_up_to = |worst| &nodes[..up_to(worst).len()];
         let has_stale_home = ranked.iter().any(|(rank, _)| matches!(rank, Rank::Behind(_)));
         let wanted = if self.fewest >= self.n {
             self.quorum
@@ -270,9 +271,9 @@ impl Homes {
 }
 
 /// Returns whether `chosen` includes half of the first `n` of the `homes`, for each lower `n` from `lowest_n` on.
-fn overlaps(chosen: impl Iterator<Item = NodeId> + Clone, homes: &[NodeId], lowest_n: u8) -> bool {
+fn overlaps(chosen: &[NodeId], homes: &[NodeId], lowest_n: u8) -> bool {
     (usize::from(lowest_n)..homes.len()).all(|n| {
-        let included = chosen.clone().filter(|home| homes[..n].contains(home));
+        let included = chosen.iter().filter(|home| homes[..n].contains(home));
         2 * included.count() >= n
     })
 }
