@@ -48,6 +48,10 @@ impl Change {
     fn adds_member(&self) -> bool {
         matches!(self, Self::Join(_) | Self::Replace { .. })
     }
+
+    fn shrinks_cluster(&self) -> bool {
+        matches!(self, Self::Leave | Self::Remove)
+    }
 }
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
@@ -274,6 +278,11 @@ impl Cluster {
         changes: &BTreeMap<NodeId, Change>,
         raised_n: Option<u8>,
     ) -> Result<(), PlanError> {
+        // Concurrent leaves can have left too few already. That must not keep a member from being replaced.
+        if raised_n.is_none() && !changes.values().any(Change::shrinks_cluster) {
+            return Ok(());
+        }
+
         let is_forced = changes.values().any(Change::is_forced);
         let left = changed.claimants().count();
         let n = raised_n.unwrap_or_else(|| self.n_to_keep(is_forced));
