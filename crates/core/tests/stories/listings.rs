@@ -12,7 +12,7 @@ use cartwheel_core::ring::Partition;
 use cartwheel_core::version::Value;
 use cartwheel_core::{AdminOp, Key, Quorum};
 
-use crate::lab::TestCluster;
+use crate::lab::{TestCluster, key};
 use crate::{LONG, SHORT};
 
 fn bucket(name: &str) -> Bucket {
@@ -336,6 +336,24 @@ fn a_key_is_listed_although_its_only_holder_fails_after_sending_its_page() {
     set_n_val(&mut cluster, "carts", 3);
 
     assert_eq!(carts_at(&mut cluster, 1), Ok(even_names(40)));
+}
+
+#[test]
+fn a_key_is_not_listed_if_its_holder_drops_it_after_its_page_and_is_the_last_to_reply() {
+    for (holder, other) in [(2, 3), (3, 2)] {
+        let mut cluster = TestCluster::new(3);
+        cluster.put_key(1, key(), Value::Data("milk".into()));
+        cluster.wipe(1);
+        cluster.wipe(other);
+
+        cluster.is_delayed = |_, _, message| matches!(message, Message::Replica(_));
+        let call = cluster.list(1, keys_of("carts"));
+        cluster.wipe(holder);
+        cluster.delayed.sort_by_key(|(_, to, _)| *to == holder);
+        cluster.end_delays();
+
+        assert_eq!(cluster.collect_listing(1, call), Ok(Vec::new()));
+    }
 }
 
 #[test]

@@ -110,7 +110,7 @@ impl Get {
         replies < usize::from(count.div_ceil(2)) && reads.any(|read| self.awaits_home(cx, read))
     }
 
-    fn awaits_home(&self, cx: &Cx, read: &ReplicaRead) -> bool {
+    pub(super) fn awaits_home(&self, cx: &Cx, read: &ReplicaRead) -> bool {
         if matches!(self.caller, Some(GetCaller::Listing(_))) && !self.is_urgent(cx) {
             read.reply.is_none() && !read.is_suspected(cx)
         } else {

@@ -1,7 +1,7 @@
 //! What a get does next. Nothing here has side effects.
 
-use super::Get;
 use super::replica_read::ReplicaRead;
+use super::{Get, GetCaller};
 use crate::env::cx::Cx;
 use crate::io::boundary::reply::{ClientError, Overload};
 use crate::io::boundary::{Answer, QuorumKind};
@@ -78,6 +78,15 @@ impl Get {
             || (self.must_search_other_homes(cx) && self.expects_reply(cx))
             || self.awaits_missed_delete(cx)
             || self.awaits_former_homes(cx)
+            || self.awaits_listed_key(cx)
+    }
+
+    /// Returns whether this is the get of a listing, and has yet to find the key that some home has listed. Only that
+    /// home can tell whether the others never had the key, or have reaped it since.
+    fn awaits_listed_key(&self, cx: &Cx) -> bool {
+        matches!(self.caller, Some(GetCaller::Listing(_)))
+            && self.merged.is_empty()
+            && self.reads.iter().any(|read| self.awaits_home(cx, read))
     }
 
     fn awaits_homes(&self, cx: &Cx) -> bool {
