@@ -135,7 +135,7 @@ pub(crate) fn request(request: &ClientRequest, truth: &Truth) -> (MessageKind, S
     if !is_sloppy {
         fields.push(Field::Strict);
     }
-    fields.extend(options::in_words(&request.op).map(|words| Field::Options(words.into())));
+    fields.extend(options::in_words(request).map(|words| Field::Options(words.into())));
     (kind, text, fields)
 }
 

@@ -2,18 +2,21 @@
 
 use std::fmt::Display;
 
-use cartwheel_core::{ClientOp, Condition, Quorum, ReadOptions, WriteOptions};
+use cartwheel_core::{ClientOp, ClientRequest, Condition, Quorum, ReadOptions, WriteOptions};
 
 use crate::util::words::and;
 
 /// Returns the options that differ from the defaults, if any do.
-pub fn in_words(op: &ClientOp) -> Option<String> {
-    let options = match op {
+pub fn in_words(request: &ClientRequest) -> Option<String> {
+    let mut options = match &request.op {
         ClientOp::Get(options) => of_read(options),
         ClientOp::Put { options, .. }
         | ClientOp::Update { options, .. }
         | ClientOp::Merge { options, .. } => of_write(options),
     };
+    let timeout_ms = request.timeout.map(|timeout| timeout.as_millis());
+    options.push(stated("timeout", timeout_ms));
+
     let stated = Vec::from_iter(options.into_iter().flatten());
     (!stated.is_empty()).then(|| and(stated))
 }
