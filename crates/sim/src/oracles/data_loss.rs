@@ -200,6 +200,13 @@ impl Oracle {
                 .versions()
                 .iter()
                 .filter(|version| is_kept(key, version.dot.actor));
+            for version in kept.clone() {
+                let knows_it =
+                    |(other, held)| !self.stale_disks.contains(other) && has_seen(held, version.dot);
+                if !snapshot.copies(key).any(knows_it) {
+                    self.data_types.on_old_version_kept(version);
+                }
+            }
             let writes = kept.filter_map(|version| snapshot.truth.of_version(version));
 
             // In a single-value bucket, a tombstone also covers writes that its client had not seen.

@@ -167,9 +167,9 @@ impl Oracle {
         key: &Key,
         state: &Siblings,
     ) {
-        if let Some((earlier, later)) = self
-            .once_per_request
-            .find_earlier_attempt(state, &mut self.findings)
+        if let Some((earlier, later)) =
+            self.once_per_request
+                .find_earlier_attempt(key, state, &mut self.findings)
         {
             let facts = found(ViolationKind::Other, node.id(), snapshot.at_ns).key(key);
             self.findings.add(Promise::OncePerRequest, facts, || {

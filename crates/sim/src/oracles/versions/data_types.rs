@@ -8,6 +8,8 @@ mod forgetting;
 pub(crate) mod history;
 mod lineage;
 pub(crate) mod paths;
+#[cfg(test)]
+mod tests;
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -18,7 +20,7 @@ use cartwheel_core::id::RequestId;
 use cartwheel_core::internal::RETRIES_MIN;
 use cartwheel_core::replica::Write;
 use cartwheel_core::ring::Ring;
-use cartwheel_core::version::{Dot, Siblings, Version, VersionVector};
+use cartwheel_core::version::{Dot, Siblings, Value, Version, VersionVector};
 use cartwheel_spec::{History, Wrong};
 
 use self::history::{Execution, HistoryBuilder};
@@ -50,6 +52,8 @@ pub struct DataTypeOracle {
     /// The increments that the specification allows to count again, listed once per extra count. Filled in at
     /// the end of the run.
     pub recounted: Vec<RequestId>,
+    /// The updates that a stale disk has brought back after they had expired and been reaped.
+    revived: VersionVector,
 }
 
 impl DataTypeOracle {
@@ -91,6 +95,15 @@ impl DataTypeOracle {
         }
     }
 
+    /// Called when a node keeps `version` from its stale disk, although no other disk knows of it.
+    pub fn on_old_version_kept(&mut self, version: &Version) {
+        let may_be_reaped = |lineage: &Lineage| lineage.expiring().contains(&version.dot);
+        if matches!(version.value, Value::DataType(_)) && self.lineage.as_ref().is_some_and(may_be_reaped) {
+            self.revived.join(&version.past);
+            self.revived.insert(version.dot);
+        }
+    }
+
     fn find_expired<'a>(
         &mut self,
         final_states: impl Iterator<Item = &'a Siblings>,
@@ -108,6 +121,8 @@ impl DataTypeOracle {
             .iter()
             .filter(|(_, all)| has_any(all, &expiring) && !has_any(all, &surviving));
         self.expired = expired.map(|(request, _)| *request).collect();
+        self.expired
+            .extend(self.removes_of_renewed_adds(lineage, &surviving, changes));
 
         // A client that reads an add as expired has still seen it, and removes it along with its field.
         for (remove, _) in changes {
@@ -125,6 +140,41 @@ impl DataTypeOracle {
                 }
             }
         }
+    }
+
+    /// Returns the removes that could not affect an add of their element: it had expired where they were applied,
+    /// while another node renewed it.
+    fn removes_of_renewed_adds(
+        &self,
+        lineage: &Lineage,
+        surviving: &BTreeSet<Dot>,
+        changes: &[(Change, Key)],
+    ) -> Vec<RequestId> {
+        let is_left_behind = |dot| lineage.left_behind.contains(dot);
+
+        let mut removes = Vec::new();
+        for (add, _) in changes {
+            if !self
+                .dots(add)
+                .any(|dot| is_left_behind(dot) && surviving.contains(&dot))
+            {
+                continue;
+            }
+            let Some(Effect::Add(path, element)) = effect(&add.op) else {
+                continue;
+            };
+
+            for (remove, _) in changes.iter().filter(|(remove, _)| remove.key == add.key) {
+                if let Some(Effect::Remove(field, removed)) = effect(&remove.op)
+                    && field == path
+                    && removed.is_none_or(|removed| removed == element)
+                    && !self.dots(remove).any(is_left_behind)
+                {
+                    removes.push(remove.request);
+                }
+            }
+        }
+        removes
     }
 
     pub fn finish(&mut self, snapshot: &ClusterSnapshot<'_>, ring: &Ring, findings: &mut Findings) {
@@ -186,6 +236,12 @@ impl DataTypeOracle {
 
         let reading = paths::reading(MergedValue::of_any(state).as_deref());
         for mismatch in history.check(&reading, &(0..=history::end_time(state))) {
+            let is_revived = |id: &usize| self.revived.contains(executions[*id].1.dot);
+            if mismatch.wrong != Wrong::Lost && mismatch.writes.iter().any(is_revived) {
+                findings.exempt(Exemption::OldDataKept);
+                continue;
+            }
+
             let suspects = mismatch.writes.iter().map(|&id| executions[id].0);
             let facts = match mismatch.wrong {
                 Wrong::Lost => self.facts(state, suspects),

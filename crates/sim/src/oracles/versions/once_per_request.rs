@@ -13,6 +13,7 @@
 use std::collections::BTreeMap;
 
 use cartwheel_check::{Skip, ViolationKind};
+use cartwheel_core::Key;
 use cartwheel_core::id::{NodeId, RequestId};
 use cartwheel_core::internal::{PUTS_MIN, RETRIES_MIN};
 use cartwheel_core::version::{Dot, Siblings};
@@ -277,7 +278,12 @@ impl OncePerRequestOracle {
     }
 
     /// Returns a version in `state`, and a later attempt of the same request that `state` has seen.
-    pub fn find_earlier_attempt(&self, state: &Siblings, findings: &mut Findings) -> Option<(Dot, Dot)> {
+    pub fn find_earlier_attempt(
+        &self,
+        key: &Key,
+        state: &Siblings,
+        findings: &mut Findings,
+    ) -> Option<(Dot, Dot)> {
         if state.versions().len() < 2 {
             return None;
         }
@@ -293,6 +299,10 @@ impl OncePerRequestOracle {
 
             for &(dot, number) in attempts {
                 if number <= own || !has_seen(state, dot) {
+                    continue;
+                }
+                // By its timestamp, the earlier attempt can have replaced the later one. Only one is left then.
+                if version.past.contains(dot) && findings.one_value.contains(key) {
                     continue;
                 }
                 if self.remembers_attempt(state, version.request, dot, number) {
@@ -505,10 +515,27 @@ mod tests {
             ]);
             let mut findings = Findings::default();
             assert_eq!(
-                oracle.find_earlier_attempt(&state, &mut findings).is_some(),
+                oracle
+                    .find_earlier_attempt(&key(), &state, &mut findings)
+                    .is_some(),
                 is_reported
             );
             assert_eq!(findings.skipped.is_empty(), is_reported);
         }
+    }
+
+    #[test]
+    fn an_earlier_attempt_may_stay_only_if_it_has_replaced_its_retry_in_a_bucket_with_one_value() {
+        let is_reported = |policy, past: &[Dot]| {
+            let mut oracle = OncePerRequestOracle::default();
+            oracle.on_numbered_attempt(RequestId(1), dot(2, 1), 1);
+            let state = siblings(&[version(dot(1, 1), past, 1), version(dot(3, 1), &[dot(2, 1)], 3)]);
+            let found = oracle.find_earlier_attempt(&key(), &state, &mut Findings::new(policy));
+            found.is_some()
+        };
+
+        assert!(!is_reported(Policy::OneValue, &[dot(2, 1)]));
+        assert!(is_reported(Policy::OneValue, &[]));
+        assert!(is_reported(Policy::KeepSiblings, &[dot(2, 1)]));
     }
 }

@@ -20,6 +20,7 @@ use crate::oracles::evidence::facts::KeyFact;
 use crate::oracles::requested_needs;
 use crate::run::Simulator;
 use crate::run::clients::calls::Call;
+use crate::scenario::Span;
 use crate::util::node_index::NodeIndex;
 use crate::workload::OutgoingRequest;
 
@@ -260,6 +261,10 @@ impl Simulator<'_> {
             return Some(Exemption::SizeLimit);
         }
 
+        if is_too_large_for_timeout(&request.op, request.timeout, self.scenario.network.bandwidth_kib) {
+            return Some(Exemption::ShortTimeout);
+        }
+
         // A request occupies both the node that received it and its coordinator.
         let requests_max = self.nodes[call.node].config.requests_max as usize;
         (2 * call.concurrent >= requests_max).then_some(Exemption::Overloaded)
@@ -349,19 +354,32 @@ impl Simulator<'_> {
     }
 }
 
-/// Returns the size of the values that `request` must move to or from a home that holds `state`.
-fn bytes_to_transfer(request: &ClientRequest, state: &Siblings) -> u64 {
-    /// A generous size for the delta of a large data type.
-    const DELTA_BYTES: u64 = 4_096;
-
-    let written = match &request.op {
+fn bytes_written(op: &ClientOp) -> u64 {
+    match op {
         ClientOp::Put {
             value: Value::Data(data),
             ..
         } => data.len() as u64,
         ClientOp::Update { op, .. } => op.value_bytes(),
         _ => 0,
-    };
+    }
+}
+
+/// Returns whether even an idle link cannot carry what `op` writes within the client's own `timeout`. The default
+/// timeout is extended while a transfer makes progress.
+fn is_too_large_for_timeout(op: &ClientOp, timeout: Option<Span>, bandwidth_kib: u64) -> bool {
+    let takes_ns = (bytes_written(op) * 1_000_000_000).checked_div(bandwidth_kib * 1_024);
+    timeout
+        .zip(takes_ns)
+        .is_some_and(|(timeout, takes_ns)| takes_ns > timeout.ns())
+}
+
+/// Returns the size of the values that `request` must move to or from a home that holds `state`.
+fn bytes_to_transfer(request: &ClientRequest, state: &Siblings) -> u64 {
+    /// A generous size for the delta of a large data type.
+    const DELTA_BYTES: u64 = 4_096;
+
+    let written = bytes_written(&request.op);
 
     // Sending the base of a delta extends only the default timeout.
     let needs_only_delta = request.timeout.is_none()
@@ -401,6 +419,9 @@ fn needs_of(status: &Status<'_>, key: &Key, op: &ClientOp) -> Option<Needs> {
 
 #[cfg(test)]
 mod tests {
+    use cartwheel_core::WriteOptions;
+    use cartwheel_core::version::Context;
+
     use super::*;
     use crate::oracles::test_history::{key, scenario};
     use crate::run::Observers;
@@ -445,5 +466,22 @@ mod tests {
 
         assert!(simulator.can_all_homes_answer(&call(true), &failure));
         assert!(!simulator.can_all_homes_answer(&call(false), &failure));
+    }
+
+    #[test]
+    fn a_large_value_excuses_only_an_explicit_timeout_that_is_too_short_for_an_idle_link() {
+        let put = ClientOp::Put {
+            value: Value::Data(vec![0; 100 << 10].into()),
+            context: Context::EMPTY,
+            options: WriteOptions::default(),
+        };
+        let is_excused = |timeout_ms: Option<u64>, bandwidth_kib| {
+            is_too_large_for_timeout(&put, timeout_ms.map(Span::from_ms), bandwidth_kib)
+        };
+
+        assert!(is_excused(Some(999), 100));
+        assert!(!is_excused(Some(1_000), 100));
+        assert!(!is_excused(None, 100));
+        assert!(!is_excused(Some(1), 0));
     }
 }

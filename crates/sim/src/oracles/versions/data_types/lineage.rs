@@ -4,7 +4,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use cartwheel_core::time::WallTime;
-use cartwheel_core::version::{Dot, Expiry, Siblings, Value, Version};
+use cartwheel_core::version::{Dot, Expiry, Siblings, Value, Version, VersionVector};
 
 #[derive(Debug, Default)]
 pub struct Lineage {
@@ -12,6 +12,8 @@ pub struct Lineage {
     parents: BTreeMap<Dot, Vec<Dot>>,
     /// The versions that have a time to live.
     with_ttl: Vec<Dot>,
+    /// The versions that had expired at a node when it started a new value.
+    pub left_behind: VersionVector,
 }
 
 fn data_types(state: &Siblings) -> impl Iterator<Item = &Version> {
@@ -27,6 +29,8 @@ impl Lineage {
         if data_types(before).any(|held| !held.expiry.is_due(now)) {
             self.parents
                 .insert(version.dot, data_types(before).map(|held| held.dot).collect());
+        } else {
+            self.left_behind.join(&before.context().0);
         }
         if version.expiry != Expiry::NEVER {
             self.with_ttl.push(version.dot);
