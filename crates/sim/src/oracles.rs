@@ -235,6 +235,7 @@ impl Oracle {
 
         self.growth.on_disk_lost(node);
         self.regular_reads.on_copy_lost(id, None);
+        self.overlap.on_disk_lost(id);
         self.overlap
             .on_data_lost(id, |key| snapshot.homes(key).contains(&id));
         self.recovery.on_disk_lost(snapshot, id);

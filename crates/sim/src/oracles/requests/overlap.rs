@@ -45,6 +45,10 @@ pub struct OverlapOracle {
     /// Whether two commits collided or an old ring version reappeared, and the nodes have not yet settled on
     /// one ring.
     is_contested: bool,
+    /// The ring that each node has adopted last.
+    adopted: BTreeMap<NodeId, RingVersion>,
+    /// The ring that each node had when it lost its disk. Its peers may still count on its report of that one.
+    forgotten: BTreeMap<NodeId, RingVersion>,
     acked: Lookup<Key, Arc<AckedWrites>>,
     /// The ring under which each node first received each put.
     puts: Lookup<(NodeId, RequestId), Ring>,
@@ -222,6 +226,13 @@ impl OverlapOracle {
 
     pub fn is_contested(&self) -> bool {
         self.is_contested
+    }
+
+    pub fn on_disk_lost(&mut self, node: NodeId) {
+        if let Some(version) = self.adopted.remove(&node) {
+            let forgotten = self.forgotten.entry(node).or_insert(version);
+            *forgotten = version.max(*forgotten);
+        }
     }
 
     /// Called when a disk with the ring `saved` is restored. That is harmless only if it is the latest ring,

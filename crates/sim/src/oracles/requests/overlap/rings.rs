@@ -18,6 +18,10 @@ impl OverlapOracle {
     pub fn on_ring_changed(&mut self, snapshot: &ClusterSnapshot<'_>, node: NodeId, findings: &mut Findings) {
         let Some(ring) = snapshot.ring(node) else { return };
         self.add_ring(ring);
+        self.adopted.insert(node, ring.version());
+        self.is_contested |= snapshot.statuses().any(|status| {
+            status.serves() && self.has_forgotten_later_ring(status.node(), &status.cluster().ring)
+        });
 
         let (readers, writers) = rings_in_use(snapshot);
         for reader in &readers {
@@ -25,6 +29,10 @@ impl OverlapOracle {
                 self.compare(snapshot, *reader, *writer, findings);
             }
         }
+    }
+
+    fn has_forgotten_later_ring(&self, node: NodeId, ring: &Ring) -> bool {
+        self.forgotten.get(&node) > Some(&ring.version())
     }
 
     fn add_ring(&mut self, ring: &Ring) {
@@ -109,4 +117,28 @@ pub(super) fn find_gap(reader: &Ring, writer: &Ring, n: u8) -> Option<Partition>
             .write_home_sets(*partition, n)
             .any(|set| set.iter().all(|home| read.contains(home)))
     })
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn only_a_lost_disk_excuses_a_node_that_uses_an_earlier_ring_than_it_had() {
+        let [one, two] = [NodeId(1), NodeId(2)];
+        let first = Ring::new(&[one, two], 2, 1).unwrap();
+        let mut homes = first.homes_of_all(1);
+        homes.reverse();
+        let later = first.moving_to(homes);
+
+        let mut oracle = OverlapOracle::default();
+        oracle
+            .adopted
+            .extend([(one, later.version()), (two, later.version())]);
+        oracle.on_disk_lost(one);
+
+        assert!(oracle.has_forgotten_later_ring(one, &first));
+        assert!(!oracle.has_forgotten_later_ring(one, &later));
+        assert!(!oracle.has_forgotten_later_ring(two, &first));
+    }
 }
