@@ -49,9 +49,9 @@ use crate::model::version::{Digest, Siblings};
 /// several attempts.
 const PAGE_BYTES_PER_SECOND: u64 = 256 << 10;
 
-/// Returns how long a slow link may take for values of this size, in whole seconds.
+/// Returns how long a slow link may take for values of this size, in whole tenths of a second.
 pub(crate) fn transfer_time(bytes: u64) -> Duration {
-    Duration::from_secs(bytes / PAGE_BYTES_PER_SECOND)
+    Duration::from_millis(100 * (10 * bytes / PAGE_BYTES_PER_SECOND))
 }
 
 #[derive(Debug, Default)]

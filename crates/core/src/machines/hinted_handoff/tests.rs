@@ -335,10 +335,11 @@ fn a_pass_that_times_out_is_repeated() {
 /// stay forever.
 #[test]
 fn a_home_has_more_time_for_a_page_with_large_values() {
-    for is_suspected in [false, true] {
+    let [large, smaller] = [5 * PAGE_BYTES_PER_SECOND, PAGE_BYTES_PER_SECOND / 2];
+    for (bytes, is_suspected) in [(large, false), (smaller, false), (large, true)] {
         let mut n1 = Sender::new();
         let mut hinted = n1.hinted_records(1);
-        hinted[0].1 = state(1, data(5 * PAGE_BYTES_PER_SECOND as usize));
+        hinted[0].1 = state(1, data(bytes as usize));
         n1.store_hints(&hinted);
         n1.begin_pass();
         let ops = n1.send_page(&hinted);

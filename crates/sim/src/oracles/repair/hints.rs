@@ -86,7 +86,7 @@ impl DeliveryLimit {
     /// in total. The values in the largest page that it has sent there had `page_bytes`.
     pub fn ns(self, keys: usize, page_bytes: u64, all: usize) -> u64 {
         self.attempts * self.attempt_ns
-            + page_bytes / PAGE_BYTES_PER_SECOND * self.second_ns
+            + 10 * page_bytes / PAGE_BYTES_PER_SECOND * self.second_ns / 10
             + (keys as u64).div_ceil(PAGE_KEYS_MAX) * self.page_ns
             + (all as u64 * BACKGROUND_SHARE + BACKGROUND_QUEUE) * self.record_ns
     }
@@ -341,7 +341,8 @@ mod tests {
 
     #[test]
     fn only_large_values_get_more_time() {
-        assert_eq!(LIMIT.ns(1, (256 << 10) - 1, 1), 4_500_000_000);
+        assert_eq!(LIMIT.ns(1, 25 << 10, 1), 4_500_000_000);
+        assert_eq!(LIMIT.ns(1, (256 << 10) - 1, 1), 5_400_000_000);
         assert_eq!(LIMIT.ns(1, 1 << 20, 1), 8_500_000_000);
     }
 

@@ -42,7 +42,9 @@ impl Backoff {
     }
 
     pub fn after_sending(cx: &Cx, state: &Siblings) -> Self {
-        let pause = 2 * cx.env.config.replica_timeout + transfer_time(state.value_bytes());
+        // A client is waiting, so only whole seconds of a transfer delay the next try.
+        let transfer = Duration::from_secs(transfer_time(state.value_bytes()).as_secs());
+        let pause = 2 * cx.env.config.replica_timeout + transfer;
         Self {
             due_at: cx.time() + pause,
             pause,
