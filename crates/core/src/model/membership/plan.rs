@@ -48,10 +48,6 @@ impl Change {
     fn adds_member(&self) -> bool {
         matches!(self, Self::Join(_) | Self::Replace { .. })
     }
-
-    fn shrinks_cluster(&self) -> bool {
-        matches!(self, Self::Leave | Self::Remove)
-    }
 }
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
@@ -242,7 +238,13 @@ impl Cluster {
 
         let mut changed = self.with_changes(&changes)?;
         let raised = if obstacle.is_none() { self.staged_n() } else { None };
-        self.check_enough_members(&changed, &changes, raised)?;
+
+        // A node that replaces another one takes over exactly its partitions. That works even if concurrent
+        // leaves have left too few members for a new claim.
+        let needs_claim = !are_only_replacements(&changes) || raised.is_some() || is_restart;
+        if needs_claim {
+            self.check_enough_members(&changed, &changes, raised)?;
+        }
         if raised.is_some() {
             changed.want_n(raised);
         }
@@ -256,9 +258,7 @@ impl Cluster {
         let base = self.ring.base();
         let mut homes = base.homes_of_all(self.homes_per_key());
         replace_homes(&mut homes, &changes);
-
-        // A node that replaces another one takes over exactly its partitions.
-        if !are_only_replacements(&changes) || raised.is_some() {
+        if needs_claim {
             homes = changed.claim_homes(&homes, flaw);
         }
         let ring = base.moving_to(homes.clone());
@@ -278,11 +278,6 @@ impl Cluster {
         changes: &BTreeMap<NodeId, Change>,
         raised_n: Option<u8>,
     ) -> Result<(), PlanError> {
-        // Concurrent leaves can have left too few already. That must not keep a member from being replaced.
-        if raised_n.is_none() && !changes.values().any(Change::shrinks_cluster) {
-            return Ok(());
-        }
-
         let is_forced = changes.values().any(Change::is_forced);
         let left = changed.claimants().count();
         let n = raised_n.unwrap_or_else(|| self.n_to_keep(is_forced));

@@ -358,7 +358,9 @@ impl MembershipTask {
             (Step::Clear, Ok(_)) => Step::Stage,
             (Step::Abandon, Ok(_)) => Step::Done,
             (Step::Stage, Err(PlanError::Status { .. })) => Step::CheckConflict,
-            (Step::Commit, Err(PlanError::TooFewMembers { .. })) if self.change == Change::Leave => {
+            (Step::Commit, Err(PlanError::TooFewMembers { .. }))
+                if matches!(self.change, Change::Leave | Change::Reshare(_)) =>
+            {
                 Step::Abandon
             }
             (Step::Commit, Err(PlanError::Status { .. } | PlanError::TooFewMembers { .. })) => Step::Clear,
