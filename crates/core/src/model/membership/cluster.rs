@@ -399,7 +399,8 @@ impl Cluster {
     /// `before`. Both lists have the format of [`Ring::homes`].
     pub(super) fn claim_homes(&self, before: &[NodeId], flaw: Option<Flaw>) -> Vec<NodeId> {
         let claimants: Vec<Claimant> = self
-            .claimants()
+            .claimants_and_stand_ins(before)
+            .into_iter()
             .map(|node| self.members[&node].share.value.claimant(node))
             .collect();
         let n = if claimants.len() >= usize::from(self.wanted_n()) {
@@ -408,6 +409,19 @@ impl Cluster {
             self.homes_per_key()
         };
         claim_with(before, &claimants, self.ring.partitions(), n, flaw)
+    }
+
+    /// Returns the claimants in order, with as many leaving members as it takes to keep N homes. Those among the
+    /// homes `before` are taken first, because they have the data.
+    fn claimants_and_stand_ins(&self, before: &[NodeId]) -> Vec<NodeId> {
+        let mut nodes = Vec::from_iter(self.claimants());
+        let mut leaving = Vec::from_iter(self.active().filter(|node| !nodes.contains(node)));
+        leaving.sort_by_key(|node| !before.contains(node));
+
+        let missing = usize::from(self.homes_per_key()).saturating_sub(nodes.len());
+        nodes.extend(leaving.into_iter().take(missing));
+        nodes.sort_unstable();
+        nodes
     }
 
     pub fn set_contact(&mut self, node: NodeId, contact: &Contact) {

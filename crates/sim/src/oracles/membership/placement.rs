@@ -3,7 +3,8 @@
 //!
 //! When a ring version takes effect, the oracle checks that:
 //!
-//! - Each partition has N distinct homes, if there are at least N owners.
+//! - Each partition has N distinct homes, if there are at least N owners. No change leaves fewer, unless
+//!   too few members remain, including those that are leaving.
 //! - Partitions move only to active members. If a new owner is declared dead in the meantime, it is replaced
 //!   after the move.
 //! - The ring lists distinct homes for each partition.
@@ -73,8 +74,9 @@ impl PlacementOracle {
         let homes = ring.next_homes().unwrap_or(ring.homes());
         let is_new = self.layouts.insert(homes.to_vec());
         let is_copying = ring.phase() == Some(Phase::Copying);
+        let possible_n = cluster.active().count().min(cluster.n.into());
 
-        if !has_distinct_homes(ring, n) {
+        if !has_distinct_homes(ring, n) || (is_copying && drops_below_n(ring.homes(), homes, possible_n)) {
             return Some("a partition has fewer homes than N".into());
         }
         if is_copying && let Some(problem) = find_non_member(cluster, homes) {
@@ -135,6 +137,12 @@ fn has_distinct_homes(ring: &Ring, n: u8) -> bool {
         let placement = ring.partition_placement(partition, n);
         fits(placement.list.homes()) && placement.joint.is_none_or(|joint| fits(joint.homes()))
     })
+}
+
+/// Returns whether a change from the homes `before` to those `after` leaves fewer than `n` nodes.
+fn drops_below_n(before: &[NodeId], after: &[NodeId], n: usize) -> bool {
+    let count = |homes| BTreeSet::from_iter(homes).len();
+    count(after) < count(before).min(n)
 }
 
 /// Finds a partition whose `homes` span fewer zones than they could.
@@ -231,6 +239,13 @@ mod tests {
             find([1, 3, 1, 2]).unwrap(),
             "the homes of partition 1 lie in fewer than 2 zones"
         );
+    }
+
+    #[test]
+    fn a_change_may_not_leave_fewer_than_n_homes() {
+        let [before, after] = [[1, 2, 3], [1, 2, 1]].map(|homes| homes.map(NodeId));
+        assert!(drops_below_n(&before, &after, 3));
+        assert!(!drops_below_n(&before, &after, 2));
     }
 
     #[test]
