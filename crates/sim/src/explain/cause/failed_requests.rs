@@ -150,6 +150,7 @@ fn name_setting(trail: &Trail, first: &Event, end: &Event, unexplained: &[Kind<'
              depends on the load and on `[disk]`",
         );
     } else if has_timed_out
+        && !first.has_own_timeout()
         && cause.faults.is_empty()
         && let Some(cluster) = &trail.cluster
     {

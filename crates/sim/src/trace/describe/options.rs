@@ -14,8 +14,10 @@ pub fn in_words(request: &ClientRequest) -> Option<String> {
         | ClientOp::Update { options, .. }
         | ClientOp::Merge { options, .. } => of_write(options),
     };
-    let timeout_ms = request.timeout.map(|timeout| timeout.as_millis());
-    options.push(stated("timeout", timeout_ms));
+    let timeout = request
+        .timeout
+        .map(|timeout| format!("{} ms", timeout.as_millis()));
+    options.push(stated("timeout", timeout));
 
     let stated = Vec::from_iter(options.into_iter().flatten());
     (!stated.is_empty()).then(|| and(stated))

@@ -196,6 +196,10 @@ impl Event {
         self.all_fields().any(|field| matches!(field, Field::Strict))
     }
 
+    pub fn has_own_timeout(&self) -> bool {
+        field!(self, Options).is_some_and(|options| options.contains("timeout = "))
+    }
+
     /// Returns the options of a client's request as the end of a sentence, such as ` with r = 1`.
     pub fn options(&self) -> String {
         field!(self, Options)
