@@ -47,6 +47,8 @@ pub(crate) struct RestPhase {
     has_drained: bool,
     /// The total of the cluster's repairs at each extension of `settle`.
     extensions: Vec<u64>,
+    /// The nodes whose stores have been busy at every check since all other work has ended.
+    busy_stores: Option<Vec<NodeIndex>>,
     is_over: bool,
     /// The number of gets that the simulator has sent itself.
     reads: u64,
@@ -73,6 +75,13 @@ impl RestPhase {
         }
         self.extensions.push(repairs);
         true
+    }
+
+    /// Records whose stores are `busy` now, and returns whether each has been idle at some check.
+    fn has_each_store_paused(&mut self, busy: &[NodeIndex]) -> bool {
+        let always_busy = self.busy_stores.get_or_insert_with(|| busy.to_vec());
+        always_busy.retain(|node| busy.contains(node));
+        always_busy.is_empty()
     }
 
     pub fn is_over(&self) -> bool {
@@ -106,7 +115,7 @@ impl Simulator<'_> {
         let mut interval = CHECK_INTERVAL;
         if self.rest.has_begun() {
             self.continue_rest();
-        } else if self.pending_work().next().is_none() {
+        } else if self.pending_work().next().is_none() || self.is_only_scanning() {
             self.report_drained();
             // The `finish_` calls do work: each starts its stage, and returns `false` until a later check.
             if self.homes_agree() && self.finish_application() && self.finish_listings() {
@@ -125,6 +134,24 @@ impl Simulator<'_> {
             self.queue
                 .schedule(interval.as_nanos() as u64, Event::CheckConvergence);
         }
+    }
+
+    /// Returns whether only passing storage requests have been pending for a while. The periodic scans of many slow
+    /// disks may never all pause at once.
+    fn is_only_scanning(&mut self) -> bool {
+        if !self.is_in_second_half_of_settle()
+            || self.pending_work().any(|work| work.kind != WorkKind::Storage)
+        {
+            self.rest.busy_stores = None;
+            return false;
+        }
+
+        let is_busy = |node: &NodeIndex| {
+            let status = self.nodes[*node].status();
+            status.is_some_and(|status| status.storage_in_flight() > 0)
+        };
+        let busy = Vec::from_iter(self.nodes.indexes().filter(is_busy));
+        self.rest.has_each_store_paused(&busy)
     }
 
     fn is_in_second_half_of_settle(&self) -> bool {
@@ -326,5 +353,21 @@ impl Simulator<'_> {
 
     fn time_limit_ns(&self) -> u64 {
         self.scenario.duration.ns() + self.scenario.settle.ns() * (1 + self.rest.extensions.len() as u64)
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_store_that_is_busy_at_every_check_keeps_the_cluster_from_resting() {
+        let [n1, n2] = [1, 2].map(NodeIndex::from_number);
+        let mut rest = RestPhase::default();
+
+        assert!(!rest.has_each_store_paused(&[n1, n2]));
+        assert!(!rest.has_each_store_paused(&[n1]));
+        assert!(!rest.has_each_store_paused(&[n1, n2]));
+        assert!(rest.has_each_store_paused(&[n2]));
     }
 }

@@ -458,11 +458,10 @@ impl Account {
             Intent::Import(exported, Outcome::Imported | Outcome::Undeleted) => {
                 self.claims.absent &= !exported;
                 self.imported |= exported;
-                // If a value still exists somewhere, the import may race with an in-flight delete.
-                let is_deleted = !self.is_in_doubt && !snapshot.all_copies(key).any(Siblings::is_found);
-                let is_whole =
-                    read.siblings.is_empty() || matches!(intent, Intent::Import(_, Outcome::Undeleted));
-                self.pending.present = if is_deleted && is_whole { exported } else { 0 };
+                let is_undelete = matches!(intent, Intent::Import(_, Outcome::Undeleted));
+                let copies = Vec::from_iter(snapshot.all_copies(key));
+                let must_stay = self.must_keep_import(&read.siblings, is_undelete, &copies);
+                self.pending.present = if must_stay { exported } else { 0 };
             }
             Intent::DoubtfulImport(exported, _) => {
                 self.claims.absent &= !exported;
@@ -474,6 +473,20 @@ impl Account {
             }
             Intent::Import(..) | Intent::Delete => {}
         }
+    }
+
+    /// Returns whether all that an import writes after `read` must stay, given the `copies` of its key.
+    fn must_keep_import(&self, read: &Siblings, is_undelete: bool, copies: &[&Siblings]) -> bool {
+        // If a value still exists somewhere, the import may race with an in-flight delete.
+        if self.is_in_doubt || copies.iter().any(|held| held.is_found()) {
+            return false;
+        }
+        if !read.is_empty() {
+            return is_undelete;
+        }
+
+        // A delete that only absent members know of stays in force. What is left of a reaped one must not.
+        self.was_reaped || copies.iter().all(|held| held.is_empty())
     }
 
     fn allow_expiry(&mut self) {

@@ -126,7 +126,7 @@ mod tests {
     #[test]
     fn only_a_lost_disk_excuses_a_node_that_uses_an_earlier_ring_than_it_had() {
         let [one, two] = [NodeId(1), NodeId(2)];
-        let first = Ring::new(&[one, two], 2, 1).unwrap();
+        let first = Ring::new(&[one, two], 8, 1).unwrap();
         let mut homes = first.homes_of_all(1);
         homes.reverse();
         let later = first.moving_to(homes);

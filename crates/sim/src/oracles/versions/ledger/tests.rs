@@ -342,3 +342,21 @@ fn a_delete_replaces_an_entry_that_its_read_counted_twice_but_no_other() {
     account.replace_shown(&read, &read.context().0, true);
     assert_eq!(account.claims.present, entries::entry(0) | other);
 }
+
+#[test]
+fn only_a_delete_that_was_never_reaped_may_outlast_an_import_that_missed_it() {
+    let tombstone = siblings(&[version(dot(1, 2), &[dot(1, 1)], 2)]);
+    let nothing = Siblings::default();
+    let must_keep = |was_reaped, read, copy| {
+        let account = Account {
+            was_reaped,
+            ..Account::default()
+        };
+        account.must_keep_import(read, true, &[copy])
+    };
+
+    assert!(!must_keep(false, &nothing, &tombstone));
+    assert!(must_keep(true, &nothing, &tombstone));
+    assert!(must_keep(false, &tombstone, &tombstone));
+    assert!(must_keep(false, &nothing, &nothing));
+}
