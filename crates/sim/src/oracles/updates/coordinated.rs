@@ -101,6 +101,9 @@ impl Oracle {
         let has_overtaken = self
             .once_per_request
             .overtakes_an_attempt(issued.at_ns, node, request, attempt);
+        let is_pruned =
+            self.once_per_request
+                .may_have_pruned_previous_attempt(before, write.request, attempt);
         let keeps_one_value = self.findings.one_value.contains(key);
         let is_forgotten = |since_ns| {
             self.known.losses.is_lost_since(since_ns, node, key)
@@ -109,6 +112,7 @@ impl Oracle {
                 || keeps_one_value
                 || is_renewal
                 || has_overtaken
+                || is_pruned
                 || renews_logged_attempt(write, before)
         };
 

@@ -318,19 +318,31 @@ impl OncePerRequestOracle {
     fn remembers_attempt(&self, state: &Siblings, request: RequestId, dot: Dot, number: u64) -> bool {
         // Any full causal history may have forgotten the attempt. Another can then cover it through a later
         // dot of its actor, without being full itself.
-        let capacity = self.retries_max.map_or(RETRIES_MIN, |max| max as usize);
-        let may_forget = || {
-            state
-                .versions()
-                .iter()
-                .any(|version| version.past.attempt_entries().len() >= capacity)
-        };
-
         state.versions().iter().any(|version| {
             let past = &version.past;
             version.dot == dot
-                || (past.contains(dot) && (past.attempt_of(request) >= number || !may_forget()))
+                || (past.contains(dot)
+                    && (past.attempt_of(request) >= number || !self.has_full_history(state)))
         })
+    }
+
+    /// Returns whether `attempt` looks like a [renewal](is_renewal) to `state`, which may have pruned the
+    /// number of the attempt before it.
+    pub fn may_have_pruned_previous_attempt(
+        &self,
+        state: &Siblings,
+        request: RequestId,
+        attempt: u64,
+    ) -> bool {
+        let mut versions = state.versions().iter();
+        versions.all(|version| is_renewal(version.past.attempt_of(request), attempt))
+            && self.has_full_history(state)
+    }
+
+    fn has_full_history(&self, state: &Siblings) -> bool {
+        let capacity = self.retries_max.map_or(RETRIES_MIN, |max| max as usize);
+        let mut versions = state.versions().iter();
+        versions.any(|version| version.past.attempt_entries().len() >= capacity)
     }
 
     /// Returns whether `request` was applied twice because its client retried it.
@@ -496,6 +508,24 @@ mod tests {
                 is_excused
             );
         }
+    }
+
+    #[test]
+    fn only_a_full_history_that_lacks_the_previous_attempt_excuses_another_dot() {
+        let is_excused = |retries_max, remembered, attempt| {
+            let oracle = OncePerRequestOracle {
+                retries_max: Some(retries_max),
+                ..OncePerRequestOracle::default()
+            };
+            let mut successor = version(dot(2, 2), &[dot(2, 1)], 2);
+            successor.past = Context(successor.past).with_attempt(RequestId(remembered), 1).0;
+            oracle.may_have_pruned_previous_attempt(&siblings(&[successor]), RequestId(1), attempt)
+        };
+
+        assert!(is_excused(1, 9, 2));
+        assert!(!is_excused(2, 9, 2), "the history has room");
+        assert!(!is_excused(1, 1, 2), "it has the previous attempt");
+        assert!(!is_excused(1, 9, 1), "the first attempt needs no number");
     }
 
     #[test]
