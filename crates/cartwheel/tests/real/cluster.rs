@@ -438,8 +438,15 @@ impl Cluster {
     }
 
     pub fn of_size(count: usize, lines: impl Fn(usize) -> String) -> Self {
+        let mut cluster = Self::configured(count, lines);
+        cluster.start();
+        cluster
+    }
+
+    /// Writes the configuration of `count` founders, and starts none.
+    pub fn configured(count: usize, lines: impl Fn(usize) -> String) -> Self {
         let dir = tempfile::tempdir().expect("a directory");
-        let mut nodes: Vec<Node> = (1..=count)
+        let nodes: Vec<Node> = (1..=count)
             .map(|number| Node::new(&dir, &format!("n{number}")))
             .collect();
         let members: Vec<(String, SocketAddr)> =
@@ -453,10 +460,14 @@ impl Cluster {
             .iter()
             .enumerate()
             .for_each(|(index, node)| node.configure_also(&lines(index), ""));
-        nodes.iter_mut().for_each(Node::spawn);
-        nodes.iter_mut().for_each(Node::wait_until_ready);
-        wait_until_all_are_connected(&nodes);
         Self { nodes, dir }
+    }
+
+    /// Starts every node, and waits until they respond and are connected to each other.
+    pub fn start(&mut self) {
+        self.nodes.iter_mut().for_each(Node::spawn);
+        self.nodes.iter_mut().for_each(Node::wait_until_ready);
+        wait_until_all_are_connected(&self.nodes);
     }
 
     pub fn http(&self, index: usize) -> SocketAddr {

@@ -186,6 +186,8 @@ pub(crate) struct Server {
     pub cached_reads: VecDeque<StorageCompletion>,
     pub stop_reason: Option<RunError>,
     pub has_logged_ready: bool,
+    /// Whether the disk has no cluster state, and the core has not yet asked to save one.
+    pub awaits_first_save: bool,
     /// Whether a message has arrived since the last health check.
     pub has_heard_peer: bool,
     pub planted_bug: Option<PlantedBug>,
@@ -310,7 +312,9 @@ impl Server {
     fn is_drained(&self, deadline: Instant) -> bool {
         let status = self.node.status();
         let idle = status.requests_running() == 0 && status.storage_in_flight() == 0;
-        idle || self.clock.now().monotonic >= deadline
+        // Without a cluster state, the next start could not serve until it had heard from its peers.
+        let would_forget_cluster = self.awaits_first_save && status.serves();
+        (idle && !would_forget_cluster) || self.clock.now().monotonic >= deadline
     }
 
     fn fire_if_due(&mut self) {
@@ -536,6 +540,7 @@ impl Server {
     /// Serves a read from the cache if possible, and otherwise queues the request until the round ends.
     fn on_storage_request(&mut self, request: StorageRequest) {
         if let StorageOp::SaveCluster { cluster } = &request.op {
+            self.awaits_first_save = false;
             self.peers.on_cluster_saved(cluster);
         }
         self.counters.count_storage(&request.op, self.now.monotonic);

@@ -412,7 +412,8 @@ fn server(
     if status == Some(MemberStatus::Removed) {
         tracing::warn!("this node was removed, so it refuses clients; {REJOIN_ADVICE}");
     }
-    let may_rejoin = boot.cluster.is_none() || status == Some(MemberStatus::Left);
+    let is_disk_new = boot.cluster.is_none();
+    let may_rejoin = is_disk_new || status == Some(MemberStatus::Left);
 
     let flight = Flight::begin(settings, boot, now, (out.outputs(), node.next_timeout()));
     Server {
@@ -440,6 +441,7 @@ fn server(
         cached_reads: VecDeque::new(),
         stop_reason: None,
         has_logged_ready: false,
+        awaits_first_save: is_disk_new,
         has_heard_peer: false,
         planted_bug: settings.planted_bug,
         security,
