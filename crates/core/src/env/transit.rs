@@ -18,6 +18,9 @@ impl Cx<'_> {
     ///
     /// Only the node that the client is connected to knows whether it did, so a forwarder is sent a report
     /// and decides for itself.
+    ///
+    /// The time granted is longer than the [patience](Self::patience_with) with a peer, so that a request whose
+    /// transfer stops can still use a fallback.
     pub fn grant_time_for_transit(&mut self, caller: Caller, started_at: Instant) -> Option<Instant> {
         match caller {
             Caller::Client(call) if self.env.calls_with_timeout.contains(&call) => return None,
@@ -28,7 +31,7 @@ impl Cx<'_> {
         }
 
         let limit = started_at + self.longest_timeout();
-        Some(limit.min(self.time() + self.env.config.request_timeout / 2))
+        Some(limit.min(self.time() + self.env.config.request_timeout))
     }
 
     /// Returns how long to tolerate silence from `node`, given that it, its link or this node has recently

@@ -127,6 +127,20 @@ fn a_put_times_out_when_its_value_has_stopped_moving() {
 }
 
 #[test]
+fn a_put_whose_value_has_stopped_moving_has_time_for_fallbacks() {
+    let mut cluster = TestCluster::new(5);
+    let put = put_slowly(&mut cluster);
+
+    // Long round trips make the coordinator as patient as it can be.
+    for peer in [2, 3] {
+        cluster.deliver(peer, 1, Message::Link(LinkMessage::RoundTrip(LONG)));
+    }
+    cluster.is_delayed = |_, to, _| to == 2 || to == 3;
+    cluster.advance(LONG);
+    assert_eq!(cluster.values(put), ["milk"]);
+}
+
+#[test]
 fn a_timeout_that_the_client_has_set_is_not_extended() {
     let mut cluster = TestCluster::new(3);
     cluster.timeout = Some(LONG);
