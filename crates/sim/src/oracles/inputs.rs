@@ -1,6 +1,6 @@
 //! Dispatches node inputs to the oracles.
 
-use cartwheel_core::id::NodeId;
+use cartwheel_core::id::{NodeId, OpId};
 use cartwheel_core::internal::{ForwardMessage, Input, Message, StorageCompletion};
 use cartwheel_core::message::{ReplicaError, ReplicaMessage};
 use cartwheel_core::{AdminOp, ClientOp, ClientRequest};
@@ -96,6 +96,18 @@ impl Oracle {
         } else {
             self.once_per_request.on_client_request(node, id);
             self.overlap.on_put(snapshot, node, id);
+        }
+    }
+
+    pub(super) fn on_in_transit(&mut self, at_ns: u64, node: NodeId, ops: &[OpId]) {
+        self.deadlines.on_in_transit(at_ns, node);
+        for op in ops {
+            if let Some(read) = self.known.replica_requests.get(node, *op)
+                && read.state.is_none()
+            {
+                let fact = KeyFact::ReadInTransit(NodeIndex::from_id(node));
+                self.facts.note(at_ns, &read.key, fact);
+            }
         }
     }
 

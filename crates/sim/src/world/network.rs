@@ -60,6 +60,7 @@ pub struct Network {
     ideal_free_ns: u64,
     /// Until when that link was last congested.
     strained_until_ns: Option<u64>,
+    request_timeout_ns: u64,
     /// How long a connection may take to work off a backlog after its cause has ended.
     drain_ns: u64,
     pub outages: LinkOutages,
@@ -139,6 +140,7 @@ impl Network {
             reset: Probability::default(),
             is_healed: false,
             ideal_free_ns: 0,
+            request_timeout_ns: u64::MAX,
             drain_ns: 0,
             strained_until_ns: None,
             outages: LinkOutages::default(),
@@ -165,7 +167,8 @@ impl Network {
         {
             network.strained_until_ns = Some(u64::MAX);
         }
-        network.drain_ns = 3 * scenario.cluster.request_timeout.ns();
+        network.request_timeout_ns = scenario.cluster.request_timeout.ns();
+        network.drain_ns = 3 * network.request_timeout_ns;
 
         network.reset = keys.reset.unwrap_or_default();
         if keys.ordered == Some(true) {
@@ -257,6 +260,12 @@ impl Network {
             Some(kib) => self.transmit(now_ns, (from, to), bytes(), kib),
             None => 0,
         };
+        // No reply can arrive in time over a link with such a backlog.
+        if queued_ns > self.request_timeout_ns {
+            let until_ns = self.delayed_until_ns.entry((from, to)).or_default();
+            *until_ns = (*until_ns).max(now_ns.saturating_add(queued_ns));
+        }
+
         self.last_holdup = Holdup { late_ns, queued_ns };
         let unordered_ns = transit
             .latency_ns
@@ -621,6 +630,22 @@ mod tests {
         network.set_disrupted(5, (A, B), false);
         network.set_disrupted(9, (A, B), false);
         assert_eq!(network.clear_since(A, B), Some(5));
+    }
+
+    #[test]
+    fn only_a_backlog_that_outlasts_the_request_timeout_blocks_a_link() {
+        let mut network = network(0.0);
+        network.spec.bandwidth_kib = 1;
+        delays_ms(&mut network, &PING);
+        let takes_ns = network.last_holdup.queued_ns;
+        network.request_timeout_ns = 2 * takes_ns;
+
+        delays_ms(&mut network, &PING);
+        assert_eq!(network.clear_since(A, B), Some(0));
+
+        delays_ms(&mut network, &PING);
+        assert_eq!(network.clear_since(A, B), Some(3 * takes_ns));
+        assert_eq!(network.clear_since(B, A), Some(0));
     }
 
     #[test]

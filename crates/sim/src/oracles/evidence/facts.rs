@@ -45,6 +45,8 @@ pub enum KeyFact {
     NewCopy(NodeIndex),
     /// The node received the digest of a copy.
     Digest(NodeIndex),
+    /// A link told the node that a state which it had asked for was still being transferred.
+    ReadInTransit(NodeIndex),
     /// A record exceeded the limits of the scenario's disks.
     TooLarge,
 }

@@ -261,13 +261,26 @@ impl Simulator<'_> {
             return Some(Exemption::SizeLimit);
         }
 
-        if is_too_large_for_timeout(&request.op, request.timeout, self.scenario.network.bandwidth_kib) {
+        if is_too_large_for_timeout(&request.op, request.timeout, self.scenario.network.bandwidth_kib)
+            || self.was_still_receiving(call, request.timeout)
+        {
             return Some(Exemption::ShortTimeout);
         }
 
         // A request occupies both the node that received it and its coordinator.
         let requests_max = self.nodes[call.node].config.requests_max as usize;
         (2 * call.concurrent >= requests_max).then_some(Exemption::Overloaded)
+    }
+
+    /// Returns whether a get was receiving a state in the second half of the client's own `timeout`. It does
+    /// not ask a fallback meanwhile, because two transfers would compete for the bandwidth.
+    fn was_still_receiving(&self, call: &Call, timeout: Option<Span>) -> bool {
+        let Some(timeout) = timeout.filter(|_| call.is_get) else {
+            return false;
+        };
+        let since_ns = call.sent_ns + timeout.ns() / 2;
+        let fact = KeyFact::ReadInTransit(call.node);
+        self.oracle.facts.has_happened(since_ns, &call.key, fact)
     }
 
     /// Describes a failed get by its *witnesses*, whose reply would have been authoritative, and its
@@ -427,21 +440,16 @@ mod tests {
     use crate::run::Observers;
     use crate::world::event_queue::event_seeds::{EventPlace, Subject};
 
-    #[test]
-    fn a_conditional_put_of_a_new_key_may_fail_only_if_it_began_without_notfound_ok() {
-        let scenario = scenario();
-        let mut simulator = Simulator::new(&scenario, 1, Observers::default());
-        simulator.run();
-
+    fn put_at_first_node(simulator: &mut Simulator<'_>) -> Call {
         let node = NodeIndex::from_position(0);
         let seed = simulator.queue.seed(EventPlace::Request { node }, Subject::NONE);
         let status = simulator.nodes[node].status().unwrap();
-        let call = |had_notfound_ok| Call {
+        Call {
             client: 0,
             node,
             key: key(),
             needs: needs_of(&status, &key(), &ClientOp::Get(ReadOptions::default())),
-            had_notfound_ok,
+            had_notfound_ok: true,
             ring: Some(status.cluster().ring.clone()),
             is_get: false,
             is_delete: false,
@@ -451,7 +459,43 @@ mod tests {
             is_not_applied: true,
             expires_ns: u64::MAX,
             seed,
+        }
+    }
+
+    #[test]
+    fn a_transfer_excuses_only_a_get_that_it_occupied_for_half_of_an_explicit_timeout() {
+        let scenario = scenario();
+        let mut simulator = Simulator::new(&scenario, 1, Observers::default());
+        simulator.run();
+
+        let mut call = put_at_first_node(&mut simulator);
+        let reported_ns = call.sent_ns + Span::from_ms(100).ns();
+        let fact = KeyFact::ReadInTransit(call.node);
+        simulator.oracle.facts.note(reported_ns, &call.key, fact);
+
+        for (is_get, timeout_ms, is_excused) in [
+            (true, Some(200), true),
+            (true, Some(201), false),
+            (true, None, false),
+            (false, Some(200), false),
+        ] {
+            call.is_get = is_get;
+            let timeout = timeout_ms.map(Span::from_ms);
+            assert_eq!(simulator.was_still_receiving(&call, timeout), is_excused);
+        }
+    }
+
+    #[test]
+    fn a_conditional_put_of_a_new_key_may_fail_only_if_it_began_without_notfound_ok() {
+        let scenario = scenario();
+        let mut simulator = Simulator::new(&scenario, 1, Observers::default());
+        simulator.run();
+
+        let call = |had_notfound_ok| Call {
+            had_notfound_ok,
+            ..put_at_first_node(&mut simulator)
         };
+        let [with, without] = [true, false].map(call);
         let failure = Failure {
             error: "timeout".into(),
             limit: None,
@@ -464,8 +508,8 @@ mod tests {
             homes: vec![vec![1, 2, 3]],
         };
 
-        assert!(simulator.can_all_homes_answer(&call(true), &failure));
-        assert!(!simulator.can_all_homes_answer(&call(false), &failure));
+        assert!(simulator.can_all_homes_answer(&with, &failure));
+        assert!(!simulator.can_all_homes_answer(&without, &failure));
     }
 
     #[test]
