@@ -345,7 +345,9 @@ impl Siblings {
         }
 
         if let Some([ours, theirs]) = self.without_earlier_attempts(other, policy) {
-            return ours.merge(&theirs, policy);
+            // An attempt may have gone only because the other copy of its successor has the longer history.
+            let merged = ours.merge(&theirs, policy);
+            return Self::with_pasts_of_copies(merged.versions().to_vec(), &theirs);
         }
 
         // The merge keeps only one copy of each version, so both copies must first agree on its expiry.

@@ -42,6 +42,22 @@ fn dots(state: &Siblings) -> Vec<(u64, u64)> {
         .collect()
 }
 
+#[test]
+fn a_merge_that_drops_the_tombstone_of_an_attempt_keeps_what_that_had_replaced() {
+    let replaced = write(A, 1, 0, &[]);
+    let attempt = write(A, 2, 1, &[replaced.dot]);
+    let mut successor = write(B, 1, 2, &[]);
+    successor.past = Context::EMPTY.with_attempt(attempt.request, 1).0;
+    let with_tombstone = state([&attempt]).merge(&state([&successor]), Policy::OneValue);
+    assert_eq!(dots(&with_tombstone), [(1, 2), (2, 1)]);
+
+    // On another replica, the successor has taken over the history of a version that it replaced.
+    successor.past.insert(replaced.dot);
+    let without = state([&successor]);
+    assert_eq!(with_tombstone.merge(&without, Policy::OneValue), without);
+    assert_eq!(without.merge(&with_tombstone, Policy::OneValue), without);
+}
+
 const LAST_WRITE_WINS: [Policy; 2] = [Policy::LastWriteWins, Policy::LastWriteWinsFirstOfEquals];
 
 #[test]
