@@ -138,8 +138,14 @@ impl Checkpoint {
                 .fold(self.quiet_ns, u64::max);
         }
 
+        // A node can work on a client's last attempt for a whole timeout after the client has given up.
+        if run.clients.waits_for_any(&self.requests_begun) {
+            self.quiet_ns = self.quiet_ns.max(now_ns);
+            return false;
+        }
+
         let due_ns = self.quiet_ns.saturating_add(timeout_ns + MARGIN_NS);
-        if now_ns < due_ns.max(self.at_ns + every_ns) || run.clients.waits_for_any(&self.requests_begun) {
+        if now_ns < due_ns.max(self.at_ns + every_ns) {
             return false;
         }
 
