@@ -6,7 +6,7 @@
 
 use std::collections::BTreeSet;
 
-use cartwheel_check::WriteId;
+use cartwheel_check::{Exemption, WriteId};
 use cartwheel_core::Key;
 use cartwheel_core::bucket::Bucket;
 use cartwheel_core::id::NodeId;
@@ -203,8 +203,16 @@ impl Oracle {
             for version in kept.clone() {
                 let knows_it =
                     |(other, held)| !self.stale_disks.contains(other) && has_seen(held, version.dot);
-                if !snapshot.copies(key).any(knows_it) {
-                    self.data_types.on_old_version_kept(version);
+                if snapshot.copies(key).any(knows_it) {
+                    continue;
+                }
+
+                self.data_types.on_old_version_kept(version);
+                let is_held = |dot| snapshot.copies(key).any(|(_, held)| has_seen(held, dot));
+                if let Some(log) = self.change_logs.get_mut(key)
+                    && log.on_old_version_kept(is_held)
+                {
+                    self.findings.exempt(Exemption::OldDataKept);
                 }
             }
             let writes = kept.filter_map(|version| snapshot.truth.of_version(version));

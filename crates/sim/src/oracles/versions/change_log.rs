@@ -34,7 +34,8 @@ struct LoggedWrite {
     /// `None` for a delete or a plain value, which have the same effect on a data type.
     mutation: Option<Arc<Mutation>>,
     is_acked: bool,
-    /// Whether a fault destroyed all copies of the write, or it is a plain value with an expiry.
+    /// Whether a fault destroyed all copies of the write or brought back what it had deleted, or it is a plain
+    /// value with an expiry.
     may_be_void: bool,
 }
 
@@ -80,6 +81,19 @@ impl ChangeLog {
         for write in &mut self.writes {
             write.may_be_void |= !is_held(write.execution.dot);
         }
+    }
+
+    /// Called when a node keeps an old version that no other disk knows of. The deletes that were reaped no
+    /// longer apply to it. Returns whether there are any.
+    pub fn on_old_version_kept(&mut self, is_held: impl Fn(Dot) -> bool) -> bool {
+        let mut has_reaped = false;
+        for write in &mut self.writes {
+            if write.mutation.is_none() && write.is_acked && !is_held(write.execution.dot) {
+                write.may_be_void = true;
+                has_reaped = true;
+            }
+        }
+        has_reaped
     }
 
     /// Notes whether `state` has expired versions. The `Expires` oracle checks whether they were due.

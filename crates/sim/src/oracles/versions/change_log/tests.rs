@@ -206,3 +206,25 @@ fn different_updates_with_one_id_count_at_most_once_and_excuse_no_other() {
         );
     }
 }
+
+#[test]
+fn a_stale_disk_may_bring_back_a_value_only_if_its_delete_was_reaped() {
+    for is_held in [true, false] {
+        let mut forger = Forger::after(&Op::Counter(1));
+        let tombstone = forger.tombstone();
+        forger.record(Value::Tombstone.into(), &tombstone);
+        forger.log.on_acknowledged(tombstone.dot);
+        assert_ne!(forger.problems(), "");
+
+        forger.log.on_old_version_kept(|_| is_held);
+        assert_eq!(forger.problems().is_empty(), !is_held);
+    }
+
+    let mut forger = Forger::after(&Op::Counter(1));
+    forger.log.on_old_version_kept(|_| false);
+    assert_ne!(
+        forger.problems_of(&Siblings::default()),
+        "",
+        "the increment is lost"
+    );
+}
