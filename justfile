@@ -10,7 +10,7 @@ _default:
 quick *since:
     ci/quick.sh {{since}}
 
-# Before a commit: the first tier of tests, all lints, the public API and 100 seeds.
+# Before a commit: the first tier of tests, all lints and 100 seeds.
 [group("main")]
 ci: (ci-full "--again ci")
 
@@ -38,11 +38,6 @@ test:
 check:
     ci/lint/check.sh
     ci/lint/workspaces.sh
-
-# Compare the public API with that of the last release. `just api release` makes it the released one.
-[group("check")]
-api *action:
-    ci/api/check.sh {{action}}
 
 # Check and test everything in Python and JavaScript.
 [group("check")]

@@ -24,6 +24,6 @@ gzip -9n $share/man/man1/*
 "$binary" completions zsh >$share/zsh/vendor-completions/_cartwheel
 "$binary" completions fish >$share/fish/vendor_completions.d/cartwheel.fish
 # The manual keeps the layout of the repository, so that its links work.
-cp -rL README.md docs deploy $share/doc/cartwheel
+cp -rL README.md CHANGELOG.md docs deploy $share/doc/cartwheel
 
 cargo deb --package cartwheel --no-build --no-strip --locked --quiet "${@:2}"

@@ -106,5 +106,5 @@ jobs:
       - run: |
           sha256sum cartwheel[-_]* >SHA256SUMS
           gh release view "$GITHUB_REF_NAME" >/dev/null ||
-            gh release create "$GITHUB_REF_NAME" --verify-tag --notes "docs/operate/release-notes.md lists the changes."
+            gh release create "$GITHUB_REF_NAME" --verify-tag --notes "CHANGELOG.md lists the changes."
           gh release upload "$GITHUB_REF_NAME" --clobber cartwheel[-_]* SHA256SUMS

@@ -14,9 +14,9 @@ from concurrent.futures import ThreadPoolExecutor
 from pathlib import Path
 
 ROOT = Path(__file__).resolve().parents[2]
-RELEASES = ["be81804c", "1991d120", "682b61df", "803ff86f", "a55af26b", "91872ac", "3bf0cfc"]
+RELEASES = ["e35d2f2a", "be81804c", "1991d120", "682b61df", "803ff86f", "a55af26b", "91872ac", "3bf0cfc"]
 
-# The expectations that docs/lab/release-notes.md explains, by scenario.
+# The expectations that CHANGELOG.md explains, by scenario.
 CORRECTED = {
     "crashing-clients": ["requests_done_twice"],
     "open-loop": ["late_visits"],

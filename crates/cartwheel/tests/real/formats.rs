@@ -134,6 +134,13 @@ fn the_data_the_backup_and_the_recording_of_be81804c_open_completely() {
     show_recording("be81804c", 6_087);
 }
 
+#[test]
+fn the_data_the_backup_and_the_recording_of_e35d2f2a_open_completely() {
+    open_data("e35d2f2a", assert_has_all_request_ids);
+    restore_backup("e35d2f2a", assert_has_all_request_ids);
+    show_recording("e35d2f2a", 6_532);
+}
+
 fn assert_has_all_request_ids(node: &Node) {
     assert_has_format_3(node);
     assert_keeps_the_stamp(node);
@@ -213,7 +220,7 @@ fn the_exports_of_all_releases_are_imported_completely() {
     import("a55af26b", 8);
     import("0.1.1", 8);
     assert_remembers_the_retry(&import("803ff86f", 9).nodes[0]);
-    for release in ["682b61df", "1991d120", "be81804c"] {
+    for release in ["682b61df", "1991d120", "be81804c", "e35d2f2a"] {
         let cluster = import(release, 11);
         assert_remembers_the_retry(&cluster.nodes[0]);
         assert_has_retried_and_renewed_counters(&cluster.nodes[0]);
@@ -223,7 +230,7 @@ fn the_exports_of_all_releases_are_imported_completely() {
 #[test]
 fn a_bad_deploy_is_rolled_back_from_the_backups_of_all_releases() {
     for release in [
-        "1", "2", "a55af26b", "803ff86f", "682b61df", "1991d120", "be81804c",
+        "1", "2", "a55af26b", "803ff86f", "682b61df", "1991d120", "be81804c", "e35d2f2a",
     ] {
         let cluster = Cluster::of_size(1, |_| String::new());
         let node = &cluster.nodes[0];

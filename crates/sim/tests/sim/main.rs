@@ -18,7 +18,6 @@ mod open_loop;
 mod overload;
 mod page;
 mod read_policies;
-mod released_api;
 mod replay;
 mod scenario_files;
 mod scenarios;

@@ -9,7 +9,7 @@ use crate::cluster::{Cluster, Node, wait_until, wait_until_all_are_connected};
 use crate::data_commands::{run, run_json};
 use crate::http::get;
 
-const RELEASES: [&str; 2] = ["1991d120", "be81804c"];
+const RELEASES: [&str; 3] = ["1991d120", "be81804c", "e35d2f2a"];
 /// The number of keys named `key-1`, `key-2` and so on.
 const NUMBERED_KEYS: usize = 40;
 
