@@ -8,7 +8,7 @@
 # The nodes have host names, TLS and users. During each fault, lookups are quick, slow or silent, a backup runs, and
 # a certificate is renewed. Needs libfaketime and user namespaces.
 #
-#   ci/real/one-fault.sh [OLD_BINARY]      starts the nodes on OLD_BINARY, and first does a rolling upgrade under load
+#   ci/real/one-fault.sh [OLD_BINARY]      starts the nodes on OLD_BINARY, and first upgrades, goes back and upgrades under load
 #
 # FAULTS overrides the number of faults, CARTWHEEL_BINARY the build, and PYTHON the interpreter, which needs
 # h11 and urllib3.

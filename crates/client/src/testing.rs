@@ -176,7 +176,7 @@ impl TestClusterBuilder {
             configs.push(ConfigFile {
                 n,
                 partitions: PARTITIONS,
-                founding_wait_ms: (n == 1).then_some(0),
+                founding_wait_ms: Some(0),
                 pb: Some(pb),
                 connections_max: 1_000,
                 flight_bytes_max: Some(0),

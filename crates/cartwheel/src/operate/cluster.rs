@@ -81,7 +81,8 @@ enum Command {
     },
     /// Stage the permanent removal of a dead member. Any writes that only it has are lost.
     ///
-    /// Its partitions are reassigned to the other members, and its data is never accepted again.
+    /// Its partitions are reassigned to the other members, and its data is never accepted again. To retire a
+    /// running member, use `leave`.
     Remove {
         /// Name of the dead member.
         name: String,
@@ -97,15 +98,16 @@ enum Command {
     Plan,
     /// Commit the staged changes.
     ///
-    /// Prints the plan and then commits exactly that plan, unless the data would not fit on the disks.
+    /// Prints the plan and then commits exactly that plan. Without --force, it refuses a plan that declares a
+    /// running member dead, gives up all copies of a partition, or removes members while no majority answers.
+    /// It also refuses one that needs an unreachable node, or whose data would not fit on the disks.
     Commit {
         /// Only commit if the current plan has this ID, as printed by `plan`.
         #[arg(long, value_name = "PLAN")]
         plan: Option<String>,
-        /// Commit even if a required node is unreachable or the data would not fit.
+        /// Commit despite all of those risks. This can lose data, or split the cluster for good.
         ///
-        /// The change then waits for that node or for disk space. While n is being raised, this also allows
-        /// removing a partition's last primary replica.
+        /// A change that lacks a node or disk space waits for it.
         #[arg(long)]
         force: bool,
     },
@@ -122,6 +124,9 @@ enum Command {
         /// holds.
         #[arg(long, value_name = "NAME")]
         dead: Vec<String>,
+        /// Remove those nodes even if they are running, or no majority of the members answers.
+        #[arg(long, requires = "dead")]
+        force: bool,
     },
     /// Discard the staged changes.
     Clear,
@@ -151,6 +156,8 @@ enum Command {
     /// Exits with status 1 if any file was damaged.
     Scrub,
     /// Reclaim the disk space of the node's deleted and overwritten values now.
+    ///
+    /// Unless `flight_values` is set, this also deletes earlier flight recordings that contain values.
     Compact,
     /// Copy the node's data to its backup directory while it keeps serving requests.
     ///
@@ -253,8 +260,8 @@ async fn run_command(Args { command, json, .. }: Args, client: &Client) -> Resul
 
         Command::Plan => print_staged(client, json, &client.plan().await?).await,
         Command::Commit { plan, force } => commit(client, json, CommitRequest { plan, force }).await,
-        Command::Cancel { dead } => {
-            let request = CancelRequest { dead };
+        Command::Cancel { dead, force } => {
+            let request = CancelRequest { dead, force };
             let response: AdminAnswer = client.post("/cartwheel/cluster/cancel", &request).await?;
             print_result(json, &response, |_| format!("cancelled; {}", how_to_watch()))
         }

@@ -12,6 +12,8 @@ mod templates;
 use std::path::{Path, PathBuf};
 
 use anyhow::{Context, Result, anyhow, bail, ensure};
+use cartwheel_core::membership::FOUNDERS_MIN;
+use cartwheel_node::Settings;
 use cartwheel_node::Settings;
 
 use self::certificates::Signer;
@@ -182,6 +184,7 @@ fn change_nodes(args: &Args) -> Result<String> {
     let mut added = nodes::new_nodes(&args.hosts, &members)?;
 
     let mut changes = Changes::new(dir);
+    let existing = members.clone();
     let old = args.replace.as_ref().or(args.remove.as_ref());
     let old = old.map(|host| nodes::find(&members, host)).transpose()?.cloned();
     // A replacement has the settings of its predecessor.
@@ -200,6 +203,11 @@ fn change_nodes(args: &Args) -> Result<String> {
         add_node(&mut changes, args, node, &model, &members)?;
     }
 
+    let mut relisted = Vec::new();
+    if !added.is_empty() {
+        relisted = relist_founders(&mut changes, dir, &existing, &added, old.as_ref())?;
+    }
+
     members.retain(|node| old.as_ref().is_none_or(|old| old.name != node.name));
     members.extend_from_slice(&added);
     for (path, text) in templates::lists(dir, &members)? {
@@ -209,9 +217,39 @@ fn change_nodes(args: &Args) -> Result<String> {
     Ok(next_steps::after_change(
         dir,
         &added,
+        &relisted,
         old.as_ref(),
         previous.as_deref(),
     ))
+}
+
+/// Lists all nodes in the configuration of each founder whose list is too short for the cluster to grow.
+/// Returns these nodes with their new files.
+fn relist_founders(
+    changes: &mut Changes,
+    dir: &Path,
+    existing: &[Node],
+    added: &[Node],
+    old: Option<&Node>,
+) -> Result<Vec<(Node, PathBuf)>> {
+    let members = [existing, added].concat();
+    let mut relisted = Vec::new();
+    for node in existing {
+        let mut path = node.folder().join("node.toml");
+        let file = Settings::load(&dir.join(&path))?.file;
+        if !file.is_founder() || file.members.len() >= FOUNDERS_MIN {
+            continue;
+        }
+
+        let text = nodes::with_members(&read(&dir.join(&path))?, &members)?;
+        // Its folder is moved away, but it must still hand over its data.
+        if old.is_some_and(|old| old.name == node.name) {
+            path = Path::new("leaving").join(format!("{}.toml", node.host));
+        }
+        changes.replace(&path, text);
+        relisted.push((node.clone(), path));
+    }
+    Ok(relisted)
 }
 
 /// Adds the folder of a node that contacts `members` to join. It gets the settings and users of `model`, which

@@ -27,6 +27,12 @@ use crate::common::signals::{input_closed, stop_signal, survive_file_size_limit}
 pub struct Args {
     #[command(flatten)]
     config: ConfigPath,
+    /// State that this cluster has never run, so that most of its founding members can start it without the rest.
+    ///
+    /// Otherwise a node on an empty disk waits for all of them, because one may still have the data. A node that
+    /// has data refuses this option, so that it cannot stay in a service's definition.
+    #[arg(long)]
+    new_cluster: bool,
     /// Stop the node, as on SIGTERM, when standard input is closed. `cartwheel dev` holds the other end of
     /// the pipe, so that its nodes stop even if it crashes.
     #[arg(long, hide = true)]
@@ -56,6 +62,7 @@ pub fn run(args: &Args) -> CommandResult {
     keep_new_files_private();
     let mut settings = Settings::load_with(args.config.path(), environment())?;
     settings.commit = cartwheel_sim::COMMIT;
+    settings.core.is_new_cluster = args.new_cluster;
 
     let log = Log::start(settings.file.log, settings.file.log_level.unwrap_or_default());
     cartwheel_node::log_panics();

@@ -125,11 +125,8 @@ impl Node {
             "cluster = \"{cluster}\"\nnode = \"{name}\"\ndata = \"data\"\n\
             http = \"{http}\"\npeer = \"{peer}\"\npartitions = 16\nn = {n}\nhint_interval_ms = 200\n\
             anti_entropy_interval_ms = 50\ngossip_interval_ms = 100\nswim_interval_ms = 200\n\
-            handoff_interval_ms = 100\nstart_wait_ms = 500\nleave_wait_ms = 0\n"
+            handoff_interval_ms = 100\nstart_wait_ms = 500\nleave_wait_ms = 0\nfounding_wait_ms = 0\n"
         );
-        if n == 1 {
-            text += "founding_wait_ms = 0\n";
-        }
         for (name, peer) in members {
             text += &format!("[[member]]\nname = \"{name}\"\npeer = \"{peer}\"\n");
         }
@@ -202,7 +199,11 @@ impl Node {
         self.spawn_with(cartwheel());
     }
 
-    pub fn spawn_with(&mut self, mut program: Command) {
+    pub fn spawn_with(&mut self, program: Command) {
+        self.spawn_with_options(program, &[]);
+    }
+
+    pub fn spawn_with_options(&mut self, mut program: Command, options: &[&str]) {
         let log = File::options()
             .append(true)
             .create(true)
@@ -210,6 +211,7 @@ impl Node {
             .expect("a log");
         let child = program
             .args(["serve".as_ref(), "--config".as_ref(), self.config().as_os_str()])
+            .args(options)
             .stdin(Stdio::null())
             .stderr(log)
             .spawn();

@@ -14,6 +14,7 @@ use crate::formats::unpack;
 use crate::http::{get, put};
 
 const KEYS: usize = 20;
+const WHOLE: &str = "flight_values = 'whole'";
 
 fn path(key: usize) -> String {
     format!("/buckets/carts/keys/cart-{key}")
@@ -89,7 +90,7 @@ fn run_incident(cluster: &mut Cluster) {
 #[test]
 #[ignore = "second tier: slow"]
 fn replayed_recordings_of_killed_nodes_give_the_same_outputs() {
-    let mut cluster = Cluster::of_three();
+    let mut cluster = Cluster::of_three_with(&[WHOLE]);
     run_incident(&mut cluster);
     let dirs = data(&cluster);
     let flight = json(&dirs, &["--key", "carts/cart-1"]);
@@ -143,7 +144,7 @@ fn replayed_recordings_of_killed_nodes_give_the_same_outputs() {
 #[test]
 #[ignore = "second tier: slow"]
 fn a_rotated_recording_keeps_summaries_and_claims_no_equal_outputs() {
-    let mut cluster = Cluster::of_three_with(&["flight_bytes_max = 1048576"]);
+    let mut cluster = Cluster::of_three_with(&[WHOLE, "flight_bytes_max = 1048576"]);
     let http = cluster.http(0);
     assert_eq!(cluster.nodes[0].status()["flight"]["replayable"], true);
     let mut numbers = (0..u64::MAX).map(|number| number.wrapping_mul(0x9e37_79b9_7f4a_7c15).to_string());
@@ -243,6 +244,54 @@ fn recordings_with_hashes_can_be_replayed_and_contain_no_values() {
         trace.contains("cart-1") && !trace.contains("secret"),
         "a value was kept"
     );
+}
+
+fn recording_contains(node: &Node, text: &str) -> bool {
+    let segments = fs::read_dir(node.data().join("flight")).expect("a directory");
+    let mut segments = segments.filter_map(|entry| fs::read(entry.ok()?.path()).ok());
+    segments.any(|bytes| bytes.windows(text.len()).any(|window| window == text.as_bytes()))
+}
+
+#[test]
+fn a_node_records_only_summaries_by_default_and_a_compaction_deletes_earlier_values() {
+    let [earlier, later] = ["card-4929-1f0c2a9e", "token-5acc1b66-a754"];
+    let mut cluster = Cluster::of_size(1, |_| WHOLE.to_owned());
+    let node = &mut cluster.nodes[0];
+    assert_eq!(
+        put(node.http, &path(0), None, earlier).expect("answered").status,
+        204
+    );
+    assert!(node.terminate().success());
+    assert!(recording_contains(node, earlier));
+
+    node.reconfigure(WHOLE, "");
+    node.start();
+    assert_eq!(
+        put(node.http, &path(1), None, later).expect("answered").status,
+        204
+    );
+    assert_eq!(node.status()["flight"]["replayable"], false);
+    node.cluster_command_output(&["compact"]);
+    assert!(node.terminate().success());
+
+    assert!(!recording_contains(node, earlier) && !recording_contains(node, later));
+    let text = successful_output(&replay(&[node.data()], &["--key", "carts/cart-1"]));
+    assert!(
+        text.contains("put in") && text.contains("`flight_values`"),
+        "{text}"
+    );
+}
+
+#[test]
+fn summaries_last_no_longer_than_tombstones() {
+    let key = "session-1f0c2a9e77b1";
+    let cluster = Cluster::of_size(1, |_| "tombstone_retention_ms = 2000".to_owned());
+    let node = &cluster.nodes[0];
+    let stored = put(node.http, &format!("/buckets/b/keys/{key}"), None, "milk");
+    assert_eq!(stored.expect("answered").status, 204);
+
+    wait_until("the put is recorded", || recording_contains(node, key));
+    wait_until("its summary is deleted", || !recording_contains(node, key));
 }
 
 #[test]

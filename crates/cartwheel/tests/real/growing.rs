@@ -20,19 +20,13 @@ fn write_keys(node: &Node) {
     }
 }
 
-fn refusal(node: &Node, words: &[&str]) -> String {
+pub fn refusal(node: &Node, words: &[&str]) -> String {
     let output = node.cluster_command(words);
     assert_eq!(output.status.code(), Some(1), "{output:?}");
     String::from_utf8_lossy(&output.stderr).into_owned()
 }
 
-fn wait_long_before_founding(node: &Node) {
-    let text = std::fs::read_to_string(node.config()).expect("configured");
-    let text = text.replace("founding_wait_ms = 0", "founding_wait_ms = 3600000");
-    std::fs::write(node.config(), text).expect("written");
-}
-
-fn wait_for_status(cluster: &Cluster, name: &str, status: &str) {
+pub fn wait_for_status(cluster: &Cluster, name: &str, status: &str) {
     wait_until(&format!("{name} is {status}"), || {
         member_status(&cluster_report(&cluster.nodes[0]), name) == status
     });
@@ -53,6 +47,7 @@ fn one_node_becomes_three_with_three_copies_and_then_five_under_load() {
     ["n2", "n3", "n4", "n5"]
         .iter()
         .for_each(|name| wait_for_status(&cluster, name, "joining"));
+    cluster.list_members_at(0);
     let workload = CartWorkload::new(
         cluster.nodes.iter().map(|node| node.http).collect(),
         10,
@@ -85,7 +80,6 @@ fn one_node_becomes_three_with_three_copies_and_then_five_under_load() {
         check_placement(&cluster, KEYS + 4)
     });
     assert!(refusal(&cluster.nodes[0], &["raise-n", "2"]).contains('3'));
-    cluster.nodes[0].wait_until_logged("would bootstrap a new cluster");
     cluster.nodes[0].kill();
     cluster.nodes[0].configure("test", &[("n2", cluster.nodes[1].peer)]);
     cluster.nodes[0].lose_disk();
@@ -158,6 +152,7 @@ fn the_only_home_is_not_removed_by_mistake_while_n_is_raised() {
     ["n2", "n3"]
         .iter()
         .for_each(|name| wait_for_status(&cluster, name, "joining"));
+    cluster.list_members_at(0);
     // Without n3, the change cannot get past its first step.
     cluster.nodes[2].kill();
     for words in [
@@ -217,6 +212,7 @@ fn configurations_and_commands_keep_the_name_of_a_sole_founding_member_that_has_
     wait_until("n2 is known", || {
         member_status(&cluster_report(&cluster.nodes[1]), "n2") == "joining"
     });
+    cluster.list_members_at(1);
     cluster.nodes[1].cluster_command_output(&["replace", "n1", "n2"]);
     cluster.nodes[1].cluster_command_output(&["commit", "--force"]);
     wait_for_status(&cluster, "n1", "left");
@@ -228,9 +224,8 @@ fn configurations_and_commands_keep_the_name_of_a_sole_founding_member_that_has_
 
     cluster.nodes.iter_mut().for_each(Node::kill);
     cluster.nodes[1].lose_disk();
-    wait_long_before_founding(&cluster.nodes[1]);
     cluster.nodes[1].start();
-    assert!(refusal(&cluster.nodes[1], &["ready"]).contains("listening for former peers"));
+    assert!(refusal(&cluster.nodes[1], &["ready"]).contains("waiting for the other founding members"));
     cluster.nodes[0].start();
     wait_until("n1 is back", || {
         get(cluster.http(1), path).is_ok_and(|response| response.body == "milk")

@@ -89,6 +89,26 @@ fn a_foreign_authority_and_a_copied_folder_are_noticed() {
 }
 
 #[test]
+fn a_sole_founder_gets_a_configuration_that_lists_the_new_nodes() {
+    for (change, file) in [
+        ("--join b.example", "carts/nodes/a.example/node.toml"),
+        ("--replace a.example b.example", "carts/leaving/a.example.toml"),
+    ] {
+        let dir = tempfile::tempdir().expect("a directory");
+        run_in(dir.path(), "init carts a.example", 0);
+        let steps = run_in(dir.path(), &format!("init carts {change}"), 0);
+
+        let copy = format!("{file} root@a.example:/etc/cartwheel/node.toml");
+        assert!(steps.contains(&copy), "{steps}");
+        let text = fs::read_to_string(dir.path().join(file)).expect("it exists");
+        assert!(
+            text.contains("node = \"a\"") && text.contains("b.example:8099"),
+            "{text}"
+        );
+    }
+}
+
+#[test]
 fn changes_keep_edits_and_lose_no_file() {
     let dir = tempfile::tempdir().expect("a directory");
     let read = |path: &str| fs::read_to_string(dir.path().join("carts").join(path)).expect("it exists");

@@ -49,6 +49,14 @@ impl Cluster {
         self.nodes.push(node);
     }
 
+    /// Adds all other nodes to the list of members of a sole founder, so that its cluster may grow.
+    pub fn list_members_at(&self, index: usize) {
+        let founder = &self.nodes[index];
+        for Node { name, peer, .. } in self.nodes.iter().filter(|node| node.name != founder.name) {
+            founder.configure_also("", &format!("[[member]]\nname = '{name}'\npeer = '{peer}'"));
+        }
+    }
+
     /// Stages the changes, commits them together, and waits until all transfers have finished.
     pub fn commit_changes(&self, by: usize, changes: &[&[&str]]) {
         let operator = &self.nodes[by];

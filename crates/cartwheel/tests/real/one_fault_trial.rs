@@ -213,8 +213,8 @@ fn no_ordinary_fault_causes_a_failed_call_or_a_wrong_answer() {
         &format!("it is {}", humantime::format_rfc3339_millis(SystemTime::now())),
     );
 
-    if old_binary.is_some() {
-        upgrade::upgrade(&mut deployment, &mut load);
+    if let Some(old_binary) = &old_binary {
+        upgrade::upgrade_and_back(&mut deployment, &mut load, old_binary);
     }
     for number in 0..faults {
         sleep(CALM_TIME);

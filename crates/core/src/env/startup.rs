@@ -38,7 +38,7 @@ use alloc::collections::BTreeSet;
 use alloc::sync::Arc;
 
 use self::boot_log::Fork;
-pub(crate) use self::founding::is_sole_founder;
+pub(crate) use self::founding::is_empty_founder;
 pub(crate) use self::survey::{PEERS_ASKED_MAX, PeerData};
 use self::survey::{StaleDisk, Survey};
 use self::unreplicated::UnreplicatedWrites;

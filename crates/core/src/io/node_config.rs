@@ -15,10 +15,13 @@ use crate::model::limits::ReapLimits;
 pub struct NodeConfig {
     /// The settings common to all releases.
     pub base: Config,
-    /// How long a sole founding member with an empty disk listens for peers before it bootstraps a cluster,
+    /// How long a founding member with an empty disk listens for later members before it bootstraps a cluster,
     /// in case it has merely lost its disk. Must exceed the longest gap between a peer's connection attempts,
     /// which depends on the driver. Defaults to 0.
     pub founding_wait: Duration,
+    /// Whether the driver knows that the cluster has never existed. A majority of the founding members then
+    /// bootstraps it at once. Defaults to `false`.
+    pub is_new_cluster: bool,
     /// Whether to allow sloppy reads. If homes are unreachable, fallbacks without the key then complete the
     /// quorum of a get, provided that a caught-up home or a node with a copy has replied. Otherwise, such a
     /// get fails.
@@ -61,6 +64,7 @@ impl NodeConfig {
         Self {
             base,
             founding_wait: Duration::ZERO,
+            is_new_cluster: false,
             fallbacks_fill_reads: false,
             storage_wait_max: None,
             announces_features: false,
@@ -152,6 +156,7 @@ impl From<Config> for NodeConfig {
         Self {
             base,
             founding_wait: Duration::ZERO,
+            is_new_cluster: false,
             fallbacks_fill_reads: true,
             storage_wait_max,
             announces_features: true,

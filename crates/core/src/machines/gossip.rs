@@ -20,7 +20,7 @@ use crate::env::cx::{Cx, Env};
 use crate::env::deadlines::Timer;
 use crate::env::invariants::Inspection;
 use crate::env::pending_storage::Waiter;
-use crate::env::startup::{PEERS_ASKED_MAX, PeerData, Stage, Startup, is_sole_founder};
+use crate::env::startup::{PEERS_ASKED_MAX, PeerData, Stage, Startup, is_empty_founder};
 use crate::io::boundary::AdminReply;
 use crate::io::boundary::event::Event;
 use crate::io::boundary::output::Output;
@@ -558,7 +558,7 @@ impl Gossip {
 
         if cx.startup.stage() == Stage::Checking {
             let is_time_up = cx.env.boot.cluster.is_some() && cx.startup.is_time_up(cx.env, cx.time());
-            if is_time_up || is_sole_founder(cx.env) {
+            if is_time_up || is_empty_founder(cx.env) {
                 self.serve_if_cleared(cx, None);
             }
             self.send_digest_to_many(cx);

@@ -32,7 +32,7 @@ pub use self::metadata::{
     METADATA_BYTES_MAX, METADATA_ENTRIES_MAX, METADATA_NAME_BYTES_MAX, Metadata, MetadataError, MetadataValue,
 };
 pub use self::plan::{Change, Departure, Plan, PlanError};
-pub use self::plan_risks::PlanRisks;
+pub use self::plan_risks::{FOUNDERS_MIN, RemovalRisks, RollCall};
 pub use self::register::Register;
 pub use self::stop::{MemberCondition, StopCheck, StopObstacle};
 pub use self::store_copies::{BootConflict, BootId, NotReadyReason, PeerAdmission, StoreMark};

@@ -7,7 +7,8 @@ use std::path::{Path, PathBuf};
 use std::process::{ExitStatus, Stdio};
 use std::time::Duration;
 
-use cartwheel_node::ConfigFile;
+use cartwheel_core::membership::FOUNDERS_MIN;
+use cartwheel_node::{ConfigFile, Member};
 use rustix::process::{Pid, Signal, kill_process};
 use tokio::process::{Child, Command};
 use tokio::time::timeout;
@@ -41,6 +42,7 @@ pub struct Node {
     pub is_paused: bool,
     /// The end time of the latest fault that stopped or paused the node.
     pub back_at_ns: u64,
+    config: ConfigFile,
     dir: PathBuf,
     namespace: Option<String>,
     pub machine: Machine,
@@ -70,6 +72,7 @@ impl Node {
             starts: 0,
             is_paused: false,
             back_at_ns: 0,
+            config: config.clone(),
             dir,
             namespace,
             machine,
@@ -92,6 +95,22 @@ impl Node {
                 .map_err(PlayError::machine(format!("setting the clock of {}", node.name)))?;
         }
         Ok(node)
+    }
+
+    pub fn as_member(&self) -> Member {
+        Member::new(self.name.clone(), self.config.peer)
+    }
+
+    /// Lists `all` nodes in this one's configuration, if its cluster could not grow otherwise.
+    pub fn prepare_for_growth(&self, all: &[Member]) -> io::Result<()> {
+        if !self.config.is_founder() || self.config.members.len() >= FOUNDERS_MIN {
+            return Ok(());
+        }
+
+        let mut config = self.config.clone();
+        config.members.extend_from_slice(&all[config.members.len()..]);
+        config.first_homes.clear();
+        settings::write(&config, &self.dir.join("node.toml"))
     }
 
     fn data(&self) -> PathBuf {

@@ -5,6 +5,7 @@ use std::process::{Output, Stdio};
 use cartwheel_node::RingPhase;
 use tokio::process::Command;
 
+use crate::node::Node;
 use crate::test_cluster::TestCluster;
 
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -66,12 +67,7 @@ impl Operator {
         }
 
         let url = format!("http://{}", test_cluster.nodes[number].http);
-        let mut result = cartwheel(test_cluster, &change.words(), &url).await;
-        if result.is_ok() {
-            result = cartwheel(test_cluster, &["commit"], &url).await;
-        }
-
-        match result {
+        match commit(test_cluster, change, &url).await {
             Ok(()) => {
                 self.pending.remove(0);
                 self.has_committed = true;
@@ -84,6 +80,25 @@ impl Operator {
             }
         }
     }
+}
+
+async fn commit(test_cluster: &TestCluster, change: &Change, url: &str) -> Result<(), String> {
+    if matches!(change, Change::Join { .. } | Change::Replace { .. }) {
+        let all = Vec::from_iter(test_cluster.nodes.iter().map(Node::as_member));
+        for node in &test_cluster.nodes {
+            node.prepare_for_growth(&all).map_err(|error| error.to_string())?;
+        }
+    }
+
+    cartwheel(test_cluster, &change.words(), url).await?;
+    // The scenario has destroyed such a node, and removes it whatever that costs.
+    let declares_dead = matches!(change, Change::Remove(_) | Change::Replace { dead: true, .. });
+    let words: &[&str] = if declares_dead {
+        &["commit", "--force"]
+    } else {
+        &["commit"]
+    };
+    cartwheel(test_cluster, words, url).await
 }
 
 async fn cartwheel(test_cluster: &TestCluster, words: &[&str], url: &str) -> Result<(), String> {

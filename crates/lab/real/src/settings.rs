@@ -11,7 +11,7 @@ use std::{fs, io};
 
 use cartwheel_core::id::NodeId;
 use cartwheel_core::membership::Share;
-use cartwheel_node::{ConfigFile, Member, QuorumSetting, ReadPolicySetting};
+use cartwheel_node::{ConfigFile, FlightValues, Member, QuorumSetting, ReadPolicySetting};
 use cartwheel_sim::internal::{Fault, Scenario};
 use cartwheel_sim::scenario::{ReadPolicySpec, Span};
 
@@ -178,7 +178,8 @@ fn with_cluster(scenario: &Scenario, file: ConfigFile) -> ConfigFile {
         anti_entropy_interval_ms: Some(ms(cluster.anti_entropy_interval)),
         gossip_interval_ms: Some(ms(cluster.gossip_interval)),
         start_wait_ms: (!scenario.has_real_defaults()).then(|| ms(cluster.gossip_interval)),
-        founding_wait_ms: further.founding_wait.map(ms),
+        founding_wait_ms: further.founding_wait.map(ms).or((cluster.nodes > 1).then_some(0)),
+        flight_values: FlightValues::Whole,
         swim_interval_ms: Some(ms(cluster.swim_interval)),
         handoff_interval_ms: (!scenario.has_real_defaults()).then(|| ms(cluster.hint_interval)),
         reap_after_ms: Some(ms(cluster.reap_after)),

@@ -25,7 +25,7 @@ impl OutputDigest {
         self.bytes.clear();
         for output in outputs {
             match values {
-                Values::Whole => self.add(output),
+                Values::Whole | Values::None => self.add(output),
                 Values::Hashes => self.add(&redact_output(output)),
             }
         }

@@ -22,6 +22,8 @@ pub enum Values {
     Whole,
     /// A hash of the value, repeated up to the length of the value: see [`redact`](crate::redact).
     Hashes,
+    /// Neither inputs nor the start of the boot are recorded, only summaries.
+    None,
 }
 
 /// The node and the boot that a recording comes from.
@@ -65,7 +67,7 @@ pub struct Head {
     pub first: u64,
     /// The base for all times in the segment.
     pub since: Now,
-    /// The start of the boot. Only its first segment has one.
+    /// The start of the boot. Only its first segment has one, and only if inputs are recorded.
     pub birth: Option<BootStart>,
 }
 
@@ -95,6 +97,8 @@ struct HeadSchema {
     wall_us: u64,
     #[prost(message, optional, tag = "12")]
     birth: Option<BootStartSchema>,
+    #[prost(bool, tag = "13")]
+    only_summaries: bool,
 }
 
 #[derive(Clone, PartialEq, Eq, prost::Message)]
@@ -172,6 +176,7 @@ impl Head {
             monotonic_ns: since.monotonic.0,
             wall_us: since.wall.0,
             birth,
+            only_summaries: origin.values == Values::None,
         };
         head.encode_to_vec()
     }
@@ -189,7 +194,9 @@ impl Head {
             node: NodeId(head.node),
             store: StoreId(head.store),
             boot: head.boot,
-            values: if head.hashes {
+            values: if head.only_summaries {
+                Values::None
+            } else if head.hashes {
                 Values::Hashes
             } else {
                 Values::Whole

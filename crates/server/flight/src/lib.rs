@@ -20,8 +20,9 @@
 //! with large sets or maps is written as a [delta](cartwheel_wire::DeltaWriter) against bases in the same
 //! segment.
 //!
-//! An entry also holds a [`Summary`] of each thing that its input completed. Once the boot can no longer be
-//! re-executed, entries have neither input nor digest, and most inputs get no entry and no number.
+//! An entry also holds a [`Summary`] of each thing that its input completed. With [`Values::None`], or once
+//! the boot can no longer be re-executed, entries have neither input nor digest, and most inputs get no entry
+//! and no number.
 //!
 //! A torn or damaged frame does not prevent reading the others. However, later references to its values
 //! cannot be resolved and stay hashes, and frames that need a base from it count as damaged. Gaps in the
@@ -47,5 +48,5 @@ pub use recording::{BootRecording, FindError, RecordingSet, find};
 pub use redact::redact;
 pub use repeated_values::WrittenValues;
 pub use replay::{Difference, Outcome, ReplayStep, re_execute};
-pub use ring::default_bytes_max;
+pub use ring::{default_bytes_max, delete_values};
 pub use summary::{Summary, SummaryKind};

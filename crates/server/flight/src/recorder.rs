@@ -45,6 +45,8 @@ pub struct Limits {
     /// The number of bytes to keep free on the disk. Below that, the recorder deletes its oldest segments,
     /// and stops if that is not enough. 0 disables the check.
     pub free_min: u64,
+    /// The age at which an entry must be gone. Its segment is deleted up to a sixteenth of that earlier.
+    pub age_max: Option<Duration>,
 }
 
 /// Statistics shared between the node and the writer thread. The counters start with the recorder.
@@ -140,7 +142,7 @@ impl Recorder {
             values,
             digest,
             summarizer,
-            records_inputs: true,
+            records_inputs: values != Values::None,
             measured_since: now.monotonic,
             now,
             heartbeat_due: now.monotonic,
@@ -166,6 +168,7 @@ impl Recorder {
         match self.values {
             Values::Whole => self.add(now, input, bytes),
             Values::Hashes => self.add(now, &redact_input(input), None),
+            Values::None => {}
         }
     }
 
@@ -204,7 +207,10 @@ impl Recorder {
             failed,
             ..
         } = self.gauges();
-        !has_rotated.load(Ordering::Relaxed) && dropped.load(Ordering::Relaxed) == 0 && failed.get().is_none()
+        self.records_inputs
+            && !has_rotated.load(Ordering::Relaxed)
+            && dropped.load(Ordering::Relaxed) == 0
+            && failed.get().is_none()
     }
 
     /// Estimates the time in seconds until the beginning is deleted, if the boot is replayable, and otherwise
@@ -216,10 +222,13 @@ impl Recorder {
 
         // The writer deletes old segments in advance, to make room for a whole new one.
         let used = segment_bytes(self.limits) + if self.records_inputs { written } else { 0 };
-        self.limits
+        let until_full = self
+            .limits
             .bytes_max
             .saturating_sub(used)
-            .checked_div(bytes_per_second)
+            .checked_div(bytes_per_second);
+        let until_old = self.limits.age_max.map(|age| age.as_secs());
+        until_full.into_iter().chain(until_old).min()
     }
 
     /// Returns when the current batch must be flushed, or `None` if it is empty.

@@ -117,9 +117,13 @@ impl Replay<'_> {
         let Some(birth) = &boot.birth else {
             let name = &boot.origin.name;
             let number = boot.origin.boot;
+            let why = if boot.origin.values == Values::None {
+                "the node records only summaries unless `flight_values` is set"
+            } else {
+                "its beginning was deleted"
+            };
             let line = format!(
-                "{name} boot {number}: its beginning was deleted; it cannot be re-executed, but --key \
-                 and --report show what is left"
+                "{name} boot {number}: {why}; it cannot be re-executed, but --key and --report show what is left"
             );
             return self.note(line);
         };

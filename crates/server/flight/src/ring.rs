@@ -1,4 +1,4 @@
-//! The segments in a directory, of which only the newest are kept to stay within a size limit.
+//! The segments in a directory, of which only the newest are kept to stay within a size and an age limit.
 
 use std::collections::VecDeque;
 use std::fs;
@@ -8,6 +8,10 @@ use std::path::{Path, PathBuf};
 use std::thread;
 use std::time::Instant;
 
+use cartwheel_core::time::WallTime;
+
+use crate::entry::Values;
+use crate::read::read_head;
 use crate::recorder::Limits;
 
 /// Applies regardless of size, because a node in a restart loop leaves a small segment each time.
@@ -21,6 +25,20 @@ pub fn default_bytes_max(dir: &Path) -> u64 {
     let disk = dir.ancestors().find_map(|dir| rustix::fs::statvfs(dir).ok());
     let bytes = disk.map_or(u64::MAX, |disk| disk.f_blocks.saturating_mul(disk.f_frsize));
     (bytes / 16).min(1 << 30)
+}
+
+/// Deletes the segments in `dir` that may contain values. No recorder may be writing such a segment there.
+pub fn delete_values(dir: &Path) -> io::Result<()> {
+    if !dir.exists() {
+        return Ok(());
+    }
+
+    for (_, path) in segments(dir)? {
+        if read_head(&path).is_ok_and(|head| head.origin.values != Values::None) {
+            delete(&path)?;
+        }
+    }
+    Ok(())
 }
 
 pub(crate) fn file_name(number: u64) -> String {
@@ -47,6 +65,7 @@ pub(crate) fn segments(dir: &Path) -> io::Result<Vec<(u64, PathBuf)>> {
 struct SegmentFile {
     number: u64,
     bytes: u64,
+    began: WallTime,
 }
 
 /// The segments that this node has written, across all its boots.
@@ -69,8 +88,10 @@ impl Ring {
         let next = found.last().map_or(0, |(number, _)| number + 1);
         let mut segments = VecDeque::new();
         for (number, path) in found {
-            let bytes = fs::metadata(path)?.len();
-            segments.push_back(SegmentFile { number, bytes });
+            let bytes = fs::metadata(&path)?.len();
+            // A segment of unknown age counts as old.
+            let began = read_head(&path).map_or(WallTime(0), |head| head.since.wall);
+            segments.push_back(SegmentFile { number, bytes, began });
         }
 
         Ok(Self {
@@ -82,7 +103,7 @@ impl Ring {
     }
 
     /// Creates a segment, first deleting the oldest ones until there is room for `bytes`.
-    pub fn begin(&mut self, bytes: u64) -> io::Result<fs::File> {
+    pub fn begin(&mut self, bytes: u64, now: WallTime) -> io::Result<fs::File> {
         self.free_space()?;
         while self.bytes() + bytes > self.limits.bytes_max || self.segments.len() >= SEGMENTS_MAX {
             if self.segments.is_empty() {
@@ -100,6 +121,7 @@ impl Ring {
         self.segments.push_back(SegmentFile {
             number: self.next,
             bytes: 0,
+            began: now,
         });
         self.next += 1;
         Ok(file)
@@ -113,6 +135,20 @@ impl Ring {
         }
 
         while self.bytes() > self.limits.bytes_max && self.segments.len() > 1 {
+            self.delete_oldest()?;
+        }
+        Ok(())
+    }
+
+    /// Deletes the segments whose first entry is too old, except for the current one.
+    pub fn delete_expired(&mut self, now: WallTime) -> io::Result<()> {
+        let Some(age_max) = self.limits.age_max else {
+            return Ok(());
+        };
+
+        let is_expired =
+            |segment: &SegmentFile| u128::from(now.0.saturating_sub(segment.began.0)) >= age_max.as_micros();
+        while self.segments.len() > 1 && is_expired(&self.segments[0]) {
             self.delete_oldest()?;
         }
         Ok(())
@@ -151,23 +187,10 @@ impl Ring {
     }
 
     fn delete_oldest(&mut self) -> io::Result<()> {
-        let Some(oldest) = self.segments.pop_front() else {
-            return Ok(());
-        };
-
-        // An open file keeps its space after it is removed, so that the space can be freed in steps.
-        let path = self.dir.join(file_name(oldest.number));
-        let file = fs::File::options().write(true).open(&path);
-        match fs::remove_file(path) {
-            Err(error) if error.kind() == io::ErrorKind::NotFound => {}
-            removed => removed?,
+        match self.segments.pop_front() {
+            Some(oldest) => delete(&self.dir.join(file_name(oldest.number))),
+            None => Ok(()),
         }
-
-        if let Ok(file) = file {
-            // On error, closing the file frees the remaining space in one step.
-            _ = shrink_if_deleted(&file);
-        }
-        Ok(())
     }
 
     pub fn segment_count(&self) -> u64 {
@@ -177,6 +200,21 @@ impl Ring {
     pub fn bytes(&self) -> u64 {
         self.segments.iter().map(|segment| segment.bytes).sum()
     }
+}
+
+fn delete(path: &Path) -> io::Result<()> {
+    // An open file keeps its space after it is removed, so that the space can be freed in steps.
+    let file = fs::File::options().write(true).open(path);
+    match fs::remove_file(path) {
+        Err(error) if error.kind() == io::ErrorKind::NotFound => {}
+        removed => removed?,
+    }
+
+    if let Ok(file) = file {
+        // On error, closing the file frees the remaining space in one step.
+        _ = shrink_if_deleted(&file);
+    }
+    Ok(())
 }
 
 /// Frees a deleted file's space in small steps, because the store's syncs stall while the disk discards
@@ -209,10 +247,11 @@ mod tests {
             Limits {
                 bytes_max: bytes,
                 free_min: 0,
+                age_max: None,
             },
         )
         .expect("opened");
-        let files = [(); 2].map(|()| ring.begin(0).expect("a segment"));
+        let files = [(); 2].map(|()| ring.begin(0, WallTime(0)).expect("a segment"));
         files
             .iter()
             .for_each(|file| file.set_len(bytes).expect("a length"));

@@ -6,17 +6,18 @@ use std::path::Path;
 use std::sync::Arc;
 use std::sync::atomic::Ordering;
 use std::sync::mpsc::Receiver;
+use std::time::Duration;
 
 use cartwheel_core::time::Now;
 
-use crate::entry::{BootStart, Entries, Head, Origin};
+use crate::entry::{BootStart, Entries, Head, Origin, Values};
 use crate::format::{self, FrameEncoder, MAGIC};
 use crate::recorder::{BATCH_BYTES, Gauges, Limits};
 use crate::repeated_values::WrittenValues;
 use crate::ring::Ring;
 
 /// The approximate number of segments in a directory. Each new one replaces the oldest.
-const SEGMENTS: u64 = 16;
+const SEGMENTS: u32 = 16;
 /// Bounded because a reader loads a whole segment into memory.
 const SEGMENT_BYTES_MAX: u64 = 64 << 20;
 /// Without regular syncs, the operating system would flush hundreds of megabytes in one burst and stall the
@@ -26,13 +27,14 @@ const SYNC_STEP_BYTES: u64 = 512 << 10;
 const QUEUED_BYTES_MAX: u64 = 8 << 20;
 
 pub(crate) fn segment_bytes(limits: Limits) -> u64 {
-    (limits.bytes_max / SEGMENTS).clamp(1, SEGMENT_BYTES_MAX)
+    (limits.bytes_max / u64::from(SEGMENTS)).clamp(1, SEGMENT_BYTES_MAX)
 }
 
 #[derive(Debug)]
 pub(crate) struct Writer {
     ring: Ring,
     segment_bytes: u64,
+    segment_span: Option<Duration>,
     file: File,
     /// The size of the current segment, in bytes.
     written: u64,
@@ -55,18 +57,20 @@ impl Writer {
     ) -> io::Result<Self> {
         let mut ring = Ring::open(dir, limits)?;
         let segment_bytes = segment_bytes(limits);
-        let file = ring.begin(segment_bytes)?;
+        let file = ring.begin(segment_bytes, birth.now.wall)?;
 
         let head = Head {
-            origin,
             place: 0,
             first: 0,
             since: birth.now,
-            birth: Some(birth),
+            // The cluster state in it has password hashes, and is of no use without the inputs.
+            birth: (origin.values != Values::None).then_some(birth),
+            origin,
         };
         let mut writer = Self {
             ring,
             segment_bytes,
+            segment_span: limits.age_max.map(|age| age / SEGMENTS),
             file,
             written: 0,
             head,
@@ -127,12 +131,15 @@ impl Writer {
         } else {
             0
         };
-        let is_full = self.written + reserved >= self.segment_bytes;
+        let span = began.monotonic.since(self.head.since.monotonic);
+        let is_full = self.written + reserved >= self.segment_bytes
+            || self.segment_span.is_some_and(|span_max| span >= span_max);
         let follows_gap = batch.first != self.next;
         // A delta must be in the same segment as its base.
         if follows_gap || (is_full && !batch.needs_bases) {
             self.begin_segment(batch.first, began)?;
         }
+        self.ring.delete_expired(began.wall)?;
 
         let mut content = std::mem::take(&mut self.content);
         let mut encoder = std::mem::take(&mut self.encoder);
@@ -153,7 +160,7 @@ impl Writer {
     /// Starts the boot's next segment, whose first input has the number `first` and the time `since`.
     fn begin_segment(&mut self, first: u64, since: Now) -> io::Result<()> {
         self.next = first;
-        self.file = self.ring.begin(self.segment_bytes)?;
+        self.file = self.ring.begin(self.segment_bytes, since.wall)?;
         self.head = Head {
             origin: self.head.origin.clone(),
             place: self.head.place + 1,

@@ -8,6 +8,7 @@ pub(crate) mod endpoint;
 mod environment;
 mod error;
 mod first_ring;
+pub(crate) mod founders;
 pub(crate) mod live;
 mod notation;
 mod paths;
@@ -222,7 +223,9 @@ impl From<LogLevel> for tracing::Level {
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "snake_case")]
 pub enum FlightValues {
+    /// No inputs are recorded, only summaries.
     #[default]
+    None,
     Whole,
     /// The value's length and a hash, in place of its content.
     Hashes,
@@ -255,6 +258,8 @@ pub struct Settings {
     pub reloader: Reloader,
     /// The commit that the binary was built from, for the metrics.
     pub commit: Option<&'static str>,
+    /// Whether the node has already run in this process, so that its file may have changed since it was read.
+    pub(crate) has_run: bool,
     /// For tests only.
     #[doc(hidden)]
     pub planted_bug: Option<PlantedBug>,
@@ -321,6 +326,7 @@ impl Settings {
             rejections: Arc::default(),
             health: Health::default(),
             commit: None,
+            has_run: false,
             planted_bug: None,
             resolver: Resolver::default(),
         })

@@ -196,8 +196,8 @@ pub(crate) struct Server {
     pub current_defaults: CurrentDefaults,
     /// Whether the node started with nothing that it would lose by joining as a new member.
     pub may_rejoin: bool,
-    /// Whether the configuration lists no other node, and no warning about that has been logged yet.
-    pub lists_only_itself: bool,
+    /// Whether the node has started without a cluster state, and its configuration lists it.
+    pub is_empty_founder: bool,
 }
 
 impl Server {

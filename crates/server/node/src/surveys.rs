@@ -3,6 +3,7 @@
 
 mod capacity;
 mod own_state;
+mod standings;
 
 use std::collections::BTreeMap;
 
@@ -12,6 +13,7 @@ use futures_util::future::join_all;
 use serde_json::{Value, json};
 use tokio::time::timeout;
 
+pub(crate) use self::standings::Standings;
 use crate::admin::backups::LastBackups;
 use crate::admin::error::AdminError;
 use crate::admin::health::MemberHealth;

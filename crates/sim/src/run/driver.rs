@@ -35,7 +35,10 @@ impl Simulator<'_> {
         if may_found_again || self.nodes.lists_only_former_members(node) {
             self.nodes.list_other_members(node);
         }
-        if self.nodes[node].disk.has_lost_data {
+        // A scenario's faults can begin at time zero, so its operator does not wait for all founding members.
+        let process = &mut self.nodes[node];
+        process.config.is_new_cluster = process.starts == 0 && self.scenario.cluster.nodes > 1;
+        if process.disk.has_lost_data {
             self.repair_store(node);
         }
 

@@ -230,13 +230,11 @@ fn needs_unreachable_node(nodes: &Nodes, asked: NodeIndex, op: &AdminOp) -> bool
     let unreachable = status.unreachable(|node| nodes[NodeIndex::from_id(node)].node.is_none());
     let cluster = status.cluster();
 
-    let risks = match op {
+    match op {
         AdminOp::Commit { .. } => cluster
             .plan()
-            .ok()
-            .map(|plan| cluster.risks_of_commit(&plan, &unreachable)),
-        AdminOp::Cancel { dead } => Some(cluster.risks_of_cancel(dead, &unreachable)),
-        _ => None,
-    };
-    risks.is_some_and(|risks| !risks.awaited.is_empty())
+            .is_ok_and(|plan| !cluster.awaited_by_commit(&plan, &unreachable).is_empty()),
+        AdminOp::Cancel { dead } => !cluster.awaited_by_cancel(dead, &unreachable).is_empty(),
+        _ => false,
+    }
 }

@@ -49,7 +49,11 @@ pub enum Command {
     /// Show the staged changes, and which partitions they would move.
     Plan,
     /// Commit the staged changes.
-    Commit,
+    Commit {
+        /// Commit despite the risks that `cartwheel cluster commit --help` lists. This can lose data.
+        #[arg(long)]
+        force: bool,
+    },
     /// Discard the staged changes.
     Clear,
 }
@@ -58,11 +62,11 @@ pub async fn run(command: Command, client: &Client) -> Result<ExitCode> {
     let change = match command {
         Command::Status => return status::run(client, false).await,
         Command::Plan => return print_staged(client, false, &client.plan().await?).await,
-        Command::Commit => {
+        Command::Commit { force } => {
             let plan = client.plan().await?.plan.context("no changes are staged")?;
             let request = CommitRequest {
                 plan: Some(plan.plan),
-                force: false,
+                force,
             };
             let _: AdminAnswer = client.post("/cartwheel/cluster/commit", &request).await?;
             return print_success(&"Cluster changes committed");

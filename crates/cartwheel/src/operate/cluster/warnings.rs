@@ -12,16 +12,17 @@ pub async fn of_changes(client: &Client, changes: &[ChangeReport]) -> Result<Vec
     let mut warnings = Vec::new();
     for member in &members {
         let name = &member.name;
-        if !changes.iter().any(|change| declares_dead(change, name)) {
+        if member.status == MemberState::Joining || !changes.iter().any(|change| declares_dead(change, name))
+        {
             continue;
         }
 
         if member.seen.is_alive() {
             warnings.push(format!(
-                "warning: {name} is alive, and data that only it holds would be lost: `leave`, or `replace` \
-                 without `dead`, hands off that data first; `clear` discards the staged changes"
+                "warning: {name} is alive, so `commit` refuses to declare it dead: `leave`, or `replace` \
+                 without `--dead`, hands off its data first; `clear` discards the staged changes"
             ));
-        } else if member.status != MemberState::Joining {
+        } else {
             warnings.push(format!(
                 "warning: any writes that only {name} has will be lost; keep its disk if you can"
             ));

@@ -6,6 +6,7 @@ use std::net::{SocketAddr, TcpListener};
 use std::path::{Path, PathBuf};
 
 use anyhow::{Error, Result, anyhow, bail};
+use cartwheel_core::membership::FOUNDERS_MIN;
 use cartwheel_node::ConfigFile;
 use cartwheel_store::Store;
 
@@ -150,7 +151,22 @@ pub fn add(dir: &Path) -> Result<(Node, SocketAddr)> {
         let to = node.dir().join(&name);
         fs::copy(&from, to).map_err(|error| anyhow!("{}: {error}", from.display()))?;
     }
+    list_added_node(dir, existing, http.port())?;
     Ok((node, http))
+}
+
+/// Lists the node that follows the `existing` ones in their configurations, if it could not join otherwise.
+fn list_added_node(dir: &Path, existing: u16, http_port: u16) -> Result<()> {
+    let nodes = (0..=existing)
+        .map(|index| Node::new(dir, index, http_port))
+        .collect::<Result<Vec<_>, _>>()?;
+    for node in nodes.iter().take(FOUNDERS_MIN - 1) {
+        let file = load(&node.config)?;
+        if file.is_founder() && file.members.len() < FOUNDERS_MIN {
+            node.write_config(node.updated_config(&nodes)?)?;
+        }
+    }
+    Ok(())
 }
 
 #[cfg(test)]

@@ -5,7 +5,10 @@ use std::net::{Ipv4Addr, SocketAddr};
 use std::path::{Path, PathBuf};
 
 use anyhow::{Context, Result, anyhow};
-use cartwheel_node::{ClientTls, ConfigFile, Member, PeerTls, Settings, create_private_directory};
+use cartwheel_core::membership::FOUNDERS_MIN;
+use cartwheel_node::{
+    ClientTls, ConfigFile, FlightValues, Member, PeerTls, Settings, create_private_directory,
+};
 
 use crate::common::files;
 use crate::common::files::Readers;
@@ -76,7 +79,9 @@ impl Node {
         let file = ConfigFile::new("dev".to_owned(), self.name.clone(), self.http, self.peer, members);
         ConfigFile {
             n,
-            founding_wait_ms: (n == 1).then_some(0),
+            // `dev` starts all nodes together, on one disk.
+            founding_wait_ms: Some(0),
+            flight_values: FlightValues::Whole,
             pb: Some(self.pb),
             connections_max: 1_000,
             ..file
@@ -87,7 +92,13 @@ impl Node {
         // Keep the paths in the file relative.
         let mut config = load(&self.config)?.relative_to(self.dir());
 
-        // The list of founding members never changes, so nodes that were added later are not in it.
+        // Nodes that were added later are not in the list, unless too few have founded the cluster.
+        if config.is_founder() && config.members.len() < FOUNDERS_MIN {
+            let added = nodes.iter().skip(config.members.len());
+            config
+                .members
+                .extend(added.map(|node| Member::new(node.name.clone(), node.peer)));
+        }
         for member in &mut config.members {
             if let Some(node) = nodes.iter().find(|node| node.name == member.name) {
                 member.peer = node.peer.into();

@@ -30,7 +30,13 @@ pub fn after_create(dir: &Path, cluster: &str, nodes: &[Node]) -> String {
     )
 }
 
-pub fn after_change(dir: &Path, added: &[Node], old: Option<&Node>, previous: Option<&Path>) -> String {
+pub fn after_change(
+    dir: &Path,
+    added: &[Node],
+    relisted: &[(Node, PathBuf)],
+    old: Option<&Node>,
+    previous: Option<&Path>,
+) -> String {
     let mut text = String::new();
     for node in added {
         text += &format!(
@@ -45,6 +51,15 @@ pub fn after_change(dir: &Path, added: &[Node], old: Option<&Node>, previous: Op
         text += &format!(
             "\nInstall and start the new nodes:\n{}",
             install_nodes(dir, added)
+        );
+    }
+    for (node, file) in relisted {
+        let remote = remote(std::slice::from_ref(node)).replace("$host", &node.host.to_string());
+        text += &format!(
+            "\nList them at {}, unless it is gone for good. It needs no restart:\n  \
+             rsync -a --chown=cartwheel: {} {remote}:/etc/cartwheel/node.toml\n",
+            node.name,
+            shell_path(&dir.join(file))
         );
     }
     match (added, old) {

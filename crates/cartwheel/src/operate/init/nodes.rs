@@ -166,15 +166,21 @@ impl Node {
                 file[key] = value(SocketAddr::new(ip, port).to_string());
             }
         }
-
-        let mut tables = ArrayOfTables::new();
-        for member in members {
-            let peer = member.host.with_port(member.ports.peer);
-            tables.push(Table::from_iter([("name", &member.name), ("peer", &peer)]));
-        }
-        file["member"] = tables.into();
-        Ok(file.to_string())
+        with_members(&file.to_string(), members)
     }
+}
+
+/// Returns the `configuration` with another list of members. Comments are kept.
+pub fn with_members(configuration: &str, members: &[Node]) -> Result<String> {
+    let mut tables = ArrayOfTables::new();
+    for member in members {
+        let peer = member.host.with_port(member.ports.peer);
+        tables.push(Table::from_iter([("name", &member.name), ("peer", &peer)]));
+    }
+
+    let mut file: DocumentMut = configuration.parse()?;
+    file["member"] = tables.into();
+    Ok(file.to_string())
 }
 
 #[cfg(test)]

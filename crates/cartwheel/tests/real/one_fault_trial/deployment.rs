@@ -155,7 +155,11 @@ fn start(node: &mut Node, mut program: Command) {
 }
 
 pub fn start_serving(node: &mut Node) {
-    start(node, cartwheel());
+    start_serving_with(node, cartwheel());
+}
+
+pub fn start_serving_with(node: &mut Node, program: Command) {
+    start(node, program);
     wait_until(&format!("{} serves", node.name), || {
         node.status()["serves"] == true
     });

@@ -1,8 +1,8 @@
 //! Decides when a node on an empty disk may bootstrap a cluster.
 //!
-//! The disk may be the replacement of a lost one. Several founding members can ask each other. A sole
-//! founding member has nobody to ask, but if its cluster has grown, the other members keep contacting it. So
-//! it listens first.
+//! The disk may be the replacement of a lost one, so the node must first hear from everyone who could still
+//! have the cluster. It can ask the other founding members, and waits for all of them. It does not know the
+//! members that have joined since, but they keep contacting it. So it also listens for a while.
 
 use core::time::Duration;
 
@@ -23,7 +23,7 @@ impl Startup {
     /// nodes send nothing but gossip. Returns `true` if `from` must be asked for its cluster state.
     pub fn detect_former_peer(&mut self, env: &Env, now: Instant, from: NodeId, message: &Message) -> bool {
         let is_former_peer = !self.is_serving()
-            && is_sole_founder(env)
+            && is_empty_founder(env)
             && !matches!(message, Message::Membership(_))
             && !env.cluster.members.contains_key(&from);
         if is_former_peer {
@@ -33,13 +33,12 @@ impl Startup {
     }
 }
 
-/// Returns whether this node has started without a cluster state, and its configuration lists only itself.
-pub(crate) fn is_sole_founder(env: &Env) -> bool {
-    env.boot.cluster.is_none() && env.config.founders == [env.config.node]
+/// Returns whether this node has started without a cluster state, and its configuration lists it.
+pub(crate) fn is_empty_founder(env: &Env) -> bool {
+    env.boot.cluster.is_none() && env.config.founders.contains(&env.config.node)
 }
 
-/// More than half of the founding members must have announced themselves. `quiet` is how long no former peer
-/// has been in contact.
+/// `quiet` is how long no former peer has been in contact.
 fn may_bootstrap(config: &NodeConfig, cluster: &Cluster, quiet: Duration) -> bool {
     let founders = &config.founders;
     if !founders.contains(&config.node) {
@@ -51,9 +50,11 @@ fn may_bootstrap(config: &NodeConfig, cluster: &Cluster, quiet: Duration) -> boo
         .filter_map(|node| cluster.members.get(node))
         .filter(|member| !member.boots.is_empty())
         .count();
-    let has_majority = 2 * announced > founders.len();
-    let must_listen = founders.len() == 1 && quiet < config.founding_wait;
-    has_majority && !must_listen
+    if config.is_new_cluster {
+        2 * announced > founders.len()
+    } else {
+        announced == founders.len() && quiet >= config.founding_wait
+    }
 }
 
 #[cfg(test)]
@@ -66,8 +67,10 @@ mod tests {
     use crate::model::membership::LastBoot;
     use crate::model::ring::Ring;
 
+    const WAIT_S: u8 = 5;
+
     /// Returns whether the first node in `heard` may bootstrap a cluster of the members `0..founders`.
-    fn bootstraps(founders: u64, heard: &[u64], wait_s: u8, quiet_s: u8) -> bool {
+    fn bootstraps(founders: u64, heard: &[u64], quiet_s: u8, is_new_cluster: bool) -> bool {
         let Some(me) = heard.first() else { return false };
         let founders: Vec<NodeId> = (0..founders).map(NodeId).collect();
         let ring = Ring::new(&founders, 8, 1).unwrap();
@@ -78,19 +81,27 @@ mod tests {
             });
         }
         let mut config = NodeConfig::from(Config::new(NodeId(*me), ring));
-        config.founding_wait = Duration::from_secs(wait_s.into());
+        config.founding_wait = Duration::from_secs(WAIT_S.into());
+        config.is_new_cluster = is_new_cluster;
         may_bootstrap(&config, &cluster, Duration::from_secs(quiet_s.into()))
     }
 
     cartwheel_laws::laws! {
-        fn two_groups_without_contact_never_both_bootstrap(founders: u64, sides: u8) -> bool {
+        fn two_groups_without_contact_never_both_bootstrap(founders: u64, sides: u8, is_new: bool) -> bool {
             let (left, right): (Vec<u64>, Vec<u64>) = (0..8).partition(|node| (sides >> node) & 1 == 0);
-            [left, right].iter().any(|group| !bootstraps(founders % 8 + 1, group, 0, 0))
+            [left, right].iter().any(|group| !bootstraps(founders % 8 + 1, group, WAIT_S, is_new))
         }
 
-        fn only_a_sole_founder_waits(wait_s: u8, quiet_s: u8) -> bool {
-            bootstraps(1, &[0], wait_s, quiet_s) == (quiet_s >= wait_s)
-                && bootstraps(3, &[0, 1], wait_s, quiet_s)
+        fn a_founder_waits_for_all_others_and_for_former_peers(founders: u64, silent: u8, quiet_s: u8) -> bool {
+            let founders = founders % 4 + 1;
+            let heard: Vec<u64> = (0..founders).filter(|node| (silent >> node) & 1 == 0).collect();
+            let quiet_s = quiet_s % (2 * WAIT_S);
+            bootstraps(founders, &heard, quiet_s, false) == (heard.len() as u64 == founders && quiet_s >= WAIT_S)
         }
+    }
+
+    #[test]
+    fn a_majority_bootstraps_a_new_cluster_at_once() {
+        assert!(bootstraps(3, &[0, 2], 0, true));
     }
 }

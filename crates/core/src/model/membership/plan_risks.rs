@@ -1,51 +1,68 @@
 //! Whether a valid commit or cancellation is also safe. Drivers check this before they submit it, because an
 //! operator may accept the risk. This module has no side effects.
 
+use alloc::collections::BTreeSet;
 use alloc::vec::Vec;
 
 use super::{Change, Cluster, Plan};
 use crate::model::id::NodeId;
 use crate::model::ring::Partition;
 
+/// The fewest founding members with which a cluster may grow. If all of them lose their disks while the other
+/// members are down, they cannot know that their cluster exists.
+pub const FOUNDERS_MIN: usize = 3;
+
+/// The result of asking all members just before a change. What gossip says about them can be outdated.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
-#[non_exhaustive]
-pub struct PlanRisks {
-    /// The number of partitions whose only complete copies would be removed while N is being raised.
-    pub last_copies: usize,
-    /// The unreachable nodes without which the change cannot finish.
-    pub awaited: Vec<NodeId>,
+pub struct RollCall {
+    /// The nodes that have answered, including the one that asked.
+    pub answered: BTreeSet<NodeId>,
+    /// The nodes that any of those can reach.
+    pub reached: BTreeSet<NodeId>,
+}
+
+/// What speaks against declaring members dead.
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+pub struct RemovalRisks {
+    /// Those of them that are running.
+    pub alive: Vec<NodeId>,
+    /// Whether at most half of the members have answered, so that the others could declare these dead instead.
+    pub lacks_majority: bool,
 }
 
 impl Cluster {
-    /// Returns the risks of committing `plan`. A removal may proceed despite `unreachable` members, because
-    /// more removals may have to follow.
-    pub fn risks_of_commit(&self, plan: &Plan, unreachable: &[NodeId]) -> PlanRisks {
-        let is_raising = self.homes_per_get() < self.homes_per_key();
-        let last_copies = if is_raising {
-            self.abandoned_partitions(plan)
-        } else {
-            0
-        };
+    /// Returns the `unreachable` nodes without which `plan` cannot finish. A removal may proceed despite them,
+    /// because more removals may have to follow.
+    pub fn awaited_by_commit(&self, plan: &Plan, unreachable: &[NodeId]) -> Vec<NodeId> {
+        if plan.changes.values().any(Change::is_forced) {
+            return Vec::new();
+        }
 
-        let is_removal = plan.changes.values().any(Change::is_forced);
-        let mut awaited = if is_removal {
-            Vec::new()
-        } else {
-            self.participants(plan)
-        };
+        let mut awaited = self.participants(plan);
         awaited.retain(|node| unreachable.contains(node));
-
-        PlanRisks { last_copies, awaited }
+        awaited
     }
 
-    /// Returns the risks of a cancellation. A joining node may have copies of acknowledged writes, so only an
-    /// operator can declare it `dead`.
-    pub fn risks_of_cancel(&self, dead: &[NodeId], unreachable: &[NodeId]) -> PlanRisks {
+    /// Returns the `unreachable` nodes without which a cancellation cannot finish. A joining node may have
+    /// copies of acknowledged writes, so only an operator can declare it `dead`.
+    pub fn awaited_by_cancel(&self, dead: &[NodeId], unreachable: &[NodeId]) -> Vec<NodeId> {
         let mut awaited = self.newcomers();
         awaited.retain(|node| unreachable.contains(node) && !dead.contains(node));
-        PlanRisks {
-            last_copies: 0,
-            awaited,
+        awaited
+    }
+
+    /// Returns the risks of declaring the nodes `dead`. One that only waits to join has no data, and is no risk.
+    pub fn risks_of_removal(&self, dead: &[NodeId], roll: &RollCall) -> RemovalRisks {
+        let members = Vec::from_iter(dead.iter().copied().filter(|node| self.is_active(*node)));
+        if members.is_empty() {
+            return RemovalRisks::default();
+        }
+
+        let is_alive = |node: &NodeId| roll.answered.contains(node) || roll.reached.contains(node);
+        let answered = self.active().filter(|node| roll.answered.contains(node)).count();
+        RemovalRisks {
+            alive: members.into_iter().filter(is_alive).collect(),
+            lacks_majority: 2 * answered <= self.active().count(),
         }
     }
 
@@ -62,11 +79,17 @@ impl Cluster {
             .collect()
     }
 
-    /// Counts the partitions whose homes `plan` all declares dead. New homes that are still fetching their
-    /// data do not count as homes.
+    /// Counts the partitions whose homes, or whose complete copies, `plan` all declares dead. New homes that
+    /// are still fetching their data do not count as homes.
     pub fn abandoned_partitions(&self, plan: &Plan) -> usize {
+        let complete_homes = self.complete_homes();
+        let loses_complete_copies = |partition| {
+            let homes = complete_homes.get(&partition);
+            homes.is_some_and(|homes| homes.iter().all(|home| plan.declares_dead(*home)))
+        };
         (0..self.ring.partitions())
-            .filter(|&number| self.is_abandoned(Partition(number), plan))
+            .map(Partition)
+            .filter(|&partition| self.is_abandoned(partition, plan) || loses_complete_copies(partition))
             .count()
     }
 
@@ -81,6 +104,12 @@ impl Cluster {
 }
 
 impl Plan {
+    /// Returns the nodes that this plan declares dead.
+    pub fn dead(&self) -> Vec<NodeId> {
+        let nodes = self.changes.keys().copied();
+        nodes.filter(|node| self.declares_dead(*node)).collect()
+    }
+
     fn declares_dead(&self, node: NodeId) -> bool {
         self.changes.get(&node).is_some_and(Change::is_forced)
     }
@@ -142,25 +171,48 @@ mod tests {
 
     cartwheel_laws::laws! {
         fn a_commit_awaits_nobody_exactly_if_it_can_end(silent: u8) -> bool {
-            let risks = staged().risks_of_commit(&staged().plan().unwrap(), &nodes(silent));
-            risks.awaited.is_empty() == ends_without(copying(), &nodes(silent))
+            let awaited = staged().awaited_by_commit(&staged().plan().unwrap(), &nodes(silent));
+            awaited.is_empty() == ends_without(copying(), &nodes(silent))
         }
 
         fn a_cancel_awaits_no_newcomer_exactly_if_it_can_end(silent: u8, dead: u8) -> bool {
             let mut cluster = copying();
             let silent = nodes(silent & 0b1110);
             let dead = nodes(dead & 0b110);
-            let risks = cluster.risks_of_cancel(&dead, &silent);
+            let awaited = cluster.awaited_by_cancel(&dead, &silent);
             cluster.cancel(&dead).unwrap();
-            risks.awaited.is_empty() == ends_without(cluster, &silent)
+            awaited.is_empty() == ends_without(cluster, &silent)
         }
 
         fn a_removal_awaits_nobody_and_risks_only_the_copies_of_old_homes(dead: u64, silent: u8) -> bool {
             let mut cluster = copying();
             let dead = NodeId(dead % 3);
             cluster.stage(FOUNDER, dead, Change::Remove).unwrap();
-            let risks = cluster.risks_of_commit(&cluster.plan().unwrap(), &nodes(silent));
-            risks.awaited.is_empty() && risks.last_copies == if dead == FOUNDER { 8 } else { 0 }
+            let plan = cluster.plan().unwrap();
+            cluster.awaited_by_commit(&plan, &nodes(silent)).is_empty()
+                && cluster.abandoned_partitions(&plan) == if dead == FOUNDER { 8 } else { 0 }
         }
+
+        fn two_sides_never_both_remove_the_other_without_a_risk(members: u64, left: u8) -> bool {
+            let members = Vec::from_iter((0..members % 7 + 2).map(NodeId));
+            let cluster = Cluster::founded(&members, Ring::new(&members, 8, 1).unwrap(), 1, &[].into());
+            let (left, right): (Vec<NodeId>, Vec<NodeId>) = members.iter().partition(|node| (left >> node.0) & 1 == 1);
+            let may_remove = |side: &[NodeId], others: &[NodeId]| {
+                let roll = RollCall { answered: side.iter().copied().collect(), ..RollCall::default() };
+                cluster.risks_of_removal(others, &roll) == RemovalRisks::default()
+            };
+            may_remove(&left, &right) == (left.len() > right.len())
+                && may_remove(&right, &left) == (right.len() > left.len())
+        }
+    }
+
+    #[test]
+    fn a_member_is_alive_if_any_other_reaches_it() {
+        let roll = RollCall {
+            answered: nodes(0b1011).into_iter().collect(),
+            reached: [NodeId(2)].into(),
+        };
+        let risks = copying().risks_of_removal(&nodes(0b1110), &roll);
+        assert_eq!(risks.alive, nodes(0b0110), "node 3 is no member");
     }
 }

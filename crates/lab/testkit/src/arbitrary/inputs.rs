@@ -248,6 +248,7 @@ pub(super) fn node_config(g: &mut Gen) -> NodeConfig {
     let mut config = NodeConfig::from(config(g));
     config.fallbacks_fill_reads = any(g);
     config.founding_wait = span(g);
+    config.is_new_cluster = any(g);
     config.leave_wait = span(g);
     config.storage_wait_max = option(g, span);
     config.tombstone_retention = option(g, span);

@@ -85,6 +85,7 @@ fn each_segment_has_the_bases_of_its_deltas() {
     let limits = Limits {
         bytes_max: 256 << 10,
         free_min: 0,
+        age_max: None,
     };
     let run = record_simulation(
         &swarm::large_data_types(0),

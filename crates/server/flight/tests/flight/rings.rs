@@ -47,6 +47,7 @@ fn the_oldest_segments_are_deleted_and_the_others_can_still_be_read() {
         Limits {
             bytes_max: ROOM,
             free_min: 0,
+            age_max: None,
         },
         &mut |_, _| None,
     );
@@ -96,6 +97,7 @@ fn inputs_after_a_missing_segment_are_read_but_not_executed() {
         Limits {
             bytes_max: 1 << 20,
             free_min: 0,
+            age_max: None,
         },
         &mut |_, _| None,
     );
@@ -148,6 +150,7 @@ fn a_recorder_leaves_the_reserved_disk_space_to_the_store() {
     let several = Limits {
         bytes_max: 1 << 20,
         free_min: 0,
+        age_max: None,
     };
     let run = record_simulation(&swarm::scenario(4), 4, Values::Whole, UNLIMITED, &mut |_, _| None);
     let dir = run.dir.path().join("n1/flight");
@@ -177,6 +180,7 @@ fn a_recorder_leaves_the_reserved_disk_space_to_the_store() {
     let greedy = Limits {
         bytes_max: 1 << 40,
         free_min: u64::MAX,
+        age_max: None,
     };
     let refused = begin(greedy).expect_err("the disk has less free space than the reserve");
     assert!(

@@ -13,6 +13,7 @@ use tempfile::TempDir;
 pub const UNLIMITED: Limits = Limits {
     bytes_max: 1 << 40,
     free_min: 0,
+    age_max: None,
 };
 
 pub fn origin(node: u32, store: StoreId, boot: u64, values: Values) -> Origin {

@@ -68,7 +68,7 @@ pub struct PlanReport {
     /// The number of partition replicas that new homes have to fetch. Each partition has N homes, including
     /// its owner.
     pub copies: usize,
-    /// The number of partitions whose homes are all declared dead.
+    /// The number of partitions whose homes, or whose complete copies, are all declared dead.
     #[serde(default)]
     pub abandoned: usize,
     /// The value of N after the commit, if the commit raises it.
@@ -107,7 +107,8 @@ pub struct CommitRequest {
     /// `None`, it commits whatever is staged.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub plan: Option<String>,
-    /// Whether to commit even if the change must wait for an unreachable node, or the data will not fit.
+    /// Whether to commit even if the change may lose data or split the cluster, must wait for an unreachable
+    /// node, or will not fit.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub force: bool,
 }
@@ -124,6 +125,9 @@ pub struct CancelRequest {
     /// Joining nodes to remove without handing off their data.
     #[serde(default)]
     pub dead: Vec<String>,
+    /// Whether to remove them even if they are running, or no majority of the members answers.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub force: bool,
 }
 
 /// The request to accept a loss of data, and its response.

@@ -72,6 +72,12 @@ pub enum AdminErrorKind {
     NoRoom,
     /// The plan may remove the last copy of some data.
     LastCopy,
+    /// The change would declare a running member dead.
+    Alive,
+    /// The change would declare members dead although no majority answers.
+    NoMajority,
+    /// A node's configuration must list more members before the cluster grows.
+    TooFewFounders,
     /// The change could not be saved.
     NotKept,
     /// The store could not be read or written.

@@ -21,6 +21,7 @@ use tokio::time::timeout;
 use crate::admin::cluster::AdminAnswer;
 use crate::admin::error::{AdminError, AdminErrorKind};
 use crate::clients::connection::ClientConnection;
+use crate::config::FlightValues;
 use crate::config::live::Reloader;
 use crate::config::web_origin::WebOrigin;
 use crate::health::Health;
@@ -59,6 +60,7 @@ pub(crate) struct ClientApi {
     pub surveys: Semaphore,
     pub data: PathBuf,
     pub backups: PathBuf,
+    pub flight_values: FlightValues,
     pub reloader: Reloader,
     /// Whether `/ping` fails whenever `/health/checks` does, and not only while the node drains.
     pub ping_follows_health: bool,

@@ -13,6 +13,7 @@ use serde_json::{Value, json};
 use tokio::sync::watch;
 use tokio::time::timeout;
 
+use super::founders::Founders;
 use super::reload::READ_TIMEOUT;
 use super::{ConfigFile, LogLevel, Settings};
 use crate::runtime::blocking;
@@ -77,6 +78,7 @@ pub(super) struct Source {
 #[derive(Clone)]
 pub struct Reloader {
     pub(super) source: Option<Source>,
+    founders_at_start: Founders,
     live: watch::Sender<LiveSettings>,
     state: Arc<Mutex<State>>,
 }
@@ -104,6 +106,7 @@ impl Reloader {
         };
         Self {
             source: None,
+            founders_at_start: Founders::of(file),
             live: watch::Sender::new(LiveSettings::of(file, core)),
             state: Arc::new(Mutex::new(state)),
         }
@@ -145,6 +148,14 @@ impl Reloader {
             tracing::warn!(setting, "this setting has changed, but needs a restart");
         }
         Ok(report)
+    }
+
+    /// Returns the founders that the next start would find in the file. An unreadable one counts as unchanged.
+    pub(crate) async fn founders(&self) -> Founders {
+        match self.read().await {
+            Ok(settings) => Founders::of(&settings.file),
+            Err(_) => self.founders_at_start.clone(),
+        }
     }
 
     async fn read(&self) -> Result<Settings, String> {

@@ -43,9 +43,10 @@ use crate::admin::disk::RoundReport;
 use crate::admin::error::{AdminError, AdminErrorKind};
 use crate::admin::report::PartitionReport;
 use crate::clients::api::{BodyLimits, ClientApi};
+use crate::config::FlightValues;
 use crate::runtime;
 use crate::security::SecurityReport;
-use crate::server::{NodeRequest, OperatorOp};
+use crate::server::{NodeRequest, OperatorOp, flight};
 
 const BODY_BYTES_MAX: usize = 64 << 10;
 
@@ -124,7 +125,8 @@ impl ClientApi {
             }
             ("POST", "cluster/cancel") => {
                 let request = parse(bodies, head, body).await?;
-                json(&self.change(OperatorOp::Cancel(request)).await?)
+                let standings = self.standings().await?;
+                json(&self.change(OperatorOp::Cancel(request, standings)).await?)
             }
             ("POST", "cluster/accept-loss") => self.accept_loss(parse(bodies, head, body).await?).await,
 
@@ -138,7 +140,7 @@ impl ClientApi {
             ("GET", "cluster/backups") => json(&self.last_backups().await?),
 
             ("POST", "scrub") => started(self.inspector.scrub()),
-            ("POST", "compact") => started(self.inspector.compact()),
+            ("POST", "compact") => self.compact().await,
             ("POST", "reload") => match self.reloader.reload().await {
                 Ok(report) => json(&report),
                 Err(why) => Err(AdminError::invalid(why)),
@@ -183,6 +185,21 @@ impl ClientApi {
         json(&AcceptedLoss {
             partitions: Some(partitions),
         })
+    }
+
+    /// Deleted values must leave the disk, also those that the node recorded under earlier settings.
+    async fn compact(&self) -> Result<Response, AdminError> {
+        if self.flight_values == FlightValues::None {
+            let dir = self.data.join(flight::DIRECTORY);
+            let deleted = self
+                .with_store(move |_| cartwheel_flight::delete_values(&dir))
+                .await?;
+            deleted.map_err(|error| {
+                let message = format!("the flight recordings with values cannot be deleted: {error}");
+                AdminError::new(AdminErrorKind::StorageFailed, message)
+            })?;
+        }
+        started(self.inspector.compact())
     }
 
     /// Acquires the permit for a full scan of the store. The scanning thread must hold it, because the scan
@@ -284,10 +301,13 @@ pub(super) fn status_of(refused: &AdminError) -> StatusCode {
         | Kind::Exists
         | Kind::Stopped
         | Kind::NotCancellable
+        | Kind::Alive
+        | Kind::TooFewFounders
         | Kind::NoRoom => StatusCode::CONFLICT,
         Kind::Misdirected => StatusCode::MISDIRECTED_REQUEST,
         Kind::NotKept | Kind::StorageFailed => StatusCode::INTERNAL_SERVER_ERROR,
         Kind::LastCopy
+        | Kind::NoMajority
         | Kind::Moving
         | Kind::OldRelease
         | Kind::Incomplete

@@ -5,7 +5,7 @@ use std::net::TcpListener;
 
 use cartwheel_store::{OpenError, Store};
 
-use super::data_directory::{check_shape, identity};
+use super::data_directory::{check_settings, identity};
 use super::start::open_security;
 use super::start_error::StartError;
 use crate::config::Settings;
@@ -74,7 +74,7 @@ fn check_data(settings: &Settings) -> Result<Presence, StartError> {
 
     // A start repairs a damaged cluster state.
     if let Ok(Some(cluster)) = Store::last_saved_cluster(data) {
-        check_shape(settings, &cluster)?;
+        check_settings(settings, &cluster)?;
     }
 
     Ok(match Store::saved_cluster(data) {

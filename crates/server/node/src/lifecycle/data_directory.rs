@@ -10,7 +10,9 @@ use cartwheel_store::{Identity, Indexing, OpenError, OpenedStore, RebuildReport,
 use tokio::sync::mpsc;
 
 use super::start_error::StartError;
+use crate::admin::cluster::Names;
 use crate::config::Settings;
+use crate::config::founders::Founders;
 use crate::planted_bugs::PlantedBug;
 use crate::runtime;
 
@@ -42,7 +44,7 @@ pub(super) fn open(
 
     let cluster = opened.cluster.take();
     if let Some(cluster) = &cluster {
-        check_shape(settings, cluster)?;
+        check_settings(settings, cluster)?;
     }
     if settings.planted_bug == Some(PlantedBug::HintScanSkipped) {
         opened.hint_totals.clear();
@@ -59,6 +61,20 @@ pub(super) fn open(
     let on_completions = move |completions| drop(completion_sender.send(completions));
     let store = runtime::start_store(opened, settings.file.partitions, on_completions);
     Ok((boot, store.map_err(StartError::Threads)?))
+}
+
+/// Checks the settings against the `cluster` state in the data directory.
+pub(super) fn check_settings(settings: &Settings, cluster: &Cluster) -> Result<(), StartError> {
+    check_shape(settings, cluster)?;
+    if settings.core.is_new_cluster {
+        return Err(StartError::NotNew);
+    }
+
+    if !settings.has_run && cluster.is_active(settings.core.node) {
+        let members = Names(cluster).all(&Vec::from_iter(cluster.active()));
+        Founders::of(&settings.file).check(&settings.file.node, &members)?;
+    }
+    Ok(())
 }
 
 /// Checks that the configuration does not change a setting that was fixed when the cluster was bootstrapped.

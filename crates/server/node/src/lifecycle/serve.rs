@@ -57,7 +57,6 @@ pub fn serve(settings: Settings, stop: BoxFuture<'static, ()>) -> BoxFuture<'sta
         settings,
         stop: signal,
         retries: Retries::default(),
-        has_run: false,
     };
 
     Box::pin(async move {
@@ -86,7 +85,6 @@ struct RestartLoop {
     settings: Settings,
     stop: StopSignal,
     retries: Retries,
-    has_run: bool,
 }
 
 impl RestartLoop {
@@ -101,7 +99,8 @@ impl RestartLoop {
                 None => break,
             };
 
-            self.has_run = true;
+            self.settings.has_run = true;
+            self.settings.core.is_new_cluster = false;
             let node = &self.settings.file.node;
             let https = running.https.map(tracing::field::display);
             let pb = running.pb.map(tracing::field::display);
@@ -122,7 +121,7 @@ impl RestartLoop {
             error = next_error;
         }
 
-        if self.has_run || error.is_disk_problem() {
+        if self.settings.has_run || error.is_disk_problem() {
             self.back_off(error.to_string()).await
         } else {
             Err(ServeError::NotStarted(error))

@@ -231,6 +231,7 @@ fn client_api(
         surveys: Semaphore::new(SURVEYS_MAX),
         data: file.data.clone(),
         backups: file.backups.clone(),
+        flight_values: file.flight_values,
         reloader: settings.reloader.clone(),
         ping_follows_health: !settings.stop_wait().is_zero(),
         bodies: BodyLimits::new(
@@ -420,7 +421,7 @@ fn server(
         node,
         current_defaults,
         may_rejoin,
-        lists_only_itself: settings.core.founders == [settings.core.node],
+        is_empty_founder: is_disk_new && settings.core.founders.contains(&settings.core.node),
         flight,
         clock,
         now,

@@ -3,6 +3,7 @@ use std::net::SocketAddr;
 
 use cartwheel_store::OpenError;
 
+use crate::config::founders::TooFewFounders;
 use crate::error::FileError;
 use crate::security::SecurityFileError;
 use crate::tls::TlsFileError;
@@ -33,6 +34,10 @@ pub enum StartError {
         asked: u32,
         kept: u32,
     },
+    #[error("member: {0}")]
+    Founders(#[from] TooFewFounders),
+    #[error("--new-cluster: this node's data already belongs to a cluster; start it without that option")]
+    NotNew,
     #[error("tls: {0}")]
     Tls(FileError<TlsFileError>),
     #[error("client_tls: {0}")]

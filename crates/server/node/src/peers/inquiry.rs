@@ -42,12 +42,22 @@ pub(crate) struct Question {
     /// Whether the caller is about to stop. This only changes how the callee logs its absence.
     #[prost(bool, tag = "3")]
     pub is_stopping: bool,
+    /// Whether the caller is about to change the membership.
+    #[prost(bool, tag = "4")]
+    pub wants_standing: bool,
 }
 
 impl Question {
     pub fn summary() -> Self {
         Self {
             wants_summary: true,
+            ..Self::default()
+        }
+    }
+
+    pub fn standing() -> Self {
+        Self {
+            wants_standing: true,
             ..Self::default()
         }
     }
@@ -120,6 +130,7 @@ pub(crate) struct Directory {
     /// There is no link to this node itself, or to a member whose address is unknown.
     pub members: Vec<(NodeId, Option<Arc<Peer>>)>,
     pub joining: Vec<(NodeId, Option<Arc<Peer>>)>,
+    pub unreachable: Vec<NodeId>,
     pub credentials: Arc<Credentials>,
 }
 

@@ -11,6 +11,7 @@ use crate::admin::cluster::{
 };
 use crate::admin::error::{AdminError, AdminErrorKind};
 use crate::security::{self, SecurityRequest};
+use crate::surveys::Standings;
 
 /// The maximum number of pending admin calls. A commit waits for the disk, but operators rarely run more than
 /// one at a time.
@@ -23,8 +24,8 @@ pub(crate) enum OperatorOp {
     /// An operation that is passed to the core unchanged.
     Core(AdminOp),
     Stage(ChangeReport),
-    Commit(CommitRequest),
-    Cancel(CancelRequest),
+    Commit(CommitRequest, Standings),
+    Cancel(CancelRequest, Standings),
     /// Accepts the loss of exactly these partitions.
     AcceptLoss(Vec<u32>),
     Security(SecurityRequest),
@@ -77,27 +78,29 @@ impl Server {
             }
             // A node that is not serving cannot do these. Ask the core for the plan instead, which changes
             // nothing, so that the operator gets the core's reason for refusing.
-            OperatorOp::Commit(_) | OperatorOp::Cancel(_) | OperatorOp::AcceptLoss(_) if !status.serves() => {
+            OperatorOp::Commit(..) | OperatorOp::Cancel(..) | OperatorOp::AcceptLoss(_)
+                if !status.serves() =>
+            {
                 (AdminOp::Plan, None)
             }
-            OperatorOp::Commit(request) => (self.commit_op(request)?, None),
+            OperatorOp::Commit(request, standings) => (self.commit_op(request, &standings)?, None),
             OperatorOp::AcceptLoss(partitions) => (accept_loss(cluster, &partitions)?, None),
-            OperatorOp::Cancel(request) => (self.cancel_op(&request)?, None),
+            OperatorOp::Cancel(request, standings) => (self.cancel_op(&request, &standings)?, None),
         })
     }
 
-    fn commit_op(&self, request: CommitRequest) -> Result<AdminOp, AdminError> {
+    fn commit_op(&self, request: CommitRequest, standings: &Standings) -> Result<AdminOp, AdminError> {
         let cluster = self.node.status().cluster();
         let plan = cluster.plan().map_err(|error| refusal(cluster, &error, None))?;
         if request.plan.is_some_and(|shown| fingerprint(&plan) != shown) {
             return Err(refusal(cluster, &PlanError::Changed, None));
         }
 
-        self.check_commit(&plan, request.force)?;
+        self.check_commit(&plan, standings, request.force)?;
         Ok(AdminOp::Commit { shown: Some(plan) })
     }
 
-    fn cancel_op(&self, request: &CancelRequest) -> Result<AdminOp, AdminError> {
+    fn cancel_op(&self, request: &CancelRequest, standings: &Standings) -> Result<AdminOp, AdminError> {
         let cluster = self.node.status().cluster();
         let mut dead = Vec::new();
         for name in &request.dead {
@@ -113,7 +116,7 @@ impl Server {
         if let Err(error) = cluster.clone().cancel(&dead) {
             return Err(refusal(cluster, &error, None));
         }
-        self.check_cancel(&dead)?;
+        self.check_cancel(&dead, &standings.roll, request.force)?;
         Ok(AdminOp::Cancel { dead })
     }
 

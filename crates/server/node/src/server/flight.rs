@@ -1,7 +1,8 @@
-//! The node's flight recorder, which writes all of the core's inputs to `flight/` in the data directory. It
-//! is on by default. If its disk fails, the node continues without it.
+//! The node's flight recorder, which writes to `flight/` in the data directory: summaries by default, and all
+//! of the core's inputs on request. If its disk fails, the node continues without it.
 
 use std::sync::atomic::Ordering;
+use std::time::Duration;
 
 use bytes::Bytes;
 use cartwheel_core::Boot;
@@ -12,7 +13,7 @@ use cartwheel_flight::{BootStart, Limits, Origin, RecordOutcome, Recorder, Value
 use crate::admin::report::FlightReport;
 use crate::config::{FlightValues, Settings};
 
-const DIRECTORY: &str = "flight";
+pub(crate) const DIRECTORY: &str = "flight";
 
 #[derive(Default)]
 pub(crate) struct Flight {
@@ -34,6 +35,7 @@ impl Flight {
         }
 
         let values = match settings.file.flight_values {
+            FlightValues::None => Values::None,
             FlightValues::Whole => Values::Whole,
             FlightValues::Hashes => Values::Hashes,
         };
@@ -50,6 +52,7 @@ impl Flight {
         let limits = Limits {
             bytes_max,
             free_min: settings.file.disk_reserve_bytes,
+            age_max: age_max(settings),
         };
         let start = BootStart {
             config: settings.core.clone(),
@@ -140,4 +143,14 @@ impl Flight {
             },
         })
     }
+}
+
+/// Summaries name keys, so by default they last no longer than the tombstone of a deleted key does.
+fn age_max(settings: &Settings) -> Option<Duration> {
+    if settings.file.flight_values != FlightValues::None {
+        return None;
+    }
+
+    let reap_after = settings.core.reap_after?;
+    Some(settings.core.tombstone_retention.unwrap_or(reap_after))
 }

@@ -36,6 +36,7 @@ impl Server {
                 .map(|node| (node, self.peers.get(node)))
                 .collect(),
             joining: joining.map(|node| (node, self.peers.get(node))).collect(),
+            unreachable: self.unreachable(),
             credentials: self.peers.credentials(),
         }
     }

@@ -1,7 +1,7 @@
 //! Checks that reject changes that the core considers risky, or that a member's release does not support.
 
 use cartwheel_core::id::NodeId;
-use cartwheel_core::membership::{Cluster, NotReadyReason, Plan, PlanRisks};
+use cartwheel_core::membership::{Cluster, NotReadyReason, Plan, RemovalRisks, RollCall};
 
 use super::Server;
 use crate::admin::cluster::Names;
@@ -9,10 +9,10 @@ use crate::admin::error::{AdminError, AdminErrorKind};
 use crate::config::Member;
 use crate::config::addresses::{Addresses, can_raise_n};
 use crate::server::error::RunError;
+use crate::surveys::Standings;
 
 impl Server {
-    /// Stops the server if this node is gone from the cluster and may rejoin under a new name. Also warns,
-    /// once, if the cluster has several members but the configuration lists only this node.
+    /// Stops the server if this node is gone from the cluster and may rejoin under a new name.
     pub(super) fn check_members(&mut self) {
         let status = self.node.status();
         let cluster = status.cluster();
@@ -35,42 +35,37 @@ impl Server {
                 members: members.collect(),
             });
         }
-
-        if self.lists_only_itself && cluster.active().count() > 1 {
-            self.lists_only_itself = false;
-            tracing::warn!(
-                "this node would bootstrap a new cluster if it lost its disk; replace the [[member]] \
-                 in its configuration with the other members"
-            );
-        }
     }
 
-    /// Rejects a plan that a node's release does not support. Unless forced, also rejects one that may remove
-    /// the last copy of some data, or that must wait for an unreachable node.
-    pub(super) fn check_commit(&self, plan: &Plan, is_forced: bool) -> Result<(), AdminError> {
-        let status = self.node.status();
-        let cluster = status.cluster();
+    /// Rejects a plan that a node's release or configuration does not allow. Unless forced, also rejects one
+    /// that may lose data or split the cluster, or that must wait for an unreachable node.
+    pub(super) fn check_commit(
+        &self,
+        plan: &Plan,
+        standings: &Standings,
+        is_forced: bool,
+    ) -> Result<(), AdminError> {
+        let cluster = self.node.status().cluster();
+        let participants = cluster.participants(plan);
         let [_, next_n] = plan.ring.n_of_sets();
         if next_n > cluster.n {
-            check_releases(cluster, &cluster.participants(plan))?;
+            check_releases(cluster, &participants)?;
         }
-
-        let PlanRisks {
-            last_copies, awaited, ..
-        } = cluster.risks_of_commit(plan, &self.unreachable());
-        if last_copies > 0 && !is_forced {
-            let message = format!(
-                "n is still being raised, so the plan may remove the only copies of \
-                    {last_copies} partitions; restart their homes and `clear` the plan, or abandon that \
-                    data with --force"
-            );
-            return Err(AdminError::new(AdminErrorKind::LastCopy, message));
+        if participants.iter().any(|node| !cluster.is_active(*node)) {
+            check_founders(cluster, &participants, standings)?;
         }
-
-        let stopped = Names(cluster).all(&awaited).join(", ");
-        if stopped.is_empty() || is_forced {
+        if is_forced {
             return Ok(());
         }
+
+        let abandoned = cluster.abandoned_partitions(plan);
+        check_removal(cluster, &plan.dead(), abandoned, &standings.roll)?;
+
+        let awaited = cluster.awaited_by_commit(plan, &self.unreachable());
+        if awaited.is_empty() {
+            return Ok(());
+        }
+        let stopped = Names(cluster).all(&awaited).join(", ");
         let message = format!(
             "the change cannot finish without {stopped}, which this node cannot reach; \
             start it or repair the network, or `clear` the plan; if it is dead, stage `remove` or `replace --dead`, which loses any \
@@ -79,15 +74,24 @@ impl Server {
         Err(AdminError::new(AdminErrorKind::Stopped, message))
     }
 
-    /// Rejects a cancellation that must wait for an unreachable node.
-    pub(super) fn check_cancel(&self, dead: &[NodeId]) -> Result<(), AdminError> {
+    /// Rejects a cancellation that must wait for an unreachable node. Unless forced, also rejects one that may
+    /// lose data or split the cluster.
+    pub(super) fn check_cancel(
+        &self,
+        dead: &[NodeId],
+        roll: &RollCall,
+        is_forced: bool,
+    ) -> Result<(), AdminError> {
         let cluster = self.node.status().cluster();
-        let risks = cluster.risks_of_cancel(dead, &self.unreachable());
-        let stopped = Names(cluster).all(&risks.awaited).join(", ");
-        if stopped.is_empty() {
-            return Ok(());
+        if !is_forced {
+            check_removal(cluster, dead, 0, roll)?;
         }
 
+        let awaited = cluster.awaited_by_cancel(dead, &self.unreachable());
+        if awaited.is_empty() {
+            return Ok(());
+        }
+        let stopped = Names(cluster).all(&awaited).join(", ");
         let message = format!(
             "{stopped} would have to hand over its copies, but this node cannot reach it; \
              start it, or name it with --dead, which loses any writes that only it has"
@@ -95,9 +99,72 @@ impl Server {
         Err(AdminError::new(AdminErrorKind::Stopped, message))
     }
 
-    fn unreachable(&self) -> Vec<NodeId> {
+    pub(super) fn unreachable(&self) -> Vec<NodeId> {
         self.node.status().unreachable(|node| self.peers.has_failed(node))
     }
+}
+
+/// Checks that declaring the nodes `dead` has no risk beyond their own last writes. The error names all risks,
+/// because `--force` accepts them all.
+fn check_removal(
+    cluster: &Cluster,
+    dead: &[NodeId],
+    abandoned: usize,
+    roll: &RollCall,
+) -> Result<(), AdminError> {
+    let RemovalRisks {
+        alive,
+        lacks_majority,
+    } = cluster.risks_of_removal(dead, roll);
+
+    let mut risks = Vec::new();
+    if !alive.is_empty() {
+        let names = Names(cluster).all(&alive).join(", ");
+        let risk = format!(
+            "members that are still running would be declared dead: {names}. To keep their data, use `leave`, \
+             or `replace` or `cancel` without --dead"
+        );
+        risks.push((AdminErrorKind::Alive, risk));
+    }
+    if lacks_majority {
+        let members = cluster.active().count();
+        let answered = cluster
+            .active()
+            .filter(|node| roll.answered.contains(node))
+            .count();
+        let risk = format!(
+            "only {answered} of {members} members answer, so the others may be running beyond a network split, \
+             and the cluster would stay in two parts. Repair the network, or ask a node on the larger side"
+        );
+        risks.push((AdminErrorKind::NoMajority, risk));
+    }
+    if abandoned > 0 {
+        let risk = format!(
+            "the only copies of {abandoned} partitions would be given up. Keep or restart one of the homes of each"
+        );
+        risks.push((AdminErrorKind::LastCopy, risk));
+    }
+
+    let Some((kind, _)) = risks.first() else {
+        return Ok(());
+    };
+    let list = Vec::from_iter(risks.iter().map(|(_, risk)| risk.as_str())).join("; also, ");
+    let message = format!("nothing was changed: {list}. This cannot be undone, so it needs --force");
+    Err(AdminError::new(kind.clone(), message))
+}
+
+/// Checks that none of the future `members` could found a cluster without the others.
+fn check_founders(cluster: &Cluster, members: &[NodeId], standings: &Standings) -> Result<(), AdminError> {
+    let names = Names(cluster).all(members);
+    for (node, name) in members.iter().zip(&names) {
+        if let Some(founders) = standings.founders.get(node)
+            && let Err(error) = founders.check(name, &names)
+        {
+            let message = format!("{error}, and commit again; {name} needs no restart");
+            return Err(AdminError::new(AdminErrorKind::TooFewFounders, message));
+        }
+    }
+    Ok(())
 }
 
 /// Checks that all `nodes` support a raised N. An earlier release would keep using the original N, so its

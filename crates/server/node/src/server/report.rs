@@ -72,12 +72,6 @@ impl Server {
                  one of the two",
                 self.peers.name(peer)
             ),
-            NotReadyReason::Starting if self.lists_only_itself && self.may_rejoin => {
-                format!(
-                    "{why}, and is listening for former peers before it bootstraps a cluster \
-                     (founding_wait_ms)"
-                )
-            }
             NotReadyReason::Starting => format!("{why}, and {}", self.awaited_peers()),
             other @ NotReadyReason::OldCopy { .. } => other.to_string(),
         }
@@ -91,9 +85,15 @@ impl Server {
         let silent: Vec<String> = silent.map(|(node, _)| self.peers.name(*node)).collect();
         if !silent.is_empty() {
             return format!(
-                "is waiting for most founding members to start; it has not heard from {} yet",
+                "is waiting for the other founding members, which may have the cluster's data; it has not heard \
+                 from {} yet. Start them or, only if this cluster has never run, start most of them with \
+                 `serve --new-cluster`",
                 silent.join(", ")
             );
+        }
+        if self.is_empty_founder && self.node.status().cluster().id().is_none() {
+            return "is listening for former peers before it bootstraps a cluster (founding_wait_ms)"
+                .to_owned();
         }
 
         let is_gone = |name: &str| {

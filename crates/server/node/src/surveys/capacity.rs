@@ -35,7 +35,8 @@ impl ClientApi {
     /// Commits the staged changes. Fails if they are known not to fit, unless the request forces the commit.
     pub(crate) async fn commit(&self, request: CommitRequest) -> Result<AdminAnswer, AdminError> {
         // If there is no plan, or not the expected one, the commit itself reports the error.
-        let staged = self.change_plan(AdminOp::Plan).await.unwrap_or_default().plan;
+        let (answer, standings) = tokio::join!(self.change_plan(AdminOp::Plan), self.standings());
+        let staged = answer.unwrap_or_default().plan;
         let planned = staged.filter(|plan| request.plan.as_ref().is_none_or(|shown| *shown == plan.plan));
         if !request.force
             && let Some(plan) = &planned
@@ -43,7 +44,7 @@ impl ClientApi {
             check_fit(plan)?;
         }
 
-        let mut answer = self.change(OperatorOp::Commit(request)).await?;
+        let mut answer = self.change(OperatorOp::Commit(request, standings?)).await?;
 
         // The commit's own report has no sizes, so return the one that was measured.
         if let (Some(committed), Some(planned)) = (&mut answer.plan, planned)

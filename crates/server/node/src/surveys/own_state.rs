@@ -35,6 +35,7 @@ impl ClientApi {
     pub async fn reply_to(&self, question: Question) -> Content {
         match question.key {
             Some(key) => self.own_record(&key).await,
+            None if question.wants_standing => self.own_standing().await,
             None if question.wants_summary => {
                 let summary = self
                     .summary()

@@ -48,6 +48,7 @@ impl From<&NodeConfig> for proto::Config {
             gossip_interval: to_nanos(config.gossip_interval),
             start_wait: to_nanos(config.start_wait),
             founding_wait: to_nanos(config.founding_wait),
+            is_new_cluster: config.is_new_cluster,
             handoff_interval: to_nanos(config.handoff_interval),
             background_window: to_nanos(config.background_window),
             reap_after: config.reap_after.map(to_nanos),
@@ -133,6 +134,7 @@ impl TryFrom<proto::Config> for NodeConfig {
         // These settings are newer than `Config`, which is frozen.
         decoded.fallbacks_fill_reads = config.fallbacks_fill_reads;
         decoded.founding_wait = Duration::from_nanos(config.founding_wait);
+        decoded.is_new_cluster = config.is_new_cluster;
         decoded.storage_wait_max = config.storage_wait_max.map(Duration::from_nanos);
         decoded.tombstone_retention = config.tombstone_retention.map(Duration::from_nanos);
         decoded.announces_features = config.announces_features;

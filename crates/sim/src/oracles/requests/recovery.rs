@@ -56,8 +56,7 @@ impl RecoveryOracle {
     }
 
     /// Treats a start as the node's first if the cluster is still being founded, and all peers have crashed
-    /// before they saved that it had a disk. The same holds if it can found the cluster again with peers that
-    /// crashed before they saved anything.
+    /// before they saved that it had a disk.
     pub fn on_start(&mut self, snapshot: &ClusterSnapshot<'_>, node: NodeId, findings: &mut Findings) {
         if !self.0.contains_key(&node) {
             return;
@@ -70,14 +69,7 @@ impl RecoveryOracle {
         let is_unaware = |cluster: &Cluster| cluster.id().is_none() && !knows_a_boot(cluster, node);
         let are_all_unaware =
             saved.all(is_unaware) && snapshot.statuses().all(|status| is_unaware(status.cluster()));
-
-        let has_saved_nothing = |peer| {
-            snapshot.status(peer).is_none()
-                && snapshot.disk(peer).cluster.is_none()
-                && !self.0.contains_key(&peer)
-        };
-        let founders = &snapshot.process(node).config.founders;
-        if are_all_unaware || has_new_majority(node, founders, has_saved_nothing) {
+        if are_all_unaware {
             findings.skip(Skip::DataLost);
             self.0.remove(&node);
         }
@@ -155,37 +147,9 @@ impl RecoveryOracle {
     }
 }
 
-/// Returns whether `node` and at least one peer that `is_new` make up a majority of the `founders`.
-fn has_new_majority(node: NodeId, founders: &[NodeId], is_new: impl Fn(NodeId) -> bool) -> bool {
-    let peers = founders
-        .iter()
-        .filter(|peer| **peer != node && is_new(**peer))
-        .count();
-    founders.contains(&node) && peers > 0 && 2 * (peers + 1) > founders.len()
-}
-
 fn knows_a_boot(cluster: &Cluster, node: NodeId) -> bool {
     cluster
         .members
         .get(&node)
         .is_some_and(|member| !member.boots.is_empty())
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-
-    #[test]
-    fn only_a_majority_of_new_founders_excuses_an_empty_reply() {
-        let is_excused = |node, founders, new: &[u64]| {
-            let founders: Vec<NodeId> = (1..=founders).map(NodeId).collect();
-            has_new_majority(NodeId(node), &founders, |peer| new.contains(&peer.0))
-        };
-
-        assert!(is_excused(1, 3, &[3]));
-        assert!(!is_excused(1, 3, &[1]));
-        assert!(!is_excused(1, 4, &[3]), "half is no majority");
-        assert!(!is_excused(1, 1, &[]), "a sole founder listens first");
-        assert!(!is_excused(4, 3, &[3]), "it is no founder");
-    }
 }

@@ -102,6 +102,8 @@ pub struct Config {
     pub keeps_inventory: bool,
     #[prost(uint64, tag = "53")]
     pub leave_wait: u64,
+    #[prost(bool, tag = "54")]
+    pub is_new_cluster: bool,
 }
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct NodeShare {
