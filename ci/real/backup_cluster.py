@@ -51,7 +51,7 @@ class Cluster:
         """Returns the node's configuration file, and writes it if the node is new."""
         path = self.folder(node) / "node.toml"
         if not path.exists():
-            text = f'cluster = "shop"\nnode = "n{node}"\ndata = "data"\n'
+            text = f'cluster = "shop"\nnode = "n{node}"\ndata = "data"\ninsecure = true\n'
             text += f'http = "{HTTP_HOST}:{8000 + node}"\npeer = "127.0.0.1:{9000 + node}"\n'
             for founder in FOUNDERS:
                 text += f'[[member]]\nname = "n{founder}"\npeer = "127.0.0.1:{9000 + founder}"\n'

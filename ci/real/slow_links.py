@@ -99,7 +99,7 @@ class Cluster:
         for node in (*FOUNDERS, JOINER):
             self.command("cert", "node", f"n{node}", "--ca", str(folder), "--output", str(folder))
             (folder / f"n{node}.toml").write_text(
-                f'cluster = "slow"\nnode = "n{node}"\ndata = "data{node}"\n'
+                f'cluster = "slow"\nnode = "n{node}"\ndata = "data{node}"\ninsecure = true\n'
                 f'http = "10.78.{node}.2:8098"\npeer = "10.77.0.{node}:8099"\n'
                 f'[tls]\nca = "ca.pem"\ncertificate = "n{node}.pem"\nkey = "n{node}.key"\n{members}'
             )

@@ -23,6 +23,8 @@ data:
     http = "0.0.0.0:8098"
     pb = "0.0.0.0:8087"
     peer = "0.0.0.0:8099"
+    # Anyone who reaches a port can read and change all data. security.patch.yaml overrides this.
+    insecure = true
     log = "json"
     # For load balancers that poll the pods themselves.
     stop_wait_ms = 10000

@@ -45,6 +45,7 @@ spec:
             - name: CARTWHEEL_SET_NODE
               valueFrom:
                 fieldRef: { fieldPath: metadata.name }
+            - { name: CARTWHEEL_SET_INSECURE, value: "false" }
             - { name: CARTWHEEL_SET_HTTPS, value: "0.0.0.0:8443" }
             - { name: CARTWHEEL_SET_SECURITY, value: security.toml }
             - { name: CARTWHEEL_SET_TLS__CA, value: /keys/ca.pem }

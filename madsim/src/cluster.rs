@@ -88,6 +88,7 @@ pub fn name(node: usize) -> String {
 fn config(host: &Host, members: Vec<Member>) -> ConfigFile {
     let [http, peer] = [HTTP_PORT, PEER_PORT].map(|port| SocketAddr::from((Ipv4Addr::UNSPECIFIED, port)));
     let mut file = ConfigFile::new(CLUSTER.into(), host.name.clone(), http, peer, members);
+    file.insecure = true;
     file.data.clone_from(&host.data);
     file.partitions = PARTITIONS;
 

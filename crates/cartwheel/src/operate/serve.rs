@@ -60,6 +60,11 @@ impl ConfigPath {
 
 pub fn run(args: &Args) -> CommandResult {
     keep_new_files_private();
+    // The nodes of `cartwheel dev` stay open to debuggers and profilers.
+    #[cfg(target_os = "linux")]
+    if !args.stop_with_input {
+        forbid_core_dumps().map_err(|error| anyhow!("cannot turn core dumps off: {error}"))?;
+    }
     let mut settings = Settings::load_with(args.config.path(), environment())?;
     settings.commit = cartwheel_sim::COMMIT;
     settings.core.is_new_cluster = args.new_cluster;
@@ -81,6 +86,13 @@ pub fn run(args: &Args) -> CommandResult {
     runtime.shutdown_background();
     log.flush(result.clone().err());
     Ok(result.unwrap_or(ExitCode::from(BAD_INPUT)))
+}
+
+/// Keeps values and keys off the disk after an abort. A limit on the size of core files does not, because the
+/// kernel ignores it for handlers such as systemd-coredump and apport.
+#[cfg(target_os = "linux")]
+fn forbid_core_dumps() -> rustix::io::Result<()> {
+    rustix::process::set_dumpable_behavior(rustix::process::DumpableBehavior::NotDumpable)
 }
 
 fn build_runtime() -> std::io::Result<Runtime> {

@@ -47,7 +47,11 @@ fn the_check_fails_for_what_would_stop_the_node() {
             "data = \".\"",
             "not a Cartwheel data directory",
         ),
-        (&http, "http = \"192.0.2.99:8098\"", "cannot listen"),
+        (
+            &http,
+            "insecure = true\nhttp = \"192.0.2.99:8098\"",
+            "cannot listen",
+        ),
     ] {
         assert_fails_with(node, old, new, words);
     }

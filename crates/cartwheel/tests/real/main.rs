@@ -23,6 +23,7 @@ mod draining;
 mod expiry;
 mod export;
 mod export_ranges;
+mod exposure;
 mod fake_clock;
 mod filled_gets;
 mod flight;

@@ -1,5 +1,6 @@
 //! A node's files and process.
 
+use std::collections::BTreeMap;
 use std::fs::{self, File};
 use std::io::{self, Write};
 use std::net::SocketAddr;
@@ -49,6 +50,8 @@ pub struct Node {
     /// The ID of the [`ProcessGroup`](crate::ProcessGroup) that all nodes share.
     process_group: i32,
     child: Option<Child>,
+    /// [`settings::knows_insecure`] by binary, so that asking does not delay a restart.
+    knows_insecure: BTreeMap<PathBuf, bool>,
 }
 
 impl Node {
@@ -78,6 +81,7 @@ impl Node {
             machine,
             process_group,
             child: None,
+            knows_insecure: BTreeMap::new(),
         };
 
         if machine.small_disk {
@@ -118,6 +122,7 @@ impl Node {
     }
 
     pub fn start(&mut self, binary: &Path) -> Result<(), PlayError> {
+        let mut command = self.serve_command(binary);
         let failed = |error| PlayError::Machine {
             what: format!("starting {}", self.name),
             source: error,
@@ -129,7 +134,6 @@ impl Node {
             .map_err(failed)?;
         let out = log.try_clone().map_err(failed)?;
 
-        let mut command = self.serve_command(binary);
         command
             .stdin(Stdio::null())
             .stdout(out)
@@ -141,7 +145,7 @@ impl Node {
         Ok(())
     }
 
-    fn serve_command(&self, binary: &Path) -> Command {
+    fn serve_command(&mut self, binary: &Path) -> Command {
         let mut command = match &self.namespace {
             Some(namespace) => {
                 let mut command = Command::new("ip");
@@ -154,6 +158,12 @@ impl Node {
             .args(["serve", "--config"])
             .arg(self.dir.join("node.toml"))
             .process_group(self.process_group);
+        if self.namespace.is_some() {
+            let ask = || settings::knows_insecure(binary, &self.dir.join("node.toml"));
+            if *self.knows_insecure.entry(binary.to_owned()).or_insert_with(ask) {
+                command.envs([settings::INSECURE]);
+            }
+        }
         if self.machine.clock_ms.is_some() {
             command
                 .env("LD_PRELOAD", FAKETIME)

@@ -83,6 +83,16 @@ pub fn write(config: &ConfigFile, path: &Path) -> io::Result<()> {
     fs::write(path, settings.to_string())
 }
 
+/// The variable that lets a node serve other namespaces without users and TLS.
+pub const INSECURE: (&str, &str) = ("CARTWHEEL_SET_INSECURE", "true");
+
+/// Returns whether `binary` has the setting [`INSECURE`]. A release without it serves anybody.
+pub fn knows_insecure(binary: &Path, config: &Path) -> bool {
+    let mut show = Command::new(binary);
+    show.args(["config", "show"]).arg(config).envs([INSECURE]);
+    show.output().is_ok_and(|output| output.status.success())
+}
+
 fn is_accepted(config: &ConfigFile, options: &Options) -> io::Result<bool> {
     let path = options.dir.join("trial.toml");
     fs::create_dir_all(&options.dir)?;
@@ -91,7 +101,7 @@ fn is_accepted(config: &ConfigFile, options: &Options) -> io::Result<bool> {
     // A binary that cannot run at all is reported later, with the name of its node.
     let is_accepted = options.before.iter().chain([&options.binary]).all(|binary| {
         Command::new(binary)
-            .args(["config", "check"])
+            .args(["config", "show"])
             .arg(&path)
             .output()
             .is_ok_and(|output| output.status.success())

@@ -7,6 +7,7 @@ mod core_settings;
 pub(crate) mod endpoint;
 mod environment;
 mod error;
+mod exposure;
 mod first_ring;
 pub(crate) mod founders;
 pub(crate) mod live;
@@ -148,6 +149,8 @@ config_file! {
         pub slow_request_ms: u64,
         #[serde(default, skip_serializing_if = "std::ops::Not::not")]
         pub riak_defaults: bool,
+        #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+        pub insecure: bool,
         pub security: Option<PathBuf>,
         #[serde(default, skip_serializing_if = "Vec::is_empty")]
         pub web_origins: Vec<String>,

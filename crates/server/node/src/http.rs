@@ -229,7 +229,7 @@ impl ClientApi {
     ) -> (ApiResponse, ConnectionState) {
         let ClientConnection { origin, permit, .. } = client;
         if pages::action(head).is_some_and(Action::is_for_everybody) {
-            return (self.page(head).await.into(), ConnectionState::Pending);
+            return (self.page(head, origin).await.into(), ConnectionState::Pending);
         }
 
         let principal = match self.gate.admit(origin, &head.headers).await {
@@ -279,7 +279,7 @@ impl ClientApi {
 
         if let Some(action) = pages::action(head) {
             principal.authorize(&pages::access(head, action))?;
-            return Ok(self.page(head).await.into());
+            return Ok(self.page(head, origin).await.into());
         }
 
         // All other paths belong to Riak's API.

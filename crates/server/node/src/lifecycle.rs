@@ -6,6 +6,7 @@
 pub(crate) mod check;
 mod data_directory;
 mod degraded;
+mod exposure;
 mod file_budget;
 mod monitor;
 pub(crate) mod port;

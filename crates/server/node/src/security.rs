@@ -8,11 +8,12 @@
 //! - `operators` runs operator commands, and `report` shows their result.
 //! - `password` creates and verifies password hashes, and `checks` limits concurrent verifications.
 //! - `required_permissions` lists the permissions for each kind of request, and `access` classifies requests.
-//! - `gate` authenticates clients before the API serves them.
+//! - `gate` authenticates clients before the API serves them, and `audience` says whom it admits without users.
 //! - `user_certificates` notes when the certificates of users expire.
 //! - `reauthorization` rechecks permissions during a long request.
 
 mod access;
+mod audience;
 mod checks;
 mod file;
 mod gate;
@@ -37,10 +38,11 @@ pub use password::{PasswordHash, hash_password};
 pub use report::{GrantReport, RoleReport, SecurityReport, SourceReport};
 
 pub(crate) use access::Access;
+pub(crate) use audience::Audience;
 pub(crate) use file::{check_logins, read};
 pub(crate) use gate::{Denial, DenialReason, Gate, Login, Origin, Principal};
 pub(crate) use operators::changes;
 pub(crate) use policy::{Scope, means_any_type};
 pub(crate) use reauthorization::Reauthorization;
 pub(crate) use required_permissions::Action;
-pub(crate) use shared::SharedPolicy;
+pub(crate) use shared::{SharedPolicy, saved_setting};

@@ -32,6 +32,14 @@ impl Endpoint {
         }
     }
 
+    /// Returns whether only this machine can reach the address. Of all names, only `localhost` counts.
+    pub(crate) fn is_loopback(&self) -> bool {
+        match &self.host {
+            Host::Address(ip) => ip.to_canonical().is_loopback(),
+            Host::Name(name) => name.eq_ignore_ascii_case("localhost"),
+        }
+    }
+
     pub fn port(&self) -> u16 {
         self.port
     }

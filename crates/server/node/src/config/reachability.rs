@@ -2,7 +2,6 @@
 //! make them work.
 
 use super::ConfigFile;
-use super::endpoint::Endpoint;
 
 impl ConfigFile {
     /// Returns why the members will probably not reach each other, and what to change.
@@ -11,26 +10,19 @@ impl ConfigFile {
         let announced = self.addresses().ok()?.peer;
         let fix = format!("set peer = \"0.0.0.0:{}\"", announced.port());
 
-        if listening.ip().is_loopback() && !is_loopback(&announced) {
+        if listening.ip().is_loopback() && !announced.is_loopback() {
             return Some(format!(
                 "other members connect to {announced}, but this node listens only on {listening}; {fix}"
             ));
         }
 
         let mut others = self.members.iter().filter(|member| member.name != self.node);
-        let other = others.find(|member| is_loopback(&member.peer) != is_loopback(&announced))?;
+        let other = others.find(|member| member.peer.is_loopback() != announced.is_loopback())?;
         Some(format!(
             "this node has the address {announced}, and {} has {}, but no other machine can reach a loopback \
              address; give every node its machine's address",
             other.name, other.peer
         ))
-    }
-}
-
-fn is_loopback(address: &Endpoint) -> bool {
-    match address.ip() {
-        Some(ip) => ip.is_loopback(),
-        None => address.host_and_port().0 == "localhost",
     }
 }
 

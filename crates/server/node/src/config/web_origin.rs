@@ -44,6 +44,10 @@ impl FromStr for WebOrigin {
 }
 
 impl WebOrigin {
+    pub fn host(&self) -> &str {
+        &self.host
+    }
+
     /// Returns whether only this node can serve pages from this origin.
     ///
     /// The owner of any domain can point it at this node (DNS rebinding). With TLS, the node's certificate

@@ -28,7 +28,7 @@ use crate::admin::status_page::PAGE;
 use crate::clients::api::ClientApi;
 use crate::health::HealthReport;
 use crate::metrics::{self, OPEN_METRICS};
-use crate::security::{Access, Action, Scope};
+use crate::security::{Access, Action, Origin, Scope};
 use crate::server::NodeRequest;
 
 pub(super) const READY: &str = "ready\n";
@@ -66,7 +66,7 @@ fn is_read(head: &Parts) -> bool {
 }
 
 impl ClientApi {
-    pub(super) async fn page(&self, head: &Parts) -> Response {
+    pub(super) async fn page(&self, head: &Parts, origin: &Origin) -> Response {
         if !is_read(head) {
             let mut response = render(StatusCode::METHOD_NOT_ALLOWED, TEXT, "only GET is allowed\n");
             response
@@ -76,8 +76,8 @@ impl ClientApi {
         }
 
         let page = match head.uri.path() {
-            "/health" => Ok(health::liveness(&self.public_health())),
-            "/health/checks" => Ok(health::checks(&self.public_health())),
+            "/health" => Ok(health::liveness(&self.public_health(head, origin))),
+            "/health/checks" => Ok(health::checks(&self.public_health(head, origin))),
             "/ready" => self.ready().await,
             "/metrics" => self.metrics_text().await,
             "/status" => Ok(status_page()),
@@ -128,12 +128,12 @@ impl ClientApi {
     }
 
     /// Returns as much of the health report as a client without credentials may see.
-    fn public_health(&self) -> HealthReport {
+    fn public_health(&self, head: &Parts, origin: &Origin) -> HealthReport {
         let report = self.health.report();
-        if self.gate.is_on() {
-            report.for_strangers()
-        } else {
+        if self.gate.is_open_to(origin.address) && self.gate.audience.unknown_host(&head.headers).is_none() {
             report
+        } else {
+            report.for_strangers()
         }
     }
 

@@ -5,7 +5,8 @@
 //! page in the `Origin` or `Referer` header. Other clients send neither header, and are unaffected.
 //!
 //! Riak has the same protection (`secure_referer_check`), but applies it to reads too. Reads are allowed
-//! here, because browsers do not reveal their responses to pages from other origins.
+//! here, because browsers do not reveal their responses to pages from other origins. A page that
+//! pretends to have the node's origin is refused by [`Audience`](crate::security::Audience).
 
 use cartwheel_riak::http::Refusal;
 use http::Method;

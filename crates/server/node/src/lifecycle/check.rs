@@ -6,6 +6,7 @@ use std::net::TcpListener;
 use cartwheel_store::{OpenError, Store};
 
 use super::data_directory::{check_settings, identity};
+use super::exposure;
 use super::start::open_security;
 use super::start_error::StartError;
 use crate::config::Settings;
@@ -35,7 +36,9 @@ pub fn check(settings: &Settings) -> Result<Vec<String>, StartError> {
 
 fn check_security(settings: &Settings) -> Result<Vec<String>, StartError> {
     let file = &settings.file;
+    exposure::check_peer_port(file)?;
     let (Certificates { peers, clients }, gate) = open_security(settings)?;
+    exposure::check_client_ports(file, &gate)?;
     if let Some(problem) = peers.problem() {
         return Err(StartError::Tls(problem));
     }

@@ -7,6 +7,7 @@
 //! `/health` returns 200: a supervisor that killed the process would only make the node start over.
 
 use std::convert::Infallible;
+use std::net::IpAddr;
 use std::pin::pin;
 use std::sync::Arc;
 use std::sync::atomic::Ordering;
@@ -33,6 +34,7 @@ use crate::health::verdict::Facts;
 use crate::lifecycle::monitor::watch_without_store;
 use crate::metrics::{self, OPEN_METRICS};
 use crate::runtime;
+use crate::security::Audience;
 use crate::tasks::Connections;
 use crate::telemetry::rejections::Rejections;
 use crate::util::connection_limiter::ConnectionLimiter;
@@ -52,6 +54,8 @@ struct Pages {
     storage_failures: u64,
     health: Health,
     rejections: Arc<Rejections>,
+    /// Who may read the metrics. Without a store, the node knows no users.
+    audience: Audience,
 }
 
 impl Pages {
@@ -63,6 +67,7 @@ impl Pages {
             storage_failures,
             health: settings.health.clone(),
             rejections: Arc::clone(&settings.rejections),
+            audience: Audience::of(&settings.file),
         }
     }
 }
@@ -148,8 +153,8 @@ async fn answer_all(listener: &TcpListener, pages: Pages) -> Infallible {
     let limiter = ConnectionLimiter::new(CONNECTIONS_MAX, CONNECTIONS_MAX as usize);
     let mut connections = Connections::default();
     loop {
-        let (stream, _, permit) = connections.wait_for(limiter.accept(listener)).await;
-        let answer = answer_once(stream, pages.clone());
+        let (stream, from, permit) = connections.wait_for(limiter.accept(listener)).await;
+        let answer = answer_once(stream, from.ip(), pages.clone());
         connections.spawn("client-connection", async move {
             tokio::select! {
                 biased;
@@ -160,9 +165,14 @@ async fn answer_all(listener: &TcpListener, pages: Pages) -> Infallible {
     }
 }
 
-async fn answer_once(mut stream: TcpStream, pages: Pages) {
+async fn answer_once(mut stream: TcpStream, from: IpAddr, pages: Pages) {
     let service = service_fn(move |request: Request<Incoming>| {
-        let response = respond(request.uri().path(), &pages);
+        let is_admitted =
+            pages.audience.includes(from) && pages.audience.unknown_host(request.headers()).is_none();
+        let response = match request.uri().path() {
+            "/metrics" if !is_admitted => unavailable(&pages),
+            path => respond(path, &pages),
+        };
         async move { Ok::<_, Infallible>(response) }
     });
     let mut server = http1::Builder::new();

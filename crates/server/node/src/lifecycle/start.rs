@@ -27,7 +27,7 @@ use crate::health::Phase;
 use crate::health::disk_probe::DiskProbe;
 use crate::health::links::LinkWatch;
 use crate::lifecycle::port::{ClientPort, Protocol};
-use crate::lifecycle::{data_directory, monitor};
+use crate::lifecycle::{data_directory, exposure, monitor};
 use crate::metrics::Metrics;
 use crate::peers::Peers;
 use crate::peers::common_settings::CommonSettings;
@@ -35,7 +35,7 @@ use crate::peers::handshake::Credentials;
 use crate::peers::listener::{self, Inbox};
 use crate::peers::saved_cluster::SavedCluster;
 use crate::runtime;
-use crate::security::{Gate, SharedPolicy};
+use crate::security::{Audience, Gate, SharedPolicy};
 use crate::server::current_defaults::CurrentDefaults;
 use crate::server::events::EventLog;
 use crate::server::flight::Flight;
@@ -63,6 +63,7 @@ pub fn start(settings: Settings) -> Pin<Box<dyn Future<Output = Result<RunningNo
 async fn bind_and_open(settings: Settings) -> Result<RunningNode, StartError> {
     settings.health.set_phase(Phase::Starting);
     let file = &settings.file;
+    exposure::check_peer_port(file)?;
     let http = listen("http", file.http).await?;
     let peer = listen("peer", file.peer).await?;
     let https = listen_if_set("https", file.https).await?;
@@ -153,6 +154,7 @@ impl Parts {
         pauses: PauseDetector,
         supervisor: Supervisor,
     ) -> Result<Self, StartError> {
+        exposure::check_client_ports_at_start(&settings.file, &gate)?;
         let (completion_sender, completions) = mpsc::unbounded_channel();
         let (boot, store) = data_directory::open(settings, completion_sender)?;
         gate.shared.marker.load(&settings.file.data);
@@ -330,7 +332,8 @@ pub(super) fn open_security(settings: &Settings) -> Result<(Certificates, Gate),
     let file = &settings.file;
     let peers = Transport::for_peers(file.tls.as_ref(), base_name(&file.node)).map_err(StartError::Tls)?;
     let clients = Transport::for_clients(file.client_tls.as_ref()).map_err(StartError::ClientTls)?;
-    let gate = Gate::open(file.security.as_deref()).map_err(StartError::Security)?;
+    let mut gate = Gate::open(file.security.as_deref()).map_err(StartError::Security)?;
+    gate.audience = Audience::of(file);
     Ok((Certificates { peers, clients }, gate))
 }
 

@@ -38,6 +38,17 @@ pub enum StartError {
     Founders(#[from] TooFewFounders),
     #[error("--new-cluster: this node's data already belongs to a cluster; start it without that option")]
     NotNew,
+    #[error(
+        "peer = \"{address}\": without [tls], any machine that reaches this address can read and change all \
+         data; add [tls] (docs/operate/security.md), or set `insecure = true` to allow that"
+    )]
+    OpenPeerPort { address: SocketAddr },
+    #[error(
+        "{key} = \"{address}\": other machines are only served with security on, and neither a `security` file \
+         nor the data directory has it on; turn it on (docs/operate/users.md), listen on 127.0.0.1, or set \
+         `insecure = true` to serve anybody"
+    )]
+    OpenClientPort { key: &'static str, address: SocketAddr },
     #[error("tls: {0}")]
     Tls(FileError<TlsFileError>),
     #[error("client_tls: {0}")]

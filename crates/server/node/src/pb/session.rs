@@ -24,7 +24,7 @@ use super::{RequestFailure, dispatch};
 use crate::clients::connection::{ClientConnection, ConnectionEnd};
 use crate::clients::linger::discard_input;
 use crate::clients::write_timeout::WriteTimeoutStream;
-use crate::security::{Denial, DenialReason, Login, Principal};
+use crate::security::{Denial, DenialReason, Login};
 use crate::tls::{Proof, Stream, Transport};
 use crate::util::connection_limiter::{ConnectionState, EVICTED};
 
@@ -148,7 +148,7 @@ impl<'a> Session<'a> {
 
     /// Returns whether the client may send requests yet.
     fn is_admitted(&self) -> bool {
-        self.user.is_some() || !self.client.api.gate.is_on()
+        self.user.is_some() || self.client.api.gate.is_open_to(self.client.origin.address)
     }
 
     /// Returns the maximum frame size: a value plus its metadata or, before login, just enough for a name and
@@ -250,7 +250,10 @@ impl<'a> Session<'a> {
     ) -> Result<NextAction, RequestFailure> {
         let ClientConnection { api, origin, .. } = &self.client;
         let principal = if !api.gate.is_on() {
-            Principal::Anybody
+            match api.gate.admit_without_login(origin) {
+                Ok(principal) => principal,
+                Err(denial) => return Ok(self.turn_away(&denial.reason, out).await?),
+            }
         } else if origin.proof == Proof::NoTls {
             return Ok(self.handle_before_tls(frame, out)?);
         } else if let Some(user) = &mut self.user {
@@ -273,6 +276,20 @@ impl<'a> Session<'a> {
         let request = Request::read(frame.clone())?;
         dispatch::run(&self.client, &mut self.connection, &principal, request, out).await?;
         Ok(NextAction::Request)
+    }
+
+    /// Ends the connection of a client that is not served while security is off.
+    async fn turn_away(&self, reason: &DenialReason, out: &mut ResponseWriter<'_>) -> io::Result<NextAction> {
+        // After any other code, released clients do not try another node.
+        let code = if *reason == DenialReason::UsersAwaited {
+            ErrorCode::Overloaded
+        } else {
+            ErrorCode::Denied
+        };
+        let reason = reason.to_string();
+        out.send(&self.refuse(&Refusal::Other(code, reason.clone()), true))
+            .await?;
+        Ok(NextAction::End(ConnectionEnd::Rejected("denied", reason)))
     }
 
     fn handle_before_tls(&self, frame: &Frame, out: &mut ResponseWriter<'_>) -> Result<NextAction, Refusal> {

@@ -17,6 +17,7 @@ use http::header::AUTHORIZATION;
 use ring::hmac;
 
 use super::access::Access;
+use super::audience::Audience;
 use super::checks::{PasswordChecks, QueueSlot, QueuedCheck};
 use super::file::{SecurityFileError, read};
 use super::password::PasswordHash;
@@ -54,11 +55,28 @@ impl Denial {
             reason,
         }
     }
+
+    fn forbidden(reason: DenialReason) -> Self {
+        Self {
+            refusal: Refusal::Forbidden(format!("{reason}\n")),
+            reason,
+        }
+    }
 }
 
-/// Why a login or a request was rejected. Clients are only shown `NotGranted`, and the rest is for the log.
+/// Why a login or a request was rejected. Why a login has failed is only for the log.
 #[derive(Debug, PartialEq, Eq, thiserror::Error)]
 pub(crate) enum DenialReason {
+    #[error(
+        "security is off, so this node serves only loopback addresses; turn security on \
+         (docs/operate/users.md), or set `insecure = true` in the node's configuration to serve anybody"
+    )]
+    OtherMachine,
+    #[error(
+        "security is off, and the host {host:?} is not in this node's configuration; use an IP address or \
+         localhost, or add the name to `web_origins`"
+    )]
+    UnknownHost { host: String },
     #[error("security is on, and this connection has no TLS")]
     NoTls,
     #[error("no credentials")]
@@ -140,6 +158,7 @@ struct MergedPolicy {
 pub(crate) struct Gate {
     pub file: Option<Arc<ReloadedFiles<Policy, SecurityFileError>>>,
     pub shared: SharedPolicy,
+    pub audience: Audience,
     pub user_certificates: UserCertificates,
     merged: Mutex<Option<MergedPolicy>>,
     checks: PasswordChecks,
@@ -160,6 +179,7 @@ impl Gate {
         Ok(Self {
             file: file.map(open).transpose()?,
             shared: SharedPolicy::default(),
+            audience: Audience::default(),
             user_certificates: UserCertificates::default(),
             merged: Mutex::default(),
             checks: PasswordChecks::new(),
@@ -196,7 +216,8 @@ impl Gate {
     /// Authenticates an HTTP request.
     pub async fn admit(&self, origin: &Origin, headers: &HeaderMap) -> Result<Principal, Denial> {
         let Some(policy) = self.active_policy() else {
-            return Ok(Principal::Anybody);
+            self.check_host(origin, headers)?;
+            return self.admit_without_login(origin);
         };
         if origin.proof == Proof::NoTls {
             return Err(Denial {
@@ -217,6 +238,38 @@ impl Gate {
             }),
             Err(reason) => Err(Denial::unauthenticated(reason)),
         }
+    }
+
+    /// Admits a client while security is off, if it is in the node's audience.
+    pub fn admit_without_login(&self, origin: &Origin) -> Result<Principal, Denial> {
+        if self.audience.includes(origin.address) {
+            return Ok(Principal::Anybody);
+        }
+
+        // The cluster's users may still arrive, or have just done so. The client should then try again.
+        if self.shared.is_awaited() || self.is_on() {
+            return Err(Denial {
+                refusal: Refusal::UsersAwaited,
+                reason: DenialReason::UsersAwaited,
+            });
+        }
+        Err(Denial::forbidden(DenialReason::OtherMachine))
+    }
+
+    fn check_host(&self, origin: &Origin, headers: &HeaderMap) -> Result<(), Denial> {
+        // With TLS, a browser checks the name itself. Another machine is refused whatever name it uses.
+        if origin.proof != Proof::NoTls || !self.audience.includes(origin.address) {
+            return Ok(());
+        }
+        match self.audience.unknown_host(headers) {
+            Some(host) => Err(Denial::forbidden(DenialReason::UnknownHost { host })),
+            None => Ok(()),
+        }
+    }
+
+    /// Returns whether a client at `address` needs no login.
+    pub fn is_open_to(&self, address: IpAddr) -> bool {
+        !self.is_on() && self.audience.includes(address)
     }
 
     pub fn is_on(&self) -> bool {
@@ -254,7 +307,7 @@ impl Gate {
     /// if the policy has changed.
     pub fn principal(&self, origin: &Origin, login: &mut Login) -> Result<Principal, DenialReason> {
         let Some(policy) = self.active_policy() else {
-            return Ok(Principal::Anybody);
+            return self.admit_without_login(origin).map_err(|denial| denial.reason);
         };
 
         // The weak reference keeps the old policy's allocation alive, so a new policy cannot have the same

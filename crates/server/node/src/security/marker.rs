@@ -28,7 +28,7 @@ impl Marker {
     pub fn load(&self, data: &Path) {
         self.0.send_replace(State {
             data: data.to_owned(),
-            is_set: data.join(FILE).exists(),
+            is_set: is_set_in(data),
             needs_saving: false,
         });
     }
@@ -51,7 +51,7 @@ impl Marker {
                 marker = %state.data.join(FILE).display(),
                 "security was on, but this node has lost the cluster's users, and admits none of them \
                  until a peer supplies them. If no node has them, list users in a file (`security`), or \
-                 delete the marker and restart the node, which then admits everybody"
+                 delete the marker and restart the node, which then has no security"
             );
         }
     }
@@ -70,6 +70,10 @@ impl Marker {
     pub async fn wait_until_saved(&self) {
         _ = self.0.subscribe().wait_for(|state| !state.needs_saving).await;
     }
+}
+
+pub(super) fn is_set_in(data: &Path) -> bool {
+    data.join(FILE).exists()
 }
 
 fn save(data: &Path, is_set: bool) {

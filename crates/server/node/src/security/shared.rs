@@ -5,14 +5,16 @@
 //! JSON array, such as `["grant","alice","riak_kv.get","default","carts"]`, and its value is JSON too.
 
 use std::collections::{BTreeMap, BTreeSet};
+use std::path::Path;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Arc, PoisonError, RwLock};
 
 use cartwheel_core::membership::{Cluster, Metadata};
+use cartwheel_store::Store;
 use ipnet::IpNet;
 use serde::{Deserialize, Serialize};
 
-use super::marker::Marker;
+use super::marker::{self, Marker};
 use super::password::PasswordHash;
 use super::policy::{Grantee, Method, Permission, Policy, Scope, Source, User};
 
@@ -53,6 +55,16 @@ impl SharedPolicy {
     pub(super) fn replace(&self, policy: Policy) {
         let policy = Arc::new(policy);
         *self.policy.write().unwrap_or_else(PoisonError::into_inner) = policy;
+    }
+}
+
+/// Returns whether the data directory `data` has security on, or `None` if it knows no cluster. Blocks on the
+/// disk.
+pub(crate) fn saved_setting(data: &Path) -> Option<bool> {
+    let is_marked = marker::is_set_in(data);
+    match Store::last_saved_cluster(data) {
+        Ok(Some(cluster)) => Some(policy_of(&cluster.metadata).enabled.unwrap_or(is_marked)),
+        Ok(None) | Err(_) => is_marked.then_some(true),
     }
 }
 
