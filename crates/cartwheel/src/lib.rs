@@ -95,7 +95,7 @@ pub fn run() -> ExitCode {
     let matches = manual::with_groups(Cli::command(), &AUDIENCES).try_get_matches();
     let cli = match matches.and_then(|matches| Cli::from_arg_matches(&matches)) {
         Ok(cli) => cli,
-        Err(error) => usage::with_tip(error).exit(),
+        Err(error) => usage::without_secrets(usage::with_tip(error)).exit(),
     };
 
     let result = match cli.command {

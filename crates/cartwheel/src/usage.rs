@@ -1,4 +1,4 @@
-//! Tips for command-line usage errors.
+//! Command-line usage errors: tips are added, and secrets removed.
 
 use std::error::Error as _;
 use std::num::{IntErrorKind, ParseIntError};
@@ -7,6 +7,7 @@ use clap::CommandFactory;
 use clap::builder::StyledStr;
 use clap::error::{ContextKind, ContextValue, Error, ErrorKind};
 
+use crate::common::access::NODE_VARIABLE;
 use crate::common::output::quoted;
 
 /// Adds a tip to `error`, unless the best advice is to read the help.
@@ -26,6 +27,49 @@ pub fn with_tip(mut error: Error) -> Error {
         );
     }
     error
+}
+
+/// Hides the words that `error` quotes, if they may be part of a password or a key.
+pub fn without_secrets(mut error: Error) -> Error {
+    let words = std::env::args_os().skip(1).chain(std::env::var_os(NODE_VARIABLE));
+    let words: Vec<String> = words.map(|word| word.to_string_lossy().into_owned()).collect();
+
+    let kind = match error.kind() {
+        ErrorKind::UnknownArgument => ContextKind::InvalidArg,
+        ErrorKind::InvalidSubcommand => ContextKind::InvalidSubcommand,
+        _ => ContextKind::InvalidValue,
+    };
+    let Some(ContextValue::String(quoted)) = error.get(kind) else {
+        return error;
+    };
+
+    // A stray word in a security command is often a password.
+    let is_stray = error.kind() == ErrorKind::UnknownArgument
+        && !quoted.starts_with('-')
+        && words.iter().any(|word| word == "security");
+    let is_secret = !quoted.is_empty()
+        && words
+            .iter()
+            .any(|word| secret_part(word).contains(quoted.as_str()));
+    if is_stray || is_secret {
+        error.insert(kind, ContextValue::String("...".to_owned()));
+        error.remove(ContextKind::Suggested);
+    }
+    error
+}
+
+/// Returns `word`, without the name of its option, if it has a password or a key. Otherwise returns nothing.
+fn secret_part(word: &str) -> &str {
+    let has_credentials = word
+        .rsplit_once('@')
+        .is_some_and(|(before, _)| before.contains(':'));
+    if !has_credentials && !word.to_ascii_lowercase().contains("password=") && !word.contains("PRIVATE KEY") {
+        return "";
+    }
+    match word.split_once('=') {
+        Some((option, value)) if option.starts_with("--") && !option.contains(' ') => value,
+        _ => word,
+    }
 }
 
 /// Guesses what was meant by an unknown subcommand.

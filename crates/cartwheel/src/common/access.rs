@@ -6,7 +6,7 @@ use std::path::PathBuf;
 use anyhow::{Result, bail};
 use base64::Engine;
 use base64::engine::general_purpose::STANDARD;
-use cartwheel_node::{CERTIFICATE_WARNING_DAYS, CallerTls};
+use cartwheel_node::{CERTIFICATE_WARNING_DAYS, CallerTls, is_inline_key};
 
 use super::client::{Client, choose};
 use super::files::protect_input;
@@ -25,6 +25,7 @@ pub struct Args {
         long,
         global = true,
         env = NODE_VARIABLE,
+        hide_env_values = true,
         default_value = NODE_DEFAULT,
         value_delimiter = ',',
         value_name = "URL"
@@ -34,13 +35,20 @@ pub struct Args {
     #[arg(long, global = true, env = "CARTWHEEL_CA", value_name = "FILE")]
     ca: Option<PathBuf>,
     /// User to authenticate as; the password is read from CARTWHEEL_PASSWORD.
-    #[arg(long, global = true, env = "CARTWHEEL_USER", value_name = "NAME")]
+    #[arg(
+        long,
+        global = true,
+        env = "CARTWHEEL_USER",
+        hide_env_values = true,
+        value_name = "NAME"
+    )]
     user: Option<String>,
     /// Client certificate to authenticate with (PEM file).
     #[arg(
         long,
         global = true,
         env = "CARTWHEEL_CERTIFICATE",
+        hide_env_values = true,
         requires = "key",
         value_name = "FILE"
     )]
@@ -50,6 +58,7 @@ pub struct Args {
         long,
         global = true,
         env = "CARTWHEEL_CERTIFICATE_KEY",
+        hide_env_values = true,
         requires = "certificate",
         value_name = "FILE"
     )]
@@ -77,6 +86,9 @@ impl Args {
             return self.client_without_user();
         };
 
+        if user.contains(':') {
+            bail!("--user takes only a name; put the password in CARTWHEEL_PASSWORD");
+        }
         // Without TLS, anybody on the network could read the password.
         if let Some(node) = self.node.iter().find(|node| !node.uses_tls) {
             bail!("{node}: passwords are only sent over https; use the node's https address");
@@ -98,6 +110,9 @@ impl Args {
     /// several.
     pub fn client_without_user(&self) -> Result<Client> {
         for path in [&self.ca, &self.certificate, &self.key].into_iter().flatten() {
+            if is_inline_key(path) {
+                bail!("--ca, --certificate and --key take the path of a file, not its content");
+            }
             protect_input(path, "a certificate or key that this command reads");
         }
 

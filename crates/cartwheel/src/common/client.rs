@@ -146,6 +146,9 @@ impl FromStr for Client {
     /// Parses `http://HOST:PORT`, `https://HOST:PORT` or `HOST:PORT`. Without a scheme, `http` is used.
     fn from_str(text: &str) -> Result<Self, String> {
         let text = text.trim();
+        if text.contains('@') {
+            return Err("a URL must not contain credentials; use --user and CARTWHEEL_PASSWORD".to_owned());
+        }
         if text.starts_with("pb://") {
             return Err("this command needs the node's HTTP port, not its protocol buffers port".to_owned());
         }
@@ -156,11 +159,8 @@ impl FromStr for Client {
         };
         let authority = match rest.trim_end_matches('/').parse::<Authority>() {
             Ok(authority) if authority.port_u16().is_some() && !authority.host().is_empty() => authority,
-            _ => {
-                return Err(format!(
-                    "{text:?} is not a node's URL; use http://HOST:PORT or https://HOST:PORT"
-                ));
-            }
+            // The text is not quoted: it may be a URL with a password, cut at a comma.
+            _ => return Err("not a node's URL; use http://HOST:PORT or https://HOST:PORT".to_owned()),
         };
 
         Ok(Self {
@@ -184,7 +184,7 @@ impl Client {
     /// Returns a client for another node of the same cluster, with the same scheme and the same credentials.
     pub fn other_node(&self, address: &str) -> Result<Self> {
         let url = format!("{}{address}", self.scheme());
-        let other_node: Self = url.parse().map_err(anyhow::Error::msg)?;
+        let other_node: Self = url.parse().map_err(|why| anyhow!("{url}: {why}"))?;
         Ok(Self {
             is_discovered: true,
             ..self.at(&other_node)

@@ -31,8 +31,7 @@ enum Command {
     #[command(subcommand)]
     BucketType(bucket_type::Command),
     /// Manage users, groups, permissions, and the networks that users can connect from.
-    #[command(subcommand)]
-    Security(security::Command),
+    Security(security::Args),
     /// Show and change membership with Riak's commands (`cartwheel cluster` offers more).
     #[command(subcommand)]
     Cluster(cluster::Command),
@@ -54,7 +53,7 @@ pub fn run(Args { command, access }: Args) -> CommandResult {
     Ok(client::run_command(async {
         match command {
             Command::BucketType(command) => bucket_type::run(command, &client).await,
-            Command::Security(command) => security::run(command, &client).await,
+            Command::Security(args) => security::run(args, &client).await,
             Command::Cluster(command) => cluster::run(command, &client).await,
             Command::Status => cluster::stats(&client).await,
             Command::MemberStatus => status::run(&client, false).await,

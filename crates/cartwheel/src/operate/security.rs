@@ -16,8 +16,8 @@ pub fn hash() -> CommandResult {
         .read_line(&mut line)
         .map_err(|error| anyhow!("security hash: standard input: {error}"))?;
 
-    let password = line.trim_end_matches(['\r', '\n']);
-    if password.is_empty() {
+    let password = line.trim_start_matches('\u{feff}').trim_end_matches(['\r', '\n']);
+    if cartwheel_node::is_empty_password(password) {
         bail!("security hash: no password; expected one line on standard input");
     }
     print_success(&cartwheel_node::hash_password(password))

@@ -140,7 +140,7 @@ fn security_stays_on_whichever_files_with_the_clusters_state_are_lost() {
         "add-user oscar password=secret",
         "add-source all 127.0.0.1/32 password",
         "grant cartwheel.admin on any to oscar",
-        "enable",
+        "enable --force",
     ] {
         let done = cartwheel()
             .args(["admin", "security"])

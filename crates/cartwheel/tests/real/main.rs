@@ -69,6 +69,7 @@ mod reused_keys;
 mod rollback;
 mod scenarios;
 mod security;
+mod security_commands;
 mod shared_security;
 mod siblings;
 mod slips;

@@ -98,7 +98,7 @@ fn add_users(n1: &Node) {
 
 #[test]
 #[ignore = "second tier: slow"]
-fn users_are_shared_by_all_nodes_survive_restarts_and_operators_are_warned_before_a_lockout() {
+fn users_are_shared_by_all_nodes_survive_restarts_and_a_lockout_can_be_undone() {
     let dir = tempfile::tempdir().expect("a directory");
     let authority = Authority::new(&dir.path().join("ca"));
     let bob_certificate = authority.certify_user("bob");
@@ -167,6 +167,8 @@ fn users_are_shared_by_all_nodes_survive_restarts_and_operators_are_warned_befor
     });
 
     let (done, output) = as_oscar(https, &authority, &["del-user", "oscar"]);
+    assert!(!done && output.contains("nobody could administer"), "{output}");
+    let (done, output) = as_oscar(https, &authority, &["del-user", "oscar", "--force"]);
     assert!(done, "{output}");
     wait_until("oscar is gone", || {
         !as_oscar(nodes[0].1, &authority, &["status"]).0

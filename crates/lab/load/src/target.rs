@@ -43,6 +43,10 @@ impl FromStr for Target {
     type Err = String;
 
     fn from_str(text: &str) -> Result<Self, String> {
+        if text.contains('@') {
+            return Err("a URL must not contain credentials".to_owned());
+        }
+
         let first = text.split(',').next().unwrap_or_default();
         let (scheme, protocol) = match first.split_once("://") {
             Some(("pb", _)) => ("pb://", Protocol::Pb),

@@ -39,7 +39,7 @@ pub(crate) use error::TomlError;
 pub use quorum::QuorumSetting;
 use serde::{Deserialize, Serialize};
 use serde_json::json;
-pub use tls::{ClientTls, PeerTls, is_provable};
+pub use tls::{ClientTls, PeerTls, is_inline_key, is_provable};
 
 use self::core_settings::{CoreSetting, config_file};
 use self::endpoint::Endpoint;
@@ -494,7 +494,7 @@ fn syntax_error(text: &str, line: usize, message: String) -> ConfigError {
 
     let is_bare_text = !value.is_empty() && !value.contains(['"', '\'', '[', ']', '{', '}', '=']);
     let quoted = format!("{key} = {}", toml::Value::from(value));
-    if is_bare_text && is_fixed_by(text, line, &quoted) {
+    if is_bare_text && !key.contains("password") && is_fixed_by(text, line, &quoted) {
         ConfigError::Unquoted {
             error,
             value: value.to_owned(),

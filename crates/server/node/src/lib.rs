@@ -56,7 +56,7 @@ pub use config::endpoint::Endpoint;
 pub use config::live::{LiveSettings, ReloadReport, Reloader};
 pub use config::{
     ClientTls, ConfigError, ConfigFile, FlightValues, LogFormat, LogLevel, Member, PeerTls, QuorumSetting,
-    ReadPolicySetting, Settings, SettingsError, is_provable,
+    ReadPolicySetting, Settings, SettingsError, is_inline_key, is_provable,
 };
 pub use error::FileError;
 pub use health::{CheckReport, CheckState, Health, HealthReport, Phase};
@@ -74,8 +74,8 @@ pub use planted_bugs::PlantedBug;
 #[doc(hidden)]
 pub use runtime::Resolver;
 pub use security::{
-    Grant, GrantReport, PasswordHash, Role, RoleReport, SecurityFileError, SecurityReport, SecurityRequest,
-    SourceReport, hash_password,
+    DEV_CLUSTER, Grant, GrantReport, PasswordHash, Role, RoleReport, SecurityChange, SecurityFileError,
+    SecurityReport, SecurityRequest, SourceReport, hash_password, is_empty_password,
 };
 pub use server::error::RunError;
 pub use tasks::Crash;

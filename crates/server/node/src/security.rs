@@ -5,7 +5,7 @@
 //!
 //! - `policy` makes the decisions, without I/O.
 //! - `file` reads the file, and `shared` reads the cluster state.
-//! - `operators` runs operator commands, and `report` shows their result.
+//! - `operators` runs operator commands, `safeguards` refuses the harmful ones, and `report` shows their result.
 //! - `password` creates and verifies password hashes, and `checks` limits concurrent verifications.
 //! - `required_permissions` lists the permissions for each kind of request, and `access` classifies requests.
 //! - `gate` authenticates clients before the API serves them, and `audience` says whom it admits without users.
@@ -24,6 +24,7 @@ mod policy;
 mod reauthorization;
 mod report;
 mod required_permissions;
+mod safeguards;
 mod shared;
 mod user_certificates;
 
@@ -33,16 +34,17 @@ pub(crate) mod in_process;
 mod laws;
 
 pub use file::SecurityFileError;
-pub use operators::{Grant, Role, SecurityRequest};
-pub use password::{PasswordHash, hash_password};
+pub use operators::{Grant, Role, SecurityChange, SecurityRequest};
+pub use password::{PasswordHash, hash_password, is_empty_password};
 pub use report::{GrantReport, RoleReport, SecurityReport, SourceReport};
+pub use safeguards::DEV_CLUSTER;
 
 pub(crate) use access::Access;
 pub(crate) use audience::Audience;
 pub(crate) use file::{check_logins, read};
 pub(crate) use gate::{Denial, DenialReason, Gate, Login, Origin, Principal};
-pub(crate) use operators::changes;
 pub(crate) use policy::{Scope, means_any_type};
 pub(crate) use reauthorization::Reauthorization;
 pub(crate) use required_permissions::Action;
+pub(crate) use safeguards::{Ports, Safeguards};
 pub(crate) use shared::{SharedPolicy, saved_setting};

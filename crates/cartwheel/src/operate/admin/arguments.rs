@@ -1,22 +1,41 @@
 //! Argument parsing for `riak admin security`: `grant P,P on any to WHO`, `key=value` and `user/NAME`.
 
-use anyhow::{Result, anyhow, bail};
-use cartwheel_node::{Grant, Role, hash_password};
+use std::path::Path;
 
-pub fn list(text: &str) -> Vec<String> {
-    text.split(',')
-        .filter(|name| !name.is_empty())
-        .map(str::to_owned)
-        .collect()
+use anyhow::{Result, anyhow, bail, ensure};
+use cartwheel_node::{Grant, Role, hash_password, is_empty_password};
+
+/// Fails if `word` is a misplaced password, which would otherwise be stored or repeated as a name.
+pub fn plain(word: &str) -> Result<String> {
+    ensure!(
+        !word.to_ascii_lowercase().contains("password="),
+        "password= belongs after the name of a user, in add-user or alter-user; is a name missing?"
+    );
+    Ok(word.to_owned())
+}
+
+/// Splits a list at its commas. An empty item is an error, because it may be a variable that is not set.
+pub fn list(text: &str) -> Result<Vec<String>> {
+    let text = plain(text)?;
+    ensure!(!text.split(',').any(str::is_empty), "{text:?}: a name is empty");
+    Ok(text.split(',').map(str::to_owned).collect())
 }
 
 /// Parses a list of users and groups. Strips Riak's `user/` and `group/` prefixes, because users and groups
 /// share one namespace here.
-pub fn roles(text: &str) -> Vec<String> {
-    list(text)
+pub fn roles(text: &str) -> Result<Vec<String>> {
+    Ok(list(text)?
         .iter()
         .map(|name| without_prefix(name).to_owned())
-        .collect()
+        .collect())
+}
+
+/// Parses the name of a single user or group.
+pub fn name(text: &str) -> Result<String> {
+    match &roles(text)?[..] {
+        [name] => Ok(name.clone()),
+        _ => bail!("{text}: this command takes one name; run it for each"),
+    }
 }
 
 fn without_prefix(name: &str) -> &str {
@@ -42,32 +61,63 @@ pub fn grant(words: &[String], preposition: &str) -> Result<Grant> {
 
     let (bucket_type, bucket) = match scope {
         [any] if any.eq_ignore_ascii_case("any") => (None, None),
-        [name] => (Some(name.clone()), None),
-        [name, bucket] => (Some(name.clone()), Some(bucket.clone())),
+        [name] => (Some(plain(name)?), None),
+        [name, bucket] => (Some(plain(name)?), Some(plain(bucket)?)),
         _ => return Err(wrong()),
     };
     Ok(Grant {
-        permissions: list(permissions),
+        permissions: list(permissions)?,
         bucket_type,
         bucket,
-        roles: roles(who),
+        roles: roles(who)?,
     })
 }
 
-/// Parses a user or group with its `key=value` options.
-pub fn role(name: &str, options: &[String]) -> Result<Role> {
-    let mut role = Role {
-        name: roles(name).pop().unwrap_or_default(),
-        ..Role::default()
-    };
-    for option in options {
+/// Parses a user or group with its `key=value` options. No error quotes an option, as any may be a mistyped
+/// password.
+pub fn role(name: &str, options: &[String], password_file: Option<&Path>) -> Result<Role> {
+    let name = self::name(name)?;
+    let mut password = password_file.map(read_password).transpose()?;
+    let mut groups = None;
+    for (number, option) in (1..).zip(options) {
         match option.split_once('=') {
-            Some(("password", password)) => role.password_hash = Some(hash_password(password).to_string()),
-            Some(("groups", groups)) => role.groups = Some(roles(groups).into_iter().collect()),
-            _ => bail!("{option}: expected password=PASSWORD or groups=GROUP[,GROUP]"),
+            Some(("password", _)) if password.is_some() => {
+                bail!("give only one password, with either password= or --password-file");
+            }
+            Some(("password", text)) => password = Some(text.to_owned()),
+            Some(("groups", _)) if groups.is_some() => bail!("give groups= once, as groups=GROUP[,GROUP]"),
+            Some(("groups", "")) => groups = Some(Vec::new()),
+            Some(("groups", text)) => groups = Some(roles(text)?),
+            _ => bail!("option {number}: expected password=PASSWORD or groups=GROUP[,GROUP]"),
         }
     }
-    Ok(role)
+
+    ensure!(
+        !password.as_deref().is_some_and(is_empty_password),
+        "the password is empty; omit it for a user who logs in with a certificate"
+    );
+    Ok(Role {
+        name,
+        password_hash: password.map(|password| hash_password(&password).to_string()),
+        groups: groups.map(|groups| groups.into_iter().collect()),
+    })
+}
+
+fn read_password(path: &Path) -> Result<String> {
+    // The path is not quoted, in case it is the password itself.
+    let text =
+        std::fs::read_to_string(path).map_err(|error| anyhow!("--password-file cannot be read: {error}"))?;
+    let line = text
+        .trim_start_matches('\u{feff}')
+        .lines()
+        .next()
+        .unwrap_or_default();
+    ensure!(
+        !is_empty_password(line),
+        "{}: the first line has no password",
+        path.display()
+    );
+    Ok(line.to_owned())
 }
 
 #[cfg(test)]
@@ -118,7 +168,7 @@ mod tests {
     #[test]
     fn options_are_key_value_pairs_and_passwords_are_hashed_locally() {
         let options = ["password=Test=1234", "groups=a,group/b"].map(str::to_owned);
-        let role = role("user/alice", &options).expect("options");
+        let role = role("user/alice", &options, None).expect("options");
         assert_eq!(role.name, "alice");
         let hash: cartwheel_node::PasswordHash = role
             .password_hash
@@ -127,6 +177,6 @@ mod tests {
             .expect("a hash");
         assert!(hash.matches("Test=1234"));
         assert_eq!(role.groups, Some(["a", "b"].map(str::to_owned).into()));
-        assert!(super::role("alice", &["colour=red".to_owned()]).is_err());
+        assert!(super::role("alice", &["colour=red".to_owned()], None).is_err());
     }
 }

@@ -76,7 +76,13 @@ impl Node {
             .collect();
         let n = u8::try_from(members.len()).unwrap_or(u8::MAX).min(3);
 
-        let file = ConfigFile::new("dev".to_owned(), self.name.clone(), self.http, self.peer, members);
+        let file = ConfigFile::new(
+            cartwheel_node::DEV_CLUSTER.to_owned(),
+            self.name.clone(),
+            self.http,
+            self.peer,
+            members,
+        );
         ConfigFile {
             n,
             // `dev` starts all nodes together, on one disk.

@@ -20,7 +20,7 @@ pub enum ConfigError {
     #[error("{error}; strings need quotes: {} = {}", error.key, toml::Value::from(value.as_str()))]
     Unquoted { error: TomlError, value: String },
     /// An error caused by an environment variable. `name` excludes the prefix.
-    #[error("{PREFIX}{name}={value:?} (environment): {error}")]
+    #[error("{PREFIX}{name}={:?} (environment): {error}", unless_secret(name, value))]
     Variable {
         name: String,
         value: String,
@@ -69,6 +69,8 @@ pub enum ConfigError {
 
     #[error("https: needs a [client_tls] with certificate and key")]
     HttpsWithoutTls,
+    #[error("{key}: must be the path of a file, not its content")]
+    InlineKey { key: &'static str },
     #[error("client_tls: no listener uses it; set https or pb")]
     UnusedClientTls,
     #[error("{key}: a certificate cannot name {name:?}; [tls] requires DNS names: letters, digits, - and .")]
@@ -102,6 +104,18 @@ pub enum ConfigError {
     FirstHomes(FirstHomesError),
     #[error(transparent)]
     Core(#[from] cartwheel_core::ConfigError),
+}
+
+fn unless_secret<'a>(name: &str, value: &'a str) -> &'a str {
+    let name = name.to_ascii_uppercase();
+    if ["PASSWORD", "SECRET", "KEY"]
+        .iter()
+        .any(|word| name.contains(word))
+    {
+        "..."
+    } else {
+        value
+    }
 }
 
 /// An error from the TOML parser, such as `line 3: n: invalid value ..`.

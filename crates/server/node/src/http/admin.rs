@@ -19,7 +19,7 @@
 //! | `POST types/create`, `types/activate`, `types/update` | changes a bucket type ([`TypeRequest`](crate::TypeRequest)) |
 //! | `GET props` | the properties that were set for bucket types and buckets: a list of [`PropsLine`](crate::admin::data::PropsLine) |
 //! | `GET security` | the users and grants of the cluster: [`SecurityReport`](crate::SecurityReport) |
-//! | `POST security` | changes them ([`SecurityRequest`](crate::SecurityRequest)) |
+//! | `POST security` | changes them ([`SecurityChange`]) |
 //! | `GET partitions` | the stored records of each partition: [`PartitionReport`] |
 //!
 //! A failed request returns an [`AdminError`]. Request bodies must have the content type `application/json`.
@@ -45,7 +45,7 @@ use crate::admin::report::PartitionReport;
 use crate::clients::api::{BodyLimits, ClientApi};
 use crate::config::FlightValues;
 use crate::runtime;
-use crate::security::SecurityReport;
+use crate::security::{SecurityChange, SecurityReport};
 use crate::server::{NodeRequest, OperatorOp, flight};
 
 const BODY_BYTES_MAX: usize = 64 << 10;
@@ -154,17 +154,25 @@ impl ClientApi {
 
             ("GET", "security") => {
                 let metadata = self.send_request(NodeRequest::Metadata).await?;
-                let report = SecurityReport::of(&metadata, &self.gate.policy(), self.gate.file.is_some());
-                json(&report)
+                let file = self.gate.file.as_ref().map(|file| file.present());
+                json(&SecurityReport::of(&metadata, file.as_deref(), self.gate.is_on()))
             }
-            ("POST", "security") => {
-                let request = parse(bodies, head, body).await?;
-                self.change(OperatorOp::Security(request)).await?;
-                json(&serde_json::json!({}))
-            }
+            ("POST", "security") => self.change_security(parse(bodies, head, body).await?).await,
             ("GET", "partitions") => self.partitions().await,
             _ => Err(no_such_page(path)),
         }
+    }
+
+    async fn change_security(&self, change: SecurityChange) -> Result<Response, AdminError> {
+        if let Some(hash) = change.request.password_hash()
+            && runtime::blocking(move || hash.is_of_empty_password()).await
+        {
+            return Err(AdminError::invalid("password: an empty password is not allowed"));
+        }
+
+        self.change(OperatorOp::Security(change, self.gate.safeguards()))
+            .await?;
+        json(&serde_json::json!({}))
     }
 
     async fn accept_loss(&self, request: AcceptedLoss) -> Result<Response, AdminError> {

@@ -35,7 +35,7 @@ use crate::peers::handshake::Credentials;
 use crate::peers::listener::{self, Inbox};
 use crate::peers::saved_cluster::SavedCluster;
 use crate::runtime;
-use crate::security::{Audience, Gate, SharedPolicy};
+use crate::security::{Audience, Gate, Ports, SharedPolicy};
 use crate::server::current_defaults::CurrentDefaults;
 use crate::server::events::EventLog;
 use crate::server::flight::Flight;
@@ -334,6 +334,7 @@ pub(super) fn open_security(settings: &Settings) -> Result<(Certificates, Gate),
     let clients = Transport::for_clients(file.client_tls.as_ref()).map_err(StartError::ClientTls)?;
     let mut gate = Gate::open(file.security.as_deref()).map_err(StartError::Security)?;
     gate.audience = Audience::of(file);
+    gate.ports = Ports::of(file);
     Ok((Certificates { peers, clients }, gate))
 }
 

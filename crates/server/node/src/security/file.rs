@@ -7,9 +7,8 @@ use cartwheel_toml::Mistake;
 use ipnet::IpNet;
 use serde::Deserialize;
 
-use super::password::HashError;
-use super::policy::{Grantee, Method, MissingType, Policy, Scope, Source, UnknownPermission, User};
-use super::shared::ALL;
+use super::password::{HashError, PasswordHash, deserialize_hash};
+use super::policy::{ALL, Grantee, Method, MissingType, Policy, Scope, Source, UnknownPermission, User};
 use crate::config::reload::FileContent;
 use crate::config::{ClientTls, TomlError};
 use crate::error::FileError;
@@ -33,6 +32,7 @@ struct SecurityFile {
 #[serde(deny_unknown_fields)]
 struct UserEntry {
     name: String,
+    #[serde(default, deserialize_with = "deserialize_hash")]
     password: Option<String>,
     #[serde(default)]
     groups: BTreeSet<String>,
@@ -88,6 +88,8 @@ pub enum SecurityFileError {
     Scope(MissingType),
     #[error("grant.permissions: {0}")]
     Permission(UnknownPermission),
+    #[error("grant: {0}")]
+    Ineffective(String),
     #[error("security is on, so clients need TLS, but this node has no [client_tls] or no `https`; add both")]
     NoClientTls,
     #[error(
@@ -124,9 +126,25 @@ pub(crate) fn read(file: &FileContent) -> Result<Policy, FileError<SecurityFileE
     })
 }
 
-/// Fails if the file's `policy` would lock out all clients, or one of its users who has a source. A node starts
-/// nevertheless.
+/// Fails if the file's `policy` allows less than it seems to, or would lock out all clients, or one of its users
+/// who has a source. A node starts nevertheless, because none of that admits anybody.
 pub(crate) fn check_logins(policy: &Policy, tls: Option<&ClientTls>) -> Result<(), SecurityFileError> {
+    if let Some(mistake) = grant_mistakes(policy).next() {
+        return Err(SecurityFileError::Ineffective(mistake));
+    }
+    for (name, user) in &policy.users {
+        if user
+            .password
+            .as_ref()
+            .is_some_and(PasswordHash::is_of_empty_password)
+        {
+            return Err(SecurityFileError::Password {
+                user: name.clone(),
+                error: HashError::Empty,
+            });
+        }
+    }
+
     if policy.enabled != Some(true) {
         return Ok(());
     }
@@ -210,24 +228,23 @@ impl SecurityFile {
             grant.add_to(&mut policy)?;
         }
 
-        warn_of_ineffective_grants(&policy);
+        for mistake in grant_mistakes(&policy) {
+            tracing::warn!(
+                mistake,
+                "a grant in the security file allows less than it seems to"
+            );
+        }
         Ok(policy)
     }
 }
 
-/// Logs the grants that allow less than they appear to. They are not errors, because earlier releases
-/// accepted them.
-fn warn_of_ineffective_grants(policy: &Policy) {
-    for ((_, scope), permissions) in &policy.grants {
-        for permission in permissions {
-            if let Some(mistake) = permission.mistake_in(scope) {
-                tracing::warn!(
-                    mistake = mistake.to_string(),
-                    "a grant in the security file allows less than it seems to"
-                );
-            }
-        }
-    }
+/// Explains each grant that allows less than it appears to.
+fn grant_mistakes(policy: &Policy) -> impl Iterator<Item = String> {
+    policy.grants.iter().flat_map(|((_, scope), permissions)| {
+        permissions
+            .iter()
+            .filter_map(move |permission| Some(permission.mistake_in(scope)?.to_string()))
+    })
 }
 
 impl GrantEntry {
@@ -242,7 +259,7 @@ impl GrantEntry {
         let scope = scope.map_err(SecurityFileError::Scope)?;
 
         for name in to {
-            let known = |name: &str| policy.users.contains_key(name) || policy.groups.contains_key(name);
+            let known = |name: &str| policy.has_role(name);
             let grantee = parse_grantee(name, "grant.to", known)?;
             for permission in &permissions {
                 let permission = permission.parse().map_err(SecurityFileError::Permission)?;
@@ -262,7 +279,7 @@ pub(super) fn check_new_name(kind: &'static str, name: &str, policy: &Policy) ->
     if name.contains(':') {
         return Err(NameError::Colon { kind, name });
     }
-    if policy.users.contains_key(&name) || policy.groups.contains_key(&name) {
+    if policy.has_role(&name) {
         return Err(NameError::Duplicate { kind, name });
     }
     Ok(())
@@ -338,6 +355,23 @@ mod tests {
             policy.method("alice", [127, 0, 0, 1].into()),
             Some(Method::Password)
         );
+    }
+
+    #[test]
+    fn no_error_quotes_a_password() {
+        for value in [
+            "4711",
+            "47.11",
+            "\"4711\"",
+            "x4711",
+            "[4711]",
+            "\"4711",
+            "{ a = 4711 }",
+        ] {
+            let text = format!("[[user]]\nname = 'alice'\npassword = {value}");
+            let error = parse(&text).expect_err(value).to_string();
+            assert!(!error.contains("47"), "{error}");
+        }
     }
 
     #[test]

@@ -23,6 +23,7 @@ use super::file::{SecurityFileError, read};
 use super::password::PasswordHash;
 use super::policy::{Method, Permission, Policy, Scope};
 use super::required_permissions::Requirement;
+use super::safeguards::{Ports, Safeguards};
 use super::shared::SharedPolicy;
 use super::user_certificates::UserCertificates;
 use crate::config::reload::ReloadedFiles;
@@ -159,6 +160,7 @@ pub(crate) struct Gate {
     pub file: Option<Arc<ReloadedFiles<Policy, SecurityFileError>>>,
     pub shared: SharedPolicy,
     pub audience: Audience,
+    pub ports: Ports,
     pub user_certificates: UserCertificates,
     merged: Mutex<Option<MergedPolicy>>,
     checks: PasswordChecks,
@@ -180,6 +182,7 @@ impl Gate {
             file: file.map(open).transpose()?,
             shared: SharedPolicy::default(),
             audience: Audience::default(),
+            ports: Ports::default(),
             user_certificates: UserCertificates::default(),
             merged: Mutex::default(),
             checks: PasswordChecks::new(),
@@ -211,6 +214,14 @@ impl Gate {
             policy: Arc::clone(&policy),
         });
         policy
+    }
+
+    pub fn safeguards(&self) -> Safeguards {
+        Safeguards {
+            ports: self.ports.clone(),
+            file: self.file.as_ref().map(|file| file.present()).unwrap_or_default(),
+            is_on: self.is_on(),
+        }
     }
 
     /// Authenticates an HTTP request.

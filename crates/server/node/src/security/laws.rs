@@ -264,7 +264,7 @@ fn only_users_who_can_log_in_count_as_administrators() {
             },
         );
         policy.grant(Permission::Admin, Scope::Any, Grantee::Role("oscar".to_owned()));
-        let admins = policy.users_allowed(Permission::Admin, &Scope::Any);
+        let admins = policy.admins(&Method::ALL);
         assert_eq!(admins == ["oscar"], expected, "{sources:?}, {has_password}");
     }
 }

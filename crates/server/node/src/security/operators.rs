@@ -1,21 +1,33 @@
 //! Operator commands that change users and grants, with the names and messages of `riak admin security`.
 
 use std::collections::{BTreeMap, BTreeSet};
+use std::fmt;
 
 use cartwheel_core::membership::{Metadata, MetadataValue};
 use ipnet::IpNet;
 use serde::{Deserialize, Serialize};
 
 use super::file::{NameError, check_new_name};
-use super::password::{HashError, PasswordHash};
-use super::policy::{GrantMistake, MissingType, Permission, Policy, Scope, means_any_type};
-use super::shared::{ALL, Entry, RoleValue, SourceValue, entries, method};
+use super::password::{HashError, PasswordHash, deserialize_hash};
+use super::policy::{ALL, GrantMistake, MissingType, Permission, Policy, Scope, means_any_type};
+use super::shared::{Entry, RoleValue, SourceValue, entries, method};
+
+/// The body of `POST /cartwheel/security`.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct SecurityChange {
+    #[serde(flatten)]
+    pub request: SecurityRequest,
+    /// Whether to apply the change even if it locks people out, or achieves less than it says.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub force: bool,
+}
 
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "kebab-case", tag = "op", deny_unknown_fields)]
 pub enum SecurityRequest {
-    Enable,
-    Disable,
+    // With braces, serde rejects unknown fields.
+    Enable {},
+    Disable {},
     AddUser(Role),
     /// Omitted values stay unchanged.
     AlterUser(Role),
@@ -41,16 +53,56 @@ pub enum SecurityRequest {
     Revoke(Grant),
 }
 
-#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+impl SecurityRequest {
+    /// Returns the user or group that the request adds, alters or deletes.
+    pub(super) fn role(&self) -> Option<&Role> {
+        match self {
+            Self::AddUser(role)
+            | Self::AlterUser(role)
+            | Self::DelUser(role)
+            | Self::AddGroup(role)
+            | Self::AlterGroup(role)
+            | Self::DelGroup(role) => Some(role),
+            _ => None,
+        }
+    }
+
+    /// Returns the hash that the request sets, if it is valid.
+    pub(crate) fn password_hash(&self) -> Option<PasswordHash> {
+        self.role()?.password_hash.as_ref()?.parse().ok()
+    }
+}
+
+#[derive(Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
 pub struct Role {
     pub name: String,
     /// The hash of a user's password, as printed by `cartwheel security hash`.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
+    #[serde(
+        default,
+        skip_serializing_if = "Option::is_none",
+        deserialize_with = "deserialize_hash"
+    )]
     pub password_hash: Option<String>,
     /// The groups that the user or group is a member of.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub groups: Option<BTreeSet<String>>,
+}
+
+impl Role {
+    fn has_options(&self) -> bool {
+        self.password_hash.is_some() || self.groups.is_some()
+    }
+}
+
+/// Omits the hash, from which the password could be guessed.
+impl fmt::Debug for Role {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.debug_struct("Role")
+            .field("name", &self.name)
+            .field("groups", &self.groups)
+            .finish_non_exhaustive()
+    }
 }
 
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
@@ -95,6 +147,18 @@ pub(crate) enum CommandError {
     InvalidNetwork { cidr: String },
     #[error("No source matched: {user} from {network}")]
     NoSuchSource { user: String, network: IpNet },
+    #[error("No grant matched: {permission} on {} to {role}", scope.as_written())]
+    NoSuchGrant {
+        permission: &'static str,
+        scope: Scope,
+        role: String,
+    },
+    #[error("{0} must not be empty")]
+    Empty(&'static str),
+    #[error("nothing to change; give a password or groups")]
+    NoOptions,
+    #[error("a deletion takes only a name")]
+    UnusedOptions,
     #[error(transparent)]
     Scope(#[from] MissingType),
     #[error(transparent)]
@@ -111,15 +175,16 @@ impl CommandError {
 }
 
 /// Returns the metadata changes for an operator's command.
-pub(crate) fn changes(metadata: &Metadata, request: SecurityRequest) -> Result<Changes, CommandError> {
+pub(crate) fn changes(metadata: &Metadata, request: &SecurityRequest) -> Result<Changes, CommandError> {
+    check_shape(request)?;
     let mut draft = Draft {
         before: entries(metadata),
         changes: Changes::new(),
     };
 
-    match request {
-        SecurityRequest::Enable => draft.set(&Entry::Enabled, &true),
-        SecurityRequest::Disable => draft.set(&Entry::Enabled, &false),
+    match request.clone() {
+        SecurityRequest::Enable {} => draft.set(&Entry::Enabled, &true),
+        SecurityRequest::Disable {} => draft.set(&Entry::Enabled, &false),
         SecurityRequest::AddUser(role) => draft.set_role(Entry::User, role, Draft::check_new_name)?,
         SecurityRequest::AlterUser(role) => draft.set_role(Entry::User, role, Draft::check_exists)?,
         SecurityRequest::DelUser(role) => draft.delete_role(&Entry::User(role.name))?,
@@ -132,6 +197,31 @@ pub(crate) fn changes(metadata: &Metadata, request: SecurityRequest) -> Result<C
         SecurityRequest::Revoke(grant) => draft.revoke(&grant)?,
     }
     Ok(draft.changes)
+}
+
+/// Rejects a request that names nothing, or of which a part would be ignored.
+fn check_shape(request: &SecurityRequest) -> Result<(), CommandError> {
+    use SecurityRequest as R;
+
+    Err(match request {
+        R::AlterUser(role) | R::AlterGroup(role) if !role.has_options() => CommandError::NoOptions,
+        R::DelUser(role) | R::DelGroup(role) if role.has_options() => CommandError::UnusedOptions,
+        R::AddSource { users, .. } | R::DelSource { users, .. } if users.is_empty() => {
+            CommandError::Empty("the list of users")
+        }
+        R::Grant(grant) | R::Revoke(grant) if grant.roles.is_empty() || grant.permissions.is_empty() => {
+            CommandError::Empty("the lists of permissions and of roles")
+        }
+        R::Grant(grant)
+            if [&grant.bucket_type, &grant.bucket]
+                .into_iter()
+                .flatten()
+                .any(String::is_empty) =>
+        {
+            CommandError::Empty("the name of a type or bucket")
+        }
+        _ => return Ok(()),
+    })
 }
 
 /// The changes that one command makes, and the entries that it started from.
@@ -308,12 +398,30 @@ impl Draft {
         Ok(())
     }
 
-    /// Ignores permissions that were not granted.
+    /// Fails unless each role has each named permission in exactly this scope. For `all`, one is enough.
     fn revoke(&mut self, grant: &Grant) -> Result<(), CommandError> {
         self.check_roles(&grant.roles)?;
-        for entry in grant.entries()? {
-            if self.before.contains_key(&entry) {
-                self.changes.push((entry.name(), None));
+        let scope = grant.scope()?;
+        let is_all = grant.permissions == [ALL];
+
+        for role in &grant.roles {
+            let no_such_grant = |permission| CommandError::NoSuchGrant {
+                permission,
+                scope: scope.clone(),
+                role: role.clone(),
+            };
+
+            let count_before = self.changes.len();
+            for permission in grant.permissions()? {
+                let entry = Entry::Grant(role.clone(), permission, scope.clone());
+                if self.before.contains_key(&entry) {
+                    self.changes.push((entry.name(), None));
+                } else if !is_all {
+                    return Err(no_such_grant(permission.name()));
+                }
+            }
+            if self.changes.len() == count_before {
+                return Err(no_such_grant(ALL));
             }
         }
         Ok(())
@@ -332,8 +440,12 @@ impl Grant {
         self.bucket_type.as_deref().is_some_and(means_any_type)
     }
 
+    pub(super) fn scope(&self) -> Result<Scope, MissingType> {
+        Scope::new(self.bucket_type.as_deref(), self.bucket.as_deref())
+    }
+
     fn entries(&self) -> Result<Vec<Entry>, CommandError> {
-        let scope = Scope::new(self.bucket_type.as_deref(), self.bucket.as_deref())?;
+        let scope = self.scope()?;
         let mut entries = Vec::new();
         for permission in self.permissions()? {
             for role in &self.roles {
@@ -343,7 +455,7 @@ impl Grant {
         Ok(entries)
     }
 
-    fn permissions(&self) -> Result<Vec<Permission>, CommandError> {
+    pub(super) fn permissions(&self) -> Result<Vec<Permission>, CommandError> {
         if self.permissions == [ALL] {
             let of_riak =
                 |permission: &Permission| !matches!(permission, Permission::Admin | Permission::Monitor);
@@ -375,7 +487,7 @@ fn check_known<'a>(
     }
 }
 
-fn network(cidr: &str) -> Result<IpNet, CommandError> {
+pub(super) fn network(cidr: &str) -> Result<IpNet, CommandError> {
     cidr.parse::<IpNet>()
         .map(|network| network.trunc())
         .map_err(|_| CommandError::InvalidNetwork {

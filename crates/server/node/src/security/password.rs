@@ -8,6 +8,7 @@ use std::str::FromStr;
 use base64::Engine;
 use base64::engine::general_purpose::STANDARD_NO_PAD;
 use ring::pbkdf2::{self, PBKDF2_HMAC_SHA256};
+use serde::{Deserialize, Deserializer, de};
 
 use crate::runtime::random;
 
@@ -27,6 +28,16 @@ pub struct PasswordHash {
 
 pub fn hash_password(password: &str) -> PasswordHash {
     PasswordHash::new(password, ITERATIONS, random::<SALT_BYTES>().to_vec())
+}
+
+/// Returns whether `password` is empty, or has the same hash: HMAC pads its key with zeros.
+pub fn is_empty_password(password: &str) -> bool {
+    password.bytes().all(|byte| byte == 0)
+}
+
+/// Reads the text of a hash. Serde's own error would quote a value of another type, which may be a password.
+pub(super) fn deserialize_hash<'de, D: Deserializer<'de>>(input: D) -> Result<Option<String>, D::Error> {
+    Option::deserialize(input).map_err(|_| de::Error::custom(HashError::NotAHash))
 }
 
 impl PasswordHash {
@@ -69,8 +80,17 @@ impl PasswordHash {
     }
 
     /// Returns whether `password` matches. Deliberately slow, so do not call it on a thread that other tasks
-    /// need.
+    /// need. An empty password never matches, even its own hash.
     pub fn matches(&self, password: &str) -> bool {
+        self.verify(password) && !is_empty_password(password)
+    }
+
+    /// Returns whether this is a hash of the empty password. As slow as [`Self::matches`].
+    pub(crate) fn is_of_empty_password(&self) -> bool {
+        self.verify("")
+    }
+
+    fn verify(&self, password: &str) -> bool {
         let Self {
             iterations,
             salt,
@@ -106,6 +126,8 @@ pub enum HashError {
         ITERATIONS_ALLOWED.end()
     )]
     Iterations,
+    #[error("an empty password is not allowed")]
+    Empty,
     #[error("the hash is truncated, or not base64")]
     Truncated,
 }
@@ -154,6 +176,12 @@ mod tests {
         assert!(hash.matches("milk") && !hash.matches("Milk") && !hash.matches(""));
         assert_eq!(hash.to_string().parse(), Ok(hash.clone()));
         assert!(!format!("{hash:?}").contains(&STANDARD_NO_PAD.encode(b"salt")));
+    }
+
+    #[test]
+    fn a_hash_of_the_empty_password_matches_nothing() {
+        let hash = PasswordHash::new("", NonZeroU32::MIN, b"salt".to_vec());
+        assert!(hash.is_of_empty_password() && !hash.matches("") && !hash.matches("\0"));
     }
 
     /// Uses a test vector from RFC 7914, section 11.

@@ -71,6 +71,9 @@ impl Permission {
     }
 }
 
+/// The wildcard for all users, and for all of Riak's permissions.
+pub(super) const ALL: &str = "all";
+
 /// The wildcard for all bucket types in grants. No bucket type may have this name.
 const ANY: &str = "any";
 
@@ -181,6 +184,15 @@ pub(crate) enum Grantee {
     Role(String),
 }
 
+impl Grantee {
+    pub fn name(&self) -> &str {
+        match self {
+            Self::All => ALL,
+            Self::Role(name) => name,
+        }
+    }
+}
+
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub(crate) enum Scope {
     /// For a grant, everywhere. For a request, no particular bucket.
@@ -223,9 +235,18 @@ impl Scope {
         }
     }
 
-    /// Formats the scope as an operator writes it in a grant: `TYPE BUCKET`.
-    fn as_written(&self) -> String {
-        self.to_string().replacen('/', " ", 1)
+    /// Formats the scope as an operator writes it in a grant: `any`, `TYPE` or `TYPE BUCKET`.
+    pub fn as_written(&self) -> String {
+        match self.names() {
+            (None, _) => ANY.to_owned(),
+            (Some(bucket_type), None) => bucket_type,
+            (Some(bucket_type), Some(bucket)) => format!("{bucket_type} {bucket}"),
+        }
+    }
+
+    /// Returns whether one of the two scopes lies within the other.
+    pub fn overlaps(&self, other: &Self) -> bool {
+        self.enclosing().contains(other) || other.enclosing().contains(self)
     }
 
     /// Returns the scopes whose grants apply to this scope, including itself.
@@ -257,6 +278,18 @@ pub(crate) enum Method {
     Password,
     /// The user presents a certificate whose common name is their user name.
     Certificate,
+}
+
+impl Method {
+    pub const ALL: [Self; 3] = [Self::Trust, Self::Password, Self::Certificate];
+
+    pub fn name(self) -> &'static str {
+        match self {
+            Self::Trust => "trust",
+            Self::Password => "password",
+            Self::Certificate => "certificate",
+        }
+    }
 }
 
 /// A network from which users may connect, and how they must authenticate there.
@@ -291,6 +324,10 @@ impl Policy {
             .entry((grantee, scope))
             .or_default()
             .insert(permission);
+    }
+
+    pub fn has_role(&self, name: &str) -> bool {
+        self.users.contains_key(name) || self.groups.contains_key(name)
     }
 
     /// Combines two policies. If both define a user or group, `self` takes precedence. The sources and grants
@@ -334,14 +371,16 @@ impl Policy {
         crc32c::crc32c(String::from_iter(lines).as_bytes())
     }
 
-    /// Returns the users who have this permission and can log in from at least one address.
-    pub fn users_allowed(&self, permission: Permission, scope: &Scope) -> Vec<String> {
-        let is_allowed = |name: &&String| self.allows(name, permission, scope) && self.can_log_in(name);
-        self.users.keys().filter(is_allowed).cloned().collect()
+    /// Returns the administrators who can log in from at least one address, by one of `methods`.
+    pub fn admins(&self, methods: &[Method]) -> Vec<String> {
+        let is_admin = |name: &&String| {
+            self.allows(name, Permission::Admin, &Scope::Any) && self.can_log_in(name, methods)
+        };
+        self.users.keys().filter(is_admin).cloned().collect()
     }
 
     /// Returns whether `user` could log in from some address, given the right password or certificate.
-    fn can_log_in(&self, user: &str) -> bool {
+    fn can_log_in(&self, user: &str, methods: &[Method]) -> bool {
         let has_password = self.users.get(user).is_some_and(|user| user.password.is_some());
 
         // The set of matching sources only changes at the first address of a network and just past its last
@@ -352,8 +391,7 @@ impl Policy {
         });
         borders.any(|address| match self.method(user, address) {
             None => false,
-            Some(Method::Password) => has_password,
-            Some(Method::Trust | Method::Certificate) => true,
+            Some(method) => methods.contains(&method) && (has_password || method != Method::Password),
         })
     }
 
@@ -403,15 +441,15 @@ impl Policy {
         most_specific.map(|source| source.method)
     }
 
-    /// Returns the user, all their direct and indirect groups, and `All`.
-    fn roles(&self, user: &str) -> BTreeSet<Grantee> {
-        let mut roles = BTreeSet::from([Grantee::All, Grantee::Role(user.to_owned())]);
-        let mut groups_left: Vec<&String> = self
+    /// Returns the user or group `name`, all its direct and indirect groups, and `All`.
+    pub fn roles(&self, name: &str) -> BTreeSet<Grantee> {
+        let mut roles = BTreeSet::from([Grantee::All, Grantee::Role(name.to_owned())]);
+        let direct_groups = self
             .users
-            .get(user)
-            .iter()
-            .flat_map(|user| &user.groups)
-            .collect();
+            .get(name)
+            .map(|user| &user.groups)
+            .or(self.groups.get(name));
+        let mut groups_left: Vec<&String> = direct_groups.into_iter().flatten().collect();
 
         // Groups can be members of each other, so each is expanded only once.
         while let Some(group) = groups_left.pop() {

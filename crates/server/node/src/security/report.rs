@@ -1,14 +1,14 @@
-//! The users, groups, sources and grants of the cluster, as they are shown to operators.
+//! The users, groups, sources and grants of the cluster and of a node's file, as they are shown to operators.
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeSet;
 
 use cartwheel_core::membership::Metadata;
 use serde::{Deserialize, Serialize};
 
-use super::policy::{Permission, Policy, Scope};
-use super::shared::{Entry, SourceValue, entries, policy_of};
+use super::policy::{Method, Policy};
+use super::shared::policy_of;
 
-/// The users and grants in the cluster state, without password hashes.
+/// The users and grants in the cluster state and in the reporting node's file, without password hashes.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct SecurityReport {
     /// Whether security is enabled in the cluster state.
@@ -29,6 +29,8 @@ pub struct RoleReport {
     pub name: String,
     pub groups: BTreeSet<String>,
     pub has_password: bool,
+    #[serde(default)]
+    pub in_file: bool,
 }
 
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
@@ -38,6 +40,8 @@ pub struct SourceReport {
     pub cidr: String,
     /// One of `trust`, `password` and `certificate`.
     pub method: String,
+    #[serde(default)]
+    pub in_file: bool,
 }
 
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
@@ -52,81 +56,80 @@ pub struct GrantReport {
     /// Warnings about permissions that allow less than they appear to, with what to write instead.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub mistakes: Vec<String>,
+    #[serde(default)]
+    pub in_file: bool,
 }
 
 impl SecurityReport {
-    /// Reports the entries in the cluster's `metadata`. `effective` is the policy in effect on this node.
-    pub(crate) fn of(metadata: &Metadata, effective: &Policy, has_file: bool) -> Self {
-        let policy = policy_of(metadata);
-        let users = policy.users.into_iter().map(|(name, user)| RoleReport {
-            name,
-            groups: user.groups,
-            has_password: user.password.is_some(),
-        });
-        let groups = policy.groups.into_iter().map(|(name, groups)| RoleReport {
-            name,
-            groups,
-            has_password: false,
-        });
+    /// Reports the entries in the cluster's `metadata` and in this node's `file`, except for the users and
+    /// groups that the file overrides.
+    pub(crate) fn of(metadata: &Metadata, file: Option<&Policy>, enabled_here: bool) -> Self {
+        let cluster = policy_of(metadata);
+        let effective = file.map_or_else(|| cluster.clone(), |file| file.merged_over(&cluster));
+        let role = |name: &String, groups: &BTreeSet<String>, has_password| RoleReport {
+            name: name.clone(),
+            groups: groups.clone(),
+            has_password,
+            in_file: file.is_some_and(|file| file.has_role(name)),
+        };
+        let users = effective
+            .users
+            .iter()
+            .map(|(name, user)| role(name, &user.groups, user.password.is_some()));
+        let groups = effective
+            .groups
+            .iter()
+            .map(|(name, groups)| role(name, groups, false));
 
-        let entries = entries(metadata);
-        Self {
-            enabled: policy.enabled == Some(true),
-            enabled_here: effective.enabled == Some(true),
-            has_file,
-            admins: effective.users_allowed(Permission::Admin, &Scope::Any),
+        let mut report = Self {
+            enabled: cluster.enabled == Some(true),
+            enabled_here,
+            has_file: file.is_some(),
+            admins: effective.admins(&Method::ALL),
             users: users.collect(),
             groups: groups.collect(),
-            sources: sources(&entries),
-            grants: grants(&entries),
-        }
-    }
-}
-
-fn sources(entries: &BTreeMap<Entry, Vec<u8>>) -> Vec<SourceReport> {
-    let mut sources = Vec::new();
-    for (entry, value) in entries {
-        if let Entry::Source(user, cidr) = entry
-            && let Ok(SourceValue { method }) = serde_json::from_slice(value)
-        {
-            sources.push(SourceReport {
-                user: user.clone(),
-                cidr: cidr.to_string(),
-                method,
-            });
-        }
-    }
-    sources
-}
-
-/// Groups the granted permissions by role and scope. In the metadata, each is an entry of its own.
-fn grants(entries: &BTreeMap<Entry, Vec<u8>>) -> Vec<GrantReport> {
-    let mut grants = BTreeMap::new();
-    for entry in entries.keys() {
-        let Entry::Grant(role, permission, scope) = entry else {
-            continue;
+            sources: sources(&cluster).collect(),
+            grants: grants(&cluster).collect(),
         };
-
-        let grant = grants
-            .entry((role, scope))
-            .or_insert_with(|| GrantReport::empty(role, scope));
-        grant.permissions.insert(permission.name().to_owned());
-        if let Some(mistake) = permission.mistake_in(scope) {
-            grant.mistakes.push(mistake.to_string());
+        if let Some(file) = file {
+            report.sources.extend(sources(file).map(|source| SourceReport {
+                in_file: true,
+                ..source
+            }));
+            report.grants.extend(grants(file).map(|grant| GrantReport {
+                in_file: true,
+                ..grant
+            }));
         }
+        report
     }
-    grants.into_values().collect()
 }
 
-impl GrantReport {
-    fn empty(role: &str, scope: &Scope) -> Self {
+fn sources(policy: &Policy) -> impl Iterator<Item = SourceReport> {
+    policy.sources.iter().map(|source| SourceReport {
+        user: source.grantee.name().to_owned(),
+        cidr: source.network.to_string(),
+        method: source.method.name().to_owned(),
+        in_file: false,
+    })
+}
+
+fn grants(policy: &Policy) -> impl Iterator<Item = GrantReport> {
+    policy.grants.iter().map(|((grantee, scope), permissions)| {
         let (bucket_type, bucket) = scope.names();
-        Self {
-            role: role.to_owned(),
+        let mistakes = permissions
+            .iter()
+            .filter_map(|permission| permission.mistake_in(scope));
+        GrantReport {
+            role: grantee.name().to_owned(),
             bucket_type,
             bucket,
-            permissions: BTreeSet::new(),
-            mistakes: Vec::new(),
+            permissions: permissions
+                .iter()
+                .map(|permission| permission.name().to_owned())
+                .collect(),
+            mistakes: mistakes.map(|mistake| mistake.to_string()).collect(),
+            in_file: false,
         }
-    }
+    })
 }

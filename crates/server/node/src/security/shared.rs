@@ -16,9 +16,7 @@ use serde::{Deserialize, Serialize};
 
 use super::marker::{self, Marker};
 use super::password::PasswordHash;
-use super::policy::{Grantee, Method, Permission, Policy, Scope, Source, User};
-
-pub(super) const ALL: &str = "all";
+use super::policy::{ALL, Grantee, Method, Permission, Policy, Scope, Source, User};
 
 /// The policy from the cluster state, shared between clones.
 #[derive(Clone, Default)]
@@ -151,18 +149,17 @@ pub(super) fn grantee(name: &str) -> Grantee {
 }
 
 pub(super) fn method(name: &str) -> Option<Method> {
-    match name {
-        "trust" => Some(Method::Trust),
-        "password" => Some(Method::Password),
-        "certificate" => Some(Method::Certificate),
-        _ => None,
-    }
+    Method::ALL.into_iter().find(|method| method.name() == name)
 }
 
 /// Converts the entries into a policy. Invalid entries grant no access.
 pub(super) fn policy_of(metadata: &Metadata) -> Policy {
+    policy_of_entries(entries(metadata))
+}
+
+pub(super) fn policy_of_entries(entries: BTreeMap<Entry, Vec<u8>>) -> Policy {
     let mut policy = Policy::default();
-    for (entry, value) in entries(metadata) {
+    for (entry, value) in entries {
         match entry {
             Entry::Enabled => policy.enabled = serde_json::from_slice(&value).ok(),
             Entry::User(name) => {

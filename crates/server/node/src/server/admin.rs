@@ -10,7 +10,7 @@ use crate::admin::cluster::{
     AdminAnswer, CancelRequest, ChangeReport, CommitRequest, fingerprint, lost_partitions, refusal,
 };
 use crate::admin::error::{AdminError, AdminErrorKind};
-use crate::security::{self, SecurityRequest};
+use crate::security::{Safeguards, SecurityChange};
 use crate::surveys::Standings;
 
 /// The maximum number of pending admin calls. A commit waits for the disk, but operators rarely run more than
@@ -28,7 +28,7 @@ pub(crate) enum OperatorOp {
     Cancel(CancelRequest, Standings),
     /// Accepts the loss of exactly these partitions.
     AcceptLoss(Vec<u32>),
-    Security(SecurityRequest),
+    Security(SecurityChange, Safeguards),
 }
 
 impl From<AdminOp> for OperatorOp {
@@ -71,8 +71,9 @@ impl Server {
                 (AdminOp::Stage { node, change }, Some(report))
             }
             OperatorOp::Core(op) => (op, None),
-            OperatorOp::Security(request) => {
-                let changes = security::changes(&cluster.metadata, request)
+            OperatorOp::Security(change, safeguards) => {
+                let changes = safeguards
+                    .changes(cluster, &change)
                     .map_err(|error| AdminError::invalid(error.to_string()))?;
                 (AdminOp::SetMetadata { changes }, None)
             }

@@ -21,7 +21,7 @@ impl TestCluster {
     }
 
     fn run(&mut self, request: SecurityRequest) -> Result<(), CommandError> {
-        let changes = changes(&self.0.metadata, request)?;
+        let changes = changes(&self.0.metadata, &request)?;
         self.0
             .set_metadata(NodeId(1), changes)
             .expect("the metadata fits");
@@ -39,6 +39,13 @@ fn role(name: &str, groups: &[&str]) -> Role {
         name: name.to_owned(),
         password_hash: None,
         groups,
+    }
+}
+
+fn named(name: &str) -> Role {
+    Role {
+        name: name.to_owned(),
+        ..Role::default()
     }
 }
 
@@ -119,9 +126,9 @@ fn commands_change_the_policy() {
     assert!(!policy.allows("alice", Permission::Put, &bucket("default", "cards")));
     assert!(policy.allows("alice", Permission::Delete, &bucket("maps", "any")));
     assert!(policy.allows("alice", Permission::ListKeys, &bucket("default", "cards")));
-    assert_eq!(shop.run(SecurityRequest::Enable), Ok(()));
+    assert_eq!(shop.run(SecurityRequest::Enable {}), Ok(()));
     assert_eq!(shop.policy().enabled, Some(true));
-    assert_eq!(shop.run(SecurityRequest::Disable), Ok(()));
+    assert_eq!(shop.run(SecurityRequest::Disable {}), Ok(()));
     assert_eq!(shop.policy().enabled, Some(false));
 }
 
@@ -129,11 +136,7 @@ fn commands_change_the_policy() {
 fn revoking_removes_only_the_named_permissions() {
     let mut shop = shop();
     let carts = bucket("default", "carts");
-    let revoked = grant(
-        &["riak_kv.put", "riak_kv.delete"],
-        &["default", "carts"],
-        &["staff"],
-    );
+    let revoked = grant(&["riak_kv.put"], &["default", "carts"], &["staff"]);
     assert_eq!(shop.run(SecurityRequest::Revoke(revoked)), Ok(()));
     assert!(!shop.policy().allows("alice", Permission::Put, &carts));
     assert!(shop.policy().allows("alice", Permission::Get, &carts));
@@ -142,11 +145,11 @@ fn revoking_removes_only_the_named_permissions() {
 #[test]
 fn deleting_a_user_or_a_group_deletes_its_grants() {
     let mut shop = shop();
-    assert_eq!(shop.run(SecurityRequest::DelGroup(role("staff", &[]))), Ok(()));
+    assert_eq!(shop.run(SecurityRequest::DelGroup(named("staff"))), Ok(()));
     let policy = shop.policy();
     assert!(policy.groups["shoppers"].is_empty() && !policy.groups.contains_key("staff"));
     assert!(!policy.allows("alice", Permission::Get, &bucket("default", "carts")));
-    assert_eq!(shop.run(SecurityRequest::DelUser(role("alice", &[]))), Ok(()));
+    assert_eq!(shop.run(SecurityRequest::DelUser(named("alice"))), Ok(()));
     assert_eq!(shop.run(SecurityRequest::AddUser(role("alice", &[]))), Ok(()));
     let policy = shop.policy();
     assert!(
@@ -203,7 +206,7 @@ fn errors_use_riaks_messages() {
             "User not recognized: bob",
         ),
         (
-            SecurityRequest::DelGroup(role("alice", &[])),
+            SecurityRequest::DelGroup(named("alice")),
             "Group not recognized: alice",
         ),
         (
@@ -236,7 +239,8 @@ fn errors_use_riaks_messages() {
 #[test]
 fn the_file_has_priority_and_grants_add_up() {
     let mut shop = shop();
-    shop.run(SecurityRequest::Enable).expect("the request succeeds");
+    shop.run(SecurityRequest::Enable {})
+        .expect("the request succeeds");
     let mut file = Policy {
         enabled: Some(false),
         ..Policy::default()
@@ -269,7 +273,7 @@ fn the_file_has_priority_and_grants_add_up() {
     );
     assert!(merged.allows("alice", Permission::Delete, &bucket("maps", "any")));
     assert_eq!(
-        merged.users_allowed(Permission::Admin, &Scope::Any),
+        merged.admins(&Method::ALL),
         ["oscar"],
         "the source for all users applies to oscar"
     );
@@ -278,7 +282,7 @@ fn the_file_has_priority_and_grants_add_up() {
 #[test]
 fn the_report_contains_no_secrets() {
     let shop = shop();
-    let report = SecurityReport::of(&shop.0.metadata, &shop.policy(), false);
+    let report = SecurityReport::of(&shop.0.metadata, None, false);
     let names = |roles: &[RoleReport]| roles.iter().map(|role| role.name.clone()).collect::<Vec<_>>();
     assert_eq!(
         (names(&report.users), names(&report.groups)),
@@ -366,7 +370,7 @@ fn stored_grants_on_the_type_any_have_no_wider_effect_and_are_reported() {
         "the grant applies to the bucket type `any`"
     );
     let mistakes = |shop: &TestCluster| {
-        let report = SecurityReport::of(&shop.0.metadata, &shop.policy(), false);
+        let report = SecurityReport::of(&shop.0.metadata, None, false);
         report
             .grants
             .iter()
