@@ -13,9 +13,10 @@ use crate::common::output::{CommandResult, counted, print_line, print_success, r
 pub enum Command {
     /// Check whether a node would start with each file, and print any errors.
     ///
-    /// A certificate that peers or clients would reject is also an error, and so are a user who could not log
-    /// in, and an address that other machines can reach while security is not known to be on. Run it as the node's user on the node's machine, so that it also checks the data directory and the
-    /// addresses. Environment overrides, such as CARTWHEEL_SET_HTTP, apply as they do for a node.
+    /// A certificate that peers or clients would reject is also an error. So are a user who could not log in,
+    /// and an address that other machines can reach while security is not known to be on. Run it as the node's
+    /// user on the node's machine, so that it also checks the data directory and the addresses. Environment
+    /// overrides, such as CARTWHEEL_SET_HTTP, apply as they do for a node.
     ///
     /// Exit status: 0 if all files are valid, 2 otherwise.
     Check {

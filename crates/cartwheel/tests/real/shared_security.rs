@@ -166,14 +166,18 @@ fn users_are_shared_by_all_nodes_survive_restarts_and_a_lockout_can_be_undone() 
         status_of(&anybody, "GET", path, Some("alice:milk")) == 200
     });
 
-    let (done, output) = as_oscar(https, &authority, &["del-user", "oscar"]);
+    lock_out(&nodes, &authority);
+    regain_access(&mut nodes);
+}
+
+fn lock_out(nodes: &[(Node, SocketAddr)], authority: &Authority) {
+    let (done, output) = as_oscar(nodes[2].1, authority, &["del-user", "oscar"]);
     assert!(!done && output.contains("nobody could administer"), "{output}");
-    let (done, output) = as_oscar(https, &authority, &["del-user", "oscar", "--force"]);
+    let (done, output) = as_oscar(nodes[2].1, authority, &["del-user", "oscar", "--force"]);
     assert!(done, "{output}");
     wait_until("oscar is gone", || {
-        !as_oscar(nodes[0].1, &authority, &["status"]).0
+        !as_oscar(nodes[0].1, authority, &["status"]).0
     });
-    regain_access(&mut nodes);
 }
 
 fn regain_access(nodes: &mut [(Node, SocketAddr)]) {

@@ -5,10 +5,12 @@
 //!
 //! - `policy` makes the decisions, without I/O.
 //! - `file` reads the file, and `shared` reads the cluster state.
-//! - `operators` runs operator commands, `safeguards` refuses the harmful ones, and `report` shows their result.
+//! - `operators` runs operator commands, and `report` shows their result.
+//! - `safeguards` refuses the commands that need to be forced.
 //! - `password` creates and verifies password hashes, and `checks` limits concurrent verifications.
 //! - `required_permissions` lists the permissions for each kind of request, and `access` classifies requests.
-//! - `gate` authenticates clients before the API serves them, and `audience` says whom it admits without users.
+//! - `gate` authenticates clients before the API serves them.
+//! - `audience` says whom the gate admits while security is off.
 //! - `user_certificates` notes when the certificates of users expire.
 //! - `reauthorization` rechecks permissions during a long request.
 

@@ -44,9 +44,9 @@ pub enum StartError {
     )]
     OpenPeerPort { address: SocketAddr },
     #[error(
-        "{key} = \"{address}\": other machines are only served with security on, and neither a `security` file \
-         nor the data directory has it on; turn it on (docs/operate/users.md), listen on 127.0.0.1, or set \
-         `insecure = true` to serve anybody"
+        "{key} = \"{address}\": other machines are only served with security on, and neither a `security` \
+         file nor the data directory has it on; turn it on (docs/operate/users.md), listen on 127.0.0.1, \
+         or set `insecure = true` to serve anybody"
     )]
     OpenClientPort { key: &'static str, address: SocketAddr },
     #[error("tls: {0}")]

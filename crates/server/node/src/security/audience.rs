@@ -1,7 +1,7 @@
 //! Whom a node serves while security is off: only programs on its own machine, unless it is `insecure`.
 //!
-//! A browser is such a program, and the owner of any domain can point it at 127.0.0.1 (DNS rebinding). His
-//! pages could then read the responses. Their requests have his domain in `Host`, so without TLS the node
+//! A browser is such a program, and the owner of any domain can point it at 127.0.0.1 (DNS rebinding). Its
+//! pages could then read the responses. Their requests have that domain in `Host`, so without TLS the node
 //! accepts only names that it knows.
 
 use std::collections::BTreeSet;

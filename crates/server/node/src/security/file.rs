@@ -126,8 +126,8 @@ pub(crate) fn read(file: &FileContent) -> Result<Policy, FileError<SecurityFileE
     })
 }
 
-/// Fails if the file's `policy` allows less than it seems to, or would lock out all clients, or one of its users
-/// who has a source. A node starts nevertheless, because none of that admits anybody.
+/// Fails if the file's `policy` allows less than it seems to, or would lock out all clients, or one of its
+/// users who has a source. A node starts nevertheless, because none of that admits anybody.
 pub(crate) fn check_logins(policy: &Policy, tls: Option<&ClientTls>) -> Result<(), SecurityFileError> {
     if let Some(mistake) = grant_mistakes(policy).next() {
         return Err(SecurityFileError::Ineffective(mistake));

@@ -262,9 +262,10 @@ impl Safeguards {
     /// Describes the grants in `policy` that give a role of `revoked` one of its permissions, anywhere in its
     /// scope.
     fn overlapping_grants(&self, revoked: &Grant, policy: &Policy) -> Vec<String> {
-        let (Ok(scope), Ok(mut permissions)) = (revoked.scope(), revoked.permissions()) else {
+        let Ok(scope) = revoked.scope() else {
             return Vec::new();
         };
+        let mut permissions = revoked.permissions().unwrap_or_default();
         permissions.retain(|permission| permission.mistake_in(&scope).is_none());
         if permissions.contains(&Permission::Monitor) {
             permissions.push(Permission::Admin);
