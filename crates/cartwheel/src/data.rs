@@ -36,11 +36,11 @@ pub enum Command {
     Delete(Connected<write::DeleteArgs>),
     /// List the keys in a bucket, in sorted order.
     ///
-    /// Exits with status 3 if the listing is partial, because too many replicas of some keys are unavailable.
+    /// Fails if keys could be missed, because too many of their replicas are unavailable. See --allow-partial.
     Keys(Connected<bucket::KeysArgs>),
     /// List, measure or delete buckets.
     ///
-    /// Exits with status 3 if the listing is partial, because too many replicas of some keys are unavailable.
+    /// Fails if keys could be missed, because too many of their replicas are unavailable. See --allow-partial.
     Bucket(Connected<bucket::Args>),
     /// Show a key on each of its replicas: versions, vector clocks, hints and differences.
     ///
@@ -79,17 +79,18 @@ pub fn run(command: Command) -> CommandResult {
             run_command(write::delete(&access.client_with_failover()?, &own, json))
         }
         Command::Keys(Connected { own, json, access }) => {
-            run_command(bucket::keys(&access.client_with_failover()?, own, json))
+            let client = own.partial.apply_to(access.client_with_failover()?);
+            run_command(bucket::keys(&client, own, json))
         }
         Command::Bucket(Connected { own, json, access }) => {
-            let client = access.client_with_failover()?;
+            let client = own.partial.apply_to(access.client_with_failover()?);
             own.check_can_confirm()?;
             run_command(bucket::run(&client, own, json))
         }
         Command::Object(args) => replicas::run(&args)?,
         Command::Export(Connected { own, json, access }) => {
             let client = if own.from_backup.is_empty() {
-                Some(access.client_with_failover()?)
+                Some(own.partial.apply_to(access.client_with_failover()?))
             } else {
                 None
             };

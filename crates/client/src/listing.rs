@@ -138,8 +138,8 @@ impl<T: Send + Sync + 'static> Listing<T> {
         Self::from_parts(total_timeout, shared, parts)
     }
 
-    /// Sets PR: the listing fails unless it reads this many primary replicas of every key. With a majority, it
-    /// is never [partial](Self::is_partial). Call this before reading any item.
+    /// Sets PR: the listing fails unless it reads this many primary replicas of every key. The default is a
+    /// majority. With less, it may be [partial](Self::is_partial). Call this before reading any item.
     #[must_use]
     pub fn pr(self, quorum: impl Into<Quorum>) -> Self {
         self.shared.lock().pr = Some(quorum.into().code());
@@ -147,8 +147,8 @@ impl<T: Send + Sync + 'static> Listing<T> {
     }
 
     /// Returns whether the node has had to do without a majority of some keys' primary replicas, or of those that
-    /// they had before a change of `n_val`. The listing may then lack keys, or have deleted ones. The answer is final
-    /// once the listing has ended.
+    /// they had before a change of `n_val`. The listing may then lack keys, or have deleted ones. That takes a lower
+    /// [`pr`](Self::pr). The answer is final once the listing has ended.
     pub fn is_partial(&self) -> bool {
         self.shared.lock().is_partial
     }

@@ -9,6 +9,7 @@ mod admin;
 mod admission;
 mod clients;
 mod clock_wait;
+mod copy_round;
 mod follow_up;
 mod forwards;
 mod invariants;

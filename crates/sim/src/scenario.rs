@@ -264,6 +264,9 @@ fn enabled() -> bool {
 pub struct ListingSpec {
     /// The interval between listings while clients work and faults are injected.
     pub every: Span,
+    /// The PR of those listings. With less than a majority, which is the default, they may be partial.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub pr: Option<u8>,
 }
 
 /// The `[disk]` section: operation latencies, and the store's limits.

@@ -7,7 +7,10 @@ class Names(list[str]):
     """A list of keys or buckets."""
 
     is_partial: bool = False
-    """Whether most primary replicas of some keys were unavailable. Names may then be missing, or deleted."""
+    """Whether most primary replicas of some keys were unavailable, which only a call with `pr=1` accepts.
+
+    Names may then be missing, or deleted.
+    """
 
 
 def names_of(page: dict[str, Any], field: str) -> Names:

@@ -1,8 +1,7 @@
 //! The HTTP API of a simulated node.
 
 use bytes::Bytes;
-use cartwheel_core::listing::{ENTRIES_PER_PAGE_MAX, Entry, ListingError};
-use cartwheel_riak::ErrorCode;
+use cartwheel_core::listing::{ENTRIES_PER_PAGE_MAX, Entry};
 use cartwheel_riak::http::{Call, Refusal, Response, pong, refused, request_id};
 use cartwheel_riak::limits::{HEADER_BYTES_MAX, HEADERS_MAX};
 use cartwheel_riak::serve::http::ListingCall;
@@ -88,36 +87,25 @@ async fn list(
     let mut call = call?;
     let listed = node.list(call.listing.clone(), call.filter.take(), call.pr).await;
     call.is_partial = listed.is_partial;
-    let result = listed.entries;
+    let entries = listed.entries.map_err(|error| call.failed(&error))?;
 
-    let mut response = match &result {
-        _ if call.is_streamed() => stream(&mut call, &result)?,
-        Ok(entries) if needs_stream(entries) => ListingCall::too_long(),
-        Ok(entries) => call.whole(entries),
-        Err(error) => call.failed(error),
-    };
-
-    // As in Riak, a failed listing can have the status 200.
-    if let Err(error) = &result {
-        response.extensions_mut().insert(ErrorCode::from(error));
+    if call.is_streamed() {
+        stream(&mut call, &entries)
+    } else if needs_stream(&entries) {
+        Ok(ListingCall::too_long())
+    } else {
+        Ok(call.whole(&entries))
     }
-    Ok(response)
 }
 
 /// Returns a response whose body is the whole stream, and that has its [`Chunks`] as an extension.
-fn stream(
-    call: &mut ListingCall,
-    result: &Result<Vec<Entry>, ListingError>,
-) -> Result<Response, Box<Response>> {
-    let (mut head, opening) = call.begin_stream(result)?.into_parts();
+fn stream(call: &mut ListingCall, entries: &[Entry]) -> Result<Response, Box<Response>> {
+    let mut parts = entries.chunks(ENTRIES_PER_PAGE_MAX);
+    let (mut head, opening) = call.begin_stream(parts.next().unwrap_or_default())?.into_parts();
     let mut chunks = Chunks::from_iter(opening);
-    match result {
-        Ok(entries) if !entries.is_empty() => {
-            for part in entries.chunks(ENTRIES_PER_PAGE_MAX) {
-                chunks.extend(call.chunk(&Ok(part.to_vec())));
-            }
-        }
-        _ => chunks.extend(call.chunk(result)),
+    for part in parts {
+        // Nothing has been sent yet, so the error can still be the whole response.
+        chunks.extend(call.chunk(Ok(part)).map_err(|_| call.whole(part))?);
     }
     chunks.extend(call.last_chunks());
 

@@ -65,6 +65,8 @@ pub struct Client {
     /// Whether the credentials have a user, but an empty password.
     pub lacks_password: bool,
     pub response_timeout: Duration,
+    /// Whether the user accepts partial listings, or `None` if the command has no option for that.
+    pub allows_partial: Option<bool>,
     /// Whether a node has marked a listing as partial. Clones share this.
     pub saw_partial_listing: Arc<AtomicBool>,
     /// Whether the address came from the cluster rather than from the user.
@@ -170,6 +172,7 @@ impl FromStr for Client {
             credentials: None,
             lacks_password: false,
             response_timeout: RESPONSE_TIMEOUT,
+            allows_partial: None,
             saw_partial_listing: Arc::default(),
             is_discovered: false,
             alternates: Vec::new(),

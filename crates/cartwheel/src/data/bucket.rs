@@ -9,7 +9,7 @@ use http::Method;
 use indicatif::{HumanBytes, ProgressBar};
 use serde_json::{Value, json};
 
-use super::doubts;
+use super::doubts::{self, PartialArgs};
 use super::names::{Bucket, NameArgs, Presence, find, listed, name};
 use super::object::bucket_path;
 use super::pages::Pages;
@@ -21,6 +21,8 @@ use crate::common::output::{counted, print_progress, print_result, report_bad_in
 pub struct Args {
     #[command(subcommand)]
     command: Command,
+    #[command(flatten)]
+    pub partial: PartialArgs,
 }
 
 #[derive(clap::Subcommand)]
@@ -63,6 +65,8 @@ pub struct KeysArgs {
     /// Print each key unescaped and followed by a NUL byte, for use with `xargs -0`.
     #[arg(long, short = '0', conflicts_with = "json")]
     null: bool,
+    #[command(flatten)]
+    pub partial: PartialArgs,
 }
 
 #[derive(Clone, Copy, PartialEq, Eq)]
@@ -143,7 +147,7 @@ async fn is_known_empty(client: &Client, bucket: &Bucket) -> bool {
     matches!(presence, Ok(Presence::Absent))
 }
 
-pub async fn run(client: &Client, Args { command }: Args, json: bool) -> Result<ExitCode> {
+pub async fn run(client: &Client, Args { command, .. }: Args, json: bool) -> Result<ExitCode> {
     match command {
         Command::List(names) => run_list(client, &names, json).await,
         Command::Size(target) => run_size(client, &target, json).await,
@@ -195,27 +199,37 @@ async fn run_size(client: &Client, target: &BucketArgs, json: bool) -> Result<Ex
     Ok(doubts::finish_listing(client))
 }
 
+/// Deletes the keys first and the properties last, because the properties determine where the keys are
+/// stored.
 async fn run_delete(client: &Client, bucket: &Bucket, json: bool) -> Result<ExitCode> {
-    let warnings = doubts::doubts_about_listings(client).await;
-    let size = delete(client, bucket).await?;
-    if size.keys == 0 {
-        warn_of_no_keys(client, bucket);
+    let mut warnings = doubts::check_before_delete(client).await?;
+    let size = delete_keys(client, bucket).await?;
+    let keys = counted(size.keys as usize, "key");
+
+    warnings.extend(doubts::of_partial_listings(client));
+    let is_complete = warnings.is_empty();
+    if is_complete {
+        reset_props(client, bucket)
+            .await
+            .map_err(|why| anyhow!("{why}; deleted {keys}, but the bucket may still have its properties"))?;
+        if size.keys == 0 {
+            warn(&bucket.no_keys());
+        }
     }
     doubts::warn_of_missed_keys(&warnings);
 
     let mut report = size_report(client, bucket, &size);
     report["warnings"] = json!(warnings);
     print_result(json, &report, |_| {
-        let keys = counted(size.keys as usize, "key");
         let bytes = HumanBytes(size.bytes);
-        let verb = if doubts::of_partial_listings(client).is_some() {
-            "kept"
-        } else {
-            "reset"
-        };
+        let verb = if is_complete { "reset" } else { "kept" };
         format!("deleted {keys} ({bytes}) from {bucket} and {verb} its properties")
     })?;
-    Ok(doubts::finish_listing(client))
+    Ok(ExitCode::from(if is_complete {
+        0
+    } else {
+        doubts::MAY_BE_INCOMPLETE
+    }))
 }
 
 fn size_report(client: &Client, bucket: &Bucket, size: &BucketSize) -> Value {
@@ -241,30 +255,26 @@ async fn mention_other_types(client: &Client) {
     }
 }
 
-/// Deletes the keys first and the properties last, because the properties determine where the keys are
-/// stored.
-async fn delete(client: &Client, target: &Bucket) -> Result<BucketSize> {
+async fn delete_keys(client: &Client, bucket: &Bucket) -> Result<BucketSize> {
     let mut size = BucketSize::default();
-    let pages = Pages::new(client, "delete", target.request());
+    let pages = Pages::new(client, "delete", bucket.request());
     let deleted = add_pages(pages, "deleted", &mut size).await;
     let keys = counted(size.keys as usize, "key");
     deleted.map_err(|why| match size.keys {
         0 => why,
         _ => anyhow!("{why}; at least {keys} were deleted, run the command again to delete the rest"),
     })?;
-    if doubts::of_partial_listings(client).is_some() {
-        return Ok(size);
-    }
+    Ok(size)
+}
 
-    let path = bucket_path(&target.bucket_type, &target.name) + "/props";
-    let why = match client.send_empty(Method::DELETE, &path).await {
-        Ok(response) if response.status().is_success() => return Ok(size),
-        Ok(response) => client.failure_of_riak(&response),
-        Err(why) => why.into(),
-    };
-    Err(anyhow!(
-        "{why}; deleted {keys}, but the bucket may still have its properties"
-    ))
+async fn reset_props(client: &Client, bucket: &Bucket) -> Result<()> {
+    let path = bucket_path(&bucket.bucket_type, &bucket.name) + "/props";
+    let response = client.send_empty(Method::DELETE, &path).await?;
+    if response.status().is_success() {
+        Ok(())
+    } else {
+        Err(client.failure_of_riak(&response))
+    }
 }
 
 async fn add_pages(mut pages: Pages<'_>, verb: &str, size: &mut BucketSize) -> Result<()> {

@@ -1,10 +1,11 @@
-//! Warnings about listings that may be incomplete.
+//! The reasons why a listing may be incomplete, and what the commands do about them.
 
 use std::process::ExitCode;
 use std::sync::atomic::Ordering;
 use std::time::{Duration, Instant};
 
-use cartwheel_node::ClusterReport;
+use anyhow::{Result, ensure};
+use cartwheel_node::{ClusterReport, RingPhase};
 
 use crate::common::client::Client;
 use crate::common::output::{counted, spinner, warn};
@@ -17,15 +18,83 @@ const POLL_INTERVAL: Duration = Duration::from_millis(250);
 /// The exit status of a command that has done its work, but may have missed keys.
 pub const MAY_BE_INCOMPLETE: u8 = 3;
 
+const TOO_FEW_REPLICAS: &str = "too many replicas of some keys are down or recovering (one is enough if a bucket's \
+                                n_val is below 3, or has just been raised)";
+
+#[derive(clap::Args)]
+#[group(skip)]
+pub struct PartialArgs {
+    /// Go on even if keys may be missed, because too many of their replicas are unavailable. The exit status is
+    /// then 3.
+    #[arg(long, global = true)]
+    allow_partial: bool,
+}
+
+impl PartialArgs {
+    pub fn apply_to(&self, mut client: Client) -> Client {
+        client.allows_partial = Some(self.allow_partial);
+        client
+    }
+}
+
+/// Returns the error for a listing that too few replicas have answered.
+pub fn lack_of_replicas(client: &Client) -> String {
+    format!(
+        "keys could be missed, because {TOO_FEW_REPLICAS}; {}",
+        way_on(client)
+    )
+}
+
+fn way_on(client: &Client) -> String {
+    let retry = "run the command again when `cartwheel cluster status` shows every member as healthy";
+    if client.allows_partial == Some(false) {
+        format!("{retry}, or add --allow-partial to go on with the keys that can be found")
+    } else {
+        retry.to_owned()
+    }
+}
+
+/// Fails if any of the client's listings so far was partial, unless the user allows that.
+pub fn check_listings(client: &Client) -> Result<()> {
+    let is_partial = client.saw_partial_listing.load(Ordering::Relaxed);
+    ensure!(
+        !is_partial || client.allows_partial == Some(true),
+        lack_of_replicas(client)
+    );
+    Ok(())
+}
+
 /// Returns a warning if any of the client's listings so far was partial.
 pub fn of_partial_listings(client: &Client) -> Option<String> {
-    let warning = "the listing is partial, because too many replicas of some keys are down or recovering (one is \
-                   enough if a bucket's n_val is or was 1); run the command again when `cartwheel cluster status` \
-                   shows every member as healthy";
-    client
-        .saw_partial_listing
-        .load(Ordering::Relaxed)
-        .then(|| warning.to_owned())
+    client.saw_partial_listing.load(Ordering::Relaxed).then(|| {
+        format!(
+            "the listing is partial, because {TOO_FEW_REPLICAS}; {}",
+            way_on(client)
+        )
+    })
+}
+
+/// Returns the reasons why a delete of all listed keys could leave others. Fails if there are any, unless the
+/// user allows that.
+pub async fn check_before_delete(client: &Client) -> Result<Vec<String>> {
+    check_listings(client)?;
+
+    let (nodes, mut doubts) = wait_for_hints(client).await;
+    // If every member is a home of every key, none stands in for another, and a majority has all that a hint has.
+    if let Ok(ClusterReport { ring, .. }) = client.cluster().await
+        && ring.phase == RingPhase::Settled
+        && (1..=usize::from(ring.lowest_n_val.unwrap_or(ring.n).min(ring.n))).contains(&nodes.len())
+    {
+        doubts.clear();
+    }
+
+    ensure!(
+        doubts.is_empty() || client.allows_partial == Some(true),
+        "nothing was deleted, because keys could be missed: {}; {}",
+        doubts.join("; "),
+        way_on(client)
+    );
+    Ok(doubts)
 }
 
 /// Returns the exit status of a command that has listed keys or buckets, and warns if that is not 0.

@@ -18,7 +18,7 @@ use cartwheel_node::data::{KeyLine, PageRequest, PropsLine, UserBytes};
 use indicatif::{HumanBytes, ProgressBar};
 use serde::Serialize;
 
-use super::doubts;
+use super::doubts::{self, PartialArgs};
 use super::export_file::{CopyTimes, Times, Writer, last_written_us};
 use super::from_backup::MergedBackup;
 use super::names::{NameArgs, Reading, name};
@@ -59,6 +59,8 @@ pub struct Args {
     /// Keep no copy of an existing file, even if the new export may lack keys.
     #[arg(long)]
     force: bool,
+    #[command(flatten)]
+    pub partial: PartialArgs,
 }
 
 #[derive(Default, Serialize)]
@@ -223,6 +225,8 @@ impl Export {
                 bucket: None,
             },
         };
+
+        doubts::check_listings(client)?;
 
         let props = client.props().await?;
         let (nodes, mut warnings) = doubts::wait_for_hints(client).await;

@@ -13,7 +13,7 @@ use std::os::unix::ffi::OsStringExt;
 use std::sync::atomic::Ordering;
 
 use anyhow::Result;
-use cartwheel_node::data::{Page, PageRequest, PropsLine, UserBytes};
+use cartwheel_node::data::{PARTIAL_QUERY, Page, PageRequest, PropsLine, UserBytes};
 use clap::builder::{OsStringValueParser, TypedValueParser};
 use http::Method;
 use serde_json::json;
@@ -165,7 +165,8 @@ async fn index_of_intended<T>(
 
 /// Checks whether a listing is non-empty. `what` is `keys` or `buckets`.
 pub async fn listed(client: &Client, what: &str, request: &PageRequest) -> Result<Presence> {
-    let path = format!("/cartwheel/data/{what}");
+    // One key is proof enough, whichever replica has it.
+    let path = format!("/cartwheel/data/{what}?{PARTIAL_QUERY}");
     let body = json!(request).to_string();
     let response = client.send(Method::POST, &path, body.into()).await?;
 

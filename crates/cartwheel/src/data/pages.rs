@@ -2,12 +2,14 @@
 
 use std::sync::atomic::Ordering;
 
-use anyhow::Result;
-use cartwheel_node::data::{KeyLine, Page, PageRequest, UserBytes};
+use anyhow::{Result, bail};
+use cartwheel_node::data::{KeyLine, PARTIAL_QUERY, Page, PageRequest, UserBytes};
+use cartwheel_riak::ErrorCode;
 use serde::de::DeserializeOwned;
 use serde::{Deserialize, Serialize};
 use tokio::sync::mpsc;
 
+use super::doubts;
 use super::names::Bucket;
 use crate::common::client::{Client, to_json};
 
@@ -20,9 +22,13 @@ pub struct Pages<'a> {
 
 impl<'a> Pages<'a> {
     pub fn new(client: &'a Client, what: &str, request: PageRequest) -> Self {
+        let mut path = format!("/cartwheel/data/{what}");
+        if client.allows_partial == Some(true) {
+            path = format!("{path}?{PARTIAL_QUERY}");
+        }
         Self {
             client,
-            path: format!("/cartwheel/data/{what}"),
+            path,
             request: Some(request),
         }
     }
@@ -41,10 +47,17 @@ impl<'a> Pages<'a> {
             .send_repeatable(&self.path, to_json(&request))
             .await?
             .response;
+        if response.status().is_server_error() && ErrorCode::of_response(&response) == ErrorCode::Uncovered {
+            bail!(doubts::lack_of_replicas(self.client));
+        }
+
+        // A node of an earlier release returns partial pages without being asked.
         let Page { found, next, partial } = self.client.decode_with(&response, parse)?;
         self.client
             .saw_partial_listing
             .fetch_or(partial, Ordering::Relaxed);
+        doubts::check_listings(self.client)?;
+
         self.request = next.map(|after| PageRequest {
             after: Some(after),
             ..request

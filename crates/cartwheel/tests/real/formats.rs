@@ -59,7 +59,7 @@ fn assert_is_complete(node: &Node) {
     let counter = read("/types/counters/buckets/b/datatypes/visits?r=1");
     assert!(counter.body.contains("\"value\":5"), "{counter:?}");
     wait_until_ok("the index can be queried", || {
-        let found = read("/buckets/carts/index/town_bin/Ulm");
+        let found = read("/buckets/carts/index/town_bin/Ulm?pr=1");
         // The other of the two homes is down.
         if found.body == r#"{"keys":["indexed"],"partial":true}"# {
             Ok(())

@@ -92,7 +92,11 @@ fn ignored_differences_are_documented() {
     let (_, documented) = documented
         .split_once("## What differs over HTTP")
         .expect("a heading");
-    for row in ["`dw` of a bucket", "`claimant` of a bucket type"] {
+    for row in [
+        "`dw` of a bucket",
+        "`claimant` of a bucket type",
+        "a failed listing",
+    ] {
         assert!(documented.contains(&format!("\n| {row} |")), "{row}");
     }
 }

@@ -1,4 +1,5 @@
 use std::collections::BTreeSet;
+use std::io::Write;
 use std::net::SocketAddr;
 
 use bytes::Bytes;
@@ -181,7 +182,7 @@ fn thousands_of_keys_are_listed_by_every_node_even_if_others_are_down() {
     cluster.nodes[0].kill();
     cluster.nodes[2].kill();
     assert_eq!(
-        keys_at(cluster.http(1), "/buckets/many/keys?keys=true"),
+        keys_at(cluster.http(1), "/buckets/many/keys?keys=true&pr=1"),
         Ok(more),
         "the node lists all keys from its own copy"
     );
@@ -210,14 +211,63 @@ fn assert_other_http_listings(cluster: &Cluster) {
         json_at(cluster.http(1), "/buckets?buckets=true"),
         json!({ "buckets": ["few", "many"] })
     );
-    let timeout = json_at(cluster.http(1), "/buckets/many/keys?keys=true&timeout=0");
-    assert_eq!(timeout, json!({ "error": "timeout" }));
+    let timeout = get(cluster.http(1), "/buckets/many/keys?keys=true&timeout=0").expect("answered");
+    assert_eq!((timeout.status, &*timeout.body), (503, r#"{"error":"timeout"}"#));
     assert_eq!(
         get(cluster.http(1), "/types/none/buckets?buckets=true")
             .expect("answered")
             .status,
         404
     );
+}
+
+#[test]
+fn a_name_that_is_not_text_fails_a_listing_unless_it_may_be_escaped() {
+    let (cluster, pb) = three_nodes();
+    let at = cluster.http(0);
+    write_all(pb[0], (0..1_100).map(put_with_index_entries));
+    for path in [
+        "/buckets/many/keys/%FF",
+        "/buckets/few/keys/%FE",
+        "/buckets/%FF/keys/k",
+    ] {
+        assert_eq!(http::put(at, path, None, "v").expect("answered").status, 204);
+    }
+
+    for path in [
+        "/buckets?buckets=true",
+        "/buckets/many/keys?keys=true",
+        "/buckets/few/keys?keys=stream",
+        "/buckets/few/index/$bucket/_?max_results=5",
+        // The filter leaves nothing of the first part.
+        "/buckets/many/index/$bucket/_?stream=true&term_regex=%5E%5B%5Ek%5D",
+    ] {
+        let refused = get(at, path).expect("answered");
+        assert!(
+            refused.status == 500 && refused.body.contains("names=escaped"),
+            "{path}: {refused:?}"
+        );
+        let escaped = get(at, &format!("{path}&names=escaped")).expect("answered");
+        assert!(escaped.body.contains(r"\udcf"), "{path}: {escaped:?}");
+    }
+
+    // The name is in the second part, so the status has been sent.
+    for path in [
+        "/buckets/many/keys?keys=stream",
+        "/buckets/many/index/$bucket/_?stream=true",
+    ] {
+        let mut stream = http::connect(at).expect("connected");
+        write!(stream, "GET {path} HTTP/1.1\r\nHost: {at}\r\n\r\n").expect("sent");
+        let response = std::io::read_to_string(stream).expect("the node closes the connection");
+        assert!(
+            response.starts_with("HTTP/1.1 200") && response.contains(r#"{"error":"#),
+            "{path}"
+        );
+        assert!(
+            !response.ends_with("\r\n0\r\n\r\n"),
+            "{path}: the body looks complete"
+        );
+    }
 }
 
 fn query(index: &'static str, min: &'static str, max: &'static str) -> RpbIndexReq {

@@ -234,6 +234,8 @@ fn a_node_is_not_ok_to_stop_until_a_raised_n_val_has_given_its_keys_more_copies(
         let response = get(cluster.http(0), &path(key)).expect("answered");
         assert_eq!(response.values(), ["milk"], "{key}");
     }
+    let listed = crate::listings::json_at(n1, "/buckets/carts/keys?keys=true");
+    assert_eq!(listed["keys"].as_array().map(Vec::len), Some(KEYS));
 
     wait_until("transfers names a remedy that three members allow", || {
         let output = cluster.nodes[0].cluster_command(&["transfers"]);

@@ -23,13 +23,13 @@ const STREAMED: [&str; 3] = [
 fn assert_marked_over_http(node: &Node, is_partial: bool) {
     for path in WHOLE {
         assert_eq!(
-            json_at(node.http, path).get("partial"),
+            json_at(node.http, &format!("{path}&pr=1")).get("partial"),
             is_partial.then_some(&json!(true)),
             "{path}"
         );
     }
     for path in STREAMED {
-        let parts = objects(&get(node.http, path).expect("answered"));
+        let parts = objects(&get(node.http, &format!("{path}&pr=1")).expect("answered"));
         assert_eq!(
             parts.iter().any(|part| part["partial"] == true),
             is_partial,
@@ -42,7 +42,7 @@ fn assert_marked_over_http(node: &Node, is_partial: bool) {
         );
     }
     for path in WHOLE.into_iter().chain(STREAMED) {
-        let response = get(node.http, path).expect("answered");
+        let response = get(node.http, &format!("{path}&pr=1")).expect("answered");
         assert_eq!(
             response.header("x-cartwheel-partial"),
             is_partial.then_some("true"),
@@ -51,22 +51,8 @@ fn assert_marked_over_http(node: &Node, is_partial: bool) {
     }
 }
 
-fn assert_commands_warn(node: &Node) {
-    for words in [
-        &["keys", "b"][..],
-        &["keys", "other"],
-        &["bucket", "list"],
-        &["bucket", "size", "other"],
-    ] {
-        let (_, warning) = run(node, words, 3);
-        assert!(warning.contains("the listing is partial"), "{words:?}: {warning}");
-        assert!(!warning.contains("no keys"), "{words:?}: {warning}");
-    }
-    assert_eq!(run_json(node, &["bucket", "size", "other"], 3)["partial"], true);
-}
-
 #[test]
-fn a_listing_without_a_majority_is_marked_or_fails_with_pr() {
+fn a_listing_without_a_majority_fails_unless_it_asks_for_less() {
     let (mut cluster, pb) = three_nodes();
     assert_eq!(
         put(cluster.http(2), "/buckets/b/keys/k?w=all", None, "v")
@@ -78,6 +64,7 @@ fn a_listing_without_a_majority_is_marked_or_fails_with_pr() {
     let mut mark = |return_partial| {
         let request = RpbListKeysReq {
             return_partial,
+            pr: Some(1),
             ..list_keys("b")
         };
         read_stream(&mut client, &request, RpbListKeysResp::done)
@@ -96,21 +83,81 @@ fn a_listing_without_a_majority_is_marked_or_fails_with_pr() {
     assert_marked_over_http(node, true);
     assert_eq!(mark(Some(true)), Some(true));
     assert_eq!(mark(None), None, "some Riak clients reject unknown fields");
-    assert_commands_warn(node);
 
     for path in WHOLE.into_iter().chain(STREAMED) {
-        let response = get(node.http, &format!("{path}&pr=2")).expect("answered");
+        let response = get(node.http, path).expect("answered");
         assert!(
-            response.body.contains("insufficient_vnodes_available"),
+            response.status == 503 && response.body.contains("insufficient_vnodes_available"),
             "{path}: {response:?}"
         );
     }
-    let strict = RpbListKeysReq {
-        pr: Some(2),
-        ..list_keys("b")
-    };
-    let error = client.ask::<RpbListKeysResp>(&strict).expect_err("too few homes");
+    let error = client
+        .ask::<RpbListKeysResp>(&list_keys("b"))
+        .expect_err("too few homes");
     assert!(error.contains("insufficient_vnodes_available"), "{error}");
+}
+
+#[test]
+fn commands_without_a_majority_fail_unless_they_allow_a_partial_result() {
+    let mut cluster = Cluster::of_three();
+    let file = cluster.nodes[2].dir().join("export.jsonl").display().to_string();
+    run(&cluster.nodes[2], &["put", "b", "k", "v", "-w", "all"], 0);
+    cluster.nodes[..2].iter_mut().for_each(Node::kill);
+    let node = &cluster.nodes[2];
+
+    let commands = [
+        (&["keys", "b"][..], "k"),
+        (&["bucket", "list"], "b"),
+        (&["bucket", "size", "b"], "b has 1 key"),
+        (&["bucket", "delete", "other", "--yes"], "kept its properties"),
+        (&["export", &file], "exported 1 key"),
+    ];
+    // Each retries for some seconds.
+    std::thread::scope(|scope| {
+        for (words, _) in commands {
+            scope.spawn(move || {
+                let (printed, error) = run(node, words, 1);
+                assert!(
+                    printed.is_empty() && error.contains("add --allow-partial"),
+                    "{words:?}: {error}"
+                );
+            });
+        }
+    });
+    assert!(!std::path::Path::new(&file).exists());
+
+    for (words, expected) in commands {
+        let (printed, warning) = run(node, &[words, &["--allow-partial"]].concat(), 3);
+        assert!(printed.contains(expected), "{words:?}: {printed}");
+        assert!(warning.contains("the listing is partial"), "{words:?}: {warning}");
+        assert!(!warning.contains("there is no bucket"), "{words:?}: {warning}");
+    }
+    assert_eq!(
+        run_json(node, &["bucket", "size", "b", "--allow-partial"], 3)["partial"],
+        true
+    );
+}
+
+#[test]
+fn a_bucket_is_not_deleted_while_a_silent_member_may_hold_keys_for_others() {
+    let delete = ["bucket", "delete", "b", "--yes"];
+    for (members, status) in [(3, 0), (4, 1)] {
+        let mut cluster = Cluster::of_size(members, |_| String::new());
+        run(&cluster.nodes[0], &["put", "b", "k", "v", "-w", "all"], 0);
+        cluster.nodes[2].kill();
+        let node = &cluster.nodes[0];
+
+        let (_, error) = run(node, &delete, status);
+        if status == 1 {
+            assert!(
+                error.contains("n3 did not report") && error.contains("--allow-partial"),
+                "{error}"
+            );
+            assert_eq!(run(node, &["keys", "b"], 0).0, "k\n");
+            run(node, &[&delete[..], &["--allow-partial"]].concat(), 3);
+        }
+        assert_eq!(run(node, &["keys", "b"], 0).0, "");
+    }
 }
 
 #[test]
@@ -121,8 +168,11 @@ fn a_name_that_cannot_be_looked_up_is_not_reported_as_an_empty_bucket() {
     cluster.nodes[2].kill();
 
     for words in [&["keys", "lone/b"][..], &["bucket", "size", "lone/b"]] {
-        let (_, warning) = run(&cluster.nodes[0], words, 3);
-        assert!(!warning.contains("there is no bucket"), "{warning}");
+        let (printed, error) = run(&cluster.nodes[0], words, 1);
+        assert!(
+            printed.is_empty() && error.contains("keys could be missed"),
+            "{error}"
+        );
     }
 }
 

@@ -80,7 +80,7 @@ async fn keys_buckets_and_index_entries_are_found_even_if_a_node_is_down() {
 }
 
 #[tokio::test]
-async fn a_listing_without_a_majority_says_so_or_fails_with_pr() {
+async fn a_listing_without_a_majority_fails_unless_it_asks_for_less() {
     let mut cluster = TestCluster::start(3).await.expect("a cluster");
     let client = cluster.client();
     let carts = client.bucket("carts");
@@ -88,19 +88,27 @@ async fn a_listing_without_a_majority_says_so_or_fails_with_pr() {
 
     for (node, is_partial) in [(0, false), (1, true)] {
         cluster.kill_node(node).await;
-        for mut listing in [carts.keys(), client.bucket_type("default").buckets()] {
+        let names = || [carts.keys(), client.bucket_type("default").buckets()];
+        for mut listing in names().map(|listing| listing.pr(1)) {
             assert_eq!(listing.read_to_end().await.expect("listed").len(), 1);
             assert_eq!(listing.is_partial(), is_partial);
         }
 
         let query = || carts.query_keys("a", "z");
-        for mut listing in [query().entries(), query().page_size(1).entries()] {
+        for mut listing in [query().entries().pr(1), query().pr(1).page_size(1).entries()] {
             assert_eq!(listing.read_to_end().await.expect("found").len(), 1);
             assert_eq!(listing.is_partial(), is_partial);
         }
-        assert_eq!(query().page(None).await.expect("found").is_partial, is_partial);
+        assert_eq!(
+            query().pr(1).page(None).await.expect("found").is_partial,
+            is_partial
+        );
 
-        assert_eq!(carts.keys().pr(2).all().await.is_err(), is_partial);
-        assert_eq!(query().pr(2).entries().all().await.is_err(), is_partial);
+        for listing in names() {
+            assert_eq!(listing.all().await.is_err(), is_partial);
+        }
+        for mut listing in [query().entries(), query().page_size(1).entries()] {
+            assert_eq!(listing.next().await.expect("an item").is_err(), is_partial);
+        }
     }
 }

@@ -84,8 +84,8 @@ pub(crate) struct Env {
     /// Whether the number of homes of some keys has changed during an ownership change, so that this node may
     /// have more to fetch.
     pub replica_counts_changed: bool,
-    /// Whether the `n_val` of some bucket may have changed.
-    pub n_val_changed: bool,
+    /// Whether a [copy round](crate::model::membership::copy_round) may have begun, advanced or ended.
+    pub copy_round_changed: bool,
     /// Whether the node has just detected that its disk was lost, and must start a recovery.
     pub needs_recovery: bool,
     pub write_barrier: WriteBarrier,
@@ -138,7 +138,7 @@ impl Env {
             may_lack_hints,
             members_changed: true,
             replica_counts_changed: false,
-            n_val_changed: false,
+            copy_round_changed: false,
             needs_recovery: false,
             write_barrier: WriteBarrier::new(now.monotonic),
             clocks: Clocks::default(),

@@ -32,6 +32,7 @@ use crate::model::flaw::Flaw;
 use crate::model::id::{CallId, NodeId};
 use crate::model::membership::boots::RescueNotes;
 use crate::model::membership::cluster::{Cluster, ClusterDigest};
+use crate::model::membership::copy_round::CopyRound;
 use crate::model::membership::member::{MemberStatus, Progress};
 use crate::model::membership::plan::{Plan, PlanError};
 use crate::model::membership::store_copies::{StoreMark, StoreMarks};
@@ -97,6 +98,7 @@ struct SavedState {
     ring: RingVersion,
     fence: u64,
     reaping_fence: u64,
+    copy_round: Option<CopyRound>,
     rescue_notes: RescueNotes,
     revision: u64,
 }
@@ -261,8 +263,8 @@ impl Gossip {
         if after.ring.phase() == Some(Phase::Copying) && after.replica_counts() != before.replica_counts() {
             cx.env.replica_counts_changed = true;
         }
-        if !after.n_val_changes().eq(before.n_val_changes()) {
-            cx.env.n_val_changed = true;
+        if after.copy_round().is_some() || before.copy_round().is_some() {
+            cx.env.copy_round_changed = true;
         }
 
         if before.ring.version() != after.ring.version() {
@@ -291,6 +293,11 @@ impl Gossip {
     /// it.
     pub fn has_saved_fence(&self, fence: u64) -> bool {
         self.saved.fence >= fence
+    }
+
+    /// Returns whether this node would remember the properties of `round` after a crash.
+    pub fn has_saved_copy_round(&self, round: CopyRound) -> bool {
+        self.saved.copy_round == Some(round)
     }
 
     /// Records that tombstones are about to be reaped under `fence`, and notifies their `homes`.
@@ -603,6 +610,7 @@ impl Gossip {
             ring: cx.env.cluster.ring.version(),
             fence: cx.startup.fence_to_save(cx.env, self.saved.fence),
             reaping_fence: cx.env.cluster.reaping_fence(),
+            copy_round: cx.env.cluster.copy_round(),
             rescue_notes: cx.startup.notes_to_save(),
             revision: self.revision,
         }

@@ -8,11 +8,12 @@
 //! **Guarantees.** If the homes disagree about an entry, a get of its key decides.
 //!
 //! - The list reflects every write that a majority of the key's homes had stored when the query began. If no
-//!   majority is available, it contains what the other homes store, and is marked as *partial*.
+//!   majority is available, the listing fails. Only if the request has a lower `pr` does it return what the
+//!   other homes store, and is marked as *partial*.
 //! - A key that all its homes store, and that no client writes or deletes during the listing, is listed
 //!   exactly once.
 //! - After a bucket's number of homes is increased, its old keys may exist only on their first homes for a
-//!   while. They are listed unless such a home is unavailable.
+//!   while. Until they have been copied, a listing needs those homes as it needs a majority.
 //! - Only versions that a get would return count.
 //! - A home that lost its disk is not asked about a partition that it has not recovered.
 //!
@@ -241,7 +242,8 @@ impl core::fmt::Display for ListingError {
             Self::Uncovered { partition } => {
                 write!(
                     f,
-                    "too few homes of partition {} are responding; the listing is incomplete",
+                    "too few homes of partition {} are responding, so the listing could lack keys; try again when \
+                     they are back, or accept a partial result from those that are left with pr=1",
                     partition.0
                 )
             }

@@ -5,6 +5,7 @@ mod backup_restore;
 pub(crate) mod boots;
 mod cancel;
 pub(crate) mod cluster;
+pub(crate) mod copy_round;
 mod feature;
 mod generation;
 mod history;

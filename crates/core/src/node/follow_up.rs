@@ -51,7 +51,7 @@ impl Machines {
             self.exchanges.on_ring_changed(cx);
         }
 
-        if core::mem::take(&mut cx.env.n_val_changed) {
+        if core::mem::take(&mut cx.env.copy_round_changed) {
             self.exchanges.schedule.check_new_copies(cx);
         }
 

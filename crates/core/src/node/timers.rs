@@ -5,6 +5,7 @@ use crate::env::cx::Cx;
 use crate::env::deadlines::Timer;
 use crate::env::liveness;
 use crate::env::reports::Reports;
+use crate::machines::coordinator::PutRequest;
 use crate::machines::gossip::WorkInProgress;
 use crate::model::listing::ListingError;
 use crate::model::ring::RingVersion;
@@ -80,7 +81,9 @@ impl Machines {
     }
 
     fn on_gossip_timer(&mut self, cx: &mut Cx) {
-        let has_handed_over = self.handoff.is_idle() && cx.env.hint_totals.totals().is_empty();
+        self.advance_copy_round(cx);
+
+        let has_handed_over = self.has_handed_over(cx);
         if has_handed_over {
             cx.env.may_lack_hints = false;
         }
@@ -107,6 +110,11 @@ impl Machines {
         self.serve_waiting_clients(cx);
     }
 
+    /// Returns whether this node holds no records for other nodes.
+    pub(super) fn has_handed_over(&self, cx: &Cx) -> bool {
+        self.handoff.is_idle() && cx.env.hint_totals.totals().is_empty()
+    }
+
     /// Returns whether this node has a put in any stage, including an offer or the read that precedes it.
     fn has_puts(&self) -> bool {
         let puts = self.puts.running()
@@ -127,16 +135,18 @@ impl Machines {
     /// Returns whether an unanswered put computed its quorum for a different N. A put keeps its quorum when
     /// it moves to a new ring, so it must finish before the cluster relies on the new N.
     fn has_put_of_other_n(&self, cx: &Cx) -> bool {
-        let mut puts = self
-            .puts
-            .unanswered()
-            .chain(self.forwards.requests())
-            .chain(self.gets.conditional_puts())
-            .chain(self.copy_checks.requests());
-        puts.any(|put| {
+        self.unanswered_puts().any(|put| {
             put.quorum_source
                 .as_ref()
                 .is_some_and(|source| source.cluster_n != cx.n())
         })
+    }
+
+    pub(super) fn unanswered_puts(&self) -> impl Iterator<Item = &PutRequest> {
+        self.puts
+            .unanswered()
+            .chain(self.forwards.requests())
+            .chain(self.gets.conditional_puts())
+            .chain(self.copy_checks.requests())
     }
 }

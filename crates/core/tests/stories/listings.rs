@@ -263,7 +263,8 @@ fn a_listing_avoids_a_home_that_has_not_recovered_all_its_data() {
     cluster.advance(LONG);
     assert!(cluster.recovering(2) > 0);
     for node in [1, 2, 4, 5] {
-        let call = cluster.list(node, keys_of("carts"));
+        assert!(carts_at(&mut cluster, node).is_err(), "asked n{node}");
+        let call = cluster.list_with_pr(node, keys_of("carts"), Quorum::One);
         assert_eq!(
             key_texts(&cluster.collect_listing(node, call).unwrap()),
             even_names(40),
@@ -357,24 +358,22 @@ fn a_key_is_not_listed_if_its_holder_drops_it_after_its_page_and_is_the_last_to_
 }
 
 #[test]
-fn a_bucket_with_one_home_does_not_make_the_list_of_buckets_depend_on_every_node() {
+fn a_bucket_with_one_home_does_not_make_a_partial_list_of_buckets_depend_on_every_node() {
     let mut cluster = TestCluster::new(5);
     fill(&mut cluster, 40);
     set_n_val(&mut cluster, "scratch", 1);
+    let all_buckets = unlimited_listing(Query::Buckets {
+        bucket_type: "default".into(),
+    });
     for down in 1..=5 {
         cluster.cut = [down].into();
         let node = 1 + down % 5;
-        assert_eq!(
-            buckets(&mut cluster, node),
-            ["carts", "orders"],
-            "n{down} does not answer"
-        );
-        cluster.advance(LONG);
-        assert_eq!(
-            buckets(&mut cluster, node),
-            ["carts", "orders"],
-            "n{down} is suspected"
-        );
+        for state in ["silent", "suspected"] {
+            let call = cluster.list_with_pr(node, all_buckets.clone(), Quorum::One);
+            let names = key_texts(&cluster.collect_listing(node, call).unwrap());
+            assert_eq!(names, ["carts", "orders"], "n{down} is {state}");
+            cluster.advance(LONG);
+        }
     }
 }
 
@@ -551,7 +550,7 @@ fn a_node_that_was_cut_off_lists_nothing_after_one_link_has_merely_connected() {
 }
 
 #[test]
-fn a_node_without_a_quorum_lists_only_buckets_that_read_one_replica() {
+fn a_node_that_is_cut_off_lists_only_for_a_request_that_asks_for_less() {
     let mut cluster = TestCluster::new(3);
     fill(&mut cluster, 4);
     cluster.cut.insert(3);
@@ -561,18 +560,13 @@ fn a_node_without_a_quorum_lists_only_buckets_that_read_one_replica() {
         Err(ListingError::Uncovered { .. })
     ));
     assert_eq!(carts_at(&mut cluster, 1), Ok(even_names(4)));
-    let props = Props {
-        r: Some(Quorum::One),
-        ..Props::default()
-    };
-    cluster.administer(
-        3,
-        AdminOp::SetProps {
-            bucket: bucket("carts"),
-            props,
-        },
+
+    let call = cluster.list_with_pr(3, keys_of("carts"), Quorum::One);
+    assert_eq!(
+        key_texts(&cluster.collect_listing(3, call).unwrap()),
+        even_names(4)
     );
-    assert_eq!(carts_at(&mut cluster, 3), Ok(even_names(4)));
+    assert!(cluster.is_partial(call));
 }
 
 #[test]

@@ -183,17 +183,12 @@ impl Worker {
     ) -> Result<(), Problem> {
         let asked = Instant::now();
         let bucket = client.bucket_type(bucket_type).bucket(self.bucket.clone());
-        let (listed, is_partial) = match parity {
+        let listed = match parity {
             Some(parity) => {
-                let mut listing = bucket.query_int("parity", parity).entries();
-                let entries = listing.read_to_end().await;
-                let keys = entries.map(|entries| entries.into_iter().map(|entry| entry.key).collect());
-                (keys, listing.is_partial())
+                let entries = bucket.query_int("parity", parity).entries().all().await;
+                entries.map(|entries| entries.into_iter().map(|entry| entry.key).collect())
             }
-            None => {
-                let mut listing = bucket.keys();
-                (listing.read_to_end().await, listing.is_partial())
-            }
+            None => bucket.keys().all().await,
         };
         let query = format!("the query of {:.3?} (parity {parity:?})", asked - self.began);
         let listed = listed.map_err(|error| Symptom::FailedQuery.with(format!("{query} fails: {error}")))?;
@@ -209,10 +204,6 @@ impl Worker {
                 let verb = if is_due { "misses" } else { "lists" };
                 return Err(Symptom::WrongQuery.with(self.describe(key, &format!("{query} {verb} it"))));
             }
-        }
-
-        if is_partial {
-            return Err(Symptom::PartialQuery.with(format!("{query} is marked as partial")));
         }
         Ok(())
     }

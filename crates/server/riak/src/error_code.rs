@@ -42,7 +42,7 @@ pub enum ErrorCode {
     NotServing,
     /// The node's store failed before the write was stored or forwarded.
     StorageFailed,
-    /// For at least one partition, no home responded to a listing.
+    /// For at least one partition, too few homes responded to a listing.
     Uncovered,
     Timeout,
     QuorumUnmet,

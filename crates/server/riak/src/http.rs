@@ -37,4 +37,5 @@ pub use props::{BucketProps, PropsVerb};
 pub use put::Put;
 pub use refusal::Refusal;
 pub use resources::Resources;
+pub(crate) use response::not_utf8;
 pub use response::{Response, failed, pong, refused};

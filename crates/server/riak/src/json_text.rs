@@ -2,36 +2,40 @@
 
 use serde_json::Value;
 
-/// How to encode bytes that are not valid UTF-8.
+/// What to do with bytes that are not valid UTF-8.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum InvalidBytes {
-    /// Replace them with U+FFFD, which any parser accepts.
-    Replaced,
+    /// Fail. Many parsers would turn any escape into U+FFFD, and so take different names for the same.
+    Refused,
     /// Escape each as a lone surrogate from `\udc80` to `\udcff`, as in Python's PEP 383, so that a client
     /// can restore it.
     Escaped,
 }
 
+#[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
+#[error(
+    "the result has bytes that are not valid UTF-8, which JSON cannot show; add names=escaped to get each as \
+     \\udc80 to \\udcff, or use protocol buffers"
+)]
+pub struct NotUtf8;
+
 impl InvalidBytes {
-    pub fn string(self, bytes: &[u8]) -> String {
+    pub fn string(self, bytes: &[u8]) -> Result<String, NotUtf8> {
         let mut text = String::from('"');
         for chunk in bytes.utf8_chunks() {
             let quoted = Value::from(chunk.valid()).to_string();
             text.push_str(&quoted[1..quoted.len() - 1]);
 
-            if chunk.invalid().is_empty() {
-                continue;
+            if self == Self::Refused && !chunk.invalid().is_empty() {
+                return Err(NotUtf8);
             }
-            match self {
-                Self::Replaced => text.push(char::REPLACEMENT_CHARACTER),
-                Self::Escaped => text.extend(chunk.invalid().iter().map(|byte| format!("\\udc{byte:02x}"))),
-            }
+            text.extend(chunk.invalid().iter().map(|byte| format!("\\udc{byte:02x}")));
         }
-        text + "\""
+        Ok(text + "\"")
     }
 
-    pub fn list(self, items: impl Iterator<Item = impl AsRef<[u8]>>) -> String {
-        let items: Vec<String> = items.map(|item| self.string(item.as_ref())).collect();
-        format!("[{}]", items.join(","))
+    pub fn list(self, items: impl Iterator<Item = impl AsRef<[u8]>>) -> Result<String, NotUtf8> {
+        let items: Result<Vec<String>, _> = items.map(|item| self.string(item.as_ref())).collect();
+        Ok(format!("[{}]", items?.join(",")))
     }
 }

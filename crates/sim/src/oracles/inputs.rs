@@ -1,9 +1,9 @@
 //! Dispatches node inputs to the oracles.
 
-use cartwheel_core::id::{NodeId, OpId};
+use cartwheel_core::id::{CallId, NodeId, OpId};
 use cartwheel_core::internal::{ForwardMessage, Input, Message, StorageCompletion};
 use cartwheel_core::message::{ReplicaError, ReplicaMessage};
-use cartwheel_core::{AdminOp, ClientOp, ClientRequest};
+use cartwheel_core::{AdminOp, ClientOp, ClientRequest, Quorum};
 
 use super::Oracle;
 use super::evidence::facts::KeyFact;
@@ -12,6 +12,17 @@ use crate::util::node_index::NodeIndex;
 use crate::world::cluster_snapshot::ClusterSnapshot;
 
 impl Oracle {
+    /// Notes the PR of a listing that has just begun, which the traced form of its input lacks.
+    pub fn on_listing_pr(
+        &mut self,
+        snapshot: &ClusterSnapshot<'_>,
+        node: NodeIndex,
+        call: CallId,
+        pr: Quorum,
+    ) {
+        self.listing.on_pr(snapshot, node.id(), call, pr);
+    }
+
     pub fn on_input(&mut self, snapshot: &ClusterSnapshot<'_>, node: NodeIndex, input: &Input) {
         self.node_outages.on_input(snapshot, node);
         self.facts.on_input(snapshot, node, input);
@@ -69,6 +80,7 @@ impl Oracle {
                 self.operator_acts.on_request(snapshot, node, request);
                 self.facts.service.on_admin_request();
                 self.expiry.on_admin_request(&request.op);
+                self.listing.on_admin_request(snapshot, node, &request.op);
                 self.findings.one_value.on_request(snapshot.at_ns, &request.op);
             }
             Input::Storage(_) | Input::Timeout => {}

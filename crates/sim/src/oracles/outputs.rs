@@ -70,7 +70,8 @@ impl Oracle {
                 self.on_partition_recovered(snapshot, node, *partition);
             }
             Output::Event(Event::ListingPartial { call }) => {
-                self.listing.on_partial(node, *call, &mut self.findings);
+                self.listing
+                    .on_partial(snapshot.at_ns, node, *call, &mut self.findings);
             }
             Output::Coverage(reply) => {
                 self.listing

@@ -6,6 +6,7 @@ mod failures;
 pub(super) mod listings;
 mod preload;
 
+use cartwheel_core::Quorum;
 use cartwheel_core::id::CallId;
 use cartwheel_core::internal::{ClientError, Input};
 use cartwheel_core::listing::{ListingOp, ListingRequest, Query};
@@ -375,7 +376,7 @@ impl Simulator<'_> {
         if number % 7 >= 5 {
             query = listings::by_index(query);
         }
-        self.begin_listing(call, node, query);
+        self.begin_listing(call, node, query, spec.pr.map(Quorum::Count));
     }
 
     /// Requests the next part of a listing, unless the node has restarted.
@@ -406,15 +407,15 @@ impl Simulator<'_> {
             // The node may reply immediately, so register the call first.
             let call = self.calls.next_id();
             self.calls.listings.set_final_call(call);
-            self.begin_listing(call, *node, listings::query(self.scenario, number));
+            self.begin_listing(call, *node, listings::query(self.scenario, number), None);
         }
         false
     }
 
-    pub fn begin_listing(&mut self, call: CallId, node: NodeIndex, query: Query) {
+    pub fn begin_listing(&mut self, call: CallId, node: NodeIndex, query: Query, pr: Option<Quorum>) {
         if let Some(request) = self.calls.listings.begin(&self.nodes, call, node, query) {
             self.meter.features.note(Feature::Listing);
-            self.handle(node, Input::Coverage(request));
+            self.handle(node, Input::listing(request, pr));
         }
     }
 }

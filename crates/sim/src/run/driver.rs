@@ -196,6 +196,9 @@ impl Simulator<'_> {
             self.meter.on_input(self.queue.now(), node, input);
             self.inform(|oracle, snapshot| oracle.on_input(snapshot, node, input));
         }
+        if let Input::ListingWithPr(request, pr) = &input {
+            self.inform(|oracle, snapshot| oracle.on_listing_pr(snapshot, node, request.call, *pr));
+        }
 
         let process = &mut self.nodes.processes[node.position()];
         let now = process.clock.read(self.queue.now());

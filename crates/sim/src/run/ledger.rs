@@ -403,7 +403,7 @@ impl Simulator<'_> {
                 let call = self.calls.next_id();
                 self.ledger.listing = Some(call);
                 let bucket = index as u64 % u64::from(self.scenario.workload.buckets);
-                self.begin_listing(call, node, listings::query(self.scenario, bucket));
+                self.begin_listing(call, node, listings::query(self.scenario, bucket), None);
                 return;
             }
             Choice::Import => import(),

@@ -33,6 +33,7 @@ fn a_written_scenario_can_be_read_again() {
     assert_eq!(explicit.to_file().parse(), Ok(explicit));
     let listing = Some(ListingSpec {
         every: Span::from_ms(100),
+        pr: Some(1),
     });
     let rare = Scenario {
         seed: Some(u64::MAX),

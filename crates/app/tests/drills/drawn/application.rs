@@ -140,9 +140,9 @@ impl State {
             let has_failed = matches!(problem.symptom, Symptom::FailedCall | Symptom::FailedQuery);
             let may_have_written = !is_query && !worker.is_read_only;
             let lacks: &[Lack] = match problem.symptom {
-                Symptom::FailedCall | Symptom::FailedQuery => &[Lack::Home, Lack::Quorum],
+                Symptom::FailedCall => &[Lack::Home, Lack::Quorum],
+                Symptom::FailedQuery => &[Lack::Majority, Lack::FirstHome, Lack::Home, Lack::Quorum],
                 Symptom::WrongAnswer | Symptom::WrongQuery => &[Lack::Majority],
-                Symptom::PartialQuery => &[Lack::Majority, Lack::FirstHome],
             };
             let lost_two_nodes = has_failed && self.plan.restarts_twice_during(&(began..turn.visit.now()));
             turn.findings().excused += u64::from(lost_two_nodes);

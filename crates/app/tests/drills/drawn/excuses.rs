@@ -9,9 +9,10 @@ const RECONNECT_MS: u64 = 8_000;
 /// What the faults may leave a request without.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Lack {
-    /// A majority of the key's homes. Quorums need not overlap, so a read may be stale.
+    /// A majority of the key's homes. Quorums need not overlap, so a read may be stale, and a query may fail.
     Majority,
-    /// The first home of a key whose `n_val` was raised. A query must be right, but may be marked as partial.
+    /// The first home of a key whose `n_val` was raised. A query may fail, because the fault can precede the
+    /// end of the copying.
     FirstHome,
     /// Any home that has the data. A read or query may fail.
     Home,

@@ -246,13 +246,13 @@ fn one_complete_home(draws: &mut Draws, more_faults: &str) -> String {
     )
 }
 
-/// A node whose peers have stopped is not cut off, and so must still list its keys.
+/// A node whose peers have stopped must still list its keys for a client that asks for less.
 fn listings_at_last_node(draws: &mut Draws) -> Load {
     let [first, second] = [(); 2].map(|()| pick(draws, &["kill", "restart"]));
 
     let tables = format!(
         "cluster = {{ defaults = 'real', nodes = 3, partitions = 8 }}
-         listing.every = '200ms'
+         listing = {{ every = '200ms', pr = 1 }}
          expect = {{ all_may_fail = true, happened = {{ listings = 10, listings_partial = 5 }} }}
          fault = [
              {{ {first} = {{ at = '1s', lasts = '6s', node = 2 }} }},
@@ -283,6 +283,8 @@ fn listings_during_one_fault(draws: &mut Draws) -> Load {
     );
     let lasts_ms = draws.between(300, 12_000);
     let distance_ms = draws.between(1, 40);
+    // If all nodes have a majority, even a listing that asks for less must get it.
+    let pr = if fault == "partition" { "" } else { ", pr = 1" };
 
     let tables = format!(
         "cluster = {{ defaults = 'real', nodes = 6, partitions = 16 }}
@@ -292,7 +294,7 @@ fn listings_during_one_fault(draws: &mut Draws) -> Load {
              {{ name = 'c', nodes = [5, 6], clients = [2] }},
          ]
          network.between_zones = '{distance_ms}ms'
-         listing.every = '30ms'
+         listing = {{ every = '30ms'{pr} }}
          fault = [{{ {fault} = {{ at = '1s', lasts = '{lasts_ms}ms', {target} }} }}]
          workload.registers = {{ keys = 40, clients = 2, rate = 10, read = 0.0 }}"
     );

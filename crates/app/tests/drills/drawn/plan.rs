@@ -284,7 +284,7 @@ impl Plan {
         if size > self.n / 2 {
             self.excuse_homes(self.n - self.n / self.layout.sites.len() as u64, &period);
         } else {
-            self.excuse_marks(&period);
+            self.excuse_first_homes(&period);
         }
         self.schedule(&format!("partition = {{ AT, LASTS, side = {side:?} }}"), period);
     }
@@ -338,10 +338,10 @@ impl Plan {
         if homes_out >= self.n {
             self.excuses.add(Lack::Home, period);
         }
-        self.excuse_marks(period);
+        self.excuse_first_homes(period);
     }
 
-    fn excuse_marks(&mut self, period: &Range<u64>) {
+    fn excuse_first_homes(&mut self, period: &Range<u64>) {
         if self.raises_n_val {
             self.excuses.add(Lack::FirstHome, period);
         }
@@ -455,7 +455,7 @@ fn only_a_node_that_was_cut_off_may_refuse_an_attempt_after_the_fault() {
 }
 
 #[test]
-fn a_raised_n_val_excuses_a_mark_in_any_outage_but_a_stale_read_only_without_all_former_homes() {
+fn a_raised_n_val_excuses_a_failed_query_in_any_outage_but_a_stale_read_only_without_all_former_homes() {
     for (raises_n_val, homes_out, is_excused) in [(true, 2, true), (true, 1, false), (false, 2, false)] {
         let mut plan = Plan {
             n: 5,

@@ -167,7 +167,9 @@ pub(super) fn may_fail_over(method: &Method, result: &Result<Response<Bytes>, No
     match result {
         Err(failure) => !failure.is_sent || method.is_safe(),
         Ok(response) if response.status().is_server_error() => match ErrorCode::of_response(response) {
-            ErrorCode::Starting | ErrorCode::NotServing | ErrorCode::StorageFailed => true,
+            ErrorCode::Starting | ErrorCode::NotServing | ErrorCode::StorageFailed | ErrorCode::Uncovered => {
+                true
+            }
             ErrorCode::Stopping => method.is_safe(),
             _ => false,
         },

@@ -7,7 +7,7 @@ use super::summary::ListedKey;
 use super::window::{Period, overlap_warning, why_too_recent};
 use super::{File, Import};
 use crate::common::duration::date;
-use crate::data::doubts::{doubts_about_listings, of_partial_listings};
+use crate::data::doubts::doubts_about_listings;
 use crate::data::export_file::last_written_us;
 use crate::data::pages::{self, Pages};
 
@@ -47,7 +47,7 @@ impl Import<'_> {
 
     pub(super) async fn list_keys_not_in_file(&mut self, window: Window) -> Result<()> {
         self.bar.set_message("looking for keys that the file lacks");
-        let mut doubts = doubts_about_listings(self.client).await;
+        let doubts = doubts_about_listings(self.client).await;
 
         if let File::Export(reader) = &self.file {
             for scope in &reader.scopes {
@@ -66,7 +66,6 @@ impl Import<'_> {
             }
         }
 
-        doubts.extend(of_partial_listings(self.client));
         if !doubts.is_empty() {
             self.summary
                 .warnings

@@ -34,14 +34,15 @@ pub enum Input {
     GetForWrite(ClientRequest),
     /// A reading of a peer's clock. Produces no outputs, but can change the next timeout.
     Clock(ClockReading),
-    /// The start of a listing that fails unless it reads this many homes of each partition.
+    /// The start of a listing that fails unless it reads this many homes of each partition. With less than a
+    /// majority, its result may be partial.
     ListingWithPr(ListingRequest, Quorum),
     /// New limits, which must be valid in a [`Config`](crate::Config).
     BackgroundLimits(BackgroundLimits),
 }
 
 impl Input {
-    /// Returns the input for `request`. Without `pr`, a listing uses that of its bucket.
+    /// Returns the input for `request`. Without `pr`, a listing needs a majority.
     pub fn listing(request: ListingRequest, pr: Option<Quorum>) -> Self {
         match pr {
             Some(pr) => Self::ListingWithPr(request, pr),

@@ -25,7 +25,7 @@ mod tests;
 use alloc::collections::{BTreeMap, BTreeSet, VecDeque};
 use alloc::vec::Vec;
 
-use super::schedule::{Purpose, Schedule, Task};
+use super::schedule::{FETCH_DELAY, Purpose, Schedule, Task};
 use crate::env::background::{Admission, IDLE_SCALE, LastStep, RejectionPause};
 use crate::env::cx::Cx;
 use crate::env::deadlines::Timer;
@@ -761,20 +761,25 @@ impl Exchanges {
             self.slow_repairs.remove(&(exchange.partition, exchange.peer));
         }
 
+        let mut is_next_urgent = false;
         if let Some(exchange) = self.stop(cx, op)
             && !exchange.is_incomplete
         {
             if let Some(round) = exchange.round {
-                self.schedule
-                    .new_copies
-                    .on_compared(round, exchange.partition, exchange.peer);
+                let copies = &mut self.schedule.new_copies;
+                is_next_urgent = copies.on_compared(round, exchange.partition, exchange.peer);
             }
             if exchange.is_fetch() {
                 self.record_fetched(cx, &exchange);
             }
         }
 
-        self.schedule_next(cx);
+        if is_next_urgent {
+            let delay = FETCH_DELAY.min(cx.env.config.anti_entropy_interval);
+            cx.rearm(&mut self.timer, cx.time() + delay, Timer::AntiEntropy);
+        } else {
+            self.schedule_next(cx);
+        }
     }
 
     fn record_fetched(&mut self, cx: &mut Cx, exchange: &Exchange) {

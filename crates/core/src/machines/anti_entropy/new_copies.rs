@@ -1,36 +1,77 @@
 //! Tracks whether the keys that were written under a lower `n_val` have reached all their homes.
 //!
 //! Only the routine exchanges copy them, so that is certain once every pair of homes has completed an exchange
-//! that began after the change. Nothing records when that was, so a restart or a new ring also starts a round.
+//! that began after the last such write. The members agree on that moment in a
+//! [copy round](crate::model::membership::copy_round).
 
-use alloc::collections::BTreeSet;
+use alloc::collections::{BTreeSet, VecDeque};
 
 use crate::model::id::NodeId;
+use crate::model::membership::Cluster;
+use crate::model::membership::copy_round::{CopyRound, CopyStage};
 use crate::model::ring::Partition;
+
+/// What the exchanges are counted for.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) enum Goal {
+    /// Some member has yet to report that no more old keys can arrive. A member of an earlier release never does,
+    /// so `ok-to-stop` needs a count that ends without the reports.
+    Provisional(CopyRound),
+    Final(CopyRound),
+}
+
+impl Goal {
+    pub fn of(cluster: &Cluster) -> Option<Self> {
+        let round = cluster.copy_round()?;
+        Some(match cluster.open_copy_stage(round) {
+            Some(CopyStage::Adopted | CopyStage::Drained) => Self::Provisional(round),
+            Some(CopyStage::Compared) | None => Self::Final(round),
+        })
+    }
+}
 
 #[derive(Debug, Default)]
 pub(crate) struct NewCopies {
-    /// Tells the exchanges of this round from those that were already running.
+    goal: Option<Goal>,
+    /// Tells the exchanges for this goal from those that were already running.
     pub round: u64,
     /// The partitions that this node has yet to compare, each with the other home.
     unchecked: BTreeSet<(Partition, NodeId)>,
 }
 
 impl NewCopies {
-    pub fn start_round(&mut self, pairs: impl Iterator<Item = (Partition, NodeId)>) {
-        self.round += 1;
-        self.unchecked = pairs.collect();
-    }
+    /// Starts to count the comparisons of `pairs` anew, if `goal` is a new one.
+    pub fn follow(&mut self, goal: Option<Goal>, pairs: &VecDeque<(Partition, NodeId)>) {
+        if goal == self.goal {
+            return;
+        }
 
-    /// Records that an exchange, which began in `round`, has repaired every key on both sides.
-    pub fn on_compared(&mut self, round: u64, partition: Partition, peer: NodeId) {
-        if round == self.round {
-            self.unchecked.remove(&(partition, peer));
+        self.goal = goal;
+        self.round += 1;
+        self.unchecked.clear();
+        if goal.is_some() {
+            self.unchecked.extend(pairs);
         }
     }
 
+    /// Records that an exchange, which began in `round`, has repaired every key on both sides. Returns whether the
+    /// next should follow at once, because listings depend on every node until the last has ended.
+    pub fn on_compared(&mut self, round: u64, partition: Partition, peer: NodeId) -> bool {
+        let is_progress = round == self.round && self.unchecked.remove(&(partition, peer));
+        is_progress && self.is_final() && !self.unchecked.is_empty()
+    }
+
+    pub fn has_compared(&self, round: CopyRound) -> bool {
+        self.goal == Some(Goal::Final(round)) && self.unchecked.is_empty()
+    }
+
+    /// Counts the wait for the other members' last reports as one exchange.
     pub fn exchanges_left(&self) -> usize {
-        self.unchecked.len()
+        self.unchecked.len().max(self.is_final().into())
+    }
+
+    fn is_final(&self) -> bool {
+        matches!(self.goal, Some(Goal::Final(_)))
     }
 }
 
@@ -39,16 +80,17 @@ mod tests {
     use super::*;
 
     #[test]
-    fn an_exchange_that_began_before_the_change_does_not_count() {
-        let partition = Partition(0);
-        let peer = NodeId(2);
+    fn an_exchange_that_began_before_the_last_report_does_not_count() {
+        let round = CopyRound(1);
+        let pairs = [(Partition(0), NodeId(2))].into();
         let mut copies = NewCopies::default();
+        copies.follow(Some(Goal::Provisional(round)), &pairs);
         let earlier = copies.round;
-        copies.start_round([(partition, peer)].into_iter());
+        copies.follow(Some(Goal::Final(round)), &pairs);
 
-        copies.on_compared(earlier, partition, peer);
-        assert_eq!(copies.exchanges_left(), 1);
-        copies.on_compared(copies.round, partition, peer);
-        assert_eq!(copies.exchanges_left(), 0);
+        copies.on_compared(earlier, Partition(0), NodeId(2));
+        assert!(!copies.has_compared(round));
+        copies.on_compared(copies.round, Partition(0), NodeId(2));
+        assert!(copies.has_compared(round));
     }
 }

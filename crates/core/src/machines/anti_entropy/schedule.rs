@@ -6,14 +6,14 @@ use alloc::collections::{BTreeSet, VecDeque};
 use alloc::vec::Vec;
 use core::time::Duration;
 
-use super::new_copies::NewCopies;
+use super::new_copies::{Goal, NewCopies};
 use crate::env::cx::Cx;
 use crate::io::boundary::event::Event;
 use crate::model::id::NodeId;
 use crate::model::ring::{Partition, Phase};
 
-/// The delay between exchanges while this node has partitions to fetch.
-const FETCH_DELAY: Duration = Duration::from_millis(1);
+/// The delay between exchanges while this node has partitions to fetch, or keys to give more copies.
+pub(super) const FETCH_DELAY: Duration = Duration::from_millis(1);
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Purpose {
@@ -93,11 +93,8 @@ impl Schedule {
         }
     }
 
-    /// Starts to count the comparisons anew, if some keys may have been written with fewer homes.
     pub fn check_new_copies(&mut self, cx: &Cx) {
-        if cx.env.cluster.n_val_changes().next().is_some() {
-            self.new_copies.start_round(self.pairs.iter().copied());
-        }
+        self.new_copies.follow(Goal::of(&cx.env.cluster), &self.pairs);
     }
 
     /// Schedules the fetches of the partitions for which this node is a new home.

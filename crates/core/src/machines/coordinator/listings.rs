@@ -199,13 +199,16 @@ impl Listings {
             listing.part.push(entry);
         }
 
+        let cover = &listing.reader.cover;
+        if let Some(partition) = cover.gap()
+            && !cover.homes.allows_partial
+        {
+            return self.end(cx, call, ListingError::Uncovered { partition });
+        }
+
         let is_last = listing.entries_left == 0 || listing.reader.is_done();
         if is_last || listing.is_part_full() {
-            let cover = &listing.reader.cover;
-            if let Some(partition) = cover.partition_below_pr() {
-                return self.end(cx, call, ListingError::Uncovered { partition });
-            }
-            if cover.uncovered.or(cover.lacks_former_homes).is_some() {
+            if cover.gap().is_some() {
                 cx.event(Event::ListingPartial { call });
             }
 

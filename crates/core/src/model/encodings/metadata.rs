@@ -10,6 +10,7 @@ use xxhash_rust::xxh3::{xxh3_64, xxh3_64_with_seed};
 use super::rescue_notes;
 use crate::model::id::{ClusterId, NodeId, StoreId};
 use crate::model::membership::boots::{BootLog, LoggedBoot};
+use crate::model::membership::copy_round::{CopyRound, CopyStage};
 use crate::model::membership::{Cluster, MetadataValue, Register};
 
 const ID_ENTRY: &[u8] = b"cluster-id";
@@ -117,6 +118,16 @@ fn steady_homes_name(bucket_type: &[u8], bucket: &[u8]) -> [u8; 16] {
     )
 }
 
+/// Shares that prefix too.
+fn copied_name(bucket_type: &[u8], bucket: &[u8]) -> Vec<u8> {
+    [&competing_homes_name(bucket_type, bucket)[..], b"copied"].concat()
+}
+
+/// Shares that prefix too.
+fn copy_stage_name(node: NodeId) -> Vec<u8> {
+    [&numbered_name(COMPETING_HOMES_PREFIX, node.0)[..], b"stage"].concat()
+}
+
 fn id_entry(id: &Register<ClusterId>) -> Register<Option<MetadataValue>> {
     Register {
         count: id.count,
@@ -174,6 +185,30 @@ impl Cluster {
 
     pub(crate) fn set_steady_homes_until(&mut self, bucket_type: &[u8], bucket: &[u8], version: u64) {
         self.raise_count(&steady_homes_name(bucket_type, bucket), version);
+    }
+
+    /// Returns the last version of a bucket's properties under which all its keys are known to have reached all
+    /// their homes, or 0.
+    pub(crate) fn copied_until(&self, bucket_type: &[u8], bucket: &[u8]) -> u64 {
+        let entry = self.metadata.get(&copied_name(bucket_type, bucket));
+        entry.map_or(0, |entry| entry.count)
+    }
+
+    pub(crate) fn set_copied_until(&mut self, bucket_type: &[u8], bucket: &[u8], version: u64) {
+        self.raise_count(&copied_name(bucket_type, bucket), version);
+    }
+
+    /// Returns the last stage that `node` has reported in `round`.
+    pub(crate) fn copy_stage(&self, node: NodeId, round: CopyRound) -> Option<CopyStage> {
+        let entry = self.metadata_of(&copy_stage_name(node))?;
+        let stage = entry.strip_prefix(&round.0.to_be_bytes())?;
+        CopyStage::ALL.into_iter().find(|known| stage == [*known as u8])
+    }
+
+    pub(crate) fn set_copy_stage(&mut self, node: NodeId, round: CopyRound, stage: CopyStage) {
+        let value = [&round.0.to_be_bytes()[..], &[stage as u8]].concat();
+        let entry = self.metadata.entry(copy_stage_name(node)).or_default();
+        entry.set(node, Some(MetadataValue(value)));
     }
 
     pub(crate) fn requested_n(&self, which: RequestedN) -> Option<u8> {

@@ -2,7 +2,7 @@
 
 use super::cluster::Cluster;
 use super::register::Register;
-use crate::model::bucket::Props;
+use crate::model::bucket::{Bucket, Props};
 use crate::model::encodings::metadata::Watermark;
 use crate::model::ring::RingEpoch;
 
@@ -104,8 +104,24 @@ impl Cluster {
             || self.had_competing_homes(bucket_type, bucket)
     }
 
-    /// Returns the properties of those bucket types and buckets that may have had another `n_val`.
-    pub(crate) fn n_val_changes(&self) -> impl Iterator<Item = &Register<Props>> {
+    /// Returns whether keys of `bucket` that were written under a lower `n_val` may not be on all their homes yet.
+    #[doc(hidden)]
+    pub fn awaits_copies(&self, bucket: &Bucket) -> bool {
+        let bucket_type = &bucket.bucket_type;
+        let of_type = self.types.get(bucket_type);
+        let own = self.props.get(bucket);
+        of_type.is_some_and(|of_type| self.is_n_val_change_open(bucket_type, b"", &of_type.props))
+            || own.is_some_and(|own| self.is_n_val_change_open(bucket_type, &bucket.name, own))
+    }
+
+    fn is_n_val_change_open(&self, bucket_type: &[u8], bucket: &[u8], current: &Register<Props>) -> bool {
+        self.may_have_changed_homes(bucket_type, bucket, current)
+            && current.count > self.copied_until(bucket_type, bucket)
+    }
+
+    /// Returns the bucket types and buckets that may have had another `n_val`, and whose keys no
+    /// [round](super::copy_round) has copied since, each with its properties.
+    pub(crate) fn open_n_val_changes(&self) -> impl Iterator<Item = (&[u8], &[u8], &Register<Props>)> {
         let types = self
             .types
             .iter()
@@ -116,8 +132,7 @@ impl Cluster {
             .map(|(bucket, props)| (&bucket.bucket_type[..], &bucket.name[..], props));
         types
             .chain(buckets)
-            .filter(|(bucket_type, bucket, props)| self.may_have_changed_homes(bucket_type, bucket, props))
-            .map(|(_, _, props)| props)
+            .filter(|(bucket_type, bucket, props)| self.is_n_val_change_open(bucket_type, bucket, props))
     }
 
     /// Records whether the properties `after`, which are about to replace `before`, keep its `n_val`.

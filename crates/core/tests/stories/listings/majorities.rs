@@ -5,7 +5,7 @@ use std::time::Duration;
 use cartwheel_core::bucket::Props;
 use cartwheel_core::id::CallId;
 use cartwheel_core::internal::{LinkMessage, Message};
-use cartwheel_core::listing::{ListingError, ListingMessage, Query};
+use cartwheel_core::listing::{Listing, ListingError, ListingMessage, Query};
 use cartwheel_core::message::LivenessMessage;
 use cartwheel_core::version::{Context, Value};
 use cartwheel_core::{AdminOp, Key, Quorum};
@@ -39,8 +39,25 @@ fn outcome(cluster: &mut TestCluster, node: u64, call: CallId) -> Result<(Vec<St
     Ok((key_texts(&entries), cluster.is_partial(call)))
 }
 
+/// Returns what a listing with `pr=1` finds, and whether it is partial. Asserts that a listing without `pr` fails
+/// if so, and otherwise finds the same.
+fn asking_for_less(cluster: &mut TestCluster, node: u64, listing: &Listing) -> (Vec<String>, bool) {
+    let call = cluster.list_with_pr(node, listing.clone(), Quorum::One);
+    let (names, is_partial) = outcome(cluster, node, call).unwrap();
+
+    let call = cluster.list(node, listing.clone());
+    match outcome(cluster, node, call) {
+        Ok(found) => assert_eq!((found, is_partial), ((names.clone(), false), false)),
+        Err(error) => assert!(
+            is_partial && matches!(error, ListingError::Uncovered { .. }),
+            "{error}"
+        ),
+    }
+    (names, is_partial)
+}
+
 #[test]
-fn a_listing_is_partial_only_without_a_majority() {
+fn a_listing_without_a_majority_fails_unless_it_asks_for_less() {
     let all_buckets = unlimited_listing(Query::Buckets {
         bucket_type: "default".into(),
     });
@@ -49,11 +66,13 @@ fn a_listing_is_partial_only_without_a_majority() {
         fill(&mut cluster, 10);
         stop(&mut cluster, stopped, 3);
 
-        let call = cluster.list(3, keys_of("carts"));
-        assert_eq!(outcome(&mut cluster, 3, call), Ok((even_names(10), is_partial)));
-        let call = cluster.list(3, all_buckets.clone());
+        let keys = asking_for_less(&mut cluster, 3, &keys_of("carts"));
+        assert_eq!(keys, (even_names(10), is_partial));
         let names = vec!["carts".to_owned(), "orders".to_owned()];
-        assert_eq!(outcome(&mut cluster, 3, call), Ok((names, is_partial)));
+        assert_eq!(
+            asking_for_less(&mut cluster, 3, &all_buckets),
+            (names, is_partial)
+        );
     }
 }
 
@@ -67,7 +86,7 @@ fn a_majority_waits_for_running_homes_as_long_as_a_get_would() {
         cluster.advance(Duration::from_secs(30));
         cluster.is_delayed = |_, to, message| to == 3 && matches!(message, Message::Coverage(_));
 
-        let call = cluster.list(3, keys_of("carts"));
+        let call = cluster.list_with_pr(3, keys_of("carts"), Quorum::One);
         cluster.advance(Duration::from_millis(delay_ms));
         cluster.end_delays();
         assert_eq!(outcome(&mut cluster, 3, call), Ok((even_names(10), is_partial)));
@@ -75,11 +94,12 @@ fn a_majority_waits_for_running_homes_as_long_as_a_get_would() {
 }
 
 #[test]
-fn the_pr_of_the_request_or_else_of_the_bucket_makes_a_partial_listing_fail() {
+fn only_the_pr_of_the_request_asks_for_less() {
     let mut cluster = TestCluster::new(3);
     fill(&mut cluster, 10);
     let props = Props {
-        pr: Some(Quorum::Majority),
+        r: Some(Quorum::One),
+        pr: Some(Quorum::One),
         ..Props::default()
     };
     cluster.administer(
@@ -94,6 +114,7 @@ fn the_pr_of_the_request_or_else_of_the_bucket_makes_a_partial_listing_fail() {
     let refused = [
         cluster.list_with_pr(3, keys_of("carts"), Quorum::Count(2)),
         cluster.list_with_pr(3, keys_of("carts"), Quorum::Majority),
+        cluster.list_with_pr(3, keys_of("carts"), Quorum::Default),
         cluster.list(3, keys_of("orders")),
     ];
     for call in refused {
@@ -109,7 +130,7 @@ fn the_pr_of_the_request_or_else_of_the_bucket_makes_a_partial_listing_fail() {
 }
 
 #[test]
-fn a_list_of_buckets_is_partial_while_the_only_home_of_some_keys_is_down() {
+fn a_list_of_buckets_fails_while_the_only_home_of_some_keys_is_down() {
     let all_buckets = unlimited_listing(Query::Buckets {
         bucket_type: "default".into(),
     });
@@ -123,10 +144,7 @@ fn a_list_of_buckets_is_partial_while_the_only_home_of_some_keys_is_down() {
     );
 
     stop(&mut cluster, &[2], 1);
-    let call = cluster.list(1, all_buckets.clone());
-    assert!(matches!(outcome(&mut cluster, 1, call), Ok((_, true))));
-    let call = cluster.list_with_pr(1, all_buckets, Quorum::Majority);
-    assert!(outcome(&mut cluster, 1, call).is_err());
+    assert!(asking_for_less(&mut cluster, 1, &all_buckets).1);
 }
 
 /// Returns five nodes on which the keys of `carts` have one copy, although they now have three homes.
@@ -140,39 +158,75 @@ fn cluster_after_a_raise(keys: u32) -> TestCluster {
 }
 
 #[test]
-fn after_a_bucket_gets_more_homes_a_listing_without_a_first_home_is_partial_or_fails_with_pr() {
+fn after_a_bucket_gets_more_homes_a_listing_needs_the_first_homes_while_nothing_is_copied() {
     let mut cluster = cluster_after_a_raise(40);
-    let call = cluster.list_with_pr(1, keys_of("carts"), Quorum::Majority);
-    assert_eq!(outcome(&mut cluster, 1, call), Ok((even_names(40), false)));
+    cluster.advance(6 * LONG);
+    assert_eq!(
+        asking_for_less(&mut cluster, 1, &keys_of("carts")),
+        (even_names(40), false)
+    );
 
     stop(&mut cluster, &[2], 1);
-    let call = cluster.list(1, keys_of("carts"));
-    assert!(matches!(outcome(&mut cluster, 1, call), Ok((_, true))));
-    let call = cluster.list_with_pr(1, keys_of("carts"), Quorum::Majority);
-    assert!(matches!(
-        outcome(&mut cluster, 1, call),
-        Err(ListingError::Uncovered { .. })
-    ));
+    let (keys, is_partial) = asking_for_less(&mut cluster, 1, &keys_of("carts"));
+    assert!(is_partial && keys.len() < even_names(40).len(), "{keys:?}");
+    assert!(!asking_for_less(&mut cluster, 1, &keys_of("orders")).1);
+}
 
-    let call = cluster.list_with_pr(1, keys_of("orders"), Quorum::Majority);
-    assert!(matches!(outcome(&mut cluster, 1, call), Ok((_, false))));
+/// Like [`cluster_after_a_raise`], once anti-entropy has had time for a round.
+fn cluster_after_the_copying() -> TestCluster {
+    let mut cluster = cluster_after_a_raise(40);
+    cluster.end_delays();
+    cluster.advance(2 * LONG);
+    cluster
 }
 
 #[test]
-fn the_pr_of_a_bucket_that_got_more_homes_does_not_make_its_listings_depend_on_every_node() {
-    let mut cluster = cluster_after_a_raise(40);
+fn once_the_old_keys_are_copied_a_listing_needs_only_a_majority_even_after_restarts() {
+    let mut cluster = cluster_after_the_copying();
+    cluster.is_delayed = |_, _, message| matches!(message, Message::AntiEntropy(_));
+    for node in 1..=5 {
+        cluster.restart(node);
+        cluster.advance(LONG);
+    }
+
+    stop(&mut cluster, &[2], 1);
+    assert_eq!(
+        asking_for_less(&mut cluster, 1, &keys_of("carts")),
+        (even_names(40), false)
+    );
+    assert_eq!(buckets(&mut cluster, 1), ["carts", "orders"]);
+}
+
+#[test]
+fn an_earlier_round_of_copying_does_not_count_for_a_second_raise() {
+    let mut cluster = cluster_after_the_copying();
+    cluster.is_delayed = |_, _, message| matches!(message, Message::AntiEntropy(_));
+    set_n_val(&mut cluster, "carts", 1);
+    set_n_val(&mut cluster, "carts", 3);
+    cluster.advance(2 * LONG);
+
+    stop(&mut cluster, &[2], 1);
+    assert!(asking_for_less(&mut cluster, 1, &keys_of("carts")).1);
+}
+
+#[test]
+fn the_copying_does_not_end_while_a_member_can_still_write_with_the_old_n_val() {
+    let mut cluster = TestCluster::new(5);
+    set_n_val(&mut cluster, "carts", 1);
+    cluster.advance(LONG);
+
+    // n5 takes part in all exchanges, but does not hear of the raise.
+    cluster.is_delayed = |_, to, message| to == 5 && matches!(message, Message::Membership(_));
     let props = Props {
-        pr: Some(Quorum::Majority),
+        n_val: Some(3),
         ..Props::default()
     };
     let bucket = bucket("carts");
     cluster.administer(1, AdminOp::SetProps { bucket, props });
-    stop(&mut cluster, &[2], 1);
+    cluster.advance(20 * LONG);
 
-    let call = cluster.list(1, keys_of("carts"));
-    let (keys, is_partial) = outcome(&mut cluster, 1, call).unwrap();
-    assert!(keys.len() < even_names(40).len(), "{keys:?}");
-    assert!(is_partial);
+    stop(&mut cluster, &[2], 1);
+    assert!(asking_for_less(&mut cluster, 1, &keys_of("carts")).1);
 }
 
 #[test]
@@ -189,7 +243,7 @@ fn a_list_of_buckets_is_partial_if_the_first_home_of_an_old_key_falls_silent_bef
         Message::Coverage(ListingMessage::Ask { scan, .. }) => matches!(scan.query, Query::Keys { .. }),
         _ => matches!(message, Message::AntiEntropy(_)),
     };
-    let call = cluster.list(coordinator, all_buckets);
+    let call = cluster.list_with_pr(coordinator, all_buckets, Quorum::One);
     cluster.is_delayed = |_, _, message| matches!(message, Message::AntiEntropy(_));
     cluster.cut.insert(home);
 
@@ -210,7 +264,7 @@ fn a_listing_is_partial_if_a_first_home_falls_silent_before_it_can_refute_an_old
         // All pages arrive, and only the get that checks the key has to do without a node.
         let coordinator = silent % 5 + 1;
         cluster.is_delayed = |_, _, message| matches!(message, Message::AntiEntropy(_) | Message::Replica(_));
-        let call = cluster.list(coordinator, keys_of("carts"));
+        let call = cluster.list_with_pr(coordinator, keys_of("carts"), Quorum::One);
         cluster.is_delayed = |_, _, message| matches!(message, Message::AntiEntropy(_));
         cluster.cut.insert(silent);
         outcome(&mut cluster, coordinator, call).unwrap()
@@ -223,7 +277,10 @@ fn a_listing_is_partial_if_a_first_home_falls_silent_before_it_can_refute_an_old
 }
 
 #[test]
-fn a_bucket_with_one_home_is_listed_while_a_node_without_its_key_is_down() {
+fn a_partial_list_has_a_bucket_with_one_home_while_a_node_without_its_key_is_down() {
+    let all_buckets = unlimited_listing(Query::Buckets {
+        bucket_type: "default".into(),
+    });
     let mut cluster = TestCluster::new(5);
     set_n_val(&mut cluster, "carts", 1);
     cluster.put_key(1, Key::new(b"carts", b"only"), Value::Data("x".into()));
@@ -232,7 +289,8 @@ fn a_bucket_with_one_home_is_listed_while_a_node_without_its_key_is_down() {
 
     for down in (1..=5).filter(|node| *node != home) {
         stop(&mut cluster, &[down], home);
-        assert_eq!(buckets(&mut cluster, home), ["carts"], "n{down} is down");
+        let (names, _) = asking_for_less(&mut cluster, home, &all_buckets);
+        assert_eq!(names, ["carts"], "n{down} is down");
         cluster.cut.clear();
         cluster.deliver(down, home, Message::Link(LinkMessage::Connected(true)));
         cluster.advance(LONG);

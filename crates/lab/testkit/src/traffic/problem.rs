@@ -8,8 +8,6 @@ pub enum Symptom {
     WrongAnswer,
     FailedQuery,
     WrongQuery,
-    /// A query has the right result, but is marked as partial.
-    PartialQuery,
 }
 
 pub struct Problem {

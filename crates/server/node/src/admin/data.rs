@@ -30,6 +30,9 @@ pub const LINE_BYTES_MAX: usize = MESSAGE_BYTES_MAX / 3 * 4;
 /// with the other columns.
 pub const ROW_BYTES_MAX: usize = 85 << 20;
 
+/// The query with which a request for a page accepts a [partial](Page::partial) one.
+pub const PARTIAL_QUERY: &str = "pr=1";
+
 /// Bytes supplied by a client. Serialized to JSON as a string if they are UTF-8, and as `{"base64": "..."}`
 /// otherwise.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]

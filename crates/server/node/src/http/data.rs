@@ -14,18 +14,19 @@ use cartwheel_core::internal::ClientError;
 use cartwheel_core::listing::{Entry, Listing, ListingError, Query, Span};
 use cartwheel_core::version::Value;
 use cartwheel_core::{Answer, ClientOp, Key, Quorum, ReadOptions, WriteOptions};
+use cartwheel_riak::ErrorCode;
 use cartwheel_riak::content::Content;
 use cartwheel_riak::serve::{Failure, Step};
 use http::Method;
 use http::request::Parts;
 use tokio::sync::oneshot;
 
-use super::admin::{json, no_such_page, not_allowed, parse_up_to};
+use super::admin::{json, no_such_page, not_allowed, parse_up_to, render, status_of};
 use super::body::RequestBody;
 use super::{RequestFailure, Response};
 use crate::admin::data::{
-    BucketSize, ImportOutcome, ImportRequest, KEYS_PER_REQUEST_MAX, KeyLine, LINE_BYTES_MAX, Page,
-    PageRequest, ROW_BYTES_MAX, ReplaceRequest, UserBytes, bucket_of,
+    BucketSize, ImportOutcome, ImportRequest, KEYS_PER_REQUEST_MAX, KeyLine, LINE_BYTES_MAX, PARTIAL_QUERY,
+    Page, PageRequest, ROW_BYTES_MAX, ReplaceRequest, UserBytes, bucket_of,
 };
 use crate::admin::error::{AdminError, AdminErrorKind};
 use crate::clients::api::new_request_id;
@@ -112,7 +113,10 @@ impl ClientConnection {
             }
             _ => {
                 let (request, _) = parse_up_to(bodies, head, body, PAGE_REQUEST_BYTES_MAX).await?;
-                self.handle_page_request(request, path, action, principal).await
+                // Not a field of the request, which a node of an earlier release would reject.
+                let pr = (head.uri.query() == Some(PARTIAL_QUERY)).then_some(Quorum::One);
+                self.handle_page_request(request, pr, path, action, principal)
+                    .await
             }
         }
     }
@@ -121,6 +125,7 @@ impl ClientConnection {
     async fn handle_page_request(
         &self,
         request: PageRequest,
+        pr: Option<Quorum>,
         path: &str,
         action: Action,
         principal: &Principal,
@@ -143,13 +148,13 @@ impl ClientConnection {
             _ => {
                 return Ok(json(
                     &self
-                        .list_names(&request, KEYS_PER_REQUEST_MAX, reauthorization())
+                        .list_names(&request, pr, KEYS_PER_REQUEST_MAX, reauthorization())
                         .await?,
                 )?);
             }
         };
 
-        let Page { found, next, partial } = self.read_page(&bucket, request, reauthorization).await?;
+        let Page { found, next, partial } = self.read_page(&bucket, request, pr, reauthorization).await?;
         if path == "export" {
             let lines = found
                 .into_iter()
@@ -177,6 +182,7 @@ impl ClientConnection {
     async fn list_names(
         &self,
         request: &PageRequest,
+        pr: Option<Quorum>,
         limit: usize,
         reauthorization: Reauthorization,
     ) -> Result<Page<Vec<UserBytes>>, RequestFailure> {
@@ -190,10 +196,15 @@ impl ClientConnection {
                 ListingError::NoType => {
                     AdminError::new(AdminErrorKind::NotFound, no_type(&request.bucket_type.0)).into()
                 }
-                _ => AdminError::new(AdminErrorKind::Unavailable, error.to_string()).into(),
+                _ => {
+                    let refused = AdminError::new(AdminErrorKind::Unavailable, error.to_string());
+                    ErrorCode::from(&error)
+                        .add_to(render(status_of(&refused), &refused))
+                        .into()
+                }
             }
         };
-        let mut parts = ListingParts::begin(&self.api, reauthorization, listing, None, None)
+        let mut parts = ListingParts::begin(&self.api, reauthorization, listing, None, pr)
             .await
             .map_err(failed)?;
         let mut found: Vec<UserBytes> = Vec::new();
@@ -218,6 +229,7 @@ impl ClientConnection {
         &self,
         bucket: &Bucket,
         mut request: PageRequest,
+        pr: Option<Quorum>,
         reauthorization: impl Fn() -> Reauthorization,
     ) -> Result<Page<Vec<(Key, Answer)>>, RequestFailure> {
         let began = tokio::time::Instant::now();
@@ -231,7 +243,7 @@ impl ClientConnection {
         loop {
             if listed.is_empty() && has_more_names {
                 let limit = keys_that_fit(keys_read, bytes).clamp(FIRST_NAMES, PAGE_KEYS_MAX);
-                let names = self.list_names(&request, limit, reauthorization()).await?;
+                let names = self.list_names(&request, pr, limit, reauthorization()).await?;
                 listed.extend(
                     names
                         .found
@@ -246,10 +258,14 @@ impl ClientConnection {
             let batch: Vec<Key> = listed
                 .drain(..next_batch_size(keys_read, bytes).min(listed.len()))
                 .collect();
-            for (key, mut answer) in batch.iter().zip(self.read_all(&batch).await?) {
+            let answers = match self.read_all(&batch).await {
+                Err(_) if partial => self.read_any_copies(&batch).await?,
+                answers => answers?,
+            };
+            for (key, mut answer) in batch.iter().zip(answers) {
                 if answer.siblings.is_empty() {
                     // The home that listed the key may be the only one that has it so far.
-                    answer = self.read_any_copy(key).await?;
+                    answer = self.read_any_copies(std::slice::from_ref(key)).await?.remove(0);
                 }
                 bytes += answer.siblings.value_bytes() + key.key().len() as u64;
                 if answer.siblings.is_found() {
@@ -285,15 +301,16 @@ impl ClientConnection {
         self.run_all(gets.collect()).await
     }
 
-    /// Reads a key from the first replica that has it.
-    async fn read_any_copy(&self, key: &Key) -> Result<Answer, AdminError> {
+    /// Reads each key from the first replica that has it.
+    async fn read_any_copies(&self, keys: &[Key]) -> Result<Vec<Answer>, AdminError> {
         let get = ClientOp::Get(ReadOptions {
             r: Quorum::One,
             pr: None,
             notfound_ok: Some(false),
             ..Homes::Majority.read_options()
         });
-        Ok(self.run_all(vec![(key.clone(), get)]).await?.remove(0))
+        let gets = keys.iter().map(|key| (key.clone(), get.clone()));
+        self.run_all(gets.collect()).await
     }
 
     /// Deletes each key with the context of its read, so later writes survive.

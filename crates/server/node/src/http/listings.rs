@@ -6,7 +6,7 @@ use cartwheel_riak::serve::http::ListingCall;
 use http::Response;
 
 use super::RequestFailure;
-use super::stream::{ApiResponse, stream_chunks};
+use super::stream::{ApiResponse, CutOff, stream_chunks};
 use crate::clients::api::ClientApi;
 use crate::clients::listing::ListingParts;
 use crate::security::Reauthorization;
@@ -32,18 +32,31 @@ impl ClientApi {
             return Ok(call.whole(&all).into());
         }
 
-        let first = parts.next().await?.unwrap_or(Ok(Vec::new()));
+        // A filter can leave parts empty, and a later one may still fail.
+        let mut first = Vec::new();
+        while first.is_empty()
+            && let Some(part) = parts.next().await?
+        {
+            first = part.map_err(failed)?;
+        }
+
         call.is_partial = parts.is_partial;
         let (head, opening) = call.begin_stream(&first)?.into_parts();
         let body = stream_chunks(|chunks| async move {
-            for chunk in opening.into_iter().chain(call.chunk(&first)) {
+            for chunk in opening {
                 chunks.send(chunk).await;
             }
             while let Some(part) = parts.next().await? {
-                if let Some(chunk) = call.chunk(&part) {
-                    chunks.send(chunk).await;
+                match call.chunk(part.as_deref()) {
+                    Ok(Some(chunk)) => chunks.send(chunk).await,
+                    Ok(None) => {}
+                    Err(error) => {
+                        chunks.send(error).await;
+                        return Err(CutOff::Failed);
+                    }
                 }
             }
+
             call.is_partial = parts.is_partial;
             for chunk in call.last_chunks() {
                 chunks.send(chunk).await;

@@ -53,18 +53,32 @@ impl ChunkSender {
     }
 }
 
+/// Why a body ends early.
+pub(super) enum CutOff {
+    Denied(Denial),
+    /// The last chunk has the reason.
+    Failed,
+}
+
+impl From<Denial> for CutOff {
+    fn from(denial: Denial) -> Self {
+        Self::Denied(denial)
+    }
+}
+
 /// Spawns `produce`, which sends the chunks. Completes the response if it succeeds. Otherwise the response is
 /// cut off, so that the client can tell it is incomplete.
 pub(super) fn stream_chunks<F>(produce: impl FnOnce(ChunkSender) -> F) -> ChunkReceiver
 where
-    F: Future<Output = Result<(), Denial>> + Send + 'static,
+    F: Future<Output = Result<(), CutOff>> + Send + 'static,
 {
     let (sender, queue) = mpsc::channel(CHUNKS_MAX);
     let work = produce(ChunkSender(sender.clone()));
     let producer = Task::spawn("listing", async move {
         match work.await {
             Ok(()) => _ = sender.send(Chunk::End).await,
-            Err(Denial { reason, .. }) => {
+            Err(CutOff::Failed) => {}
+            Err(CutOff::Denied(Denial { reason, .. })) => {
                 tracing::warn!(
                     reason = reason.to_string(),
                     "a listing was cut off, because its user has lost the permission"
@@ -119,6 +133,7 @@ impl ApiResponse {
                 Either::Right(StreamedBody {
                     chunks,
                     has_ended: false,
+                    has_yielded: false,
                     permit: Arc::clone(permit),
                     state,
                 })
@@ -130,6 +145,8 @@ impl ApiResponse {
 pub(super) struct StreamedBody {
     chunks: ChunkReceiver,
     has_ended: bool,
+    /// Whether hyper has had its turn to flush the last chunks of a body that is cut off.
+    has_yielded: bool,
     permit: Arc<ConnectionPermit>,
     state: ConnectionState,
 }
@@ -147,6 +164,11 @@ impl Body for StreamedBody {
         }
 
         let chunk = std::task::ready!(self.chunks.queue.poll_recv(cx));
+        if chunk.is_none() && !std::mem::replace(&mut self.has_yielded, true) {
+            cx.waker().wake_by_ref();
+            return Poll::Pending;
+        }
+
         self.has_ended = !matches!(chunk, Some(Chunk::Data(_)));
         Poll::Ready(match chunk {
             Some(Chunk::Data(bytes)) => Some(Ok(Frame::data(bytes))),
@@ -184,6 +206,7 @@ mod tests {
         StreamedBody {
             chunks,
             has_ended: false,
+            has_yielded: false,
             permit,
             state: ConnectionState::Idle,
         }
@@ -206,10 +229,10 @@ mod tests {
 
         let chunks = stream_chunks(|chunks| async move {
             chunks.send("one".into()).await;
-            Err(Denial {
+            Err(CutOff::Denied(Denial {
                 refusal: Refusal::Unauthenticated,
                 reason: DenialReason::SecurityTurnedOn,
-            })
+            }))
         });
         assert!(
             streamed_body(chunks).await.collect().await.is_err(),

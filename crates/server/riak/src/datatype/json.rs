@@ -12,7 +12,7 @@ use serde_json::Value;
 use super::operation_json::OperationJson;
 use super::{binary, field_name, kind_name};
 use crate::estimate::estimate;
-use crate::json_text::InvalidBytes;
+use crate::json_text::{InvalidBytes, NotUtf8};
 
 /// The maximum number of `context` fields in one operation.
 const CONTEXTS_MAX: usize = 64;
@@ -252,7 +252,7 @@ pub fn encode_receipt(context: &[u8], Dot { actor, counter }: Dot) -> String {
 
 /// Encodes a value, for example as `{"type":"set","value":["a"],"context":"..."}`. Only sets and maps need a
 /// context.
-pub fn encode(value: &DataType, context: Option<&[u8]>, invalid: InvalidBytes) -> String {
+pub fn encode(value: &DataType, context: Option<&[u8]>, invalid: InvalidBytes) -> Result<String, NotUtf8> {
     let kind = value.kind();
     let context_json = match (kind, context) {
         (Kind::Set | Kind::Map, Some(context)) => {
@@ -262,16 +262,18 @@ pub fn encode(value: &DataType, context: Option<&[u8]>, invalid: InvalidBytes) -
     };
 
     let name = kind_name(kind);
-    let value_json = encode_value(value, invalid);
-    format!("{{\"type\":\"{name}\",\"value\":{value_json}{context_json}}}")
+    let value_json = encode_value(value, invalid)?;
+    Ok(format!(
+        "{{\"type\":\"{name}\",\"value\":{value_json}{context_json}}}"
+    ))
 }
 
 /// Encodes only the value, for example as `["a"]`, without losing any bytes.
 pub fn encode_plain(value: &DataType) -> String {
-    encode_value(value, InvalidBytes::Escaped)
+    encode_value(value, InvalidBytes::Escaped).expect("every byte has an escape")
 }
 
-fn encode_value(value: &DataType, invalid: InvalidBytes) -> String {
+fn encode_value(value: &DataType, invalid: InvalidBytes) -> Result<String, NotUtf8> {
     let elements = || invalid.list(value.elements().map(|(element, _)| element));
     // `to_state` would copy a large set.
     if matches!(value.kind(), Kind::Set | Kind::GSet) {
@@ -279,9 +281,9 @@ fn encode_value(value: &DataType, invalid: InvalidBytes) -> String {
     }
 
     match &*value.to_state() {
-        State::Counter(counter) => counter.value().to_string(),
+        State::Counter(counter) => Ok(counter.value().to_string()),
         State::Map(map) => encode_map(map, invalid),
-        State::Hll(hll) => estimate(hll).to_string(),
+        State::Hll(hll) => Ok(estimate(hll).to_string()),
         State::Set(_) | State::GSet(_) => elements(),
     }
 }
@@ -337,27 +339,27 @@ pub fn not_found(kind: Kind) -> String {
     format!("{{\"type\":\"{}\",\"error\":\"notfound\"}}", kind_name(kind))
 }
 
-fn encode_map(Map(fields): &Map, invalid: InvalidBytes) -> String {
-    let fields: Vec<String> = fields
+fn encode_map(Map(fields): &Map, invalid: InvalidBytes) -> Result<String, NotUtf8> {
+    let fields: Result<Vec<String>, _> = fields
         .iter()
         .map(|(field, entry)| encode_field(field, &entry.value, invalid))
         .collect();
-    format!("{{{}}}", fields.join(","))
+    Ok(format!("{{{}}}", fields?.join(",")))
 }
 
 /// Encodes one field of a map, for example as `"n_counter":3`.
-fn encode_field(field: &Field, value: &FieldValue, invalid: InvalidBytes) -> String {
+fn encode_field(field: &Field, value: &FieldValue, invalid: InvalidBytes) -> Result<String, NotUtf8> {
     let name = [&field.name[..], b"_", field_name(field.kind).as_bytes()].concat();
     let value = match value {
         FieldValue::Counter(counter) => counter.value().to_string(),
         FieldValue::Register(register) => {
-            invalid.string(register.value().map_or(&b""[..], |value| &value[..]))
+            invalid.string(register.value().map_or(&b""[..], |value| &value[..]))?
         }
-        FieldValue::Map(map) => encode_map(map, invalid),
+        FieldValue::Map(map) => encode_map(map, invalid)?,
         FieldValue::Flag(flag) => flag.is_on().to_string(),
-        FieldValue::Set(set) => invalid.list(set.elements()),
+        FieldValue::Set(set) => invalid.list(set.elements())?,
     };
-    format!("{}:{value}", invalid.string(&name))
+    Ok(format!("{}:{value}", invalid.string(&name)?))
 }
 
 #[cfg(test)]
@@ -459,15 +461,16 @@ mod tests {
             .apply(&Mutation { op, context: None }, dot, RequestId(1))
             .expect("nothing is removed");
         assert_eq!(
-            encode(&value, None, InvalidBytes::Replaced),
+            encode(&value, None, InvalidBytes::Refused).expect("text"),
             r#"{"type":"map","value":{"f_flag":true,"m_map":{"e_flag":true},"n_counter":2,"r_register":"hi","s_set":["x"]}}"#
         );
         let context = Context(value.clock().clone());
         let encoded = encode(
             &value,
             Some(&cartwheel_wire::encode_context(&context)),
-            InvalidBytes::Replaced,
-        );
+            InvalidBytes::Refused,
+        )
+        .expect("text");
         let text: Value = serde_json::from_str(&encoded).expect("JSON");
         let body = format!("{{\"remove\":[\"n_counter\"],\"context\":{}}}", text["context"]);
         let (_, decoded) = decode(Kind::Map, 14, &Bytes::from(body)).expect("the request is valid");

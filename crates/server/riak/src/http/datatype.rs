@@ -295,7 +295,9 @@ impl DataType {
         };
 
         if self.is_change() && self.key.is_none() {
-            *response.status_mut() = StatusCode::CREATED;
+            if response.status().is_success() {
+                *response.status_mut() = StatusCode::CREATED;
+            }
             if response.body().is_empty() {
                 set(&mut response, CONTENT_LENGTH, b"0");
             }
@@ -314,8 +316,10 @@ impl DataType {
         }
 
         let context = self.includes_context.then(|| self.context_format.encode(context));
-        let body = json::encode(value, context.as_deref(), self.invalid_bytes);
-        response::json(StatusCode::OK, body)
+        match json::encode(value, context.as_deref(), self.invalid_bytes) {
+            Ok(body) => response::json(StatusCode::OK, body),
+            Err(error) => response::not_utf8(error),
+        }
     }
 
     fn empty_response(&self) -> Response {

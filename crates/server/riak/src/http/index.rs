@@ -14,7 +14,7 @@ use super::refusal::Refusal;
 use super::response::{self, Response, with};
 use crate::TermFilter;
 use crate::index::{self, IndexRequest, Kind, QueryError, TermSelector};
-use crate::json_text::InvalidBytes;
+use crate::json_text::{InvalidBytes, NotUtf8};
 
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Index {
@@ -101,38 +101,32 @@ impl Index {
         last.map(index::continuation)
     }
 
-    fn json_field<'a>(&self, entries: impl Iterator<Item = &'a Entry>) -> String {
+    fn json_field<'a>(&self, entries: impl Iterator<Item = &'a Entry>) -> Result<String, NotUtf8> {
         if !self.returns_terms {
-            return format!(
-                "\"keys\":{}",
-                self.invalid_bytes.list(entries.map(|entry| &entry.key))
-            );
+            let keys = self.invalid_bytes.list(entries.map(|entry| &entry.key))?;
+            return Ok(format!("\"keys\":{keys}"));
         }
 
-        let text = |bytes: &[u8]| self.invalid_bytes.string(bytes);
-        let pair = |entry: &Entry| {
-            format!(
-                "{{{}:{}}}",
-                text(&self.index_request.term(entry)),
-                text(&entry.key)
-            )
-        };
-        format!(
-            "\"results\":[{}]",
-            entries.map(pair).collect::<Vec<_>>().join(",")
-        )
+        let mut pairs = Vec::new();
+        for entry in entries {
+            let term = self.invalid_bytes.string(&self.index_request.term(entry))?;
+            let key = self.invalid_bytes.string(&entry.key)?;
+            pairs.push(format!("{{{term}:{key}}}"));
+        }
+        Ok(format!("\"results\":[{}]", pairs.join(",")))
     }
 
     /// Creates the response for a query that is not streamed.
-    pub fn whole(&self, entries: &[Entry]) -> Response {
+    pub fn whole(&self, entries: &[Entry]) -> Result<Response, NotUtf8> {
         let continuation = self.continuation(entries.len(), entries.last());
         let continuation = continuation
             .map(|token| format!("\"continuation\":\"{token}\","))
             .unwrap_or_default();
-        response::json(
+        let field = self.json_field(entries.iter())?;
+        Ok(response::json(
             StatusCode::OK,
-            format!("{{{continuation}{}}}", self.json_field(entries.iter())),
-        )
+            format!("{{{continuation}{field}}}"),
+        ))
     }
 
     /// Creates the response for a query that failed before the response started.
@@ -166,16 +160,20 @@ impl Index {
         response::vary_encoding(response).map(|_| ())
     }
 
-    pub fn part<'a>(&self, boundary: &str, entries: impl Iterator<Item = &'a Entry>) -> Bytes {
-        part(boundary, &format!("{{{}}}", self.json_field(entries)))
+    pub fn part<'a>(
+        &self,
+        boundary: &str,
+        entries: impl Iterator<Item = &'a Entry>,
+    ) -> Result<Bytes, NotUtf8> {
+        Ok(part(boundary, &format!("{{{}}}", self.json_field(entries)?)))
     }
 
     pub fn continuation_part(&self, boundary: &str, continuation: &str) -> Bytes {
         part(boundary, &json!({ "continuation": continuation }))
     }
 
-    pub fn error_part(&self, boundary: &str, error: &ListingError) -> Bytes {
-        part(boundary, &json!({ "error": index::reason(error) }))
+    pub fn error_part(&self, boundary: &str, reason: &str) -> Bytes {
+        part(boundary, &json!({ "error": reason }))
     }
 
     pub fn end(&self, boundary: &str) -> Bytes {
@@ -248,7 +246,10 @@ mod tests {
     fn responses_match_riaks() {
         let entries = [entry("-1", "a"), entry("5", "b")];
         let body = |target: &str| {
-            let response = index(target).expect("the request is valid").whole(&entries);
+            let response = index(target)
+                .expect("the request is valid")
+                .whole(&entries)
+                .expect("text");
             String::from_utf8(response.body().to_vec()).expect("text")
         };
         assert_eq!(body("/buckets/x/index/n_int/-1/9"), "{\"keys\":[\"a\",\"b\"]}");
@@ -280,7 +281,11 @@ mod tests {
                 key: "i2".into(),
             },
         ];
-        let body = [streamed.part("B", entries.iter()), streamed.end("B")].concat();
+        let body = [
+            streamed.part("B", entries.iter()).expect("text"),
+            streamed.end("B"),
+        ]
+        .concat();
         assert_eq!(
             String::from_utf8_lossy(&body),
             "\r\n--B\r\nContent-Type: application/json\r\n\r\n{\"keys\":[\"i2\",\"i2\"]}\r\n--B--\r\n"

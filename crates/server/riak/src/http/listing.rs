@@ -4,7 +4,7 @@
 //!
 //! With `keys=true`, the response is a single object. With `keys=stream`, it is a sequence of objects:
 //! `{"keys":[..]}{"keys":[..]}`. Without either, it is `{}`. Errors have the same form, `{"error":".."}`,
-//! because the head of the response has already been sent.
+//! so that they can also follow a part of the list.
 
 use std::time::Duration;
 
@@ -20,7 +20,7 @@ use super::props::BucketProps;
 use super::refusal::Refusal;
 use super::response::{self, Response, with};
 use crate::index;
-use crate::json_text::InvalidBytes;
+use crate::json_text::{InvalidBytes, NotUtf8};
 use crate::props::OwnerProps;
 
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -106,22 +106,22 @@ impl ListRequest {
     }
 
     /// Encodes one object of a stream.
-    pub fn names<'a>(&self, entries: impl Iterator<Item = &'a Entry>) -> Bytes {
+    pub fn names<'a>(&self, entries: impl Iterator<Item = &'a Entry>) -> Result<Bytes, NotUtf8> {
         self.all(None, entries)
     }
 
     /// Encodes the whole body: the properties of the bucket, if they are given, and all names.
-    pub fn all<'a>(&self, props: Option<&OwnerProps>, entries: impl Iterator<Item = &'a Entry>) -> Bytes {
-        let names = self.invalid_bytes.list(entries.map(|entry| &entry.key));
+    pub fn all<'a>(
+        &self,
+        props: Option<&OwnerProps>,
+        entries: impl Iterator<Item = &'a Entry>,
+    ) -> Result<Bytes, NotUtf8> {
+        let names = self.invalid_bytes.list(entries.map(|entry| &entry.key))?;
         let props = self
             .props_object(props)
             .map(|object| format!(",\"props\":{}", object["props"]));
-        format!(
-            "{{\"{}\":{names}{}}}",
-            self.target.name(),
-            props.unwrap_or_default()
-        )
-        .into()
+        let field = self.target.name();
+        Ok(format!("{{\"{field}\":{names}{}}}", props.unwrap_or_default()).into())
     }
 
     /// Encodes the object with the bucket's properties that starts a stream, if the client asked for them.
@@ -145,26 +145,27 @@ impl ListRequest {
     }
 
     /// Encodes an error, as the whole body or at its end.
-    pub fn error(&self, error: &ListingError) -> Bytes {
-        json!({ "error": index::reason(error) }).to_string().into()
+    pub fn error(reason: &str) -> Bytes {
+        json!({ "error": reason }).to_string().into()
     }
 
-    /// Returns the response for an error that is not reported in the body of the listing, or `None` if the
-    /// caller must use [`error`](Self::error) instead.
-    pub fn refusal(&self, error: &ListingError) -> Option<Response> {
-        match error {
-            ListingError::NoType => Some(response::no_such_type()),
-            // This node has not started the listing, but another one can.
+    /// Creates the response for a listing that failed before the response started.
+    pub fn failed(error: &ListingError) -> Response {
+        let status = StatusCode::SERVICE_UNAVAILABLE;
+        let response = match error {
+            ListingError::NoType => return response::no_such_type(),
             ListingError::NotAMember | ListingError::Overloaded { .. } => {
-                let response = response::text(StatusCode::SERVICE_UNAVAILABLE, format!("{error}\n"));
-                Some(with(
-                    crate::ErrorCode::from(error).add_to(response),
-                    response::ERROR,
-                    error.to_string().as_bytes(),
-                ))
+                response::text(status, format!("{error}\n"))
             }
-            ListingError::Uncovered { .. } | ListingError::Timeout => None,
-        }
+            ListingError::Uncovered { .. } | ListingError::Timeout => {
+                response::json(status, Self::error(index::reason(error)))
+            }
+        };
+        with(
+            crate::ErrorCode::from(error).add_to(response),
+            response::ERROR,
+            error.to_string().as_bytes(),
+        )
     }
 }
 
@@ -240,24 +241,26 @@ mod tests {
     }
 
     #[test]
-    fn names_are_encoded_as_json_and_errors_have_riaks_texts() {
-        let keys = list("/buckets/b/keys?keys=true").expect("the request is valid");
-        let entry = |key: &'static [u8]| Entry {
+    fn names_that_are_not_text_are_refused_unless_they_may_be_escaped() {
+        let entries = [&b"a\"b"[..], b"\xff"].map(|key| Entry {
             term: Bytes::new(),
             key: Bytes::from_static(key),
-        };
-        let entries = [entry(b"a\"b"), entry(b"\xff")];
-        assert_eq!(keys.names(entries.iter()), "{\"keys\":[\"a\\\"b\",\"\u{fffd}\"]}");
-        assert_eq!(keys.error(&ListingError::Timeout), "{\"error\":\"timeout\"}");
-        assert_eq!(keys.nothing().body(), "{}");
+        });
+        let names = |target| list(target).expect("the request is valid").names(entries.iter());
+        assert_eq!(names("/buckets/b/keys?keys=true"), Err(NotUtf8));
+        assert_eq!(
+            names("/buckets/b/keys?keys=true&names=escaped"),
+            Ok(r#"{"keys":["a\"b","\udcff"]}"#.into())
+        );
     }
 
     #[test]
-    fn a_node_that_has_not_started_a_listing_responds_with_an_error() {
-        let keys = list("/buckets/b/keys?keys=true").expect("the request is valid");
-        let status = |error| keys.refusal(&error).map(|response| response.status().as_u16());
-        assert_eq!(status(ListingError::NotAMember), Some(503));
-        assert_eq!(status(ListingError::Overloaded { limit: 128 }), Some(503));
-        assert_eq!(status(ListingError::Timeout), None, "Riak's status is 200");
+    fn a_failed_listing_has_an_error_status() {
+        let overloaded = ListingError::Overloaded { limit: 128 };
+        for error in [ListingError::NotAMember, overloaded, ListingError::Timeout] {
+            assert_eq!(ListRequest::failed(&error).status(), 503);
+        }
+        let timeout = ListRequest::failed(&ListingError::Timeout);
+        assert_eq!(timeout.body(), r#"{"error":"timeout"}"#);
     }
 }

@@ -60,7 +60,7 @@ impl<'a> Query<'a> {
         if self.text("names") == Some("escaped") {
             InvalidBytes::Escaped
         } else {
-            InvalidBytes::Replaced
+            InvalidBytes::Refused
         }
     }
 

@@ -13,6 +13,7 @@ use http::{HeaderMap, HeaderValue, StatusCode};
 use super::fields;
 use super::refusal::Refusal;
 use crate::ErrorCode;
+use crate::json_text::NotUtf8;
 use crate::serve::Unavailable;
 
 /// A complete response. For a HEAD request, the node's HTTP server omits the body; the headers still contain
@@ -139,6 +140,10 @@ pub fn refused(refusal: &Refusal) -> Response {
 
 pub(super) fn unavailable(why: &Unavailable) -> Response {
     why.code.add_to(text(why.status, format!("{}\n", why.message)))
+}
+
+pub(crate) fn not_utf8(error: NotUtf8) -> Response {
+    ErrorCode::Undecodable.add_to(text(StatusCode::INTERNAL_SERVER_ERROR, format!("{error}\n")))
 }
 
 /// For an unknown bucket type, Riak often responds with its general page for unknown paths.

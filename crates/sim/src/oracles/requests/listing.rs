@@ -2,10 +2,12 @@
 //! key that all the key's homes have held durably since the listing started, and no key that no disk has held
 //! since then.
 //!
-//! Unless it is marked as partial, it also reflects every write and delete that a [majority](majority) of the
-//! homes held. After a bucket gains homes, its old keys may exist only on their first homes, and the listing
-//! must contain them, unless it could not ask those homes and is marked as partial. It need not contain a key
-//! that another disk knows to be deleted.
+//! It also reflects every write and delete that a [majority](majority) of the homes held. After a bucket gains
+//! homes, its old keys may exist only on their first homes, and the listing must contain them. It need not contain
+//! a key that another disk knows to be deleted.
+//!
+//! Only a listing that has asked for less than a majority may be marked as partial. That excuses it from the
+//! majority, and from the first homes that it could not ask.
 //!
 //! If a fault silently removed keys from a disk, the oracle stops requiring them. A home that is recovering a
 //! lost disk counts as holding what the other homes held at the time of the loss.
@@ -23,12 +25,12 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use bytes::Bytes;
 use cartwheel_check::{Skip, ViolationKind};
-use cartwheel_core::Key;
 use cartwheel_core::id::{CallId, NodeId};
 use cartwheel_core::listing::{
     Entry, Indexer, Listing, ListingOp, ListingReply, ListingRequest, Part, Query, index_entries,
 };
 use cartwheel_core::version::{Policy, Siblings};
+use cartwheel_core::{AdminOp, Key, Quorum};
 
 use self::majority::Majority;
 use super::recovery::RecoveryOracle;
@@ -61,6 +63,9 @@ pub struct ListingOracle {
     /// For each node that lost its disk, the keys that all other homes have held since. `None` if the
     /// scenario has no listings.
     to_recover: Option<BTreeMap<NodeId, BTreeSet<Key>>>,
+    /// The keys that no disk has changed since a request to set their bucket's properties, each with the version
+    /// of the properties that it leads to. So no new home has got them, whatever the nodes claim.
+    untouched: BTreeMap<Key, u64>,
 }
 
 #[derive(Debug)]
@@ -77,6 +82,7 @@ struct ActiveListing {
     /// The nodes that the coordinator has had a reason not to ask.
     avoided: BTreeSet<NodeId>,
     majority: Majority,
+    asks_for_less: bool,
     is_partial: bool,
     /// Whether a home has refused a page, or the ring has changed, so that other homes may be asked.
     is_replanned: bool,
@@ -199,12 +205,19 @@ impl ListingOracle {
             limit: listing.limit,
             began_ns: snapshot.at_ns,
             required: required.cloned().collect(),
-            required_of_first_homes: keys_of_first_homes(snapshot, node, &undeleted, &durable),
+            required_of_first_homes: keys_of_first_homes(
+                snapshot,
+                node,
+                &undeleted,
+                &durable,
+                &self.untouched,
+            ),
             avoided: avoided_by(snapshot, node),
             majority: Majority::of(snapshot, node, &permitted, &durable, findings),
             hidden: hidden.cloned().collect(),
             states: needs_states.then(|| states_of(snapshot, &permitted)),
             permitted,
+            asks_for_less: false,
             is_partial: false,
             is_replanned: false,
             returned: Vec::new(),
@@ -259,16 +272,47 @@ impl ListingOracle {
         self.running.remove(&(node, reply.call));
     }
 
-    pub fn on_partial(&mut self, node: NodeId, call: CallId, findings: &mut Findings) {
-        if let Some(running) = self.running.get_mut(&(node, call)) {
+    pub fn on_pr(&mut self, snapshot: &ClusterSnapshot<'_>, node: NodeId, call: CallId, pr: Quorum) {
+        if let Some(running) = self.running.get_mut(&(node, call))
+            && let Some(status) = snapshot.status(node)
+        {
+            running.asks_for_less = match pr {
+                Quorum::One => true,
+                Quorum::Count(count) => count <= status.cluster().homes_per_key() / 2,
+                Quorum::Default | Quorum::Majority | Quorum::All => false,
+            };
+        }
+    }
+
+    pub fn on_partial(&mut self, at_ns: u64, node: NodeId, call: CallId, findings: &mut Findings) {
+        let Some(running) = self.running.get_mut(&(node, call)) else {
+            return;
+        };
+        if running.asks_for_less {
             running.is_partial = true;
             running.majority = Majority::default();
             findings.skip(Skip::Unreachable);
+        } else {
+            let problem = "is partial, although it did not ask for less than a majority";
+            running.report(at_ns, node, None, problem, findings);
+        }
+    }
+
+    pub fn on_admin_request(&mut self, snapshot: &ClusterSnapshot<'_>, node: NodeId, op: &AdminOp) {
+        if let AdminOp::SetProps { bucket, .. } = op
+            && let Some(status) = snapshot.status(node)
+        {
+            let version = 1 + status.cluster().props.get(bucket).map_or(0, |props| props.count);
+            let keys = snapshot.disks().flat_map(|disk| disk.keys());
+            for key in keys.filter(|key| bucket.contains(key)) {
+                self.untouched.entry(key.clone()).or_insert(version);
+            }
         }
     }
 
     /// `state` returns the versions of the updated record.
     pub fn on_key_changed<'a>(&mut self, key: &Key, state: impl Fn() -> &'a Siblings) {
+        self.untouched.remove(key);
         for keys in self.to_recover.iter_mut().flat_map(BTreeMap::values_mut) {
             if !state().is_found() {
                 keys.remove(key);
@@ -315,6 +359,8 @@ impl ListingOracle {
 
     /// Called when a crash or a fault has changed `node`'s disk.
     pub fn on_disk_changed(&mut self, snapshot: &ClusterSnapshot<'_>, node: NodeId) {
+        self.untouched.clear();
+
         let disk = snapshot.disk(node);
         for running in self.running.values_mut() {
             running
@@ -618,6 +664,7 @@ fn keys_of_first_homes(
     node: NodeId,
     keys: &BTreeSet<Key>,
     durable: &DurableKeys<'_>,
+    untouched: &BTreeMap<Key, u64>,
 ) -> BTreeSet<Key> {
     let Some(status) = snapshot.status(node) else {
         return BTreeSet::new();
@@ -631,6 +678,8 @@ fn keys_of_first_homes(
             register.count > 1
                 && bucket.contains(key)
                 && cluster.may_have_changed_homes(&bucket.bucket_type, &bucket.name, register)
+                && (cluster.awaits_copies(bucket)
+                    || untouched.get(key).is_some_and(|since| *since <= register.count))
         });
         if !may_have_gained_homes {
             continue;

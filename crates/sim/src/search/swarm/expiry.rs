@@ -31,6 +31,7 @@ pub(super) fn draw(stream: &mut Stream, scenario: &mut Scenario) {
     if stream.below(2) == 0 && keys <= 150 {
         scenario.listing = Some(ListingSpec {
             every: Span::from_ms(stream.between(150, 800)),
+            pr: None,
         });
     }
 

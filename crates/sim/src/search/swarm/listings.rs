@@ -15,7 +15,8 @@ pub(super) fn draw(stream: &mut Stream, scenario: &mut Scenario) {
     if stream.below(3) != 0 {
         return;
     }
-    scenario.listing = Some(ListingSpec { every });
+    let pr = (every.ns() / 1_000_000).is_multiple_of(3).then_some(1);
+    scenario.listing = Some(ListingSpec { every, pr });
 
     let n = scenario.cluster.n;
     let mut increases = Vec::new();

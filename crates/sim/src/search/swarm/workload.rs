@@ -164,6 +164,7 @@ pub(super) fn draw_unusual_requests(stream: &mut Stream, scenario: &mut Scenario
     if stream.below(2) == 0 {
         scenario.listing.get_or_insert(ListingSpec {
             every: scenario.duration,
+            pr: None,
         });
     }
 }

@@ -139,16 +139,9 @@ impl Cover {
         }
     }
 
-    /// Returns a partition because of which the listing must fail instead of being partial.
-    ///
-    /// The former homes count only if the request has its own `pr`. No node knows when anti-entropy has copied the
-    /// last old key, so a bucket's `pr` would make all its queries depend on every node for good.
-    pub fn partition_below_pr(&self) -> Option<Partition> {
-        if !self.homes.demands_majority() {
-            return None;
-        }
-        let lacks_former_homes = self.lacks_former_homes.filter(|_| self.homes.is_pr_of_request);
-        self.uncovered.or(lacks_former_homes)
+    /// Returns a partition because of which the listing is partial.
+    pub fn gap(&self) -> Option<Partition> {
+        self.uncovered.or(self.lacks_former_homes)
     }
 
     /// Returns the quorum of a get that settles `dispute`: as many homes as the listing reads, whatever the

@@ -27,16 +27,14 @@ pub(super) struct Homes {
     lowest_n: u8,
     /// In a list of buckets, the names of those with fewer than `n` homes.
     with_few_homes: BTreeSet<Vec<u8>>,
-    /// The smallest number of homes with which a key may have been written.
+    /// The smallest number of homes with which a key may have been written, and not been copied since.
     fewest: u8,
     /// The number of homes that overlap every write.
     pub quorum: usize,
-    /// The number of homes without which the listing fails.
+    /// The number of homes that the request asks for, or else one.
     pr: usize,
-    /// Whether `pr` comes from the request, rather than from the bucket.
-    pub is_pr_of_request: bool,
-    /// Whether the bucket asks for reads of a single replica, which even an isolated node serves.
-    allows_minority: bool,
+    /// Whether the request asks for less than a majority. Otherwise the listing fails instead of being partial.
+    pub allows_partial: bool,
     /// The worst and the time of the last trouble with each node.
     troubles: BTreeMap<NodeId, (Trouble, Instant)>,
     /// The homes that do not have a partition, with the time at which they last said so.
@@ -96,21 +94,24 @@ impl Homes {
                 .n
                 .min(cluster.homes_per_get());
             lowest_n = lowest_n.min(own_n);
-            fewest = fewest.min(*cluster.home_counts_of_bucket(bucket, own_n).start());
+            fewest = fewest.min(own_n);
+            if cluster.awaits_copies(bucket) {
+                fewest = fewest.min(*cluster.home_counts_of_bucket(bucket, own_n).start());
+            }
             if own_n < n {
                 with_few_homes.insert(bucket.name.clone());
             }
         }
 
         let majority = n / 2 + 1;
-        let (r, pr_of_bucket) = Needs::of_read(&ReadOptions::default(), &props)
-            .map_or((n, 0), |needs| (needs.total, needs.homes));
-        let is_pr_of_request = pr.is_some_and(|pr| pr != Quorum::Default);
+        let r = Needs::of_read(&ReadOptions::default(), &props).map_or(n, |needs| needs.total);
         let pr = match pr {
-            None | Some(Quorum::Default) => pr_of_bucket.min(majority),
-            Some(Quorum::Count(count)) => count,
-            Some(word) => word.resolve(word, n).unwrap_or(n),
+            None | Some(Quorum::Default) => None,
+            Some(Quorum::Count(count)) => Some(count),
+            Some(word) => Some(word.resolve(word, n).unwrap_or(n)),
         };
+        let allows_partial = pr.is_some_and(|pr| pr < majority);
+        let pr = pr.unwrap_or(0);
 
         Self {
             n,
@@ -119,8 +120,7 @@ impl Homes {
             fewest,
             quorum: r.max(pr).clamp(majority, n).into(),
             pr: pr.max(1).into(),
-            is_pr_of_request,
-            allows_minority: r == 1,
+            allows_partial,
             troubles: BTreeMap::new(),
             missing: BTreeMap::new(),
             mistakes: BTreeMap::new(),
@@ -136,11 +136,6 @@ impl Homes {
         self.with_few_homes.contains(bucket)
     }
 
-    /// Returns whether the listing must fail instead of being partial.
-    pub fn demands_majority(&self) -> bool {
-        self.pr >= self.majority()
-    }
-
     /// Returns whether `nodes` overlap every majority that may have acknowledged a write under a lower `n_val`.
     pub fn overlaps_former_homes(&self, cx: &Cx, partition: Partition, nodes: &[NodeId]) -> bool {
         let homes = cx.env.cluster.ring.read_homes(partition, self.n);
@@ -150,7 +145,6 @@ impl Homes {
     /// Returns the homes for another query, which avoids the same nodes.
     pub fn for_query(&self, cx: &Cx, query: &Query) -> Self {
         Self {
-            allows_minority: self.allows_minority,
             troubles: self.troubles.clone(),
             ..Self::of(cx, query, Some(Quorum::One))
         }
@@ -177,27 +171,13 @@ impl Homes {
         magnitude(before) != magnitude(*mistakes)
     }
 
-    /// Returns the homes to read for each partition.
-    ///
-    /// If a partition has no majority, its remaining homes answer, as in a sloppy read. But not at a node that
-    /// is cut off from most members, because another node can do better.
+    /// Returns the homes to read for each partition. If one has no majority, those are its remaining homes.
     pub fn choose_all(&self, cx: &Cx) -> Result<Vec<Choice>, ListingError> {
-        // A member that refuses connections is not running, and so is on no other side of a partition.
-        let is_cut_off =
-            |peer: &NodeId| cx.env.is_unavailable(*peer) && !cx.env.liveness.refuses_connections(*peer);
-        let is_isolated = 2 * cx.active_peers().filter(is_cut_off).count() > cx.env.cluster.active().count();
-        let needed = if is_isolated && !self.allows_minority {
-            self.quorum
-        } else {
-            0
-        };
-
         let mut choices = Vec::new();
         for partition in (0..cx.env.cluster.ring.partitions()).map(Partition) {
             let homes = cx.env.cluster.ring.read_homes(partition, self.n);
             let choice = self.choose(cx, partition, homes);
-            let reachable = homes.iter().filter(|home| !cx.is_down(**home)).count();
-            if choice.count < self.pr || reachable.min(choice.count) < needed.min(homes.len()) {
+            if choice.count < self.pr {
                 return Err(ListingError::Uncovered { partition });
             }
             choices.push(choice);

@@ -106,6 +106,15 @@ impl Exchange {
 
     /// An error describes how our response differs from Riak's.
     pub fn compare(&self, response: &Response, replaced: &mut ReplacedValues) -> Result<(), String> {
+        // An intended difference: Riak reports a failed listing with the status 200.
+        if self.status == 200 && self.answer.starts_with(r#"{"error":"#) {
+            check_equal(&503, &response.status().as_u16())?;
+            return check_equal(
+                &self.answer.trim_end(),
+                &&*String::from_utf8_lossy(response.body()),
+            );
+        }
+
         let mut ours: BTreeMap<String, String> = response
             .headers()
             .iter()

@@ -8,7 +8,9 @@ use http::header::CONTENT_LENGTH;
 
 use super::boxed_response;
 use crate::TermFilter;
-use crate::http::{Index, ListRequest, Refusal, Response, ResponseForm, refused};
+use crate::http::{Index, ListRequest, Refusal, Response, ResponseForm, not_utf8, refused};
+use crate::index::reason;
+use crate::json_text::NotUtf8;
 use crate::limits::UNSTREAMED_BYTES_MAX;
 use crate::props::OwnerProps;
 use crate::serve::Node;
@@ -23,7 +25,6 @@ pub struct ListingCall {
     kind: Kind,
     streamed: usize,
     last: Option<Entry>,
-    has_failed: bool,
 }
 
 enum Kind {
@@ -57,7 +58,7 @@ impl ListingCall {
     pub fn of_index(index: Box<Index>, random: u128) -> Result<Self, Box<Response>> {
         let filter = index.term_filter().map_err(|refusal| boxed_response(&refusal))?;
         if index.is_head {
-            return Err(of_unknown_length(index.whole(&[])).into());
+            return Err(of_unknown_length(index.whole(&[]).unwrap_or_else(not_utf8)).into());
         }
 
         let boundary = format!("{random:032x}");
@@ -81,7 +82,6 @@ impl ListingCall {
             kind,
             streamed: 0,
             last: None,
-            has_failed: false,
         }
     }
 
@@ -93,10 +93,17 @@ impl ListingCall {
     }
 
     pub fn whole(&self, entries: &[Entry]) -> Response {
-        let mut response = match &self.kind {
-            Kind::Names(list, props) => list.whole(list.all(props.as_deref(), entries.iter())),
+        let encoded = match &self.kind {
+            Kind::Names(list, props) => list
+                .all(props.as_deref(), entries.iter())
+                .map(|body| list.whole(body)),
             Kind::Index { index, .. } => index.whole(entries),
         };
+        let mut response = match encoded {
+            Ok(response) => response,
+            Err(error) => return not_utf8(error),
+        };
+
         if self.is_partial {
             response = response.map(|body| marked(&body));
             let length = response.body().len();
@@ -116,9 +123,7 @@ impl ListingCall {
 
     pub fn failed(&self, error: &ListingError) -> Response {
         match &self.kind {
-            Kind::Names(list, _) => list
-                .refusal(error)
-                .unwrap_or_else(|| list.whole(list.error(error))),
+            Kind::Names(..) => ListRequest::failed(error),
             Kind::Index { index, .. } => index.failed(error),
         }
     }
@@ -129,58 +134,65 @@ impl ListingCall {
         })
     }
 
-    /// Returns the head of a stream, with its opening chunk if it has one. The status cannot change later, so
-    /// this needs the `first` part, whose error may become the whole response.
-    pub fn begin_stream(
-        &self,
-        first: &Result<Vec<Entry>, ListingError>,
-    ) -> Result<http::Response<Option<Bytes>>, Box<Response>> {
-        match (&self.kind, first) {
-            (Kind::Names(list, _), Err(error)) if list.refusal(error).is_some() => {
-                Err(self.failed(error).into())
-            }
-            (Kind::Names(list, props), _) => Ok(self
-                .with_header(list.head())
-                .map(|()| list.opening(props.as_deref()))),
-            (Kind::Index { .. }, Err(error)) => Err(self.failed(error).into()),
-            (Kind::Index { index, boundary }, Ok(_)) => {
-                Ok(self.with_header(index.head(boundary)).map(|()| None))
-            }
-        }
+    /// Returns the head of a stream, with its first chunks. The status cannot change later, so this needs the
+    /// `first` entries, which are empty only if there are no others. The error is the whole response.
+    pub fn begin_stream(&mut self, first: &[Entry]) -> Result<http::Response<Vec<Bytes>>, Box<Response>> {
+        let first = self.encode(first).map_err(not_utf8)?;
+        let (head, opening) = match &self.kind {
+            Kind::Names(list, props) => (list.head(), list.opening(props.as_deref())),
+            Kind::Index { index, boundary } => (index.head(boundary), None),
+        };
+        Ok(self
+            .with_header(head)
+            .map(|()| opening.into_iter().chain(first).collect()))
     }
 
-    /// Returns the chunk for the next part of a stream.
-    pub fn chunk(&mut self, part: &Result<Vec<Entry>, ListingError>) -> Option<Bytes> {
-        self.has_failed = part.is_err();
-        Some(match (&self.kind, part) {
-            (Kind::Names(list, _), Ok(entries)) => list.names(entries.iter()),
-            (Kind::Names(list, _), Err(error)) => list.error(error),
-            (Kind::Index { index, boundary }, Ok(entries)) => {
-                self.last = Some(entries.last()?.clone());
-                self.streamed += entries.len();
-                index.part(boundary, entries.iter())
-            }
-            (Kind::Index { index, boundary }, Err(error)) => index.error_part(boundary, error),
+    /// Returns the chunk for the next part of a stream. The error is a last chunk, after which the caller must
+    /// cut off the response, because many clients look at neither its end nor that chunk.
+    pub fn chunk(&mut self, part: Result<&[Entry], &ListingError>) -> Result<Option<Bytes>, Bytes> {
+        let why = match part.map(|entries| self.encode(entries)) {
+            Ok(Ok(chunk)) => return Ok(chunk),
+            Ok(Err(error)) => error.to_string(),
+            Err(error) => reason(error).to_owned(),
+        };
+        Err(match &self.kind {
+            Kind::Names(..) => ListRequest::error(&why),
+            // A client sees a part only once the next delimiter has arrived.
+            Kind::Index { index, boundary } => [index.error_part(boundary, &why), index.end(boundary)]
+                .concat()
+                .into(),
         })
     }
 
-    /// Returns the chunks that end a stream.
+    fn encode(&mut self, entries: &[Entry]) -> Result<Option<Bytes>, NotUtf8> {
+        if let Some(last) = entries.last() {
+            self.last = Some(last.clone());
+            self.streamed += entries.len();
+        } else if matches!(self.kind, Kind::Index { .. }) {
+            return Ok(None);
+        }
+        self.list_of(entries).map(Some)
+    }
+
+    fn list_of(&self, entries: &[Entry]) -> Result<Bytes, NotUtf8> {
+        match &self.kind {
+            Kind::Names(list, _) => list.names(entries.iter()),
+            Kind::Index { index, boundary } => index.part(boundary, entries.iter()),
+        }
+    }
+
+    /// Returns the chunks that end a successful stream.
     pub fn last_chunks(&self) -> Vec<Bytes> {
         // Riak's clients expect a list in every object, so the mark comes with an empty one.
         let mut chunks = Vec::new();
-        if self.is_partial && !self.has_failed {
-            chunks.push(marked(&match &self.kind {
-                Kind::Names(list, _) => list.names([].iter()),
-                Kind::Index { index, boundary } => index.part(boundary, [].iter()),
-            }));
+        if self.is_partial {
+            chunks.push(marked(&self.list_of(&[]).expect("an empty list is text")));
         }
 
         let Kind::Index { index, boundary } = &self.kind else {
             return chunks;
         };
-        if !self.has_failed
-            && let Some(continuation) = index.continuation(self.streamed, self.last.as_ref())
-        {
+        if let Some(continuation) = index.continuation(self.streamed, self.last.as_ref()) {
             chunks.push(index.continuation_part(boundary, &continuation));
         }
         chunks.push(index.end(boundary));

@@ -21,6 +21,7 @@ fn listing_that_needs_a_first_home(began_ns: u64) -> ActiveListing {
         required: BTreeSet::new(),
         required_of_first_homes: [key()].into(),
         avoided: BTreeSet::new(),
+        asks_for_less: true,
         is_partial: true,
         majority: Majority::default(),
         is_replanned: false,
@@ -162,9 +163,10 @@ fn the_keys_of_first_homes_are_required_once_a_change_of_properties_has_replaced
 
         let mut required = BTreeSet::new();
         simulator.inform(|_, snapshot| {
-            let keys = snapshot.disks().flat_map(|disk| disk.keys()).cloned().collect();
+            let keys: BTreeSet<Key> = snapshot.disks().flat_map(|disk| disk.keys()).cloned().collect();
             let durable = DurableKeys::of(snapshot);
-            required = keys_of_first_homes(snapshot, NodeId(1), &keys, &durable);
+            let untouched = keys.iter().map(|key| (key.clone(), 2)).collect();
+            required = keys_of_first_homes(snapshot, NodeId(1), &keys, &durable, &untouched);
         });
         required.len()
     };
@@ -187,8 +189,8 @@ fn only_a_tombstone_that_replaces_a_value_excuses_its_absence() {
 }
 
 #[test]
-fn a_partial_listing_may_lack_the_key_of_a_majority_but_not_of_all_homes() {
-    let problems = |is_partial: bool, required: BTreeSet<Key>| {
+fn only_a_partial_listing_that_asked_for_less_may_lack_the_key_of_a_majority_but_not_of_all_homes() {
+    let problems = |asks_for_less: bool, is_partial: bool, required: BTreeSet<Key>| {
         let listing = ActiveListing {
             query: Query::Buckets {
                 bucket_type: "default".into(),
@@ -199,6 +201,7 @@ fn a_partial_listing_may_lack_the_key_of_a_majority_but_not_of_all_homes() {
             required,
             required_of_first_homes: BTreeSet::new(),
             avoided: BTreeSet::new(),
+            asks_for_less,
             is_partial: false,
             majority: Majority {
                 present: [key()].into(),
@@ -216,14 +219,15 @@ fn a_partial_listing_may_lack_the_key_of_a_majority_but_not_of_all_homes() {
             ..ListingOracle::default()
         };
         if is_partial {
-            oracle.on_partial(call.0, call.1, &mut Findings::default());
+            oracle.on_partial(0, call.0, call.1, &mut Findings::default());
         }
 
         let mut count = 0;
         oracle.running[&call].check(&BTreeMap::new(), |_, _| count += 1);
         count
     };
-    assert_eq!(problems(false, BTreeSet::new()), 1);
-    assert_eq!(problems(true, BTreeSet::new()), 0);
-    assert_eq!(problems(true, [key()].into()), 1);
+    assert_eq!(problems(true, false, BTreeSet::new()), 1);
+    assert_eq!(problems(false, true, BTreeSet::new()), 1);
+    assert_eq!(problems(true, true, BTreeSet::new()), 0);
+    assert_eq!(problems(true, true, [key()].into()), 1);
 }
