@@ -157,7 +157,7 @@ fn a_listing_waits_until_the_client_has_taken_the_last_part() {
 fn other_homes_replace_a_node_that_stops_answering_during_a_listing() {
     let mut cluster = TestCluster::new(5);
     fill(&mut cluster, 6_000);
-    let call = cluster.list(1, keys_of("carts"));
+    let call = cluster.list_with_pr(1, keys_of("carts"), Quorum::One);
     let plan: BTreeSet<u64> = (2..=5)
         .filter(|node| cluster.log.iter().any(|line| is_scan_request(line, *node)))
         .collect();

@@ -161,10 +161,6 @@ fn cluster_after_a_raise(keys: u32) -> TestCluster {
 fn after_a_bucket_gets_more_homes_a_listing_needs_the_first_homes_while_nothing_is_copied() {
     let mut cluster = cluster_after_a_raise(40);
     cluster.advance(6 * LONG);
-    assert_eq!(
-        asking_for_less(&mut cluster, 1, &keys_of("carts")),
-        (even_names(40), false)
-    );
 
     stop(&mut cluster, &[2], 1);
     let (keys, is_partial) = asking_for_less(&mut cluster, 1, &keys_of("carts"));

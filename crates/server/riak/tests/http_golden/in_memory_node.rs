@@ -139,14 +139,12 @@ impl InMemoryNode {
                         .props
                         .as_ref()
                         .and_then(|props| self.effective_props(&props.owner));
-                    list.whole(list.all(props.as_ref(), entries.iter()))
+                    list.whole(list.all(props.as_ref(), entries.iter()).expect("text"))
                 }
-                Err(error) => list
-                    .refusal(&error)
-                    .unwrap_or_else(|| list.whole(list.error(&error))),
+                Err(error) => cartwheel_riak::http::ListRequest::failed(&error),
             },
             Ok(Call::Index(index)) => match self.run_listing(index.listing.clone()) {
-                Ok(entries) => index.whole(&entries),
+                Ok(entries) => index.whole(&entries).expect("text"),
                 Err(error) => index.failed(&error),
             },
             Err(refusal) => cartwheel_riak::http::refused(&refusal),
