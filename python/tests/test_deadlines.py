@@ -53,7 +53,7 @@ def test_the_read_and_the_write_of_a_call_share_its_timeout():
 def test_nothing_is_sent_after_the_timeout():
     world = SlowNodes(1)
     with pytest.raises(cartwheel.TimedOut) as caught:
-        world.client().update("b", "k", lambda _: world.sleep(9), timeout=5)
+        world.client().update("b", "k", lambda _: world.sleep(9) or "late", timeout=5)
     assert (world.sent, caught.value.may_be_done) == ([(0, "GET")], False)
 
 

@@ -177,7 +177,7 @@ def test_a_slow_lookup_does_not_count_as_connecting(connect, monkeypatch):
 
 @both_clients
 def test_a_warning_about_properties_is_logged(connect, caplog):
-    headers = b"Vary: Accept-Encoding\r\nX-Cartwheel-Warning: did you mean ttl?\r\n"
+    headers = b"Vary: Accept-Encoding\r\nX-Cartwheel-Warning: stored, but ignored\r\n"
     with server(lambda _: [response(204, headers=headers)]) as node:
-        connect(node).set_props("b", {"tll": 60})
-    assert caplog.messages == ["did you mean ttl?"]
+        connect(node).set_props("b", {"backend": "memory"})
+    assert caplog.messages == ["stored, but ignored"]

@@ -37,7 +37,8 @@ type Function<S> = Box<dyn Fn(Rc<Visit>, Rc<S>) -> LocalBoxFuture<'static, Resul
 /// A *visit* is one action of a simulated client, and may make several requests. Each client in the scenario
 /// performs visits one at a time, picking each at random. If a visit returns a client error, that visit ends
 /// and the error is counted. A panic fails the run, even in a spawned task. So do invalid requests,
-/// [`Error::Siblings`] and [`Error::Value`]. [`Visit::propagate`] judges the application's own errors.
+/// [`Error::Siblings`], [`Error::SiblingsDisagree`], [`Error::InvalidUpdate`] and [`Error::Value`].
+/// [`Visit::propagate`] judges the application's own errors.
 ///
 /// ```
 /// use std::cell::RefCell;

@@ -34,8 +34,10 @@ pub struct Bucket {
     pub(crate) client: Client,
     pub(crate) bucket_type: Option<Bytes>,
     pub(crate) name: Bytes,
-    /// What an update does with the metadata that it has read. `None` drops it with a warning.
-    pub(crate) keeps_metadata: Option<bool>,
+    /// Whether the result of an update inherits from the values that it replaces.
+    pub(crate) keeps_metadata: bool,
+    /// The time to live that replaces the expiry in an update.
+    pub(crate) update_ttl: Option<Duration>,
 }
 
 /// A group of buckets that share default properties. If it has a data type, all their values have that data
@@ -66,7 +68,8 @@ impl Bucket {
             client,
             bucket_type: bucket_type.filter(|type_name| type_name.as_ref() != b"default"),
             name,
-            keeps_metadata: None,
+            keeps_metadata: true,
+            update_ttl: None,
         }
     }
 

@@ -143,6 +143,18 @@ pub enum Error {
         /// The number of siblings, not counting tombstones. Always at least 2.
         count: usize,
     },
+    /// An update cannot keep the metadata of all siblings. Nothing was written.
+    #[error(
+        "the siblings disagree on {what}, so nothing was written; use `update` and return a `Content` that \
+         sets it, or drop their metadata with `keep_metadata(false)`"
+    )]
+    SiblingsDisagree {
+        /// The field that differs, in words.
+        what: String,
+    },
+    /// The result of an update's function would destroy the value, or make it unreadable. Nothing was written.
+    #[error("{0}. Nothing was written")]
+    InvalidUpdate(String),
 }
 
 /// Whether a failed request may have changed the data.

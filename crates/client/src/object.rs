@@ -45,7 +45,7 @@ impl PartialEq for Object {
 
 impl Object {
     pub(crate) fn new(content: Vec<RpbContent>, vclock: Option<Bytes>) -> Self {
-        let siblings = content.into_iter().map(Content).collect();
+        let siblings = content.into_iter().map(Content::from_message).collect();
         Self {
             siblings,
             context: vclock.map(Context),

@@ -30,7 +30,7 @@ pub struct Props {
     pub pw: Option<Quorum>,
     /// The default number of replicas that must store a write durably.
     pub dw: Option<Quorum>,
-    /// The default R and W for a delete.
+    /// Riak's default R and W for a delete. Cartwheel stores it, but its deletes use `r` and `w`.
     pub rw: Option<Quorum>,
     /// Whether a read returns "not found" as soon as a majority of the primary replicas do not have the key.
     /// Only applies if `notfound_ok` is `false`.

@@ -1,4 +1,4 @@
-use std::time::Duration;
+use std::time::{Duration, SystemTime};
 
 use bytes::Bytes;
 use cartwheel_riak::pb::message::{RpbPutReq, RpbPutResp};
@@ -9,8 +9,9 @@ use crate::client::{decode, written_key};
 use crate::content::Content;
 use crate::error::{Error, Fate, UnmetCondition};
 use crate::object::{Context, Object};
-use crate::options::{awaited, setters};
+use crate::options::{awaited, setters, to_seconds};
 use crate::request_id::RequestId;
+use crate::simulation;
 
 /// A request to write a key; `await` it to send it. Options that are not set come from the bucket's
 /// properties.
@@ -24,6 +25,10 @@ pub struct Put {
     /// Whether `context` was called. `vclock` cannot show that, because reading a missing key returns no
     /// context.
     follows_read: bool,
+    /// The content's own expiry, in microseconds since 1970.
+    expires_at_us: Option<u64>,
+    /// Whether the content was read from a node.
+    is_copy: bool,
 }
 
 /// The result of a write that enough replicas have stored.
@@ -52,6 +57,8 @@ impl Put {
             timeout: None,
             id: None,
             follows_read: false,
+            expires_at_us: content.message.expires_at,
+            is_copy: content.message.vtag.is_some(),
         }
     }
 
@@ -76,14 +83,8 @@ impl Put {
         /// Sets the timeout for the request, including all retries.
         timeout: timeout,
         /// Sets the value's time to live, rounded up to whole seconds. Zero means no expiry, regardless of
-        /// the bucket's default. Riak ignores this option.
+        /// the bucket's default or the expiry of a content that was read. Riak ignores this option.
         ttl: seconds,
-    }
-
-    /// Fixes the expiry, in microseconds since 1970.
-    pub(crate) fn expires_at(mut self, time_us: Option<u64>) -> Self {
-        self.message.expires_at = time_us;
-        self
     }
 
     /// Sets the context of the writer's last read. The write replaces only the versions that this context
@@ -123,11 +124,28 @@ impl Put {
     /// Returns [`Error::QuorumUnmet`] or [`Error::TimedOut`] if too few replicas respond, and
     /// [`Error::Condition`] if a condition does not hold. [`Error::fate`] reports whether the value may have
     /// been written.
-    pub async fn send(self) -> Result<PutResponse, Error> {
+    pub async fn send(mut self) -> Result<PutResponse, Error> {
+        if self.message.ttl.is_none() {
+            self.keep_expiry();
+        }
         if self.message.if_not_modified() && self.follows_read {
             self.write_if_not_modified().await
         } else {
             self.write().await
+        }
+    }
+
+    /// Keeps the bucket's time to live from replacing the expiry of a content that was read.
+    fn keep_expiry(&mut self) {
+        if let Some(time_us) = self.expires_at_us {
+            self.message.expires_at = Some(time_us);
+
+            // Nodes before 0.1.4 ignore `expires_at`. Zero would mean no expiry.
+            let expires = SystemTime::UNIX_EPOCH + Duration::from_micros(time_us);
+            let left = expires.duration_since(simulation::now()).unwrap_or_default();
+            self.message.ttl = Some(to_seconds(left).max(1));
+        } else if self.is_copy && self.message.vclock.is_some() {
+            self.message.ttl = Some(0);
         }
     }
 

@@ -1,32 +1,40 @@
 //! Read-modify-write: reads the siblings of a key, and replaces them with the value that the caller computes.
 
-use std::io::{self, Write};
-use std::sync::Once;
+mod inherit;
+
 use std::time::Duration;
 
 use bytes::Bytes;
 use serde::Serialize;
 use serde::de::DeserializeOwned;
 
+use self::inherit::inherit;
 use crate::bucket::Bucket;
-use crate::content::Content;
+use crate::content::{Content, Format};
 use crate::error::Error;
 use crate::object::Object;
 use crate::put::{Put, PutResponse};
-use crate::simulation;
 
 /// How often [`Bucket::update_if_unchanged`] reads and writes before it gives up.
 const ATTEMPTS_MAX: u32 = 32;
 
 impl Bucket {
-    /// Sets whether updates through this handle keep a key's index entries, metadata, links and expiry.
-    ///
-    /// If they do, the new value gets the latest expiry of the siblings, and their entries under each name
-    /// that it does not set itself. By default, they are dropped, with one warning on standard error.
+    /// Sets whether [updates](Self::update) through this handle keep what their function does not set, as they
+    /// do by default. With `false`, an update writes its result as a put would.
     #[must_use]
     pub fn keep_metadata(self, keep: bool) -> Self {
         Self {
-            keeps_metadata: Some(keep),
+            keeps_metadata: keep,
+            ..self
+        }
+    }
+
+    /// Makes each [update](Self::update) through this handle give its result a new time to live, instead of
+    /// the expiry that it has read. Zero means no expiry.
+    #[must_use]
+    pub fn update_ttl(self, ttl: Duration) -> Self {
+        Self {
+            update_ttl: Some(ttl),
             ..self
         }
     }
@@ -39,11 +47,19 @@ impl Bucket {
     /// *all* the values that it receives. For example, a shopping cart is the union of its siblings and the
     /// new item.
     ///
+    /// The result inherits what it does not set itself: the siblings' index entries and metadata under other
+    /// names, their links, and their latest expiry, even if that has passed meanwhile. A string or bytes also
+    /// inherit the content type, charset and encoding. See [`keep_metadata`](Self::keep_metadata) and
+    /// [`update_ttl`](Self::update_ttl).
+    ///
     /// # Errors
     ///
     /// Fails if the read or the write does. [`Error::fate`] reports whether the value may have been written.
     /// If that is unknown, the client does not restart the update, because `change` could then be applied to
     /// its own result.
+    ///
+    /// Fails before the write with [`Error::SiblingsDisagree`] if the result cannot inherit from all siblings,
+    /// and with [`Error::InvalidUpdate`] if it is not in their charset or encoding.
     pub async fn update<F, C>(&self, key: impl Into<Bytes>, mut change: F) -> Result<PutResponse, Error>
     where
         F: FnMut(&[Content]) -> C,
@@ -55,8 +71,7 @@ impl Bucket {
         let content = change(&values(&object)).into();
 
         bucket
-            .put_replacing(key, content, &object)
-            .await?
+            .put_replacing(key, content, &object)?
             .context(object.context)
             .return_body(true)
             .await
@@ -87,8 +102,7 @@ impl Bucket {
             let content = change(&values(&object)).into();
 
             let put = bucket
-                .put_replacing(key.clone(), content, &object)
-                .await?
+                .put_replacing(key.clone(), content, &object)?
                 .return_body(true);
             let put = if object.is_found() {
                 put.if_not_modified()
@@ -111,7 +125,8 @@ impl Bucket {
     /// # Errors
     ///
     /// Fails like [`update`](Self::update), and with [`Error::Value`] if an existing value does not match
-    /// `T`, or the new one cannot be serialized.
+    /// `T`, or the new one cannot be serialized. A result that serializes as `null`, such as `()` or `None`,
+    /// is an [`Error::InvalidUpdate`]. To store `null`, return `Content::json(&())` from `update`.
     pub async fn update_json<T, F>(&self, key: impl Into<Bytes>, change: F) -> Result<T, Error>
     where
         T: Serialize + DeserializeOwned,
@@ -122,112 +137,39 @@ impl Bucket {
         let object = bucket.get(key.clone()).for_update().await?;
         let value = change(object.parse_json()?);
 
+        let content = Content::json(&value)?.with_format(Format::Text);
+        if content.value() == "null" {
+            return Err(Error::InvalidUpdate(
+                "the function returned nothing; return the new value, or store null by returning \
+                 `Content::json(&())` from `update`"
+                    .to_owned(),
+            ));
+        }
+
         bucket
-            .put_replacing(key, Content::json(&value)?, &object)
-            .await?
+            .put_replacing(key, content, &object)?
             .context(object.context)
             .await?;
         Ok(value)
     }
 
     /// Creates the put of an update that has read `old`.
-    async fn put_replacing(&self, key: Bytes, content: Content, old: &Object) -> Result<Put, Error> {
-        let kept = with_metadata_of(old, &content);
-        if self.keeps_metadata.is_none() && self.drops_metadata(&content, &kept).await {
-            self.warn_of_dropped_metadata();
+    fn put_replacing(&self, key: Bytes, mut content: Content, old: &Object) -> Result<Put, Error> {
+        let mut ttl = self.update_ttl;
+        if self.keeps_metadata && old.is_found() {
+            content = inherit(content, old)?;
+            // The bucket's time to live must not end a value that had no expiry.
+            if content.expires().is_none() {
+                ttl = ttl.or(Some(Duration::ZERO));
+            }
         }
 
-        let content = if self.keeps_metadata == Some(true) {
-            kept
-        } else {
-            content
-        };
-        self.put_keeping_expiry(key, content).await
-    }
-
-    /// Returns whether writing `new` instead of `kept` loses all index entries, all user metadata, all links,
-    /// or the expiry.
-    async fn drops_metadata(&self, Content(new): &Content, Content(kept): &Content) -> bool {
-        let drops_indexes = new.indexes.is_empty() && !kept.indexes.is_empty();
-        let drops_user_metadata = new.usermeta.is_empty() && !kept.usermeta.is_empty();
-        let drops_links = new.links.is_empty() && !kept.links.is_empty();
-        if drops_indexes || drops_user_metadata || drops_links {
-            return true;
-        }
-        if new.expires_at == kept.expires_at {
-            return false;
-        }
-
-        // In a bucket with a time to live, each write gets a new expiry anyway.
-        matches!(self.has_ttl().await, Ok(false))
-    }
-
-    fn warn_of_dropped_metadata(&self) {
-        static WARNING: Once = Once::new();
-        WARNING.call_once(|| {
-            let bucket = String::from_utf8_lossy(&self.name);
-            _ = writeln!(
-                io::stderr(),
-                "warning: an update in the bucket {bucket:?} drops index entries, metadata, links or an \
-                 expiry; choose with `Bucket::keep_metadata`"
-            );
-        });
-    }
-
-    async fn has_ttl(&self) -> Result<bool, Error> {
-        Ok(self.props().await?.ttl.is_some_and(|ttl| ttl > 0))
-    }
-
-    /// Creates a put that preserves the expiry of previously read content, unless the bucket has a time to
-    /// live, which each write renews.
-    async fn put_keeping_expiry(&self, key: Bytes, content: Content) -> Result<Put, Error> {
-        let expires = content.expires();
-        let expires_at_us = content.0.expires_at;
         let put = self.put(key, content);
-        let Some(expires) = expires else { return Ok(put) };
-        if self.has_ttl().await? {
-            return Ok(put);
-        }
-
-        // Nodes before 0.1.4 ignore `expires_at`, and use the nearest time to live. Zero would mean no
-        // expiry.
-        let seconds = expires
-            .duration_since(simulation::now())
-            .map_or(0, |left| (left + Duration::from_millis(500)).as_secs());
-        Ok(put
-            .expires_at(expires_at_us)
-            .ttl(Duration::from_secs(seconds.max(1))))
+        Ok(match ttl {
+            Some(ttl) => put.ttl(ttl),
+            None => put,
+        })
     }
-}
-
-/// Returns `own` with the index entries, user metadata, links and expiry of the values in `old`, except where
-/// it sets its own.
-fn with_metadata_of(old: &Object, Content(own): &Content) -> Content {
-    let mut kept = own.clone();
-    for Content(sibling) in old.values() {
-        for pair in &sibling.indexes {
-            let is_overridden = own.indexes.iter().any(|other| other.key == pair.key);
-            if !is_overridden && !kept.indexes.contains(pair) {
-                kept.indexes.push(pair.clone());
-            }
-        }
-        for pair in &sibling.usermeta {
-            if kept.usermeta.iter().all(|other| other.key != pair.key) {
-                kept.usermeta.push(pair.clone());
-            }
-        }
-        for link in &sibling.links {
-            if own.links.is_empty() && !kept.links.contains(link) {
-                kept.links.push(link.clone());
-            }
-        }
-    }
-
-    // The new value stands for all siblings, so it must last as long as any of them. If one of them never
-    // expires, `collect` yields `None`, and the new value inherits no expiry.
-    let expiries: Option<Vec<u64>> = old.values().map(|sibling| sibling.0.expires_at).collect();
-    kept.expires_at = own.expires_at.or(expiries.into_iter().flatten().max());
-    Content(kept)
 }
 
 fn values(object: &Object) -> Vec<Content> {

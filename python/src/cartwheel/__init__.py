@@ -26,7 +26,7 @@ from ._escapes import real_nodes
 from ._fuzz import Failure, Summary, fuzz
 from ._lab import Interrupted, Report, run, sweep
 from ._listings import Names
-from ._objects import Content, Object
+from ._objects import Content, Link, Object
 from ._options import ReadOptions, UpdateOptions, WriteOptions
 
 __all__ = [
@@ -46,6 +46,7 @@ __all__ = [
     "Failure",
     "Hll",
     "Interrupted",
+    "Link",
     "Map",
     "Names",
     "NoSuchType",

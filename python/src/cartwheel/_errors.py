@@ -59,4 +59,4 @@ class ConditionFailed(Refused):
 
 
 class Siblings(Error):
-    """The key has several values, but the caller expected at most one."""
+    """The key has several values, but the caller expected at most one, or an update cannot keep the metadata of all."""

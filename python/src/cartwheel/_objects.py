@@ -6,16 +6,22 @@ import json
 import re
 import zlib
 from collections.abc import Mapping, Sequence
-from dataclasses import dataclass, field, replace
-from datetime import datetime
+from dataclasses import dataclass, field
+from datetime import UTC, datetime, timedelta
 from email.utils import parsedate_to_datetime
-from typing import Any
+from typing import Any, NamedTuple, TypeVar
+from urllib.parse import quote, unquote
 
 from ._errors import Siblings
 from ._messages import Response, merged
 from ._responses import expect
 
+V = TypeVar("V")
+
 Term = int | str | bytes
+
+BINARY = "application/octet-stream"
+EPOCH = datetime.fromtimestamp(0, UTC)
 
 # Python's `http.client` reads at most 100 headers of 64 KiB each, and a node adds some of its own.
 HEADERS_MAX = 81
@@ -26,9 +32,26 @@ _META = "x-riak-meta-"
 _INDEX = "x-riak-index-"
 _NAME = re.compile(r"[A-Za-z0-9!#$%&'*+.^_`|~-]+")
 _CONTROL = re.compile(r"[\x00-\x08\x0a-\x1f\x7f]")
-# Of a sibling's headers, only `Content-*` and `X-*` matter.
-_PART_HEADER = re.compile(r"\r\n([CcXx][^:]*):[ \t]*+((?:[^\r]*[^\r \t])?)")
-_CHARSET = re.compile(r';\s*charset="?([\w.:-]+)', re.IGNORECASE)
+# Of a sibling's headers, only `Content-*`, `Link` and `X-*` matter.
+_PART_HEADER = re.compile(r"\r\n([CcLlXx][^:]*):[ \t]*+((?:[^\r]*[^\r \t])?)")
+_LINK = re.compile(r'</buckets/([^/>]*)/keys/([^/>]*)>; riaktag="([^"]*)"')
+CHARSET = re.compile(r';\s*charset="?([\w.:-]+)"?', re.IGNORECASE)
+
+
+class UnsetType(str):
+    """A content type that the caller has not given, so that an update inherits it."""
+
+
+class UnsetFields(dict[str, V]):
+    """Metadata or indexes that the caller has not given. An update inherits them, whereas `{}` removes them."""
+
+
+class Link(NamedTuple):
+    """A reference from a value to another key. Nodes store and return links, but never follow them."""
+
+    bucket: str
+    key: str
+    tag: str
 
 
 @dataclass(frozen=True)
@@ -36,15 +59,19 @@ class Content:
     """One value with its metadata. Index names end with `_bin` for text, or `_int` for numbers."""
 
     value: bytes
-    content_type: str = "application/octet-stream"
-    meta: Mapping[str, str] = field(default_factory=dict)
-    indexes: Mapping[str, Term | Sequence[Term]] = field(default_factory=dict)
+    content_type: str = UnsetType(BINARY)
+    meta: Mapping[str, str] = field(default_factory=UnsetFields)
+    indexes: Mapping[str, Term | Sequence[Term]] = field(default_factory=UnsetFields)
     expires: datetime | None = field(default=None, compare=False)
-    """When a value that was read expires. `update` preserves this, but `put` needs a `ttl` instead."""
+    """When the value expires. A write keeps this time, unless it has a `ttl`."""
     content_encoding: str | None = None
     """How the writer compressed `value`, such as `gzip`."""
     omitted: int = field(default=0, compare=False)
     """The number of metadata fields and index entries missing from a read, because a node sends at most 1,000 names."""
+    altered: int = field(default=0, compare=False)
+    """The number of fields that a read does not show as they were written, because HTTP cannot carry them."""
+    links: Sequence[Link] = ()
+    _is_read: bool = field(default=False, compare=False, repr=False)
 
     @classmethod
     def of(cls, value: Any) -> "Content":
@@ -63,12 +90,17 @@ class Content:
         meta: Mapping[str, str] | None = None,
         indexes: Mapping[str, Term | Sequence[Term]] | None = None,
     ) -> "Content":
-        return cls(_to_json(value).encode(), "application/json", meta or {}, indexes or {})
+        return cls(
+            _to_json(value).encode(),
+            "application/json",
+            UnsetFields() if meta is None else meta,
+            UnsetFields() if indexes is None else indexes,
+        )
 
     @property
     def text(self) -> str:
         """The value as text, honoring its charset and the `gzip` and `deflate` encodings. The default is UTF-8."""
-        charset = _CHARSET.search(self.content_type)
+        charset = CHARSET.search(self.content_type)
         return _decompressed(self).decode(charset[1] if charset else "utf-8")
 
 
@@ -121,30 +153,11 @@ class Object:
 
 def encoded(text: str, content_type: str) -> bytes:
     """Encodes `text` in the charset that `content_type` names, which readers will use. The default is UTF-8."""
-    charset = _CHARSET.search(content_type)
+    charset = CHARSET.search(content_type)
     try:
         return text.encode(charset[1] if charset else "utf-8")
     except LookupError:
         return text.encode()
-
-
-def with_metadata_of(found: Object, content: Content) -> Content:
-    """Adds the siblings' expiry, and their metadata and index entries under each name that `content` does not set."""
-    meta: dict[str, str] = {}
-    indexes: dict[str, list[Term]] = {}
-    for sibling in found.contents:
-        meta = {**sibling.meta, **meta}
-        for name, terms in sibling.indexes.items():
-            indexes.setdefault(name, []).extend([terms] if isinstance(terms, Term) else terms)
-    # The new value stands for all siblings, so it must last as long as any of them.
-    expiries = [sibling.expires for sibling in found.contents if sibling.expires]
-    expires = max(expiries, default=None) if len(expiries) == len(found.contents) else None
-    return replace(
-        content,
-        meta={**meta, **{name.lower(): value for name, value in content.meta.items()}},
-        indexes={**indexes, **{name.lower(): terms for name, terms in content.indexes.items()}},
-        expires=content.expires or expires,
-    )
 
 
 _to_json = json.JSONEncoder(separators=(",", ":"), allow_nan=False).encode
@@ -162,7 +175,7 @@ def _from_json(content: Content) -> Any:
     try:
         return json.loads(value)
     except UnicodeDecodeError:
-        if charset := _CHARSET.search(content.content_type):
+        if charset := CHARSET.search(content.content_type):
             return json.loads(value.decode(charset[1]))
         raise
 
@@ -181,7 +194,10 @@ def headers_of(content: Content, context: str | None = None) -> dict[str, str]:
         if texts:
             # An empty term goes first, because HTTP strips trailing spaces from a header.
             headers[_INDEX + _header_name(name)] = ", ".join(sorted(dict.fromkeys(texts), key=bool))
-    if len(headers) > HEADERS_MAX or max(map(len, headers.values())) > HEADER_BYTES_MAX:
+    count = len(headers)
+    if content.links:
+        headers["Link"] = ", ".join(map(_link_text, content.links))
+    if count > HEADERS_MAX or max(map(len, headers.values())) > HEADER_BYTES_MAX:
         limits = f"{HEADERS_MAX - 1} metadata and index names, each with {HEADER_BYTES_MAX} bytes"
         raise ValueError(f"other HTTP clients could not read this value back; the limit is {limits}")
     if content.content_encoding:
@@ -189,6 +205,11 @@ def headers_of(content: Content, context: str | None = None) -> dict[str, str]:
     if context:
         headers["X-Riak-Vclock"] = header_value(context)
     return headers
+
+
+def _link_text(link: Link) -> str:
+    bucket, key, tag = (quote(part, safe="", errors="surrogateescape") for part in link)
+    return f'</buckets/{bucket}/keys/{key}>; riaktag="{tag}"'
 
 
 def header_value(value: str | bytes) -> str:
@@ -237,21 +258,37 @@ def _parts_of(response: Response) -> list[tuple[dict[str, str], bytes]]:
 
 
 def _content_of(headers: dict[str, str], value: bytes) -> Content:
-    meta: dict[str, str] = {}
-    indexes: dict[str, Sequence[Term]] = {}
+    meta: dict[str, str] = UnsetFields()
+    indexes: dict[str, Sequence[Term]] = UnsetFields()
     for name, raw in headers.items():
         if name.startswith((_META, _INDEX)):
             if name.startswith(_META):
                 meta[name.removeprefix(_META)] = _text(raw)
             else:
                 indexes[name.removeprefix(_INDEX)] = [_term(name, term) for term in _text(raw).split(", ")]
-    expires = parsedate_to_datetime(headers["x-cartwheel-expires"]) if "x-cartwheel-expires" in headers else None
-    content_type = _text(headers.get("content-type", Content.content_type))
     encoding = headers.get("content-encoding", "identity")
-    omitted = int(headers.get("x-cartwheel-omitted", 0))
+    links = _LINK.findall(headers.get("link", ""))
     return Content(
-        value, content_type, meta, indexes, expires, None if encoding == "identity" else _text(encoding), omitted
+        value,
+        _text(headers.get("content-type", BINARY)),
+        meta,
+        indexes,
+        _expiry_of(headers),
+        None if encoding == "identity" else _text(encoding),
+        omitted=int(headers.get("x-cartwheel-omitted", 0)),
+        altered=int(headers.get("x-cartwheel-altered", 0)),
+        links=tuple(Link(*(unquote(part, errors="surrogateescape") for part in link)) for link in links),
+        _is_read=True,
     )
+
+
+def _expiry_of(headers: dict[str, str]) -> datetime | None:
+    if exact := headers.get("x-cartwheel-expires-at"):
+        return EPOCH + timedelta(microseconds=int(exact))
+    if date := headers.get("x-cartwheel-expires"):
+        # Nodes before 0.2.0 send only whole seconds. The end of that second is never too early.
+        return parsedate_to_datetime(date) + timedelta(microseconds=999_999)
+    return None
 
 
 def _text(header: str) -> str:

@@ -1,19 +1,18 @@
 """Sans-IO implementations of the calls for objects, listings and properties. Each is a method of both clients."""
 
-import logging
 import math
-import sys
-import warnings
 from collections.abc import Awaitable, Callable, Mapping, Sequence
 from dataclasses import replace
+from datetime import UTC, timedelta
 from typing import Any, Protocol, TypeVar, Unpack, cast, overload
 
 from ._calls import Call, Caller
 from ._errors import ConditionFailed, Denied, Error, QuorumUnmet
+from ._inherit import format_of, inherit
 from ._listings import Names, names_of
 from ._messages import PING, Request
 from ._nodes import remember
-from ._objects import Content, Object, Term, encoded, header_value, headers_of, object_of, with_metadata_of
+from ._objects import EPOCH, Content, Object, Term, encoded, header_value, headers_of, object_of
 from ._options import ReadOptions, Seconds, UpdateOptions, WriteOptions, showing_options
 from ._requests import (
     ESCAPED_NAMES,
@@ -31,7 +30,7 @@ from ._requests import (
 )
 from ._responses import created_key, deleted, json_with, pong, written
 
-EXPIRES_MIN = 10**9
+EXPIRES_MIN_US = 10**15
 """A node takes a time before this one, in 2001, for a mistake in the unit."""
 
 T = TypeVar("T")
@@ -105,9 +104,12 @@ async def put(
     """Stores bytes, a string, a `Content`, or anything else as JSON. Returns the key, which is generated if `None`.
 
     The write replaces the values of the read that returned `context`. All other values are kept as siblings. With
-    `ttl`, the value expires after that many whole seconds, or that `timedelta`; 0 means no expiry.
+    `ttl`, the value expires after that many whole seconds, or that `timedelta`; 0 means no expiry. Without it, a
+    `Content` that was read keeps its expiry.
     """
     call, content = self._caller.begin(options.get("timeout")), Content.of(value)
+    if (content.omitted or content.altered) and (meta is None or indexes is None):
+        raise ValueError("this Content had metadata that HTTP cannot carry; pass `meta` and `indexes` to replace it")
     if content_type or meta is not None or indexes is not None:
         content = replace(
             content,
@@ -122,7 +124,8 @@ async def put(
     if if_none_match or (if_not_modified and not context):
         headers["If-None-Match"] = "*"
     path = f"{bucket_path(bucket_type, bucket)}/keys" if key is None else key_path(bucket_type, bucket, key)
-    request = Request("POST" if key is None else "PUT", path + query_of(options, WRITE_OPTIONS), headers, content.value)
+    query = _write_query(call, options, content, is_rewrite=content._is_read and bool(context))
+    request = Request("POST" if key is None else "PUT", path + query, headers, content.value)
     kind = name_object_write(call, request, request_id)
     if key is None:
         return await call.send(request, kind, created_key)
@@ -194,7 +197,7 @@ async def update(
     merge: Callable[[list[bytes]], T],
     *,
     bucket_type: Name | None = None,
-    keep_metadata: bool | None = None,
+    keep_metadata: bool = True,
     **options: Unpack[UpdateOptions],
 ) -> T:
     """Passes all values of a key to `merge`, replaces them with its result, and returns that result.
@@ -202,14 +205,15 @@ async def update(
     Concurrent updates become siblings, so `merge` must use all the values that it gets. If a write may have been
     applied, the update is not restarted, because `merge` could then be applied to its own result.
 
-    With `keep_metadata=True`, the new value keeps the siblings' index entries, metadata and latest expiry, except where
-    `merge` returns its own in a `Content`. With `False` they are dropped, and by default dropped with a warning. A
-    `ttl` overrides the expiry.
+    The result inherits what it does not set as a `Content`: the siblings' index entries and metadata under other names,
+    their links, content type and encoding, and their latest expiry. A `ttl` replaces the expiry, and with
+    `keep_metadata=False` nothing is inherited.
+
+    Nothing is written if `merge` returns `None` (`TypeError`; `Content.json(None)` stores null), if the siblings
+    disagree on what the result would inherit (`Siblings`), or if it cannot be written back (`ValueError`).
     """
     path = key_path(bucket_type, bucket, key)
-    return cast(
-        T, await _update(self._caller, path, lambda found: merge(found.values), Content.of, keep_metadata, options)
-    )
+    return cast(T, await _update(self._caller, path, merge, options, is_json=False, keep_metadata=keep_metadata))
 
 
 @showing_options
@@ -221,15 +225,12 @@ async def update_json(
     merge: Callable[[list[Any]], T],
     *,
     bucket_type: Name | None = None,
-    keep_metadata: bool | None = None,
+    keep_metadata: bool = True,
     **options: Unpack[UpdateOptions],
 ) -> T:
     """Like `update`, but for JSON values."""
     path = key_path(bucket_type, bucket, key)
-    return cast(
-        T,
-        await _update(self._caller, path, lambda found: merge(found.json_values), Content.json, keep_metadata, options),
-    )
+    return cast(T, await _update(self._caller, path, merge, options, is_json=True, keep_metadata=keep_metadata))
 
 
 async def keys(
@@ -243,7 +244,8 @@ async def keys(
 ) -> Names:
     """Lists all keys of a bucket, up to 64 MiB of them. `query(bucket, "$bucket", "_")` reads them in pages.
 
-    With `pr="quorum"`, a listing raises `QuorumUnmet` instead of being partial.
+    Raises `QuorumUnmet` if most replicas of some keys are unavailable. With `pr=1`, it returns what it can find
+    instead, and the result `is_partial`.
     """
     path = f"{bucket_path(bucket_type, bucket)}/keys"
     return names_of(await listing(self, path, "keys", {"keys": True, "pr": pr, "timeout": timeout}), "keys")
@@ -252,6 +254,7 @@ async def keys(
 async def buckets(
     self: AnyClient, /, *, bucket_type: Name | None = None, pr: int | str | None = None, timeout: Seconds | None = None
 ) -> Names:
+    """Lists the buckets that have keys. It fails, or is partial with `pr=1`, as `keys` does."""
     found = await listing(self, buckets_path(bucket_type), "buckets", {"buckets": True, "pr": pr, "timeout": timeout})
     return names_of(found, "buckets")
 
@@ -279,10 +282,7 @@ async def set_props(
 
 async def listing(client: AnyClient, path: str, field: str, options: Options) -> dict[str, Any]:
     request = Request("GET", path + query_of(options, more=ESCAPED_NAMES), {})
-    found = await client._caller.begin(options["timeout"]).send(request, "read", json_with(field, list))
-    if found.get("partial") and not client._caller.simulated():
-        logging.getLogger("cartwheel").warning("%s is partial: too many replicas of some keys are unavailable", path)
-    return found
+    return await client._caller.begin(options["timeout"]).send(request, "read", json_with(field, list))
 
 
 def _read(call: Call, path: str, options: Options) -> Awaitable[Object]:
@@ -312,64 +312,42 @@ async def _is_still_deleted(call: Call, path: str, context: str) -> bool:
 async def _update(
     caller: Caller,
     path: str,
-    merge: Callable[[Object], Any],
-    encode: Callable[[Any], Content],
-    keep_metadata: bool | None,
+    merge: Callable[[list[Any]], Any],
     options: Options,
+    *,
+    is_json: bool,
+    keep_metadata: bool,
 ) -> Any:
     call = caller.begin(options.get("timeout"))
     for_read, for_write = split_options(options)
     found = await _read(call, path, {"fill": "with_siblings", **for_read})
-    value = merge(found)
+    value = merge(found.json_values if is_json else found.values)
     if hasattr(type(value), "__await__"):
         value = await value
     if value is None:
-        _warn("the merge function returned None, which replaces the value; if you mean that, return Content.json(None)")
-    content = value if isinstance(value, Content) else encode(value)
-    if keep_metadata is not False and any(old.meta or old.indexes or old.expires for old in found.contents):
-        kept = with_metadata_of(found, content)
-        if kept.expires != content.expires and ("ttl" in for_write or await _has_bucket_ttl(call, path)):
-            kept = replace(kept, expires=None)
-        if not keep_metadata:
-            _warn_of_losses(content, kept)
-        elif any(old.omitted for old in found.contents):
-            raise ValueError("keep_metadata: the key has more metadata than a node sends over HTTP")
-        else:
-            content = kept
-    if content.expires and "ttl" not in for_write:
-        for_write = {**for_write, **_expiry_options(call, content.expires.timestamp())}
-    request = Request("PUT", path + query_of(for_write), headers_of(content, found.context), content.value)
+        raise TypeError(
+            "the function returned None, so nothing was written; return the new value, or Content.json(None) for null"
+        )
+
+    content = Content.json(value) if is_json and not isinstance(value, Content) else Content.of(value)
+    inherits = keep_metadata is not False and found.is_found
+    if inherits:
+        content = inherit(content, format_of(value, is_decoded=is_json), found.contents)
+    query = _write_query(call, for_write, content, is_rewrite=inherits or (content._is_read and bool(found.context)))
+    request = Request("PUT", path + query, headers_of(content, found.context), content.value)
     await call.send(request, name_object_write(call, request, None), written)
     return value
 
 
-def _expiry_options(call: Call, expires: float) -> Options:
-    return {
-        # Reads show whole seconds. The end of that second is never too early, and reads back as the same date.
-        "expires_at": max(int(expires), EXPIRES_MIN) * 1_000_000 + 999_999,
-        # Nodes before 0.1.4 ignore `expires_at`.
-        "ttl": max(math.ceil(expires - call.world.wall_time()), 1),
-    }
+def _write_query(call: Call, options: Options, content: Content, *, is_rewrite: bool) -> str:
+    """Builds the query of a put. If it rewrites a value without an expiry, the bucket's `ttl` must not give it one."""
+    if options.get("ttl") is not None:
+        return query_of(options, WRITE_OPTIONS)
+    if content.expires is None:
+        return query_of(options, WRITE_OPTIONS, more="ttl=0" if is_rewrite else "")
 
-
-async def _has_bucket_ttl(call: Call, path_of_key: str) -> bool:
-    """Returns whether each write to the key's bucket gets a new expiry anyway."""
-    request = Request("GET", f"{path_of_key.rpartition('/keys/')[0]}/props", {})
-    try:
-        return bool((await call.send(request, "read", json_with("props", dict)))["props"].get("ttl"))
-    except Denied:
-        return False
-
-
-def _warn_of_losses(content: Content, kept: Content) -> None:
-    fields = {"indexes": "index entries", "meta": "metadata", "expires": "expiry"}
-    if lost := [words for name, words in fields.items() if getattr(kept, name) and not getattr(content, name)]:
-        _warn(f"this update drops the key's {' and '.join(lost)}; pass keep_metadata=True, or False if you mean that")
-
-
-def _warn(message: str) -> None:
-    """Attributes the warning to the first caller outside this package."""
-    frame, level = sys._getframe(), 1
-    while frame.f_back and frame.f_globals.get("__package__") == __package__:
-        frame, level = frame.f_back, level + 1
-    warnings.warn(message, stacklevel=level)
+    expires = content.expires.astimezone(UTC)
+    time_us = max((expires - EPOCH) // timedelta(microseconds=1), EXPIRES_MIN_US)
+    # Nodes before 0.1.4 ignore `expires_at`.
+    ttl = max(math.ceil(expires.timestamp() - call.world.wall_time()), 1)
+    return query_of(options, WRITE_OPTIONS, more=f"expires_at={time_us}&ttl={ttl}")

@@ -11,7 +11,10 @@ const ELAPSED: &str = "deadline has elapsed";
 pub fn mistake_in(error: &Error, allows_invalid_requests: bool) -> Option<&'static str> {
     match error {
         // The application misinterpreted what the store returned.
-        Error::Siblings { .. } | Error::Value(_) => Some("a value"),
+        Error::Siblings { .. }
+        | Error::SiblingsDisagree { .. }
+        | Error::InvalidUpdate(_)
+        | Error::Value(_) => Some("a value"),
         // The client detects these itself, so the gateway never sees them.
         Error::Setup(_) | Error::WrongType(_) if !allows_invalid_requests => Some("a client call"),
         _ => None,

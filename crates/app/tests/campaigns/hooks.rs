@@ -127,7 +127,7 @@ fn the_default_scenarios_give_correct_code_errors_and_stale_reads_and_pass() {
 #[test]
 fn a_busy_key_that_keeps_its_metadata_expires_on_time() {
     let app = App::new(|| ()).visit("go", async |v, ()| {
-        let bucket = v.client().bucket("b").keep_metadata(true);
+        let bucket = v.client().bucket("b");
         let key = v.id().to_string();
         bucket.put(key.clone(), "x").ttl(Duration::from_secs(1)).await?;
         for _ in 0..3 {

@@ -109,7 +109,7 @@ fn kind_of(error: &Error) -> &'static str {
         Error::NoSuchType(_) => "NoSuchType",
         Error::NotPresent(_) => "NotPresent",
         Error::Condition(_) => "ConditionFailed",
-        Error::Siblings { .. } => "Siblings",
+        Error::Siblings { .. } | Error::SiblingsDisagree { .. } => "Siblings",
         Error::Value(_) => "NotJson",
         _ => "another error",
     }

@@ -1,7 +1,7 @@
-use std::time::Duration;
+use std::time::{Duration, SystemTime};
 
 use cartwheel_client::testing::TestCluster;
-use cartwheel_client::{Content, Props, Quorum};
+use cartwheel_client::{Bucket, Content, Props, Quorum};
 
 const POLL_INTERVAL: Duration = Duration::from_millis(50);
 
@@ -64,10 +64,10 @@ async fn a_counter_expires_with_its_bucket_types_ttl_and_restarts_from_zero() {
 }
 
 #[tokio::test]
-async fn updates_that_keep_metadata_keep_the_exact_expiry() {
+async fn updates_keep_the_exact_expiry() {
     // One node is no home of the key, and forwards its puts.
     let cluster = TestCluster::start(4).await.expect("a cluster");
-    let windows = cluster.client().bucket("windows").keep_metadata(true);
+    let windows = cluster.client().bucket("windows");
     let expiries = async || {
         let object = windows.get("k").await.expect("read");
         object.values().map(Content::expires).collect::<Vec<_>>()
@@ -86,9 +86,9 @@ async fn updates_that_keep_metadata_keep_the_exact_expiry() {
 }
 
 #[tokio::test]
-async fn the_ttl_of_a_bucket_renews_an_update_that_keeps_metadata() {
+async fn an_update_renews_a_value_only_on_request() {
     let cluster = TestCluster::start(1).await.expect("a cluster");
-    let sessions = cluster.client().bucket("sessions").keep_metadata(true);
+    let sessions = cluster.client().bucket("sessions");
     let props = Props {
         ttl: Some(3_600),
         ..Props::default()
@@ -96,9 +96,14 @@ async fn the_ttl_of_a_bucket_renews_an_update_that_keeps_metadata() {
     sessions.set_props(&props).await.expect("set");
     let first = sessions.put("k", "first").ttl(Duration::from_secs(60));
     first.await.expect("written");
-    sessions.update("k", |_| "next").await.expect("updated");
+    let expires_after_update = async |bucket: Bucket| {
+        let written = bucket.update("k", |_| "next").await.expect("updated");
+        written.object.expect("the object").siblings[0]
+            .expires()
+            .expect("an expiry")
+    };
 
-    let object = sessions.get("k").await.expect("read");
-    let expires = object.values().next().and_then(Content::expires);
-    assert!(expires > Some(std::time::SystemTime::now() + Duration::from_secs(600)));
+    let soon = SystemTime::now() + Duration::from_secs(600);
+    assert!(expires_after_update(sessions.clone()).await < soon);
+    assert!(expires_after_update(sessions.update_ttl(Duration::from_hours(1))).await > soon);
 }

@@ -6,4 +6,5 @@ mod failover;
 mod listings;
 mod objects;
 mod tls;
+mod updates;
 mod wipe;

@@ -233,7 +233,7 @@ async fn conditional_updates_start_again_after_a_concurrent_change() {
 }
 
 #[tokio::test]
-async fn an_update_keeps_metadata_only_on_request() {
+async fn an_update_drops_metadata_only_on_request() {
     let cluster = TestCluster::start(1).await.expect("a cluster");
     let sessions = cluster.client().bucket("sessions");
     for user in ["ann", "bob"] {

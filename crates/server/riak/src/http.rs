@@ -5,6 +5,7 @@
 //! results in a [`Refusal`]: a client that asks for something unsupported always gets an error.
 
 mod accept;
+mod altered;
 mod call;
 mod condition;
 mod datatype;

@@ -140,7 +140,7 @@ async fn change_index_term(turn: &Turn<'_>, client: &Client) -> Result<(), Error
 
 /// A value that replaces siblings must expire exactly with the last of them. A later put has its own expiry.
 async fn merge_expiries(turn: &Turn<'_>, client: &Client) -> Result<(), Error> {
-    let bucket = client.bucket("siblings").keep_metadata(true);
+    let bucket = client.bucket("siblings");
     let days = [turn.visit.random(3), turn.visit.random(3)];
     for days in days {
         bucket

@@ -10,6 +10,7 @@ use http::StatusCode;
 use http::header::{CONTENT_ENCODING, CONTENT_SECURITY_POLICY, ETAG, HeaderName, LAST_MODIFIED, LINK};
 use httpdate::HttpDate;
 
+use super::altered;
 use super::fields::{self, INDEX_PREFIX, META_PREFIX};
 use super::link::{self, PathForm};
 use super::response::{self, Response, set, with};
@@ -34,7 +35,7 @@ const INERT_TYPES: [&str; 4] = [
 pub(super) struct RenderedVersion {
     pub vtag: String,
     pub modified: SystemTime,
-    expires: Option<SystemTime>,
+    expires: Option<WallTime>,
     pub deleted: bool,
     pub content: Content,
 }
@@ -52,7 +53,7 @@ impl RenderedVersion {
         Ok(Self {
             vtag: vtag::of_version(version.dot),
             modified: modified(version.written_at),
-            expires: version.expiry.time().map(modified),
+            expires: version.expiry.time(),
             deleted: version.value == Value::Tombstone,
             content,
         })
@@ -106,9 +107,17 @@ impl RenderedVersion {
         if omitted > 0 {
             headers.push(("x-cartwheel-omitted".to_owned(), omitted.to_string().into_bytes()));
         }
+        let altered = altered::count(&self.content);
+        if altered > 0 {
+            headers.push(("x-cartwheel-altered".to_owned(), altered.to_string().into_bytes()));
+        }
         if let Some(expires) = self.expires {
-            let date = httpdate::fmt_http_date(expires);
+            let date = httpdate::fmt_http_date(modified(expires));
             headers.push(("x-cartwheel-expires".to_owned(), date.into_bytes()));
+            headers.push((
+                "x-cartwheel-expires-at".to_owned(),
+                expires.0.to_string().into_bytes(),
+            ));
         }
         headers
     }
