@@ -6,7 +6,7 @@ use std::time::Duration;
 
 use rustix::process::Signal;
 
-use crate::cluster::{Cluster, cartwheel, free_address, wait_until_ok};
+use crate::cluster::{Cluster, free_address, wait_until_ok};
 use crate::http::{connect, get, put, send};
 
 fn single_node() -> (Cluster, SocketAddr) {
@@ -84,37 +84,48 @@ fn refusals_are_counted_by_reason() {
 }
 
 #[test]
-fn a_misspelled_property_is_reported_to_its_sender() {
-    const WARNING: &str = r#"stored, but ignored: "tll" (did you mean ttl?)"#;
-    const PROPS: &str = r#"{"name": "t", "props": {"tll": 60}}"#;
+fn a_misspelled_property_is_refused_and_a_custom_one_is_reported() {
+    const WARNING: &str = r#"stored, but ignored: "team""#;
+    let body = |name: &str| format!(r#"{{"name": "t", "props": {{"{name}": 60}}}}"#);
     let (cluster, _) = single_node();
-    let http = cluster.http(0);
-    for words in [
-        &["create", "t", PROPS][..],
-        &["activate", "t"],
-        &["update", "t", PROPS],
-    ] {
-        let output = cartwheel()
-            .args(["admin", "bucket-type"])
-            .args(words)
-            .env("CARTWHEEL_NODE", http.to_string())
-            .output()
-            .expect("the binary");
-        assert!(output.status.success(), "{output:?}");
-        assert_eq!(
-            String::from_utf8_lossy(&output.stderr).contains(WARNING),
-            words.contains(&PROPS)
-        );
+    let node = &cluster.nodes[0];
+    let run = |words: &[&str], status| {
+        let (out, error) =
+            crate::data_commands::run(node, &[&["admin", "bucket-type"], words].concat(), status);
+        out + &error
+    };
+    for verb in ["create", "update"] {
+        assert!(run(&[verb, "t", &body("tll")], 1).contains("did you mean ttl?"));
+        assert!(run(&[verb, "t", r#"{"props": {}, "ttl": 60}"#], 1).contains("move it into props"));
+        assert!(run(&[verb, "t", &body("team")], 0).contains(WARNING));
+        if verb == "create" {
+            run(&["activate", "t"], 0);
+        }
     }
+
+    let send = |method, path, body: &str| {
+        send(
+            node.http,
+            method,
+            path,
+            &[("Content-Type", "application/json")],
+            body,
+        )
+        .expect("answered")
+    };
     for (method, path, status) in [
         ("PUT", "/buckets/b/props", 204),
         ("PUT", "/riak/b", 204),
         ("PUT", "/types/t/props", 204),
         ("POST", "/cartwheel/types/update", 200),
     ] {
-        for (body, warning) in [(PROPS, Some(WARNING)), (&PROPS.replace("tll", "ttl"), None)] {
-            let response =
-                send(http, method, path, &[("Content-Type", "application/json")], body).expect("answered");
+        let refused = send(method, path, &body("tll"));
+        assert!(
+            refused.status == 400 && refused.body.contains("did you mean ttl?"),
+            "{refused:?}"
+        );
+        for (name, warning) in [("team", Some(WARNING)), ("ttl", None)] {
+            let response = send(method, path, &body(name));
             assert_eq!(
                 (response.status, response.header("x-cartwheel-warning")),
                 (status, warning),
@@ -122,6 +133,10 @@ fn a_misspelled_property_is_reported_to_its_sender() {
             );
         }
     }
+    assert_eq!(
+        send("PUT", "/buckets/b/props", r#"{"props": {}, "ttl": 60}"#).status,
+        400
+    );
 }
 
 #[test]

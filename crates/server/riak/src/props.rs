@@ -17,7 +17,7 @@ mod render;
 
 pub use error::{Problem, PropertyError};
 pub use message::{from_message, to_message};
-pub use read::read;
+pub use read::{read, read_stored};
 pub use render::{OwnerProps, render};
 
 use cartwheel_core::AdminOp;

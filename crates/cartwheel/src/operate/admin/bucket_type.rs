@@ -6,6 +6,7 @@ use std::time::{Duration, Instant};
 use anyhow::{Result, bail};
 use cartwheel_node::data::UserBytes;
 use cartwheel_node::{TypeReport, TypeRequest, describe_ignored_props};
+use cartwheel_riak::props::ignored::check_beside_props;
 use serde_json::{Map, Value};
 
 use super::erlang::term;
@@ -176,12 +177,15 @@ fn warn_of_ignored(props: &Map<String, Value>) {
     }
 }
 
-fn parse_props(text: &str) -> Result<Map<String, Value>, &'static str> {
+fn parse_props(text: &str) -> Result<Map<String, Value>, String> {
     let Ok(Value::Object(mut fields)) = serde_json::from_str(text) else {
-        return Err("invalid json");
+        return Err("invalid json".to_owned());
     };
     match fields.remove("props") {
-        Some(Value::Object(props)) => Ok(props),
-        _ => Err("no props field found in json"),
+        Some(Value::Object(props)) => {
+            check_beside_props(&fields).map_err(|error| error.to_string())?;
+            Ok(props)
+        }
+        _ => Err("no props field found in json".to_owned()),
     }
 }

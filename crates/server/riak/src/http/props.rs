@@ -3,7 +3,7 @@
 use cartwheel_core::bucket::{Props, PropsError, TypeError};
 use http::header::CONTENT_TYPE;
 use http::{Method, StatusCode};
-use serde_json::{Value, json};
+use serde_json::{Map, Value, json};
 
 use super::call::{Defaults, Head};
 use super::fields::is_json;
@@ -47,10 +47,11 @@ impl BucketProps {
     }
 
     pub fn props(&self, body: &[u8]) -> Result<Props, Refusal> {
-        let body: Value = serde_json::from_slice(body).map_err(|_| Refusal::PropsForm)?;
+        let body: Map<String, Value> = serde_json::from_slice(body).map_err(|_| Refusal::PropsForm)?;
         let Some(Value::Object(values)) = body.get("props") else {
             return Err(Refusal::PropsForm);
         };
+        props::ignored::check_beside_props(&body).map_err(Refusal::Property)?;
         props::read(values, self.defaults.n).map_err(Refusal::Property)
     }
 

@@ -5,13 +5,21 @@ use cartwheel_core::bucket::{Datatype, Props};
 use serde_json::{Map, Value};
 
 use super::error::PropertyError;
-use super::{TTL_ALLOWED, fixed_props};
+use super::{TTL_ALLOWED, fixed_props, ignored};
 use crate::quorum;
 
 const NOT_A_QUORUM: &str = "not_valid_quorum";
 
 /// Parses and validates the properties that a client sets. `n` is the cluster's N.
 pub fn read(values: &Map<String, Value>, n: u8) -> Result<Props, PropertyError> {
+    for name in values.keys() {
+        ignored::check_name(name)?;
+    }
+    read_stored(values, n)
+}
+
+/// Like [`read`], for properties that the cluster already has, whose names may be misspelt.
+pub fn read_stored(values: &Map<String, Value>, n: u8) -> Result<Props, PropertyError> {
     let mut props = Props::default();
     for (name, value) in values {
         set(&mut props, name, value, n)?;

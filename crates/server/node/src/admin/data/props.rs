@@ -3,7 +3,7 @@
 
 use cartwheel_core::bucket::{EffectiveProps, Props};
 use cartwheel_core::membership::Cluster;
-use cartwheel_riak::props::{Owner, OwnerProps, read, render};
+use cartwheel_riak::props::{Owner, OwnerProps, read_stored, render};
 use serde_json::{Map, Value};
 
 use super::PropsLine;
@@ -52,5 +52,5 @@ fn render_own(
 /// Returns whether `own` already has this property, so that setting it again would change nothing.
 fn is_set_in(own: &Props, name: &str, value: &Value, n: u8) -> bool {
     let json = Map::from_iter([(name.to_owned(), value.clone())]);
-    read(&json, n).is_ok_and(|property| property != Props::default() && property.over(own) == *own)
+    read_stored(&json, n).is_ok_and(|property| property != Props::default() && property.over(own) == *own)
 }
