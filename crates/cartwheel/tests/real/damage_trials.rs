@@ -167,6 +167,7 @@ fn readable_keys(node: &Node, damaged: &BTreeMap<PathBuf, Range<usize>>) -> Vec<
 fn prepare(seed: u64) -> Trial {
     let settings = [
         "reap_after_ms = 1000",
+        "tombstone_retention_ms = 0",
         "request_timeout_ms = 1000",
         "flight_bytes_max = 0",
         "scrub_interval_ms = 300",

@@ -11,7 +11,11 @@ const JSON: &[(&str, &str)] = &[("Content-Type", "application/json")];
 #[test]
 #[ignore = "second tier: slow"]
 fn expired_values_leave_gets_listings_indexes_and_disks_and_all_others_stay() {
-    let mut cluster = Cluster::of_three_with(&["request_timeout_ms = 2000", "reap_after_ms = 2000"]);
+    let mut cluster = Cluster::of_three_with(&[
+        "request_timeout_ms = 2000",
+        "reap_after_ms = 2000",
+        "tombstone_retention_ms = 0",
+    ]);
     let first = cluster.http(0);
     let last = cluster.http(2);
     let set = send(first, "PUT", "/buckets/b/props", JSON, r#"{"props":{"ttl":2}}"#).expect("answered");

@@ -209,7 +209,7 @@ fn assert_reserve_holds(write: impl Fn(&Node, usize) -> Option<String>) {
     let mut node = Node::new(&dir, "n1");
     node.configure("test", &[("n1", node.peer)]);
     // Long keys occupy space until they are reaped.
-    node.configure_also("reap_after_ms = 5000", "");
+    node.configure_also("reap_after_ms = 5000\ntombstone_retention_ms = 0", "");
     start_on_small_disk(&mut node, 128 * MIB, RESERVE_BYTES);
     wait_until("it serves", || node.status()["serves"] == true);
     let check_reserve = || {

@@ -200,7 +200,7 @@ fn with_cluster(scenario: &Scenario, file: ConfigFile) -> ConfigFile {
         suspect_after: Some(cluster.suspect_after),
         fallbacks_fill_reads: further.fallbacks_fill_reads,
         storage_wait_max_ms: further.storage_wait_max.map(ms),
-        tombstone_retention_ms: further.tombstone_retention.map(ms),
+        tombstone_retention_ms: Some(further.tombstone_retention.map_or(0, ms)),
         ..file
     }
 }

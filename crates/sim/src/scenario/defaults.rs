@@ -89,11 +89,7 @@ impl Scenario {
         self.cluster
             .adopt_real(|key| is_selected(key) && !stated.contains_key(key));
 
-        let retention = if stated.contains_key("reap_after") {
-            None
-        } else {
-            real_node().tombstone_retention
-        };
+        let retention = real_node().tombstone_retention;
         self.further
             .cluster
             .tombstone_retention
