@@ -22,9 +22,14 @@ spec:
     spec:
       # A job that hangs, or whose pod cannot start, must not block the next night's.
       activeDeadlineSeconds: 72000
+      podFailurePolicy:
+        rules:
+          # The backup was made, but old ones were not deleted. Each repeat would displace an older backup.
+          - action: FailJob
+            onExitCodes: { operator: In, values: [3] }
       template:
         spec:
-          restartPolicy: OnFailure
+          restartPolicy: Never
           securityContext:
             runAsNonRoot: true
             runAsUser: 65532

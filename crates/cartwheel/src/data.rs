@@ -28,7 +28,8 @@ pub enum Command {
     Get(Connected<get::Args>),
     /// Write a value to a key.
     ///
-    /// Replaces the key's current value, including its metadata and index entries.
+    /// Replaces the key's current value. If that would drop its expiry, index entries or other metadata, the put
+    /// fails without --keep-metadata or --drop-metadata.
     Put(Connected<write::PutArgs>),
     /// Delete a key.
     ///
@@ -61,8 +62,8 @@ pub enum Command {
     /// An export is merged with the existing data. Plain data (CSV, TSV or JSON Lines, with the columns `key` and
     /// `value`) replaces the values of its keys. Repeating an import makes no siblings.
     ///
-    /// Exit status: 0 if every row was imported or set aside, 1 on a cluster error, if a key failed or if the file is
-    /// too recent for a rollback, 2 if the file contains an invalid line.
+    /// Exit status: 0 if every row was imported or set aside, 1 on a cluster error, if a key failed or if the file may
+    /// be too recent for a rollback, 2 if the file contains an invalid line or conflicting properties.
     Import(Connected<import::Args>),
 }
 

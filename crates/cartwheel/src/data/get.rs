@@ -30,7 +30,7 @@ pub struct Args {
 }
 
 pub async fn run(client: &Client, Args { target, vtag, r }: &Args, json: bool) -> Result<ExitCode> {
-    let target = &target.find(client).await;
+    let target = &target.find(client).await?;
     let query = query("r", r.as_deref());
     let vtag = vtag.as_deref();
 

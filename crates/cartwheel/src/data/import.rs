@@ -46,6 +46,9 @@ pub struct Args {
     /// restores the keys that have no tombstone to tell when they were deleted.
     #[arg(long)]
     undelete: bool,
+    /// Import into buckets and bucket types whose properties differ from the file's, and keep theirs.
+    #[arg(long)]
+    keep_props: bool,
     /// Only show what a rollback or an import of plain data would change.
     #[arg(long)]
     dry_run: bool,
@@ -61,6 +64,9 @@ pub struct Args {
     /// End of the window, or `now`. Keys with a later write are kept.
     #[arg(long, requires = "rollback", value_name = "TIME", value_parser = moment_us, help_heading = "Rollback")]
     until: Option<u64>,
+    /// Assume that the file's values are from before --since if its times do not show that. Plain data has none.
+    #[arg(long, requires = "rollback", help_heading = "Rollback")]
+    assume_older: bool,
     /// Bucket for plain data (BUCKET or TYPE/BUCKET), instead of the file's `bucket` column.
     #[arg(long, short, value_parser = name(), help_heading = "Plain data")]
     bucket: Option<UserBytes>,
@@ -121,6 +127,10 @@ impl File {
                 refuse("--dry-run needs --rollback or plain data")
             }
             Format::Export => Ok(Self::Export(Box::new(export_file::Reader::new(input)))),
+            _ if args.rollback && !args.assume_older => refuse(
+                "plain data has no times, so it may have values from the window; if it is from before --since, \
+                 add --assume-older",
+            ),
             format => {
                 let props = client.props().await?;
                 let bucket = args
@@ -309,13 +319,11 @@ impl Import<'_> {
             let Some(Line::Props(line)) = next.map_err(Stop::BadInput)? else {
                 return Ok(());
             };
-            if !self.args.dry_run {
-                let known = match &mut known {
-                    Some(known) => known,
-                    None => known.insert(self.client.props().await?),
-                };
-                self.merge_props(line, known).await?;
-            }
+            let known = match &mut known {
+                Some(known) => known,
+                None => known.insert(self.client.props().await?),
+            };
+            self.merge_props(line, known).await?;
         }
     }
 

@@ -12,7 +12,7 @@ use std::fmt;
 use std::os::unix::ffi::OsStringExt;
 use std::sync::atomic::Ordering;
 
-use anyhow::Result;
+use anyhow::{Result, anyhow};
 use cartwheel_node::data::{PARTIAL_QUERY, Page, PageRequest, PropsLine, UserBytes};
 use clap::builder::{OsStringValueParser, TypedValueParser};
 use http::Method;
@@ -79,23 +79,23 @@ impl NameArgs {
         } else {
             None
         };
-        self.choose([literal, whole].into_iter().chain(split).collect())
+        self.narrow([literal, whole].into_iter().chain(split).collect())
     }
 
     /// Like [`Self::buckets`], for any other kind of name.
     pub fn meanings(&self, name: &UserBytes) -> Vec<UserBytes> {
-        self.choose(vec![name.clone(), unescaped(name)])
+        self.narrow(vec![name.clone(), unescaped(name)])
     }
 
     /// Like [`Self::meanings`], for a key prefix. Even a fully printable prefix is unescaped, because it may
     /// have been copied from a key that was printed with escapes for the sake of a later byte.
     pub fn prefixes(&self, prefix: &UserBytes) -> Vec<UserBytes> {
         let printed = str::from_utf8(&prefix.0).ok().and_then(unescape).map(UserBytes);
-        self.choose([prefix.clone()].into_iter().chain(printed).collect())
+        self.narrow([prefix.clone()].into_iter().chain(printed).collect())
     }
 
     /// Narrows `meanings`, which run from the literal one to the printed one, as `--names` asks.
-    fn choose<T: PartialEq>(&self, mut meanings: Vec<T>) -> Vec<T> {
+    fn narrow<T: PartialEq>(&self, mut meanings: Vec<T>) -> Vec<T> {
         match self.reading {
             None => meanings.dedup(),
             Some(Reading::Literal) => meanings.truncate(1),
@@ -131,7 +131,20 @@ async fn presence_of_type(client: &Client, name: &UserBytes) -> Result<Presence>
     }
 }
 
-/// Chooses among the interpretations of a name. The first is the literal one, which wins in case of doubt.
+/// Chooses among the interpretations of a name, of which the first is the literal one. Fails if the cluster
+/// cannot tell which of them exists.
+pub async fn choose<T>(mut meanings: Vec<T>, presence: impl AsyncFn(&T) -> Result<Presence>) -> Result<T> {
+    let index = index_of_intended(&meanings, presence).await.map_err(|why| {
+        anyhow!(
+            "a name can be read in two ways, and the lookup failed: {why}; choose with --names literal or \
+             --names printed"
+        )
+    })?;
+    Ok(meanings.swap_remove(index))
+}
+
+/// Like [`choose`], for a command that lists. It takes the literal name if the lookup fails, and [`listed`] then
+/// keeps it from exiting with 0.
 pub async fn find<T>(mut meanings: Vec<T>, presence: impl AsyncFn(&T) -> Result<Presence>) -> T {
     let index = match index_of_intended(&meanings, presence).await {
         Ok(index) => index,

@@ -1,6 +1,6 @@
 //! Single-key reads. They use the Riak HTTP API, so that only Riak's permissions are required.
 
-use anyhow::{Result, anyhow};
+use anyhow::{Result, anyhow, bail};
 use bytes::Bytes;
 use cartwheel_http::{Version, versions};
 use cartwheel_node::data::UserBytes;
@@ -9,7 +9,7 @@ use http::{HeaderMap, Method, Response};
 use percent_encoding::{NON_ALPHANUMERIC, percent_encode};
 use serde_json::{Value, json};
 
-use super::names::{Bucket, NameArgs, Presence, find, name};
+use super::names::{Bucket, NameArgs, Presence, choose, name};
 use crate::common::client::Client;
 use crate::common::output::warn;
 
@@ -79,12 +79,13 @@ impl KeyArgs {
         }
     }
 
-    pub async fn find(&self, client: &Client) -> Target {
-        let bucket = self.names.find_bucket(client, &self.bucket).await;
-        let found = self.find_in(client, &bucket).await;
+    pub async fn find(&self, client: &Client) -> Result<Target> {
+        let buckets = self.names.buckets(&self.bucket);
+        let bucket = choose(buckets, async |bucket: &Bucket| bucket.presence(client).await).await?;
+        let found = self.find_in(client, &bucket).await?;
         let literal = self.names.literal(&self.bucket);
         if self.names.reading.is_some() || bucket == literal {
-            return found;
+            return Ok(found);
         }
 
         // The literal bucket may still have the key: a listing shows no tombstones, and can miss a new key.
@@ -95,20 +96,20 @@ impl KeyArgs {
                 key.presence(client).await
             }
         };
-        find(vec![self.find_in(client, &literal).await, found], presence).await
+        choose(vec![self.find_in(client, &literal).await?, found], presence).await
     }
 
-    async fn find_in(&self, client: &Client, bucket: &Bucket) -> Target {
+    async fn find_in(&self, client: &Client, bucket: &Bucket) -> Result<Target> {
         let keys = self.names.meanings(&self.name).into_iter().map(|name| Target {
             bucket: bucket.clone(),
             name,
         });
-        find(keys.collect(), async |key: &Target| key.presence(client).await).await
+        choose(keys.collect(), async |key: &Target| key.presence(client).await).await
     }
 
     /// Like [`Self::find`], but warns if the result is not the literal name.
-    pub async fn find_for_write(&self, client: &Client) -> Target {
-        let found = self.find(client).await;
+    pub async fn find_for_write(&self, client: &Client) -> Result<Target> {
+        let found = self.find(client).await?;
         if self.names.reading.is_none() && found != self.literal() {
             let key = &found.name;
             let bucket = found.bucket.in_words();
@@ -116,30 +117,33 @@ impl KeyArgs {
                 "the names are read as printed: {key} in {bucket}; use --names to override"
             ));
         }
-        found
+        Ok(found)
     }
 
-    /// Warns before creating a bucket whose name starts with a type. That is rarely intended, and it shadows
-    /// the typed bucket from then on.
-    pub async fn warn_of_new_lookalike(&self, client: &Client, Target { bucket, .. }: &Target) {
+    /// Fails if a put would create a bucket whose name starts with a type. That is rarely intended, and it
+    /// shadows the typed bucket from then on.
+    pub async fn check_no_new_lookalike(
+        &self,
+        client: &Client,
+        Target { bucket, .. }: &Target,
+    ) -> Result<()> {
         let Some(typed) = self.names.buckets(&self.bucket).pop() else {
-            return;
+            return Ok(());
         };
         if typed.bucket_type == bucket.bucket_type {
-            return;
+            return Ok(());
         }
 
-        let type_exists = matches!(
-            typed.presence(client).await,
-            Ok(Presence::Absent | Presence::Present)
-        );
-        if type_exists && matches!(bucket.presence(client).await, Ok(Presence::Absent)) {
-            warn(&format!(
-                "this creates {}; --names printed selects {}",
-                bucket.in_words(),
-                typed.in_words()
-            ));
+        let is_empty = |presence| matches!(presence, Presence::Absent | Presence::Unlisted);
+        let type_exists = !matches!(typed.presence(client).await?, Presence::NoType | Presence::Hidden);
+        if type_exists && is_empty(bucket.presence(client).await?) {
+            bail!(
+                "nothing was written; add --names printed for {}, or --names literal to create {}",
+                typed.in_words(),
+                bucket.in_words()
+            );
         }
+        Ok(())
     }
 }
 
@@ -178,6 +182,15 @@ impl Target {
 
     pub async fn read(&self, client: &Client, query: &str) -> Result<Object> {
         Object::of(client, &self.send_get(client, query).await?)
+    }
+
+    /// Like [`Self::read`], but returns `None` if the user may not read the key.
+    pub async fn read_if_permitted(&self, client: &Client, query: &str) -> Result<Option<Object>> {
+        let response = self.send_get(client, query).await?;
+        if response.status() == 403 {
+            return Ok(None);
+        }
+        Object::of(client, &response).map(Some)
     }
 
     /// Reads the versions that a delete must replace. A delete is a write, so one replica suffices if R nodes
@@ -237,6 +250,12 @@ impl Object {
             versions,
             homes: homes(response),
         })
+    }
+
+    /// Returns the versions that are not tombstones.
+    pub fn values(&self) -> Vec<&Version> {
+        let is_value = |version: &&Version| !version.headers.contains_key("x-riak-deleted");
+        self.versions.iter().filter(is_value).collect()
     }
 
     /// Returns the kind of the data type among the versions, if there is one.

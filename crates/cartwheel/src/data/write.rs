@@ -1,6 +1,8 @@
 //! `cartwheel put` and `cartwheel delete`. Both replace only the versions that they have read, so a
 //! concurrent write survives.
 
+mod metadata;
+
 use std::ffi::OsString;
 use std::fs::File;
 use std::io::{self, Read};
@@ -14,8 +16,9 @@ use cartwheel_riak::ErrorCode;
 use http::{HeaderName, HeaderValue, Method};
 use serde_json::{Value, json};
 
+use self::metadata::{BINARY, Metadata, TEXT};
 use super::get::read_data_type;
-use super::object::{KeyArgs, NOT_FOUND, Target, is_not_found, query, quorum};
+use super::object::{KeyArgs, NOT_FOUND, Object, Target, is_not_found, query, quorum};
 use crate::common::client::{Client, NoResponse};
 use crate::common::duration::seconds;
 use crate::common::output::{counted, print_line, print_progress, print_success, to_json};
@@ -51,6 +54,13 @@ pub struct PutArgs {
     /// bucket's setting.
     #[arg(long, value_name = "TIME", value_parser = seconds::<u32>)]
     ttl: Option<u32>,
+    /// Keep the key's index entries, metadata, links, content type and expiry, except those that other options
+    /// set.
+    #[arg(long, conflicts_with_all = ["blind", "drop_metadata"])]
+    keep_metadata: bool,
+    /// Drop them instead. Without either option, a put fails if it would drop any.
+    #[arg(long)]
+    drop_metadata: bool,
     /// Write without reading the key first. If the bucket allows siblings, an existing value is kept as a
     /// sibling.
     #[arg(long, conflicts_with = "vclock")]
@@ -125,57 +135,74 @@ impl PutArgs {
         Ok(value.into())
     }
 
-    fn content_type(&self) -> &str {
-        match &self.content_type {
-            Some(content_type) => content_type,
-            None if self.file.is_some() => "application/octet-stream",
-            None => "text/plain",
-        }
-    }
-
-    fn custom_headers(&self) -> Vec<(String, &str)> {
+    /// Returns what the options say about the value.
+    fn attributes(&self) -> Attributes {
         let mut headers = Vec::new();
+        if let Some(content_type) = &self.content_type {
+            headers.push(("content-type".to_owned(), content_type.clone()));
+        }
         for (name, term) in &self.index {
-            headers.push((format!("x-riak-index-{name}"), term.as_str()));
+            headers.push((format!("x-riak-index-{name}"), term.clone()));
         }
         for (name, value) in &self.meta {
-            headers.push((format!("x-riak-meta-{name}"), value.as_str()));
+            headers.push((format!("x-riak-meta-{name}"), value.clone()));
         }
-        headers
+        Attributes {
+            headers,
+            expiry: self.ttl.map(|ttl| format!("ttl={ttl}")),
+        }
     }
 }
 
+/// What a put stores besides the value.
+struct Attributes {
+    headers: Vec<(String, String)>,
+    /// A query parameter.
+    expiry: Option<String>,
+}
+
 pub async fn put(client: &Client, args: &PutArgs, value: Bytes, json: bool) -> Result<ExitCode> {
-    let target = &args.target.find_for_write(client).await;
-    args.target.warn_of_new_lookalike(client, target).await;
+    let target = &args.target.find_for_write(client).await?;
+    args.target.check_no_new_lookalike(client, target).await?;
 
-    let mut vclock = args.options.vclock.clone();
-    let mut replaced = None;
-    let mut datatype = datatype_of_bucket(client, target)
-        .await
-        .map_err(|why| anyhow!("{why}; nothing was written"))?;
-    if vclock.is_none() && !args.blind {
-        let found = target.read(client, "?fill=never").await.map_err(|why| {
-            anyhow!("{why}; nothing was written. With --blind, put does not read the key first")
-        })?;
+    let not_written = |why| anyhow!("{why}; nothing was written");
+    let mut datatype = None;
+    if target.is_typed() {
+        let props = props_of_bucket(client, target).await.map_err(not_written)?;
+        datatype = props["datatype"].as_str().map(str::to_owned);
+    }
+    let found = read_before_put(client, target, args).await?;
 
-        // The content type alone is not enough, because a plain value may have that of a data type.
-        if datatype.is_none()
-            && let Some(kind) = found.datatype()
-            && !matches!(read_data_type(client, target, "?fill=never").await, Ok(None))
-        {
-            datatype = Some(kind.to_owned());
-        }
-        vclock = found.vclock;
-        replaced = Some(found.versions.len());
+    // The content type alone is not enough, because a plain value may have that of a data type.
+    if datatype.is_none()
+        && let Some(kind) = found.as_ref().and_then(Object::datatype)
+        && !matches!(read_data_type(client, target, "?fill=never").await, Ok(None))
+    {
+        datatype = Some(kind.to_owned());
     }
     if let Some(kind) = datatype {
         let path = target.data_type_path();
         bail!("{target} is a {kind} and cannot hold a plain value; POST an update to {client}{path}");
     }
 
+    let mut attributes = args.attributes();
+    if let Some(found) = found.as_ref().filter(|found| !found.values().is_empty()) {
+        if args.keep_metadata {
+            attributes.inherit(found, &value).map_err(|why| {
+                anyhow!("the metadata of {target} cannot be kept, because {why}; nothing was written. Set it with \
+                     options, or use --drop-metadata")
+            })?;
+        } else if !args.drop_metadata {
+            attributes.check_drops_nothing(client, target, found).await?;
+        }
+    }
+
+    let (vclock, replaced) = match (&args.options.vclock, found) {
+        (None, Some(found)) => (found.vclock, Some(found.versions.len())),
+        (given, _) => (given.clone(), None),
+    };
     let bytes = value.len();
-    send_put(client, target, args, vclock.as_deref(), value).await?;
+    send_put(client, target, args, &attributes, vclock.as_deref(), value).await?;
 
     if json {
         let report = target.json(json!({ "bytes": bytes, "replaced": replaced }));
@@ -188,25 +215,79 @@ pub async fn put(client: &Client, args: &PutArgs, value: Bytes, json: bool) -> R
     print_success(&text)
 }
 
+/// Reads the key, unless the put needs neither its context nor its metadata.
+async fn read_before_put(client: &Client, target: &Target, args: &PutArgs) -> Result<Option<Object>> {
+    let has_context = args.options.vclock.is_some();
+    if args.blind || (has_context && args.drop_metadata) {
+        return Ok(None);
+    }
+
+    let found = if has_context && !args.keep_metadata {
+        target.read_if_permitted(client, "?fill=never").await
+    } else {
+        target.read(client, "?fill=never").await.map(Some)
+    };
+    let option = if has_context { "--drop-metadata" } else { "--blind" };
+    found.map_err(|why| anyhow!("{why}; nothing was written. With {option}, put does not read the key first"))
+}
+
+impl Attributes {
+    /// Adds those of `found` that are not set.
+    fn inherit(&mut self, found: &Object, value: &[u8]) -> Result<()> {
+        let metadata = Metadata::of(&found.values(), &self.headers);
+        self.headers.extend(metadata.to_headers(value)?);
+
+        // The bucket's time to live must not end a value that had no expiry.
+        self.expiry.get_or_insert(match metadata.expires_at {
+            Some(time) => format!("expires_at={time}"),
+            None => "ttl=0".to_owned(),
+        });
+        Ok(())
+    }
+
+    async fn check_drops_nothing(&self, client: &Client, target: &Target, found: &Object) -> Result<()> {
+        let mut metadata = Metadata::of(&found.values(), &self.headers);
+        if metadata.expires_at.is_some()
+            && (self.expiry.is_some() || props_of_bucket(client, target).await?["ttl"].as_u64() > Some(0))
+        {
+            metadata.expires_at = None;
+        }
+
+        let dropped = metadata.in_words();
+        if !dropped.is_empty() {
+            bail!(
+                "nothing was written, because {target} would lose {}; add --keep-metadata or --drop-metadata",
+                dropped.join(", ")
+            );
+        }
+        Ok(())
+    }
+}
+
 async fn send_put(
     client: &Client,
     target: &Target,
     args: &PutArgs,
+    attributes: &Attributes,
     vclock: Option<&str>,
     value: Bytes,
 ) -> Result<()> {
-    let custom = args.custom_headers();
-    let mut headers = vec![("content-type", args.content_type())];
-    if let Some(vclock) = vclock {
-        headers.push(("x-riak-vclock", vclock));
+    let mut headers = Vec::from_iter(vclock.map(|vclock| ("x-riak-vclock", vclock)));
+    headers.extend(
+        attributes
+            .headers
+            .iter()
+            .map(|(name, value)| (name.as_str(), value.as_str())),
+    );
+    if headers.iter().all(|(name, _)| *name != "content-type") {
+        headers.push(("content-type", if args.file.is_some() { BINARY } else { TEXT }));
     }
-    headers.extend(custom.iter().map(|(name, value)| (name.as_str(), *value)));
 
     let w = args.options.w.as_deref();
     let mut path = target.path("keys") + &query("w", w);
-    if let Some(ttl) = args.ttl {
+    if let Some(expiry) = &attributes.expiry {
         let separator = if w.is_some() { '&' } else { '?' };
-        path += &format!("{separator}ttl={ttl}");
+        path += &format!("{separator}{expiry}");
     }
 
     let response = client
@@ -219,17 +300,13 @@ async fn send_put(
     Ok(())
 }
 
-/// Returns the bucket's data type, or `None` if it has none or the user may not read its properties.
-async fn datatype_of_bucket(client: &Client, target: &Target) -> Result<Option<String>> {
-    if !target.is_typed() {
-        return Ok(None);
-    }
-
+/// Returns the bucket's properties, or null if the user may not read them.
+async fn props_of_bucket(client: &Client, target: &Target) -> Result<Value> {
     let response = client
         .send_empty(Method::GET, &(target.bucket_path() + "/props"))
         .await?;
     let shown: Value = serde_json::from_slice(response.body()).unwrap_or_default();
-    Ok(shown["props"]["datatype"].as_str().map(str::to_owned))
+    Ok(shown["props"].clone())
 }
 
 pub async fn delete(client: &Client, args: &DeleteArgs, json: bool) -> Result<ExitCode> {
@@ -237,7 +314,7 @@ pub async fn delete(client: &Client, args: &DeleteArgs, json: bool) -> Result<Ex
         target,
         options: WriteArgs { vclock, w },
     } = args;
-    let target = &target.find_for_write(client).await;
+    let target = &target.find_for_write(client).await?;
 
     let found = match vclock {
         Some(_) => None,

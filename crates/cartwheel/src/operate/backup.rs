@@ -27,7 +27,8 @@ pub enum Command {
     /// within 12 hours to resume. A usable backup is never changed. Requires cartwheel.admin, and
     /// riak_kv.list_keys and riak_kv.get on any.
     ///
-    /// Exit status: 0 if it has made a usable backup, 1 if not, 2 on bad input.
+    /// Exit status: 0 if it has made a usable backup, 1 if not, 2 on bad input, 3 if it has made one but could
+    /// not delete those beyond --keep.
     Create(Connected<create::Args>),
     /// Read a whole backup and check that no file is missing or damaged.
     ///
@@ -138,6 +139,12 @@ async fn list(location: Location, json: bool) -> Result<ExitCode> {
     let catalog = location.catalog().await?;
     let status = print_result(json, &catalog.backups, |_| catalog.table());
     catalog.check_all_responded()?;
+    if catalog.unreadable > 0 {
+        bail!(
+            "the list lacks {} that could not be read; run it as their owner, or move them away",
+            counted(catalog.unreadable, "folder")
+        );
+    }
     status
 }
 

@@ -2,17 +2,22 @@
 
 use std::collections::BTreeSet;
 use std::path::{Path, PathBuf};
+use std::process::ExitCode;
 
-use anyhow::Result;
+use anyhow::{Result, bail};
 use cartwheel_core::Key;
 use cartwheel_node::{Novelty, Settings};
 use indicatif::ProgressBar;
 
 use super::serve::environment;
-use crate::common::output::{CommandResult, counted, print_line, print_success, progress_bar, spinner, warn};
+use crate::common::output::{CommandResult, counted, print_line, progress_bar, spinner};
 use crate::data::names::{Bucket, NameArgs};
 
+/// The exit status if the directory may have records besides those that were read.
+const PARTLY_UNREADABLE: u8 = 3;
+
 #[derive(clap::Args)]
+#[command(after_help = "Exits with status 3 if a part of the directory could not be read.")]
 pub struct Args {
     /// Quarantined directory, such as `data.old-1` or `data/engine.damaged-1`; it is not modified.
     old: PathBuf,
@@ -46,7 +51,12 @@ pub fn run(args: &Args) -> CommandResult {
         cartwheel_node::read_back(&settings, &args.old, |key, novelty| scan.on_record(key, novelty))?
     };
     scan.bar.finish_and_clear();
-    print_success(&scan.summary(unreadable as usize))
+    print_line(&scan.summary(unreadable as usize));
+    Ok(if unreadable > 0 {
+        ExitCode::from(PARTLY_UNREADABLE)
+    } else {
+        ExitCode::SUCCESS
+    })
 }
 
 /// A pass over the records of the quarantined directory.
@@ -127,10 +137,10 @@ fn choose(names: &[String], settings: &Settings, old: &Path) -> Result<Vec<Bucke
         let mut matches = meanings.iter().map(|meant| matching(&present, meant));
         match matches.find(|found| !found.is_empty()) {
             Some(found) => chosen.extend(found),
-            None => warn(&format!(
-                "{} has no bucket {name}; --dry-run lists what it can add",
+            None => bail!(
+                "{} has no bucket {name}, so nothing was merged; --dry-run without --bucket lists what it can add",
                 old.display()
-            )),
+            ),
         }
     }
     Ok(chosen)

@@ -42,6 +42,9 @@ pub struct Args {
     /// never accept each other. They connect only to the members in their configuration.
     #[arg(long = "as", value_name = "NAME")]
     as_another: Option<String>,
+    /// Restore a backup that was made after the cluster had lost data, which an earlier backup may still have.
+    #[arg(long)]
+    accept_loss: bool,
 }
 
 pub fn run(args: &Args) -> CommandResult {
@@ -65,6 +68,15 @@ pub fn run(args: &Args) -> CommandResult {
     if let Some(manifest) = Manifest::read(&backup)? {
         manifest.check_usable(&backup)?;
         let name = member_name(&backup, &manifest, &settings.file.node)?;
+        if let Some(loss) = manifest.loss()
+            && !args.accept_loss
+        {
+            bail!(
+                "{} {loss}; restore the last backup from before that, which `cartwheel backup list` shows, or add \
+                 --accept-loss",
+                backup.display()
+            );
+        }
         if let Some(caveat) = manifest.caveat() {
             warn(&format!("the backup {caveat}"));
         }

@@ -486,6 +486,59 @@ fn retention_spares_protected_backups_and_keeps_no_corrupt_one_in_place_of_a_goo
 }
 
 #[test]
+fn a_backup_with_a_loss_neither_displaces_a_good_one_nor_is_restored_unasked() {
+    let mut cluster = Cluster::of_size(1, |_| String::new());
+    let dir = path_in(&cluster, "nightly");
+    let [good, damaged, lossy] = ["good", "damaged", "lossy"].map(|name| format!("{dir}/{name}"));
+    for backup in [&good, &damaged, &lossy] {
+        run(&cluster.nodes[0], &["backup", "create", backup], 0);
+    }
+    edit_manifest(&damaged, |manifest| {
+        manifest["members"]["n1"]["damaged_records"] = 1.into()
+    });
+    edit_manifest(&lossy, |manifest| manifest["lost_partitions"] = 1.into());
+
+    cluster.nodes[0].kill();
+    cluster.nodes[0].lose_disk();
+    let node = &cluster.nodes[0];
+    let config = format!("--config={}", node.config().display());
+    for backup in [&damaged, &lossy] {
+        assert!(
+            run(node, &["restore", backup, &config], 2)
+                .1
+                .contains("--accept-loss")
+        );
+    }
+    run(node, &["restore", &lossy, &config, "--accept-loss"], 0);
+
+    let pruned = run_json(node, &["backup", "prune", &dir, "--keep", "1"], 0);
+    assert_eq!(names(&pruned["deleted"]), ["damaged"]);
+}
+
+#[test]
+fn a_job_that_is_half_done_does_not_exit_with_0() {
+    let cluster = Cluster::of_size(1, |_| String::new());
+    let node = &cluster.nodes[0];
+    let dir = path_in(&cluster, "nightly");
+    let old = format!("{dir}/old");
+    run(node, &["backup", "create", &old], 0);
+
+    // No user can delete a directory as a file.
+    fs::create_dir(format!("{old}/backup.json.tmp")).unwrap();
+    assert_eq!(
+        run_json(node, &["backup", "create", &dir, "--keep", "1"], 3)["usable"],
+        true
+    );
+
+    fs::write(format!("{old}/backup.json"), "{").unwrap();
+    let (listed, error) = run(node, &["backup", "list", &dir], 1);
+    assert!(
+        listed.contains("complete") && error.contains("lacks 1 folder"),
+        "{listed}{error}"
+    );
+}
+
+#[test]
 fn pruning_on_the_nodes_keeps_the_last_backup_of_all_members() {
     let mut cluster = Cluster::of_three();
     let node = &cluster.nodes[0];

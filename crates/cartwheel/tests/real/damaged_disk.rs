@@ -246,7 +246,7 @@ fn writes_are_read_back_from_a_quarantined_directory() {
     cluster.nodes[0].terminate();
     let unknown = read_back(&["--bucket", "other"]);
     assert!(
-        unknown.contains("received 0 keys") && unknown.contains("has no bucket other"),
+        unknown.contains("has no bucket other, so nothing was merged"),
         "{unknown}"
     );
     assert!(read_back(&["--dry-run", "--bucket", r"c\x61rts"]).contains("has no bucket"));

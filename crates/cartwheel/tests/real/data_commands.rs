@@ -249,8 +249,8 @@ fn assert_binary_keys_and_values_round_trip(cluster: &Cluster, node: &Node) {
 fn a_bucket_of_several_pages_is_listed_counted_and_deleted() {
     let cluster = Cluster::of_three();
     let node = &cluster.nodes[0];
-    set_props(node, "old", &json!({ "w": "all", "alow_mult": false }));
-    node.wait_until_logged("(did you mean allow_mult?)");
+    set_props(node, "old", &json!({ "w": "all", "team": "shop" }));
+    node.wait_until_logged("stored, but ignored");
     let keys: Vec<String> = (0..600).map(|number| format!("k{number:03}")).collect();
     for key in &keys {
         assert_eq!(
@@ -274,7 +274,7 @@ fn a_bucket_of_several_pages_is_listed_counted_and_deleted() {
         600
     );
     assert_eq!(run_json(node, &["bucket", "size", "old"], 0)["keys"], 0);
-    assert_eq!(props(node, "old")["alow_mult"], Value::Null);
+    assert_eq!(props(node, "old")["team"], Value::Null);
     assert_eq!(run(node, &["get", "other", "k"], 0).0, "stays");
 }
 
@@ -319,24 +319,90 @@ fn one_command_backs_up_all_members_and_names_the_one_that_is_missing() {
     stranger.http = cluster.http(2);
     stranger.configure("other", &[("n3", stranger.peer)]);
     stranger.start();
-    let again = ["cluster", "backup", "tuesday", "--all"];
+    let all = |name| ["cluster", "backup", name, "--all"];
     assert!(
-        run(&cluster.nodes[0], &again, 1)
+        run(&cluster.nodes[0], &all("wednesday"), 1)
             .0
             .contains("points to another cluster")
     );
     stranger.kill();
 
+    // Parts of different times would not restore to any state that the cluster has had.
     cluster.nodes[2].start();
-    wait_until("a rerun completes the backup", || {
-        command_at(&cluster.nodes[0], &again)
-            .output()
-            .expect("the binary")
-            .status
-            .success()
-    });
-    assert!(cluster.nodes[2].backup("tuesday").is_dir());
-    assert!(run(&cluster.nodes[0], &again, 1).1.contains("already exists"));
+    assert!(
+        run(&cluster.nodes[0], &all("tuesday"), 1)
+            .1
+            .contains("already exists")
+    );
+    assert!(!cluster.nodes[2].backup("tuesday").exists());
+    assert!(
+        run(&cluster.nodes[0], &all("verify"), 1)
+            .1
+            .contains("cartwheel backup verify")
+    );
+    assert!(!cluster.nodes[0].backup("verify").exists());
+}
+
+#[test]
+fn a_put_drops_metadata_only_on_request() {
+    let cluster = Cluster::of_size(1, |_| String::new());
+    let node = &cluster.nodes[0];
+    let run = |line: &str, status| run(node, &Vec::from_iter(line.split(' ')), status);
+    let read = || run_json(node, &["get", "b", "k"], 0);
+    for value in ["1", "2"] {
+        let options = "--index=town_bin=Ulm --meta=shop=7 --ttl=1h --content-type=application/json";
+        run(&format!("put b k {value} {options}"), 0);
+    }
+    let before = read();
+
+    for option in [
+        String::new(),
+        format!(" --vclock={}", before["vclock"].as_str().unwrap()),
+    ] {
+        let (_, error) = run(&format!("put b k 3{option}"), 1);
+        let lost = "the content type, the index town_bin, the metadata field shop, the expiry";
+        assert!(error.contains(lost), "{error}");
+    }
+    assert_eq!(read(), before);
+
+    run("put b k 3 --keep-metadata", 0);
+    for field in ["content_type", "expires", "indexes", "meta"] {
+        assert_eq!(read()["values"][0][field], before["values"][0][field], "{field}");
+    }
+    run(
+        "put b k 4 --blind --meta=shop=8 --content-type=application/json",
+        0,
+    );
+    assert!(
+        run("put b k 5 --keep-metadata", 1)
+            .1
+            .contains("disagree on the metadata field shop")
+    );
+    run("put b k 5 --drop-metadata", 0);
+    assert_eq!(read()["values"][0]["indexes"], json!({}));
+
+    // Each write to this bucket gets an expiry.
+    set_props(node, "b", &json!({ "ttl": 3600 }));
+    run("put b k 6", 0);
+    run("put b k 7", 0);
+}
+
+#[test]
+fn a_name_with_two_readings_is_not_guessed() {
+    let mut cluster = Cluster::of_three();
+    create_type(&cluster, "app", &json!({}));
+    let put = ["put", "app/new", "k", "v"];
+    assert!(
+        run(&cluster.nodes[0], &put, 1)
+            .1
+            .contains("--names literal to create")
+    );
+    run(&cluster.nodes[0], &[&put[..], &["--names=printed"]].concat(), 0);
+
+    cluster.nodes[1].kill();
+    cluster.nodes[2].kill();
+    let (_, error) = run(&cluster.nodes[0], &["put", "b", r"k\n", "v", "--blind", "-w1"], 1);
+    assert!(error.contains("the lookup failed"), "{error}");
 }
 
 #[test]
@@ -421,7 +487,7 @@ fn a_printed_name_is_accepted_unless_the_literal_one_exists() {
         run(&format!("{command} app/b --must-exist"), 1);
         run(&format!("{command} b --type none"), 1);
     }
-    assert!(run("put app/new k v", 0).1.contains("app/new of type default"));
+    assert!(run("put app/new k v", 1).1.contains("app/new of type default"));
     assert_eq!(run(r"put logs/new C:\new v", 0).1, "");
     assert_eq!(run("keys logs/new -0 --names literal", 0).0, "C:\\new\0");
 }

@@ -367,7 +367,11 @@ fn an_import_keeps_later_writes_and_deletes_unless_it_is_told_to_undelete() {
 #[ignore = "second tier: slow"]
 fn an_import_gives_new_dots_while_an_absent_home_may_have_a_tombstone() {
     let source = Cluster::of_size(1, |_| String::new());
-    let mut target = Cluster::of_three_with(&["reap_after_ms = 2000", "request_timeout_ms = 2000"]);
+    let mut target = Cluster::of_three_with(&[
+        "reap_after_ms = 2000",
+        "tombstone_retention_ms = 0",
+        "request_timeout_ms = 2000",
+    ]);
     let file = path_in(&source, "export");
     run(&source.nodes[0], &["put", "b", "k", "v"], 0);
     run(&source.nodes[0], &["export", &file], 0);
@@ -384,6 +388,30 @@ fn an_import_gives_new_dots_while_an_absent_home_may_have_a_tombstone() {
         .map(|cluster| run_json(&cluster.nodes[0], &["get", "b", "k"], 0)["values"][0].take());
     assert_eq!(new["value"], "v");
     assert_ne!(new["vtag"], old["vtag"]);
+}
+
+#[test]
+fn an_import_stops_at_other_properties_unless_it_is_told_to_keep_them() {
+    let source = Cluster::of_size(1, |_| String::new());
+    let target = Cluster::of_size(1, |_| String::new());
+    let node = &target.nodes[0];
+    let file = path_in(&source, "export");
+    set_props(&source.nodes[0], "b", &json!({ "w": "all", "team": 60 }));
+    run(&source.nodes[0], &["put", "b", "k", "v"], 0);
+    run(&source.nodes[0], &["export", &file], 0);
+
+    // Release 0.1.5 stores and exports misspelt properties.
+    let text = std::fs::read_to_string(&file).expect("exported");
+    std::fs::write(&file, text.replace("\"team\"", "\"tll\"")).expect("written");
+    assert!(run(node, &["import", &file], 0).1.contains("is left out"));
+    run(node, &["import", &file], 0);
+
+    set_props(node, "b", &json!({ "ttl": 60 }));
+    assert!(run(node, &["import", &file], 2).1.contains("--keep-props"));
+    assert_eq!(
+        run_json(node, &["import", &file, "--keep-props"], 0)["unchanged"],
+        1
+    );
 }
 
 #[test]

@@ -320,11 +320,18 @@ fn a_file_that_lacks_keys_deleted_in_the_window_is_too_recent() {
             exported["backup"]["ended_ms"].is_u64(),
             options.contains(&"--from-backup")
         );
-        let counts = roll_back(&cluster, &file, [&since, &until], 0);
-        assert!(
-            counts["warnings"][0].as_str().unwrap().contains("--since"),
-            "{counts}"
-        );
+        let rollback = [
+            "import",
+            &file,
+            "--rollback",
+            "--since",
+            &since,
+            "--until",
+            &until,
+        ];
+        let status = if options.contains(&"jsonl") { 2 } else { 1 };
+        assert!(run(node, &rollback, status).1.contains("--assume-older"));
+        run(node, &[&rollback[..], &["--assume-older"]].concat(), 0);
     }
 }
 

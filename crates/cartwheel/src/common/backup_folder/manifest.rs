@@ -53,6 +53,9 @@ pub struct Member {
     pub copied: Option<Copied>,
     /// Whether the others were copied without waiting for this member.
     pub late: bool,
+    /// The number of records that the member could not read.
+    #[serde(default)]
+    pub damaged_records: u64,
     /// Whether files have been removed or truncated since the member was copied.
     #[serde(skip)]
     pub is_damaged: bool,
@@ -172,13 +175,30 @@ impl Manifest {
             .collect()
     }
 
+    /// Says why an earlier backup may have writes that this one lacks, whatever their quorum.
+    pub fn loss(&self) -> Option<String> {
+        if self.lost_partitions > 0 {
+            let partitions = counted(self.lost_partitions, "partition");
+            return Some(format!("was made after {partitions} had lost data"));
+        }
+
+        // For the key of a damaged record, its member is as good as absent.
+        let damaged = self.names(|member| member.damaged_records > 0);
+        let absent =
+            self.names(|member| member.damaged_records > 0 || member.late || member.copied.is_none());
+        if damaged.is_empty() || self.tolerates(absent.len()) {
+            return None;
+        }
+        Some(format!(
+            "may have no good copy of the damaged records of {}",
+            damaged.join(", ")
+        ))
+    }
+
     /// Says which writes a usable backup may lack, and why. Returns `None` if it has all of them.
     pub fn caveat(&self) -> Option<String> {
         let mut caveats = Vec::from_iter(self.caveat_about_members());
-        if self.lost_partitions > 0 {
-            let partitions = counted(self.lost_partitions, "partition");
-            caveats.push(format!("was made after {partitions} had lost data"));
-        }
+        caveats.extend(self.loss());
 
         if caveats.is_empty() {
             None

@@ -3,8 +3,9 @@
 use anyhow::Result;
 use cartwheel_node::TypeRequest;
 use cartwheel_node::data::{PropsLine, UserBytes};
+use cartwheel_riak::props::ignored::check_name;
 use http::Method;
-use serde_json::{Map, json};
+use serde_json::{Map, Value, json};
 
 use super::{Import, Stop};
 use crate::common::client::Client;
@@ -12,11 +13,11 @@ use crate::data::names::bucket_name;
 use crate::data::object::bucket_path;
 
 impl Import<'_> {
-    /// Applies the properties from the file to a bucket or bucket type, unless it already has properties,
-    /// which this cluster's clients may rely on.
+    /// Applies the properties from the file to a bucket or bucket type that has none. Others are never changed,
+    /// because this cluster's clients may rely on them.
     pub(super) async fn merge_props(
         &mut self,
-        line: PropsLine,
+        mut line: PropsLine,
         known: &mut Vec<PropsLine>,
     ) -> Result<(), Stop> {
         let owner = match &line.bucket {
@@ -25,6 +26,13 @@ impl Import<'_> {
         };
         let refuse = |why: String| Stop::BadInput(self.file.input().error(format!("{owner}: {why}")));
 
+        // An earlier release has stored these without any effect, and the cluster would refuse them.
+        for name in line.props.keys().filter(|name| check_name(name).is_err()) {
+            let warning = format!("{owner}: the property {name:?} had no effect, and is left out");
+            self.summary.warnings.push(warning);
+        }
+        line.props = without_refused(&line.props);
+
         let existing = known
             .iter()
             .rfind(|entry| entry.bucket_type == line.bucket_type && entry.bucket == line.bucket);
@@ -32,7 +40,7 @@ impl Import<'_> {
             line.active == Some(true) && existing.is_none_or(|existing| existing.active == Some(false));
 
         if let Some(existing) = existing
-            && existing.props != line.props
+            && without_refused(&existing.props) != line.props
         {
             let here = json!(existing.props);
             let in_file = json!(line.props);
@@ -43,13 +51,18 @@ impl Import<'_> {
             if has_other_datatype || needs_activation {
                 return Err(refuse(why));
             }
+            if !self.args.keep_props {
+                return Err(refuse(
+                    why + "; make them equal, or add --keep-props to keep those here",
+                ));
+            }
             self.summary
                 .warnings
                 .push(format!("{owner} keeps its properties: {why}"));
             return Ok(());
         }
 
-        if existing.is_none() || needs_activation {
+        if (existing.is_none() || needs_activation) && !self.args.dry_run {
             if let Err(why) = set_props(self.client, &line).await? {
                 let advice = "; change this line, or set other properties here first";
                 return Err(refuse(why + advice));
@@ -59,6 +72,12 @@ impl Import<'_> {
         }
         Ok(())
     }
+}
+
+fn without_refused(props: &Map<String, Value>) -> Map<String, Value> {
+    let mut props = props.clone();
+    props.retain(|name, _| check_name(name).is_ok());
+    props
 }
 
 /// Sets the properties. A rejection by the cluster is returned as the inner error.

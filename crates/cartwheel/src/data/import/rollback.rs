@@ -4,7 +4,7 @@ use anyhow::Result;
 use cartwheel_node::data::{KeyLine, ReplaceOutcome, Window};
 
 use super::summary::ListedKey;
-use super::window::{Period, overlap_warning, why_too_recent};
+use super::window::{Period, why_maybe_too_recent, why_too_recent};
 use super::{File, Import};
 use crate::common::duration::date;
 use crate::data::doubts::doubts_about_listings;
@@ -30,19 +30,15 @@ impl Import<'_> {
         )
     }
 
-    /// Notes whether the file, which has been read to its end, is too recent to undo `window`.
+    /// Notes whether the file, which has been read to its end, may be too recent to undo `window`.
     pub(super) fn check_age_of_file(&mut self, window: Window) {
-        let File::Export(reader) = &self.file else {
-            let warning = "plain data has no times, so check yourself that the file is from before --since";
-            self.summary.warnings.push(warning.to_owned());
-            return;
-        };
+        let File::Export(reader) = &self.file else { return };
 
-        if let Some(why) = why_too_recent(&reader.times, self.bad_values, window) {
-            self.summary.replacing.get_or_insert_default().too_recent = Some(why);
-        } else if let Some(warning) = overlap_warning(&reader.times, window) {
-            self.summary.warnings.push(warning);
+        let mut why = why_too_recent(&reader.times, self.bad_values, window);
+        if why.is_none() && !self.args.assume_older {
+            why = why_maybe_too_recent(&reader.times, window);
         }
+        self.summary.replacing.get_or_insert_default().too_recent = why;
     }
 
     pub(super) async fn list_keys_not_in_file(&mut self, window: Window) -> Result<()> {

@@ -62,7 +62,7 @@ pub struct Replacing {
     pub not_in_file: usize,
     /// Those of them that have a version from the window.
     pub not_in_file_in_window: usize,
-    /// Why the file cannot undo all writes of the window.
+    /// Why the file may not undo all writes of the window.
     pub too_recent: Option<String>,
     /// Empty unless this is a rollback.
     #[serde(serialize_with = "serialize_values")]

@@ -83,15 +83,16 @@ pub fn why_too_recent(times: &Times, bad_values: usize, window: Window) -> Optio
     ))
 }
 
-/// Returns a warning if the keys of a file may have been copied after `window` began.
-pub fn overlap_warning(times: &Times, window: Window) -> Option<String> {
+/// Returns an explanation if the keys of a file may have been copied after `window` began.
+pub fn why_maybe_too_recent(times: &Times, window: Window) -> Option<String> {
     let copied_ms = times.copied_until_ms?;
     if copied_ms <= window.since_us / 1_000 {
         return None;
     }
     Some(format!(
         "the file's keys may have been copied as late as {}, after --since; it cannot undo what was written \
-         or deleted before they were copied",
+         or deleted before they were copied. Repeat the rollback with an earlier file, or accept this \
+         one with --assume-older",
         date(copied_ms)
     ))
 }

@@ -69,7 +69,7 @@ impl Backup {
             usable,
             state,
             has_values: !manifest.present().is_empty(),
-            follows_loss: manifest.lost_partitions > 0,
+            follows_loss: manifest.loss().is_some(),
             missing,
             caveat: if usable { manifest.caveat() } else { None },
             began_ms: manifest.began_ms,
@@ -156,12 +156,18 @@ pub struct Catalog {
     pub backups: Vec<Backup>,
     /// The members that hold the backups. Empty for a folder.
     nodes: Vec<Result<Client, String>>,
+    /// The number of folders whose manifests could not be read.
+    pub unreadable: usize,
 }
 
 impl Catalog {
     fn new(mut backups: Vec<Backup>, nodes: Vec<Result<Client, String>>) -> Self {
         backups.sort_by_key(|backup| std::cmp::Reverse(backup.began_ms));
-        Self { backups, nodes }
+        Self {
+            backups,
+            nodes,
+            unreadable: 0,
+        }
     }
 
     /// Finds the backups in `dir`, which may be one itself.
@@ -173,6 +179,7 @@ impl Catalog {
         };
 
         let mut backups = Vec::new();
+        let mut unreadable = 0;
         for path in folders.into_iter().filter(|path| !path.ends_with("lost+found")) {
             match Manifest::read(&path) {
                 Ok(Some(manifest)) => backups.push(Backup::in_folder(path, manifest)),
@@ -182,10 +189,16 @@ impl Catalog {
                     path.display()
                 )),
                 Ok(None) => {}
-                Err(why) => warn(&why),
+                Err(why) => {
+                    warn(&why);
+                    unreadable += 1;
+                }
             }
         }
-        Ok(Self::new(backups, Vec::new()))
+        Ok(Self {
+            unreadable,
+            ..Self::new(backups, Vec::new())
+        })
     }
 
     pub async fn of_nodes(client: &Client) -> Result<Self> {

@@ -34,6 +34,10 @@ use crate::common::output::{CommandResult, counted, print_line, report_failure, 
 
 const INTERRUPTIONS_MAX: usize = 20;
 
+/// The exit status if the backup is usable, but old ones remain. It differs from that of a failure so that a
+/// scheduler need not repeat the backup: each repeat would displace an older one.
+const NOT_PRUNED: u8 = 3;
+
 #[derive(clap::Args)]
 #[group(skip)]
 pub struct Args {
@@ -124,9 +128,12 @@ impl Job<'_> {
             );
         }
 
-        // A failure would make the scheduler repeat the backup, and each repeat would displace an older one.
         if let Err(why) = pruned {
-            warn(&format!("old backups were not deleted: {why}"));
+            report_failure(&format!(
+                "the backup is usable, but old ones were not deleted: {why}; fix that, and run `cartwheel backup \
+                 prune`"
+            ));
+            return Ok(NOT_PRUNED.into());
         }
         Ok(ExitCode::SUCCESS)
     }

@@ -4,15 +4,16 @@ use std::process::ExitCode;
 use std::time::Duration;
 
 use anyhow::{Result, bail};
+use cartwheel_node::backups;
 use cartwheel_node::{BackupReport, BackupRequest};
 use serde::Serialize;
 use tokio::task::JoinSet;
 
 use crate::common::client::Client;
 use crate::common::output::{
-    counted, print_line, print_progress, print_result, report_failure, spinner, to_json, warn,
+    counted, print_line, print_progress, print_result, report_failure, spinner, to_json,
 };
-use crate::common::survey::members;
+use crate::common::survey::{NodeSurvey, members};
 
 /// Generous, because the node reads its whole disk.
 const BACKUP_TIMEOUT: Duration = Duration::from_hours(6);
@@ -22,26 +23,23 @@ struct NodeBackup {
     node: String,
     backup: Option<BackupReport>,
     error: Option<String>,
-    /// Whether the node already had a backup with this name.
-    kept: bool,
 }
 
 impl NodeBackup {
     /// Asks `node` for a backup. `client` is an error if the node did not respond to the survey.
     async fn request(node: String, client: Result<Client>, request: BackupRequest) -> Self {
-        let result: Result<Option<BackupReport>> = match client {
-            Ok(client) => client.post("/cartwheel/backup?keep=true", &request).await,
+        let result: Result<BackupReport> = match client {
+            Ok(client) => client.post("/cartwheel/backup", &request).await,
             Err(why) => Err(why),
         };
         Self {
             node,
-            kept: matches!(result, Ok(None)),
             error: result.as_ref().err().map(ToString::to_string),
-            backup: result.ok().flatten(),
+            backup: result.ok(),
         }
     }
 
-    fn line(&self, name: &str) -> String {
+    fn line(&self) -> String {
         let node = &self.node;
         match &self.backup {
             Some(BackupReport { path, records, bytes }) => {
@@ -50,14 +48,13 @@ impl NodeBackup {
                     "{node}: copied {keys}, {bytes} bytes, to {path} on its machine; deleted keys count too"
                 )
             }
-            None if self.kept => format!("{node}: kept its existing backup {name}"),
             None => format!("{node}: failed: {}", self.error.as_deref().unwrap_or_default()),
         }
     }
 }
 
 pub async fn back_up_node(client: &Client, name: String, json: bool) -> Result<ExitCode> {
-    warn_if_subcommand(&name);
+    check_is_no_subcommand(&name)?;
     let client = with_backup_timeout(client);
 
     let bar = spinner("copying");
@@ -74,11 +71,13 @@ pub async fn back_up_node(client: &Client, name: String, json: bool) -> Result<E
 /// Starts the backup on all members concurrently, because a key that is deleted between two backups may
 /// reappear after a restore.
 pub async fn back_up_all(client: &Client, name: &str, json: bool) -> Result<ExitCode> {
-    warn_if_subcommand(name);
+    check_is_no_subcommand(name)?;
+    let members = members(client).await?;
+    check_is_new(name, &members, client).await?;
     let client = with_backup_timeout(client);
 
     let mut running = JoinSet::new();
-    for member in members(&client).await? {
+    for member in members {
         let node = member.client(&client);
         let request = BackupRequest {
             name: name.to_owned(),
@@ -99,44 +98,51 @@ pub async fn back_up_all(client: &Client, name: &str, json: bool) -> Result<Exit
     if json {
         print_line(&to_json(&all));
     } else {
-        let lines: Vec<_> = all.iter().map(|result| result.line(name)).collect();
+        let lines: Vec<_> = all.iter().map(NodeBackup::line).collect();
         print_line(&lines.join("\n"));
     }
-    check_complete(&all, name)
+    Ok(check_complete(&all))
 }
 
-fn check_complete(all: &[NodeBackup], name: &str) -> Result<ExitCode> {
-    if all.iter().all(|result| result.kept) {
-        bail!("the backup {name} already exists; choose another name");
+/// Fails if a member has a backup with this name. A restore from parts of different times mixes old and new
+/// values, and can bring back deleted keys.
+async fn check_is_new(name: &str, members: &[NodeSurvey], client: &Client) -> Result<()> {
+    for member in members {
+        // The backup reports a member that does not respond.
+        let Ok(node) = member.client(client) else { continue };
+        let parts: Vec<backups::NodeBackup> = node.get("/cartwheel/backups").await?;
+        if parts.iter().any(|part| part.name == name && part.finished) {
+            bail!(
+                "the backup {name} already exists on {}; choose another name",
+                member.name
+            );
+        }
     }
+    Ok(())
+}
 
+fn check_complete(all: &[NodeBackup]) -> ExitCode {
     let failed: Vec<&str> = all
         .iter()
         .filter(|result| result.error.is_some())
         .map(|result| result.node.as_str())
         .collect();
     if failed.is_empty() {
-        if all.iter().any(|result| result.kept) {
-            warn(
-                &"some backups are older; a restore mixes old and new values, and deleted keys may reappear",
-            );
-        }
-        return Ok(ExitCode::SUCCESS);
+        return ExitCode::SUCCESS;
     }
 
-    Ok(report_failure(&format!(
-        "the backup is incomplete: missing {}; running the same command again adds their data as of then, \
-         which a restore or export prefers to the older values, so use a new name unless you retry now",
+    report_failure(&format!(
+        "the backup is incomplete: missing {}; make another with a new name, or use `cartwheel backup create`, \
+         which can do without a member",
         failed.join(", ")
-    )))
+    ))
 }
 
-fn warn_if_subcommand(name: &str) {
-    if ["create", "list", "prune", "verify"].contains(&name) {
-        print_progress(&format!(
-            "cartwheel: making a backup named {name}; did you mean `cartwheel backup {name}`?"
-        ));
+fn check_is_no_subcommand(name: &str) -> Result<()> {
+    if ["create", "list", "protect", "prune", "verify"].contains(&name) {
+        bail!("did you mean `cartwheel backup {name}`? To make a backup, choose another name");
     }
+    Ok(())
 }
 
 fn with_backup_timeout(client: &Client) -> Client {

@@ -152,7 +152,9 @@ impl Attempt {
                 records: verified.records.unwrap_or(0),
                 bytes: size_of_tree(&folder),
             };
-            self.manifest.members.entry(name).or_default().copied = Some(copied);
+            let member = self.manifest.members.entry(name).or_default();
+            member.copied = Some(copied);
+            member.damaged_records = verified.damaged_records;
             // The last member is recorded below, in the same write that marks the backup as finished.
             if !results.is_empty() {
                 self.manifest.write(&self.dir)?;

@@ -96,7 +96,7 @@ impl Destination {
 
         // While the cluster reports lost data, the last backup from before the loss may have the only copies.
         // It is never deleted, but counts towards `keep`.
-        if current.manifest.lost_partitions > 0 {
+        if current.manifest.loss().is_some() {
             while let Some(index) = retention::last_before_loss(&catalog.backups) {
                 if verify(&mut catalog.backups[index]) {
                     catalog.backups.remove(index);
