@@ -444,9 +444,6 @@ impl ConfigFile {
         let mut core = NodeConfig::for_production(core);
         core.keeps_inventory = true;
         core.leave_wait = LEAVE_WAIT;
-        if self.reap_after_ms.is_some() {
-            core.tombstone_retention = None;
-        }
         core.siblings_bytes_max = core.siblings_bytes_max.max(Some(self.bytes_of_two_siblings()));
 
         self.copy_to(&mut core);
@@ -665,6 +662,13 @@ mod tests {
         );
         assert_eq!(with("background_latency_target_ms = 0"), (reap, None));
         assert_eq!(with(""), (reap, target));
+    }
+
+    #[test]
+    fn deletes_are_retained_for_a_week_whatever_the_delay_of_reaping() {
+        let settings = parse(&format!("reap_after_ms = 10000{GOOD}")).and_then(Settings::new);
+        let retention = settings.expect("valid").core.tombstone_retention;
+        assert_eq!(retention, Some(Duration::from_hours(7 * 24)));
     }
 
     #[test]
