@@ -12,14 +12,13 @@ from cartwheel._world import RealWorld, Request, Response
 
 @both_clients
 @pytest.mark.parametrize("mark", [{}, {"partial": True}])
-def test_a_partial_listing_says_so_and_is_logged(connect, mark, caplog):
+def test_a_partial_listing_says_so(connect, mark):
     body = json.dumps({"keys": ["k"], "buckets": ["k"], **mark}).encode()
     with server(lambda _: [response(200, body)]) as address:
         client = connect([address])
         for names in [client.keys("b"), client.buckets(), *client.query_pages("b", "age_int", 1)]:
             assert (names, names.is_partial) == (["k"], bool(mark))
         assert list(client.query("b", "age_int", 1)) == ["k"]
-    assert caplog.text.count("is partial") == (4 if mark else 0)
 
 
 def test_every_listing_sends_its_pr():

@@ -10,7 +10,7 @@ use indicatif::{HumanBytes, ProgressBar};
 use serde_json::{Value, json};
 
 use super::doubts::{self, PartialArgs};
-use super::names::{Bucket, NameArgs, Presence, find, listed, name};
+use super::names::{Bucket, NameArgs, Presence, choose, listed, name};
 use super::object::bucket_path;
 use super::pages::Pages;
 use crate::common::client::Client;
@@ -78,7 +78,7 @@ enum ListForm {
 
 impl BucketArgs {
     async fn find(&self, client: &Client) -> Result<Bucket> {
-        let bucket = self.names.find_bucket(client, &self.bucket).await;
+        let bucket = self.names.find_bucket(client, &self.bucket).await?;
         if self.must_exist && bucket.presence(client).await? == Presence::Absent {
             bail!(bucket.no_keys());
         }
@@ -123,10 +123,10 @@ pub async fn keys(client: &Client, args: KeysArgs, json: bool) -> Result<ExitCod
             prefix: Some(prefix),
             ..bucket.request()
         });
-        request = find(requests.collect(), async |request| {
+        request = choose(requests.collect(), async |request| {
             listed(client, "keys", request).await
         })
-        .await;
+        .await?;
     }
 
     let count = list(Pages::new(client, "keys", request), form).await?;
@@ -171,7 +171,7 @@ pub async fn run(client: &Client, Args { command, .. }: Args, json: bool) -> Res
 async fn run_list(client: &Client, names: &NameArgs, json: bool) -> Result<ExitCode> {
     let bucket_type = names
         .find_type(client)
-        .await
+        .await?
         .unwrap_or_else(UserBytes::default_type);
     let pages = Pages::new(client, "buckets", PageRequest::first(bucket_type, None));
     list(pages, if json { ListForm::Json } else { ListForm::Lines }).await?;

@@ -219,9 +219,9 @@ impl Export {
         args: &Args,
     ) -> Result<(Scope, Vec<String>)> {
         let scope = match &args.bucket {
-            Some(name) => Scope::from(names.find_bucket(client, name).await),
+            Some(name) => Scope::from(names.find_bucket(client, name).await?),
             None => Scope {
-                bucket_type: names.find_type(client).await,
+                bucket_type: names.find_type(client).await?,
                 bucket: None,
             },
         };

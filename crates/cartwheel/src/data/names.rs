@@ -20,7 +20,7 @@ use serde_json::json;
 
 use crate::common::advice::next_command;
 use crate::common::client::Client;
-use crate::common::output::{as_text, warn};
+use crate::common::output::as_text;
 
 #[derive(Clone, clap::Args)]
 pub struct NameArgs {
@@ -113,13 +113,16 @@ impl NameArgs {
         meanings.swap_remove(meanings.iter().position(has_known_type).unwrap_or(0))
     }
 
-    pub async fn find_bucket(&self, client: &Client, name: &UserBytes) -> Bucket {
-        find(self.buckets(name), async |bucket| bucket.presence(client).await).await
+    pub async fn find_bucket(&self, client: &Client, name: &UserBytes) -> Result<Bucket> {
+        choose(self.buckets(name), async |bucket| bucket.presence(client).await).await
     }
 
-    pub async fn find_type(&self, client: &Client) -> Option<UserBytes> {
-        let meanings = self.meanings(self.bucket_type.as_ref()?);
-        Some(find(meanings, async |name| presence_of_type(client, name).await).await)
+    pub async fn find_type(&self, client: &Client) -> Result<Option<UserBytes>> {
+        let Some(name) = &self.bucket_type else {
+            return Ok(None);
+        };
+        let presence = async |name: &UserBytes| presence_of_type(client, name).await;
+        choose(self.meanings(name), presence).await.map(Some)
     }
 }
 
@@ -141,21 +144,6 @@ pub async fn choose<T>(mut meanings: Vec<T>, presence: impl AsyncFn(&T) -> Resul
         )
     })?;
     Ok(meanings.swap_remove(index))
-}
-
-/// Like [`choose`], for a command that lists. It takes the literal name if the lookup fails, and [`listed`] then
-/// keeps it from exiting with 0.
-pub async fn find<T>(mut meanings: Vec<T>, presence: impl AsyncFn(&T) -> Result<Presence>) -> T {
-    let index = match index_of_intended(&meanings, presence).await {
-        Ok(index) => index,
-        Err(why) => {
-            warn(&format!(
-                "taking the name literally because the lookup failed: {why}"
-            ));
-            0
-        }
-    };
-    meanings.swap_remove(index)
 }
 
 async fn index_of_intended<T>(
