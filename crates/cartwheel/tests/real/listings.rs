@@ -4,12 +4,14 @@ use std::net::SocketAddr;
 
 use bytes::Bytes;
 use cartwheel_riak::pb::message::{
-    CodedMessage, IndexQueryType, RpbGetReq, RpbIndexBodyResp, RpbIndexReq, RpbIndexResp, RpbListBucketsReq,
-    RpbListBucketsResp, RpbListKeysReq, RpbListKeysResp, RpbPair, RpbPutReq, RpbPutResp,
+    CodedMessage, DtUpdateReq, DtUpdateResp, IndexQueryType, RpbGetReq, RpbIndexBodyResp, RpbIndexReq,
+    RpbIndexResp, RpbListBucketsReq, RpbListBucketsResp, RpbListKeysReq, RpbListKeysResp, RpbPair, RpbPutReq,
+    RpbPutResp,
 };
 use serde_json::{Value, json};
 
 use crate::cluster::{Cluster, wait_until_ok};
+use crate::data_commands::create_type;
 use crate::http::{self, Response, delete, get};
 use crate::https::{Authority, Client as HttpsClient};
 use crate::pb::{Client, put, single_node, three_nodes};
@@ -250,6 +252,20 @@ fn a_name_that_is_not_text_fails_a_listing_unless_it_may_be_escaped() {
         let escaped = get(at, &format!("{path}&names=escaped")).expect("answered");
         assert!(escaped.body.contains(r"\udcf"), "{path}: {escaped:?}");
     }
+
+    create_type(&cluster, "sets", &json!({ "datatype": "set" }));
+    let mut add = DtUpdateReq {
+        bucket: "b".into(),
+        key: Some("k".into()),
+        bucket_type: "sets".into(),
+        ..DtUpdateReq::default()
+    };
+    add.op.set_op.get_or_insert_default().adds = vec![Bytes::from_static(b"\xff")];
+    Client::connect(pb[0]).ask::<DtUpdateResp>(&add).expect("added");
+    let path = "/types/sets/buckets/b/datatypes/k";
+    assert_eq!(get(at, path).expect("answered").status, 500);
+    let escaped = get(at, &format!("{path}?names=escaped")).expect("answered");
+    assert!(escaped.body.contains(r#"["\udcff"]"#), "{escaped:?}");
 
     // The name is in the second part, so the status has been sent.
     for path in [
