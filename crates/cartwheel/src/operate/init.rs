@@ -14,7 +14,6 @@ use std::path::{Path, PathBuf};
 use anyhow::{Context, Result, anyhow, bail, ensure};
 use cartwheel_core::membership::FOUNDERS_MIN;
 use cartwheel_node::Settings;
-use cartwheel_node::Settings;
 
 use self::certificates::Signer;
 use self::changes::Changes;
