@@ -494,7 +494,7 @@ fn a_backup_with_a_loss_neither_displaces_a_good_one_nor_is_restored_unasked() {
         run(&cluster.nodes[0], &["backup", "create", backup], 0);
     }
     edit_manifest(&damaged, |manifest| {
-        manifest["members"]["n1"]["damaged_records"] = 1.into()
+        manifest["members"]["n1"]["damaged_records"] = 1.into();
     });
     edit_manifest(&lossy, |manifest| manifest["lost_partitions"] = 1.into());
 

@@ -88,6 +88,7 @@ impl Node {
             surveys: Semaphore::new(1),
             data: dir.path().join("data"),
             backups: dir.path().join("backups"),
+            flight_values: crate::config::FlightValues::None,
             reloader: reloader(),
             ping_follows_health: false,
             gate: Arc::new(Gate::open(None).expect("no file")),
