@@ -12,6 +12,7 @@ use bytes::Bytes;
 use cartwheel_core::Quorum;
 use cartwheel_core::bucket::Bucket;
 use cartwheel_core::listing::{Entry, Listing, ListingError, Query as CoreQuery, Span};
+use http::header::ACCEPT;
 use http::{Method, StatusCode};
 use serde_json::{Value, json};
 
@@ -22,6 +23,8 @@ use super::response::{self, Response, with};
 use crate::index;
 use crate::json_text::{InvalidBytes, NotUtf8};
 use crate::props::OwnerProps;
+
+const RIAK_PYTHON_ACCEPT: &str = "multipart/mixed, application/json, */*;q=0.5";
 
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum ListTarget {
@@ -48,6 +51,9 @@ pub struct ListRequest {
     pub pr: Option<Quorum>,
     timeout: Option<Duration>,
     invalid_bytes: InvalidBytes,
+    /// Riak's Python client raises the error in a stream's body. After an error status, it never releases
+    /// the stream's connection, and hangs when it closes.
+    reads_error_from_body: bool,
     /// If set, the response also contains the bucket's properties. [`all`](Self::all) and
     /// [`opening`](Self::opening) then need the result of this request.
     pub props: Option<BucketProps>,
@@ -79,6 +85,11 @@ impl ListRequest {
             pr: head.query.optional_quorum("pr")?,
             timeout: timeout.transpose()?,
             invalid_bytes: head.query.invalid_bytes(),
+            reads_error_from_body: form == ResponseForm::Stream
+                && head
+                    .headers
+                    .get(ACCEPT)
+                    .is_some_and(|accept| accept == RIAK_PYTHON_ACCEPT),
             props,
         })
     }
@@ -150,7 +161,7 @@ impl ListRequest {
     }
 
     /// Creates the response for a listing that failed before the response started.
-    pub fn failed(error: &ListingError) -> Response {
+    pub fn failed(&self, error: &ListingError) -> Response {
         let status = StatusCode::SERVICE_UNAVAILABLE;
         let response = match error {
             ListingError::NoType => return response::no_such_type(),
@@ -158,6 +169,11 @@ impl ListRequest {
                 response::text(status, format!("{error}\n"))
             }
             ListingError::Uncovered { .. } | ListingError::Timeout => {
+                let status = if self.reads_error_from_body {
+                    StatusCode::OK
+                } else {
+                    status
+                };
                 response::json(status, Self::error(index::reason(error)))
             }
         };
@@ -184,10 +200,11 @@ mod tests {
     use crate::http::Defaults;
 
     fn list(target: &str) -> Result<ListRequest, Refusal> {
-        let (head, ()) = http::Request::get(target)
-            .body(())
-            .expect("a request")
-            .into_parts();
+        parse(http::Request::get(target))
+    }
+
+    fn parse(request: http::request::Builder) -> Result<ListRequest, Refusal> {
+        let (head, ()) = request.body(()).expect("a request").into_parts();
         match super::super::Call::parse(&head, &Defaults::new(3)) {
             Ok(super::super::Call::List(list)) => Ok(list),
             Ok(other) => panic!("{other:?}"),
@@ -256,11 +273,27 @@ mod tests {
 
     #[test]
     fn a_failed_listing_has_an_error_status() {
+        let stream = list("/buckets/b/keys?keys=stream").expect("the request is valid");
         let overloaded = ListingError::Overloaded { limit: 128 };
         for error in [ListingError::NotAMember, overloaded, ListingError::Timeout] {
-            assert_eq!(ListRequest::failed(&error).status(), 503);
+            assert_eq!(stream.failed(&error).status(), 503);
         }
-        let timeout = ListRequest::failed(&ListingError::Timeout);
-        assert_eq!(timeout.body(), r#"{"error":"timeout"}"#);
+        assert_eq!(
+            stream.failed(&ListingError::Timeout).body(),
+            r#"{"error":"timeout"}"#
+        );
+    }
+
+    #[test]
+    fn riaks_python_client_gets_a_streams_error_in_the_body() {
+        for (form, status) in [("stream", 200), ("true", 503)] {
+            let request =
+                http::Request::get(format!("/buckets/b/keys?keys={form}")).header(ACCEPT, RIAK_PYTHON_ACCEPT);
+            let failed = parse(request)
+                .expect("the request is valid")
+                .failed(&ListingError::Timeout);
+            assert_eq!(failed.status(), status);
+            assert_eq!(failed.body(), r#"{"error":"timeout"}"#);
+        }
     }
 }

@@ -141,7 +141,7 @@ impl InMemoryNode {
                         .and_then(|props| self.effective_props(&props.owner));
                     list.whole(list.all(props.as_ref(), entries.iter()).expect("text"))
                 }
-                Err(error) => cartwheel_riak::http::ListRequest::failed(&error),
+                Err(error) => list.failed(&error),
             },
             Ok(Call::Index(index)) => match self.run_listing(index.listing.clone()) {
                 Ok(entries) => index.whole(&entries).expect("text"),

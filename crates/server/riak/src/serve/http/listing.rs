@@ -123,7 +123,7 @@ impl ListingCall {
 
     pub fn failed(&self, error: &ListingError) -> Response {
         match &self.kind {
-            Kind::Names(..) => ListRequest::failed(error),
+            Kind::Names(list, _) => list.failed(error),
             Kind::Index { index, .. } => index.failed(error),
         }
     }
