@@ -9,8 +9,8 @@ from collections.abc import Iterator
 from pathlib import Path
 
 LAYERS = {
-    "core": "model io env machines node compat",
-    "sim": "util streams scenario report workload world trace oracles run explain search compat",
+    "core": "model io env machines node",
+    "sim": "util streams scenario report workload world trace oracles run explain search",
     "server/store": "error system directory database engine worker lifecycle backup handle testing",
     "server/node": (
         "error runtime tasks planted_bugs util telemetry health config tls security peers admin metrics server"
@@ -51,15 +51,11 @@ def violations(source: Path, module: list[str], layers: list[str]) -> Iterator[s
     file = source.joinpath(*module).with_suffix(".rs")
     code = TEST_ITEM.sub(blank, NOT_CODE.sub(blank, file.read_text()))
     allowed = {*layers[: layers.index(module[0]) + 1], *DEFINED_AT_ROOT}
-    # A frozen type and its open one have the same name, which `internal::` tells apart.
-    if module[0] == "compat":
-        allowed.add("internal")
     for path in PATH_START.finditer(code):
         if path[2] != "crate::" and path[2].count("super") < len(module) + inline_depth(code, path.start()):
             continue
         for name in first_names(code[path.end() :]):
-            keeps_released_path = path[1] and name == "compat"
-            if name not in allowed and not keeps_released_path:
+            if name not in allowed:
                 line = code.count("\n", 0, path.start()) + 1
                 reason = "is a later layer" if name in layers else "is not a layer; name the defining module"
                 yield f"{file}:{line}: `{name}` {reason}"
@@ -77,7 +73,7 @@ def inline_depth(code: str, position: int) -> int:
 
 def check(source: Path, layers: list[str]) -> Iterator[str]:
     for file in sorted(source.glob("*.rs")):
-        if file.stem not in (*layers, "lib", "internal"):
+        if file.stem not in (*layers, "lib"):
             yield f"{file}: this module is in no layer"
     for layer in layers:
         yield from violations(source, [layer], layers)

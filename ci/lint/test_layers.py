@@ -9,11 +9,9 @@ FORBIDDEN = [
     "use crate::{\n    low::{A, B},\n    high::C,\n};",
     "use super::super::high::A;",
     "mod inner {\n    use super::super::super::high::A;\n}",
-    "use crate::internal::A;",
+    "use crate::stray::A;",
     "use crate::A;",
     "use crate::*;",
-    "use crate::compat::A;",
-    "pub(crate) use crate::compat::A;",
     "pub use crate::high::A;",
     """fn f<'a>() { g('"', "//", crate::high::h(), "") }""",
     "#[cfg(test)]\nmod tests;\nuse crate::high::A;",
@@ -23,7 +21,6 @@ ALLOWED = [
     "use crate::{BUILD, low::{A, high}};",
     "use super::high;",
     "mod a {\n    mod b {\n        use super::super::super::A;\n    }\n}",
-    "pub use crate::compat::{A, B};",
     "/// [`crate::high`]",
     'const A: &str = r#"" crate::high"#;',
     '#[cfg(test)]\nmod tests {\n    const A: &str = "\n}\n";\n    use crate::high::A;\n}',
@@ -33,10 +30,10 @@ ALLOWED = [
 def count_violations(code: str, name: str = "low/child") -> int:
     with tempfile.TemporaryDirectory() as folder:
         Path(folder, "low").mkdir()
-        files = {"low": "mod child;", "low/child": "", "high": "use crate::low::A;", "compat": "", name: code}
+        files = {"low": "mod child;", "low/child": "", "high": "use crate::low::A;", name: code}
         for module, text in files.items():
             Path(folder, f"{module}.rs").write_text(text)
-        return len(list(check(Path(folder), ["low", "high", "compat"])))
+        return len(list(check(Path(folder), ["low", "high"])))
 
 
 class Layers(unittest.TestCase):

@@ -6,7 +6,9 @@ use std::sync::{Arc, Mutex, PoisonError};
 
 use cartwheel_check::{Copies, Copy, WriteId};
 use cartwheel_core::Key;
-use cartwheel_core::internal::{StorageCompletion, StorageOp, StorageRequest};
+use cartwheel_core::storage::StorageCompletion;
+use cartwheel_core::storage::StorageOp;
+use cartwheel_core::storage::StorageRequest;
 use cartwheel_core::storage::Ticket;
 use cartwheel_core::version::{Siblings, Value};
 use cartwheel_riak::content::Content;

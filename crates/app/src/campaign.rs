@@ -28,7 +28,8 @@ use std::sync::{Mutex, MutexGuard, OnceLock};
 use cartwheel_core::Key;
 use cartwheel_core::bucket::Props;
 use cartwheel_core::flaw::Flaw;
-use cartwheel_sim::internal::{Observers, Scenario};
+use cartwheel_sim::Observers;
+use cartwheel_sim::ScenarioFile;
 use serde::{Deserialize, Serialize};
 use toml::Table;
 
@@ -104,7 +105,7 @@ struct Campaign<'a> {
     subject: &'a dyn Subject,
     settings: &'a Settings,
     /// `None` if each seed generates its own scenario.
-    scenario: Option<Scenario>,
+    scenario: Option<ScenarioFile>,
     /// The changes to the generated scenarios.
     hostile: Table,
     /// The duration of the setup without faults. Only measured if the setup is long.
@@ -188,7 +189,7 @@ fn warn_of_ignored_keys(settings: &Settings) {
         return;
     };
 
-    let ignored = Scenario::parse("scenario", &text).map(|file| file.keys_ignored_by_applications());
+    let ignored = ScenarioFile::parse("scenario", &text).map(|file| file.keys_ignored_by_applications());
     if let Ok(keys @ [_, ..]) = ignored.as_deref() {
         let keys = keys.join(", ");
         progress::print(&format!(
@@ -237,7 +238,7 @@ fn check_visits(subject: &dyn Subject) -> Result<(), String> {
 }
 
 /// Validates `scenario` against the application, and returns the application's bucket types.
-pub fn check(subject: &dyn Subject, scenario: &Scenario) -> Result<Vec<(String, Props)>, String> {
+pub fn check(subject: &dyn Subject, scenario: &ScenarioFile) -> Result<Vec<(String, Props)>, String> {
     let visits = &subject.definition().visits;
     if let Some(unknown) = scenario
         .app_visit
@@ -282,7 +283,7 @@ impl<'a> Campaign<'a> {
             None => (None, Table::new()),
             Some(text) if let Some(changes) = hostile::settings_in(text) => (None, changes),
             Some(text) => {
-                let scenario = Scenario::parse_for_application(&path.display().to_string(), text)
+                let scenario = ScenarioFile::parse_for_application(&path.display().to_string(), text)
                     .map_err(|error| error.to_string())?;
                 (Some(scenario), Table::new())
             }
@@ -304,7 +305,7 @@ impl<'a> Campaign<'a> {
         Ok(campaign)
     }
 
-    fn scenario_of(&self, seed: u64) -> Scenario {
+    fn scenario_of(&self, seed: u64) -> ScenarioFile {
         let scenario = match &self.scenario {
             Some(scenario) => scenario.clone(),
             None => {
@@ -317,14 +318,14 @@ impl<'a> Campaign<'a> {
         scenario.with_flaw(self.settings.flaw)
     }
 
-    fn run(&self, scenario: &Scenario, seed: u64, story: Story) -> Outcome {
+    fn run(&self, scenario: &ScenarioFile, seed: u64, story: Story) -> Outcome {
         self.run_in(self.subject, scenario, seed, story, Variation::None)
     }
 
     fn run_in(
         &self,
         subject: &dyn Subject,
-        scenario: &Scenario,
+        scenario: &ScenarioFile,
         seed: u64,
         story: Story,
         variation: Variation,
@@ -346,7 +347,7 @@ impl<'a> Campaign<'a> {
     }
 
     /// Runs `scenario` exactly as given, without a story.
-    fn run_observed(&self, scenario: &Scenario, seed: u64, observers: Observers<'_>) -> Outcome {
+    fn run_observed(&self, scenario: &ScenarioFile, seed: u64, observers: Observers<'_>) -> Outcome {
         run(
             self.subject,
             &self.types,
@@ -371,7 +372,7 @@ impl<'a> Campaign<'a> {
         }
 
         // Measure with a fixed seed, so that all shards and replays get the same result.
-        let without_faults = Scenario {
+        let without_faults = ScenarioFile {
             fault: Vec::new(),
             ..self.scenario_of(0)
         };

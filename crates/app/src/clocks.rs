@@ -1,6 +1,6 @@
 //! Randomly generated offsets for the clients' wall clocks.
 
-use cartwheel_sim::internal::Scenario;
+use cartwheel_sim::ScenarioFile;
 use cartwheel_sim::streams::Draws;
 use serde::Serialize;
 
@@ -12,7 +12,7 @@ const JUMPS_MAX: usize = 1_000;
 pub struct Clock(Vec<(u64, i64)>);
 
 impl Clock {
-    pub fn draw(scenario: &Scenario, seed: u64, client: usize) -> Self {
+    pub fn draw(scenario: &ScenarioFile, seed: u64, client: usize) -> Self {
         let keys = &scenario.further.clock;
         let Some(max_ns) = keys.client_offset_max.map(|max| max.ns()) else {
             return Self::default();

@@ -16,15 +16,16 @@ use std::pin::Pin;
 use std::rc::Rc;
 use std::task::{Context, Poll, Waker};
 
+use cartwheel_core::encodings::fixed_expiry::insert_fixed_expiry;
+use cartwheel_core::encodings::fixed_expiry::take_fixed_expiry;
 use cartwheel_core::id::CallId;
-use cartwheel_core::internal::{Frozen, insert_fixed_expiry, take_fixed_expiry};
 use cartwheel_core::listing::{Entry, Listing};
 use cartwheel_core::version::{Expiry, Policy, Siblings, Version};
 use cartwheel_core::{Answer, ClientError, ClientOp, Key, Quorum};
 use cartwheel_riak::pb::preference_list;
 use cartwheel_riak::props::OwnerProps;
 use cartwheel_riak::serve::{self, Step};
-use cartwheel_sim::internal::application::{AppInput, AttemptFailure, Cluster, Link, Ticket};
+use cartwheel_sim::application::{AppInput, AttemptFailure, Cluster, Link, Ticket};
 
 pub use self::changes::{Change, Changes, Position};
 use self::changes::{LateWrites, Positions};
@@ -350,7 +351,7 @@ impl<'a> Gateway<'a> {
         let result = match result {
             Ok(answer) => Ok(self.on_answer(cluster, ticket, answer)?),
             Err(AttemptFailure::Error(error)) => Err(serve::Failure {
-                error: error.into_open(),
+                error,
                 is_not_applied: cluster.take_not_applied(ticket),
             }),
             Err(failure) => {
@@ -459,7 +460,7 @@ impl<'a> Gateway<'a> {
         complete_put(&mut op, fixed_expiry, change);
         match change {
             Some(Change::Fail { error, after_ns }) => {
-                let result = Err(error.clone().into_open().into());
+                let result = Err(error.clone().into());
                 return served.make_up(cluster, ticket, Answered::Executed(result), *after_ns);
             }
             Some(Change::Succeed) => {

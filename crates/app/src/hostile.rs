@@ -5,7 +5,7 @@
 //! them at the start and end of each outage. No fault destroys data, so the store must keep all its
 //! guarantees.
 
-use cartwheel_sim::internal::Scenario;
+use cartwheel_sim::ScenarioFile;
 use cartwheel_sim::scenario::{AppVisit, Span};
 use cartwheel_sim::streams::Draws;
 use toml::{Table, Value};
@@ -74,7 +74,12 @@ pub fn check(settings: &Table, names: &[String]) -> Result<(), String> {
 ///
 /// `names` lists the application's visits and must not be empty. `setup_ns` is the approximate duration of
 /// its setup.
-pub fn scenario(seed: u64, names: &[String], setup_ns: u64, settings: &Table) -> Result<Scenario, String> {
+pub fn scenario(
+    seed: u64,
+    names: &[String],
+    setup_ns: u64,
+    settings: &Table,
+) -> Result<ScenarioFile, String> {
     let mut draws = Draws::from(!seed);
     let nodes = pick(&mut draws, &[3, 4, 5, 5]).max(count_in(settings, &["cluster", "n"]).unwrap_or(0));
     let nodes = count_in(settings, &["cluster", "nodes"]).unwrap_or(nodes);
@@ -104,7 +109,7 @@ pub fn scenario(seed: u64, names: &[String], setup_ns: u64, settings: &Table) ->
     }
 
     let mut scenario =
-        Scenario::parse_for_application(NAME, &text).map_err(|error| error.without_line().to_string())?;
+        ScenarioFile::parse_for_application(NAME, &text).map_err(|error| error.without_line().to_string())?;
     draw_pauses(&mut Draws::from(seed), &mut scenario.app_visit);
     Ok(scenario)
 }

@@ -12,7 +12,7 @@ use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Mutex, MutexGuard};
 
 use bytes::Bytes;
-use cartwheel_sim::internal::application::{EPOCH_NS, Ticket};
+use cartwheel_sim::application::{EPOCH_NS, Ticket};
 use http::StatusCode;
 use serde::de::IgnoredAny;
 use serde::{Deserialize, Serialize};

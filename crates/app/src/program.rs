@@ -4,7 +4,7 @@
 use std::path::Path;
 
 use bytes::Bytes;
-use cartwheel_sim::internal::application::Ticket;
+use cartwheel_sim::application::Ticket;
 use serde::{Deserialize, Serialize};
 use serde_json::{Map, Value};
 

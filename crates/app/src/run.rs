@@ -14,9 +14,10 @@ use cartwheel_core::bucket::{Props, TypeError};
 use cartwheel_core::listing::{Entry, Indexer};
 use cartwheel_core::membership::PlanError;
 use cartwheel_core::{AdminOp, Status};
+use cartwheel_sim::Observers;
 use cartwheel_sim::Report;
-use cartwheel_sim::internal::application::{self, AppInput, Application, Cluster, Ticket};
-use cartwheel_sim::internal::{Observers, Scenario};
+use cartwheel_sim::ScenarioFile;
+use cartwheel_sim::application::{self, AppInput, Application, Cluster, Ticket};
 use cartwheel_sim::scenario::AppVisit;
 
 use crate::clocks::Clock;
@@ -55,7 +56,7 @@ pub struct Outcome {
     pub may_discard_writes: bool,
     pub report: Report,
     /// The scenario, expanded into the run's explicit visits and faults.
-    pub expanded: Scenario,
+    pub expanded: ScenarioFile,
     /// The first failure of the application.
     pub mistake: Option<Blame>,
     /// The request to blame, if that failure is an invalid request.
@@ -166,7 +167,7 @@ struct Run<'a> {
 pub fn run(
     subject: &dyn Subject,
     types: &[(String, Props)],
-    scenario: &Scenario,
+    scenario: &ScenarioFile,
     seed: u64,
     story: Story,
     variation: Variation,
@@ -250,7 +251,7 @@ pub fn run(
 
 /// Returns the nodes that each client knows: the founding members in its zone, or all of them if its zone has
 /// none. The list is rotated so that clients start with different nodes.
-fn known_nodes(scenario: &Scenario) -> Vec<Vec<u32>> {
+fn known_nodes(scenario: &ScenarioFile) -> Vec<Vec<u32>> {
     let sites = scenario.sites();
     let founders = 0..scenario.cluster.nodes;
     let of_client = |client: usize| {

@@ -10,7 +10,7 @@ use cartwheel_core::id::RequestId;
 use cartwheel_core::listing::{Entry, Listing, ListingError, Query};
 use cartwheel_core::version::{Context, Policy, Value};
 use cartwheel_core::{Answer, ClientOp, Key};
-use cartwheel_sim::internal::application::{AttemptFailure, Cluster, Ticket, operation_in_words};
+use cartwheel_sim::application::{AttemptFailure, Cluster, Ticket, operation_in_words};
 
 pub use self::accesses::{Access, Listed};
 pub use self::timeline::{Clocks, Focus};

@@ -42,7 +42,6 @@
 
 mod convergence;
 mod durability;
-mod former_names;
 mod history;
 mod internals;
 mod judgement;
@@ -56,8 +55,6 @@ mod violation;
 
 pub use convergence::diverged;
 pub use durability::lost;
-#[doc(hidden)]
-pub use former_names::*;
 pub use history::{Copies, Copy, History, Operation, Outcome, WriteId};
 pub use internals::{FailedGet, Internals, Load, Peaks, ServiceLog};
 pub use judgement::{Exemption, Guarantee, Judge, Judgement, Ruling, Service, Skip};

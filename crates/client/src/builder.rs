@@ -44,7 +44,7 @@ impl Default for Builder {
                 connect_timeout: None,
                 attempt_timeout: None,
                 timeout: Duration::from_secs(30),
-                attempts: cartwheel_core::internal::retry::ATTEMPTS,
+                attempts: cartwheel_core::retry::ATTEMPTS,
                 backoff: Duration::from_millis(50),
                 allows_real_nodes: false,
             },

@@ -9,8 +9,8 @@ use std::sync::atomic::Ordering;
 use std::time::Duration;
 
 use bytes::{Bytes, BytesMut};
-pub(crate) use cartwheel_core::internal::retry::RetryPolicy;
-use cartwheel_core::internal::retry::{ATTEMPT_TIMEOUT, FailureKind, NextAttempt};
+pub(crate) use cartwheel_core::retry::RetryPolicy;
+use cartwheel_core::retry::{ATTEMPT_TIMEOUT, FailureKind, NextAttempt};
 use cartwheel_riak::ErrorCode;
 use cartwheel_riak::pb::code;
 use cartwheel_riak::pb::frame::{self, Frame};

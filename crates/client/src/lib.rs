@@ -73,7 +73,6 @@ mod deadline;
 mod delete;
 mod error;
 mod escapes;
-mod former_names;
 mod get;
 mod listing;
 mod node;
@@ -101,8 +100,6 @@ pub use datatype::{
 };
 pub use delete::Delete;
 pub use error::{Error, Fate, UnmetCondition};
-#[doc(hidden)]
-pub use former_names::*;
 pub use get::Get;
 pub use listing::Listing;
 pub use object::{Context, Object};

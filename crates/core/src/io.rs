@@ -1,12 +1,10 @@
 //! What passes between a node and its driver or peers: inputs, outputs, messages, storage requests, settings
 //! and quorums.
 
-#[doc(hidden)]
 pub mod boundary;
 mod client_view;
 #[warn(missing_docs)]
 pub(crate) mod config;
-#[doc(hidden)]
 pub mod import;
 pub mod message;
 #[warn(missing_docs)]

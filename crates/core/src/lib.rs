@@ -41,8 +41,8 @@
 //! | work with vector clocks and siblings | [`version`] |
 //! | choose which replicas a get asks | [`read_policy`] |
 //!
-//! To read the protocol itself, start with `ARCHITECTURE.md` in the repository. Items that only Cartwheel's
-//! own crates need are hidden from these pages.
+//! To read the protocol itself, start with `ARCHITECTURE.md` in the repository. Only [`read_policy`] and
+//! [`NodeId`](id::NodeId) are stable. The rest serves Cartwheel's drivers, and can change in any release.
 //!
 //! # The contract
 //!
@@ -66,7 +66,7 @@
 //! ensure this:
 //!
 //! - A version is dropped only if the writer of another version had seen it ([`version`]).
-//! - No two writes ever get the same dot ([`replica::Record`]).
+//! - No two writes ever get the same dot ([`Record`]).
 //! - A coordinator stores a durable hint for every replica that has not acknowledged a write.
 
 #![no_std]
@@ -75,49 +75,34 @@ extern crate alloc;
 // If this crate were loaded only by a researcher's first use, that edit would invalidate all incremental results.
 extern crate experiment;
 
-mod compat;
 mod env;
-#[doc(hidden)]
-pub mod internal;
 mod io;
 mod machines;
 mod model;
 #[warn(missing_docs)]
 mod node;
 
-#[doc(inline)]
-pub use compat::boundary::{Event, Input, NodeInput, Outbox, Output};
-#[expect(deprecated, reason = "programs for earlier releases use the old names")]
-#[doc(hidden)]
-pub use compat::former_names::{Healing, Invalid, Unfit, coverage};
-pub use compat::node::Node;
-#[doc(inline)]
-pub use compat::reply::{ClientError, ClientReply};
-#[doc(hidden)]
 pub use env::background::BackgroundStatus;
-#[doc(hidden)]
 pub use env::peer_requests::Purpose;
-pub use io::boundary::input::ClockReading;
-#[doc(inline)]
+pub use env::swim::IgnoredSwimMessages;
+pub use io::boundary::event::Event;
+pub use io::boundary::input::{ClockReading, Input};
+pub use io::boundary::output::{Outbox, Output};
+pub use io::boundary::reply::{ClientError, ClientReply, Overload};
 pub use io::boundary::{
     AdminOp, AdminReply, AdminRequest, Answer, ClientOp, ClientRequest, Condition, QuorumKind, ReadOptions,
     UnmetCondition, WriteOptions,
 };
-
 pub use io::config::{Boot, Config, ConfigError, RepairMechanisms};
-pub use io::node_config::NodeConfig;
-#[doc(hidden)]
+pub use io::node_config::{BackgroundLimits, NodeConfig, UNLIMITED_RATE};
+pub use io::queued_values::{Charge, QueuedValues};
 pub use io::quorum::Needs;
-#[doc(hidden)]
-pub use io::{boundary, import};
-pub use io::{message, read_policy, storage};
-#[doc(hidden)]
-pub use machines::anti_entropy;
-pub use machines::replica;
-#[doc(inline)]
+pub use io::{boundary, import, message, read_policy, retry, storage};
+pub use machines::coordinator::recent_puts::PUTS_MIN;
+pub use machines::{anti_entropy, replica};
 pub use model::bucket::quorum::{InvalidRequest, Quorum};
 pub use model::key::Key;
-#[doc(hidden)]
-pub use model::{bucket, canonical, datatype, flaw, listing, membership};
-pub use model::{id, ring, time, version};
-pub use node::Status;
+pub use model::limits::{KeptIds, Limits, ReapLimits};
+pub use model::record::{Change, Record, Stamp, Update};
+pub use model::{bucket, canonical, datatype, encodings, flaw, id, listing, membership, ring, time, version};
+pub use node::{Node, Status};

@@ -1,6 +1,5 @@
 //! The state machines of the protocol. [`Node`](crate::node::Node) owns them, and passes them their inputs.
 
-#[doc(hidden)]
 pub mod anti_entropy;
 pub(crate) mod coordinator;
 pub(crate) mod expire;

@@ -1,22 +1,16 @@
 //! The data that nodes store and exchange, and the pure rules that merge it: the ring, versions, data types,
 //! records, Merkle trees and the cluster state.
 
-#[doc(hidden)]
 pub mod bucket;
-#[doc(hidden)]
 pub mod canonical;
-#[doc(hidden)]
 pub mod datatype;
 pub(crate) mod deque_map;
-pub(crate) mod encodings;
-#[doc(hidden)]
+pub mod encodings;
 pub mod flaw;
 pub mod id;
 pub(crate) mod key;
 pub(crate) mod limits;
-#[doc(hidden)]
 pub mod listing;
-#[doc(hidden)]
 pub mod membership;
 pub(crate) mod merkle_tree;
 pub(crate) mod node_map;

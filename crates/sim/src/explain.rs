@@ -1,6 +1,5 @@
 //! Explanations of a run for people: the report as text, the HTML page, and the likely cause of a violation.
 
 pub mod cause;
-#[doc(hidden)]
 pub mod page;
-pub(crate) mod text;
+pub mod text;

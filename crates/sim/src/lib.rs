@@ -30,51 +30,33 @@
 //! | reduce a failing run | [`shrink`] |
 //! | add a read policy | [`scenario::register_read_policy`] |
 //!
-//! Items that only Cartwheel's own crates need are hidden from these pages.
+//! What the manual shows is stable. The rest serves Cartwheel's own tools, and can change in any release.
 
-mod compat;
 mod explain;
-#[doc(hidden)]
-pub mod internal;
 mod oracles;
 pub mod report;
 mod run;
 #[warn(missing_docs)]
 pub mod scenario;
 mod search;
-#[doc(hidden)]
 pub mod streams;
-#[doc(hidden)]
 pub mod trace;
 mod util;
-#[doc(hidden)]
 pub mod workload;
 mod world;
 
-#[expect(deprecated, reason = "programs for earlier releases call them")]
-#[doc(hidden)]
-pub use compat::deprecated::{replay, run, run_and_spell_out, run_observed, run_recorded};
-#[expect(deprecated, reason = "programs for earlier releases use the old names")]
-#[doc(hidden)]
-pub use compat::former_names::{Lived, Moment, run_heard, run_watched};
-pub use compat::observers::{NodeEvent, NodeStep, Observers, StepCause};
-pub use compat::scenario::{Scenario, ScenarioFile};
-#[doc(hidden)]
-pub use compat::{application, cause, corpus, nemesis};
-pub use compat::{fuzz, shrink, swarm};
-pub use report::Promise;
+pub use explain::{cause, page, text};
 pub use report::Report;
 pub use report::operations::{OperationRow, Staleness};
 pub use report::timeline::TimelineEntry;
-#[doc(hidden)]
-pub use run::replay;
-pub use scenario::ScenarioError;
-#[doc(hidden)]
-pub use scenario::latency;
-#[doc(hidden)]
-pub use search::museum;
-#[doc(hidden)]
-pub use util::words::counted;
+pub use run::{NodeStep, Observers, StepCause, application, replay};
+pub use scenario::{Promise, ScenarioError, ScenarioFile, latency};
+pub use search::{corpus, fuzz, museum, saved_runs, shrink, swarm, triage};
+pub use util::{parallel, words};
+pub use world::nemesis;
+
+/// Whether the simulator was compiled with optimizations.
+pub const IS_OPTIMIZED: bool = option_env!("CARTWHEEL_BUILD_IS_OPTIMIZED").is_some();
 
 /// The commit of this build. It comes from the variable `CARTWHEEL_COMMIT`, or else from git. If the sources
 /// differed from it, `+uncommitted.` and a hash of the changes follow.

@@ -86,7 +86,7 @@ use self::versions::no_undo::UndoOracle;
 use self::versions::once_per_request::OncePerRequestOracle;
 use self::versions::reaped_tombstones::ReapedTombstones;
 use self::versions::siblings::SiblingOracle;
-use crate::scenario::file::Scenario;
+use crate::scenario::file::ScenarioFile;
 use crate::scenario::promise::Promise;
 use crate::util::node_index::NodeIndex;
 use crate::util::words::{join, seconds};
@@ -159,7 +159,7 @@ pub(crate) struct Oracle {
 }
 
 impl Oracle {
-    pub fn new(scenario: &Scenario) -> Self {
+    pub fn new(scenario: &ScenarioFile) -> Self {
         Self {
             findings: Findings::new(scenario.policy()).without(scenario.oracles_off()),
             node_outages: NodeOutages::new(scenario),

@@ -18,8 +18,7 @@ use cartwheel_check::{DivergedKey, Verdict};
 use serde::{Deserialize, Deserializer, Serialize};
 
 use self::timeline::TimelineEntry;
-use crate::scenario::counter;
-use crate::scenario::file::Scenario;
+use crate::scenario::file::ScenarioFile;
 use crate::util::words::{join, plural};
 pub use cartwheel_check::{
     Exemption, Guarantee, Judge, Judgement, Ruling, Service, Violation, ViolationKind,
@@ -27,17 +26,14 @@ pub use cartwheel_check::{
 
 pub use self::measurements::{Measurements, NodeLoad, Traffic};
 pub(crate) use self::pairs::Feature;
-#[doc(hidden)]
 pub use self::pairs::FeaturePairs;
 pub use self::requests::{Failures, Quantiles, Requests};
 
-#[expect(deprecated, reason = "programs for earlier releases use the old names")]
-#[doc(hidden)]
-pub use crate::compat::former_names::Broken;
-#[doc(hidden)]
-pub use crate::compat::page;
-pub use crate::scenario::counter::released::Counter;
-pub use crate::scenario::promise::released::Promise;
+pub use self::experiment::{Statistic, experiment_figures};
+pub use self::states::{ReachedStates, Situation, State};
+pub use self::timeline::FaultPeriod;
+pub use self::unmeasured::why_unmeasured;
+pub use crate::scenario::{Counter, Promise};
 
 /// The violations of one invariant.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
@@ -162,7 +158,7 @@ pub struct Report {
     pub measurements: Measurements,
     /// The largest number of versions that a get found.
     pub siblings_max: u32,
-    /// How often each kind of event occurred. Newer counters are in [`Measurements::further_counters`].
+    /// How often each kind of event occurred.
     pub counters: BTreeMap<Counter, u64>,
     /// The number of hints still undelivered at the end of the run.
     pub hints_left: u64,
@@ -195,7 +191,7 @@ impl Report {
     pub const EXAMPLES_MAX: usize = 20;
 
     /// Adds the checker's result to the measurements of a run, and compares them with the expectations.
-    pub(crate) fn judge(mut self, verdict: Verdict, scenario: &Scenario, keys: u64) -> Self {
+    pub(crate) fn judge(mut self, verdict: Verdict, scenario: &ScenarioFile, keys: u64) -> Self {
         let succeeded = self.gets.succeeded + self.puts.succeeded;
         self.availability = succeeded as f64 / self.operations() as f64;
         self.acked_writes += verdict.acked_writes;
@@ -253,7 +249,7 @@ impl Report {
 
     /// Returns the verdict on whether the cluster came to rest: equal replicas, no hints, and no unfinished
     /// work.
-    fn convergence(&self, scenario: &Scenario, keys: u64) -> Ruling {
+    fn convergence(&self, scenario: &ScenarioFile, keys: u64) -> Ruling {
         let mut violations = Violations::default();
         let mut cases = 0;
         // Replicas may differ if the scenario disables repair.
@@ -280,24 +276,21 @@ impl Report {
         self.oracles.get(oracle).is_some_and(|ruling| ruling.cases() > 0)
     }
 
-    /// Describes the main problem, if any, in one sentence. Losses that the scenario expects have the lowest
-    /// priority.
-    #[deprecated(note = "use `shrink::Symptom::cause`, which gives a clearer description")]
-    pub fn explanation(&self) -> Option<String> {
-        if let Some(lost) = self.lost.first()
-            && self.misses(LOSSES)
-        {
-            return Some(lost.clone());
-        }
-        for (promise, broken) in self.violations_by_promise() {
-            if let Some(example) = broken.examples.first() {
-                return Some(format!("{promise}: {example}"));
-            }
-        }
-        if let Some(diverged) = self.wrongly_diverged().first() {
-            return Some(format!("replicas of {} differ", diverged.key));
-        }
-        self.lost.first().cloned()
+    /// Returns how often the event occurred.
+    pub fn count(&self, counter: Counter) -> u64 {
+        self.counters.get(&counter).copied().unwrap_or(0)
+    }
+
+    /// Returns the violations of an invariant, or `None` if it does not apply to this kind of run.
+    pub fn violations_of(&self, promise: Promise) -> Option<Violations> {
+        self.promises.get(&promise).cloned()
+    }
+
+    /// Returns the invariants that apply to this kind of run, with their violations.
+    pub(crate) fn violations_by_promise(&self) -> impl Iterator<Item = (Promise, Violations)> {
+        Promise::ALL
+            .iter()
+            .filter_map(|&promise| Some((promise, self.violations_of(promise)?)))
     }
 
     /// Describes all problems in the report, in one sentence each.
@@ -336,7 +329,7 @@ impl Report {
     /// Returns the number of requests that were due. A visit that never started because its client was busy
     /// counts as one request.
     pub fn operations(&self) -> u64 {
-        self.gets.attempted + self.puts.attempted + self.count_of(counter::Counter::MissedVisits)
+        self.gets.attempted + self.puts.attempted + self.count(Counter::MissedVisits)
     }
 
     /// Returns whether the run fails the named expectation.
@@ -376,7 +369,7 @@ impl Report {
         kept.map(|(name, _)| name.clone()).collect()
     }
 
-    fn check_expectations(&self, scenario: &Scenario) -> Vec<Expectation> {
+    fn check_expectations(&self, scenario: &ScenarioFile) -> Vec<Expectation> {
         let mut found = self.check_data_expectations(scenario);
 
         for (promise, broken) in self.violations_by_promise() {
@@ -390,7 +383,7 @@ impl Report {
 
         found.extend(self.check_availability(scenario));
         for (counter, min) in &scenario.expect.happened {
-            found.push(at_least(&counter.name(), self.count_of(*counter), *min));
+            found.push(at_least(&counter.name(), self.count(*counter), *min));
         }
 
         if let Some(ruling) = self.oracles.get(Self::LINEARIZABLE)
@@ -403,7 +396,7 @@ impl Report {
         found
     }
 
-    fn check_data_expectations(&self, scenario: &Scenario) -> Vec<Expectation> {
+    fn check_data_expectations(&self, scenario: &ScenarioFile) -> Vec<Expectation> {
         let expect = &scenario.expect;
         let mut found: Vec<Expectation> = Vec::new();
 
@@ -425,8 +418,7 @@ impl Report {
             ));
         }
         if let Some(max) = expect.stale_reads_max {
-            let stale_reads =
-                self.count_of(counter::Counter::StaleReads) + self.measurements.stale_reads_in_warmup;
+            let stale_reads = self.count(Counter::StaleReads) + self.measurements.stale_reads_in_warmup;
             found.extend(at_most(STALE_READS, stale_reads, max));
         }
         found.extend(at_most("hints left", self.hints_left, 0));
@@ -434,7 +426,7 @@ impl Report {
         found
     }
 
-    fn check_availability(&self, scenario: &Scenario) -> Option<Expectation> {
+    fn check_availability(&self, scenario: &ScenarioFile) -> Option<Expectation> {
         let actual = self.availability;
         let min = scenario.expect.availability_min.value();
         let is_measured = !actual.is_nan();

@@ -42,7 +42,7 @@ use self::verdict::Evidence;
 use crate::oracles::Oracle;
 use crate::report::experiment::figures_of;
 use crate::report::{Feature, Report};
-use crate::scenario::file::Scenario;
+use crate::scenario::file::ScenarioFile;
 use crate::scenario::{DiskSpeeds, PlantedBug};
 use crate::streams::Streams;
 use crate::trace::Recording;
@@ -57,7 +57,7 @@ use crate::world::nodes::Nodes;
 /// The number of events between two reports of progress to the observers.
 const PROGRESS_INTERVAL_EVENTS: u64 = 4_096;
 
-impl Scenario {
+impl ScenarioFile {
     /// Runs the simulation. The same scenario and seed produce the same report on every machine with the same
     /// build.
     pub fn run(&self, seed: u64) -> Report {
@@ -136,7 +136,7 @@ impl Scenario {
 
 /// The state of one run of the leaderless design.
 pub(crate) struct Simulator<'a> {
-    scenario: &'a Scenario,
+    scenario: &'a ScenarioFile,
     bug: Option<PlantedBug>,
     queue: EventQueue,
     pub nodes: Nodes,
@@ -159,7 +159,7 @@ pub(crate) struct Simulator<'a> {
 }
 
 impl<'a> Simulator<'a> {
-    pub fn new(scenario: &'a Scenario, seed: u64, observers: Observers<'a>) -> Self {
+    pub fn new(scenario: &'a ScenarioFile, seed: u64, observers: Observers<'a>) -> Self {
         assert!(
             !scenario.has_leader(),
             "cluster.replication: leader; allowed in replays and applications: leaderless"

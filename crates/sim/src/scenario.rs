@@ -15,7 +15,6 @@ pub(crate) mod faults;
 pub(crate) mod file;
 mod first_ring;
 mod further_keys;
-#[doc(hidden)]
 pub mod latency;
 mod leader;
 mod load;
@@ -41,59 +40,40 @@ mod write;
 
 use serde::{Deserialize, Serialize};
 
-#[doc(hidden)]
 pub use self::connections::FurtherNetworkKeys;
-pub use self::counter::released::Counter;
-pub use self::faults::released::{DiskDamage, Stall, Trigger};
-pub use self::promise::released::Promise;
-#[doc(hidden)]
-pub use crate::compat::faults::{Fault, FaultKind, NemesisSpec};
-#[doc(hidden)]
-pub use crate::compat::former_names::Deed;
-#[doc(hidden)]
-pub use crate::compat::scenario::ExpectSpec;
-pub use crate::compat::scenario::{Scenario, ScenarioFile};
+pub use self::counter::Counter;
+pub use self::expect::ExpectSpec;
+pub use self::faults::{DiskDamage, Fault, Stall, Trigger};
+pub use self::file::ScenarioFile;
+pub use self::nemesis::{FaultKind, NemesisSpec};
+pub use self::promise::Promise;
+pub use self::suggestions::sections_with;
+pub use self::vocabulary::spellings_of;
 
-#[doc(hidden)]
 pub use self::origin::Origin;
-#[doc(hidden)]
 pub use crate::streams::Chance;
-#[doc(hidden)]
 pub use application::AppVisit;
-#[doc(hidden)]
 pub use defaults::Defaults;
-#[doc(hidden)]
 pub use expiry::ExpirySpec;
-#[doc(hidden)]
 pub use faults::TypeStep;
 pub(crate) use first_ring::share;
-#[doc(hidden)]
 pub use further_keys::{
     FurtherClockKeys, FurtherClusterKeys, FurtherDiskKeys, FurtherExpectKeys, FurtherKeys,
     FurtherWorkloadKeys,
 };
-#[doc(hidden)]
 pub use latency::Latency;
-#[doc(hidden)]
 pub use leader::{LeaderReads, Replication};
 pub(crate) use load::{DiskSpeeds, VALUE_BYTES_MAX};
-#[doc(hidden)]
 pub use load::{RateChange, Routing, SlowDisk};
-#[doc(hidden)]
 pub use network::{NetworkSpec, PublishedLatencies};
 pub use parse::ScenarioError;
-#[doc(hidden)]
 pub use places::{Sites, ZoneSpec};
 pub use planted_bug::PlantedBug;
 pub use read_policy::{ReadPolicySpec, register_read_policy};
-#[doc(hidden)]
 pub use request_file::{ListedRequest, RequestFile, RequestKind};
 pub use units::Span;
-#[doc(hidden)]
 pub use units::{Probability, QuorumSpec, TargetSpec};
-#[doc(hidden)]
 pub use visits::{CrashSpec, RequestSpec, VisitAction, VisitSpec};
-#[doc(hidden)]
 pub use workload::{
     ArrivalSpec, ContextSpec, KindSpec, Mix, PopularitySpec, RequestMix, TypeSpec, UnusualVisit, WorkloadSpec,
 };

@@ -9,10 +9,6 @@ use std::convert::Infallible;
 use rand_chacha::ChaCha8Rng;
 use rand_core::{Rng, SeedableRng, TryRng};
 
-#[expect(deprecated, reason = "programs for earlier releases use the old name")]
-#[doc(hidden)]
-pub use crate::compat::former_names::Mixer;
-
 /// 2^53. An `f64` represents all integers up to this one exactly.
 const FRACTION_SCALE: f64 = (1_u64 << f64::MANTISSA_DIGITS) as f64;
 

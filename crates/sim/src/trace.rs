@@ -19,26 +19,19 @@ use std::hash::Hash;
 use cartwheel_core::canonical::CanonicalBytes;
 use xxhash_rust::xxh3::xxh3_128;
 
-#[doc(hidden)]
 pub use self::datatype::operation as operation_in_words;
 pub use self::datatype::value as data_type_in_words;
+pub use self::describe::fault as fault_in_words;
 pub use self::describe::text_of;
 pub(crate) use self::describe::{
     request_name, siblings as siblings_in_words, value as value_in_words, version as version_in_words,
 };
+pub use self::fault_name::fault_name;
 pub use self::format::{Format, TraceWriter, UnknownFormat};
 pub use self::merge::{MergedTrace, TraceFilter, TraceMerger};
 pub use self::recording::Recording;
 pub(crate) use self::recording::{Lane, MessageKind, MessageOutcome, MessagePurpose, MessageTrace, Step};
 pub use self::shiviz::SHIVIZ_PARSER;
-
-pub use crate::compat::faults::fault_in_words;
-#[doc(hidden)]
-pub use crate::compat::faults::fault_name;
-#[expect(deprecated, reason = "programs for earlier releases use the old names")]
-#[doc(hidden)]
-pub use crate::compat::former_names::{Shown, Testimony, Witness};
-pub use crate::compat::trace::size;
 
 /// The minimum number of bytes to hash at a time. Hashing a few bytes at a time would be much slower.
 const HASHED_BYTES_MIN: usize = 4_096;
@@ -80,7 +73,8 @@ mod tests {
     use cartwheel_core::id::NodeId;
     use cartwheel_core::message::LivenessMessage;
 
-    use cartwheel_core::internal::{Input, Message};
+    use cartwheel_core::Input;
+    use cartwheel_core::message::Message;
 
     use super::*;
 

@@ -44,13 +44,9 @@ pub use self::clients::Clients;
 pub(crate) use self::conflicts::{Put, PutCondition};
 pub(crate) use self::forgetting::Obsolete;
 pub(crate) use self::keyspace::Keyspace;
-#[doc(hidden)]
 pub use self::tally::AttemptFailure;
 pub(crate) use self::tally::Tally;
+pub use self::transcript::Transcript;
 pub use self::truth::Truth;
 pub use self::value::write_id;
 pub use self::write_set::WriteSet;
-
-#[expect(deprecated, reason = "programs for earlier releases use the old names")]
-#[doc(hidden)]
-pub use crate::compat::former_names::{Ask, Next, Places};

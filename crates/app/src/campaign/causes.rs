@@ -1,7 +1,8 @@
 //! Finds out what a failure depends on, by repeating its run with changes.
 
-use cartwheel_sim::internal::cause::{Cause, Effort, Suspects};
-use cartwheel_sim::internal::{Observers, Scenario};
+use cartwheel_sim::Observers;
+use cartwheel_sim::ScenarioFile;
+use cartwheel_sim::cause::{Cause, Effort, Suspects};
 
 use super::repeats::{RERUNS, Recurrence};
 use super::verdict::Kind;
@@ -55,7 +56,7 @@ impl Campaign<'_> {
 
     fn test_requests(&self, failed: &Outcome, who: &str, cause: &mut Cause) -> Focus {
         let budget = self.budget(SECONDS_MAX);
-        let run = |scenario: &Scenario, story, variation: &Variation| {
+        let run = |scenario: &ScenarioFile, story, variation: &Variation| {
             if !budget.is_left() || self.subject.is_stopped() {
                 return None;
             }
@@ -70,7 +71,7 @@ impl Campaign<'_> {
                 .then_some(outcome)
         };
 
-        let repeat = |scenario: &Scenario, story, variation| {
+        let repeat = |scenario: &ScenarioFile, story, variation| {
             let mut outcome = run(scenario, story, &variation)?;
             for _ in 1..self.passes_needed() {
                 if outcome.mistake.is_none() {
@@ -95,7 +96,7 @@ impl Campaign<'_> {
             may_continue: &|| budget.is_left() && !self.subject.is_stopped(),
         };
         let kind = Kind::of(outcome);
-        let fails = |scenario: &Scenario, seed| {
+        let fails = |scenario: &ScenarioFile, seed| {
             (0..self.passes_needed()).any(|_| Kind::of(&self.run(scenario, seed, Story::default())) == kind)
         };
 

@@ -2,9 +2,11 @@
 
 use std::path::{Path, PathBuf};
 
-use cartwheel_sim::counted;
-use cartwheel_sim::internal::text::row;
-use cartwheel_sim::internal::{Observers, Scenario, saved_runs};
+use cartwheel_sim::Observers;
+use cartwheel_sim::ScenarioFile;
+use cartwheel_sim::saved_runs;
+use cartwheel_sim::text::row;
+use cartwheel_sim::words::counted;
 
 use super::repeats::Recurrence;
 use super::verdict::{Kind, cause, whose_fault};
@@ -96,15 +98,15 @@ impl Campaign<'_> {
         failure
     }
 
-    fn named(&self, scenario: Scenario, about: String) -> Scenario {
-        Scenario {
+    fn named(&self, scenario: ScenarioFile, about: String) -> ScenarioFile {
+        ScenarioFile {
             name: self.settings.test.clone(),
             about,
             ..scenario
         }
     }
 
-    fn file_text(&self, scenario: &Scenario, outcome: &Outcome) -> String {
+    fn file_text(&self, scenario: &ScenarioFile, outcome: &Outcome) -> String {
         let mut header = saved_runs::header(&cause(outcome), &outcome.report, None);
         if let Some(why) = self.why_inexact() {
             header = format!("{}{why}\n{header}", saved::INEXACT);
@@ -113,7 +115,7 @@ impl Campaign<'_> {
     }
 
     /// Saves a shrunk scenario, and checks that the file reproduces the failure.
-    fn save(&self, path: &Path, small: &Scenario, outcome: &Outcome) -> Result<(), String> {
+    fn save(&self, path: &Path, small: &ScenarioFile, outcome: &Outcome) -> Result<(), String> {
         let written = saved::write(path, &self.file_text(small, outcome));
         written.map_err(|error| format!("cannot write {}: {error}", path.display()))?;
 

@@ -3,7 +3,7 @@
 use std::cell::Cell;
 use std::path::Path;
 
-use cartwheel_sim::internal::Scenario;
+use cartwheel_sim::ScenarioFile;
 
 use super::verdict::{Kind, cause};
 use super::{Campaign, Failure};
@@ -16,7 +16,7 @@ impl Campaign<'_> {
     /// unknown.
     pub(super) fn fails_in_new_process(
         &self,
-        scenario: &Scenario,
+        scenario: &ScenarioFile,
         file: &Path,
         failed: &Outcome,
     ) -> Result<bool, &'static str> {

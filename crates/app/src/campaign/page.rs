@@ -2,9 +2,10 @@
 
 use std::path::Path;
 
-use cartwheel_sim::internal::cause::Cause;
-use cartwheel_sim::internal::{Observers, Scenario};
-use cartwheel_sim::report::page::{Page, PageHead};
+use cartwheel_sim::Observers;
+use cartwheel_sim::ScenarioFile;
+use cartwheel_sim::cause::Cause;
+use cartwheel_sim::page::{Page, PageHead};
 use cartwheel_sim::trace::Recording;
 
 use super::repeats::RERUNS;
@@ -67,7 +68,7 @@ impl Campaign<'_> {
         saved::write(&std::path::absolute(path)?, &String::from_utf8_lossy(&html))
     }
 
-    fn record(&self, scenario: &Scenario, seed: u64) -> (Outcome, Recording) {
+    fn record(&self, scenario: &ScenarioFile, seed: u64) -> (Outcome, Recording) {
         let mut recording = Recording::default();
         let mut keep = |whole| recording = whole;
         let mut observers = Observers::default();

@@ -5,7 +5,7 @@ use std::hash::{BuildHasher, RandomState};
 use std::ops::Range;
 use std::time::{Duration, Instant, SystemTime, UNIX_EPOCH};
 
-use cartwheel_sim::internal::fuzz::{Shard, parse_seeds, parse_shard};
+use cartwheel_sim::fuzz::{Shard, parse_seeds, parse_shard};
 
 use super::Settings;
 

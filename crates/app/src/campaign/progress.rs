@@ -5,7 +5,7 @@ use std::io::Write;
 use std::sync::{Mutex, MutexGuard};
 use std::time::{Duration, Instant};
 
-use cartwheel_sim::internal::parallel;
+use cartwheel_sim::parallel;
 
 const INTERVAL: Duration = Duration::from_secs(20);
 

@@ -6,7 +6,7 @@
 use std::fmt;
 use std::time::{Duration, Instant};
 
-use cartwheel_sim::internal::Scenario;
+use cartwheel_sim::ScenarioFile;
 
 use super::verdict::{Kind, is_same_failure};
 use super::{Campaign, Failure};
@@ -70,7 +70,7 @@ impl Campaign<'_> {
     /// Runs `scenario` several times, each in a new process. Also returns the last run that `is_wanted`.
     pub(super) fn rerun(
         &self,
-        scenario: &Scenario,
+        scenario: &ScenarioFile,
         seed: u64,
         is_wanted: impl Fn(&Outcome) -> bool,
     ) -> (Recurrence, Option<Outcome>) {
@@ -100,7 +100,7 @@ impl Campaign<'_> {
     }
 
     /// Runs a seed twice while recording its story. Returns a run that failed, if there is one.
-    pub(super) fn run_twice(&self, scenario: &Scenario, seed: u64) -> Result<Outcome, Box<Failure>> {
+    pub(super) fn run_twice(&self, scenario: &ScenarioFile, seed: u64) -> Result<Outcome, Box<Failure>> {
         let run = || self.run(scenario, seed, Story::recording());
         let first = run();
         let second = run();
@@ -125,7 +125,7 @@ impl Campaign<'_> {
 
     fn require_same_run(
         &self,
-        scenario: &Scenario,
+        scenario: &ScenarioFile,
         first: Outcome,
         second: &Outcome,
     ) -> Result<Outcome, Box<Failure>> {

@@ -1,8 +1,8 @@
 //! Shrinks a failed run, and confirms the result.
 
-use cartwheel_sim::counted;
-use cartwheel_sim::internal::Scenario;
-use cartwheel_sim::internal::shrink::application;
+use cartwheel_sim::ScenarioFile;
+use cartwheel_sim::shrink::application;
+use cartwheel_sim::words::counted;
 
 use super::repeats::Recurrence;
 use super::{Campaign, Failure};
@@ -11,7 +11,7 @@ use crate::story::Story;
 
 /// A scenario to save, with a run of it that has failed.
 pub(super) struct Case {
-    pub scenario: Scenario,
+    pub scenario: ScenarioFile,
     pub outcome: Outcome,
     /// `None` if the run replays exactly.
     pub recurrence: Option<Recurrence>,
@@ -63,11 +63,11 @@ impl Campaign<'_> {
         })
     }
 
-    fn shrink(&self, first: &Outcome) -> (Scenario, String) {
+    fn shrink(&self, first: &Outcome) -> (ScenarioFile, String) {
         self.progress
             .set(format!("shrinking failing seed {}", first.report.seed));
 
-        let mut trial = |candidate: &Scenario, seed| {
+        let mut trial = |candidate: &ScenarioFile, seed| {
             let run = || self.run(candidate, seed, Story::default());
             let outcome = run();
             // Without a second run, the search would drift towards cases that rarely fail.

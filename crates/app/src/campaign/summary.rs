@@ -3,11 +3,11 @@
 use std::collections::BTreeMap;
 use std::fmt;
 
-use cartwheel_sim::counted;
-use cartwheel_sim::internal::Promise;
-use cartwheel_sim::internal::fuzz::Shard;
-use cartwheel_sim::internal::text::row;
+use cartwheel_sim::fuzz::Shard;
 use cartwheel_sim::report::{Judgement, Ruling};
+use cartwheel_sim::scenario::Promise;
+use cartwheel_sim::text::row;
+use cartwheel_sim::words::counted;
 use serde::Serialize;
 
 use super::Failure;

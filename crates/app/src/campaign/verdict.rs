@@ -1,8 +1,8 @@
 //! How a run failed, and whether the store or the application is at fault.
 
-use cartwheel_sim::internal::Promise;
-use cartwheel_sim::internal::shrink::Symptom;
 use cartwheel_sim::report::{Exemption, Guarantee, Report};
+use cartwheel_sim::scenario::Promise;
+use cartwheel_sim::shrink::Symptom;
 
 use crate::program::Definition;
 use crate::run::{Blame, Outcome};

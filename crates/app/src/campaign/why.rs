@@ -18,9 +18,9 @@ mod writes;
 use std::collections::{BTreeMap, BTreeSet};
 
 use cartwheel_core::{Answer, Key};
-use cartwheel_sim::internal::Scenario;
-use cartwheel_sim::internal::application::Ticket;
-use cartwheel_sim::internal::cause::Cause;
+use cartwheel_sim::ScenarioFile;
+use cartwheel_sim::application::Ticket;
+use cartwheel_sim::cause::Cause;
 use cartwheel_sim::scenario::{AppVisit, FurtherClockKeys, Span};
 
 use self::writes::Write;
@@ -39,7 +39,7 @@ const CIRCUMSTANCES_MAX: usize = 4;
 const SERIAL_MARGIN_NS: u64 = 10_000_000_000;
 
 /// Repeats a run with the same seed. Returns `None` once the time budget is used up.
-pub type Repeat<'a> = &'a dyn Fn(&Scenario, Story, Variation) -> Option<Outcome>;
+pub type Repeat<'a> = &'a dyn Fn(&ScenarioFile, Story, Variation) -> Option<Outcome>;
 
 /// A failed run, and the means to experiment with it.
 struct Inquiry<'a> {
@@ -235,7 +235,7 @@ impl<'a> Inquiry<'a> {
         self.passes_in(&self.failed.expanded, variation)
     }
 
-    fn passes_in(&self, scenario: &Scenario, variation: Variation) -> bool {
+    fn passes_in(&self, scenario: &ScenarioFile, variation: Variation) -> bool {
         (self.repeat)(scenario, Story::default(), variation).is_some_and(|outcome| self.has_passed(&outcome))
     }
 
@@ -368,7 +368,7 @@ impl<'a> Inquiry<'a> {
     /// because time ran out.
     fn run_serially(&self) -> Option<Outcome> {
         let original = &self.failed.expanded;
-        let mut scenario = Scenario {
+        let mut scenario = ScenarioFile {
             fault: Vec::new(),
             ..original.clone()
         };

@@ -1,6 +1,6 @@
 //! What a reply means to the program that receives it.
 
-use cartwheel_core::internal::ClientError;
+use cartwheel_core::ClientError;
 use cartwheel_riak::ErrorCode;
 use cartwheel_riak::pb::{Refusal, code};
 use http::header::CONTENT_TYPE;

@@ -7,7 +7,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::sync::MutexGuard;
 use std::time::Duration;
 
-use cartwheel_sim::internal::application::{EPOCH_NS, Ticket};
+use cartwheel_sim::application::{EPOCH_NS, Ticket};
 use cartwheel_sim::streams::Draws;
 
 use self::requests::Sent;

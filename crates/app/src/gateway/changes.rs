@@ -5,7 +5,7 @@ use std::collections::BTreeMap;
 use cartwheel_core::id::{CallId, RequestId};
 use cartwheel_core::version::{Expiry, Value};
 use cartwheel_core::{Answer, ClientError, ClientOp, Key};
-use cartwheel_sim::internal::application::{AppInput, Cluster, Ticket};
+use cartwheel_sim::application::{AppInput, Cluster, Ticket};
 
 use super::is_answer;
 use crate::program::{CHECK, Task};

@@ -15,7 +15,7 @@ use cartwheel_riak::pb::message::RpbBucketKeyPreflistItem;
 use cartwheel_riak::props::{Owner, OwnerProps};
 use cartwheel_riak::serve::{ChangeError, Failure, Node, Reply, Step, Unavailable};
 use cartwheel_riak::{ContextFormat, TermFilter};
-use cartwheel_sim::internal::application::Ticket;
+use cartwheel_sim::application::Ticket;
 use http::StatusCode;
 
 use super::validity::{Validity, replacing_bytes};

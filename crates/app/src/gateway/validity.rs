@@ -3,8 +3,8 @@
 
 use std::collections::BTreeMap;
 
+use cartwheel_core::ClientError;
 use cartwheel_core::datatype::Refusal;
-use cartwheel_core::internal::ClientError;
 use cartwheel_core::version::{Actor, Context, Value};
 use cartwheel_core::{Answer, ClientOp, Key};
 

@@ -1,8 +1,8 @@
 //! Single runs of an application, for the drills.
 
+use cartwheel_sim::Observers;
 use cartwheel_sim::Report;
-use cartwheel_sim::internal::Observers;
-use cartwheel_sim::internal::Scenario;
+use cartwheel_sim::ScenarioFile;
 use cartwheel_sim::trace::Recording;
 
 use crate::App;
@@ -18,7 +18,7 @@ use crate::story::Story;
 /// Returns the cause if the store or the application fails.
 pub fn run_once<S: 'static>(
     app: &App<S>,
-    scenario: &Scenario,
+    scenario: &ScenarioFile,
     seed: u64,
     on_recording: Option<&mut dyn FnMut(Recording)>,
 ) -> Result<Report, String> {

@@ -10,7 +10,7 @@ use std::time::Duration;
 
 use cartwheel_client::simulation::set_world;
 use cartwheel_client::{Client, Error};
-use cartwheel_sim::internal::application::Ticket;
+use cartwheel_sim::application::Ticket;
 use cartwheel_sim::streams::Draws;
 use futures_util::future::LocalBoxFuture;
 use futures_util::stream::FuturesUnordered;

@@ -7,7 +7,7 @@ use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::{Duration, SystemTime};
 
 use cartwheel_client::{Client, Error};
-use cartwheel_sim::internal::application::EPOCH_NS;
+use cartwheel_sim::application::EPOCH_NS;
 use cartwheel_sim::streams::Draws;
 use tokio::time::Instant;
 

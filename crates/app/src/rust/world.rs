@@ -11,7 +11,7 @@ use std::time::{Duration, SystemTime};
 use bytes::{Bytes, BytesMut};
 use cartwheel_client::simulation::{Connecting, Transport, World};
 use cartwheel_client::{Error, Fate};
-use cartwheel_sim::internal::application::{EPOCH_NS, Ticket};
+use cartwheel_sim::application::{EPOCH_NS, Ticket};
 use cartwheel_sim::streams::Draws;
 use futures_util::FutureExt;
 use tokio::io::{AsyncRead, AsyncWrite, ReadBuf};

@@ -4,7 +4,7 @@ use cartwheel_core::id::RequestId;
 use cartwheel_core::listing::{Entry, Listing, Query};
 use cartwheel_core::version::Value;
 use cartwheel_core::{Answer, ClientOp, Key};
-use cartwheel_sim::internal::application::{AttemptFailure, Ticket, operation_in_words};
+use cartwheel_sim::application::{AttemptFailure, Ticket, operation_in_words};
 
 use super::{
     ANONYMOUS, NO_RESPONSE, answer_in_words, entries_in_words, failure_in_words, query_in_words,

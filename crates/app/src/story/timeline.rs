@@ -4,8 +4,9 @@ use std::cmp::Reverse;
 use std::collections::{BTreeMap, BTreeSet};
 
 use cartwheel_core::Key;
-use cartwheel_sim::counted;
-use cartwheel_sim::internal::{Scenario, fault_in_words};
+use cartwheel_sim::ScenarioFile;
+use cartwheel_sim::trace::fault_in_words;
+use cartwheel_sim::words::counted;
 
 use super::{Line, Story, Topic};
 use crate::gateway::Position;
@@ -49,7 +50,7 @@ enum Rank {
 
 impl Story {
     /// Formats the timeline, together with the faults that `scenario` lists.
-    pub fn text(&self, scenario: &Scenario, focus: &Focus) -> String {
+    pub fn text(&self, scenario: &ScenarioFile, focus: &Focus) -> String {
         let faults = scenario.fault.iter().map(|fault| Line {
             at_ns: fault.at().ns(),
             who: "fault".into(),

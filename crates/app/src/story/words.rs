@@ -10,7 +10,7 @@ use cartwheel_core::version::Value;
 use cartwheel_core::{Answer, ClientOp, Quorum};
 use cartwheel_riak::content::Content;
 use cartwheel_riak::index::Kind;
-use cartwheel_sim::internal::application::AttemptFailure;
+use cartwheel_sim::application::AttemptFailure;
 use cartwheel_sim::trace::data_type_in_words;
 
 const SIBLINGS_MAX: usize = 6;

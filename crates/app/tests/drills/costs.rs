@@ -2,7 +2,7 @@
 
 use std::fmt::Write;
 
-use cartwheel_sim::internal::Scenario;
+use cartwheel_sim::ScenarioFile;
 use serde_json::Value;
 
 use crate::plan::{EVENTS, LAYOUTS, Layout};
@@ -159,7 +159,7 @@ impl Case<'_> {
 
 fn run(text: &str) -> Value {
     let seed = std::env::var("CARTWHEEL_COST_SEED").map_or(0, |seed| seed.parse().unwrap());
-    let scenario = Scenario::parse("costs", text).unwrap_or_else(|error| panic!("{error}"));
+    let scenario = ScenarioFile::parse("costs", text).unwrap_or_else(|error| panic!("{error}"));
     let report = serde_json::to_value(scenario.run(seed)).unwrap();
     assert_eq!(report["verdict"], "green", "{text}");
     report

@@ -15,7 +15,7 @@ use cartwheel_app::App;
 use cartwheel_app::internal::run_once;
 use cartwheel_client::Props;
 use cartwheel_sim::Report;
-use cartwheel_sim::internal::Scenario;
+use cartwheel_sim::ScenarioFile;
 use cartwheel_sim::trace::{Format, Recording, TraceWriter};
 use cartwheel_testkit::traffic::{DATA_TYPES, Worker};
 use tokio::time::Instant;
@@ -97,14 +97,11 @@ impl Drill {
     }
 
     fn run(&self) -> Result<(), String> {
-        let scenario = Scenario::parse_for_application(&self.name, &self.scenario).unwrap();
+        let scenario = ScenarioFile::parse_for_application(&self.name, &self.scenario).unwrap();
         let is_verified = Arc::default();
         let report = simulate(&application(Arc::clone(&is_verified)), &scenario, self.own_seed)?;
         let json = serde_json::to_value(&report).unwrap();
-        if ["counters", "further_counters"]
-            .iter()
-            .all(|group| json[group][self.counter].as_u64() < Some(1))
-        {
+        if json["counters"][self.counter].as_u64() < Some(1) {
             return Err("the event did not happen".into());
         }
         if !is_verified.load(Ordering::Relaxed) {
@@ -114,7 +111,7 @@ impl Drill {
     }
 }
 
-fn simulate<S: 'static>(app: &App<S>, scenario: &Scenario, seed: u64) -> Result<Report, String> {
+fn simulate<S: 'static>(app: &App<S>, scenario: &ScenarioFile, seed: u64) -> Result<Report, String> {
     let mut trace = std::env::var_os("CARTWHEEL_TRACE").map(|path| {
         let mut file = std::io::BufWriter::new(std::fs::File::create(path).unwrap());
         let mut writer = TraceWriter::new(Format::JsonLines);

@@ -6,7 +6,7 @@ use super::output::print_progress;
 pub fn slowness() -> Option<&'static str> {
     let warning = "this build is not optimized, and is many times slower; for real work, use `cargo \
                    build --release` and target/release/cartwheel";
-    (!cartwheel_sim::internal::IS_OPTIMIZED).then_some(warning)
+    (!cartwheel_sim::IS_OPTIMIZED).then_some(warning)
 }
 
 /// Prints the warning to standard error. Call this after validating the input, so that an input error stays a

@@ -5,9 +5,9 @@ use std::path::{Path, PathBuf};
 
 use anyhow::{Context, Error, Result, anyhow, bail};
 use bytes::Bytes;
+use cartwheel_core::Record;
 use cartwheel_core::bucket::EffectiveProps;
 use cartwheel_core::id::NodeId;
-use cartwheel_core::internal::Record;
 use cartwheel_core::membership::Cluster;
 use cartwheel_core::ring::Partition;
 use cartwheel_core::time::WallTime;

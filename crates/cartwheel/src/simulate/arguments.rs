@@ -5,9 +5,10 @@ use std::ops::Range;
 
 use anyhow::{Result, bail};
 use cartwheel_core::flaw::Flaw;
-use cartwheel_sim::internal::fuzz::{Shard, parse_seeds, parse_shard};
-use cartwheel_sim::internal::{Scenario, swarm};
+use cartwheel_sim::ScenarioFile;
+use cartwheel_sim::fuzz::{Shard, parse_seeds, parse_shard};
 use cartwheel_sim::scenario::PlantedBug;
+use cartwheel_sim::swarm;
 use clap::builder::{PossibleValue, PossibleValuesParser, TypedValueParser};
 
 #[derive(clap::Args)]
@@ -22,7 +23,7 @@ pub struct SwarmArgs {
 }
 
 impl SwarmArgs {
-    pub fn scenario(&self, seed: u64) -> Scenario {
+    pub fn scenario(&self, seed: u64) -> ScenarioFile {
         if self.data_types {
             swarm::data_types(seed)
         } else if self.large_data_types {
@@ -70,7 +71,7 @@ pub fn flaw_option(flaw: Option<PlantedBug>) -> String {
 }
 
 /// Rejects a leader-based scenario. `what` is the command or option that requires Cartwheel's own core.
-pub fn refuse_leader(scenario: &Scenario, what: &str) -> Result<()> {
+pub fn refuse_leader(scenario: &ScenarioFile, what: &str) -> Result<()> {
     if scenario.has_leader() {
         bail!(
             "{}: cluster.replication: leader; {what} requires leaderless",

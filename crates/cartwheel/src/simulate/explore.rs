@@ -9,8 +9,9 @@ use std::path::PathBuf;
 
 use anyhow::{Result, bail};
 use cartwheel_explorer::Explorer;
-use cartwheel_sim::internal::{Observers, Scenario};
-use cartwheel_sim::report::page::Badge;
+use cartwheel_sim::Observers;
+use cartwheel_sim::ScenarioFile;
+use cartwheel_sim::page::Badge;
 use cartwheel_sim::scenario::PlantedBug;
 
 use self::export::Export;
@@ -73,7 +74,7 @@ pub fn run(args: Args) -> CommandResult {
     server::serve(listener, Runs::new(run), args.save)
 }
 
-fn simulate(scenario: &Scenario, seed: u64) -> Result<Explorer> {
+fn simulate(scenario: &ScenarioFile, seed: u64) -> Result<Explorer> {
     let report = with_progress(scenario, |now_ns| {
         let mut observers = Observers::default();
         observers.now_ns = Some(now_ns);

@@ -14,10 +14,10 @@ use std::process::ExitCode;
 
 use anyhow::{Result, anyhow, bail};
 use cartwheel_core::Key;
+use cartwheel_core::Node;
 use cartwheel_core::id::NodeId;
-use cartwheel_core::internal::Node;
 use cartwheel_flight::find;
-use cartwheel_sim::report::page::write_with_head;
+use cartwheel_sim::page::write_with_head;
 use cartwheel_sim::trace::TraceMerger;
 
 use self::history::History;

@@ -13,11 +13,12 @@ use std::path::{Path, PathBuf};
 use std::time::{Duration, Instant};
 
 use anyhow::{Error, Result};
-use cartwheel_sim::internal::Scenario;
-use cartwheel_sim::internal::corpus::{Corpus, Mark};
-use cartwheel_sim::internal::fuzz::{Campaign, Shard};
-use cartwheel_sim::internal::text::{plural, row};
+use cartwheel_sim::ScenarioFile;
+use cartwheel_sim::corpus::{Corpus, Mark};
+use cartwheel_sim::fuzz::{Campaign, Shard};
 use cartwheel_sim::scenario::PlantedBug;
+use cartwheel_sim::text::row;
+use cartwheel_sim::words::plural;
 
 use self::findings::{Findings, StopReason};
 use self::triage::Triage;
@@ -189,7 +190,7 @@ fn print_exempt_and_skipped(campaign: &Campaign) {
 }
 
 impl Args {
-    fn check(&self, scenario: Option<&Scenario>) -> Result<()> {
+    fn check(&self, scenario: Option<&ScenarioFile>) -> Result<()> {
         if let Some(scenario) = scenario {
             if self.flaw.is_some() {
                 refuse_leader(scenario, "--flaw")?;
@@ -254,7 +255,7 @@ impl Args {
     }
 
     /// Returns the unmutated scenario for `seed`. `scenario` is the loaded `--scenario`.
-    fn scenario_of_seed(&self, scenario: Option<&Scenario>, seed: u64) -> Scenario {
+    fn scenario_of_seed(&self, scenario: Option<&ScenarioFile>, seed: u64) -> ScenarioFile {
         scenario
             .cloned()
             .unwrap_or_else(|| self.swarm.scenario(seed))
@@ -279,7 +280,7 @@ impl Args {
 /// Continues after an error, so that no finding is lost, and returns the first error.
 fn triage_and_write(
     args: &Args,
-    scenario: Option<&Scenario>,
+    scenario: Option<&ScenarioFile>,
     corpus: Option<&Corpus>,
     findings: &mut Findings<'_>,
 ) -> Result<()> {
@@ -352,7 +353,7 @@ fn write_mutants(args: &Args, campaign: &Campaign) -> Result<()> {
 fn load_corpus(dir: &Path) -> Result<Corpus, String> {
     let mut requests = scenario::RequestFiles::in_folder(dir);
     Corpus::load_with(dir, |file| {
-        let scenario = Scenario::load(file).map_err(|error| error.to_string())?;
+        let scenario = ScenarioFile::load(file).map_err(|error| error.to_string())?;
         requests
             .attach(scenario)
             .map_err(|error| format!("{}: {error}", file.display()))

@@ -3,7 +3,7 @@
 use std::path::Path;
 
 use anyhow::Result;
-use cartwheel_sim::internal::Transcript;
+use cartwheel_sim::workload::Transcript;
 
 use super::record::write_file;
 use crate::common::files;

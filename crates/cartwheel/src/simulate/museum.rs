@@ -5,9 +5,9 @@ use std::path::{Path, PathBuf};
 use std::time::{Duration, Instant};
 
 use anyhow::{Error, Result, bail};
+use cartwheel_sim::Observers;
 use cartwheel_sim::OperationRow;
-use cartwheel_sim::internal::Observers;
-use cartwheel_sim::internal::Scenario;
+use cartwheel_sim::ScenarioFile;
 use cartwheel_sim::museum::{PlantedBugResult, SearchResult, find_bug};
 use cartwheel_sim::scenario::PlantedBug;
 use serde::Serialize;
@@ -95,7 +95,7 @@ pub fn run(args: &Args) -> CommandResult {
     Ok(success_if(rows.iter().all(|row| row.is_as_expected)))
 }
 
-fn plot_with_and_without_bug(path: &Path, scenario: &Scenario, bug: Option<PlantedBug>) -> Result<()> {
+fn plot_with_and_without_bug(path: &Path, scenario: &ScenarioFile, bug: Option<PlantedBug>) -> Result<()> {
     let seed = scenario.seed.unwrap_or(1);
     let runs = [("without the bug", None), ("with the bug", bug)].map(|(name, bug)| {
         let mut timeline = Timeline::new(scenario.duration, scenario.duration);
@@ -136,7 +136,7 @@ fn search_and_print(args: &Args, results: Vec<TimedResult>) -> Vec<Row> {
     rows
 }
 
-fn is_wanted(args: &Args, scenario: &Scenario) -> bool {
+fn is_wanted(args: &Args, scenario: &ScenarioFile) -> bool {
     let flaw = scenario.museum.as_ref().map(|museum| &museum.flaw);
     args.flaw.is_none_or(|only| flaw == Some(&only.to_string()))
 }

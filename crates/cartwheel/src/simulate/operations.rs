@@ -4,7 +4,7 @@ use std::path::{Path, PathBuf};
 
 use anyhow::Result;
 use cartwheel_sim::OperationRow;
-use cartwheel_sim::internal::Scenario;
+use cartwheel_sim::ScenarioFile;
 
 use super::data_file::TableFile;
 use super::data_file::frame::{Cell, Column, Kind, count};
@@ -62,7 +62,7 @@ pub struct OperationsFile {
 }
 
 impl OperationsFile {
-    pub fn create(path: &Path, scenario: &Scenario, seed: u64, replay: &str) -> Result<Self> {
+    pub fn create(path: &Path, scenario: &ScenarioFile, seed: u64, replay: &str) -> Result<Self> {
         let mut columns = FIELDS.map(|(name, kind, _)| Column::new(name, kind)).to_vec();
         columns.extend(["build", "replay"].map(|name| Column::new(name, Kind::Text)));
         columns.push(Column::new("partition", Kind::Int));

@@ -8,7 +8,7 @@ use std::sync::{Arc, Mutex, PoisonError};
 use anyhow::{Result, anyhow, bail};
 use cartwheel_real::{NetworkKind, Options, PlayError, Report, check, play};
 use cartwheel_sim::OperationRow;
-use cartwheel_sim::internal::Scenario;
+use cartwheel_sim::ScenarioFile;
 use cartwheel_sim::scenario::Span;
 use tempfile::TempDir;
 
@@ -125,7 +125,7 @@ fn choose_network(args: &Args) -> NetworkKind {
     network
 }
 
-fn with_duration(mut scenario: Scenario, duration: Option<std::time::Duration>) -> Scenario {
+fn with_duration(mut scenario: ScenarioFile, duration: Option<std::time::Duration>) -> ScenarioFile {
     if let Some(duration) = duration {
         scenario.duration = Span::from_ns(u64::try_from(duration.as_nanos()).unwrap_or(u64::MAX));
         scenario.expect.happened.clear();
@@ -133,7 +133,7 @@ fn with_duration(mut scenario: Scenario, duration: Option<std::time::Duration>) 
     scenario
 }
 
-fn run_directory(args: &Args, scenario: &Scenario, seed: u64) -> Result<(PathBuf, Option<TempDir>)> {
+fn run_directory(args: &Args, scenario: &ScenarioFile, seed: u64) -> Result<(PathBuf, Option<TempDir>)> {
     let has_several_runs =
         args.times > 1 || args.seeds.is_some() || args.scenarios.len() + args.scenario.len() > 1;
     match &args.dir {
@@ -148,7 +148,7 @@ fn run_directory(args: &Args, scenario: &Scenario, seed: u64) -> Result<(PathBuf
 }
 
 /// Runs the scenario with one seed and prints the report. Returns whether the run passed.
-fn play_once(args: &Args, scenario: &Scenario, seed: u64, network: NetworkKind) -> Result<bool> {
+fn play_once(args: &Args, scenario: &ScenarioFile, seed: u64, network: NetworkKind) -> Result<bool> {
     check(scenario).map_err(|error| anyhow!("{}: {error}", scenario.name))?;
     let table = match &args.operations {
         Some(path) => Some(OperationsFile::create(
@@ -225,7 +225,7 @@ fn needs_investigation(played: &Result<Report, PlayError>) -> bool {
     }
 }
 
-fn print_outcome(args: &Args, scenario: &Scenario, seed: u64, report: Report) {
+fn print_outcome(args: &Args, scenario: &ScenarioFile, seed: u64, report: Report) {
     if args.compare {
         print_report(&Comparison::new(report, scenario.run(seed)), args.json);
     } else if args.json {

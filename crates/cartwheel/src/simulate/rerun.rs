@@ -4,14 +4,15 @@ use std::path::Path;
 
 use anyhow::Result;
 use cartwheel_sim::Report;
-use cartwheel_sim::internal::{Scenario, saved_runs};
+use cartwheel_sim::ScenarioFile;
+use cartwheel_sim::saved_runs;
 
 use super::watch;
 use crate::common::files;
 use crate::common::output::print_progress;
 
 /// Writes `text` to `path`, and [checks](check) the file unless a signal has been received.
-pub fn write(path: &Path, text: &str, scenario: &Scenario, report: &Report) -> Result<()> {
+pub fn write(path: &Path, text: &str, scenario: &ScenarioFile, report: &Report) -> Result<()> {
     files::write(path, text)?;
     if watch::signal().is_none() {
         check(path, text, scenario, report);
@@ -21,7 +22,7 @@ pub fn write(path: &Path, text: &str, scenario: &Scenario, report: &Report) -> R
 
 /// Checks that `text`, which was written to `path`, reproduces the run of `scenario` that produced `report`.
 /// If not, prints a warning and returns the difference.
-pub fn check(path: &Path, text: &str, scenario: &Scenario, report: &Report) -> Option<String> {
+pub fn check(path: &Path, text: &str, scenario: &ScenarioFile, report: &Report) -> Option<String> {
     // A pipe cannot be read back.
     let text = if files::is_replaceable(path) {
         std::fs::read_to_string(path)

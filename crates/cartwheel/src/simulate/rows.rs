@@ -3,8 +3,8 @@
 use std::fmt::Display;
 
 use cartwheel_sim::Report;
-use cartwheel_sim::internal::cause::Cause;
-use cartwheel_sim::internal::text::{self, row};
+use cartwheel_sim::cause::Cause;
+use cartwheel_sim::text::{self, row};
 use textwrap::core::Word;
 use textwrap::{Options, WordSeparator, WordSplitter};
 

@@ -7,7 +7,7 @@ use std::sync::atomic::{AtomicBool, Ordering};
 
 use anyhow::{Context, Error, Result, anyhow};
 pub use cartwheel_scenarios::{list, load_folder, parse, text};
-use cartwheel_sim::internal::Scenario;
+use cartwheel_sim::ScenarioFile;
 use cartwheel_sim::scenario::{ListedRequest, Origin, RequestFile, RequestKind, Span};
 use cartwheel_tables::requests::{Request, Requests, Verb};
 
@@ -18,20 +18,20 @@ pub fn read(path: &Path) -> Result<String> {
     Ok(cartwheel_scenarios::read(path).map_err(Error::msg)?.into_owned())
 }
 
-pub fn load(path: &Path) -> Result<Scenario> {
+pub fn load(path: &Path) -> Result<ScenarioFile> {
     files::protect_input(path, "the scenario");
     let scenario = cartwheel_scenarios::load(path).map_err(Error::msg)?;
     warn_of_other_build(&scenario);
     RequestFiles::in_folder(files::directory(path)).attach(scenario)
 }
 
-pub fn warn_of_other_build(scenario: &Scenario) {
+pub fn warn_of_other_build(scenario: &ScenarioFile) {
     if let Some(text) = scenario.origin.as_ref().and_then(Origin::other_build) {
         print_origin(&text);
     }
 }
 
-pub fn warn_of_empty_nodes(scenario: &Scenario) {
+pub fn warn_of_empty_nodes(scenario: &ScenarioFile) {
     let cluster = &scenario.cluster;
     if let empty @ 1.. = cluster
         .nodes
@@ -51,7 +51,7 @@ pub fn print_origin(text: &str) {
     ));
 }
 
-pub fn load_all(directory: &Path) -> Result<Vec<Scenario>> {
+pub fn load_all(directory: &Path) -> Result<Vec<ScenarioFile>> {
     let mut files = RequestFiles::in_folder(directory);
     cartwheel_scenarios::load_all(directory)
         .map_err(Error::msg)?
@@ -86,7 +86,7 @@ impl<'a> RequestFiles<'a> {
 
     /// Attaches the scenario's request file. Makes its path absolute, so that a copy of the scenario in
     /// another folder still finds it.
-    pub fn attach(&mut self, mut scenario: Scenario) -> Result<Scenario> {
+    pub fn attach(&mut self, mut scenario: ScenarioFile) -> Result<ScenarioFile> {
         let Some(file) = &mut scenario.further.workload.file else {
             return Ok(scenario);
         };

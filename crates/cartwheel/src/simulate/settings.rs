@@ -3,7 +3,7 @@
 use std::path::{Path, PathBuf};
 
 use anyhow::{Context, Error, Result, anyhow, bail};
-use cartwheel_sim::internal::Scenario;
+use cartwheel_sim::ScenarioFile;
 use serde::Deserialize;
 use toml::de::DeTable;
 use toml::{Table, Value};
@@ -70,7 +70,7 @@ impl Settings {
     }
 
     /// Like [`Self::load`], for commands whose scenario is optional.
-    pub fn load_any(&self, path: Option<&Path>) -> Result<Option<Scenario>> {
+    pub fn load_any(&self, path: Option<&Path>) -> Result<Option<ScenarioFile>> {
         match path {
             Some(path) => Ok(Some(self.load(path)?)),
             None if self.set.is_empty() => Ok(None),
@@ -78,7 +78,7 @@ impl Settings {
         }
     }
 
-    pub fn load(&self, path: &Path) -> Result<Scenario> {
+    pub fn load(&self, path: &Path) -> Result<ScenarioFile> {
         if self.set.is_empty() {
             return scenario::load(path);
         }
@@ -89,7 +89,7 @@ impl Settings {
     }
 
     /// Parses the `text` of a file with these settings.
-    pub fn parse(&self, path: &Path, text: &str) -> Result<Scenario> {
+    pub fn parse(&self, path: &Path, text: &str) -> Result<ScenarioFile> {
         match self.parse_changed(path, text) {
             Ok(scenario) if scenario.app_visit.is_empty() => Ok(scenario),
             other => {
@@ -101,7 +101,7 @@ impl Settings {
         }
     }
 
-    fn parse_changed(&self, path: &Path, text: &str) -> Result<Scenario> {
+    fn parse_changed(&self, path: &Path, text: &str) -> Result<ScenarioFile> {
         #[derive(Deserialize)]
         struct Seed {
             seed: Option<u64>,
@@ -116,9 +116,9 @@ impl Settings {
 
         let table = self.apply(path, text)?;
         let seed = toml::from_str::<Seed>(text)?.seed;
-        Ok(Scenario {
+        Ok(ScenarioFile {
             seed,
-            ..Scenario::of_table(&name, &table)?
+            ..ScenarioFile::of_table(&name, &table)?
         })
     }
 

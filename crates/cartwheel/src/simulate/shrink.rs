@@ -7,9 +7,11 @@ use std::sync::Once;
 use std::time::{Duration, Instant};
 
 use anyhow::Result;
-use cartwheel_sim::internal::shrink::{Failure, ShrunkRun};
-use cartwheel_sim::internal::{Scenario, saved_runs, text};
+use cartwheel_sim::ScenarioFile;
+use cartwheel_sim::saved_runs;
 use cartwheel_sim::scenario::PlantedBug;
+use cartwheel_sim::shrink::{Failure, ShrunkRun};
+use cartwheel_sim::text;
 use serde::Serialize;
 
 use super::arguments::{SwarmArgs, flaw_option, flaws, refuse_leader};
@@ -88,7 +90,7 @@ pub fn run(args: &Args) -> CommandResult {
     Ok(ExitCode::SUCCESS)
 }
 
-fn print_nothing_to_shrink(scenario: &Scenario, seed: u64) {
+fn print_nothing_to_shrink(scenario: &ScenarioFile, seed: u64) {
     let name = &scenario.name;
     let finding = if scenario.run(seed).expectations_hold {
         "does not fail"
@@ -108,7 +110,7 @@ pub struct Shrunk {
 }
 
 /// Shrinks a run until `budget` is spent or a signal arrives. Returns `None` if there is nothing to shrink.
-pub fn shrink_within(scenario: &Scenario, seed: u64, budget: Duration) -> Option<Shrunk> {
+pub fn shrink_within(scenario: &ScenarioFile, seed: u64, budget: Duration) -> Option<Shrunk> {
     let bar = progress_bar(None, "{spinner} shrinking seed {msg}: {pos} runs, {elapsed}");
     bar.set_message(seed.to_string());
 
@@ -181,7 +183,7 @@ pub fn write(seed: u64, shrunk: &Shrunk, path: &Path) -> Result<ShrunkFile> {
     })
 }
 
-fn renamed_scenario(run: &ShrunkRun, seed: u64, path: &Path) -> Scenario {
+fn renamed_scenario(run: &ShrunkRun, seed: u64, path: &Path) -> ScenarioFile {
     let name = match path.file_stem() {
         Some(stem) => stem.to_string_lossy().into_owned(),
         None => run.scenario.name.clone(),

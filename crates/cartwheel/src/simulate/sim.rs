@@ -5,12 +5,16 @@ use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::Duration;
 
 use anyhow::{Result, bail};
-use cartwheel_sim::internal::cause::{Cause, Sentence};
-use cartwheel_sim::internal::parallel;
-use cartwheel_sim::internal::{Observers, Scenario, Transcript, saved_runs, text};
-use cartwheel_sim::report::page;
+use cartwheel_sim::Observers;
+use cartwheel_sim::ScenarioFile;
+use cartwheel_sim::cause::{Cause, Sentence};
+use cartwheel_sim::page;
+use cartwheel_sim::parallel;
+use cartwheel_sim::saved_runs;
 use cartwheel_sim::scenario::{Origin, PlantedBug};
+use cartwheel_sim::text;
 use cartwheel_sim::trace::Recording;
+use cartwheel_sim::workload::Transcript;
 use cartwheel_sim::{OperationRow, Report};
 
 use super::arguments::{SwarmArgs, flaw_option, flaws, refuse_leader};
@@ -157,7 +161,7 @@ impl OutputArgs {
         .flatten()
     }
 
-    fn check(&self, scenario: &Scenario) -> Result<()> {
+    fn check(&self, scenario: &ScenarioFile) -> Result<()> {
         if self.flaw.is_some() {
             refuse_leader(scenario, "--flaw")?;
         }
@@ -235,7 +239,12 @@ struct Explained<'a> {
 
 /// Runs the scenario and prints the report. `selections` hold the `cartwheel sim` arguments that select the
 /// scenario: for this terminal, and without this machine's folders for files that may be published.
-fn run_scenario(scenario: Scenario, seed: u64, selections: [&str; 2], output: &OutputArgs) -> CommandResult {
+fn run_scenario(
+    scenario: ScenarioFile,
+    seed: u64,
+    selections: [&str; 2],
+    output: &OutputArgs,
+) -> CommandResult {
     output.check(&scenario)?;
     let scenario = scenario.with_bug(output.flaw);
     scenario::warn_of_empty_nodes(&scenario);
@@ -283,11 +292,11 @@ fn run_scenario(scenario: Scenario, seed: u64, selections: [&str; 2], output: &O
 }
 
 /// Writes a scenario file that repeats the run of `report`, which `command` has made.
-fn save(path: &Path, scenario: &Scenario, report: &Report, command: &str) -> Result<()> {
+fn save(path: &Path, scenario: &ScenarioFile, report: &Report, command: &str) -> Result<()> {
     let summary = format!("{}: {}.\nSaved from: {command}", report.verdict, report.summary());
     let name = shell_path(path.file_name().map_or(path, Path::new));
     let replay = format!("cartwheel sim run {name}{}", flaw_option(scenario.bug()));
-    let seeded = Scenario {
+    let seeded = ScenarioFile {
         seed: Some(report.seed),
         ..scenario.clone()
     };
@@ -299,7 +308,7 @@ fn save(path: &Path, scenario: &Scenario, report: &Report, command: &str) -> Res
 }
 
 /// Prints the report as JSON. Returns the cause of a failure, if an option asks for it.
-fn print_json(scenario: &Scenario, report: &Report, output: &OutputArgs) -> Option<Cause> {
+fn print_json(scenario: &ScenarioFile, report: &Report, output: &OutputArgs) -> Option<Cause> {
     let cause = if output.why.why_seeds.is_some() || output.report.is_some() {
         output.why.explain(scenario, report)
     } else {
@@ -311,7 +320,7 @@ fn print_json(scenario: &Scenario, report: &Report, output: &OutputArgs) -> Opti
 }
 
 /// Prints the report as text. Returns the cause of a failure, if one was found.
-fn print_text(scenario: &Scenario, report: &Report, replay: &str, output: &OutputArgs) -> Option<Cause> {
+fn print_text(scenario: &ScenarioFile, report: &Report, replay: &str, output: &OutputArgs) -> Option<Cause> {
     // Finding the cause can take seconds, so print the verdict first.
     print_rows(text::verdict(report));
 
@@ -343,7 +352,7 @@ fn print_text(scenario: &Scenario, report: &Report, replay: &str, output: &Outpu
 }
 
 /// Returns the planted bug that a scenario of the museum, or a shrunk one, is about.
-fn intended_flaw(scenario: &Scenario) -> Option<String> {
+fn intended_flaw(scenario: &ScenarioFile) -> Option<String> {
     let of_museum = scenario.museum.as_ref().map(|museum| museum.flaw.to_string());
     of_museum.or_else(|| scenario.origin.as_ref()?.flaw().map(str::to_owned))
 }
@@ -353,7 +362,7 @@ fn intended_flaw(scenario: &Scenario) -> Option<String> {
 ///
 /// Returns the last part of the recording. With `--report`, that is the whole recording.
 fn run_and_write(
-    scenario: &Scenario,
+    scenario: &ScenarioFile,
     seed: u64,
     replay: &str,
     output: &OutputArgs,
@@ -416,7 +425,7 @@ fn run_and_write(
 
 /// Calls `run`, which publishes its simulated time through its argument. Shows a progress bar if it takes
 /// longer than [`PROGRESS_DELAY`].
-pub fn with_progress<T>(scenario: &Scenario, run: impl FnOnce(&AtomicU64) -> T) -> T {
+pub fn with_progress<T>(scenario: &ScenarioFile, run: impl FnOnce(&AtomicU64) -> T) -> T {
     let now_ns = AtomicU64::new(0);
     let duration_ms = scenario.duration.ns() / 1_000_000;
     let bar = progress_bar(

@@ -19,8 +19,8 @@ use std::process::ExitCode;
 use std::sync::Mutex;
 
 use anyhow::{Result, bail};
-use cartwheel_sim::internal::fuzz::Shard;
-use cartwheel_sim::internal::parallel;
+use cartwheel_sim::fuzz::Shard;
+use cartwheel_sim::parallel;
 
 use self::comparison::ComparisonArgs;
 use self::plan::Plan;

@@ -5,7 +5,8 @@ use std::path::Path;
 
 use anyhow::Result;
 use cartwheel_plot::{Figure, Panel, Scale, Series, Style};
-use cartwheel_sim::internal::{FaultPeriod, Statistic};
+use cartwheel_sim::report::FaultPeriod;
+use cartwheel_sim::report::Statistic;
 use cartwheel_sim::scenario::Span;
 use cartwheel_sim::{OperationRow, Report};
 

@@ -6,8 +6,9 @@ use std::sync::atomic::{AtomicBool, AtomicU64, AtomicUsize, Ordering};
 use std::sync::{Arc, LazyLock, Mutex, MutexGuard};
 use std::time::{Duration, Instant};
 
-use cartwheel_sim::internal::parallel;
-use cartwheel_sim::internal::{Observers, Scenario};
+use cartwheel_sim::Observers;
+use cartwheel_sim::ScenarioFile;
+use cartwheel_sim::parallel;
 use cartwheel_sim::{OperationRow, Report};
 use indicatif::ProgressBar;
 use signal_hook::consts::{SIGINT, SIGTERM};
@@ -62,7 +63,7 @@ impl Watch {
     }
 
     /// Runs a scenario. Returns `None` if a signal has stopped the campaign.
-    pub fn run(&self, name: &str, scenario: &Scenario, seed: u64) -> Option<Report> {
+    pub fn run(&self, name: &str, scenario: &ScenarioFile, seed: u64) -> Option<Report> {
         self.run_observed(name, scenario, seed, None)
     }
 
@@ -70,7 +71,7 @@ impl Watch {
     pub fn run_observed(
         &self,
         name: &str,
-        scenario: &Scenario,
+        scenario: &ScenarioFile,
         seed: u64,
         on_operation: Option<&mut dyn FnMut(&OperationRow<'_>)>,
     ) -> Option<Report> {

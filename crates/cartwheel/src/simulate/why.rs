@@ -3,8 +3,8 @@
 use std::time::{Duration, Instant};
 
 use cartwheel_sim::Report;
-use cartwheel_sim::internal::Scenario;
-use cartwheel_sim::internal::cause::{Cause, Effort};
+use cartwheel_sim::ScenarioFile;
+use cartwheel_sim::cause::{Cause, Effort};
 
 use super::arguments::threads;
 use super::watch;
@@ -21,13 +21,13 @@ pub struct WhyArgs {
 
 impl WhyArgs {
     /// Finds the cause of a run's failure. Returns `None` if nothing was violated.
-    pub fn explain(self, scenario: &Scenario, report: &Report) -> Option<Cause> {
+    pub fn explain(self, scenario: &ScenarioFile, report: &Report) -> Option<Cause> {
         self.explain_within(scenario, report, Duration::MAX)
     }
 
     /// Like [`Self::explain`], but omits the sentence about other seeds if they take longer than `time`. An
     /// explicit `--why-seeds` has no time limit.
-    pub fn explain_within(self, scenario: &Scenario, report: &Report, time: Duration) -> Option<Cause> {
+    pub fn explain_within(self, scenario: &ScenarioFile, report: &Report, time: Duration) -> Option<Cause> {
         let bar = progress_bar(
             None,
             "{spinner} finding the cause: {pos} runs, {elapsed}; --why-seeds 0 skips this",

@@ -2,7 +2,7 @@
 
 use std::process::{Command, Stdio};
 
-use cartwheel_sim::internal::IS_OPTIMIZED;
+use cartwheel_sim::IS_OPTIMIZED;
 
 pub const WARNING: &str = "warning: this build is not optimized";
 

@@ -9,10 +9,6 @@ use alloc::vec::Vec;
 use core::hash::{Hash, Hasher};
 use core::time::Duration;
 
-pub use crate::compat::boundary::{Event, Input, NodeInput, Outbox, Output};
-#[doc(hidden)]
-pub use crate::compat::former_names::{Invalid, Unfit};
-pub use crate::compat::reply::{ClientError, ClientReply};
 pub use crate::model::bucket::quorum::InvalidRequest;
 pub use crate::model::bucket::quorum::Quorum;
 use crate::model::bucket::{Bucket, Props};

@@ -4,11 +4,13 @@ pub(crate) mod envelope;
 pub(crate) mod forward;
 pub(crate) mod rescued_write;
 
+pub use self::envelope::{DotsMessage, LinkMessage, Message, ReportMessage};
+pub use self::forward::ForwardMessage;
+
 use alloc::sync::Arc;
 use alloc::vec::Vec;
 use core::hash::{Hash, Hasher};
 
-pub use crate::compat::message::{ForwardMessage, Message};
 use crate::io::storage::StorageError;
 use crate::model::id::{NodeId, OpId};
 use crate::model::key::Key;

@@ -40,8 +40,8 @@ pub struct NodeConfig {
     /// than that can be merged. With `None`, the default, they are reaped immediately.
     ///
     /// Requires a [`Config::expiry_interval`], and a store that scans by
-    /// [`Record::is_reapable`](crate::compat::record::Record::is_reapable) and
-    /// [`Record::next_expiry`](crate::compat::record::Record::next_expiry). In such a store, shortening the
+    /// [`Record::is_reapable`](crate::Record::is_reapable) and
+    /// [`Record::next_expiry`](crate::Record::next_expiry). In such a store, shortening the
     /// retention affects only later tombstones.
     pub tombstone_retention: Option<Duration>,
     /// Whether the node lists its complete copies of partitions in the cluster state, which reveals when all
@@ -59,8 +59,8 @@ pub struct NodeConfig {
 }
 
 impl NodeConfig {
-    /// Returns the settings for a node whose driver was written for [`Node::new`](crate::Node::new).
-    pub fn of_former_driver(base: Config) -> Self {
+    /// Returns `base` with every optional setting off.
+    pub fn with_options_off(base: Config) -> Self {
         Self {
             base,
             founding_wait: Duration::ZERO,
@@ -80,7 +80,6 @@ impl NodeConfig {
     }
 
     /// Makes the steps of transfers fit a send queue with these limits, beside each other and client requests.
-    #[doc(hidden)]
     pub fn fit_send_queue(&mut self, messages_max: usize, bytes_max: u64) {
         /// The steps of any transfer fit a queue with this many messages.
         const AMPLE_MESSAGES: usize = 4_096;
@@ -92,7 +91,6 @@ impl NodeConfig {
     }
 
     /// Returns `base` with the defaults of a production node, which the simulator's real defaults share.
-    #[doc(hidden)]
     pub fn for_production(mut base: Config) -> Self {
         base.expiry_interval = Some(Duration::from_secs(1));
         base.reap_after = base.reap_after.max(Some(base.request_timeout));
@@ -108,13 +106,11 @@ impl NodeConfig {
     }
 
     /// Only the simulator lowers these limits.
-    #[doc(hidden)]
     pub fn set_reap_limits(&mut self, limits: ReapLimits) {
         self.reap_limits = limits;
     }
 
     /// Sets how many gets per million repair the stale homes that they find. Only the simulator uses this.
-    #[doc(hidden)]
     pub fn set_read_repair_chance(&mut self, per_million: u32) {
         self.read_repairs_per_million = per_million;
     }

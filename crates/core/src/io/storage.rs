@@ -14,15 +14,13 @@
 pub(crate) mod completion;
 pub(crate) mod request;
 
+pub use self::completion::StorageCompletion;
+pub use self::request::{IndexMatch, StorageOp, StorageRequest};
+
 use alloc::vec::Vec;
 
 use crate::model::key::Key;
 use crate::model::version::{Digest, Siblings};
-
-#[expect(deprecated, reason = "programs for earlier releases use the old name")]
-#[doc(hidden)]
-pub use crate::compat::former_names::Name;
-pub use crate::compat::storage::{StorageCompletion, StorageOp, StorageRequest};
 
 /// The size of values at which a page of hints is full.
 pub const HINT_PAGE_BYTES_MAX: u64 = 4 << 20;

@@ -9,9 +9,6 @@ mod serve;
 
 pub(crate) use self::rebuild::RecordRebuilder;
 pub(crate) use self::serve::ReplicaServer;
-#[doc(hidden)]
-pub use crate::compat::former_names::{AfterLastHint, Refused, Settled, Written};
-pub use crate::compat::record::{Change, Record, Update};
 pub use crate::io::config::HintTotal;
 pub use crate::model::limits::REAP_BATCH_MAX;
 pub use crate::model::record::{LastHintAction, UpdateError, Write, WriteContent};

@@ -9,7 +9,7 @@
 //! time.
 //!
 //! The dots are those of the versions. An operation is coordinated like any other write (see
-//! [`Record`](crate::compat::record::Record)): the coordinator's store merges the data types of all siblings,
+//! [`Record`](crate::Record)): the coordinator's store merges the data types of all siblings,
 //! applies the operation under the new version's dot, and replaces the siblings with the result. The new
 //! state is then replicated, handed off, repaired and compared like any other. Concurrent operations on
 //! different nodes create siblings, which [`MergedValue`] merges when a client next reads or modifies the
@@ -51,17 +51,13 @@ use self::deferred::Arrivals;
 use self::dots::DotStore;
 use self::form::Form;
 use self::op_run::OpRun;
-use self::request_log::{Recorder, RequestLog};
+use self::request_log::Recorder;
 use crate::model::encodings::attempt::Attempts;
 use crate::model::id::RequestId;
 use crate::model::limits::Limits;
 use crate::model::version::{Dot, VersionVector};
 
-#[expect(deprecated, reason = "programs for earlier releases use the old names")]
-#[doc(hidden)]
-pub use crate::compat::former_names::{Deferred, Held, Recent, Removed};
-
-pub use self::counter::{Count, Counter, REQUESTS_MAX, RecentRequest};
+pub use self::counter::{Count, Counter, KEPT_REQUESTS_MAX, REQUESTS_MAX, RecentRequest};
 pub use self::deferred::{DeferredRemovals, Removal, RemovalTarget};
 pub use self::difference::Difference;
 pub use self::dots::DotSet;
@@ -71,6 +67,7 @@ pub use self::map::{Entry, Field, FieldKind, FieldValue, Map};
 pub use self::merged_value::MergedValue;
 pub use self::op::{FieldOp, FlagOp, Kind, MapOp, Mutation, Op, Refusal, SetOp};
 pub use self::register::{Flag, Register};
+pub use self::request_log::{CounterPaths, LoggedRequest, RequestEffect, RequestLog};
 pub use self::set::Set;
 
 /// The maximum nesting depth of maps. The outermost map counts as one level.
@@ -141,12 +138,10 @@ impl DataType {
         }
     }
 
-    #[doc(hidden)]
     pub fn request_log(&self) -> &RequestLog {
         &self.log
     }
 
-    #[doc(hidden)]
     #[must_use]
     pub fn with_request_log(self, log: RequestLog) -> Self {
         Self { log, ..self }

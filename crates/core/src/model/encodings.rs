@@ -1,6 +1,6 @@
 //! Encodings that nodes of earlier releases carry along.
 //!
-//! Older nodes drop fields that they do not know, and released types cannot gain any. So some
+//! Older nodes drop fields that they do not know. So some
 //! facts are encoded in a field that was made for something else. Each fact has its own type, and only the
 //! module listed here knows its encoding:
 //!

@@ -15,7 +15,7 @@ pub struct Limits {
     /// The maximum number of deferred removes in one value.
     pub deferred_max: usize,
     /// The request IDs that a count keeps beyond the usual ones, as requested by
-    /// [`Update::KeepingNames`](crate::internal::Update::KeepingNames).
+    /// [`Update::KeepingNames`](crate::Update::KeepingNames).
     pub(crate) kept_names: Option<KeptIds>,
     /// Whether sets and maps keep a log of their requests.
     pub(crate) logs_requests: bool,

@@ -37,7 +37,3 @@ pub use self::plan_risks::{FOUNDERS_MIN, RemovalRisks, RollCall};
 pub use self::register::Register;
 pub use self::stop::{MemberCondition, StopCheck, StopObstacle};
 pub use self::store_copies::{BootConflict, BootId, NotReadyReason, PeerAdmission, StoreMark};
-pub use crate::compat::IgnoredSwimMessages;
-#[expect(deprecated, reason = "programs for earlier releases use the old names")]
-#[doc(hidden)]
-pub use crate::compat::former_names::{Opaque, Others, Rules, SwimIgnored, membership::*};

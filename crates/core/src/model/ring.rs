@@ -23,18 +23,13 @@ pub use self::moves::{Move, Moves, Shares};
 pub use self::preference::PreferenceList;
 pub use self::token::{Partition, Token};
 pub use self::transition::{Phase, Placement, RingEpoch, RingVersion};
-#[expect(deprecated, reason = "programs for earlier releases use the old name")]
-#[doc(hidden)]
-pub use crate::compat::former_names::claim;
 use crate::model::id::NodeId;
 
 /// The maximum length of a preference list. If too few of its nodes are available, requests use other
 /// members.
-#[doc(hidden)]
 pub const PREFERENCE_LIST_MAX: usize = 32;
 /// The maximum number of homes across all partitions. If N times the number of partitions exceeds it, the
 /// ring lists fewer homes per partition, and the remaining homes are those of the following partitions.
-#[doc(hidden)]
 pub const HOMES_MAX: usize = 1 << 19;
 
 /// The assignment of partitions to their homes. During a ring change, it also holds the next assignment.
@@ -113,7 +108,6 @@ impl Ring {
     }
 
     /// Creates the first ring of a cluster. Panics where [`Ring::new`] would return an error.
-    #[doc(hidden)]
     pub fn founded(claimants: &[Claimant], partitions: u32, n: u8) -> Self {
         let homes = claim_homes(&[], claimants, partitions, n);
         Self::settled(
@@ -172,7 +166,6 @@ impl Ring {
 
     /// Returns the homes in the [preference list](Self::partition_preference_list) of `partition`, without
     /// building the list.
-    #[doc(hidden)]
     #[inline]
     pub fn read_homes(&self, partition: Partition, n: u8) -> &[NodeId] {
         match &self.0.next {
@@ -183,7 +176,6 @@ impl Ring {
 
     /// Returns each set of homes in which a put to `partition` needs a quorum. During a ring change there are
     /// two sets, which may be equal.
-    #[doc(hidden)]
     #[inline]
     pub fn write_home_sets(&self, partition: Partition, n: u8) -> impl Iterator<Item = &[NodeId]> {
         let next = self
@@ -258,7 +250,6 @@ impl core::error::Error for RingError {}
 impl Ring {
     /// Returns this ring for a cluster that was bootstrapped with N = `n`. Without this, a key has as many
     /// homes as the caller asks for.
-    #[doc(hidden)]
     #[must_use]
     pub fn with_founding_n(&self, n: u8) -> Self {
         if self.0.founding_n == Some(n) {
@@ -276,7 +267,6 @@ impl Ring {
 
     /// Returns the N of each set of homes, in the order of [`Ring::write_home_sets`]. They are equal unless a
     /// change is in progress.
-    #[doc(hidden)]
     pub fn n_of_sets(&self) -> [u8; 2] {
         let next = self.0.next.as_ref().map_or(&self.0.now, |(_, next)| next);
         [self.n_of(&self.0.now), self.n_of(next)]

@@ -134,7 +134,6 @@ impl<'a> Status<'a> {
     }
 
     /// Returns `false` while a node on a new disk has only assumptions about its cluster.
-    #[doc(hidden)]
     pub fn knows_cluster(&self) -> bool {
         !self.node.startup.is_checking_new_disk(&self.node.env)
     }
@@ -170,7 +169,6 @@ impl<'a> Status<'a> {
 
     /// Returns whether this node coordinates a put of `key`. A put continues after its response, until each
     /// home has the write or a hint for it exists.
-    #[doc(hidden)]
     pub fn has_put(&self, key: &Key) -> bool {
         self.node.machines.puts.is_running(key)
     }

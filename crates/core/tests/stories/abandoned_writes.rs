@@ -1,7 +1,7 @@
 //! Writes that reach the disk or the other homes after their client has timed out.
 
+use cartwheel_core::Event;
 use cartwheel_core::id::RequestId;
-use cartwheel_core::internal::Event;
 use cartwheel_core::version::Context;
 use cartwheel_core::{Key, Quorum};
 

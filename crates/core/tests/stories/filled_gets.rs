@@ -2,8 +2,9 @@
 
 use std::time::Duration;
 
+use cartwheel_core::ClientError;
 use cartwheel_core::datatype::{Op, SetOp};
-use cartwheel_core::internal::{ClientError, Message};
+use cartwheel_core::message::Message;
 use cartwheel_core::message::ReplicaMessage;
 use cartwheel_core::version::Context;
 use cartwheel_core::{ClientOp, Condition, Quorum, ReadOptions, WriteOptions};

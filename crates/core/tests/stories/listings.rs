@@ -5,8 +5,9 @@ use std::time::Duration;
 
 use cartwheel_core::bucket::{Bucket, Props};
 use cartwheel_core::id::OpId;
-use cartwheel_core::internal::{LinkMessage, Message};
 use cartwheel_core::listing::{Entry, Listing, ListingError, ListingMessage, ListingOp, Query, Scan, Span};
+use cartwheel_core::message::LinkMessage;
+use cartwheel_core::message::Message;
 use cartwheel_core::message::ReplicaMessage;
 use cartwheel_core::ring::Partition;
 use cartwheel_core::version::Value;

@@ -3,8 +3,8 @@
 use std::time::Duration;
 
 use cartwheel_core::id::NodeId;
-use cartwheel_core::internal::Message;
 use cartwheel_core::membership::{Change, Share};
+use cartwheel_core::message::Message;
 use cartwheel_core::version::Context;
 use cartwheel_core::{AdminOp, Quorum};
 

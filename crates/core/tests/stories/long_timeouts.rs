@@ -1,8 +1,9 @@
 //! Requests whose timeouts are far longer than the nodes' background work takes.
 
+use cartwheel_core::ClientError;
 use cartwheel_core::id::NodeId;
-use cartwheel_core::internal::{ClientError, Message};
 use cartwheel_core::membership::{Change, Share};
+use cartwheel_core::message::Message;
 use cartwheel_core::message::ReplicaMessage;
 use cartwheel_core::version::{Context, Value};
 use cartwheel_core::{AdminOp, ClientOp, Quorum, WriteOptions};

@@ -4,8 +4,8 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
 use cartwheel_core::id::NodeId;
-use cartwheel_core::internal::Message;
 use cartwheel_core::membership::{Change, Departure, Share};
+use cartwheel_core::message::Message;
 use cartwheel_core::ring::Partition;
 use cartwheel_core::version::Value;
 use cartwheel_core::{AdminOp, Key};

@@ -3,9 +3,10 @@
 use std::sync::Arc;
 use std::time::Duration;
 
+use cartwheel_core::Event;
 use cartwheel_core::bucket::{Bucket, Props};
 use cartwheel_core::id::{NodeId, OpId};
-use cartwheel_core::internal::{Event, Message};
+use cartwheel_core::message::Message;
 use cartwheel_core::message::ReapMessage;
 use cartwheel_core::ring::Partition;
 use cartwheel_core::version::{Context, Value};

@@ -4,8 +4,8 @@ use std::time::Duration;
 
 use cartwheel_core::datatype::Op;
 use cartwheel_core::id::NodeId;
-use cartwheel_core::internal::Message;
 use cartwheel_core::membership::{Change, Share};
+use cartwheel_core::message::Message;
 use cartwheel_core::version::{Context, Value};
 use cartwheel_core::{AdminOp, Answer, ClientOp, Key, Quorum, ReadOptions, WriteOptions};
 

@@ -6,7 +6,6 @@ use std::time::Duration;
 use cartwheel_core::canonical::CanonicalBytes;
 use cartwheel_core::flaw::Flaw;
 use cartwheel_core::id::{NodeId, StoreId};
-use cartwheel_core::internal;
 use cartwheel_core::membership::{METADATA_NAME_BYTES_MAX, Members, MetadataValue};
 use cartwheel_core::read_policy::{
     CustomReadPolicy, NamedPolicy, PlannedRead, ReadChoice, ReadPolicy, StatefulReadPolicy,
@@ -66,7 +65,7 @@ fn a_printed_node_shows_its_failure_detector_and_its_outstanding_reads() {
         cluster: None,
         seed: [7; 32],
     };
-    let node = internal::Node::start(config, boot, Now::default(), &mut internal::Outbox::new());
+    let node = cartwheel_core::Node::start(config, boot, Now::default(), &mut cartwheel_core::Outbox::new());
 
     let printed = format!("{node:?}");
     assert!(printed.contains("Swim { identity: "), "{printed}");

@@ -1,5 +1,6 @@
+use cartwheel_core::ClientError;
+use cartwheel_core::Event;
 use cartwheel_core::bucket::{Bucket, Props};
-use cartwheel_core::internal::{ClientError, Event};
 use cartwheel_core::version::{Context, Value};
 use cartwheel_core::{AdminOp, InvalidRequest, Key, Quorum, QuorumKind, ReadOptions, WriteOptions};
 

@@ -1,6 +1,7 @@
 //! Puts must succeed while homes, coordinators or disks fail.
 
-use cartwheel_core::internal::{ClientError, Event};
+use cartwheel_core::ClientError;
+use cartwheel_core::Event;
 use cartwheel_core::version::{Context, Value};
 use cartwheel_core::{Quorum, WriteOptions};
 

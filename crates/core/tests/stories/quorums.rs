@@ -1,4 +1,4 @@
-use cartwheel_core::internal::ClientError;
+use cartwheel_core::ClientError;
 use cartwheel_core::version::Context;
 use cartwheel_core::{Quorum, QuorumKind, ReadOptions, WriteOptions};
 

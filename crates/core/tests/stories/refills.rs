@@ -2,8 +2,9 @@
 
 use std::sync::Arc;
 
+use cartwheel_core::ClientError;
 use cartwheel_core::datatype::{DataType, FieldOp, FieldValue, FlagOp, MapOp, MergedValue, Op, SetOp, State};
-use cartwheel_core::internal::{ClientError, Message};
+use cartwheel_core::message::Message;
 use cartwheel_core::version::Context;
 use cartwheel_core::{Answer, ClientOp, Quorum, WriteOptions};
 

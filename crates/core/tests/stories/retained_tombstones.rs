@@ -2,8 +2,9 @@
 
 use std::time::Duration;
 
+use cartwheel_core::Event;
 use cartwheel_core::Quorum;
-use cartwheel_core::internal::{Event, Message};
+use cartwheel_core::message::Message;
 use cartwheel_core::version::Context;
 
 use crate::LONG;

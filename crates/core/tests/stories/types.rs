@@ -1,9 +1,10 @@
 //! Bucket types, and the metadata that drivers store in the cluster state.
 
+use cartwheel_core::ClientError;
+use cartwheel_core::Event;
 use cartwheel_core::bucket::{Datatype, Props};
 use cartwheel_core::datatype::{Op, Refusal, SetOp};
 use cartwheel_core::id::CallId;
-use cartwheel_core::internal::{ClientError, Event};
 use cartwheel_core::membership::MetadataValue;
 use cartwheel_core::version::Value;
 use cartwheel_core::{AdminOp, ClientOp, Key, Quorum, ReadOptions, WriteOptions};

@@ -1,9 +1,11 @@
 //! "What if" changes to a scenario.
 
 use cartwheel_core::Quorum;
-use cartwheel_sim::internal::{Fault, Scenario, fault_name};
+use cartwheel_sim::ScenarioFile;
+use cartwheel_sim::scenario::Fault;
 use cartwheel_sim::scenario::{QuorumSpec, RequestSpec, Span, VisitAction, VisitSpec};
 use cartwheel_sim::streams::Streams;
+use cartwheel_sim::trace::fault_name;
 use cartwheel_sim::workload::Clients;
 use serde::Deserialize;
 use serde_json::{Value, json};
@@ -67,13 +69,18 @@ pub struct Request {
 }
 
 impl Request {
-    fn at(self, original: &Scenario) -> Span {
+    fn at(self, original: &ScenarioFile) -> Span {
         let latest_ns = original.duration.ns().saturating_add(EXTENSION_NS_MAX);
         Span::from_ns(self.at_us.saturating_mul(1_000).min(latest_ns))
     }
 
     /// Adds the request to `scenario`, and returns its description.
-    fn add(self, does: VisitAction, original: &Scenario, scenario: &mut Scenario) -> Result<String, Error> {
+    fn add(
+        self,
+        does: VisitAction,
+        original: &ScenarioFile,
+        scenario: &mut ScenarioFile,
+    ) -> Result<String, Error> {
         if !takes_requests(original) {
             return Err(Error::NoSuchRequest);
         }
@@ -106,12 +113,12 @@ impl Request {
 
 /// Returns whether a reader can add requests. A scenario that lists no visits has a random workload, which
 /// the first listed visit would replace.
-fn takes_requests(scenario: &Scenario) -> bool {
+fn takes_requests(scenario: &ScenarioFile) -> bool {
     !scenario.visit.is_empty()
 }
 
 /// Returns the quorums of `scenario`, and the nodes and keys to which a reader can send requests.
-pub fn controls(scenario: &Scenario) -> Value {
+pub fn controls(scenario: &ScenarioFile) -> Value {
     let cluster = &scenario.cluster;
     let count = |quorum: QuorumSpec| quorum.0.resolve(Quorum::Majority, cluster.n).ok();
     let clients = takes_requests(scenario).then(|| Clients::for_scenario(scenario, Streams::new(0)));
@@ -123,13 +130,13 @@ pub fn controls(scenario: &Scenario) -> Value {
 
 /// A scenario with changes.
 pub struct Changed {
-    pub scenario: Scenario,
+    pub scenario: ScenarioFile,
     /// One line for each change.
     pub descriptions: Vec<String>,
 }
 
 /// Applies `changes` to a copy of `original`, and checks that the result is a valid scenario.
-pub fn apply(original: &Scenario, changes: &[Change]) -> Result<Changed, Error> {
+pub fn apply(original: &ScenarioFile, changes: &[Change]) -> Result<Changed, Error> {
     let mut editor = Editor {
         original,
         scenario: original.clone(),
@@ -147,7 +154,7 @@ pub fn apply(original: &Scenario, changes: &[Change]) -> Result<Changed, Error> 
     let mut scenario = editor.scenario;
     scenario.fault = editor.faults.into_iter().flatten().collect();
     scenario.museum = None;
-    Scenario::parse("what-if.toml", &scenario.to_file()).map_err(Error::InvalidChange)?;
+    ScenarioFile::parse("what-if.toml", &scenario.to_file()).map_err(Error::InvalidChange)?;
     Ok(Changed {
         scenario,
         descriptions,
@@ -155,8 +162,8 @@ pub fn apply(original: &Scenario, changes: &[Change]) -> Result<Changed, Error> 
 }
 
 struct Editor<'a> {
-    original: &'a Scenario,
-    scenario: Scenario,
+    original: &'a ScenarioFile,
+    scenario: ScenarioFile,
     /// The faults so far. A removed one leaves `None`, so that the others keep their indices.
     faults: Vec<Option<Fault>>,
 }
@@ -254,7 +261,7 @@ impl Editor<'_> {
 }
 
 /// Returns a duration that includes the reader's requests, which often come after the run has played.
-fn duration_with(original: &Scenario, changes: &[Change]) -> Span {
+fn duration_with(original: &ScenarioFile, changes: &[Change]) -> Span {
     let requests = changes.iter().filter_map(|change| match change {
         Change::Get(request) | Change::Put(request) => Some(request.at(original)),
         _ => None,
@@ -265,7 +272,7 @@ fn duration_with(original: &Scenario, changes: &[Change]) -> Span {
 }
 
 /// Sets N, R and W, and returns their description.
-fn set_quorums(scenario: &mut Scenario, n: u8, r: u8, w: u8) -> String {
+fn set_quorums(scenario: &mut ScenarioFile, n: u8, r: u8, w: u8) -> String {
     let cluster = &mut scenario.cluster;
     if cluster.n != n {
         // Listed homes fit only one N.

@@ -8,12 +8,16 @@ pub mod playground;
 
 use std::sync::OnceLock;
 
-use cartwheel_sim::internal::cause::{Cause, Effort};
-use cartwheel_sim::internal::{Counter, Observers, Scenario, fault_name, saved_runs};
-use cartwheel_sim::report::page::{Badge, Page, PageHead, events_json};
+use cartwheel_sim::Observers;
+use cartwheel_sim::ScenarioFile;
+use cartwheel_sim::cause::{Cause, Effort};
+use cartwheel_sim::page::{Badge, Page, PageHead, events_json};
 use cartwheel_sim::report::percent;
+use cartwheel_sim::saved_runs;
+use cartwheel_sim::scenario::Counter;
 use cartwheel_sim::scenario::{Probability, Span};
 use cartwheel_sim::trace::Recording;
+use cartwheel_sim::trace::fault_name;
 use cartwheel_sim::{Report, ScenarioError};
 use serde::Deserialize;
 use serde_json::{Value, json};
@@ -57,16 +61,16 @@ pub struct Question {
 
 /// A run that a reader is exploring.
 pub struct Explorer {
-    scenario: Scenario,
+    scenario: ScenarioFile,
     report: Report,
     /// The same run, with all its faults listed explicitly, and without the minimums that it met.
-    listed: OnceLock<Scenario>,
+    listed: OnceLock<ScenarioFile>,
     cause: OnceLock<Option<Cause>>,
 }
 
 impl Explorer {
     /// Takes a scenario and the report of its run.
-    pub fn new(scenario: Scenario, report: Report) -> Result<Self, Error> {
+    pub fn new(scenario: ScenarioFile, report: Report) -> Result<Self, Error> {
         check_size(&report)?;
         Ok(Self {
             scenario,
@@ -168,7 +172,7 @@ impl Explorer {
         other.verdict != "green" || !(other.expectations_hold || expects_red)
     }
 
-    fn listed(&self) -> &Scenario {
+    fn listed(&self) -> &ScenarioFile {
         self.listed.get_or_init(|| {
             let mut listed = self.scenario.with_listed_faults(self.report.seed);
             // The scenario's expected minimums (of counters and availability) were chosen for its original
@@ -177,7 +181,7 @@ impl Explorer {
             let expect = &mut listed.expect;
             expect
                 .happened
-                .retain(|counter, min| self.report.count_of(*counter) < *min);
+                .retain(|counter, min| self.report.count(*counter) < *min);
             if self.report.availability >= expect.availability_min.value() {
                 expect.availability_min = Probability::default();
             }
@@ -188,7 +192,7 @@ impl Explorer {
 
 /// A changed scenario, and the report of its run.
 pub struct WhatIf {
-    pub scenario: Scenario,
+    pub scenario: ScenarioFile,
     pub report: Report,
 }
 
@@ -209,14 +213,14 @@ impl WhatIf {
     }
 }
 
-fn run(scenario: &Scenario, seed: u64, on_progress: OnProgress<'_>) -> Report {
+fn run(scenario: &ScenarioFile, seed: u64, on_progress: OnProgress<'_>) -> Report {
     let mut observers = Observers::default();
     observers.on_progress = Some(on_progress);
     scenario.run_observed(seed, observers)
 }
 
 /// Returns the cause of a failure as far as the recording shows it, or `None` for a leader-based run.
-fn recorded_cause(scenario: &Scenario, report: &Report, recording: &Recording) -> Option<Cause> {
+fn recorded_cause(scenario: &ScenarioFile, report: &Report, recording: &Recording) -> Option<Cause> {
     if scenario.has_leader() {
         return None;
     }
@@ -258,10 +262,10 @@ fn outcome(report: &Report, lines: &[String]) -> Value {
     let rows = [
         ("writes lost", lost),
         ("broken", broken_checks(report)),
-        ("stale reads", report.count_of(Counter::StaleReads).to_string()),
+        ("stale reads", report.count(Counter::StaleReads).to_string()),
         ("availability", availability),
         ("put, p99", format!("{put_p99_ms:.1} ms")),
-        ("hints", report.count_of(Counter::HintsStored).to_string()),
+        ("hints", report.count(Counter::HintsStored).to_string()),
         ("digest", report.trace_digest[..8].into()),
     ];
 

@@ -4,8 +4,8 @@
 //! replays that run and compares its digest.
 
 use cartwheel_core::flaw::Flaw;
-use cartwheel_sim::internal::Scenario;
-use cartwheel_sim::report::page::{self, events_json};
+use cartwheel_sim::ScenarioFile;
+use cartwheel_sim::page::{self, events_json};
 use cartwheel_sim::scenario::PlantedBug;
 use cartwheel_sim::{ScenarioError, swarm};
 use serde::{Deserialize, Serialize};
@@ -54,14 +54,14 @@ pub enum SetupError {
 
 impl Setup {
     /// Returns the scenario with its planted bug, and the seed.
-    pub fn parse(&self) -> Result<(Scenario, u64), SetupError> {
+    pub fn parse(&self) -> Result<(ScenarioFile, u64), SetupError> {
         if self.text.len() > SCENARIO_BYTES_MAX {
             return Err(SetupError::TooLong {
                 bytes: self.text.len(),
             });
         }
 
-        let scenario = Scenario::parse("scenario", &self.text)?;
+        let scenario = ScenarioFile::parse("scenario", &self.text)?;
         if scenario.further.workload.file.is_some() {
             return Err(SetupError::NeedsFile);
         }
@@ -134,7 +134,7 @@ impl Playground {
             "page" => json!(empty_page()).to_string(),
             "catalog" => catalog(),
             // For the test that digests do not depend on the word size.
-            "swarm" => json!(swarm::file(question.seed).run(question.seed).trace_digest).to_string(),
+            "swarm" => json!(swarm::scenario(question.seed).run(question.seed).trace_digest).to_string(),
             "check" => {
                 let (scenario, seed) = setup.parse()?;
                 let seconds = scenario.duration.ns() as f64 / 1e9;

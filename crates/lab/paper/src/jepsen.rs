@@ -5,7 +5,8 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::ops::RangeInclusive;
 
 use cartwheel_plot::{Figure, Panel, Scale, Series, Style};
-use cartwheel_sim::internal::{Fault, Scenario};
+use cartwheel_sim::ScenarioFile;
+use cartwheel_sim::scenario::Fault;
 use cartwheel_sim::scenario::{RequestSpec, Span, VisitAction};
 use serde_json::json;
 
@@ -216,7 +217,7 @@ impl Run {
         }
     }
 
-    fn scenario(&self, clients: u32) -> Scenario {
+    fn scenario(&self, clients: u32) -> ScenarioFile {
         let tables = format!(
             "[cluster]\nnodes = {NODES}\npartitions = 32\nrequest_timeout = '5s'\n{}\n\
              [network]\nlatency = {{ uniform = {{ min = '0s', max = '200us' }} }}\n\
@@ -268,7 +269,7 @@ fn partition(clients: u32, gap_ms: u64) -> Fault {
 
 /// Runs the scenario and counts its adds. An add survives if the last read returns it or a write that
 /// descends from it.
-fn count(scenario: &Scenario, seed: u64) -> Counts {
+fn count(scenario: &ScenarioFile, seed: u64) -> Counts {
     let mut last_reads = BTreeMap::new();
     let mut parents = BTreeMap::new();
     let mut acked = BTreeSet::new();

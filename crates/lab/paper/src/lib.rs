@@ -12,7 +12,7 @@ pub mod siblings;
 
 use std::sync::Mutex;
 
-use cartwheel_sim::internal::parallel;
+use cartwheel_sim::parallel;
 use cartwheel_sim::streams::{Draws, mix};
 
 pub use comparison::{Comparison, Row, Section, Source};

@@ -1,13 +1,14 @@
 //! Helpers for scenarios with explicitly scripted visits.
 
+use cartwheel_sim::Observers;
 use cartwheel_sim::OperationRow;
-use cartwheel_sim::internal::{Observers, Scenario};
+use cartwheel_sim::ScenarioFile;
 use cartwheel_sim::scenario::{RequestSpec, Span, VisitAction, VisitSpec};
 
 /// Builds a scenario from the TOML `tables` that follow the top-level keys.
-pub fn scenario(name: &str, duration: Span, tables: &str) -> Scenario {
+pub fn scenario(name: &str, duration: Span, tables: &str) -> ScenarioFile {
     let text = format!("name = '{name}'\nabout = ''\nduration = '{duration}'\nsettle = '60s'\n{tables}");
-    Scenario::parse(name, &text).unwrap_or_else(|error| unreachable!("{error}"))
+    ScenarioFile::parse(name, &text).unwrap_or_else(|error| unreachable!("{error}"))
 }
 
 pub fn request(node: u32) -> RequestSpec {
@@ -35,7 +36,7 @@ pub fn visit(at_ms: u64, client: u32, does: VisitAction, request: RequestSpec) -
     }
 }
 
-pub fn run(scenario: &Scenario, seed: u64, mut on_operation: impl FnMut(&OperationRow<'_>)) {
+pub fn run(scenario: &ScenarioFile, seed: u64, mut on_operation: impl FnMut(&OperationRow<'_>)) {
     let mut observers = Observers::default();
     observers.on_operation = Some(&mut on_operation);
     scenario.run_observed(seed, observers);

@@ -3,7 +3,7 @@
 
 use cartwheel_core::flaw::Flaw;
 use cartwheel_plot::{Figure, Panel, Series, Style};
-use cartwheel_sim::internal::Scenario;
+use cartwheel_sim::ScenarioFile;
 use cartwheel_sim::scenario::{Span, VisitAction};
 use serde_json::json;
 
@@ -121,7 +121,7 @@ fn siblings_after_each_write(writes: u32, second: VisitAction, clocks: Clocks, s
     let tables = "[cluster]\nnodes = 3\n[workload.ycsb]\nmix = 'a'\nclients = 2\nkeys = 1\nrate = 1";
     let duration = Span::from_ms(2 * STEP_MS * u64::from(writes + 1));
     let flaw = (clocks == Clocks::VersionVectors).then_some(Flaw::VectorsWithoutDots);
-    let mut scenario = Scenario {
+    let mut scenario = ScenarioFile {
         flaw,
         ..scenario("siblings", duration, tables)
     };

@@ -7,7 +7,7 @@ use std::time::{Duration, Instant};
 
 use cartwheel_check::{Exemption, Failure, WriteId};
 use cartwheel_core::{ClientError, ClientOp, Key, Quorum};
-use cartwheel_sim::internal::Scenario;
+use cartwheel_sim::ScenarioFile;
 use cartwheel_sim::scenario::{ClusterSpec, Span};
 use cartwheel_sim::streams::Streams;
 use cartwheel_sim::workload::{Clients, NextStep, OutgoingRequest};
@@ -75,7 +75,7 @@ impl State {
 impl ClientTasks {
     /// Creates the clients, and starts the run's clock.
     pub fn new(
-        scenario: &Scenario,
+        scenario: &ScenarioFile,
         seed: u64,
         nodes: Vec<SocketAddr>,
         places: Places,

@@ -39,7 +39,7 @@ use std::path::PathBuf;
 use std::sync::Arc;
 
 use cartwheel_sim::OperationRow;
-use cartwheel_sim::internal::Scenario;
+use cartwheel_sim::ScenarioFile;
 use cartwheel_sim::streams::{Component, Streams};
 use tokio::signal::unix::{SignalKind, signal};
 
@@ -91,7 +91,7 @@ impl PlayError {
 /// Runs a scenario, and blocks until it has ended and the cluster has settled. `progress` is called with a
 /// line of text for each event. Incorrect node behaviour appears in the report, not as an error.
 pub fn play(
-    scenario: &Scenario,
+    scenario: &ScenarioFile,
     seed: u64,
     options: &Options,
     progress: &dyn Fn(&str),

@@ -3,7 +3,8 @@
 use std::ops::RangeInclusive;
 
 use cartwheel_check::{Delays, Exemption, KeyHistory, Outage, Part};
-use cartwheel_sim::internal::{Fault, Scenario};
+use cartwheel_sim::ScenarioFile;
+use cartwheel_sim::scenario::Fault;
 
 use crate::link_faults::{Link, LinkFault};
 
@@ -104,7 +105,7 @@ impl OutageLog {
 
     /// Returns all outages, given the node and time of each successful request. A node counts as recovered
     /// from its first success.
-    pub fn outages(&self, scenario: &Scenario, successes: &[(u32, u64)]) -> Vec<Outage> {
+    pub fn outages(&self, scenario: &ScenarioFile, successes: &[(u32, u64)]) -> Vec<Outage> {
         let mut outages = self.outages.clone();
         for &(node, end_ns) in &self.returns {
             let later = successes
@@ -177,7 +178,7 @@ pub fn drop_unproven_overloads(keys: &mut [KeyHistory]) {
     }
 }
 
-pub fn delays(scenario: &Scenario) -> Delays {
+pub fn delays(scenario: &ScenarioFile) -> Delays {
     let cluster = &scenario.cluster;
     Delays {
         write_ns: WRITE_NS,
@@ -201,7 +202,7 @@ mod tests {
             env!("CARGO_MANIFEST_DIR"),
             "/../../../sim-scenarios/shopping-cart.toml"
         );
-        let scenario = Scenario::load(path.as_ref()).expect("a scenario");
+        let scenario = ScenarioFile::load(path.as_ref()).expect("a scenario");
         let mut log = OutageLog::default();
         log.on_fault(
             &Fault::Kill {

@@ -3,7 +3,7 @@
 
 use std::time::Duration;
 
-use cartwheel_sim::internal::Scenario;
+use cartwheel_sim::ScenarioFile;
 use cartwheel_sim::scenario::{Latency, Sites};
 use tokio::time::{Instant, sleep, sleep_until};
 
@@ -18,7 +18,7 @@ pub struct Places {
 }
 
 /// Rejects latencies that cannot be applied to real packets: those per kind of message, and those that vary.
-pub fn check(scenario: &Scenario) -> Result<(), PlayError> {
+pub fn check(scenario: &ScenarioFile) -> Result<(), PlayError> {
     let network = &scenario.network;
     let by_kind = [
         ("network.published", network.published.is_some()),
@@ -62,7 +62,7 @@ fn fixed(latency: Option<&Latency>) -> Duration {
 
 impl Places {
     /// Delays the packets between zones until all faults end.
-    pub fn create(scenario: &Scenario, network: &mut Network) -> Result<Self, PlayError> {
+    pub fn create(scenario: &ScenarioFile, network: &mut Network) -> Result<Self, PlayError> {
         let sites = scenario.sites();
         let nodes = scenario.cluster.nodes + scenario.cluster.spares;
         for (from, to) in (0..nodes).flat_map(|from| (0..nodes).map(move |to| (from, to))) {

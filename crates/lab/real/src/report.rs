@@ -5,9 +5,11 @@ use std::fmt;
 use std::time::Duration;
 
 use cartwheel_check::{Judgement, Ruling, Verdict};
-use cartwheel_sim::counted;
-use cartwheel_sim::internal::{Counter, Scenario, Transcript};
+use cartwheel_sim::ScenarioFile;
 use cartwheel_sim::report::{Measurements, Requests, percent};
+use cartwheel_sim::scenario::Counter;
+use cartwheel_sim::words::counted;
+use cartwheel_sim::workload::Transcript;
 use serde::Serialize;
 
 use crate::clients::State;
@@ -47,7 +49,7 @@ impl FaultLog {
     }
 
     /// Describes the faults that found no target, or were due after the end of the run.
-    fn missed_faults(&self, scenario: &Scenario) -> Vec<String> {
+    fn missed_faults(&self, scenario: &ScenarioFile) -> Vec<String> {
         let mut sentences = Vec::new();
         for (name, times) in &self.missed {
             sentences.push(format!("{times} {name} found no running node or no link"));
@@ -299,8 +301,7 @@ impl Report {
         }
 
         writeln!(f, "availability  {}", percent(self.availability))?;
-        if let Some(row) =
-            cartwheel_sim::internal::text::busy_clients(self.clients.queued_visits, self.clients.visits)
+        if let Some(row) = cartwheel_sim::text::busy_clients(self.clients.queued_visits, self.clients.visits)
         {
             writeln!(f, "{row}")?;
         }
@@ -382,7 +383,7 @@ impl Report {
 /// Returns the expected events that did not happen often enough. Only faults and events that the nodes count
 /// can be checked, so the others are added to `ignored`.
 fn find_unmet(
-    scenario: &Scenario,
+    scenario: &ScenarioFile,
     fault_log: &FaultLog,
     counters: &BTreeMap<String, u64>,
     ignored: &mut Ignored,
@@ -498,7 +499,7 @@ mod tests {
             env!("CARGO_MANIFEST_DIR"),
             "/../../../sim-scenarios/shopping-cart.toml"
         );
-        let mut scenario = Scenario::load(path.as_ref()).expect("a scenario");
+        let mut scenario = ScenarioFile::load(path.as_ref()).expect("a scenario");
         for (counter, fault) in [
             (Counter::Kills, "kill"),
             (Counter::Suspends, "suspend"),

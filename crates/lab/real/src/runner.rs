@@ -4,8 +4,9 @@ use std::collections::BTreeMap;
 use std::time::Duration;
 
 use cartwheel_node::MemberState;
-use cartwheel_sim::internal::{Fault, Scenario};
+use cartwheel_sim::ScenarioFile;
 use cartwheel_sim::latency::Latency;
+use cartwheel_sim::scenario::Fault;
 use cartwheel_sim::scenario::Span;
 use cartwheel_sim::streams::{Component, Streams};
 
@@ -39,7 +40,7 @@ enum Action {
 
 /// Returns the scenario's explicit faults and those of its nemesis. The nemesis's choices depend on which
 /// nodes are up, so finding them takes a simulated run.
-pub fn faults(scenario: &Scenario, seed: u64) -> Vec<Fault> {
+pub fn faults(scenario: &ScenarioFile, seed: u64) -> Vec<Fault> {
     match scenario.nemesis {
         Some(_) => scenario.run_and_spell_out(seed).1.fault,
         None => scenario.fault.clone(),
@@ -47,7 +48,7 @@ pub fn faults(scenario: &Scenario, seed: u64) -> Vec<Fault> {
 }
 
 pub struct Runner<'a> {
-    pub scenario: &'a Scenario,
+    pub scenario: &'a ScenarioFile,
     pub test_cluster: TestCluster,
     pub client_tasks: ClientTasks,
     pub operator: Operator,
@@ -66,7 +67,7 @@ pub struct Runner<'a> {
 
 impl<'a> Runner<'a> {
     pub fn new(
-        scenario: &'a Scenario,
+        scenario: &'a ScenarioFile,
         seed: u64,
         test_cluster: TestCluster,
         client_tasks: ClientTasks,
@@ -224,7 +225,7 @@ impl<'a> Runner<'a> {
         match result {
             InjectionResult::Injected => {
                 self.fault_log.record_injected(name);
-                self.log(&cartwheel_sim::internal::fault_in_words(fault));
+                self.log(&cartwheel_sim::trace::fault_in_words(fault));
             }
             InjectionResult::NoTarget => self.fault_log.record_missed(name),
             InjectionResult::Skipped(why) => self.fault_log.record_skipped(name, why),

@@ -12,7 +12,8 @@ use std::{fs, io};
 use cartwheel_core::id::NodeId;
 use cartwheel_core::membership::Share;
 use cartwheel_node::{ConfigFile, FlightValues, Member, QuorumSetting, ReadPolicySetting};
-use cartwheel_sim::internal::{Fault, Scenario};
+use cartwheel_sim::ScenarioFile;
+use cartwheel_sim::scenario::Fault;
 use cartwheel_sim::scenario::{ReadPolicySpec, Span};
 
 use crate::node::Node;
@@ -22,7 +23,7 @@ use crate::{Options, PlayError};
 /// A node's client and peer addresses.
 type Addresses = (SocketAddr, SocketAddr);
 
-type AddSettings = fn(&Scenario, &mut ConfigFile);
+type AddSettings = fn(&ScenarioFile, &mut ConfigFile);
 
 /// Settings that earlier releases reject, each with its name in reports and a function that adds it.
 const NEWER_SETTINGS: [(&str, AddSettings); 2] = [
@@ -31,7 +32,7 @@ const NEWER_SETTINGS: [(&str, AddSettings); 2] = [
 ];
 
 /// Returns the configuration of each node. `addresses` takes a 0-based node number.
-pub fn of(scenario: &Scenario, addresses: impl Fn(u32) -> Addresses) -> Vec<ConfigFile> {
+pub fn of(scenario: &ScenarioFile, addresses: impl Fn(u32) -> Addresses) -> Vec<ConfigFile> {
     let mut files = of_all_releases(scenario, addresses);
     for (_, add) in NEWER_SETTINGS {
         for file in &mut files {
@@ -43,7 +44,7 @@ pub fn of(scenario: &Scenario, addresses: impl Fn(u32) -> Addresses) -> Vec<Conf
 
 /// Like [`of`], but omits settings that one of the run's binaries rejects, and adds them to `ignored`.
 pub fn for_binaries(
-    scenario: &Scenario,
+    scenario: &ScenarioFile,
     addresses: impl Fn(u32) -> Addresses,
     options: &Options,
     ignored: &mut Ignored,
@@ -110,7 +111,7 @@ fn is_accepted(config: &ConfigFile, options: &Options) -> io::Result<bool> {
     Ok(is_accepted)
 }
 
-pub fn can_members_change(scenario: &Scenario) -> bool {
+pub fn can_members_change(scenario: &ScenarioFile) -> bool {
     let departs = |fault: &Fault| matches!(fault, Fault::Leave { .. } | Fault::Remove { .. });
     scenario.cluster.spares > 0
         || scenario.fault.iter().any(departs)
@@ -119,7 +120,7 @@ pub fn can_members_change(scenario: &Scenario) -> bool {
             .is_some_and(|nemesis| nemesis.leave > 0 || nemesis.replace > 0)
 }
 
-fn names(scenario: &Scenario) -> Vec<String> {
+fn names(scenario: &ScenarioFile) -> Vec<String> {
     let can_change = can_members_change(scenario);
     let numbers = 1..=scenario.cluster.nodes + scenario.cluster.spares;
     if can_change {
@@ -145,7 +146,7 @@ fn ms(span: Span) -> u64 {
 }
 
 /// Returns the configuration of each node, without the [`NEWER_SETTINGS`].
-fn of_all_releases(scenario: &Scenario, addresses: impl Fn(u32) -> Addresses) -> Vec<ConfigFile> {
+fn of_all_releases(scenario: &ScenarioFile, addresses: impl Fn(u32) -> Addresses) -> Vec<ConfigFile> {
     let names = names(scenario);
     let mut founders = Vec::new();
     for (index, Share { weight, zone }) in (0..scenario.cluster.nodes).zip(scenario.shares()) {
@@ -166,7 +167,7 @@ fn of_all_releases(scenario: &Scenario, addresses: impl Fn(u32) -> Addresses) ->
     files
 }
 
-fn with_cluster(scenario: &Scenario, file: ConfigFile) -> ConfigFile {
+fn with_cluster(scenario: &ScenarioFile, file: ConfigFile) -> ConfigFile {
     let cluster = &scenario.cluster;
     let further = &scenario.further.cluster;
     let is_hedged = cluster.read_policy == ReadPolicySpec::Hedged;
@@ -205,7 +206,7 @@ fn with_cluster(scenario: &Scenario, file: ConfigFile) -> ConfigFile {
     }
 }
 
-fn add_first_ring(scenario: &Scenario, file: &mut ConfigFile) {
+fn add_first_ring(scenario: &ScenarioFile, file: &mut ConfigFile) {
     let ring = scenario
         .first_ring()
         .expect("a checked scenario has a first ring");
@@ -214,7 +215,7 @@ fn add_first_ring(scenario: &Scenario, file: &mut ConfigFile) {
     file.first_homes = lists.map(|homes| homes.iter().map(name).collect()).collect();
 }
 
-fn add_background_work(scenario: &Scenario, file: &mut ConfigFile) {
+fn add_background_work(scenario: &ScenarioFile, file: &mut ConfigFile) {
     let cluster = &scenario.cluster;
     file.background_latency_target_ms = Some(cluster.background_latency_target.0.map_or(0, ms));
     file.background_window_ms = Some(ms(cluster.background_window));

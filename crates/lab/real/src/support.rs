@@ -5,7 +5,7 @@ use std::collections::BTreeMap;
 use std::net::{Ipv4Addr, SocketAddr};
 
 use cartwheel_node::Settings;
-use cartwheel_sim::internal::Scenario;
+use cartwheel_sim::ScenarioFile;
 use cartwheel_sim::scenario::{KindSpec, ReadPolicySpec, Routing};
 
 use crate::node::Machine;
@@ -60,7 +60,7 @@ const PARTLY_SUPPORTED: [Section; 5] = [
 ];
 
 /// Returns an error if the scenario cannot run on real nodes.
-pub fn check(scenario: &Scenario) -> Result<(), PlayError> {
+pub fn check(scenario: &ScenarioFile) -> Result<(), PlayError> {
     let nodes = scenario.cluster.nodes + scenario.cluster.spares;
     if nodes > NODES_MAX {
         let what = format!("{nodes} with spares; allowed on real nodes: at most {NODES_MAX}");
@@ -74,7 +74,7 @@ pub fn check(scenario: &Scenario) -> Result<(), PlayError> {
     places::check(scenario)
 }
 
-fn check_features(scenario: &Scenario) -> Result<(), PlayError> {
+fn check_features(scenario: &ScenarioFile) -> Result<(), PlayError> {
     if scenario.has_leader() {
         return unplayable(
             "cluster.replication",
@@ -131,7 +131,7 @@ pub fn any_addresses(node: u32) -> (SocketAddr, SocketAddr) {
         .into()
 }
 
-fn unsupported_section_keys(scenario: &Scenario) -> Ignored {
+fn unsupported_section_keys(scenario: &ScenarioFile) -> Ignored {
     let file: toml::Table = scenario.to_file().parse().expect("a scenario is written as TOML");
     let mut ignored = Ignored::new();
     for Section { name, keys, why } in PARTLY_SUPPORTED {
@@ -148,7 +148,7 @@ fn unsupported_section_keys(scenario: &Scenario) -> Ignored {
 }
 
 /// Returns the keys that differ from their defaults, but have no effect.
-pub fn ignored_keys(scenario: &Scenario) -> Ignored {
+pub fn ignored_keys(scenario: &ScenarioFile) -> Ignored {
     let mut ignored = unsupported_section_keys(scenario);
 
     let mut ignore = |key: &str, why| ignored.insert(key.to_owned(), why);
@@ -182,10 +182,10 @@ pub fn ignored_keys(scenario: &Scenario) -> Ignored {
 pub mod tests {
     use super::*;
 
-    pub fn scenario(sections: &str) -> Scenario {
+    pub fn scenario(sections: &str) -> ScenarioFile {
         let head = "name = 't'\nabout = 't'\nduration = '1s'\nsettle = '1s'\n";
         let text = format!("{head}{sections}\n[workload.cart]\nclients = 1\ncarts = 1\nrate = 1");
-        Scenario::parse("t.toml", &text).expect("a scenario")
+        ScenarioFile::parse("t.toml", &text).expect("a scenario")
     }
 
     #[test]
@@ -196,7 +196,7 @@ pub mod tests {
         );
         for (scenario, start) in [
             (
-                Scenario::load(path.as_ref()).expect("a scenario"),
+                ScenarioFile::load(path.as_ref()).expect("a scenario"),
                 "workload.data_types: ",
             ),
             (

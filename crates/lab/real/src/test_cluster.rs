@@ -4,7 +4,8 @@ use std::path::PathBuf;
 use std::time::{Duration, Instant};
 
 use cartwheel_node::{ClusterReport, Report};
-use cartwheel_sim::internal::{Fault, Scenario};
+use cartwheel_sim::ScenarioFile;
+use cartwheel_sim::scenario::Fault;
 use cartwheel_sim::streams::{Component, Streams};
 use tokio::time::sleep;
 
@@ -31,7 +32,7 @@ pub struct TestCluster {
 impl TestCluster {
     /// Sets up all nodes, starts those that are not spares, and waits until they serve requests.
     pub async fn start(
-        scenario: &Scenario,
+        scenario: &ScenarioFile,
         seed: u64,
         options: &Options,
         network: Network,
@@ -129,7 +130,7 @@ impl TestCluster {
 }
 
 /// Returns the machine features that the 1-based node `number` needs for the scenario's faults.
-fn machine(scenario: &Scenario, seed: u64, number: u32) -> Machine {
+fn machine(scenario: &ScenarioFile, seed: u64, number: u32) -> Machine {
     let has_clock = Machine::can_set_clocks() && has_wrong_clocks(scenario);
     Machine {
         small_disk: may_fill_disk(scenario, number),
@@ -137,19 +138,19 @@ fn machine(scenario: &Scenario, seed: u64, number: u32) -> Machine {
     }
 }
 
-fn may_fill_disk(scenario: &Scenario, number: u32) -> bool {
+fn may_fill_disk(scenario: &ScenarioFile, number: u32) -> bool {
     let fills = |fault: &Fault| matches!(fault, Fault::DiskFull { node, .. } if *node == number);
     scenario.nemesis.is_some_and(|nemesis| nemesis.disk_full > 0) || scenario.fault.iter().any(fills)
 }
 
-fn has_wrong_clocks(scenario: &Scenario) -> bool {
+fn has_wrong_clocks(scenario: &ScenarioFile) -> bool {
     let jumps = |fault: &Fault| matches!(fault, Fault::ClockJump { .. });
     !scenario.clock.offset_max.is_zero()
         || scenario.nemesis.is_some_and(|nemesis| nemesis.clock_jump > 0)
         || scenario.fault.iter().any(jumps)
 }
 
-fn clock_offset_ms(scenario: &Scenario, seed: u64, number: u32) -> i64 {
+fn clock_offset_ms(scenario: &ScenarioFile, seed: u64, number: u32) -> i64 {
     let mut draws = Streams::new(seed).stream(Component::Clock { node: number - 1 });
     let offset_max_us = scenario.clock.offset_max.ns() / 1_000;
     (draws.between(0, 2 * offset_max_us).cast_signed() - offset_max_us.cast_signed()) / 1_000

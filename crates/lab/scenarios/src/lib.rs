@@ -4,7 +4,7 @@ use std::borrow::Cow;
 use std::io::ErrorKind;
 use std::path::Path;
 
-use cartwheel_sim::internal::Scenario;
+use cartwheel_sim::ScenarioFile;
 
 pub struct BuiltInScenario {
     /// The name of the file's folder. Empty for files directly in `sim-scenarios`.
@@ -55,12 +55,12 @@ pub fn for_users() -> Vec<&'static BuiltInScenario> {
 const SIMILARITY_MIN: f64 = 0.8;
 
 /// Loads a scenario. Rejects one that contains an application's visits.
-pub fn load(path: &Path) -> Result<Scenario, String> {
+pub fn load(path: &Path) -> Result<ScenarioFile, String> {
     parse(path, &read(path)?)
 }
 
-pub fn load_for_application(path: &Path) -> Result<Scenario, String> {
-    Scenario::parse_for_application(&path.display().to_string(), &read(path)?)
+pub fn load_for_application(path: &Path) -> Result<ScenarioFile, String> {
+    ScenarioFile::parse_for_application(&path.display().to_string(), &read(path)?)
         .map_err(|error| error.to_string())
 }
 
@@ -81,7 +81,7 @@ pub fn read(path: &Path) -> Result<Cow<'static, str>, String> {
 }
 
 /// Loads and validates all scenario files in `directory`, falling back to the built-in folder of that name.
-pub fn load_all(directory: &Path) -> Result<Vec<Scenario>, String> {
+pub fn load_all(directory: &Path) -> Result<Vec<ScenarioFile>, String> {
     let error_message = |error| format!("{}: cannot list it: {error}", directory.display());
     let entries = match std::fs::read_dir(directory) {
         Err(error) if is_missing(&error) => {
@@ -106,7 +106,7 @@ pub fn load_all(directory: &Path) -> Result<Vec<Scenario>, String> {
     files.iter().map(|file| load(file)).collect()
 }
 
-pub fn load_folder(name: &Path) -> Result<Vec<Scenario>, String> {
+pub fn load_folder(name: &Path) -> Result<Vec<ScenarioFile>, String> {
     let scenarios = BUILT_IN
         .iter()
         .filter(|scenario| Path::new(scenario.folder) == name);
@@ -143,9 +143,9 @@ pub fn text(name: &str) -> Result<&'static str, String> {
 }
 
 /// Parses a scenario. Rejects one that contains an application's visits.
-pub fn parse(path: &Path, text: &str) -> Result<Scenario, String> {
+pub fn parse(path: &Path, text: &str) -> Result<ScenarioFile, String> {
     let file = path.display().to_string();
-    let scenario = Scenario::parse(&file, text).map_err(|error| with_example(&error.to_string()))?;
+    let scenario = ScenarioFile::parse(&file, text).map_err(|error| with_example(&error.to_string()))?;
     if !scenario.app_visit.is_empty() {
         return Err(format!(
             "{file}: it has the visits of an application; run its test with CARTWHEEL_REPLAY set to this file"

@@ -6,10 +6,18 @@ mod datatype;
 mod inputs;
 mod messages;
 
-use cartwheel_core::internal::{
-    Change as RecordChange, ClientError, DotsMessage, ForwardMessage, Input, LinkMessage, Message, Overload,
-    Record, ReportMessage, Stamp, StorageCompletion,
-};
+use cartwheel_core::Change as RecordChange;
+use cartwheel_core::ClientError;
+use cartwheel_core::Input;
+use cartwheel_core::Overload;
+use cartwheel_core::Record;
+use cartwheel_core::Stamp;
+use cartwheel_core::message::DotsMessage;
+use cartwheel_core::message::ForwardMessage;
+use cartwheel_core::message::LinkMessage;
+use cartwheel_core::message::Message;
+use cartwheel_core::message::ReportMessage;
+use cartwheel_core::storage::StorageCompletion;
 use core::time::Duration;
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;

@@ -2,8 +2,9 @@
 
 use std::hash::{Hash, Hasher};
 
+use cartwheel_core::Output;
 use cartwheel_core::canonical::CanonicalBytes;
-use cartwheel_core::internal::{Output, StorageOp};
+use cartwheel_core::storage::StorageOp;
 use cartwheel_core::time::Instant;
 use xxhash_rust::xxh3::xxh3_64;
 

@@ -1,8 +1,8 @@
 //! Encoding and decoding of frame contents.
 
 use bytes::{Buf, Bytes};
+use cartwheel_core::Input;
 use cartwheel_core::id::{NodeId, StoreId};
-use cartwheel_core::internal::Input;
 use cartwheel_core::time::{Instant, Now, WallTime};
 use cartwheel_core::{Boot, NodeConfig};
 use cartwheel_wire::{

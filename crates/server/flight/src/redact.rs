@@ -9,12 +9,18 @@
 use std::sync::Arc;
 
 use bytes::Bytes;
+use cartwheel_core::ClientReply;
+use cartwheel_core::Input;
+use cartwheel_core::Output;
+use cartwheel_core::Update;
 use cartwheel_core::datatype::Mutation;
-use cartwheel_core::internal::{
-    ClientReply, ForwardMessage, Input, Message, Output, StorageCompletion, StorageOp, StorageRequest, Update,
-};
+use cartwheel_core::message::ForwardMessage;
+use cartwheel_core::message::Message;
 use cartwheel_core::message::ReplicaMessage;
 use cartwheel_core::replica::{Write, WriteContent};
+use cartwheel_core::storage::StorageCompletion;
+use cartwheel_core::storage::StorageOp;
+use cartwheel_core::storage::StorageRequest;
 use cartwheel_core::version::{Siblings, Value, Version};
 use cartwheel_core::{ClientOp, Key};
 use xxhash_rust::xxh3::xxh3_128;

@@ -6,7 +6,10 @@ use std::panic::{self, AssertUnwindSafe, catch_unwind};
 use std::path::Path;
 use std::sync::Once;
 
-use cartwheel_core::internal::{Input, Node, Outbox, Output};
+use cartwheel_core::Input;
+use cartwheel_core::Node;
+use cartwheel_core::Outbox;
+use cartwheel_core::Output;
 use cartwheel_core::time::{Instant, Now};
 
 use crate::digest::OutputDigest;

@@ -8,10 +8,16 @@ use std::fmt;
 use std::time::Duration;
 
 use bytes::Bytes;
+use cartwheel_core::ClientError;
+use cartwheel_core::ClientReply;
+use cartwheel_core::Event;
+use cartwheel_core::Input;
+use cartwheel_core::Output;
+use cartwheel_core::Update;
 use cartwheel_core::id::{CallId, NodeId, StoreId};
-use cartwheel_core::internal::{
-    ClientError, ClientReply, Event, Input, Output, StorageCompletion, StorageOp, StorageRequest, Update,
-};
+use cartwheel_core::storage::StorageCompletion;
+use cartwheel_core::storage::StorageOp;
+use cartwheel_core::storage::StorageRequest;
 use cartwheel_core::storage::Ticket;
 use cartwheel_core::time::Instant;
 use cartwheel_core::version::{Actor, Dot, Value, Version};

@@ -4,8 +4,9 @@
 
 use cartwheel_core::Purpose;
 use cartwheel_core::id::OpId;
-use cartwheel_core::internal::{ForwardMessage, Message};
 use cartwheel_core::listing::ListingMessage;
+use cartwheel_core::message::ForwardMessage;
+use cartwheel_core::message::Message;
 use cartwheel_core::message::{AntiEntropyMessage, ReplicaMessage};
 use cartwheel_wire::DeltaWriter;
 

@@ -8,7 +8,7 @@ use bytes::{Bytes, BytesMut};
 use cartwheel_core::Config;
 use cartwheel_core::bucket::{Datatype, EffectiveProps};
 use cartwheel_core::id::NodeId;
-use cartwheel_core::internal::Message;
+use cartwheel_core::message::Message;
 use cartwheel_core::ring::Ring;
 use cartwheel_core::time::Instant;
 use cartwheel_link::frame::Kind;

@@ -9,7 +9,7 @@ mod riak;
 use std::sync::{Mutex, MutexGuard, OnceLock};
 use std::time::Duration;
 
-use cartwheel_core::internal::ClientError;
+use cartwheel_core::ClientError;
 use cartwheel_core::listing::ListingError;
 use cartwheel_core::{Answer, QuorumKind};
 use http::HeaderValue;

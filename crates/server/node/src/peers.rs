@@ -22,8 +22,8 @@ use std::sync::Arc;
 use std::sync::atomic::Ordering;
 
 use cartwheel_core::id::NodeId;
-use cartwheel_core::internal::Message;
 use cartwheel_core::membership::{Cluster, Contact, MemberStatus, base_name};
+use cartwheel_core::message::Message;
 use cartwheel_link::Priority;
 use tokio::sync::mpsc;
 

@@ -3,8 +3,8 @@
 
 mod older_releases;
 
+use cartwheel_core::ClientError;
 use cartwheel_core::datatype::Refusal;
-use cartwheel_core::internal::ClientError;
 use cartwheel_core::listing::ListingError;
 use cartwheel_core::membership::PlanError;
 use cartwheel_core::{InvalidRequest, UnmetCondition};

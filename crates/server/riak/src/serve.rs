@@ -9,10 +9,11 @@ mod tests;
 use std::time::Duration;
 
 use ::http::StatusCode;
+use cartwheel_core::ClientError;
 use cartwheel_core::bucket::Bucket;
 use cartwheel_core::datatype::{DEPTH_MAX, Refusal};
+use cartwheel_core::encodings::fixed_expiry::insert_fixed_expiry;
 use cartwheel_core::id::RequestId;
-use cartwheel_core::internal::{ClientError, insert_fixed_expiry};
 use cartwheel_core::membership::PlanError;
 use cartwheel_core::time::WallTime;
 use cartwheel_core::version::{Context, Expiry, Policy};
@@ -62,7 +63,7 @@ pub struct Step {
     pub op: ClientOp,
     pub timeout: Option<Duration>,
     /// Whether the core receives the step as
-    /// [`Input::GetForWrite`](cartwheel_core::internal::Input::GetForWrite).
+    /// [`Input::GetForWrite`](cartwheel_core::Input::GetForWrite).
     pub is_get_for_write: bool,
 }
 

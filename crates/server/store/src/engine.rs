@@ -40,9 +40,9 @@ use std::sync::{Arc, Mutex, OnceLock};
 
 use bytes::Bytes;
 use cartwheel_core::Key;
+use cartwheel_core::Record;
 use cartwheel_core::anti_entropy::{Leaf, TreeHash, TreeNode};
 use cartwheel_core::id::{NodeId, StoreId};
-use cartwheel_core::internal::Record;
 use cartwheel_core::membership::Cluster;
 use cartwheel_core::ring::{Partition, Token};
 use cartwheel_core::storage::StorageError;

@@ -9,8 +9,10 @@ use std::sync::Arc;
 use std::sync::mpsc::{self, SendError, Sender};
 use std::thread::JoinHandle;
 
-use cartwheel_core::internal::{StorageCompletion, StorageOp, StorageRequest};
 use cartwheel_core::ring::{Partition, Token};
+use cartwheel_core::storage::StorageCompletion;
+use cartwheel_core::storage::StorageOp;
+use cartwheel_core::storage::StorageRequest;
 use cartwheel_core::storage::Ticket;
 
 use crate::database::Gaps;

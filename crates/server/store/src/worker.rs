@@ -11,7 +11,7 @@ pub mod reader;
 use std::sync::mpsc::{Receiver, TryRecvError};
 use std::sync::{Arc, Mutex};
 
-use cartwheel_core::internal::StorageCompletion;
+use cartwheel_core::storage::StorageCompletion;
 
 use crate::engine::completions::Completions;
 use crate::engine::read_ahead::Task;

@@ -3,11 +3,14 @@
 //! list lengths are not limited.
 
 use bytes::Bytes;
-use cartwheel_core::internal::{
-    Change, ForwardMessage, Input, Message, StorageCompletion, join_dot_and_stamp,
-};
+use cartwheel_core::Change;
+use cartwheel_core::Input;
+use cartwheel_core::encodings::stamp::join_dot_and_stamp;
+use cartwheel_core::message::ForwardMessage;
+use cartwheel_core::message::Message;
 use cartwheel_core::message::ReplicaMessage;
 use cartwheel_core::replica::WriteContent;
+use cartwheel_core::storage::StorageCompletion;
 use cartwheel_core::version::{Siblings, Value};
 use cartwheel_core::{Boot, NodeConfig};
 use prost::Message as _;
@@ -154,7 +157,7 @@ pub fn encode_config(config: &NodeConfig) -> Vec<u8> {
 }
 
 /// Decodes a configuration. One written by a release that predates [`NodeConfig`] gets the settings of
-/// [`NodeConfig::of_former_driver`].
+/// [`NodeConfig::with_options_off`].
 pub fn decode_config(bytes: Bytes) -> Result<NodeConfig, DecodeError> {
     proto::Config::decode(bytes)?.try_into()
 }

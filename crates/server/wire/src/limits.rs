@@ -37,7 +37,7 @@ pub const VECTOR_ENTRIES_MAX: usize = 1 << 21;
 pub const ELEMENTS_MAX: usize = 1 << 25;
 
 /// The maximum number of recent requests that one actor remembers for a counter.
-pub const RECENT_REQUESTS_MAX: usize = cartwheel_core::internal::KEPT_REQUESTS_MAX;
+pub const RECENT_REQUESTS_MAX: usize = cartwheel_core::datatype::KEPT_REQUESTS_MAX;
 
 /// The entries in the request log of a set or map: the most that one node keeps, for 256 nodes.
 pub const LOGGED_REQUESTS_MAX: usize = 256 * 4 * RECENT_REQUESTS_MAX;

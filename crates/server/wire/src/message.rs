@@ -1,7 +1,7 @@
 //! The encoding of messages between nodes.
 
 use bytes::{Bytes, BytesMut};
-use cartwheel_core::internal::Message;
+use cartwheel_core::message::Message;
 use prost::Message as _;
 use prost::encoding::{WireType, encode_key, encode_varint};
 

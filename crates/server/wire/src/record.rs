@@ -1,8 +1,8 @@
 //! The encoding of the records in a store.
 
 use bytes::Bytes;
+use cartwheel_core::Record;
 use cartwheel_core::datatype::{DataType, FieldValue, Map, State};
-use cartwheel_core::internal::Record;
 use cartwheel_core::version::Value;
 use prost::Message as _;
 

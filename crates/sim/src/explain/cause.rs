@@ -49,7 +49,7 @@ use crate::report::{CONVERGE, Report};
 use crate::run::Observers;
 use crate::scenario::Span;
 use crate::scenario::faults::Fault;
-use crate::scenario::file::Scenario;
+use crate::scenario::file::ScenarioFile;
 use crate::trace::Recording;
 use crate::util::words::{and, join};
 
@@ -163,7 +163,7 @@ pub fn shows(report: &Report, symptom: Symptom) -> bool {
     symptom.is_in(report) || (symptom == Symptom::LostWrite && report.lost_writes > 0)
 }
 
-impl Scenario {
+impl ScenarioFile {
     /// Returns a scenario for the same run with the random faults listed explicitly, so that each can be
     /// removed.
     pub fn with_listed_faults(&self, seed: u64) -> Self {
@@ -213,7 +213,7 @@ impl Scenario {
         }
 
         let loses_write = failure == Failure::Symptom(Symptom::LostWrite);
-        let fails = |scenario: &Scenario, seed| {
+        let fails = |scenario: &ScenarioFile, seed| {
             let report = scenario.run(seed);
             failure.is_in(&report) || (loses_write && report.lost_writes > 0)
         };
@@ -279,7 +279,6 @@ impl Scenario {
 impl Cause {
     /// Builds the chain from `run`, which must repeat the run and pass on each part of its recording. Memory
     /// use does not grow with the events of other keys.
-    #[doc(hidden)]
     pub fn of_repeated_run(
         report: &Report,
         symptom: Symptom,

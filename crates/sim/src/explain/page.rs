@@ -14,18 +14,12 @@ use serde::Serialize;
 
 use crate::explain::cause::Cause;
 use crate::report::Report;
-use crate::scenario::file::Scenario;
+use crate::scenario::file::ScenarioFile;
 use crate::trace::Recording;
 
-#[doc(hidden)]
 pub use self::data::json as events_json;
-#[doc(hidden)]
 pub use self::head::Badge;
 pub use self::head::PageHead;
-#[expect(deprecated, reason = "programs for earlier releases use the old names")]
-#[doc(hidden)]
-pub use crate::compat::former_names::{Head, write_under};
-pub use crate::compat::trace::{write, write_with_cause};
 
 const PAGE: &str = include_str!("web/index.html");
 const STYLE: &str = concat!(
@@ -75,7 +69,6 @@ const MODULES: &[&str] = &[
 /// Higher levels take several times as long, and save little.
 const COMPRESSION_LEVEL: u8 = 4;
 
-#[doc(hidden)]
 #[derive(Serialize)]
 pub struct Page<'a> {
     /// The title of the browser window.
@@ -99,9 +92,8 @@ struct PageData<'a> {
 }
 
 /// Writes the page for a simulated run. The page opens at `cause`, if there is one.
-#[doc(hidden)]
 pub fn write_run(
-    scenario: &Scenario,
+    scenario: &ScenarioFile,
     report: &Report,
     cause: Option<&Cause>,
     recording: &Recording,
@@ -153,7 +145,6 @@ impl Page<'_> {
 
 /// Returns the page with `data` as JSON. `payload` is compressed and in base64: the events of a run, or the
 /// simulator.
-#[doc(hidden)]
 pub fn with_payload(title: &str, data: &impl Serialize, payload: &str) -> String {
     let mut page = String::new();
     let mut rest = PAGE;
@@ -173,7 +164,6 @@ pub fn with_payload(title: &str, data: &impl Serialize, payload: &str) -> String
 }
 
 /// Returns `data` as JSON in which no text can close a `<script>` element or open a comment.
-#[doc(hidden)]
 pub fn embeddable(data: &impl Serialize) -> String {
     serde_json::to_string(data)
         .expect("the data consists of JSON's types")

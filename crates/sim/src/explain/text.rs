@@ -8,6 +8,11 @@ pub(crate) mod faults;
 pub(crate) mod measurements;
 pub(crate) mod verdict;
 
+pub use self::checks::{broken, example, exemptions, judges};
+pub use self::faults::{injected, injected_briefly, whole_faults};
+pub use self::measurements::busy_clients;
+pub use self::verdict::verdict;
+
 use std::fmt;
 
 use crate::report::Report;
@@ -28,7 +33,6 @@ impl Report {
     pub const LINEARIZABLE: &str = "Linearizable";
 
     /// Returns the report's text without the long lists.
-    #[doc(hidden)]
     pub fn brief(&self) -> impl fmt::Display {
         [verdict::verdict(self), checks::broken(self), overview(self)]
             .concat()

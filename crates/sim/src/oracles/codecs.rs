@@ -7,9 +7,10 @@ use std::fmt::{Debug, Display};
 
 use bytes::BytesMut;
 use cartwheel_check::ViolationKind;
+use cartwheel_core::Record;
 use cartwheel_core::id::NodeId;
-use cartwheel_core::internal::{Message, Record};
 use cartwheel_core::membership::Cluster;
+use cartwheel_core::message::Message;
 use cartwheel_core::version::Context;
 use cartwheel_wire as wire;
 

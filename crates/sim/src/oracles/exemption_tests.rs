@@ -4,11 +4,14 @@ use std::sync::Arc;
 
 use cartwheel_check::{Exemption, WriteId};
 use cartwheel_core::Answer;
+use cartwheel_core::Output;
+use cartwheel_core::Update;
 use cartwheel_core::id::RequestId;
-use cartwheel_core::internal::{Output, StorageOp, StorageRequest, Update};
 use cartwheel_core::message::ReplicaMessage;
 use cartwheel_core::replica::Write;
 use cartwheel_core::ring::Ring;
+use cartwheel_core::storage::StorageOp;
+use cartwheel_core::storage::StorageRequest;
 use cartwheel_core::storage::Ticket;
 use cartwheel_core::time::WallTime;
 use cartwheel_core::version::{Context, Expiry, Policy, Value, Version};
@@ -27,7 +30,7 @@ const SECOND: u64 = 1_000_000_000;
 
 /// Four idle nodes with empty disks, and one write coordinated by the first home of its key.
 struct Fixture {
-    scenario: Scenario,
+    scenario: ScenarioFile,
     oracle: Oracle,
     processes: Vec<Process>,
     history: TestHistory,
@@ -42,10 +45,10 @@ impl Fixture {
         Self::with(|_| {})
     }
 
-    fn with(change: impl FnOnce(&mut Scenario)) -> Self {
+    fn with(change: impl FnOnce(&mut ScenarioFile)) -> Self {
         let text = "name = 'idle'\nabout = ''\nduration = '1s'\nsettle = '9s'\n[cluster]\nnodes = 4\npartitions = 8\nold_ring = true
             anti_entropy = false\nhint_bytes_max = 1\nsiblings_bytes_max = 100\n[workload.registers]\nkeys = 1\nclients = 1\nrate = 0.001";
-        let mut scenario: Scenario = text.parse().unwrap();
+        let mut scenario: ScenarioFile = text.parse().unwrap();
         change(&mut scenario);
         let mut simulator = Simulator::new(&scenario, 1, Observers::default());
         simulator.run();
@@ -364,7 +367,7 @@ fn a_write_without_a_ttl_may_expire_only_as_an_attempt_of_a_retried_request() {
         if is_repeated {
             fixture.history.mark_repeated(fixture.write);
         }
-        let scenario = Scenario {
+        let scenario = ScenarioFile {
             expiry: Some(Default::default()),
             ..fixture.scenario.clone()
         };

@@ -1,8 +1,11 @@
 //! Dispatches node inputs to the oracles.
 
+use cartwheel_core::Input;
 use cartwheel_core::id::{CallId, NodeId, OpId};
-use cartwheel_core::internal::{ForwardMessage, Input, Message, StorageCompletion};
+use cartwheel_core::message::ForwardMessage;
+use cartwheel_core::message::Message;
 use cartwheel_core::message::{ReplicaError, ReplicaMessage};
+use cartwheel_core::storage::StorageCompletion;
 use cartwheel_core::{AdminOp, ClientOp, ClientRequest, Quorum};
 
 use super::Oracle;

@@ -8,7 +8,7 @@ use cartwheel_core::time::WallTime;
 use cartwheel_core::version::{Actor, Dot, Expiry, Siblings, Value, Version};
 
 use crate::run::{Observers, Simulator};
-use crate::scenario::file::Scenario;
+use crate::scenario::file::ScenarioFile;
 use crate::scenario::{NetworkSpec, Sites};
 use crate::streams::Streams;
 use crate::workload::Truth;
@@ -48,10 +48,10 @@ pub fn siblings(versions: &[Version]) -> Siblings {
     Siblings::from_versions(versions.to_vec())
 }
 
-pub fn scenario() -> Scenario {
+pub fn scenario() -> ScenarioFile {
     let text = "name = 'test'\nabout = ''\nduration = '100ms'\nsettle = '60s'\ncluster.nodes = 3
         workload.registers = { keys = 1, clients = 1, rate = 100 }";
-    Scenario::parse("test", text).unwrap()
+    ScenarioFile::parse("test", text).unwrap()
 }
 
 /// Calls `test` with a three-node cluster with exact clocks, at the end of a short run.

@@ -4,8 +4,10 @@ mod coordinated;
 mod removals;
 
 use cartwheel_check::{ViolationKind, WriteId};
+use cartwheel_core::Change;
 use cartwheel_core::Key;
-use cartwheel_core::internal::{Change, Update, context_time};
+use cartwheel_core::Update;
+use cartwheel_core::encodings::context_time;
 use cartwheel_core::replica::Write;
 use cartwheel_core::time::WallTime;
 use cartwheel_core::version::{Siblings, Version};
@@ -259,5 +261,5 @@ fn incoming_writes(truth: &Truth, update: &Update) -> Vec<WriteId> {
 /// Returns the time at which the coordinator applied a data type update. If nodes do not compare clocks, the
 /// update has no such time, and the result precedes every expiry.
 pub(super) fn coordinator_time(write: &Write) -> WallTime {
-    context_time(&write.context).unwrap_or(WallTime(1))
+    context_time::decode(&write.context).unwrap_or(WallTime(1))
 }

@@ -3,12 +3,18 @@
 
 use std::time::Duration;
 
+use cartwheel_core::Event;
+use cartwheel_core::Input;
+use cartwheel_core::Output;
+use cartwheel_core::Update;
 use cartwheel_core::id::NodeId;
-use cartwheel_core::internal::{
-    DotsMessage, Event, ForwardMessage, Input, LinkMessage, Message, Output, StorageOp, Update,
-};
 use cartwheel_core::membership::MemberStatus;
+use cartwheel_core::message::DotsMessage;
+use cartwheel_core::message::ForwardMessage;
+use cartwheel_core::message::LinkMessage;
+use cartwheel_core::message::Message;
 use cartwheel_core::message::{MembershipMessage, ReapMessage, ReplicaMessage};
+use cartwheel_core::storage::StorageOp;
 use cartwheel_core::{ClientOp, ClientRequest};
 
 use super::Oracle;

@@ -91,10 +91,6 @@ pub struct Measurements {
     pub elections: Option<u64>,
     /// The load of each node, omitting nodes that never ran.
     pub nodes: Vec<NodeLoad>,
-    /// How often each kind of event occurred, by name, for counters that are newer than
-    /// [`Counter`](crate::report::Counter).
-    #[serde(skip_serializing_if = "BTreeMap::is_empty")]
-    pub further_counters: BTreeMap<String, u64>,
     /// The kinds of fault that the nemesis could have injected but did not, each with the reason.
     #[serde(skip_serializing_if = "BTreeMap::is_empty")]
     pub unused_fault_kinds: BTreeMap<String, String>,
@@ -121,13 +117,11 @@ pub struct Measurements {
 
 impl Measurements {
     /// Returns the faults that took effect, in order.
-    #[doc(hidden)]
     pub fn faults(&self) -> &[super::timeline::FaultPeriod] {
         &self.faults
     }
 
     /// Returns the protocol states that the run reached.
-    #[doc(hidden)]
     pub fn states(&self) -> &super::states::ReachedStates {
         &self.states
     }

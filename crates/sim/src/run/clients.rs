@@ -6,9 +6,10 @@ mod failures;
 pub(super) mod listings;
 mod preload;
 
+use cartwheel_core::ClientError;
+use cartwheel_core::Input;
 use cartwheel_core::Quorum;
 use cartwheel_core::id::CallId;
-use cartwheel_core::internal::{ClientError, Input};
 use cartwheel_core::listing::{ListingOp, ListingRequest, Query};
 use cartwheel_core::version::Value;
 use cartwheel_core::{Answer, ClientOp, ClientRequest};
@@ -192,7 +193,7 @@ impl Simulator<'_> {
         let has_succeeded = matches!(result, Some(Ok(_)));
         self.meter.features.on_response(call, has_succeeded);
         if self.ledger.awaits(call) {
-            self.ledger.on_response(call, released(result));
+            self.ledger.on_response(call, result);
             return;
         }
 
@@ -233,7 +234,7 @@ impl Simulator<'_> {
         let has_reached_node = call.has_reached_node;
 
         if self.host.is_some() {
-            let result = AttemptFailure::of(released(result), has_reached_node);
+            let result = AttemptFailure::of(result, has_reached_node);
             self.end_application_call(id, &call, CallEnd::Completed(result));
             return;
         }
@@ -258,7 +259,7 @@ impl Simulator<'_> {
         }
         let next = self
             .clients
-            .on_response(client, self.queue.now(), released(result), has_reached_node);
+            .on_response(client, self.queue.now(), result, has_reached_node);
         self.schedule_client(client, next);
     }
 
@@ -334,7 +335,7 @@ impl Simulator<'_> {
         let timeout = ClientError::Timeout { needed: 1, got: 0 };
         let next = self
             .clients
-            .on_response(client, self.queue.now(), released(Some(Err(timeout))), true);
+            .on_response(client, self.queue.now(), Some(Err(timeout)), true);
         self.schedule_client(client, next);
     }
 
@@ -418,11 +419,4 @@ impl Simulator<'_> {
             self.handle(node, Input::listing(request, pr));
         }
     }
-}
-
-/// Converts a response for the workloads, whose public types contain the released form of an error.
-fn released(
-    response: Option<Result<Answer, ClientError>>,
-) -> Option<Result<Answer, cartwheel_core::ClientError>> {
-    Some(response?.map_err(ClientError::into_released))
 }

@@ -4,7 +4,7 @@
 //! because TCP would retransmit them.
 
 use cartwheel_core::ClockReading;
-use cartwheel_core::internal::Input;
+use cartwheel_core::Input;
 
 use crate::run::Simulator;
 use crate::util::node_index::NodeIndex;

@@ -12,8 +12,8 @@ mod report;
 
 use std::time::Duration;
 
+use cartwheel_core::Input;
 use cartwheel_core::id::{CallId, RequestId};
-use cartwheel_core::internal::Input;
 use cartwheel_core::read_policy::ReadPolicy;
 use cartwheel_core::{ClientOp, ClientRequest, Quorum, ReadOptions};
 

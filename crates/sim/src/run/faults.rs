@@ -17,7 +17,7 @@ use self::healing::Healing;
 use self::triggers::AimedFault;
 use crate::scenario::Span;
 use crate::scenario::faults::Fault;
-use crate::scenario::file::Scenario;
+use crate::scenario::file::ScenarioFile;
 use crate::streams::Streams;
 use crate::util::node_index::NodeIndex;
 use crate::world::event_queue::{Event, EventQueue, Origin};
@@ -59,7 +59,7 @@ pub(crate) struct Faults {
 }
 
 impl Faults {
-    pub fn new(scenario: &Scenario, streams: Streams) -> Self {
+    pub fn new(scenario: &ScenarioFile, streams: Streams) -> Self {
         let nemesis =
             |spec| Nemesis::new(spec, &scenario.cluster, scenario.workload.keys, streams).against(scenario);
         Self {
@@ -74,7 +74,7 @@ impl Faults {
         }
     }
 
-    pub fn schedule_first_events(&mut self, scenario: &Scenario, queue: &mut EventQueue) {
+    pub fn schedule_first_events(&mut self, scenario: &ScenarioFile, queue: &mut EventQueue) {
         for (index, fault) in scenario.fault.iter().enumerate() {
             queue.schedule_at(fault.at().ns(), Event::Fault { index });
         }
@@ -87,7 +87,7 @@ impl Faults {
     }
 
     /// Returns the listed and the generated faults, sorted by time.
-    pub fn spelled_out(&self, scenario: &Scenario) -> Vec<Fault> {
+    pub fn spelled_out(&self, scenario: &ScenarioFile) -> Vec<Fault> {
         let mut faults = [&scenario.fault[..], &self.drawn].concat();
         faults.sort_by_key(Fault::at);
         faults
@@ -103,7 +103,7 @@ impl Faults {
     }
 
     /// Returns the time of the first random fault, if the scenario has any.
-    pub fn first_draw_ns(&mut self, scenario: &Scenario) -> Option<u64> {
+    pub fn first_draw_ns(&mut self, scenario: &ScenarioFile) -> Option<u64> {
         let nemesis = self.nemesis.as_mut()?;
         if !scenario.nemesis?.has_weights() {
             return None;

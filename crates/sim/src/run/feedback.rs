@@ -4,12 +4,12 @@
 use std::time::Duration;
 
 use cartwheel_core::id::OpId;
-use cartwheel_core::internal::Message;
+use cartwheel_core::message::Message;
 use cartwheel_core::message::ReplicaMessage;
 use cartwheel_core::read_policy::ReadPolicy;
 
 use crate::run::Simulator;
-use crate::scenario::file::Scenario;
+use crate::scenario::file::ScenarioFile;
 use crate::util::node_index::NodeIndex;
 use crate::world::network::PendingRequests;
 use crate::world::nodes::process::Process;
@@ -26,7 +26,7 @@ struct Load {
 
 impl Feedback {
     /// Returns `None` if the scenario's read policy does not use feedback.
-    pub fn new(scenario: &Scenario) -> Option<Box<Self>> {
+    pub fn new(scenario: &ScenarioFile) -> Option<Box<Self>> {
         matches!(scenario.read_policy(), ReadPolicy::Stateful(_)).then(Box::default)
     }
 }

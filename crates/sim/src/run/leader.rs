@@ -37,7 +37,7 @@ use crate::report::{Report, Traffic};
 use crate::scenario::DiskSpeeds;
 use crate::scenario::counter::Counter;
 use crate::scenario::faults::Fault;
-use crate::scenario::file::Scenario;
+use crate::scenario::file::ScenarioFile;
 use crate::streams::Streams;
 use crate::util::node_index::NodeIndex;
 use crate::workload::Clients;
@@ -48,7 +48,7 @@ use crate::world::network::{LinkFault, Network};
 
 const CHECK_INTERVAL_NS: u64 = 100_000_000;
 
-pub(super) fn simulate<'a>(scenario: &'a Scenario, seed: u64, observers: Observers<'a>) -> Report {
+pub(super) fn simulate<'a>(scenario: &'a ScenarioFile, seed: u64, observers: Observers<'a>) -> Report {
     if let Err((key, message)) = scenario.check_leader() {
         panic!("{key}: {message}");
     }
@@ -106,7 +106,7 @@ enum Event {
 
 /// The state of one run of the leader-based design.
 struct Run<'a> {
-    scenario: &'a Scenario,
+    scenario: &'a ScenarioFile,
     observers: Observers<'a>,
     streams: Streams,
     now_ns: u64,
@@ -149,7 +149,7 @@ impl Meter {
 }
 
 impl<'a> Run<'a> {
-    fn new(scenario: &'a Scenario, streams: Streams, observers: Observers<'a>) -> Self {
+    fn new(scenario: &'a ScenarioFile, streams: Streams, observers: Observers<'a>) -> Self {
         let groups = Groups::of(scenario, streams);
         let nodes = scenario.cluster.nodes as usize;
         let mut clients = observers.clients(scenario, streams);

@@ -23,7 +23,7 @@ use crate::oracles::Oracle;
 use crate::oracles::versions::ledger::Intent;
 use crate::report::Feature;
 use crate::report::states::State;
-use crate::scenario::file::Scenario;
+use crate::scenario::file::ScenarioFile;
 use crate::scenario::{KindSpec, Span};
 use crate::streams::{Component, Stream, Streams};
 use crate::util::node_index::NodeIndex;
@@ -149,7 +149,7 @@ impl PlannedWrite {
 }
 
 impl Ledger {
-    pub fn new(scenario: &Scenario, streams: Streams) -> Self {
+    pub fn new(scenario: &ScenarioFile, streams: Streams) -> Self {
         let shared = entries::shared_keys(scenario);
         let writers = scenario.further.workload.ledger_writers.unwrap_or(0);
         let owner = |((key, kind), client)| Owner {
@@ -260,7 +260,12 @@ impl Owner {
         PlannedWrite::new(Intent::Remove(entries::entry(number)), op)
     }
 
-    fn plan_entry(&mut self, scenario: &Scenario, read: &Answer, mut options: WriteOptions) -> PlannedWrite {
+    fn plan_entry(
+        &mut self,
+        scenario: &ScenarioFile,
+        read: &Answer,
+        mut options: WriteOptions,
+    ) -> PlannedWrite {
         let number = self.entries;
         self.entries += 1;
 

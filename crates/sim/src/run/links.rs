@@ -10,7 +10,7 @@ use std::fmt::Display;
 use std::num::NonZeroU32;
 
 use bytes::BytesMut;
-use cartwheel_core::internal::Message;
+use cartwheel_core::message::Message;
 use cartwheel_core::time::Instant;
 use cartwheel_link::{
     CONNECT_TIMEOUT, DropCause, Event as LinkEvent, HANDSHAKE_TIMEOUT, LinkError, MessageId, Priority, Sender,

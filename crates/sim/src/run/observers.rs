@@ -9,7 +9,8 @@ pub(crate) mod states;
 use std::borrow::Borrow;
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 
-use cartwheel_core::internal::{Input, Output};
+use cartwheel_core::Input;
+use cartwheel_core::Output;
 use cartwheel_core::time::{Instant, Now};
 use cartwheel_core::{Boot, NodeConfig};
 
@@ -17,7 +18,7 @@ use self::recorder::Recorder;
 use self::recorder::parts::PendingParts;
 use super::faults::Faults;
 use crate::report::operations::OperationRow;
-use crate::scenario::file::Scenario;
+use crate::scenario::file::ScenarioFile;
 use crate::streams::Streams;
 use crate::trace::Recording;
 use crate::workload::Clients;
@@ -47,7 +48,7 @@ pub struct Observers<'a> {
     pub on_node_step: Option<&'a mut dyn FnMut(NodeStep<'_>)>,
     /// Called with the [explicit scenario](Scenario::run_and_spell_out) at the end. Memory use grows with the
     /// run.
-    pub on_explicit_scenario: Option<&'a mut dyn FnMut(Scenario)>,
+    pub on_explicit_scenario: Option<&'a mut dyn FnMut(ScenarioFile)>,
     /// Called with all requests and responses at the end. Memory use grows with the run.
     pub on_transcript: Option<&'a mut dyn FnMut(&Transcript)>,
 }
@@ -78,7 +79,7 @@ pub(crate) struct Audience<'a> {
 }
 
 impl<'a> Audience<'a> {
-    pub fn new(observers: Observers<'a>, scenario: &Scenario, nodes: &Nodes, clients: &Clients) -> Self {
+    pub fn new(observers: Observers<'a>, scenario: &ScenarioFile, nodes: &Nodes, clients: &Clients) -> Self {
         let recorder = observers.on_recording.is_some().then(|| {
             let ring = nodes.latest_ring().with_founding_n(scenario.cluster.n);
             Box::new(Recorder::new(
@@ -163,7 +164,7 @@ impl<'a> Audience<'a> {
         recorder.finish(end_ns)
     }
 
-    pub fn emit_results(&mut self, scenario: &Scenario, seed: u64, clients: &Clients, faults: &Faults) {
+    pub fn emit_results(&mut self, scenario: &ScenarioFile, seed: u64, clients: &Clients, faults: &Faults) {
         self.observers.emit_results(scenario, seed, clients, faults);
     }
 }
@@ -186,7 +187,7 @@ impl Observers<'_> {
     }
 
     /// Creates the clients of `scenario`, which retain only what these observers and the checkers need.
-    pub(super) fn clients(&self, scenario: &Scenario, streams: Streams) -> Clients {
+    pub(super) fn clients(&self, scenario: &ScenarioFile, streams: Streams) -> Clients {
         let mut clients = Clients::with_visits(scenario, streams);
         if self.on_explicit_scenario.is_none() {
             clients.visit_log.discard_finished();
@@ -200,7 +201,7 @@ impl Observers<'_> {
     /// Emits the transcript and the explicit scenario at the end of a run.
     pub(super) fn emit_results(
         &mut self,
-        scenario: &Scenario,
+        scenario: &ScenarioFile,
         seed: u64,
         clients: &Clients,
         faults: &Faults,
@@ -216,7 +217,7 @@ impl Observers<'_> {
         };
         let visit = clients.visits();
         let fault = faults.spelled_out(scenario);
-        let mut explicit = Scenario {
+        let mut explicit = ScenarioFile {
             seed: Some(seed),
             visit,
             fault,

@@ -7,9 +7,9 @@ mod stops;
 
 use std::collections::BTreeSet;
 
+use cartwheel_core::Input;
 use cartwheel_core::bucket::Props;
 use cartwheel_core::id::NodeId;
-use cartwheel_core::internal::Input;
 use cartwheel_core::membership::{Change, Departure};
 use cartwheel_core::{AdminOp, AdminReply, AdminRequest};
 
@@ -23,7 +23,7 @@ use super::observers::meter::Meter;
 use crate::report::Feature;
 use crate::scenario::counter::Counter;
 use crate::scenario::faults::Fault;
-use crate::scenario::file::Scenario;
+use crate::scenario::file::ScenarioFile;
 use crate::scenario::share;
 use crate::util::node_index::NodeIndex;
 use crate::world::event_queue::{EventQueue, Origin};
@@ -46,7 +46,7 @@ pub(crate) struct Operator {
 
 /// An operator's view of the cluster. It can inspect the nodes, but changes them only through a [`Command`].
 pub(crate) struct Console<'a> {
-    scenario: &'a Scenario,
+    scenario: &'a ScenarioFile,
     nodes: &'a Nodes,
     queue: &'a mut EventQueue,
     calls: &'a mut Calls,
@@ -57,7 +57,7 @@ pub(crate) struct Console<'a> {
 pub(crate) type Command = (NodeIndex, AdminRequest);
 
 impl Operator {
-    pub fn new(scenario: &Scenario) -> Self {
+    pub fn new(scenario: &ScenarioFile) -> Self {
         Self {
             is_careful: scenario.further.cluster.careful_operators == Some(true),
             reuses_names: scenario.further.cluster.reuses_names == Some(true),

@@ -8,10 +8,6 @@ use serde::{Deserialize, Serialize};
 
 use crate::scenario::Span;
 
-#[expect(deprecated, reason = "programs for earlier releases use the old names")]
-#[doc(hidden)]
-pub use crate::compat::former_names::{HintsFor, UnderWay};
-
 /// A selection of the state to show.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Question {

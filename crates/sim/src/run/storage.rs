@@ -1,8 +1,13 @@
 //! Execution of the nodes' storage requests on their disks, with latencies, errors and syncs.
 
+use cartwheel_core::Change;
+use cartwheel_core::Input;
 use cartwheel_core::Key;
-use cartwheel_core::internal::{Change, Input, StorageCompletion, StorageOp, StorageRequest, Update};
+use cartwheel_core::Update;
 use cartwheel_core::replica::UpdateError;
+use cartwheel_core::storage::StorageCompletion;
+use cartwheel_core::storage::StorageOp;
+use cartwheel_core::storage::StorageRequest;
 use cartwheel_core::storage::{StorageError, Ticket};
 use cartwheel_core::time::WallTime;
 

@@ -17,7 +17,7 @@ use crate::run::faults::Faults;
 use crate::run::observers::meter::Meter;
 use crate::scenario::KindSpec;
 use crate::scenario::counter::Counter;
-use crate::scenario::file::Scenario;
+use crate::scenario::file::ScenarioFile;
 use crate::scenario::promise::Promise;
 use crate::util::node_index::NodeIndex;
 use crate::workload::Clients;
@@ -28,7 +28,7 @@ use crate::world::nodes::Nodes;
 /// The state of a run, borrowed for checking. Checking may complete and trim the run's records, but cannot
 /// schedule an event or change a node.
 pub(crate) struct Evidence<'a> {
-    pub scenario: &'a Scenario,
+    pub scenario: &'a ScenarioFile,
     pub queue: &'a EventQueue,
     pub nodes: &'a Nodes,
     pub faults: &'a Faults,
@@ -346,7 +346,7 @@ impl Evidence<'_> {
 }
 
 /// Returns the violations of each invariant that applies to this kind of run.
-pub fn promises(scenario: &Scenario, oracle: &Oracle) -> BTreeMap<Promise, Violations> {
+pub fn promises(scenario: &ScenarioFile, oracle: &Oracle) -> BTreeMap<Promise, Violations> {
     let findings = &oracle.findings;
     let has_data_types = matches!(scenario.workload.kind, KindSpec::DataTypes { .. });
     let applies = |promise: &&Promise| match promise {
@@ -370,7 +370,7 @@ pub fn promises(scenario: &Scenario, oracle: &Oracle) -> BTreeMap<Promise, Viola
 
 impl Report {
     /// Adds the linearizability verdict, if the scenario asks for one.
-    pub(crate) fn add_linearizability(&mut self, scenario: &Scenario, clients: &Clients) {
+    pub(crate) fn add_linearizability(&mut self, scenario: &ScenarioFile, clients: &Clients) {
         if scenario.checks_linearizability()
             && let Some(transcript) = clients.transcript()
         {

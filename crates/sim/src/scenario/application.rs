@@ -4,7 +4,7 @@ use serde::{Deserialize, Serialize};
 
 use super::{KindSpec, Probability, RequestMix, ScenarioError, Span};
 use crate::scenario::expect::ExpectSpec;
-use crate::scenario::file::Scenario;
+use crate::scenario::file::ScenarioFile;
 
 /// The timeouts and limits, which default to those of a real node. Background work keeps the simulator's pace,
 /// which the `settle` times of scenarios assume.
@@ -49,8 +49,8 @@ pub struct AppVisit {
     pub pause_after: Option<u32>,
 }
 
-impl Scenario {
-    /// Like [`Self::parse`] followed by [`Scenario::for_application`], but with a real node's timeouts and
+impl ScenarioFile {
+    /// Like [`Self::parse`] followed by [`ScenarioFile::for_application`], but with a real node's timeouts and
     /// limits as defaults.
     pub fn parse_for_application(file: &str, text: &str) -> Result<Self, ScenarioError> {
         let mut scenario = Self::parse(file, text)?;
@@ -171,7 +171,7 @@ mod tests {
     #[test]
     fn keys_without_an_effect_on_an_application_are_named() {
         let ignored = |text| {
-            Scenario::parse("a.toml", text)
+            ScenarioFile::parse("a.toml", text)
                 .unwrap()
                 .keys_ignored_by_applications()
         };

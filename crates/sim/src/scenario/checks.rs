@@ -4,15 +4,17 @@
 use std::collections::BTreeSet;
 use std::ops::RangeInclusive;
 
+use cartwheel_core::PUTS_MIN;
+use cartwheel_core::ReapLimits;
 use cartwheel_core::datatype::{DEFERRED_MAX, REQUESTS_MAX};
 use cartwheel_core::id::NodeId;
-use cartwheel_core::internal::{PUTS_MIN, RETRIES_MIN, ReapLimits};
 use cartwheel_core::ring::{PREFERENCE_LIST_MAX, Ring};
+use cartwheel_core::version::RETRIES_MIN;
 use cartwheel_core::{InvalidRequest, Quorum};
 
 use super::{DiskSpec, PlantedBug, Span};
 use crate::scenario::faults::Fault;
-use crate::scenario::file::Scenario;
+use crate::scenario::file::ScenarioFile;
 use crate::scenario::promise::Promise;
 
 const NODES_MAX: u32 = 1_000;
@@ -20,7 +22,7 @@ const NODES_MAX: u32 = 1_000;
 /// The path of an invalid key, such as `cluster.n`, and a message that gives the allowed values.
 pub(crate) type KeyError = (String, String);
 
-impl Scenario {
+impl ScenarioFile {
     /// Returns the highest N that the cluster can reach.
     pub(crate) fn n_max(&self) -> u8 {
         let raised = self.all_faults().filter_map(|fault| match fault {

@@ -5,7 +5,7 @@ use serde::{Deserialize, Serialize};
 
 use super::Probability;
 use super::checks::{KeyError, check_range, invalid};
-use crate::scenario::file::Scenario;
+use crate::scenario::file::ScenarioFile;
 
 /// The additional keys of the `[network]` section.
 #[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
@@ -46,7 +46,7 @@ impl FurtherNetworkKeys {
     }
 }
 
-impl Scenario {
+impl ScenarioFile {
     pub(crate) fn has_connections(&self) -> bool {
         self.further.network.connections == Some(true)
     }

@@ -3,215 +3,209 @@
 use serde::{Deserialize, Serialize};
 use strum::{Display, VariantArray};
 
-use crate::util::growing_enum;
-
-growing_enum! {
-    /// An event counted during a run. Scenario files and reports use snake case, such as `hints_refused`.
-    ///
-    /// Newer events are in [`further_counters`](crate::report::Measurements::further_counters).
-    #[derive(VariantArray, Display, Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
-    #[serde(rename_all = "snake_case")]
-    #[strum(serialize_all = "snake_case")]
-    pub enum Counter {
-        /// A node stored a hint.
-        HintsStored,
-        /// A node refused to store a hint, because the hints for that home had reached their size limit.
-        HintsRefused,
-        /// A node delivered a hint.
-        HintsDelivered,
-        /// A put reached its quorum with the help of a fallback.
-        SloppyWrites,
-        /// A get repaired a stale home.
-        ReadRepairs,
-        /// Anti-entropy found a key whose state differed between two homes.
-        AntiEntropyRepairs,
-        /// A get found concurrent versions.
-        SiblingReads,
-        /// A node started suspecting a peer.
-        Suspicions,
-        /// A node forwarded a put to a coordinator.
-        Forwards,
-        /// A node answered a retry with its earlier response.
-        RequestsRepeated,
-        /// A node started throttling its background work, because client requests had become slow.
-        BackgroundThrottles,
-        /// See [`Fault::Crash`](crate::compat::faults::Fault::Crash).
-        Crashes,
-        /// A crash lost updates that had been applied but not synced.
-        UnsyncedUpdatesLost,
-        /// See [`Fault::Partition`](crate::compat::faults::Fault::Partition).
-        Partitions,
-        /// See [`Fault::OneWay`](crate::compat::faults::Fault::OneWay).
-        OneWayCuts,
-        /// Some pairs of nodes could no longer communicate.
-        PartialPartitions,
-        /// A link started dropping replies.
-        AckDrops,
-        /// See [`Fault::SlowNode`](crate::compat::faults::Fault::SlowNode).
-        SlowNodes,
-        /// See [`Fault::LateLink`](crate::compat::faults::Fault::LateLink).
-        LateLinks,
-        /// See [`Fault::WipeDisk`](crate::compat::faults::Fault::WipeDisk).
-        DiskWipes,
-        /// See [`Fault::Restart`](crate::compat::faults::Fault::Restart).
-        Restarts,
-        /// A node restarted from a stale copy of its disk.
-        DiskRestores,
-        /// A second process was started on a copy of a running node's disk.
-        CopiesBeside,
-        /// See [`Fault::WipeKey`](crate::compat::faults::Fault::WipeKey).
-        KeyWipes,
-        /// See [`Fault::CorruptRecord`](crate::compat::faults::Fault::CorruptRecord).
-        CorruptRecords,
-        /// See [`Fault::ClockJump`](crate::compat::faults::Fault::ClockJump).
-        ClockJumps,
-        /// See [`Fault::Pause`](crate::compat::faults::Fault::Pause).
-        Pauses,
-        /// See [`Fault::Suspend`](crate::compat::faults::Fault::Suspend).
-        Suspends,
-        /// See [`Fault::CrashLoop`](crate::compat::faults::Fault::CrashLoop).
-        CrashLoops,
-        /// A network partition started flapping.
-        Flappings,
-        /// See [`Fault::RollingRestart`](crate::compat::faults::Fault::RollingRestart).
-        RollingRestarts,
-        /// A disk started acknowledging syncs without performing them.
-        LyingSyncs,
-        /// A crash lost an update that the disk had acknowledged as synced.
-        SyncedUpdatesLost,
-        /// On startup, the last batch in the journal was incomplete.
-        TornBatches,
-        /// See [`Fault::DamageDisk`](crate::compat::faults::Fault::DamageDisk).
-        DamagedDisks,
-        /// On startup, a store detected that it had lost data, and continued with a new store ID.
-        StoresRenewed,
-        /// See [`Fault::SyncErrors`](crate::compat::faults::Fault::SyncErrors).
-        SyncErrors,
-        /// See [`Fault::ReadErrors`](crate::compat::faults::Fault::ReadErrors).
-        ReadErrors,
-        /// See [`Fault::WriteErrors`](crate::compat::faults::Fault::WriteErrors).
-        WriteErrors,
-        /// See [`Fault::DiskFull`](crate::compat::faults::Fault::DiskFull).
-        FullDisks,
-        /// The network lost a message.
-        MessagesLost,
-        /// The network duplicated a message.
-        MessagesDuplicated,
-        /// A hint was redirected to the new homes of its key.
-        HintsRedirected,
-        /// The ring changed.
-        RingChanges,
-        /// A node had used a ring version that lost to another one.
-        RingsSuperseded,
-        /// A new home received all records of a partition.
-        PartitionsReceived,
-        /// A home that had lost its disk fetched a partition again.
-        PartitionsRecovered,
-        /// A node handed a record off to its homes, and dropped it.
-        RecordsHandedOver,
-        /// A node found a damaged record.
-        RecordsDamaged,
-        /// A node rebuilt a damaged record from the state of the other homes.
-        RecordsMended,
-        /// A node detected that its disk was a stale copy.
-        Amnesias,
-        /// A node reaped a tombstone.
-        TombstonesReaped,
-        /// See [`Fault::Join`](crate::compat::faults::Fault::Join).
-        Joins,
-        /// See [`Fault::Leave`](crate::compat::faults::Fault::Leave).
-        Leaves,
-        /// See [`Fault::Replace`](crate::compat::faults::Fault::Replace).
-        Replacements,
-        /// An operator declared a node dead.
-        Removals,
-        /// See [`Fault::SetBucketProps`](crate::compat::faults::Fault::SetBucketProps).
-        PropsSet,
-        /// A message was delayed, so that later messages overtook it.
-        MessagesDelayed,
-        /// Several dots were issued for one request, by several coordinators or by one that had restarted.
-        RequestsDoneTwice,
-        /// At the end, a superseded version had reappeared harmlessly, because a causal history was pruned or
-        /// a request was applied twice.
-        FalseSiblingsExplained,
-        /// A delete was acknowledged.
-        Deletes,
-        /// A get returned neither a write acknowledged before it started, nor a version that had seen that
-        /// write.
-        StaleReads,
-        /// A client crashed.
-        ClientCrashes,
-        /// A visit began late, because its client was still busy with an earlier visit.
-        LateVisits,
-        /// A client put a value without having read the key.
-        BlindPuts,
-        /// A client put a value with the context of an earlier visit.
-        Updates,
-        /// A client ran a YCSB scan.
-        Scans,
-        /// See [`Fault::SetType`](crate::compat::faults::Fault::SetType).
-        TypesSet,
-        /// A client listed all keys of a bucket, or all buckets.
-        Listings,
-        /// A listing failed.
-        ListingsFailed,
-        /// A write was refused, because its key's siblings had reached their size limit.
-        SiblingsRefused,
-        /// A node answered another node's read with a digest.
-        DigestReplies,
-        /// A visit arrived during the run, but its client was busy with earlier visits until the end.
-        MissedVisits,
-        /// A process was killed, but its machine kept running.
-        Kills,
-        /// All nodes lost power.
-        PowerCuts,
-        /// See [`Fault::RestoreCluster`](crate::compat::faults::Fault::RestoreCluster).
-        ClusterRestores,
-        /// An operator copied the disks of stopped nodes.
-        StoppedCopies,
-        /// An operator restored the copies of stopped nodes.
-        Rollbacks,
-        /// See [`Fault::DiskStall`](crate::compat::faults::Fault::DiskStall).
-        DiskStalls,
-        /// A member's weight or zone changed.
-        Reshares,
-        /// The event that an `after` fault was waiting for occurred.
-        AimedFaults,
-        /// A store refused an update, because the record would have exceeded a limit.
-        RecordsTooLarge,
-        /// A node kept the data on a stale or damaged disk, because too few other nodes had all of theirs.
-        OldDataKept,
-        /// Deleted values that damage had uncovered, and that the store's repair removed again.
-        UncoveredValuesRemoved,
-        /// A client removed an item from a cart, and got an acknowledgement.
-        ItemsRemoved,
-        /// A removed item reappeared in the merged result of a later get that had seen the removal.
-        RemovalsUndone,
-        /// A get returned a version alongside another whose writer had seen it.
-        FalseConflicts,
-        /// A request or a response was lost, because a fault had cut the client off from the node.
-        ClientMessagesLost,
-        /// Old writes were checked and then forgotten.
-        Checkpoints,
-        /// An operator committed a higher N.
-        NRaises,
-        /// An operator cancelled a ring change.
-        Cancellations,
-        /// A disk or a response showed a write as expired. Each write counts once.
-        ValuesExpired,
-    }
-    added {
-        /// A connection between two nodes broke, or its sender closed it.
-        ConnectionsClosed,
-        /// The queue for a peer was full and dropped a message.
-        QueueOverflows,
-        /// The nemesis injected a fault because a rare protocol state had just been entered.
-        CoincidingFaults,
-        /// A fault limited the bandwidth of some links.
-        NarrowLinks,
-        /// A listing was marked as partial, because it lacked a majority of some partition's homes.
-        ListingsPartial,
-    }
+/// An event counted during a run. Scenario files and reports use snake case, such as `hints_refused`.
+#[derive(
+    VariantArray, Display, Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize,
+)]
+#[serde(rename_all = "snake_case")]
+#[strum(serialize_all = "snake_case")]
+pub enum Counter {
+    /// A node stored a hint.
+    HintsStored,
+    /// A node refused to store a hint, because the hints for that home had reached their size limit.
+    HintsRefused,
+    /// A node delivered a hint.
+    HintsDelivered,
+    /// A put reached its quorum with the help of a fallback.
+    SloppyWrites,
+    /// A get repaired a stale home.
+    ReadRepairs,
+    /// Anti-entropy found a key whose state differed between two homes.
+    AntiEntropyRepairs,
+    /// A get found concurrent versions.
+    SiblingReads,
+    /// A node started suspecting a peer.
+    Suspicions,
+    /// A node forwarded a put to a coordinator.
+    Forwards,
+    /// A node answered a retry with its earlier response.
+    RequestsRepeated,
+    /// A node started throttling its background work, because client requests had become slow.
+    BackgroundThrottles,
+    /// See [`Fault::Crash`](crate::scenario::Fault::Crash).
+    Crashes,
+    /// A crash lost updates that had been applied but not synced.
+    UnsyncedUpdatesLost,
+    /// See [`Fault::Partition`](crate::scenario::Fault::Partition).
+    Partitions,
+    /// See [`Fault::OneWay`](crate::scenario::Fault::OneWay).
+    OneWayCuts,
+    /// Some pairs of nodes could no longer communicate.
+    PartialPartitions,
+    /// A link started dropping replies.
+    AckDrops,
+    /// See [`Fault::SlowNode`](crate::scenario::Fault::SlowNode).
+    SlowNodes,
+    /// See [`Fault::LateLink`](crate::scenario::Fault::LateLink).
+    LateLinks,
+    /// See [`Fault::WipeDisk`](crate::scenario::Fault::WipeDisk).
+    DiskWipes,
+    /// See [`Fault::Restart`](crate::scenario::Fault::Restart).
+    Restarts,
+    /// A node restarted from a stale copy of its disk.
+    DiskRestores,
+    /// A second process was started on a copy of a running node's disk.
+    CopiesBeside,
+    /// See [`Fault::WipeKey`](crate::scenario::Fault::WipeKey).
+    KeyWipes,
+    /// See [`Fault::CorruptRecord`](crate::scenario::Fault::CorruptRecord).
+    CorruptRecords,
+    /// See [`Fault::ClockJump`](crate::scenario::Fault::ClockJump).
+    ClockJumps,
+    /// See [`Fault::Pause`](crate::scenario::Fault::Pause).
+    Pauses,
+    /// See [`Fault::Suspend`](crate::scenario::Fault::Suspend).
+    Suspends,
+    /// See [`Fault::CrashLoop`](crate::scenario::Fault::CrashLoop).
+    CrashLoops,
+    /// A network partition started flapping.
+    Flappings,
+    /// See [`Fault::RollingRestart`](crate::scenario::Fault::RollingRestart).
+    RollingRestarts,
+    /// A disk started acknowledging syncs without performing them.
+    LyingSyncs,
+    /// A crash lost an update that the disk had acknowledged as synced.
+    SyncedUpdatesLost,
+    /// On startup, the last batch in the journal was incomplete.
+    TornBatches,
+    /// See [`Fault::DamageDisk`](crate::scenario::Fault::DamageDisk).
+    DamagedDisks,
+    /// On startup, a store detected that it had lost data, and continued with a new store ID.
+    StoresRenewed,
+    /// See [`Fault::SyncErrors`](crate::scenario::Fault::SyncErrors).
+    SyncErrors,
+    /// See [`Fault::ReadErrors`](crate::scenario::Fault::ReadErrors).
+    ReadErrors,
+    /// See [`Fault::WriteErrors`](crate::scenario::Fault::WriteErrors).
+    WriteErrors,
+    /// See [`Fault::DiskFull`](crate::scenario::Fault::DiskFull).
+    FullDisks,
+    /// The network lost a message.
+    MessagesLost,
+    /// The network duplicated a message.
+    MessagesDuplicated,
+    /// A hint was redirected to the new homes of its key.
+    HintsRedirected,
+    /// The ring changed.
+    RingChanges,
+    /// A node had used a ring version that lost to another one.
+    RingsSuperseded,
+    /// A new home received all records of a partition.
+    PartitionsReceived,
+    /// A home that had lost its disk fetched a partition again.
+    PartitionsRecovered,
+    /// A node handed a record off to its homes, and dropped it.
+    RecordsHandedOver,
+    /// A node found a damaged record.
+    RecordsDamaged,
+    /// A node rebuilt a damaged record from the state of the other homes.
+    RecordsMended,
+    /// A node detected that its disk was a stale copy.
+    Amnesias,
+    /// A node reaped a tombstone.
+    TombstonesReaped,
+    /// See [`Fault::Join`](crate::scenario::Fault::Join).
+    Joins,
+    /// See [`Fault::Leave`](crate::scenario::Fault::Leave).
+    Leaves,
+    /// See [`Fault::Replace`](crate::scenario::Fault::Replace).
+    Replacements,
+    /// An operator declared a node dead.
+    Removals,
+    /// See [`Fault::SetBucketProps`](crate::scenario::Fault::SetBucketProps).
+    PropsSet,
+    /// A message was delayed, so that later messages overtook it.
+    MessagesDelayed,
+    /// Several dots were issued for one request, by several coordinators or by one that had restarted.
+    RequestsDoneTwice,
+    /// At the end, a superseded version had reappeared harmlessly, because a causal history was pruned or
+    /// a request was applied twice.
+    FalseSiblingsExplained,
+    /// A delete was acknowledged.
+    Deletes,
+    /// A get returned neither a write acknowledged before it started, nor a version that had seen that
+    /// write.
+    StaleReads,
+    /// A client crashed.
+    ClientCrashes,
+    /// A visit began late, because its client was still busy with an earlier visit.
+    LateVisits,
+    /// A client put a value without having read the key.
+    BlindPuts,
+    /// A client put a value with the context of an earlier visit.
+    Updates,
+    /// A client ran a YCSB scan.
+    Scans,
+    /// See [`Fault::SetType`](crate::scenario::Fault::SetType).
+    TypesSet,
+    /// A client listed all keys of a bucket, or all buckets.
+    Listings,
+    /// A listing failed.
+    ListingsFailed,
+    /// A write was refused, because its key's siblings had reached their size limit.
+    SiblingsRefused,
+    /// A node answered another node's read with a digest.
+    DigestReplies,
+    /// A visit arrived during the run, but its client was busy with earlier visits until the end.
+    MissedVisits,
+    /// A process was killed, but its machine kept running.
+    Kills,
+    /// All nodes lost power.
+    PowerCuts,
+    /// See [`Fault::RestoreCluster`](crate::scenario::Fault::RestoreCluster).
+    ClusterRestores,
+    /// An operator copied the disks of stopped nodes.
+    StoppedCopies,
+    /// An operator restored the copies of stopped nodes.
+    Rollbacks,
+    /// See [`Fault::DiskStall`](crate::scenario::Fault::DiskStall).
+    DiskStalls,
+    /// A member's weight or zone changed.
+    Reshares,
+    /// The event that an `after` fault was waiting for occurred.
+    AimedFaults,
+    /// A store refused an update, because the record would have exceeded a limit.
+    RecordsTooLarge,
+    /// A node kept the data on a stale or damaged disk, because too few other nodes had all of theirs.
+    OldDataKept,
+    /// Deleted values that damage had uncovered, and that the store's repair removed again.
+    UncoveredValuesRemoved,
+    /// A client removed an item from a cart, and got an acknowledgement.
+    ItemsRemoved,
+    /// A removed item reappeared in the merged result of a later get that had seen the removal.
+    RemovalsUndone,
+    /// A get returned a version alongside another whose writer had seen it.
+    FalseConflicts,
+    /// A request or a response was lost, because a fault had cut the client off from the node.
+    ClientMessagesLost,
+    /// Old writes were checked and then forgotten.
+    Checkpoints,
+    /// An operator committed a higher N.
+    NRaises,
+    /// An operator cancelled a ring change.
+    Cancellations,
+    /// A disk or a response showed a write as expired. Each write counts once.
+    ValuesExpired,
+    /// A connection between two nodes broke, or its sender closed it.
+    ConnectionsClosed,
+    /// The queue for a peer was full and dropped a message.
+    QueueOverflows,
+    /// The nemesis injected a fault because a rare protocol state had just been entered.
+    CoincidingFaults,
+    /// A fault limited the bandwidth of some links.
+    NarrowLinks,
+    /// A listing was marked as partial, because it lacked a majority of some partition's homes.
+    ListingsPartial,
 }
 
 impl Counter {

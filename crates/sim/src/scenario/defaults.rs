@@ -8,7 +8,7 @@ use cartwheel_core::{Config, NodeConfig};
 use serde::{Deserialize, Serialize};
 
 use super::{ClusterSpec, QuorumSpec, Span, TargetSpec};
-use crate::scenario::file::Scenario;
+use crate::scenario::file::ScenarioFile;
 
 /// The source of the settings that a scenario does not state.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
@@ -68,7 +68,7 @@ impl ClusterSpec {
     }
 }
 
-impl Scenario {
+impl ScenarioFile {
     /// Returns whether the settings that the file does not state are those of a real node.
     pub fn has_real_defaults(&self) -> bool {
         self.further.cluster.defaults == Some(Defaults::Real)
@@ -115,7 +115,7 @@ mod tests {
     use super::*;
     use crate::world::nodes::process::config;
 
-    fn parse(cluster: &str) -> Scenario {
+    fn parse(cluster: &str) -> ScenarioFile {
         let head = "name = 'a'\nabout = ''\nduration = '1s'\nsettle = '1m'";
         let workload = "workload.cart = { clients = 1, carts = 1, rate = 1 }";
         format!("{head}\n{workload}\n[cluster]\nnodes = 3\n{cluster}")
@@ -142,7 +142,7 @@ mod tests {
             parse("").cluster.request_timeout
         );
         for text in [scenario.to_file(), scenario.to_file_with_defaults()] {
-            assert_eq!(text.parse::<Scenario>().unwrap(), scenario, "{text}");
+            assert_eq!(text.parse::<ScenarioFile>().unwrap(), scenario, "{text}");
         }
     }
 }

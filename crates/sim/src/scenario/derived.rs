@@ -4,7 +4,7 @@ use cartwheel_toml::value_at;
 use toml::de::DeTable;
 
 use super::faults::Fault;
-use super::file::Scenario;
+use super::file::ScenarioFile;
 use super::{ArrivalSpec, Span};
 
 /// How long clients continue after the last fault or visit, if the file has no `duration`.
@@ -21,7 +21,7 @@ const PARTITIONS_MIN: u32 = 64;
 /// With fewer, the nodes' shares of the keys differ widely.
 const PARTITIONS_PER_NODE_MIN: u32 = 2;
 
-impl Scenario {
+impl ScenarioFile {
     pub(super) fn default_partitions(&self) -> u32 {
         // The number of nodes has not been validated yet.
         let nodes = self

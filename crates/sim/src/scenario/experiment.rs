@@ -5,11 +5,11 @@ use std::collections::{BTreeMap, BTreeSet};
 use experiment::{Kind, Run, Value, declarations};
 
 use super::checks::{KeyError, invalid};
-use super::file::Scenario;
+use super::file::ScenarioFile;
 use super::promise::Promise;
 use crate::util::words::join;
 
-impl Scenario {
+impl ScenarioFile {
     /// Lets the code on this thread read the settings, until the result is dropped.
     pub(crate) fn begin_experiment(&self) -> Run {
         let mut settings = BTreeMap::new();

@@ -3,7 +3,7 @@
 use serde::{Deserialize, Serialize};
 
 use super::checks::{KeyError, check_range, invalid};
-use crate::scenario::file::Scenario;
+use crate::scenario::file::ScenarioFile;
 
 /// The `[expiry]` section. All times are whole seconds, and 0 means no expiry.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
@@ -23,7 +23,7 @@ impl ExpirySpec {
     }
 }
 
-impl Scenario {
+impl ScenarioFile {
     pub(super) fn check_expiry(&self) -> Result<(), KeyError> {
         let Some(expiry) = &self.expiry else { return Ok(()) };
 

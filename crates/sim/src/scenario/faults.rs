@@ -9,7 +9,6 @@ use serde::{Deserialize, Serialize};
 pub(crate) use self::traits::Trait;
 use super::count;
 use super::units::{QuorumSpec, Span};
-use crate::util::growing_enum;
 
 /// A fault injected at a fixed time. Nodes are numbered from 1, and keys from 0.
 ///
@@ -323,73 +322,71 @@ pub enum TypeStep {
     Update,
 }
 
-growing_enum! {
-    /// The `event` of an `after` fault.
-    #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
-    #[serde(rename_all = "snake_case")]
-    pub enum Trigger {
-        /// The node started.
-        Started,
-        /// The node told a peer that it durably holds a state.
-        Acknowledged,
-        /// The node told a client, or the forwarding node, that a put succeeded.
-        Responded,
-        /// The node forwarded a put.
-        Forwarded,
-        /// The node told a peer that it will coordinate a forwarded put.
-        Accepted,
-        /// The node agreed to reap a tombstone.
-        Agreed,
-        /// The node reaped a tombstone.
-        Reaped,
-        /// The node switched to another ring.
-        ChangedRing,
-        /// The node told a peer that it has reached the current step of a ring change.
-        ReportedRing,
-        /// The node fetched a partition, as a new home or after losing its disk.
-        Fetched,
-        /// The node handed off a record, or delivered a hint.
-        HandedOver,
-        /// The cluster recovered from all data loss: all nodes are running, and each key has been equal on
-        /// all its homes.
-        Healed,
-    }
+/// The `event` of an `after` fault.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "snake_case")]
+pub enum Trigger {
+    /// The node started.
+    Started,
+    /// The node told a peer that it durably holds a state.
+    Acknowledged,
+    /// The node told a client, or the forwarding node, that a put succeeded.
+    Responded,
+    /// The node forwarded a put.
+    Forwarded,
+    /// The node told a peer that it will coordinate a forwarded put.
+    Accepted,
+    /// The node agreed to reap a tombstone.
+    Agreed,
+    /// The node reaped a tombstone.
+    Reaped,
+    /// The node switched to another ring.
+    ChangedRing,
+    /// The node told a peer that it has reached the current step of a ring change.
+    ReportedRing,
+    /// The node fetched a partition, as a new home or after losing its disk.
+    Fetched,
+    /// The node handed off a record, or delivered a hint.
+    HandedOver,
+    /// The cluster recovered from all data loss: all nodes are running, and each key has been equal on
+    /// all its homes.
+    Healed,
+}
 
-    /// The `what` of a `disk_stall` fault.
-    #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
-    #[serde(rename_all = "snake_case")]
-    pub enum Stall {
-        /// Reads, writes and syncs block.
-        #[default]
-        Everything,
-        /// Writes and syncs block.
-        Writes,
-        /// Updates take effect, but do not become durable.
-        Syncs,
-    }
+/// The `what` of a `disk_stall` fault.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "snake_case")]
+pub enum Stall {
+    /// Reads, writes and syncs block.
+    #[default]
+    Everything,
+    /// Writes and syncs block.
+    Writes,
+    /// Updates take effect, but do not become durable.
+    Syncs,
+}
 
-    /// The `what` of a `damage_disk` fault. Syncing does not protect against this damage.
-    #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
-    #[serde(rename_all = "snake_case")]
-    pub enum DiskDamage {
-        /// A journal page: one bit is flipped, or the page is zeroed.
-        Page,
-        /// A whole journal file, plus the log of removals, so that the store cannot tell which keys were
-        /// deleted.
-        Segment,
-        /// The boot count restarts at 0, and the store knows that it has lost data.
-        BootFile,
-        /// Both cluster state files.
-        ClusterFile,
-        /// A journal page, damaged right after a power cut, before a restart has repaired the end of the
-        /// journal.
-        PageBeforeRecovery,
-        /// A block of a table. A range of keys disappears or reverts to older versions. Different nodes'
-        /// ranges do not overlap.
-        Block,
-        /// The table with the latest changes to all keys, so that they revert to older versions.
-        Table,
-    }
+/// The `what` of a `damage_disk` fault. Syncing does not protect against this damage.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "snake_case")]
+pub enum DiskDamage {
+    /// A journal page: one bit is flipped, or the page is zeroed.
+    Page,
+    /// A whole journal file, plus the log of removals, so that the store cannot tell which keys were
+    /// deleted.
+    Segment,
+    /// The boot count restarts at 0, and the store knows that it has lost data.
+    BootFile,
+    /// Both cluster state files.
+    ClusterFile,
+    /// A journal page, damaged right after a power cut, before a restart has repaired the end of the
+    /// journal.
+    PageBeforeRecovery,
+    /// A block of a table. A range of keys disappears or reverts to older versions. Different nodes'
+    /// ranges do not overlap.
+    Block,
+    /// The table with the latest changes to all keys, so that they revert to older versions.
+    Table,
 }
 
 impl Fault {

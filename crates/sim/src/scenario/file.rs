@@ -17,7 +17,7 @@ use crate::scenario::origin::Origin;
 /// The full contents of a scenario file.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
-pub struct Scenario {
+pub struct ScenarioFile {
     /// The scenario's name. By convention, the file name without `.toml`.
     pub name: String,
     /// The purpose of the scenario, shown in the scenario list and the HTML report.
@@ -90,7 +90,7 @@ pub struct Scenario {
     pub origin: Option<Origin>,
 }
 
-impl Scenario {
+impl ScenarioFile {
     /// Finalizes a modified scenario, such as a shrunk one, by dropping its origin and any additional keys
     /// that refer to nodes or times it no longer has.
     #[must_use]

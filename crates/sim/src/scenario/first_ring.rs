@@ -13,11 +13,11 @@ use cartwheel_core::ring::{HOMES_MAX, PREFERENCE_LIST_MAX, Partition, Ring, Ring
 
 use super::ClusterSpec;
 use super::checks::{KeyError, invalid};
-use crate::scenario::file::Scenario;
+use crate::scenario::file::ScenarioFile;
 use crate::streams::Streams;
 use crate::util::node_index::NodeIndex;
 
-impl Scenario {
+impl ScenarioFile {
     /// Returns the ring that the founding members start with. Each node's ID is its number.
     ///
     /// # Errors
@@ -217,7 +217,7 @@ mod tests {
     use super::*;
 
     fn first_ring(cluster: ClusterSpec) -> Ring {
-        Scenario {
+        ScenarioFile {
             cluster,
             zone: Vec::new(),
             ..crate::search::swarm::scenario(0)

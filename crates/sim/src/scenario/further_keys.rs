@@ -2,7 +2,8 @@
 
 use std::sync::LazyLock;
 
-use cartwheel_core::internal::{Limits, ReapLimits};
+use cartwheel_core::Limits;
+use cartwheel_core::ReapLimits;
 use serde::{Deserialize, Serialize, de};
 
 use super::{
@@ -10,7 +11,7 @@ use super::{
     RequestFile, Routing, SlowDisk, Span,
 };
 
-/// The additional keys of a scenario file, for which [`Scenario`](crate::Scenario) has no field. Each is
+/// The additional keys of a scenario file, for which [`ScenarioFile`](crate::ScenarioFile) has no field. Each is
 /// `None` unless the file sets it.
 #[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
 #[serde(default)]

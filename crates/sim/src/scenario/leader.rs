@@ -5,7 +5,7 @@ use serde::{Deserialize, Serialize};
 
 use super::checks::{KeyError, invalid};
 use super::{ContextSpec, DiskSpec, FurtherKeys, KindSpec, Probability, ReadPolicySpec, Span};
-use crate::scenario::file::Scenario;
+use crate::scenario::file::ScenarioFile;
 
 /// The faults that runs with a leader support.
 const FAULTS: [&str; 15] = [
@@ -60,7 +60,7 @@ pub enum LeaderReads {
     Confirmed,
 }
 
-impl Scenario {
+impl ScenarioFile {
     /// Returns whether `cluster.replication` is `leader`.
     pub fn has_leader(&self) -> bool {
         self.further.cluster.replication == Some(Replication::Leader)

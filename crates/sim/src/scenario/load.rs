@@ -8,7 +8,7 @@ use serde::{Deserialize, Serialize};
 use super::checks::{KeyError, check_range, invalid};
 use super::workload::COUNT_MAX;
 use super::{ArrivalSpec, KindSpec, QuorumSpec, RequestFile, Span, TypeSpec};
-use crate::scenario::file::Scenario;
+use crate::scenario::file::ScenarioFile;
 
 /// A real node's limit for a key with all its siblings.
 pub(crate) const VALUE_BYTES_MAX: u32 = 16 << 20;
@@ -125,7 +125,7 @@ impl DiskSpeeds {
     }
 }
 
-impl Scenario {
+impl ScenarioFile {
     /// Attaches the contents of `workload.file`, whose keys become the workload's. A scenario with
     /// `workload.file` fails if it is run without them.
     pub fn set_requests(&mut self, requests: RequestFile) -> Result<(), String> {

@@ -7,7 +7,7 @@ use serde::Deserialize;
 use toml::{Table, Value};
 
 use super::checks::KeyError;
-use super::file::Scenario;
+use super::file::ScenarioFile;
 use super::parse::ScenarioError;
 use super::shorthand;
 
@@ -52,7 +52,7 @@ fn find_invalid_values(text: &str, doubts: &mut Doubts) -> Vec<KeyError> {
     let mut numbers = OriginalNumbers::default();
 
     for _ in 0..ATTEMPTS_MAX {
-        let Err((path, message)) = Scenario::parse_values("", &text) else {
+        let Err((path, message)) = ScenarioFile::parse_values("", &text) else {
             break;
         };
         let original = numbers.restore(&path);
@@ -181,7 +181,7 @@ mod tests {
     use super::*;
 
     fn places(text: &str) -> Vec<String> {
-        let error = Scenario::parse("a", text).unwrap_err().to_string();
+        let error = ScenarioFile::parse("a", text).unwrap_err().to_string();
         let lines = error.lines().filter_map(|line| line.strip_prefix("a:"));
         lines
             .map(|line| line.split(": ").next().unwrap().to_owned())

@@ -1,6 +1,6 @@
 //! The scenario file parser. Each mistake gets one line with the location, the problem and the allowed values.
 //!
-//! A file's keys are the fields of [`Scenario`], [`FurtherKeys`] and their parts, deserialized with serde.
+//! A file's keys are the fields of [`ScenarioFile`], [`FurtherKeys`] and their parts, deserialized with serde.
 
 use std::fmt;
 use std::path::Path;
@@ -12,7 +12,7 @@ use toml::de::{DeTable, DeValue};
 use super::checks::KeyError;
 use super::further_keys::FURTHER_PATHS;
 use super::{FurtherKeys, mistakes, shorthand, suggestions};
-use crate::scenario::file::Scenario;
+use crate::scenario::file::ScenarioFile;
 use crate::scenario::origin::Origin;
 
 /// An invalid or unreadable scenario file. Displayed as `FILE:LINE: KEY: MESSAGE`, omitting the line and key
@@ -61,7 +61,7 @@ impl ScenarioError {
         }
     }
 
-    #[doc(hidden)]
+    /// Drops the position, for text that the user has not seen.
     pub fn without_line(self) -> Self {
         Self {
             line: None,
@@ -84,7 +84,7 @@ impl ScenarioError {
     }
 }
 
-impl Scenario {
+impl ScenarioFile {
     /// Reads and validates a file, like [`Self::parse`]. If the file cannot be read, the error has no line or
     /// key.
     pub fn load(path: &Path) -> Result<Self, ScenarioError> {
@@ -137,12 +137,6 @@ impl Scenario {
     pub fn of_table(file: &str, table: &toml::Table) -> Result<Self, ScenarioError> {
         Self::parse(file, &table.to_string()).map_err(ScenarioError::without_line)
     }
-
-    pub(crate) fn checked(self, file: &str, text: &str) -> Result<Self, ScenarioError> {
-        self.check()
-            .map_err(|(key, message)| ScenarioError::at_key(file, text, key, message))?;
-        Ok(self)
-    }
 }
 
 fn take_experiment(document: &mut DeTable<'_>) -> Result<toml::Table, KeyError> {
@@ -160,7 +154,7 @@ fn take_experiment(document: &mut DeTable<'_>) -> Result<toml::Table, KeyError> 
 }
 
 /// Deserializes an expanded document, with its defaults.
-fn deserialize(mut document: DeTable<'_>) -> Result<(Scenario, FurtherKeys), KeyError> {
+fn deserialize(mut document: DeTable<'_>) -> Result<(ScenarioFile, FurtherKeys), KeyError> {
     // Serde stops at the first missing key, so add one default at a time and try again.
     loop {
         let error = match cartwheel_toml::split(document.clone(), &FURTHER_PATHS) {
@@ -217,7 +211,7 @@ fn in_terms_of_toml(message: &str) -> String {
 }
 
 /// For tests and the shrinker, which parse scenarios from memory.
-impl std::str::FromStr for Scenario {
+impl std::str::FromStr for ScenarioFile {
     type Err = ScenarioError;
 
     fn from_str(text: &str) -> Result<Self, ScenarioError> {
@@ -245,12 +239,12 @@ think = { fixed = { value = "5ms" } }
     fn error_after(from: &str, to: &str) -> String {
         let text = GOOD.replace(from, to);
         assert_ne!(text, GOOD);
-        Scenario::parse("a.toml", &text).unwrap_err().to_string()
+        ScenarioFile::parse("a.toml", &text).unwrap_err().to_string()
     }
 
     #[test]
     fn a_valid_file_can_be_written_and_read_again() {
-        let scenario: Scenario = GOOD.parse().unwrap();
+        let scenario: ScenarioFile = GOOD.parse().unwrap();
         assert_eq!(toml::to_string(&scenario).unwrap().parse(), Ok(scenario));
     }
 
@@ -264,8 +258,8 @@ think = { fixed = { value = "5ms" } }
             "anti_entropy_interval",
         ] {
             let with = |span: &str| GOOD.replace("nodes = 3", &format!("nodes = 3\n{key} = \"{span}\""));
-            assert!(with("1us").parse::<Scenario>().is_ok(), "{key}");
-            let why = with("999ns").parse::<Scenario>().unwrap_err().to_string();
+            assert!(with("1us").parse::<ScenarioFile>().is_ok(), "{key}");
+            let why = with("999ns").parse::<ScenarioFile>().unwrap_err().to_string();
             assert!(
                 why.ends_with(&format!("cluster.{key}: 999ns; allowed: 1us or more")),
                 "{why}"
@@ -368,7 +362,7 @@ think = { fixed = { value = "5ms" } }
         let kind = |section: &str| {
             let start = GOOD.find("[workload.cart]").unwrap();
             let text = format!("{}[workload.{section}\n", &GOOD[..start]);
-            Scenario::parse("a.toml", &text).unwrap_err().to_string()
+            ScenarioFile::parse("a.toml", &text).unwrap_err().to_string()
         };
         let think = "think = { fixed = { value = \"5ms\" } }";
         assert_eq!(

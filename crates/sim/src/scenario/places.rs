@@ -6,7 +6,7 @@ use serde::{Deserialize, Serialize};
 
 use super::checks::{KeyError, invalid};
 use super::{Latency, PublishedLatencies};
-use crate::scenario::file::Scenario;
+use crate::scenario::file::ScenarioFile;
 
 /// A `[[zone]]` section. Nodes and clients that no zone lists are assigned round-robin.
 #[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
@@ -93,7 +93,7 @@ impl Sites {
     }
 }
 
-impl Scenario {
+impl ScenarioFile {
     /// Returns the zones of all nodes and clients. The scenario must be valid.
     pub fn sites(&self) -> Sites {
         let network = &self.network;
@@ -237,13 +237,13 @@ mod tests {
     use super::*;
     use crate::scenario::Span;
 
-    fn parse(zones: &str) -> Result<Scenario, String> {
+    fn parse(zones: &str) -> Result<ScenarioFile, String> {
         let text = format!(
             "name = 'a'\nabout = ''\nduration = '1s'\nsettle = '1s'\ncluster = {{ nodes = 5, spares = 1 }}\n\
              workload.cart = {{ clients = 4, carts = 1, rate = 1 }}\n\
              network.between_zones = {{ fixed = {{ value = '40ms' }} }}\n{zones}"
         );
-        Scenario::parse("a.toml", &text).map_err(|error| error.to_string())
+        ScenarioFile::parse("a.toml", &text).map_err(|error| error.to_string())
     }
 
     #[test]

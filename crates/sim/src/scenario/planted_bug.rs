@@ -5,7 +5,7 @@ use std::str::FromStr;
 
 use cartwheel_core::flaw::Flaw;
 
-use crate::scenario::file::Scenario;
+use crate::scenario::file::ScenarioFile;
 
 /// A bug that tests switch on deliberately. Only `--flaw` or a program enables one, never a scenario file.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -63,7 +63,7 @@ impl FromStr for PlantedBug {
     }
 }
 
-impl Scenario {
+impl ScenarioFile {
     /// Enables a planted bug on all nodes, or disables it with `None`.
     pub fn with_bug(mut self, bug: Option<PlantedBug>) -> Self {
         self.flaw = None;

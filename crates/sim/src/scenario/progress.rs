@@ -2,12 +2,12 @@
 
 use super::checks::{KeyError, invalid};
 use super::{ArrivalSpec, KindSpec, Latency, Mix, Span, WorkloadSpec};
-use crate::scenario::file::Scenario;
+use crate::scenario::file::ScenarioFile;
 
 /// With shorter visits, a simulated second would take hours.
 const VISIT_TIME_MIN: Span = Span::from_us(1);
 
-impl Scenario {
+impl ScenarioFile {
     /// Checks that the visits of a closed loop take some time.
     pub(super) fn check_progress(&self) -> Result<(), KeyError> {
         let ArrivalSpec::Closed { think } = &self.workload.arrivals else {
@@ -73,14 +73,14 @@ mod tests {
     use super::*;
 
     /// Returns a closed loop in which nothing takes any time, except for the syncs of `disk`.
-    fn parse(workload: &str, disk: &str) -> Result<Scenario, String> {
+    fn parse(workload: &str, disk: &str) -> Result<ScenarioFile, String> {
         let none = "{ fixed = { value = \"0s\" } }";
         let text = format!(
             "name = \"test\"\nabout = \"\"\nduration = \"1s\"\nsettle = \"5s\"\n[cluster]\nnodes = 3\n\
              [network]\nlatency = {none}\n[disk]\nread = {none}\nwrite = {none}\n{disk}\n\
              [workload.{workload}\nclients = 1\nkeys = 1\nthink = {none}"
         );
-        Scenario::parse("a.toml", &text).map_err(|error| error.to_string())
+        ScenarioFile::parse("a.toml", &text).map_err(|error| error.to_string())
     }
 
     #[test]

@@ -7,73 +7,69 @@ use cartwheel_core::version::Policy;
 use serde::{Deserialize, Serialize};
 use strum::{Display, VariantArray};
 
-use crate::util::growing_enum;
-
-growing_enum! {
-    /// An invariant that an oracle checks. See `docs/lab/promises.md` for the definitions.
-    ///
-    /// Verdicts for newer invariants are in [`Report::oracles`](crate::Report::oracles).
-    #[derive(VariantArray, Display, Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
-    pub enum Promise {
-        /// No dot is issued twice.
-        DotUnique,
-        /// An actor's counter only increases, and only the actor's own node uses it.
-        ClockMonotone,
-        /// A request that was sent once gets at most one dot.
-        OncePerRequest,
-        /// A node acknowledges only what would survive a crash.
-        DurableAck,
-        /// A response is backed by enough distinct nodes that actually answered.
-        QuorumTruth,
-        /// A get returns everything that the homes answering it had acknowledged.
-        Regular,
-        /// Quorums of successive ring versions overlap.
-        Overlap,
-        /// Partitions are placed on the right nodes, and records on their homes.
-        Placement,
-        /// A node drops data only once the right other nodes hold it durably.
-        HandoffSafe,
-        /// All nodes eventually agree on the members and the ring, and none reverts to an earlier state.
-        RingConverge,
-        /// Each Merkle tree matches the records on its disk.
-        TreeTruth,
-        /// A deliverable hint is delivered in time.
-        HintLive,
-        /// No sibling supersedes another.
-        SiblingBound,
-        /// Overwritten and deleted versions do not reappear.
-        NoResurrect,
-        /// A refused write was not applied.
-        RefusedNotDone,
-        /// A data type's final value matches the updates that clients made.
-        Merged,
-        /// In a single-value bucket, no write wins against one that supersedes it.
-        NoUndo,
-        /// A listing contains every key that all its homes held, and none that no disk held.
-        ListingTruth,
-        /// A context covers only the versions in its response and what they superseded.
-        ContextTruth,
-        /// Without anti-entropy, hints alone bring each acknowledged write to all homes.
-        HintsSuffice,
-        /// A converged cluster stops changing and sending data.
-        AtRest,
-        /// Gets switch to new homes only once those hold what the old homes had.
-        NewHomesWhole,
-        /// A value expires on time, and stays gone.
-        Expires,
-    }
-    added {
-        /// The metadata of a key does not grow with its use.
-        Bounded,
-        /// A link delays or drops a message only if it has to.
-        LinksFlow,
-        /// No node starts a write after its timeout.
-        Deadline,
-        /// A journal returns what was written, and reports its damage correctly.
-        JournalTruth,
-        /// Encoding data for a peer, a disk or a client does not change it.
-        CodecTruth,
-    }
+/// An invariant that an oracle checks. See `docs/lab/promises.md` for the definitions.
+///
+/// Verdicts for newer invariants are in [`Report::oracles`](crate::Report::oracles).
+#[derive(
+    VariantArray, Display, Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize,
+)]
+pub enum Promise {
+    /// No dot is issued twice.
+    DotUnique,
+    /// An actor's counter only increases, and only the actor's own node uses it.
+    ClockMonotone,
+    /// A request that was sent once gets at most one dot.
+    OncePerRequest,
+    /// A node acknowledges only what would survive a crash.
+    DurableAck,
+    /// A response is backed by enough distinct nodes that actually answered.
+    QuorumTruth,
+    /// A get returns everything that the homes answering it had acknowledged.
+    Regular,
+    /// Quorums of successive ring versions overlap.
+    Overlap,
+    /// Partitions are placed on the right nodes, and records on their homes.
+    Placement,
+    /// A node drops data only once the right other nodes hold it durably.
+    HandoffSafe,
+    /// All nodes eventually agree on the members and the ring, and none reverts to an earlier state.
+    RingConverge,
+    /// Each Merkle tree matches the records on its disk.
+    TreeTruth,
+    /// A deliverable hint is delivered in time.
+    HintLive,
+    /// No sibling supersedes another.
+    SiblingBound,
+    /// Overwritten and deleted versions do not reappear.
+    NoResurrect,
+    /// A refused write was not applied.
+    RefusedNotDone,
+    /// A data type's final value matches the updates that clients made.
+    Merged,
+    /// In a single-value bucket, no write wins against one that supersedes it.
+    NoUndo,
+    /// A listing contains every key that all its homes held, and none that no disk held.
+    ListingTruth,
+    /// A context covers only the versions in its response and what they superseded.
+    ContextTruth,
+    /// Without anti-entropy, hints alone bring each acknowledged write to all homes.
+    HintsSuffice,
+    /// A converged cluster stops changing and sending data.
+    AtRest,
+    /// Gets switch to new homes only once those hold what the old homes had.
+    NewHomesWhole,
+    /// A value expires on time, and stays gone.
+    Expires,
+    /// The metadata of a key does not grow with its use.
+    Bounded,
+    /// A link delays or drops a message only if it has to.
+    LinksFlow,
+    /// No node starts a write after its timeout.
+    Deadline,
+    /// A journal returns what was written, and reports its damage correctly.
+    JournalTruth,
+    /// Encoding data for a peer, a disk or a client does not change it.
+    CodecTruth,
 }
 
 impl Promise {

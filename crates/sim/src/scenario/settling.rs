@@ -1,12 +1,12 @@
 //! How long a run waits for its cluster to converge.
 
 use crate::scenario::Span;
-use crate::scenario::file::Scenario;
+use crate::scenario::file::ScenarioFile;
 
 const PATIENCE_MIN: Span = Span::from_ms(60 * 1_000);
 const PATIENCE_MAX: Span = Span::from_ms(24 * 60 * 60 * 1_000);
 
-impl Scenario {
+impl ScenarioFile {
     /// Returns the longest time in which a healthy cluster may make no visible progress.
     fn patience(&self) -> Span {
         let cluster = &self.cluster;

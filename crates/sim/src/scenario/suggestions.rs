@@ -4,7 +4,7 @@ use std::collections::BTreeSet;
 
 use cartwheel_toml::{Problem, ValueError};
 
-use super::file::Scenario;
+use super::file::ScenarioFile;
 use super::further_keys::FURTHER_PATHS;
 use super::shorthand::WORKLOADS;
 use super::{FurtherKeys, advice, experiment, vocabulary};
@@ -32,7 +32,7 @@ fn keys_of(section: &str) -> Vec<&'static str> {
     for table in tables {
         let text = format!("{table}\n'?' = 0");
         if let Ok(document) = cartwheel_toml::document(&text)
-            && let Err(error) = cartwheel_toml::split::<Scenario, FurtherKeys>(document, &[])
+            && let Err(error) = cartwheel_toml::split::<ScenarioFile, FurtherKeys>(document, &[])
             && let Problem::UnknownKey(known) = error.problem
         {
             keys.extend(known);

@@ -3,7 +3,7 @@
 use toml::{Table, Value};
 
 use super::KindSpec;
-use crate::scenario::file::Scenario;
+use crate::scenario::file::ScenarioFile;
 
 /// The keys before the first section, in the order in which they are written.
 const TOP_LEVEL_KEYS: [&str; 7] = [
@@ -19,7 +19,7 @@ const TOP_LEVEL_KEYS: [&str; 7] = [
 /// The sections in which default values are omitted.
 const SECTIONS: [&str; 6] = ["cluster", "network", "disk", "clock", "workload", "expect"];
 
-impl Scenario {
+impl ScenarioFile {
     /// Returns the scenario as TOML. Parsing it yields the same scenario, except for `museum`.
     pub fn to_file(&self) -> String {
         self.text(&self.default_values(&[]))
@@ -172,7 +172,7 @@ impl Scenario {
     }
 }
 
-fn table(scenario: &Scenario) -> Table {
+fn table(scenario: &ScenarioFile) -> Table {
     Table::try_from(scenario).unwrap_or_default()
 }
 

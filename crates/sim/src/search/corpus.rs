@@ -22,7 +22,7 @@ use crate::report::Report;
 use crate::report::states::{Situation, State};
 use crate::scenario::counter::Counter;
 use crate::scenario::expect::ExpectSpec;
-use crate::scenario::file::Scenario;
+use crate::scenario::file::ScenarioFile;
 use crate::streams::{Component, Streams};
 pub use mutate::mutate;
 
@@ -61,7 +61,7 @@ pub enum Mark {
 #[derive(Clone, Debug)]
 pub struct KeptScenario {
     /// The scenario, including the seed of its run.
-    pub scenario: Arc<Scenario>,
+    pub scenario: Arc<ScenarioFile>,
     /// The mark that its run was the first to reach.
     pub first_to: Mark,
     /// Whether the current campaign found the scenario, rather than an earlier one.
@@ -77,14 +77,15 @@ enum FoundBy {
 /// The run for which a scenario was kept.
 #[derive(Debug)]
 struct Origin {
-    scenario: Scenario,
+    scenario: ScenarioFile,
     report: Report,
 }
 
 impl Mark {
     fn all_of(report: &Report) -> impl Iterator<Item = Self> {
         let counts = report
-            .counts()
+            .counters
+            .clone()
             .into_iter()
             .filter(|(counter, _)| !Counter::FAULTS.contains(counter));
         let counts = counts.filter_map(|(counter, count)| Some(Self::Count(counter, count.checked_ilog2()?)));
@@ -108,7 +109,7 @@ impl Corpus {
     /// corpus is empty. Damaged files are [skipped](Self::skipped).
     pub fn load(dir: &Path) -> Result<Self, String> {
         Self::load_with(dir, |file| {
-            let scenario = Scenario::load(file).map_err(|error| error.to_string())?;
+            let scenario = ScenarioFile::load(file).map_err(|error| error.to_string())?;
             if scenario.further.workload.file.is_some() {
                 return Err(format!(
                     "{}: only the command `cartwheel` reads `workload.file`",
@@ -122,7 +123,7 @@ impl Corpus {
     /// Like [`Self::load`], but reads each file with `load`.
     pub fn load_with(
         dir: &Path,
-        mut load: impl FnMut(&Path) -> Result<Scenario, String>,
+        mut load: impl FnMut(&Path) -> Result<ScenarioFile, String>,
     ) -> Result<Self, String> {
         let mut files: Vec<PathBuf> = match std::fs::read_dir(dir) {
             Ok(entries) => entries.filter_map(|entry| Some(entry.ok()?.path())).collect(),
@@ -162,7 +163,7 @@ impl Corpus {
     }
 
     /// Returns the scenario for `seed`: either `fresh`, or a mutant of a kept one.
-    pub fn scenario(&self, seed: u64, fresh: Scenario) -> Scenario {
+    pub fn scenario(&self, seed: u64, fresh: ScenarioFile) -> ScenarioFile {
         let mut stream = Streams::new(seed).stream(Component::Mutation);
 
         // The directory may hold the scenarios of another campaign. They have another name, and get weight 0.
@@ -186,9 +187,9 @@ impl Corpus {
             let donor = &self.kept[stream.index(self.kept.len())].scenario;
             mutate(base, donor, &mut stream)
         } else if may_move_faults || is_safe_as_it_is {
-            Scenario {
+            ScenarioFile {
                 seed: None,
-                ..Scenario::clone(base)
+                ..ScenarioFile::clone(base)
             }
         } else {
             return fresh;
@@ -211,7 +212,7 @@ impl Corpus {
 
     /// Ends a generation by keeping the scenarios whose runs reached something new. The runs must be in seed
     /// order.
-    pub fn learn(&mut self, runs: impl IntoIterator<Item = (Scenario, Report)>) {
+    pub fn learn(&mut self, runs: impl IntoIterator<Item = (ScenarioFile, Report)>) {
         for (scenario, report) in runs {
             self.keep(scenario, report, FoundBy::ThisCampaign);
         }
@@ -219,14 +220,14 @@ impl Corpus {
     }
 
     /// Counts the marks of a run, and keeps its scenario if one of them is new.
-    fn keep(&mut self, scenario: Scenario, report: Report, found_by: FoundBy) {
+    fn keep(&mut self, scenario: ScenarioFile, report: Report, found_by: FoundBy) {
         let first_to = Mark::all_of(&report).find(|mark| !self.reached.contains_key(mark));
         for mark in Mark::all_of(&report) {
             *self.reached.entry(mark).or_default() += 1;
         }
 
         if let Some(first_to) = first_to {
-            let kept = Scenario {
+            let kept = ScenarioFile {
                 seed: Some(report.seed),
                 ..scenario.clone()
             }

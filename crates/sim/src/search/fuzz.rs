@@ -14,7 +14,7 @@ use crate::report::Report;
 use crate::report::pairs::FeaturePairs;
 use crate::report::states::ReachedStates;
 use crate::scenario::counter::Counter;
-use crate::scenario::file::Scenario;
+use crate::scenario::file::ScenarioFile;
 use crate::util::parallel;
 
 /// The combined results of a campaign's runs.
@@ -36,7 +36,7 @@ pub struct Campaign {
     pub failures: Vec<Report>,
     /// The scenarios of the failing runs that were mutants, by seed. The seed alone is not enough to
     /// reproduce these runs.
-    pub mutants: BTreeMap<u64, Scenario>,
+    pub mutants: BTreeMap<u64, ScenarioFile>,
     /// The pairs of features that occurred together.
     pub pairs: FeaturePairs,
     /// The protocol states that were reached.
@@ -180,8 +180,8 @@ impl Fuzzer {
         &self,
         mut seeds: impl Iterator<Item = u64>,
         corpus: &mut Corpus,
-        fresh: impl Fn(u64) -> Scenario + Sync,
-        run: impl Fn(&Scenario, u64) -> Option<Report> + Sync,
+        fresh: impl Fn(u64) -> ScenarioFile + Sync,
+        run: impl Fn(&ScenarioFile, u64) -> Option<Report> + Sync,
         progress: impl Fn(&Report) -> bool + Sync,
     ) {
         loop {
@@ -309,7 +309,7 @@ impl Campaign {
         self.pairs.add(&report.measurements.pairs);
         self.states.add(report.measurements.states());
 
-        for (counter, count) in report.counts() {
+        for (counter, count) in report.counters.clone() {
             *self.happened.entry(counter).or_default() += count;
         }
         for (name, count) in &report.measurements.parts_of_faults {

@@ -11,14 +11,8 @@ use serde::{Deserialize, Serialize};
 use super::fuzz::{FailurePolicy, fuzz};
 use crate::report::symptom::Symptom;
 use crate::scenario::PlantedBug;
-use crate::scenario::file::Scenario;
+use crate::scenario::file::ScenarioFile;
 use crate::search::swarm;
-
-#[expect(deprecated, reason = "programs for earlier releases call it")]
-pub use crate::compat::deprecated::show;
-#[expect(deprecated, reason = "programs for earlier releases use the old names")]
-#[doc(hidden)]
-pub use crate::compat::former_names::{Found, museum::Shown};
 
 /// A comparison of the oracles that must detect a planted bug with those that did.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
@@ -49,7 +43,7 @@ pub struct SearchResult {
     pub sim_seconds: f64,
 }
 
-impl Scenario {
+impl ScenarioFile {
     /// Runs a planted bug's scenario with and without the bug. Returns `None` if the scenario specifies no
     /// planted bug.
     pub fn show_planted_bug(&self) -> Option<PlantedBugResult> {

@@ -4,7 +4,7 @@ use std::path::Path;
 
 use crate::report::Report;
 use crate::report::symptom::Symptom;
-use crate::scenario::file::Scenario;
+use crate::scenario::file::ScenarioFile;
 use crate::scenario::origin::Origin;
 
 /// Returns the comment at the top of a file that is saved from the run of `report`.
@@ -45,7 +45,7 @@ pub fn warning(path: &Path, difference: &str) -> String {
     )
 }
 
-impl Scenario {
+impl ScenarioFile {
     /// Like [`Self::to_file`], but records the seed and [`Origin`] of `report`, which must come from a run of
     /// this scenario.
     pub fn to_file_of(&self, report: &Report) -> String {

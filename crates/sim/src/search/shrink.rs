@@ -1,6 +1,6 @@
 //! Shrinking: reducing a failing run to the smallest scenario that fails in the same way.
 //!
-//! First, the run is expanded into an explicit scenario ([`Scenario::run_and_spell_out`]) that lists all
+//! First, the run is expanded into an explicit scenario ([`ScenarioFile::run_and_spell_out`]) that lists all
 //! visits and faults. The remaining random numbers depend only on their own event, so removing one visit does
 //! not change those of the others.
 //!
@@ -28,7 +28,7 @@ use crate::report::Report;
 pub use crate::report::failure::Failure;
 pub use crate::report::symptom::Symptom;
 use crate::scenario::expect::ExpectSpec;
-use crate::scenario::file::Scenario;
+use crate::scenario::file::ScenarioFile;
 use crate::scenario::{Probability, Span};
 
 /// The smallest failing run that shrinking found.
@@ -36,7 +36,7 @@ use crate::scenario::{Probability, Span};
 #[non_exhaustive]
 pub struct ShrunkRun {
     /// The shrunk scenario, including its seed.
-    pub scenario: Scenario,
+    pub scenario: ScenarioFile,
     /// The report of the shrunk scenario's run.
     pub report: Report,
     /// The failure that it shares with the original run.
@@ -45,7 +45,7 @@ pub struct ShrunkRun {
     pub runs: u64,
 }
 
-impl Scenario {
+impl ScenarioFile {
     /// Shrinks a scenario that fails with `seed`, until nothing more can be removed or `may_continue` returns
     /// `false`. Returns the smallest run found, or `None` if the run has no [`Failure`] or uses the
     /// leader-based design.
@@ -65,7 +65,7 @@ impl Scenario {
             key: failing_key(failure, &report),
             needs_bug: self.bug().is_some() && explicit.is_green_without_bug(seed),
         };
-        let mut trial = |candidate: &Scenario, seed| {
+        let mut trial = |candidate: &ScenarioFile, seed| {
             let candidate = candidate.clone().into_variant();
             let report = candidate.run(seed);
             (target.is_reproduced(&candidate, seed, &report), report)
@@ -74,7 +74,7 @@ impl Scenario {
         let (fails, explicit_report) = trial(&explicit, seed);
         if !fails {
             // The explicit version does not reproduce the failure, so return the original.
-            let scenario = Scenario {
+            let scenario = ScenarioFile {
                 seed: Some(seed),
                 ..self.clone()
             }
@@ -91,7 +91,7 @@ impl Scenario {
         let mut search = Search::new(explicit, explicit_report, &mut trial, may_continue);
         search.repeat(steps::round);
 
-        let scenario = Scenario {
+        let scenario = ScenarioFile {
             seed: Some(search.seed),
             ..search.best
         };
@@ -120,7 +120,7 @@ struct Target {
 
 impl Target {
     /// Returns whether the run of `candidate` with `seed`, which produced `report`, fails in this way.
-    fn is_reproduced(&self, candidate: &Scenario, seed: u64, report: &Report) -> bool {
+    fn is_reproduced(&self, candidate: &ScenarioFile, seed: u64, report: &Report) -> bool {
         let fails_same_check =
             Failure::of(report) == Some(self.failure) && self.failure.check(report) == self.check;
         if !fails_same_check || failing_key(self.failure, report) != self.key {
@@ -160,7 +160,7 @@ fn expectations_of_smaller_runs(expect: &ExpectSpec, failure: Failure) -> Expect
 
 /// A function that runs a candidate with a seed, and returns whether it fails like the original run, along
 /// with its report.
-pub type Trial<'a> = &'a mut dyn FnMut(&Scenario, u64) -> (bool, Report);
+pub type Trial<'a> = &'a mut dyn FnMut(&ScenarioFile, u64) -> (bool, Report);
 
 /// The event budget for the runs of one candidate at the lowest effort level. No more seeds are tried once it
 /// is used up.
@@ -188,7 +188,7 @@ impl Size {
         visits: 10,
     };
 
-    fn of(scenario: &Scenario) -> Self {
+    fn of(scenario: &ScenarioFile) -> Self {
         let nodes = (scenario.cluster.nodes + scenario.cluster.spares) as usize;
         Self {
             nodes,
@@ -207,7 +207,7 @@ struct Search<'a> {
     trial: Trial<'a>,
     /// The size at which the search stops increasing its effort.
     small: Size,
-    best: Scenario,
+    best: ScenarioFile,
     report: Report,
     seed: u64,
     /// Whether the original run stayed within the fault budget, in which case every candidate must too.
@@ -222,7 +222,12 @@ struct Search<'a> {
 
 impl<'a> Search<'a> {
     /// Starts a search from `failing`, which must list its visits and faults explicitly.
-    fn new(failing: Scenario, report: Report, trial: Trial<'a>, may_continue: &'a dyn Fn() -> bool) -> Self {
+    fn new(
+        failing: ScenarioFile,
+        report: Report,
+        trial: Trial<'a>,
+        may_continue: &'a dyn Fn() -> bool,
+    ) -> Self {
         Self {
             trial,
             // A failure may need a fallback or a joining node in addition to the homes.
@@ -266,7 +271,7 @@ impl<'a> Search<'a> {
             return;
         }
 
-        let patient = Scenario {
+        let patient = ScenarioFile {
             settle: self.settle,
             ..self.best.clone()
         };
@@ -283,29 +288,29 @@ impl<'a> Search<'a> {
     }
 
     /// Returns whether `candidate` fails in the same way, in which case it becomes the best scenario.
-    fn try_one_seed(&mut self, candidate: &Scenario) -> bool {
+    fn try_one_seed(&mut self, candidate: &ScenarioFile) -> bool {
         self.try_seeds(candidate, 1, None)
     }
 
     /// Tries `candidate` with two seeds. This suits changes that preserve most random numbers.
-    fn try_two_seeds(&mut self, candidate: &Scenario) -> bool {
+    fn try_two_seeds(&mut self, candidate: &ScenarioFile) -> bool {
         self.try_seeds(candidate, 2, None)
     }
 
     /// Tries `candidate` with the seeds of the lowest effort. This suits changes that alter most random
     /// numbers.
-    fn try_some_seeds(&mut self, candidate: &Scenario) -> bool {
+    fn try_some_seeds(&mut self, candidate: &ScenarioFile) -> bool {
         self.try_seeds(candidate, 2, Some(0))
     }
 
     /// Tries `candidate` with as many seeds as the current effort allows.
-    fn try_many_seeds(&mut self, candidate: &Scenario) -> bool {
+    fn try_many_seeds(&mut self, candidate: &ScenarioFile) -> bool {
         self.try_seeds(candidate, 2, Some(self.effort))
     }
 
     /// Tries a `candidate` that is smaller in `dimension`: with many seeds if the scenario is still too large
     /// in it, otherwise with two.
-    fn try_to_reduce(&mut self, candidate: &Scenario, dimension: fn(Size) -> usize) -> bool {
+    fn try_to_reduce(&mut self, candidate: &ScenarioFile, dimension: fn(Size) -> usize) -> bool {
         if self.has_too_many(dimension) {
             self.try_many_seeds(candidate)
         } else {
@@ -314,13 +319,13 @@ impl<'a> Search<'a> {
     }
 
     /// Tries `candidate` with 16 times as many seeds as the current effort allows.
-    fn try_most_seeds(&mut self, candidate: &Scenario) -> bool {
+    fn try_most_seeds(&mut self, candidate: &ScenarioFile) -> bool {
         self.try_seeds(candidate, 2, Some(self.effort + 2))
     }
 
     /// Tries `candidate` with at least `seeds_min` seeds, and with more up to the limits of `effort`, if
     /// given. If a run fails in the same way, makes `candidate` the best scenario and returns `true`.
-    fn try_seeds(&mut self, candidate: &Scenario, seeds_min: u64, effort: Option<u32>) -> bool {
+    fn try_seeds(&mut self, candidate: &ScenarioFile, seeds_min: u64, effort: Option<u32>) -> bool {
         let mut candidate = candidate.clone();
         candidate.forget_removed_visits();
         let candidate = &candidate;
@@ -357,13 +362,13 @@ impl<'a> Search<'a> {
 
     /// Returns whether the run still fails when it has as much time to converge as the original run. Even a
     /// healthy cluster needs some time.
-    fn fails_with_enough_time(&mut self, candidate: &Scenario, seed: u64) -> bool {
+    fn fails_with_enough_time(&mut self, candidate: &ScenarioFile, seed: u64) -> bool {
         if candidate.settle >= self.settle {
             return true;
         }
 
         self.runs += 1;
-        let patient = Scenario {
+        let patient = ScenarioFile {
             settle: self.settle,
             ..candidate.clone()
         };

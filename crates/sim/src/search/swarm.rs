@@ -36,7 +36,7 @@ mod workload;
 
 pub(crate) use self::variation::vary;
 use crate::scenario::faults::Fault;
-use crate::scenario::file::Scenario;
+use crate::scenario::file::ScenarioFile;
 use crate::scenario::{Probability, TypeSpec};
 use crate::streams::{Component, Stream, Streams};
 
@@ -46,13 +46,13 @@ pub(crate) const NAME: &str = "swarm";
 const DATA_TYPES: [TypeSpec; 3] = [TypeSpec::Counter, TypeSpec::Set, TypeSpec::Map];
 
 /// Returns the scenario for `seed`. Its faults stay within the fault budget, so every failing run is a bug.
-pub fn scenario(seed: u64) -> Scenario {
+pub fn scenario(seed: u64) -> ScenarioFile {
     with_variants(seed, draw(seed, None))
 }
 
 /// Returns the scenario for `seed` with a workload of counters, sets or maps. It has no single-value buckets,
 /// and only its ledger deletes.
-pub fn data_types(seed: u64) -> Scenario {
+pub fn data_types(seed: u64) -> ScenarioFile {
     let mut scenario = with_variants(seed, draw(seed, Some(DATA_TYPES[(seed % 3) as usize])));
     scenario.name = "data-types-swarm".into();
     scenario
@@ -60,7 +60,7 @@ pub fn data_types(seed: u64) -> Scenario {
 
 /// Returns the scenario for `seed` with sets or maps whose elements are long enough to make the values
 /// [large](cartwheel_core::datatype::DataType::is_large).
-pub fn large_data_types(seed: u64) -> Scenario {
+pub fn large_data_types(seed: u64) -> ScenarioFile {
     let mut scenario = draw(seed, Some(DATA_TYPES[1 + (seed % 2) as usize]));
     large_values::draw(&mut Streams::new(seed).of_swarm_subject(14), &mut scenario);
     connections::draw(&mut Streams::new(seed).of_swarm_subject(23), &mut scenario);
@@ -70,7 +70,7 @@ pub fn large_data_types(seed: u64) -> Scenario {
 }
 
 /// Generates a scenario, with `data_type` as its workload if given.
-fn draw(seed: u64, data_type: Option<TypeSpec>) -> Scenario {
+fn draw(seed: u64, data_type: Option<TypeSpec>) -> ScenarioFile {
     let streams = Streams::new(seed);
     let mut scenario = shared_stream::draw(streams, data_type);
 
@@ -106,7 +106,7 @@ fn draw(seed: u64, data_type: Option<TypeSpec>) -> Scenario {
 
 /// Sometimes gives `scenario` a hot key, large values, the link layer of real nodes, or their settings.
 /// Then varies what does not depend on those.
-fn with_variants(seed: u64, mut scenario: Scenario) -> Scenario {
+fn with_variants(seed: u64, mut scenario: ScenarioFile) -> ScenarioFile {
     let streams = Streams::new(seed);
     draw_if_valid(
         small_limits::draw_hot_key,
@@ -154,12 +154,12 @@ fn with_variants(seed: u64, mut scenario: Scenario) -> Scenario {
 }
 
 /// Drawn faults can fail every request of a short run. Each failure still needs an excuse of its own.
-fn allow_outage(scenario: &mut Scenario) {
+fn allow_outage(scenario: &mut ScenarioFile) {
     scenario.further.expect.all_may_fail = scenario.has_faults().then_some(true);
 }
 
 /// Applies a generator, unless its result contradicts what earlier ones have chosen.
-fn draw_if_valid(draw: fn(&mut Stream, &mut Scenario), mut stream: Stream, scenario: &mut Scenario) {
+fn draw_if_valid(draw: fn(&mut Stream, &mut ScenarioFile), mut stream: Stream, scenario: &mut ScenarioFile) {
     let mut drawn = scenario.clone();
     draw(&mut stream, &mut drawn);
     if drawn != *scenario {
@@ -167,14 +167,14 @@ fn draw_if_valid(draw: fn(&mut Stream, &mut Scenario), mut stream: Stream, scena
     }
 }
 
-fn adopt_if_valid(scenario: &mut Scenario, drawn: Scenario) {
+fn adopt_if_valid(scenario: &mut ScenarioFile, drawn: ScenarioFile) {
     if drawn.check().is_ok() {
         *scenario = drawn;
     }
 }
 
 /// Returns whether the scenario has a nemesis, and lists nothing but settings and wrong clocks.
-fn has_only_random_faults(scenario: &Scenario) -> bool {
+fn has_only_random_faults(scenario: &ScenarioFile) -> bool {
     scenario.nemesis.is_some() && scenario.fault.iter().all(is_setting)
 }
 
@@ -189,7 +189,7 @@ fn is_setting(fault: &Fault) -> bool {
     )
 }
 
-fn add_within_budget(scenario: &mut Scenario, fault: Fault) {
+fn add_within_budget(scenario: &mut ScenarioFile, fault: Fault) {
     scenario.fault.push(fault);
     if !scenario.is_within_budget() || scenario.check().is_err() {
         scenario.fault.pop();
@@ -211,7 +211,7 @@ mod tests {
 
     #[test]
     fn no_generator_is_always_dropped_as_invalid() {
-        let generators: [fn(&mut Stream, &mut Scenario); 6] = [
+        let generators: [fn(&mut Stream, &mut ScenarioFile); 6] = [
             small_limits::draw_hot_key,
             small_limits::draw_large_values,
             machines::draw_ties,

@@ -3,7 +3,7 @@
 use crate::explain::cause::Mechanism;
 use crate::report::Report;
 use crate::report::failure::Failure;
-use crate::scenario::file::Scenario;
+use crate::scenario::file::ScenarioFile;
 
 /// The check that a run fails, and the kind of its cause. Runs of the same kind may differ in their nodes,
 /// keys and times.
@@ -38,7 +38,7 @@ impl FailureKind {
 
     /// Returns the kind with its cause. If the failure can have a cause, this repeats the run of `scenario`
     /// that produced `report`.
-    pub fn of_run(scenario: &Scenario, report: &Report) -> Self {
+    pub fn of_run(scenario: &ScenarioFile, report: &Report) -> Self {
         let mut kind = Self::of_check(report);
         // Leader-based runs produce no recording.
         if kind.failure.is_some() && !scenario.has_leader() {

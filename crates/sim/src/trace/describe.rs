@@ -4,8 +4,13 @@ mod options;
 mod peer_messages;
 
 use bytes::Bytes;
+use cartwheel_core::Change;
+use cartwheel_core::ClientError;
+use cartwheel_core::Event;
+use cartwheel_core::Input;
+use cartwheel_core::Output;
+use cartwheel_core::Update;
 use cartwheel_core::id::RequestId;
-use cartwheel_core::internal::{Change, ClientError, Event, Input, Output, Update};
 use cartwheel_core::listing::{ListingOp, ListingReply, Part, Query};
 use cartwheel_core::replica::{UpdateError, WriteContent};
 use cartwheel_core::ring::Phase;

@@ -8,10 +8,14 @@ mod matching;
 use std::collections::{BTreeMap, BTreeSet};
 use std::ops::Range;
 
+use cartwheel_core::ClientReply;
+use cartwheel_core::Input;
+use cartwheel_core::Output;
+use cartwheel_core::Update;
 use cartwheel_core::id::{CallId, NodeId, RequestId};
-use cartwheel_core::internal::{
-    ClientReply, Input, Output, StorageCompletion, StorageOp, StorageRequest, Update,
-};
+use cartwheel_core::storage::StorageCompletion;
+use cartwheel_core::storage::StorageOp;
+use cartwheel_core::storage::StorageRequest;
 use cartwheel_core::storage::Ticket;
 use cartwheel_core::{ClientRequest, Key};
 
@@ -185,7 +189,6 @@ impl TraceMerger {
     }
 
     /// Adds an input of `node`. `at_ns` is on that node's clock.
-    #[doc(hidden)]
     pub fn push_input(&mut self, at_ns: u64, node: NodeId, input: &Input) {
         let Some(node) = self.node_index(node) else { return };
         self.last_ns.insert(node, at_ns);
@@ -213,7 +216,6 @@ impl TraceMerger {
     }
 
     /// Adds an output of `node`. `at_ns` is on that node's clock.
-    #[doc(hidden)]
     pub fn push_output(&mut self, at_ns: u64, node: NodeId, output: &Output) {
         let Some(node) = self.node_index(node) else { return };
         match output {
@@ -251,7 +253,6 @@ impl TraceMerger {
 
     /// Adds a step of which only a description was recorded. If it ends a client request, `request` holds
     /// the time at which that began, and whether it succeeded.
-    #[doc(hidden)]
     pub fn push_summary(
         &mut self,
         at_ns: u64,
@@ -292,7 +293,6 @@ impl TraceMerger {
     }
 
     /// Adds a period in which `node` recorded no messages, so that those sent to it do not count as lost.
-    #[doc(hidden)]
     pub fn add_unrecorded(&mut self, node: NodeId, period_ns: Range<u64>) {
         let Some(node) = self.node_index(node) else { return };
         self.unrecorded.push((node, period_ns));
@@ -549,8 +549,9 @@ fn name_nodes(recording: &mut Recording, names: &BTreeMap<NodeId, String>) {
 
 #[cfg(test)]
 mod tests {
+    use cartwheel_core::ClientError;
     use cartwheel_core::id::OpId;
-    use cartwheel_core::internal::{ClientError, Message};
+    use cartwheel_core::message::Message;
     use cartwheel_core::message::{LivenessMessage, ReplicaMessage};
     use cartwheel_core::version::Siblings;
     use cartwheel_core::{Answer, ClientOp, ReadOptions};

@@ -24,7 +24,7 @@ use super::clients::Clients;
 use super::schedule::Schedule;
 use super::{AttemptFailure, Truth};
 use crate::scenario::AppVisit;
-use crate::scenario::file::Scenario;
+use crate::scenario::file::ScenarioFile;
 use crate::util::lookup::Lookup;
 use crate::util::node_index::NodeIndex;
 
@@ -201,7 +201,7 @@ impl Clients {
     }
 
     /// Switches to an application: drops the workload's keys, and adds the application's as it uses them.
-    pub(crate) fn serve_application(&mut self, scenario: &Scenario) {
+    pub(crate) fn serve_application(&mut self, scenario: &ScenarioFile) {
         self.keyspace.clear();
         self.schedule = Schedule::for_application(scenario, self.streams);
         self.log.histories.clear();

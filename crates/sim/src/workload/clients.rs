@@ -25,7 +25,7 @@ use super::transcript::Transcript;
 use super::visit_log::VisitLog;
 use crate::report::{Measurements, Requests};
 use crate::scenario::counter::Counter;
-use crate::scenario::file::Scenario;
+use crate::scenario::file::ScenarioFile;
 use crate::scenario::{ExpirySpec, FurtherWorkloadKeys, Span, VisitSpec, WorkloadSpec};
 use crate::streams::{Component, Streams};
 
@@ -67,8 +67,7 @@ pub struct Clients {
 impl Clients {
     /// Creates the clients of `scenario`, in their zones. They send no conditional requests, and
     /// [list](Self::visits) only the visits in progress, so that their memory use does not grow.
-    #[doc(hidden)]
-    pub fn for_scenario(scenario: &Scenario, streams: Streams) -> Self {
+    pub fn for_scenario(scenario: &ScenarioFile, streams: Streams) -> Self {
         let mut clients = Self::with_visits(scenario, streams);
         clients.visit_log.discard_finished();
         clients
@@ -76,7 +75,7 @@ impl Clients {
 
     /// Creates clients that make the visits in `script`, or random visits if it is empty.
     pub fn new(spec: &WorkloadSpec, script: &[VisitSpec], nodes: usize, streams: Streams) -> Self {
-        let mut scenario: Scenario = "cluster = { n = 1 }".parse().expect("the scenario is valid");
+        let mut scenario: ScenarioFile = "cluster = { n = 1 }".parse().expect("the scenario is valid");
         scenario.cluster.nodes = nodes as u32;
         scenario.duration = Span::from_ns(u64::MAX);
         scenario.workload = spec.clone();
@@ -85,7 +84,7 @@ impl Clients {
     }
 
     /// Creates clients that remember all their visits.
-    pub(crate) fn with_visits(scenario: &Scenario, streams: Streams) -> Self {
+    pub(crate) fn with_visits(scenario: &ScenarioFile, streams: Streams) -> Self {
         let spec = &scenario.workload;
         let settings = &scenario.further.workload;
         let mut keyspace = Keyspace::new(spec, streams);
@@ -129,7 +128,6 @@ impl Clients {
     }
 
     /// Sets the zero-based nodes that get requests. Until the first call, those are the founding members.
-    #[doc(hidden)]
     pub fn learn_members(&mut self, members: Vec<usize>) {
         self.router.set_members(members);
     }
@@ -219,7 +217,6 @@ impl Clients {
     }
 
     /// Returns the report counters that the clients contribute, such as missed visits.
-    #[doc(hidden)]
     pub fn counts(&self) -> &BTreeMap<Counter, u64> {
         self.statistics.counts()
     }

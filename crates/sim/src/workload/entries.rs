@@ -7,11 +7,11 @@
 use std::sync::Arc;
 
 use bytes::Bytes;
+use cartwheel_core::Update;
 use cartwheel_core::datatype::{
     Field, FieldKind, FieldOp, FieldValue, FlagOp, Kind, Map, MapOp, MergedValue, Mutation, Op, SetOp, State,
 };
 use cartwheel_core::id::{NodeId, RequestId, StoreId};
-use cartwheel_core::internal::Update;
 use cartwheel_core::replica::{Write, WriteContent};
 use cartwheel_core::time::WallTime;
 use cartwheel_core::version::{Actor, Context, Expiry, Policy, Siblings, Value};
@@ -19,7 +19,7 @@ use cartwheel_core::{ClientOp, Key, WriteOptions};
 use xxhash_rust::xxh3::xxh3_64;
 
 use crate::scenario::faults::Fault;
-use crate::scenario::file::Scenario;
+use crate::scenario::file::ScenarioFile;
 
 /// A bit set of entries. Each entry has two bits, and the higher one shows that a counter counted it twice.
 pub type Entries = u64;
@@ -52,7 +52,7 @@ const SHARED_KEYS: usize = 3;
 
 /// Returns each key with its data type. The keys are in the workload's buckets, so that property changes
 /// affect them too. If the scenario has a bucket type, the last two keys use it.
-pub fn keys(scenario: &Scenario) -> Vec<(Key, Option<Kind>)> {
+pub fn keys(scenario: &ScenarioFile) -> Vec<(Key, Option<Kind>)> {
     let interval = scenario.further.workload.ledger_every;
     if interval.is_none_or(|interval| interval.is_zero()) {
         return Vec::new();
@@ -100,7 +100,7 @@ fn drops_siblings(fault: &Fault) -> bool {
 }
 
 /// Returns the data types that several clients write.
-pub fn shared_keys(scenario: &Scenario) -> Vec<(Key, Option<Kind>)> {
+pub fn shared_keys(scenario: &ScenarioFile) -> Vec<(Key, Option<Kind>)> {
     if scenario.further.workload.ledger_writers.unwrap_or(0) == 0 {
         return Vec::new();
     }

@@ -24,7 +24,6 @@ impl Clients {
 
     /// Returns whether the next visit of the idle `client` loads a key. A driver makes all such visits before
     /// it starts its clock.
-    #[doc(hidden)]
     pub fn has_key_to_load(&mut self, client: usize) -> bool {
         self.think(client, 0);
         matches!(
@@ -38,7 +37,6 @@ impl Clients {
 
     /// Adds a client if an open loop needs one for its next arrival, and returns it with its first step. A
     /// driver repeats this call at the start, and whenever a visit has begun.
-    #[doc(hidden)]
     pub fn add_client(&mut self, now_ns: u64) -> Option<(usize, NextStep)> {
         let client = self.clients.len();
         if !self.schedule.needs_more_than(client) {

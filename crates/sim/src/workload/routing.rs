@@ -3,7 +3,7 @@
 use cartwheel_core::Key;
 use cartwheel_core::ring::Ring;
 
-use crate::scenario::file::Scenario;
+use crate::scenario::file::ScenarioFile;
 use crate::scenario::{Routing, Sites};
 use crate::util::node_index::NodeIndex;
 
@@ -28,7 +28,7 @@ pub(crate) struct Router {
 }
 
 impl Router {
-    pub fn new(scenario: &Scenario) -> Self {
+    pub fn new(scenario: &ScenarioFile) -> Self {
         let settings = &scenario.further.workload;
         let avoided = settings.avoided_nodes.iter().flatten();
         Self {

@@ -9,7 +9,7 @@ use std::ops::Range;
 
 use super::arrivals::Arrivals;
 use super::playback::Playback;
-use crate::scenario::file::Scenario;
+use crate::scenario::file::ScenarioFile;
 use crate::scenario::{ArrivalSpec, Latency, RequestKind, VisitSpec};
 use crate::streams::{Stream, Streams};
 
@@ -69,7 +69,7 @@ pub(super) struct Schedule {
 }
 
 impl Schedule {
-    pub fn new(scenario: &Scenario, streams: Streams) -> Self {
+    pub fn new(scenario: &ScenarioFile, streams: Streams) -> Self {
         let playback = Playback::new(&scenario.further.workload);
         let mut queues = vec![0; scenario.clients_max() as usize];
         if !scenario.zone.is_empty() && playback.is_none() {
@@ -97,7 +97,7 @@ impl Schedule {
     }
 
     /// Gives each client a queue of its own, because the clients of an application are distinct users.
-    pub fn for_application(scenario: &Scenario, streams: Streams) -> Self {
+    pub fn for_application(scenario: &ScenarioFile, streams: Streams) -> Self {
         let queues: Vec<usize> = (0..scenario.workload.clients as usize).collect();
         Self {
             unloaded: 0..0,
@@ -200,7 +200,7 @@ impl Source {
     }
 
     /// Divides the rate of an open loop among the queues, in proportion to their clients.
-    fn random(scenario: &Scenario, queues: &[usize], streams: Streams) -> Self {
+    fn random(scenario: &ScenarioFile, queues: &[usize], streams: Streams) -> Self {
         let rate = match &scenario.workload.arrivals {
             ArrivalSpec::Closed { think } => return Self::Closed { think: think.clone() },
             ArrivalSpec::Open { rate } => *rate,

@@ -1,7 +1,6 @@
 //! The figures that clients measure.
 
 use std::collections::BTreeMap;
-use std::sync::OnceLock;
 
 use cartwheel_check::WriteId;
 use cartwheel_core::Answer;
@@ -14,9 +13,7 @@ use super::{AttemptFailure, Tally, Truth};
 use crate::report::operations::Staleness;
 use crate::report::{Measurements, Requests};
 use crate::scenario::counter::Counter;
-use crate::scenario::file::Scenario;
-
-type ReleasedCounts = BTreeMap<crate::report::Counter, u64>;
+use crate::scenario::file::ScenarioFile;
 
 #[derive(Debug, Default)]
 pub(crate) struct Statistics {
@@ -31,14 +28,12 @@ pub(crate) struct Statistics {
     /// The measurements that are plain counts.
     totals: Measurements,
     counts: BTreeMap<Counter, u64>,
-    /// A copy for the released API, which returns a reference. Cleared whenever `counts` changes.
-    released_counts: OnceLock<ReleasedCounts>,
     /// The latest request, until the driver takes it.
     finished: Option<FinishedRequest>,
 }
 
 impl Statistics {
-    pub fn new(scenario: &Scenario) -> Self {
+    pub fn new(scenario: &ScenarioFile) -> Self {
         Self {
             warmup_ns: scenario.further.workload.warmup.unwrap_or_default().ns(),
             end_ns: scenario.duration.ns(),
@@ -52,7 +47,6 @@ impl Statistics {
     }
 
     pub fn count(&mut self, counter: Counter) {
-        self.released_counts.take();
         *self.counts.entry(counter).or_default() += 1;
     }
 
@@ -146,7 +140,6 @@ impl Statistics {
             (Counter::ItemsRemoved, self.removals.acknowledged),
             (Counter::RemovalsUndone, self.removals.undone),
         ];
-        self.released_counts.take();
         self.counts
             .extend(counts.into_iter().filter(|(_, count)| *count > 0));
     }
@@ -165,10 +158,6 @@ impl Statistics {
 
     pub fn counts(&self) -> &BTreeMap<Counter, u64> {
         &self.counts
-    }
-
-    pub fn released_counts(&self, convert: impl FnOnce() -> ReleasedCounts) -> &ReleasedCounts {
-        self.released_counts.get_or_init(convert)
     }
 
     pub fn measurements(&self) -> Measurements {

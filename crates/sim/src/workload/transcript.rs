@@ -116,7 +116,6 @@ impl Entry {
 
 impl Clients {
     /// Starts a transcript. It can be exported only if `has_contents` is set.
-    #[doc(hidden)]
     pub fn keep_transcript(&mut self, has_contents: bool) {
         let names: Vec<String> = self
             .log
@@ -134,7 +133,6 @@ impl Clients {
         }));
     }
 
-    #[doc(hidden)]
     pub fn transcript(&self) -> Option<&Transcript> {
         self.transcript.as_deref()
     }

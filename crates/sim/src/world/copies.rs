@@ -3,9 +3,13 @@
 use std::collections::BTreeSet;
 
 use cartwheel_core::Key;
+use cartwheel_core::Update;
 use cartwheel_core::id::{NodeId, RequestId};
-use cartwheel_core::internal::{ForwardMessage, Message, StorageOp, StorageRequest, Update};
+use cartwheel_core::message::ForwardMessage;
+use cartwheel_core::message::Message;
 use cartwheel_core::message::ReplicaMessage;
+use cartwheel_core::storage::StorageOp;
+use cartwheel_core::storage::StorageRequest;
 use cartwheel_core::version::Siblings;
 
 use super::cluster_snapshot::ClusterSnapshot;

@@ -20,9 +20,9 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::sync::{Arc, LazyLock};
 
 use bytes::Bytes;
+use cartwheel_core::Record;
 use cartwheel_core::anti_entropy::MerkleTree;
 use cartwheel_core::id::{NodeId, StoreId};
-use cartwheel_core::internal::Record;
 use cartwheel_core::membership::Cluster;
 use cartwheel_core::replica::HintTotal;
 use cartwheel_core::ring::Partition;
@@ -129,7 +129,7 @@ impl Disk {
             is_sound: true,
             has_lied: false,
             is_unnoticed_copy: false,
-            limits: Limits::of(&DiskSpec::default(), cartwheel_core::internal::Limits::DEFAULT),
+            limits: Limits::of(&DiskSpec::default(), cartwheel_core::Limits::DEFAULT),
             cluster: None,
         }
     }

@@ -3,8 +3,10 @@
 pub(crate) mod event_seeds;
 pub(crate) mod queue;
 
+use cartwheel_core::ClientError;
 use cartwheel_core::id::CallId;
-use cartwheel_core::internal::{ClientError, Message, StorageRequest};
+use cartwheel_core::message::Message;
+use cartwheel_core::storage::StorageRequest;
 use cartwheel_core::storage::Ticket;
 use cartwheel_core::{Answer, ClientRequest};
 
@@ -12,7 +14,7 @@ use self::event_seeds::{DiskWork, EventPlace, EventSeed, EventSeeds, Subject};
 use super::clock::ClockEvent;
 use crate::report::Traffic;
 use crate::scenario::faults::Fault;
-use crate::scenario::file::Scenario;
+use crate::scenario::file::ScenarioFile;
 use crate::streams::{Draws, Streams};
 use crate::util::node_index::NodeIndex;
 use crate::workload::application::AppInput;
@@ -162,7 +164,7 @@ pub(crate) struct EventQueue {
 }
 
 impl EventQueue {
-    pub fn new(scenario: &Scenario, streams: Streams) -> Self {
+    pub fn new(scenario: &ScenarioFile, streams: Streams) -> Self {
         Self {
             now_ns: 0,
             queue: queue::Queue::new(),

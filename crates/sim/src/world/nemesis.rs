@@ -14,7 +14,7 @@ pub(crate) use self::budget::lossy_nodes;
 use self::budget::{NO_LOSS_LEFT, fewest_homes};
 use self::follow_up::FollowUp;
 use crate::scenario::faults::{DiskDamage, Fault, Stall, Trigger};
-use crate::scenario::file::Scenario;
+use crate::scenario::file::ScenarioFile;
 use crate::scenario::nemesis::{FaultKind, NemesisSpec};
 use crate::scenario::{ClusterSpec, Span};
 use crate::streams::{Component, Stream, Streams};
@@ -89,7 +89,7 @@ impl Nemesis {
     /// Adapts the limits to `scenario`, whose buckets can have fewer than N replicas, and whose listed faults
     /// use up part of the budget.
     #[must_use]
-    pub fn against(mut self, scenario: &Scenario) -> Self {
+    pub fn against(mut self, scenario: &ScenarioFile) -> Self {
         self.budget = Budget::left_by(scenario);
         self.node_confirms_max = self.node_confirms_max.min(fewest_homes(scenario));
         self

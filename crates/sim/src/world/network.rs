@@ -10,7 +10,7 @@ mod segments;
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use cartwheel_core::internal::Message;
+use cartwheel_core::message::Message;
 use cartwheel_core::message::ReplicaMessage;
 
 pub(crate) use self::link_faults::{LinkFailure, NO_LINK};
@@ -18,7 +18,7 @@ use self::message_role::{Role, message_size};
 use self::outages::LinkOutages;
 pub(crate) use self::pending_requests::PendingRequests;
 pub(crate) use self::segments::{RETRANSMISSION_NS, Segment};
-use crate::scenario::file::Scenario;
+use crate::scenario::file::ScenarioFile;
 use crate::scenario::{Latency, NetworkSpec, Probability, Sites};
 use crate::streams::{Draws, Streams};
 use crate::util::node_index::NodeIndex;
@@ -153,7 +153,7 @@ impl Network {
     }
 
     /// Returns the network of `scenario`, which is the same with and without a leader.
-    pub fn of(scenario: &Scenario, nodes: usize, streams: Streams) -> Self {
+    pub fn of(scenario: &ScenarioFile, nodes: usize, streams: Streams) -> Self {
         let keys = &scenario.further.network;
         let mut network = Self::new(scenario.network.clone(), scenario.sites(), nodes, streams);
 

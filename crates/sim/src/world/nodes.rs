@@ -7,10 +7,12 @@ pub(crate) mod process;
 use std::ops::{Index, IndexMut};
 
 use cartwheel_core::Key;
+use cartwheel_core::Node;
+use cartwheel_core::Outbox;
 use cartwheel_core::id::NodeId;
-use cartwheel_core::internal::{Node, Outbox, StorageOp};
 use cartwheel_core::membership::MemberStatus;
 use cartwheel_core::ring::Ring;
+use cartwheel_core::storage::StorageOp;
 use cartwheel_core::version::Siblings;
 
 use self::names::Names;
@@ -18,7 +20,7 @@ use self::process::Process;
 use super::event_queue::{Event, EventQueue};
 use super::network::Network;
 use super::network::links::Links;
-use crate::scenario::file::Scenario;
+use crate::scenario::file::ScenarioFile;
 use crate::streams::{Component, Streams};
 use crate::util::node_index::NodeIndex;
 use crate::workload::Truth;
@@ -40,7 +42,7 @@ pub(crate) struct Nodes {
 }
 
 impl Nodes {
-    pub fn new(scenario: &Scenario, streams: Streams) -> Self {
+    pub fn new(scenario: &ScenarioFile, streams: Streams) -> Self {
         let cluster = &scenario.cluster;
         let ring = scenario.first_ring_of_run(streams);
         let config = process::config(scenario, ring.clone());

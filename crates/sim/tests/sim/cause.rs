@@ -4,10 +4,11 @@
 use std::path::Path;
 
 use cartwheel_sim::Report;
-use cartwheel_sim::internal::cause::{Cause, Effort};
-use cartwheel_sim::internal::shrink::Failure;
-use cartwheel_sim::internal::{Scenario, swarm};
+use cartwheel_sim::ScenarioFile;
+use cartwheel_sim::cause::{Cause, Effort};
 use cartwheel_sim::report::{Exemption, Promise, Violation, ViolationKind, Violations};
+use cartwheel_sim::shrink::Failure;
+use cartwheel_sim::swarm;
 use cartwheel_sim::trace::{Format, Recording};
 use serde_json::Value;
 
@@ -47,12 +48,12 @@ const MECHANISMS: [(&str, &str); 20] = [
     ("w-counts-partitions", "had only its own copy"),
 ];
 
-fn planted(name: &str) -> Scenario {
+fn planted(name: &str) -> ScenarioFile {
     let file =
         Path::new(env!("CARGO_MANIFEST_DIR")).join(format!("../../sim-scenarios/tests/museum/{name}.toml"));
-    Scenario {
+    ScenarioFile {
         flaw: name.parse().ok(),
-        ..Scenario::load(&file).unwrap()
+        ..ScenarioFile::load(&file).unwrap()
     }
 }
 
@@ -282,9 +283,9 @@ const FAILURES: [(&str, &[&str], &[&str]); 26] = [
 ];
 
 /// Returns a scenario from `cause/` and the report of its first failing seed.
-pub fn failing(name: &str) -> (Scenario, Report) {
+pub fn failing(name: &str) -> (ScenarioFile, Report) {
     let file = Path::new(env!("CARGO_MANIFEST_DIR")).join(format!("tests/sim/cause/{name}.toml"));
-    let scenario = Scenario::load(&file).unwrap();
+    let scenario = ScenarioFile::load(&file).unwrap();
     let report = (1..=8)
         .map(|seed| scenario.run(seed))
         .find(|report| !report.expectations_hold);
@@ -416,7 +417,7 @@ fn a_write_that_was_deleted_is_lost_because_an_older_one_is_back() {
 
 #[test]
 fn a_passing_run_has_no_cause() {
-    let scenario = Scenario {
+    let scenario = ScenarioFile {
         flaw: None,
         ..planted("amnesia-reuses-actor")
     };
@@ -467,7 +468,7 @@ fn a_link_fault_is_named_only_if_it_made_the_write_late() {
              workload.cart = {{ clients = 2, carts = 1, think = '100ms' }}\nexpect.stale_reads_max = 0\n\
              fault = [{{ at = '1ms', {fault} }}]"
         );
-        let scenario: Scenario = text.parse().unwrap();
+        let scenario: ScenarioFile = text.parse().unwrap();
         let cause = scenario
             .explain(
                 &scenario.run(1),
@@ -536,7 +537,7 @@ fn a_chain_without_a_rule_ends_with_the_last_events_of_its_key() {
 }
 
 /// Returns the chain for the run of `scenario`, as if no rule knew its violation.
-fn chain_without_rule(scenario: &Scenario) -> String {
+fn chain_without_rule(scenario: &ScenarioFile) -> String {
     let (mut report, recording) = scenario.run_recorded(1);
     for violation in &mut report.judgement.violations {
         violation.kind = ViolationKind::Other;

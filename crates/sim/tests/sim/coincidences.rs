@@ -1,8 +1,12 @@
-use cartwheel_sim::internal::{Counter, Fault, Scenario, Situation, State};
+use cartwheel_sim::ScenarioFile;
+use cartwheel_sim::report::Situation;
+use cartwheel_sim::report::State;
+use cartwheel_sim::scenario::Counter;
+use cartwheel_sim::scenario::Fault;
 
 /// Returns a scenario in which the first node restarts on a stale disk at 3.1 s. No other fault has a time or
 /// a weight.
-fn old_copy(coincide: f64) -> Scenario {
+fn old_copy(coincide: f64) -> ScenarioFile {
     let text = format!(
         "name = 'old-copy'\nabout = ''\nduration = '4s'\nsettle = '60s'
         cluster = {{ nodes = 4, partitions = 8 }}
@@ -10,7 +14,7 @@ fn old_copy(coincide: f64) -> Scenario {
         fault = [{{ restore_disk = {{ at = '3s', lasts = '100ms', node = 1, back = '2s' }} }}]
         nemesis = {{ every = '1s', lasts = '20ms', coincide = {coincide} }}"
     );
-    Scenario::parse("old-copy", &text).unwrap()
+    ScenarioFile::parse("old-copy", &text).unwrap()
 }
 
 #[test]
@@ -25,7 +29,7 @@ fn faults_coincide_with_noticing_a_stale_disk_and_the_run_can_be_saved() {
             .any(|reached| reached == (State::OldCopyNoticed, Situation::Yielding))
     );
     assert_eq!(
-        report.count_of(Counter::CoincidingFaults),
+        report.count(Counter::CoincidingFaults),
         explicit.fault.len() as u64 - 1
     );
     let times = explicit.fault.iter().map(Fault::at);
@@ -42,6 +46,6 @@ fn faults_coincide_with_noticing_a_stale_disk_and_the_run_can_be_saved() {
 #[test]
 fn a_nemesis_needs_a_weight_or_coinciding_faults() {
     let text = old_copy(0.5).to_file().replace("coincide = 0.5", "");
-    let error = Scenario::parse("idle", &text).unwrap_err().to_string();
+    let error = ScenarioFile::parse("idle", &text).unwrap_err().to_string();
     assert!(error.contains("no fault has a weight"), "{error}");
 }

@@ -1,7 +1,8 @@
 //! The same seed must give the same digest, on every machine and with any number of threads.
 
-use cartwheel_sim::internal::fuzz::{FailurePolicy, fuzz};
-use cartwheel_sim::internal::{Scenario, swarm};
+use cartwheel_sim::ScenarioFile;
+use cartwheel_sim::fuzz::{FailurePolicy, fuzz};
+use cartwheel_sim::swarm;
 
 /// The expected digests of swarm seeds. Any change to the core's behaviour changes them, intended or not; run
 /// `just digests` to accept an intended one. Different digests on another platform or build profile are a
@@ -50,7 +51,7 @@ fn the_explicit_scenario_of_a_run_repeats_the_run() {
     for seed in 0..10 {
         let (report, explicit) = swarm::scenario(seed).run_and_spell_out(seed);
         assert!(!explicit.visit.is_empty() && explicit.nemesis.is_none());
-        let again = Scenario::parse("scenario", &explicit.to_file())
+        let again = ScenarioFile::parse("scenario", &explicit.to_file())
             .unwrap()
             .run(seed);
         assert_eq!(again.trace_digest, report.trace_digest, "swarm seed {seed}");
@@ -64,9 +65,11 @@ fn explicit_scenarios_repeat_runs_of_all_workloads() {
     let directory = std::path::Path::new(env!("CARGO_MANIFEST_DIR")).join("../../sim-scenarios/workloads");
     for entry in std::fs::read_dir(directory).unwrap() {
         let file = entry.unwrap().path();
-        let scenario = Scenario::load(&file).unwrap_or_else(|error| panic!("{error}"));
+        let scenario = ScenarioFile::load(&file).unwrap_or_else(|error| panic!("{error}"));
         let (report, explicit) = scenario.run_and_spell_out(5);
-        let again = Scenario::parse("explicit", &explicit.to_file()).unwrap().run(5);
+        let again = ScenarioFile::parse("explicit", &explicit.to_file())
+            .unwrap()
+            .run(5);
         assert_eq!(again.trace_digest, report.trace_digest, "{}", file.display());
     }
 }

@@ -2,11 +2,12 @@
 //! account.
 
 use cartwheel_sim::Report;
-use cartwheel_sim::internal::nemesis::Budget;
-use cartwheel_sim::internal::{Counter, Scenario};
+use cartwheel_sim::ScenarioFile;
+use cartwheel_sim::nemesis::Budget;
+use cartwheel_sim::scenario::Counter;
 
 /// `rest` continues the `[cluster]` section.
-fn scenario(rest: &str) -> Scenario {
+fn scenario(rest: &str) -> ScenarioFile {
     let workload = "workload.cart = { clients = 1, carts = 2, think.fixed.value = '100ms' }";
     let text = format!(
         "name = ''\nabout = ''\nduration = '2s'\nsettle = '30s'\n{workload}\n[cluster]\npartitions = \
@@ -15,12 +16,12 @@ fn scenario(rest: &str) -> Scenario {
     text.parse().unwrap_or_else(|error| panic!("{error}"))
 }
 
-fn with_faults(cluster: &str, faults: &[&str]) -> Scenario {
+fn with_faults(cluster: &str, faults: &[&str]) -> ScenarioFile {
     scenario(&[&[cluster], faults].concat().join("\n[[fault]]\n"))
 }
 
 fn count(report: &Report, counter: Counter) -> u64 {
-    report.count_of(counter)
+    report.count(counter)
 }
 
 #[test]

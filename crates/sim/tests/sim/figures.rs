@@ -1,11 +1,12 @@
 //! Tests that a report gets client requests, latencies and lost writes right.
 
 use cartwheel_sim::Report;
-use cartwheel_sim::internal::{Counter, Scenario};
+use cartwheel_sim::ScenarioFile;
 use cartwheel_sim::replay::Question;
+use cartwheel_sim::scenario::Counter;
 use cartwheel_sim::scenario::Span;
 
-fn scenario(seconds: u32, tables: &str) -> Scenario {
+fn scenario(seconds: u32, tables: &str) -> ScenarioFile {
     let text = format!(
         "name = \"small\"\nabout = \"\"\nduration = \"{seconds}s\"\nsettle = \"60s\"\n[cluster]\nnodes \
          = 3\n{tables}"
@@ -63,8 +64,8 @@ fn reads_of_the_simulator_are_not_counted() {
         [[fault]]\ncrash = {{ at = \"100ms\", lasts = \"2500ms\", node = 3 }}"
     );
     let report = report(3, &tables);
-    assert!(report.count_of(Counter::ReadRepairs) > 0, "{report}");
-    let counted = [Counter::StaleReads, Counter::SiblingReads].map(|counter| report.count_of(counter));
+    assert!(report.count(Counter::ReadRepairs) > 0, "{report}");
+    let counted = [Counter::StaleReads, Counter::SiblingReads].map(|counter| report.count(counter));
     assert_eq!((counted, report.siblings_max), ([0, 0], 0));
 }
 
@@ -126,7 +127,7 @@ fn the_loading_phase_of_ycsb_counts_neither_in_latencies_nor_in_the_availability
         &format!("[workload.ycsb]\nmix = \"c\"\nclients = 2\nkeys = 200\n{THINK}"),
     );
     assert_eq!(
-        (report.count_of(Counter::BlindPuts), report.puts.attempted),
+        (report.count(Counter::BlindPuts), report.puts.attempted),
         (200, 0)
     );
     assert!(report.gets.succeeded > 0);
@@ -141,7 +142,7 @@ fn visits_that_never_began_are_counted() {
         "[workload.registers]\nclients = 2\nkeys = 50\nread = 0\nrate = 2000",
     );
     let begun = report.puts.attempted;
-    let missed = report.count_of(Counter::MissedVisits);
+    let missed = report.count(Counter::MissedVisits);
     assert!(
         missed > 1_000 && (3_700..4_300).contains(&(begun + missed)),
         "{begun} + {missed}"
@@ -156,7 +157,7 @@ fn the_downtime_of_a_client_does_not_count_as_latency() {
     );
     let report = report(10, &tables);
     assert!(
-        report.count_of(Counter::ClientCrashes) > 0 && report.puts.latency.max_us < 1_000_000,
+        report.count(Counter::ClientCrashes) > 0 && report.puts.latency.max_us < 1_000_000,
         "{report}"
     );
 }

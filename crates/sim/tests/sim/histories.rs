@@ -2,13 +2,16 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
+use cartwheel_sim::Observers;
 use cartwheel_sim::Report;
-use cartwheel_sim::internal::cause::Effort;
-use cartwheel_sim::internal::shrink::Failure;
-use cartwheel_sim::internal::{Counter, Observers, Scenario, Transcript};
+use cartwheel_sim::ScenarioFile;
+use cartwheel_sim::cause::Effort;
+use cartwheel_sim::scenario::Counter;
+use cartwheel_sim::shrink::Failure;
+use cartwheel_sim::workload::Transcript;
 use regex::Regex;
 
-fn scenario(rest: &str) -> Scenario {
+fn scenario(rest: &str) -> ScenarioFile {
     format!("name = 'a'\nabout = ''\nduration = '1s'\nsettle = '30s'\n{rest}")
         .parse()
         .unwrap()
@@ -31,7 +34,7 @@ const UNFINISHED_PUT: &str = "
 fn overlapping_quorums_are_not_linearizable() {
     let scenario = scenario(UNFINISHED_PUT);
     let report = scenario.run(1);
-    assert_eq!(report.count_of(Counter::StaleReads), 0, "{report}");
+    assert_eq!(report.count(Counter::StaleReads), 0, "{report}");
     assert_eq!(Failure::of(&report), Some(Failure::NotLinearizable), "{report}");
     let effort = Effort {
         seeds: Some(0),
@@ -58,7 +61,7 @@ fn one_client_alone_sees_a_register_even_with_deletes() {
         report.has_checked(Report::LINEARIZABLE) && report.expectations_hold,
         "{report}"
     );
-    assert!(report.count_of(Counter::Deletes) > 0, "{report}");
+    assert!(report.count(Counter::Deletes) > 0, "{report}");
 }
 
 struct Line {
@@ -72,7 +75,7 @@ struct Line {
 
 /// Runs the scenario and parses its history. Also checks that each process has one operation at a time, and
 /// none after an unknown outcome.
-fn history(scenario: &Scenario) -> (Report, Vec<Line>) {
+fn history(scenario: &ScenarioFile) -> (Report, Vec<Line>) {
     let mut edn = Vec::new();
     let mut write = |transcript: &Transcript| _ = transcript.write_jepsen(&mut edn).unwrap();
     let mut observers = Observers::default();

@@ -2,7 +2,7 @@ use std::collections::BTreeMap;
 
 use serde_json::Value;
 
-use cartwheel_sim::internal::swarm;
+use cartwheel_sim::swarm;
 use cartwheel_sim::trace::Format;
 
 #[test]

@@ -4,19 +4,22 @@ use std::collections::BTreeSet;
 use std::time::Duration;
 
 use cartwheel_core::read_policy::{CustomReadPolicy, PlannedRead, ReadChoice};
-use cartwheel_sim::internal::{Counter, Observers, Scenario, swarm};
+use cartwheel_sim::Observers;
+use cartwheel_sim::ScenarioFile;
 use cartwheel_sim::report::Traffic;
+use cartwheel_sim::scenario::Counter;
 use cartwheel_sim::scenario::Span;
+use cartwheel_sim::swarm;
 use cartwheel_sim::trace::{Format, Recording, TraceWriter};
 use cartwheel_sim::{OperationRow, Report};
 
 /// `rest` continues the `[cluster]` section.
-fn scenario(seconds: u32, rest: &str) -> Scenario {
+fn scenario(seconds: u32, rest: &str) -> ScenarioFile {
     let text = format!("name = 'a'\nabout = ''\nduration = '{seconds}s'\nsettle = '60s'\n[cluster]\n{rest}");
     text.parse().unwrap_or_else(|error| panic!("{error}"))
 }
 
-pub fn with_rows<T>(scenario: &Scenario, keep: impl Fn(&OperationRow<'_>) -> T) -> (Report, Vec<T>) {
+pub fn with_rows<T>(scenario: &ScenarioFile, keep: impl Fn(&OperationRow<'_>) -> T) -> (Report, Vec<T>) {
     let mut rows = Vec::new();
     let mut on_operation = |row: &OperationRow<'_>| rows.push(keep(row));
     let mut observers = Observers::default();
@@ -53,7 +56,7 @@ fn rows_agree_with_the_metrics_of_the_report() {
     assert_eq!(report.availability, succeeded as f64 / rows.len() as f64);
     let stale = rows.iter().filter(|row| row.3).count() as u64;
     assert!(
-        stale > 0 && stale == report.count_of(Counter::StaleReads),
+        stale > 0 && stale == report.count(Counter::StaleReads),
         "{stale}:\n{report}"
     );
     let mut gets: Vec<u64> = rows
@@ -93,7 +96,7 @@ fn a_partition_cuts_clients_off_with_their_zone() {
     let strict = with("strict = 1");
     assert_eq!(sloppy.availability, 1.0, "{sloppy}");
     assert!(
-        strict.availability < 0.9 && strict.count_of(Counter::ClientMessagesLost) > 0,
+        strict.availability < 0.9 && strict.count(Counter::ClientMessagesLost) > 0,
         "{strict}"
     );
 }
@@ -128,7 +131,7 @@ fn the_first_ring_has_the_listed_homes() {
         (4, 4, 4),
         "{report}"
     );
-    assert_eq!(report.count_of(Counter::RingChanges), 0);
+    assert_eq!(report.count(Counter::RingChanges), 0);
 }
 
 /// A read policy that asks one home and postpones the others forever.
@@ -162,7 +165,7 @@ fn a_read_policy_saves_messages_but_weakens_no_quorum() {
     let [all, hedged, own] = [with("all_at_once"), with("hedged"), own].map(|scenario| {
         let report = scenario.run(1);
         assert!(
-            report.expectations_hold && report.count_of(Counter::StaleReads) == 0,
+            report.expectations_hold && report.count(Counter::StaleReads) == 0,
             "{report}"
         );
         assert_eq!(report.availability, 1.0);
@@ -194,7 +197,7 @@ fn a_run_measures_bytes_detection_and_removals() {
         "the node that was down needs its hints"
     );
     assert!(report.first_attempt_availability() < report.availability);
-    assert!((1..report.count_of(Counter::ItemsRemoved)).contains(&report.count_of(Counter::RemovalsUndone)));
+    assert!((1..report.count(Counter::ItemsRemoved)).contains(&report.count(Counter::RemovalsUndone)));
 
     let alone = scenario(
         3,
@@ -202,7 +205,7 @@ fn a_run_measures_bytes_detection_and_removals() {
     )
     .run(1);
     assert!(
-        alone.count_of(Counter::ItemsRemoved) > 0 && alone.count_of(Counter::RemovalsUndone) == 0,
+        alone.count(Counter::ItemsRemoved) > 0 && alone.count(Counter::RemovalsUndone) == 0,
         "{alone}"
     );
 }
@@ -217,14 +220,14 @@ fn forgetting_old_writes_changes_no_verdict() {
             &format!("nodes = 4\n{setting}\n{CARTS}delete = 0.05\n{faults}"),
         );
         let [never, often] = [0, 1_000].map(|ms| {
-            Scenario {
+            ScenarioFile {
                 judge_every: Span::from_ms(ms),
                 ..whole.clone()
             }
             .run(1)
         });
         assert!(
-            never.count_of(Counter::Checkpoints) == 0 && often.count_of(Counter::Checkpoints) > 1,
+            never.count(Counter::Checkpoints) == 0 && often.count(Counter::Checkpoints) > 1,
             "{often}"
         );
         let essence = |report: &Report| {
@@ -234,8 +237,7 @@ fn forgetting_old_writes_changes_no_verdict() {
                 .values()
                 .map(|ruling| ruling.violations())
                 .collect();
-            let counts =
-                [Counter::StaleReads, Counter::RemovalsUndone].map(|counter| report.count_of(counter));
+            let counts = [Counter::StaleReads, Counter::RemovalsUndone].map(|counter| report.count(counter));
             (
                 report.trace_digest.clone(),
                 report.acked_writes,
@@ -252,7 +254,7 @@ fn forgetting_old_writes_changes_no_verdict() {
 #[test]
 #[ignore = "second tier: slow"]
 fn a_trace_in_parts_equals_the_whole_one() {
-    let scenario = Scenario {
+    let scenario = ScenarioFile {
         duration: Span::from_ms(3_000),
         ..swarm::scenario(3)
     };

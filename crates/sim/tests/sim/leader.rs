@@ -2,8 +2,10 @@
 
 use std::collections::BTreeSet;
 
-use cartwheel_sim::internal::{Counter, Observers, Scenario};
+use cartwheel_sim::Observers;
+use cartwheel_sim::ScenarioFile;
 use cartwheel_sim::report::{Guarantee, Ruling};
+use cartwheel_sim::scenario::Counter;
 use cartwheel_sim::scenario::{LeaderReads, Replication};
 use cartwheel_sim::{OperationRow, Report};
 
@@ -17,23 +19,23 @@ fn text(rest: &str) -> String {
     )
 }
 
-fn scenario(rest: &str) -> Scenario {
-    Scenario::parse("a.toml", &text(rest)).unwrap_or_else(|error| panic!("{error}"))
+fn scenario(rest: &str) -> ScenarioFile {
+    ScenarioFile::parse("a.toml", &text(rest)).unwrap_or_else(|error| panic!("{error}"))
 }
 
-fn green(scenario: &Scenario, seed: u64) -> Report {
+fn green(scenario: &ScenarioFile, seed: u64) -> Report {
     let report = scenario.run(seed);
     assert!(
         report.expectations_hold && report.has_checked(Report::LINEARIZABLE),
         "{report}"
     );
-    assert_eq!(report.count_of(Counter::StaleReads), 0, "{report}");
+    assert_eq!(report.count(Counter::StaleReads), 0, "{report}");
     report
 }
 
-fn under_faults() -> Scenario {
+fn under_faults() -> ScenarioFile {
     let text = include_str!("../../../../sim-scenarios/claims/leader-faults.toml");
-    Scenario::parse("leader-faults.toml", text).unwrap()
+    ScenarioFile::parse("leader-faults.toml", text).unwrap()
 }
 
 /// `ci/sim/fuzz.sh` runs 2,000 seeds.
@@ -46,7 +48,7 @@ fn histories_under_random_faults_are_linearizable_and_digests_repeat() {
     for seed in 0..40 {
         let report = green(&scenario, seed);
         assert_eq!(scenario.run(seed), report);
-        counters.extend(report.counts().into_keys());
+        counters.extend(report.counters.clone().into_keys());
         digests.insert(report.trace_digest);
     }
     assert_eq!(digests.len(), 40);
@@ -97,7 +99,7 @@ fn a_stale_read_of_a_deposed_leader_is_caught() {
     let report = scenario.run(1);
     assert!(report.verdict == "red" && !report.expectations_hold, "{report}");
     assert!(
-        report.count_of(Counter::StaleReads) > 0 && report.summary().contains("not linearizable"),
+        report.count(Counter::StaleReads) > 0 && report.summary().contains("not linearizable"),
         "{report}"
     );
     assert!(
@@ -167,13 +169,13 @@ fn conflicts_take_the_place_of_siblings_and_no_removed_item_returns() {
         "{with}"
     );
     assert!(
-        with.count_of(Counter::ItemsRemoved) > 0 && with.count_of(Counter::RemovalsUndone) == 0,
+        with.count(Counter::ItemsRemoved) > 0 && with.count(Counter::RemovalsUndone) == 0,
         "{with}"
     );
     scenario.further.cluster.replication = Some(Replication::Leaderless);
     let without = scenario.run(1);
     assert!(
-        without.measurements.conflicts == 0 && without.count_of(Counter::RemovalsUndone) > 0,
+        without.measurements.conflicts == 0 && without.count(Counter::RemovalsUndone) > 0,
         "{without}"
     );
 }
@@ -246,10 +248,10 @@ fn what_the_design_does_not_model_is_refused_by_name() {
         ),
     ] {
         let text = text(&format!("{setting}\n{CARTS}"));
-        let error = Scenario::parse("a.toml", &text).unwrap_err().to_string();
+        let error = ScenarioFile::parse("a.toml", &text).unwrap_err().to_string();
         assert!(error.starts_with(start), "{error}");
     }
-    let error = Scenario::parse_for_application("a.toml", &text(CARTS)).unwrap_err();
+    let error = ScenarioFile::parse_for_application("a.toml", &text(CARTS)).unwrap_err();
     assert_eq!(
         error.to_string(),
         "a.toml:7: cluster.replication: leader; allowed for an application: leaderless"

@@ -1,18 +1,20 @@
 //! Tests the metrics that clients experience, and the scenario keys that shape the load.
 
-use cartwheel_sim::internal::{Counter, Observers, Scenario};
+use cartwheel_sim::Observers;
+use cartwheel_sim::ScenarioFile;
 use cartwheel_sim::report::Traffic;
+use cartwheel_sim::scenario::Counter;
 use cartwheel_sim::scenario::{ListedRequest, RequestFile, RequestKind, Span};
 use cartwheel_sim::{OperationRow, Report};
 
-fn scenario(seconds: u32, tables: &str) -> Scenario {
+fn scenario(seconds: u32, tables: &str) -> ScenarioFile {
     let text = format!(
         "name = 'a'\nabout = ''\nduration = '{seconds}s'\nsettle = '60s'\n[cluster]\nnodes = 5\n{tables}"
     );
-    Scenario::parse("a.toml", &text).unwrap_or_else(|error| panic!("{error}"))
+    ScenarioFile::parse("a.toml", &text).unwrap_or_else(|error| panic!("{error}"))
 }
 
-fn rows<T>(scenario: &Scenario, take: impl Fn(&OperationRow<'_>) -> T) -> (Report, Vec<T>) {
+fn rows<T>(scenario: &ScenarioFile, take: impl Fn(&OperationRow<'_>) -> T) -> (Report, Vec<T>) {
     let mut rows = Vec::new();
     let mut keep = |row: &OperationRow<'_>| rows.push(take(row));
     let mut observers = Observers::default();
@@ -62,7 +64,7 @@ fn the_session_guarantees_are_counted_as_the_rows_show_them_also_if_visits_wait(
         steps_back > 0 && measured.monotonic_reads_violations >= Some(steps_back),
         "{report}"
     );
-    assert!(Some(report.count_of(Counter::StaleReads)) > measured.read_your_writes_violations);
+    assert!(Some(report.count(Counter::StaleReads)) > measured.read_your_writes_violations);
     let strong = scenario(1, &format!("r = 3\n{OVERLOADED}")).run(1).measurements;
     assert_eq!(
         [
@@ -81,7 +83,7 @@ fn waits_and_missed_visits_count_alike_in_an_open_loop_and_in_its_listed_visits(
         (row.outcome, row.latency_us, row.sent_us - row.start_us)
     });
     let count = |outcome| taken.iter().filter(|row| row.0 == outcome).count() as u64;
-    assert!(count("missed") > 500 && count("missed") == report.count_of(Counter::MissedVisits));
+    assert!(count("missed") > 500 && count("missed") == report.count(Counter::MissedVisits));
     assert_eq!(report.availability, count("ok") as f64 / taken.len() as f64);
     assert_eq!(
         report.measurements.visits - report.measurements.visits_succeeded,
@@ -161,7 +163,7 @@ fn clients_that_know_the_ring_save_the_forwards() {
         .run(1)
     });
     assert!(
-        random.count_of(Counter::Forwards) > 100 && ring.count_of(Counter::Forwards) == 0,
+        random.count(Counter::Forwards) > 100 && ring.count(Counter::Forwards) == 0,
         "{ring}"
     );
     assert!(ring.puts.latency.p95_us < random.puts.latency.p95_us);
@@ -291,5 +293,5 @@ fn the_final_reads_do_not_swamp_slow_disks() {
         report.expectations_hold && report.simulated_ns > 90_000_000_000,
         "{report}"
     );
-    assert_eq!(report.count_of(Counter::Suspicions), 0, "{report}");
+    assert_eq!(report.count(Counter::Suspicions), 0, "{report}");
 }

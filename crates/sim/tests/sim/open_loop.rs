@@ -1,10 +1,11 @@
 //! Checks that the load generator measures the store: against theory, and under settings that must not matter.
 
+use cartwheel_sim::Observers;
 use cartwheel_sim::Report;
-use cartwheel_sim::internal::{Observers, Scenario};
+use cartwheel_sim::ScenarioFile;
 
 fn run(text: &str) -> Report {
-    let report = text.parse::<Scenario>().unwrap().run(1);
+    let report = text.parse::<ScenarioFile>().unwrap().run(1);
     assert!(report.expectations_hold, "{report}");
     report
 }
@@ -105,7 +106,7 @@ fn clients_follow_the_members_and_their_run_can_be_listed() {
              workload = {{ rate = 20, preload = 4, routing = '{routing}' }}\n\
              fault = [{{ join = {{ at = '100ms', node = 2 }} }}, {{ leave = {{ at = '2s', node = 1 }} }}]"
         );
-        let (report, listed) = text.parse::<Scenario>().unwrap().run_and_spell_out(1);
+        let (report, listed) = text.parse::<ScenarioFile>().unwrap().run_and_spell_out(1);
         assert!(
             report.availability > 0.99 && !report.measurements.nodes[0].is_member,
             "{report}"
@@ -121,7 +122,7 @@ fn keys_are_loaded_before_time_zero_in_both_designs() {
         let text = format!(
             "duration = '200ms'\ncluster.replication = '{replication}'\nworkload.ycsb = {{ mix = 'c', keys = 400, rate = 500 }}"
         );
-        let scenario: Scenario = text.parse().unwrap();
+        let scenario: ScenarioFile = text.parse().unwrap();
         let mut check = |row: &cartwheel_sim::OperationRow<'_>| assert_eq!(row.versions, Some(1));
         let mut observers = Observers::default();
         observers.on_operation = Some(&mut check);
@@ -140,7 +141,7 @@ fn keys_are_loaded_before_time_zero_in_both_designs() {
 fn a_preloaded_key_can_be_lost() {
     let text =
         "duration = '2s'\ncluster = { nodes = 2, n = 1 }\nworkload.ycsb.mix = 'c'\nfault.wipe_disk.node = 2";
-    assert!(text.parse::<Scenario>().unwrap().run(1).lost_writes > 0);
+    assert!(text.parse::<ScenarioFile>().unwrap().run(1).lost_writes > 0);
 }
 
 #[test]
@@ -150,12 +151,12 @@ fn a_restore_to_time_zero_does_not_excuse_the_loss_of_preloaded_keys() {
     assert_eq!(run(text).lost_writes, 0);
 
     let wiped = format!("{text}[[fault]]\nwipe_disk = {{ at = '800ms', lasts = '10ms', nodes = [1, 2, 3] }}");
-    assert_eq!(wiped.parse::<Scenario>().unwrap().run(1).lost_writes, 10);
+    assert_eq!(wiped.parse::<ScenarioFile>().unwrap().run(1).lost_writes, 10);
 }
 
 #[test]
 fn a_saved_open_loop_leaves_its_clients_unstated() {
-    let scenario: Scenario = "duration = '200ms'\nworkload.rate = 1000".parse().unwrap();
+    let scenario: ScenarioFile = "duration = '200ms'\nworkload.rate = 1000".parse().unwrap();
     let file = scenario.to_file();
     assert!(!file.contains("clients"), "{file}");
     assert_eq!(scenario.check_copy(&file, &scenario.run(1)), Ok(()));

@@ -2,7 +2,7 @@
 
 use std::ops::Range;
 
-use cartwheel_sim::internal::Scenario;
+use cartwheel_sim::ScenarioFile;
 use cartwheel_sim::scenario::Span;
 
 use crate::lab::with_rows;
@@ -16,7 +16,7 @@ const SLOW_DISK: &str =
 const CAPACITY: usize = 416;
 
 /// Returns the outcome and latency of each request that ended within `seconds`.
-fn outcomes(scenario: &Scenario, seconds: &Range<u64>) -> Vec<(&'static str, u64)> {
+fn outcomes(scenario: &ScenarioFile, seconds: &Range<u64>) -> Vec<(&'static str, u64)> {
     let (_, rows) = with_rows(scenario, |row| {
         seconds
             .contains(&(row.end_us / 1_000_000))
@@ -38,7 +38,7 @@ fn all_requests_succeed_again_soon_after_a_stall() {
 #[test]
 #[ignore = "second tier: slow"]
 fn at_twice_the_capacity_the_cluster_serves_most_of_it_and_refuses_the_rest_quickly() {
-    let mut scenario: Scenario = STALL
+    let mut scenario: ScenarioFile = STALL
         .replace("rate = 267", &format!("rate = {}", 2 * CAPACITY))
         .parse()
         .unwrap();
@@ -82,7 +82,7 @@ fn a_single_node_refuses_the_gets_that_it_cannot_serve_at_once() {
 fn fallbacks_without_room_for_hints_fail_no_write() {
     let text =
         include_str!("../../../../sim-scenarios/tests/regressions/fallbacks-answer-for-the-same-home.toml");
-    let report = Scenario::parse("scenario", text).unwrap().run(1);
+    let report = ScenarioFile::parse("scenario", text).unwrap().run(1);
     assert!(
         report.expectations_hold && report.judgement.exemptions.is_empty(),
         "{report}"

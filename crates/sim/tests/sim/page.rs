@@ -1,12 +1,13 @@
-use cartwheel_sim::internal::cause::Cause;
-use cartwheel_sim::internal::{Scenario, swarm};
-use cartwheel_sim::report::page::write_run;
+use cartwheel_sim::ScenarioFile;
+use cartwheel_sim::cause::Cause;
+use cartwheel_sim::page::write_run;
+use cartwheel_sim::swarm;
 
 /// Text from a scenario must not be able to open or close an HTML element.
 #[test]
 fn text_from_a_scenario_is_escaped() {
     let hostile = "</script><!-- <script>alert(1)</script> {{DATA}}";
-    let scenario = Scenario {
+    let scenario = ScenarioFile {
         name: hostile.into(),
         about: hostile.into(),
         ..swarm::scenario(1)

@@ -8,7 +8,8 @@ use cartwheel_core::id::NodeId;
 use cartwheel_core::read_policy::{
     PlannedRead, ReadChoice, ReadOutcome, RepairChoice, ReplicaReply, StatefulReadPolicy,
 };
-use cartwheel_sim::internal::{Counter, Scenario};
+use cartwheel_sim::ScenarioFile;
+use cartwheel_sim::scenario::Counter;
 use cartwheel_sim::scenario::register_read_policy;
 
 fn all_homes(get: &ReadChoice<'_>) -> Vec<PlannedRead> {
@@ -21,7 +22,7 @@ fn all_homes(get: &ReadChoice<'_>) -> Vec<PlannedRead> {
         .collect()
 }
 
-fn scenario(cluster: &str, rest: &str) -> Scenario {
+fn scenario(cluster: &str, rest: &str) -> ScenarioFile {
     format!(
         "name = 'a'\nabout = ''\nduration = '1500ms'\nsettle = '60s'\ncluster = \
          {{ nodes = 3, r = 1, {cluster} }}\n{rest}"
@@ -110,7 +111,7 @@ fn without_repairs_more_reads_are_stale_and_the_homes_still_agree_in_the_end() {
         )
         .run(1);
         assert!(report.expectations_hold, "{report}");
-        report.count_of(Counter::StaleReads)
+        report.count(Counter::StaleReads)
     };
     let always = stale_reads("read_repair_chance = 1");
     assert!(stale_reads("read_repair_chance = 0") > 2 * always);
@@ -121,7 +122,7 @@ fn without_repairs_more_reads_are_stale_and_the_homes_still_agree_in_the_end() {
 fn an_unknown_policy_is_refused_with_the_known_ones() {
     let text =
         "name = 'a'\nabout = ''\nduration = '1s'\nsettle = '1s'\ncluster = { nodes = 3, read_policy = 'c4' }";
-    let error = text.parse::<Scenario>().unwrap_err().to_string();
+    let error = text.parse::<ScenarioFile>().unwrap_err().to_string();
     assert!(
         error.contains("cluster.read_policy: unknown variant `c4`, expected one of `all_at_once`, `hedged`"),
         "{error}"

@@ -3,16 +3,17 @@
 use std::path::Path;
 
 use cartwheel_core::flaw::Flaw;
-use cartwheel_sim::internal::{Scenario, swarm};
+use cartwheel_sim::ScenarioFile;
 use cartwheel_sim::replay::{NodeState, Question, ReplayError, Situation};
 use cartwheel_sim::scenario::{KindSpec, Span};
+use cartwheel_sim::swarm;
 
-fn amnesia() -> Scenario {
+fn amnesia() -> ScenarioFile {
     let file = Path::new(env!("CARGO_MANIFEST_DIR"))
         .join("../../sim-scenarios/tests/museum/amnesia-reuses-actor.toml");
-    Scenario {
+    ScenarioFile {
         flaw: Some(Flaw::AmnesiaReusesActor),
-        ..Scenario::load(&file).unwrap()
+        ..ScenarioFile::load(&file).unwrap()
     }
 }
 

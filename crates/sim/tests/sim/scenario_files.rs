@@ -2,17 +2,20 @@ use std::cell::Cell;
 use std::sync::atomic::{AtomicBool, Ordering};
 
 use cartwheel_sim::Report;
-use cartwheel_sim::internal::corpus::mutate;
-use cartwheel_sim::internal::{Counter, Scenario, saved_runs, swarm};
+use cartwheel_sim::ScenarioFile;
+use cartwheel_sim::corpus::mutate;
+use cartwheel_sim::saved_runs;
+use cartwheel_sim::scenario::Counter;
 use cartwheel_sim::scenario::{ListingSpec, Span};
 use cartwheel_sim::streams::{Component, Streams};
+use cartwheel_sim::swarm;
 
 #[test]
 #[ignore = "second tier: slow"]
 fn every_scenario_of_the_swarms_is_valid() {
     for seed in 0..20_000 {
         for draw in [swarm::scenario, swarm::data_types, swarm::large_data_types] {
-            let read = draw(seed).to_file().parse::<Scenario>();
+            let read = draw(seed).to_file().parse::<ScenarioFile>();
             assert_eq!(read.err(), None, "seed {seed}");
         }
     }
@@ -35,7 +38,7 @@ fn a_written_scenario_can_be_read_again() {
         every: Span::from_ms(100),
         pr: Some(1),
     });
-    let rare = Scenario {
+    let rare = ScenarioFile {
         seed: Some(u64::MAX),
         rest: Span::from_ms(1),
         listing,
@@ -44,7 +47,7 @@ fn a_written_scenario_can_be_read_again() {
     assert_eq!(rare.to_file().parse().as_ref(), Ok(&rare));
     let mut unlimited = rare;
     unlimited.expect.diverged_keys_max = u64::MAX;
-    let written: Scenario = unlimited.to_file().parse().expect("valid");
+    let written: ScenarioFile = unlimited.to_file().parse().expect("valid");
     assert_eq!(
         (written.duration, written.seed),
         (unlimited.duration, unlimited.seed)
@@ -54,11 +57,11 @@ fn a_written_scenario_can_be_read_again() {
 const LATE_PUT: &str =
     include_str!("../../../../sim-scenarios/tests/regressions/put-outlasts-a-checkpoint.toml");
 
-fn check_file(scenario: &Scenario, report: &Report) {
+fn check_file(scenario: &ScenarioFile, report: &Report) {
     let text = scenario.to_file();
     for text in [&text, &scenario.to_file_with_defaults()] {
         assert_eq!(
-            Scenario::parse("copy", text),
+            ScenarioFile::parse("copy", text),
             Ok(scenario.clone().with_flaw(None))
         );
     }
@@ -114,17 +117,19 @@ fn any_scenario_has_the_same_digest_after_it_was_written_and_read() {
 
 #[test]
 fn an_explicit_scenario_has_the_checkpoints_of_its_run() {
-    let (report, explicit) = Scenario::parse("late", LATE_PUT).unwrap().run_and_spell_out(1);
-    assert!(report.count_of(Counter::Checkpoints) > 0);
+    let (report, explicit) = ScenarioFile::parse("late", LATE_PUT)
+        .unwrap()
+        .run_and_spell_out(1);
+    assert!(report.count(Counter::Checkpoints) > 0);
     assert_eq!(
-        explicit.run(1).count_of(Counter::Checkpoints),
-        report.count_of(Counter::Checkpoints)
+        explicit.run(1).count(Counter::Checkpoints),
+        report.count(Counter::Checkpoints)
     );
 }
 
 #[test]
 fn a_copy_with_another_run_or_another_verdict_is_noticed() {
-    let scenario = Scenario::parse("late", LATE_PUT).unwrap();
+    let scenario = ScenarioFile::parse("late", LATE_PUT).unwrap();
     let mut report = scenario.run(1);
     let slower = scenario.check_copy(&LATE_PUT.replace("50ms", "51ms"), &report);
     assert!(slower.is_err_and(|why| why.contains(&report.trace_digest)));
@@ -143,7 +148,7 @@ fn a_copy_with_another_run_or_another_verdict_is_noticed() {
 
 #[test]
 fn control_characters_in_a_key_or_path_do_not_spoil_a_saved_run() {
-    let scenario = Scenario::parse("late", LATE_PUT).unwrap();
+    let scenario = ScenarioFile::parse("late", LATE_PUT).unwrap();
     let report = scenario.run(1);
     let header = saved_runs::header(
         "a\0b\nc is lost.",

@@ -2,20 +2,22 @@ use std::path::{Path, PathBuf};
 
 use cartwheel_core::flaw::Flaw;
 use cartwheel_sim::Report;
-use cartwheel_sim::internal::fuzz::{FailurePolicy, fuzz};
-use cartwheel_sim::internal::shrink::Symptom;
-use cartwheel_sim::internal::{Promise, Scenario, swarm};
+use cartwheel_sim::ScenarioFile;
+use cartwheel_sim::fuzz::{FailurePolicy, fuzz};
+use cartwheel_sim::scenario::Promise;
+use cartwheel_sim::shrink::Symptom;
+use cartwheel_sim::swarm;
 
 fn directory() -> PathBuf {
     Path::new(env!("CARGO_MANIFEST_DIR")).join("../../sim-scenarios")
 }
 
-pub fn load(name: &str) -> Scenario {
-    Scenario::load(&directory().join(name)).unwrap_or_else(|error| panic!("{error}"))
+pub fn load(name: &str) -> ScenarioFile {
+    ScenarioFile::load(&directory().join(name)).unwrap_or_else(|error| panic!("{error}"))
 }
 
-fn load_file(file: &Path) -> Scenario {
-    Scenario::load(file).unwrap_or_else(|error| panic!("{error}"))
+fn load_file(file: &Path) -> ScenarioFile {
+    ScenarioFile::load(file).unwrap_or_else(|error| panic!("{error}"))
 }
 
 fn files(directory: &Path) -> Vec<PathBuf> {
@@ -94,7 +96,7 @@ fn data_types_have_the_result_of_all_operations() {
 #[ignore = "second tier: slow"]
 fn an_increment_that_is_counted_twice_is_found() {
     let flaw = Some(Flaw::RetryNewCoordinator);
-    let scenario = Scenario {
+    let scenario = ScenarioFile {
         flaw,
         ..load("datatypes/counter.toml")
     };
@@ -143,7 +145,7 @@ fn last_write_wins_in_one_bucket_loses_no_writes_in_others() {
 #[ignore = "second tier: slow"]
 fn the_scenario_and_the_swarm_find_a_coordinator_that_reuses_dots() {
     let flaw = Some(Flaw::AmnesiaReusesActor);
-    let scenario = Scenario {
+    let scenario = ScenarioFile {
         flaw,
         ..load("shopping-cart.toml")
     };
@@ -185,7 +187,7 @@ fn the_scenario_and_the_swarm_find_a_coordinator_that_reuses_dots() {
 fn a_late_forward_that_undoes_a_later_write_is_found_and_explained() {
     let flaw = Some(Flaw::LateForwardIsNew);
     let scenario = load("regressions/late-forward-undoes-a-later-write.toml");
-    let report = Scenario { flaw, ..scenario }.run(1);
+    let report = ScenarioFile { flaw, ..scenario }.run(1);
     assert!(
         report.violations_of(Promise::NoUndo).unwrap().count > 0 && report.lost_writes == 1,
         "{report}"

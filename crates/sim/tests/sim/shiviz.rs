@@ -1,6 +1,6 @@
 use std::collections::BTreeMap;
 
-use cartwheel_sim::internal::swarm;
+use cartwheel_sim::swarm;
 use cartwheel_sim::trace::{Format, SHIVIZ_PARSER};
 use regex::Regex;
 use serde_json::Value;

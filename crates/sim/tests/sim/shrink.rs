@@ -1,17 +1,18 @@
 use std::cell::Cell;
 
 use cartwheel_core::flaw::Flaw;
-use cartwheel_sim::internal::cause::Effort;
-use cartwheel_sim::internal::shrink::Symptom;
-use cartwheel_sim::internal::{Scenario, swarm};
+use cartwheel_sim::ScenarioFile;
+use cartwheel_sim::cause::Effort;
+use cartwheel_sim::shrink::Symptom;
+use cartwheel_sim::swarm;
 
 use crate::cause::failing;
 
 /// Plants `flaw` in a scenario and shrinks the failing run. The result must be small enough for a person to
 /// understand, must fail in the same way, and must pass without the bug.
-fn check_shrinking(flaw: Flaw, scenario: Scenario, seed: u64, runs_max: u64) {
+fn check_shrinking(flaw: Flaw, scenario: ScenarioFile, seed: u64, runs_max: u64) {
     let flaw = Some(flaw);
-    let scenario = Scenario { flaw, ..scenario };
+    let scenario = ScenarioFile { flaw, ..scenario };
     let runs = Cell::new(0);
     let within = || {
         runs.set(runs.get() + 1);
@@ -30,8 +31,8 @@ fn check_shrinking(flaw: Flaw, scenario: Scenario, seed: u64, runs_max: u64) {
         "{small:?}"
     );
     let seed = small.seed.expect("the seed is in the file");
-    let read: Scenario = small.to_file().parse().expect("a scenario");
-    let again = Scenario { flaw, ..read.clone() }.run(seed);
+    let read: ScenarioFile = small.to_file().parse().expect("a scenario");
+    let again = ScenarioFile { flaw, ..read.clone() }.run(seed);
     assert_eq!(again.trace_digest, shrunk.report.trace_digest);
     assert!(shrunk.failure.is_in(&again));
     assert_eq!(Symptom::of(&read.run(seed)), None, "must pass without the flaw");
@@ -156,7 +157,7 @@ fn a_shrunk_file_has_the_original_key_and_only_the_settings_that_it_needs() {
     ];
     let needed = "duration = '200ms'\ncluster.nodes = 3\ncluster.last_write_wins = true\n\
                   workload.cart = { clients = 4, carts = 2, think = '20ms' }\n";
-    let scenario: Scenario = (needed.to_owned() + &needless.join("\n")).parse().unwrap();
+    let scenario: ScenarioFile = (needed.to_owned() + &needless.join("\n")).parse().unwrap();
     let shrunk = scenario.shrink_failure(1, &|| true).unwrap();
     let file = shrunk.scenario.to_file();
     assert!(file.contains("last_write_wins"), "{file}");

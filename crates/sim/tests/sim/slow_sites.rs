@@ -1,7 +1,7 @@
 //! What a slow node without clients costs the other node of its site.
 
 use cartwheel_sim::Report;
-use cartwheel_sim::internal::Scenario;
+use cartwheel_sim::ScenarioFile;
 
 /// Runs six nodes in three sites, with n2 slower by `factor`, and measures the last three seconds.
 fn run_with_slow_node(factor: u32, carts: u32) -> Report {
@@ -14,7 +14,7 @@ fn run_with_slow_node(factor: u32, carts: u32) -> Report {
          workload = {{ warmup = '5s', avoided_nodes = [2], clients = 600, carts = {carts}, rate = 60 }}
          fault = [{{ slow_node = {{ at = '1s', lasts = '7s', node = 2, factor = {factor} }} }}]"
     );
-    let report = text.parse::<Scenario>().unwrap().run(1);
+    let report = text.parse::<ScenarioFile>().unwrap().run(1);
     assert!(report.expectations_hold);
     report
 }

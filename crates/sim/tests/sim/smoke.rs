@@ -7,10 +7,12 @@
 use std::path::{Path, PathBuf};
 
 use cartwheel_sim::Report;
-use cartwheel_sim::internal::{Counter, Scenario, swarm};
+use cartwheel_sim::ScenarioFile;
+use cartwheel_sim::scenario::Counter;
 use cartwheel_sim::scenario::{PlantedBug, Span};
+use cartwheel_sim::swarm;
 
-fn scenarios(directory: &str) -> Vec<(PathBuf, Scenario)> {
+fn scenarios(directory: &str) -> Vec<(PathBuf, ScenarioFile)> {
     let directory = Path::new(env!("CARGO_MANIFEST_DIR"))
         .join("../../sim-scenarios")
         .join(directory);
@@ -20,7 +22,7 @@ fn scenarios(directory: &str) -> Vec<(PathBuf, Scenario)> {
         .collect();
     files.sort();
     let load = |file: PathBuf| {
-        let scenario = Scenario::load(&file).unwrap_or_else(|error| panic!("{error}"));
+        let scenario = ScenarioFile::load(&file).unwrap_or_else(|error| panic!("{error}"));
         (file, scenario)
     };
     files.into_iter().map(load).collect()
@@ -100,14 +102,14 @@ fn a_few_seeds_of_the_swarm_are_green_and_use_all_mechanisms() {
             .iter()
             .map(|fault| fault.at())
             .fold(half, Span::max);
-        Scenario { duration, ..scenario }
+        ScenarioFile { duration, ..scenario }
     };
     let reports: Vec<Report> = (12..42).map(|seed| short(seed).run(seed)).collect();
     for report in &reports {
         assert!(report.expectations_hold, "swarm seed {}:\n{report}", report.seed);
     }
     for counter in COUNTERS_REQUIRED {
-        let times: u64 = reports.iter().map(|report| report.count_of(counter)).sum();
+        let times: u64 = reports.iter().map(|report| report.count(counter)).sum();
         assert!(times > 0, "no seed reaches {}", counter.name());
     }
 }

@@ -2,15 +2,15 @@
 
 use cartwheel_core::flaw::Flaw;
 use cartwheel_sim::Report;
-use cartwheel_sim::internal::Scenario;
-use cartwheel_sim::internal::shrink::Failure;
+use cartwheel_sim::ScenarioFile;
 use cartwheel_sim::replay::Question;
 use cartwheel_sim::report::Exemption;
 use cartwheel_sim::scenario::Span;
+use cartwheel_sim::shrink::Failure;
 
 use crate::scenarios::load;
 
-fn scenario(times: &str, tables: &str) -> Scenario {
+fn scenario(times: &str, tables: &str) -> ScenarioFile {
     let text = format!("name = \"small\"\nabout = \"\"\n{times}\n[cluster]\nnodes = 3\n{tables}");
     text.parse().unwrap_or_else(|error| panic!("{error}"))
 }
@@ -178,7 +178,7 @@ fn a_replay_can_stop_in_the_phase_of_rest() {
 fn a_shrunk_run_fails_although_it_has_enough_time() {
     let failing = load("museum/incarnation-from-clock.toml").with_flaw(Some(Flaw::IncarnationFromClock));
     let shrunk = failing.shrink_failure(1, &|| true).expect("the run fails");
-    let with_time = Scenario {
+    let with_time = ScenarioFile {
         settle: failing.settle,
         ..shrunk.scenario.clone()
     };
@@ -278,7 +278,7 @@ fn settings_that_no_run_can_have_are_refused() {
             "name = \"small\"\nabout = \"\"\nduration = \"3s\"\nsettle = \"5s\"\n[cluster]\nnodes = 3\n\
              {CARTS}{tables}"
         );
-        let error = text.parse::<Scenario>().expect_err(message).to_string();
+        let error = text.parse::<ScenarioFile>().expect_err(message).to_string();
         assert!(error.contains(message), "{error}");
     }
 }

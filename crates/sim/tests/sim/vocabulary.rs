@@ -1,9 +1,10 @@
 //! Tests the names that scenarios accept, their tips, and that stated expectations count.
 
-use cartwheel_sim::internal::{Counter, Scenario};
+use cartwheel_sim::ScenarioFile;
+use cartwheel_sim::scenario::Counter;
 
-fn parse(text: &str) -> Scenario {
-    let scenario: Scenario = text.parse().unwrap_or_else(|error| panic!("{text}: {error}"));
+fn parse(text: &str) -> ScenarioFile {
+    let scenario: ScenarioFile = text.parse().unwrap_or_else(|error| panic!("{text}: {error}"));
     for written in [scenario.to_file(), scenario.to_file_with_defaults()] {
         assert_eq!(written.parse().as_ref(), Ok(&scenario), "{written}");
     }
@@ -11,7 +12,7 @@ fn parse(text: &str) -> Scenario {
 }
 
 fn error(text: &str) -> String {
-    text.parse::<Scenario>().unwrap_err().to_string()
+    text.parse::<ScenarioFile>().unwrap_err().to_string()
 }
 
 #[test]
@@ -48,16 +49,16 @@ fn pw_and_allow_mult_take_effect() {
         parse(&format!("duration = '1s'\ncluster = {{ nodes = 3, {setting} }}\nworkload = {{ keys = 1, rate = 100 }}\nfault.crash = {{ node = 1, at = '100ms' }}")).run(1)
     };
     let usual = run("pw = 0");
-    assert!(usual.count_of(Counter::SiblingReads) > 0 && usual.lost_writes == 0);
+    assert!(usual.count(Counter::SiblingReads) > 0 && usual.lost_writes == 0);
     assert!(run("pw = 3").puts.latency.p50_us > 10 * usual.puts.latency.p50_us);
 
     let mut check = |row: &cartwheel_sim::OperationRow<'_>| assert!(row.versions <= Some(1));
-    let mut observers = cartwheel_sim::internal::Observers::default();
+    let mut observers = cartwheel_sim::Observers::default();
     observers.on_operation = Some(&mut check);
     let one_value = parse("duration = '1s'\ncluster.allow_mult = false\nworkload = { keys = 1, rate = 100 }");
     let report = one_value.run_observed(1, observers);
     assert!(report.lost_writes > 0);
-    assert_eq!(report.count_of(Counter::SiblingReads), 0);
+    assert_eq!(report.count(Counter::SiblingReads), 0);
 }
 
 #[test]

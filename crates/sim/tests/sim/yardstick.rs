@@ -1,12 +1,13 @@
 //! Tests that each metric means what the manual says, and means the same in both designs.
 
 use cartwheel_sim::Report;
-use cartwheel_sim::internal::{Counter, Scenario};
+use cartwheel_sim::ScenarioFile;
 use cartwheel_sim::report::Service;
+use cartwheel_sim::scenario::Counter;
 
 fn run(duration: &str, rest: &str) -> Report {
     format!("name = 'a'\nabout = ''\nduration = '{duration}'\nsettle = '60s'\n{rest}")
-        .parse::<Scenario>()
+        .parse::<ScenarioFile>()
         .unwrap()
         .run(1)
 }
@@ -120,7 +121,7 @@ fn the_leader_design_supports_link_faults() {
         ]",
     );
     let counts =
-        [Counter::SlowNodes, Counter::AckDrops, Counter::LateLinks].map(|counter| report.count_of(counter));
+        [Counter::SlowNodes, Counter::AckDrops, Counter::LateLinks].map(|counter| report.count(counter));
     assert!(counts == [1; 3] && report.expectations_hold, "{report}");
 }
 
@@ -190,7 +191,7 @@ fn only_the_suspicion_of_a_reachable_node_is_false() {
         );
         let report = run("2s", &rest);
         (
-            report.count_of(Counter::Suspicions),
+            report.count(Counter::Suspicions),
             report.measurements.false_suspicions.unwrap(),
         )
     };
@@ -213,7 +214,7 @@ fn a_seed_decides_which_keys_a_fault_hits_if_homes_are_shuffled() {
             cluster = {{ nodes = 6, homes = [[1, 2, 3], [4, 5, 6]], shuffle_homes = {shuffles} }}
             workload.registers = {{ clients = 1, keys = 1, read = 0, think.fixed.value = '20ms' }}"
         );
-        text.parse::<Scenario>().unwrap().run(seed).measurements.nodes[0].copies
+        text.parse::<ScenarioFile>().unwrap().run(seed).measurements.nodes[0].copies
     };
     let varies = |shuffles| (1..8).any(|seed| copies_of_n1(shuffles, seed) != copies_of_n1(shuffles, 0));
     assert_eq!([false, true].map(varies), [false, true]);
@@ -227,7 +228,7 @@ fn a_get_after_a_reaped_delete_is_not_stale() {
         workload.registers = { clients = 1, keys = 20, read = 0.7, delete = 0.1, think.exponential.mean = '5ms' }",
     );
     assert!(
-        report.count_of(Counter::TombstonesReaped) > 0 && report.count_of(Counter::StaleReads) == 0,
+        report.count(Counter::TombstonesReaped) > 0 && report.count(Counter::StaleReads) == 0,
         "{report}"
     );
 }

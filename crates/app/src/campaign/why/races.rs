@@ -1,7 +1,7 @@
 //! Asks what would have happened if a visit had waited for those that overlap it.
 
 use cartwheel_core::Key;
-use cartwheel_sim::internal::Scenario;
+use cartwheel_sim::ScenarioFile;
 use cartwheel_sim::scenario::{AppVisit, Span};
 
 use super::{Finding, Inquiry, SUSPECTS_MAX};
@@ -117,7 +117,7 @@ fn label(visit: &AppVisit) -> String {
 }
 
 /// Returns `scenario` with `visit` due at `at_ns`. The later visits of its client stay behind it.
-fn delayed(scenario: &Scenario, visit: &AppVisit, at_ns: u64) -> Scenario {
+fn delayed(scenario: &ScenarioFile, visit: &AppVisit, at_ns: u64) -> ScenarioFile {
     let mut scenario = scenario.clone();
     let mut next_ns = at_ns;
     for other in &mut scenario.app_visit {

@@ -6,8 +6,8 @@ use cartwheel_core::ClientOp;
 use cartwheel_core::datatype::{DataType, MergedValue, Mutation};
 use cartwheel_core::id::RequestId;
 use cartwheel_core::version::Value;
-use cartwheel_sim::counted;
 use cartwheel_sim::trace::data_type_in_words;
+use cartwheel_sim::words::counted;
 
 use super::reads::{as_siblings, made_up_dot};
 use super::writes::Write;

@@ -5,7 +5,7 @@ use std::collections::BTreeMap;
 use cartwheel_core::id::RequestId;
 use cartwheel_core::version::{Dot, Expiry, Value, Version};
 use cartwheel_core::{Answer, ClientError, ClientOp, Key};
-use cartwheel_sim::internal::application::AttemptFailure;
+use cartwheel_sim::application::AttemptFailure;
 
 use crate::story::Access;
 

@@ -2,8 +2,8 @@
 
 use std::time::{Duration, UNIX_EPOCH};
 
-use cartwheel_core::internal::ClientError;
-use cartwheel_sim::internal::application::EPOCH_NS;
+use cartwheel_core::ClientError;
+use cartwheel_sim::application::EPOCH_NS;
 use http::header::DATE;
 
 use super::{Pending, Visit, Visits};

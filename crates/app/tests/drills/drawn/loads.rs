@@ -1,8 +1,9 @@
 //! Drills that only measure figures, with more keys or requests than the exact model can afford.
 
 use cartwheel_sim::Report;
-use cartwheel_sim::internal::{Counter, Scenario};
+use cartwheel_sim::ScenarioFile;
 use cartwheel_sim::report::Traffic;
+use cartwheel_sim::scenario::Counter;
 use cartwheel_sim::streams::{Draws, mix};
 use cartwheel_testkit::traffic::problem::Symptom;
 
@@ -55,15 +56,15 @@ impl Figure {
             Self::GetMedianMs => (ms("/gets/latency/p50_us"), Failure::SlowDuringEvent),
             Self::Bytes(traffic) => (report.measurements.bytes[&traffic], Failure::BytesWritten),
             Self::StaleReads => (
-                report.count_of(Counter::StaleReads),
+                report.count(Counter::StaleReads),
                 Failure::SharedKey(Symptom::WrongAnswer),
             ),
             Self::PartialListings => (
-                report.count_of(Counter::ListingsPartial),
+                report.count(Counter::ListingsPartial),
                 Failure::SharedKey(Symptom::WrongQuery),
             ),
             Self::FailedListings => (
-                report.count_of(Counter::ListingsFailed),
+                report.count(Counter::ListingsFailed),
                 Failure::SharedKey(Symptom::FailedQuery),
             ),
         }
@@ -80,7 +81,7 @@ pub fn run(seed: u64, findings: &mut Findings) {
     } = LOADS[(seed % LOADS.len() as u64) as usize](draws);
 
     let text = format!("name = 'load'\nabout = ''\nduration = '{duration_ms}ms'\nsettle = '10m'\n{tables}");
-    let report = Scenario::parse("load", &text).unwrap().run(seed);
+    let report = ScenarioFile::parse("load", &text).unwrap().run(seed);
     if !report.expectations_hold {
         findings.fail(Failure::Checker, format!("{report}\n{text}"));
         return;

@@ -5,7 +5,7 @@ use std::fmt;
 use std::ops::Range;
 use std::time::Duration;
 
-use cartwheel_sim::internal::Scenario;
+use cartwheel_sim::ScenarioFile;
 use cartwheel_sim::streams::Draws;
 
 use super::excuses::{Excuses, Lack};
@@ -144,7 +144,7 @@ impl Plan {
         filter.split_whitespace().all(|word| words.contains(&word))
     }
 
-    pub fn scenario(&self) -> Scenario {
+    pub fn scenario(&self) -> ScenarioFile {
         let Self { nodes, n, layout, .. } = self;
         let duration_ms = self.event_ms.end + TAIL_MS;
         let faults: Vec<_> = self
@@ -173,7 +173,7 @@ impl Plan {
             faults.join(", "),
             zones(layout.sites, layout.distance_ms, CLIENTS),
         );
-        Scenario::parse_for_application("drawn", &text).unwrap_or_else(|error| panic!("{error}\n{text}"))
+        ScenarioFile::parse_for_application("drawn", &text).unwrap_or_else(|error| panic!("{error}\n{text}"))
     }
 
     /// Returns when the last fault begins.

@@ -7,7 +7,7 @@ use std::process::ExitCode;
 use std::time::{Duration, Instant};
 
 use anyhow::Result;
-use cartwheel_core::internal::UNLIMITED_RATE;
+use cartwheel_core::UNLIMITED_RATE;
 use cartwheel_node::capacity::{Fit, SpaceReport};
 use cartwheel_node::{Liveness, MemberReport, MemberState, Report, RingPhase, RingReport};
 use indicatif::{MultiProgress, ProgressBar};

@@ -3,10 +3,16 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
+use cartwheel_core::Event;
+use cartwheel_core::Input;
 use cartwheel_core::Key;
+use cartwheel_core::Output;
+use cartwheel_core::Update;
 use cartwheel_core::id::{NodeId, StoreId};
-use cartwheel_core::internal::{Event, Input, Output, StorageCompletion, StorageOp, StorageRequest, Update};
 use cartwheel_core::replica::LastHintAction;
+use cartwheel_core::storage::StorageCompletion;
+use cartwheel_core::storage::StorageOp;
+use cartwheel_core::storage::StorageRequest;
 use cartwheel_core::storage::Ticket;
 use cartwheel_core::version::{Dot, Siblings};
 
@@ -208,8 +214,8 @@ impl RecordedKey {
 
 #[cfg(test)]
 mod tests {
+    use cartwheel_core::Change;
     use cartwheel_core::id::RequestId;
-    use cartwheel_core::internal::Change;
     use cartwheel_core::time::WallTime;
     use cartwheel_core::version::{Actor, Expiry, Policy, Value, Version, VersionVector};
 

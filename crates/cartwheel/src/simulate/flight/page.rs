@@ -1,6 +1,6 @@
 //! The text of the HTML report for a recording.
 
-use cartwheel_sim::report::page::PageHead;
+use cartwheel_sim::page::PageHead;
 use cartwheel_sim::trace::MergedTrace;
 
 use super::recordings::{Recordings, ReplayedBoot, SHOWN_NS_DEFAULT};

@@ -4,10 +4,12 @@ use std::collections::BTreeMap;
 use std::ops::ControlFlow;
 use std::path::PathBuf;
 
+use cartwheel_core::Input;
 use cartwheel_core::Key;
+use cartwheel_core::Node;
 use cartwheel_core::id::NodeId;
-use cartwheel_core::internal::{Input, Message, Node};
 use cartwheel_core::message::MembershipMessage;
+use cartwheel_core::message::Message;
 use cartwheel_core::time::{Instant, Now};
 use cartwheel_flight::{
     BootRecording, Item, Outcome, RecordingSet, ReplayStep, Segment, Summary, re_execute,

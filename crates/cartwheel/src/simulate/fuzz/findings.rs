@@ -4,12 +4,12 @@ use std::fmt;
 use std::time::Duration;
 
 use cartwheel_sim::Report;
-use cartwheel_sim::internal::Scenario;
-use cartwheel_sim::internal::cause::Cause;
-use cartwheel_sim::internal::fuzz::{Campaign, Shard};
-use cartwheel_sim::internal::shrink::Symptom;
-use cartwheel_sim::internal::text::{and, plural};
-use cartwheel_sim::internal::triage::FailureKind;
+use cartwheel_sim::ScenarioFile;
+use cartwheel_sim::cause::Cause;
+use cartwheel_sim::fuzz::{Campaign, Shard};
+use cartwheel_sim::shrink::Symptom;
+use cartwheel_sim::triage::FailureKind;
+use cartwheel_sim::words::{and, plural};
 use serde::Serialize;
 
 use super::Args;
@@ -98,7 +98,7 @@ impl<'a> Findings<'a> {
                 report,
                 cause: cause(report),
                 replay: args.replay_command(path.as_deref(), report.seed),
-                mutant: mutant.map(Scenario::to_file),
+                mutant: mutant.map(ScenarioFile::to_file),
                 group: None,
                 shrunk: None,
                 why: None,

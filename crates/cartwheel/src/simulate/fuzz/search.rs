@@ -4,11 +4,12 @@ use std::sync::Mutex;
 use std::time::{Duration, Instant};
 
 use cartwheel_sim::Report;
-use cartwheel_sim::internal::corpus::Corpus;
-use cartwheel_sim::internal::fuzz::{Campaign, FailurePolicy, Fuzzer, Shard};
-use cartwheel_sim::internal::text::row;
-use cartwheel_sim::internal::triage::FailureKind;
-use cartwheel_sim::internal::{Counter, Scenario};
+use cartwheel_sim::ScenarioFile;
+use cartwheel_sim::corpus::Corpus;
+use cartwheel_sim::fuzz::{Campaign, FailurePolicy, Fuzzer, Shard};
+use cartwheel_sim::scenario::Counter;
+use cartwheel_sim::text::row;
+use cartwheel_sim::triage::FailureKind;
 use indicatif::ProgressBar;
 
 use super::Args;
@@ -18,7 +19,7 @@ use crate::simulate::watch::{OrderedLines, Watch};
 
 pub fn search(
     args: &Args,
-    scenario: Option<&Scenario>,
+    scenario: Option<&ScenarioFile>,
     corpus: Option<&mut Corpus>,
     watch: &Watch,
 ) -> Campaign {
@@ -36,7 +37,7 @@ pub fn search(
     let new_scenario = |seed| args.scenario_of_seed(scenario, seed);
     let digests = Mutex::new(OrderedLines::new(seeds.clone()));
 
-    let run = |scenario: &Scenario, seed| {
+    let run = |scenario: &ScenarioFile, seed| {
         let report = watch.run(&format!("seed {seed}"), scenario, seed)?;
         if !report.expectations_hold {
             // A mutant has no replay command yet, because its file is written only after the search.

@@ -1,9 +1,11 @@
 //! The human-readable summary of a campaign: the result, then each group of failures, then the totals.
 
-use cartwheel_sim::internal::fuzz::Campaign;
-use cartwheel_sim::internal::text::{self, milliseconds, plural, row};
-use cartwheel_sim::internal::{Counter, ReachedStates};
+use cartwheel_sim::fuzz::Campaign;
+use cartwheel_sim::report::ReachedStates;
 use cartwheel_sim::report::{FeaturePairs, Guarantee, Judge, Ruling, percent};
+use cartwheel_sim::scenario::Counter;
+use cartwheel_sim::text::{self, row};
+use cartwheel_sim::words::{milliseconds, plural};
 use cartwheel_sim::{BUILD, Report};
 
 use super::Args;
@@ -219,7 +221,7 @@ fn checks(campaign: &Campaign) -> Vec<String> {
 fn allowed(campaign: &Campaign) -> Vec<String> {
     const EXCUSES_MAX: usize = 3;
 
-    let mut rows = cartwheel_sim::internal::text::exemptions(&campaign.judgement);
+    let mut rows = cartwheel_sim::text::exemptions(&campaign.judgement);
     if rows.len() > EXCUSES_MAX {
         let text = format!(
             "cases that fall under {} documented limits; --details lists them",

@@ -9,11 +9,11 @@ use std::time::{Duration, Instant};
 
 use anyhow::Result;
 use cartwheel_sim::Report;
-use cartwheel_sim::internal::Scenario;
-use cartwheel_sim::internal::cause::Cause;
-use cartwheel_sim::internal::fuzz::Campaign;
-use cartwheel_sim::internal::parallel;
-use cartwheel_sim::internal::triage::FailureKind;
+use cartwheel_sim::ScenarioFile;
+use cartwheel_sim::cause::Cause;
+use cartwheel_sim::fuzz::Campaign;
+use cartwheel_sim::parallel;
+use cartwheel_sim::triage::FailureKind;
 
 use super::Args;
 use super::findings::{Failure, Group, Recurrence, Retest};
@@ -33,14 +33,14 @@ const RETEST_SEEDS_RARE: u64 = 1_000;
 
 pub struct Triage<'a> {
     args: &'a Args,
-    scenario: Option<&'a Scenario>,
+    scenario: Option<&'a ScenarioFile>,
     campaign: &'a Campaign,
     shrink_left: Duration,
     triage_left: Duration,
 }
 
 impl<'a> Triage<'a> {
-    pub fn new(args: &'a Args, scenario: Option<&'a Scenario>, campaign: &'a Campaign) -> Self {
+    pub fn new(args: &'a Args, scenario: Option<&'a ScenarioFile>, campaign: &'a Campaign) -> Self {
         Self {
             args,
             scenario,
@@ -114,7 +114,7 @@ impl<'a> Triage<'a> {
 
     fn explain(
         &self,
-        scenario: &Scenario,
+        scenario: &ScenarioFile,
         report: &Report,
         shrunk: Option<&shrink::Shrunk>,
         budget: Duration,
@@ -130,7 +130,7 @@ impl<'a> Triage<'a> {
         }
     }
 
-    fn scenario_of(&self, seed: u64) -> Scenario {
+    fn scenario_of(&self, seed: u64) -> ScenarioFile {
         let mutant = self.campaign.mutants.get(&seed).cloned();
         mutant.unwrap_or_else(|| self.args.scenario_of_seed(self.scenario, seed))
     }
@@ -138,7 +138,7 @@ impl<'a> Triage<'a> {
     /// Measures how often the failure recurs. Returns `None` if no other seed finishes within `time`.
     fn recurrence(
         &self,
-        scenario: &Scenario,
+        scenario: &ScenarioFile,
         seed: u64,
         kind: &FailureKind,
         time: Duration,
@@ -170,7 +170,12 @@ impl<'a> Triage<'a> {
 
     /// Returns the command that runs `scenario` with many seeds. A swarm scenario is written to a file for
     /// this purpose.
-    fn retest(&self, scenario: &Scenario, report: &Report, recurrence: Option<Recurrence>) -> Result<Retest> {
+    fn retest(
+        &self,
+        scenario: &ScenarioFile,
+        report: &Report,
+        recurrence: Option<Recurrence>,
+    ) -> Result<Retest> {
         let mut text = None;
         let path = match self.args.scenario.path() {
             _ if self.campaign.mutants.contains_key(&report.seed) => self.args.mutant_path(report.seed),

@@ -3,8 +3,8 @@
 use std::fmt;
 
 use cartwheel_real::Report;
-use cartwheel_sim::internal::Counter;
 use cartwheel_sim::report::Failures;
+use cartwheel_sim::scenario::Counter;
 use serde::{Serialize, Serializer};
 use serde_json::Value;
 

@@ -8,7 +8,7 @@ use std::sync::{Mutex, OnceLock, PoisonError};
 
 use anyhow::{Context, Result, anyhow, bail};
 use cartwheel_sim::Report;
-use cartwheel_sim::internal::Scenario;
+use cartwheel_sim::ScenarioFile;
 
 use super::measure::Measure;
 use crate::simulate::data_file::frame::Cell;
@@ -37,7 +37,7 @@ impl Baseline {
     }
 
     /// Returns the `measures` of a run, or `None` after an error.
-    pub fn measure(&self, scenario: &Scenario, seed: u64, measures: &[Measure]) -> Option<Vec<Cell>> {
+    pub fn measure(&self, scenario: &ScenarioFile, seed: u64, measures: &[Measure]) -> Option<Vec<Cell>> {
         let known = || self.known.lock().unwrap_or_else(PoisonError::into_inner);
         let run = (scenario.to_file(), seed);
         if let Some(cells) = known().get(&run) {

@@ -3,10 +3,13 @@
 
 use std::fmt::Debug;
 
-use cartwheel_sim::internal::{Counter, Promise, Statistic, experiment_figures};
+use cartwheel_sim::report::Statistic;
+use cartwheel_sim::report::experiment_figures;
 use cartwheel_sim::report::{
     Exemption, Guarantee, NodeLoad, Quantiles, Report, Requests, Ruling, Service, Traffic,
 };
+use cartwheel_sim::scenario::Counter;
+use cartwheel_sim::scenario::Promise;
 
 use crate::simulate::data_file::frame::{Cell, Column, Kind, count};
 
@@ -189,7 +192,7 @@ fn counter_measure(counter: Counter) -> Measure {
         let is_known = ![Counter::StaleReads, Counter::FalseConflicts].contains(&counter)
             || report.violations_of(Promise::Merged).is_none();
         if is_known {
-            count(report.count_of(counter))
+            count(report.count(counter))
         } else {
             Cell::Null
         }

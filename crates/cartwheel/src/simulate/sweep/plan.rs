@@ -5,7 +5,7 @@ use std::ops::Range;
 use std::path::{Path, PathBuf};
 
 use anyhow::{Result, bail};
-use cartwheel_sim::internal::Scenario;
+use cartwheel_sim::ScenarioFile;
 use cartwheel_sim::scenario::Span;
 
 use super::SweepArgs;
@@ -48,7 +48,7 @@ pub struct Plan {
 /// One file with one combination of values.
 #[derive(Clone)]
 struct Variant {
-    scenario: Scenario,
+    scenario: ScenarioFile,
     is_baseline: bool,
     /// The index of its file.
     file: usize,

@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 use std::sync::{Mutex, MutexGuard, PoisonError};
 
-use cartwheel_sim::internal::Scenario;
+use cartwheel_sim::ScenarioFile;
 use cartwheel_sim::scenario::Span;
 use cartwheel_sim::{OperationRow, Report};
 use hdrhistogram::Histogram;
@@ -83,7 +83,7 @@ impl Samples {
     pub fn collect(
         &self,
         run: u64,
-        scenario: &Scenario,
+        scenario: &ScenarioFile,
         simulate: impl FnOnce(Option<&mut dyn FnMut(&OperationRow<'_>)>) -> Option<Report>,
     ) -> Option<Report> {
         let empty = || Histogram::new(SIGNIFICANT_DIGITS).expect("the precision is valid");
@@ -149,7 +149,7 @@ impl Samples {
 
 #[cfg(test)]
 mod tests {
-    use cartwheel_sim::internal::Observers;
+    use cartwheel_sim::Observers;
 
     use super::*;
     use crate::simulate::timeline::{self, Line};
@@ -164,7 +164,7 @@ mod tests {
 
             let mut operations = vec![Vec::new(); 4];
             for (run, rows) in (0..).zip(&mut operations) {
-                let scenario: Scenario = format!(
+                let scenario: ScenarioFile = format!(
                     "duration = '{}ms'
                     cluster = {{ nodes = 3, anti_entropy = false }}
                     network.latency = {{ pareto = {{ min = '1ms', alpha = 2 }} }}

@@ -2,8 +2,8 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use cartwheel_sim::internal::text::row;
-use cartwheel_sim::internal::why_unmeasured;
+use cartwheel_sim::report::why_unmeasured;
+use cartwheel_sim::text::row;
 
 use super::comparison::Combinations;
 use super::measure::{MISSED_FAULTS, ORACLES_OFF, SETTLE_NEEDED};

@@ -24,7 +24,7 @@ pub enum Input {
         message: Message,
     },
     Storage(StorageCompletion),
-    /// The time returned by [`Node::next_timeout`](crate::internal::Node::next_timeout) has been reached.
+    /// The time returned by [`Node::next_timeout`](crate::Node::next_timeout) has been reached.
     Timeout,
     Admin(AdminRequest),
     Coverage(ListingRequest),

@@ -14,16 +14,16 @@ use crate::model::membership::Contact;
 /// An output of a node. The driver must carry out outputs in the order in which the node added them.
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
 pub enum Output {
-    /// The response to an [`Input::Client`](crate::internal::Input::Client).
+    /// The response to an [`Input::Client`](crate::Input::Client).
     Reply(ClientReply),
-    /// The response to an [`Input::Admin`](crate::internal::Input::Admin).
+    /// The response to an [`Input::Admin`](crate::Input::Admin).
     AdminReply(AdminReply),
     /// The contact that the driver must use for `node` from now on.
     Contact { node: NodeId, contact: Contact },
     /// A message to send. Delivery is best-effort.
     Send { to: NodeId, message: Message },
     /// A storage request, whose result the driver passes back as
-    /// [`Input::Storage`](crate::internal::Input::Storage).
+    /// [`Input::Storage`](crate::Input::Storage).
     Storage(StorageRequest),
     /// An event to log or count. The node expects no input in return.
     Event(Event),
@@ -36,7 +36,7 @@ pub enum Output {
     Coverage(ListingReply),
 }
 
-/// The buffer for a node's outputs. The caller of [`Node::handle`](crate::internal::Node::handle) owns and
+/// The buffer for a node's outputs. The caller of [`Node::handle`](crate::Node::handle) owns and
 /// reuses it.
 #[derive(Debug, Default)]
 pub struct Outbox(Vec<Output>);

@@ -83,7 +83,7 @@ pub enum Overload {
     Retries,
     /// The request's time was up before the node could start it.
     Waited,
-    /// The error has passed through an earlier release or a released type, which carry no cause.
+    /// The error has passed through a protocol that carries no cause.
     Unknown,
 }
 

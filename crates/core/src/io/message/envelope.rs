@@ -102,7 +102,6 @@ pub enum DotsMessage {
 impl Callee {
     /// Returns whether the called node accepts `message`. Another generation only accepts those by which both
     /// sides learn who the members are. It must not store data or vote in place of the intended one.
-    #[doc(hidden)]
     pub fn accepts(self, message: &Message) -> bool {
         self == Self::Intended
             || matches!(

@@ -57,9 +57,9 @@ pub enum StorageOp {
         after: Option<Key>,
         limit: u32,
     },
-    /// Reads a page of the [reapable](crate::internal::Record::is_reapable) records after `after`, in key
+    /// Reads a page of the [reapable](crate::Record::is_reapable) records after `after`, in key
     /// order: those that have only tombstones and no hints. Records that are still waiting under a [retention
-    /// timestamp](crate::internal::Stamp) are skipped. [`ScanExpired`](Self::ScanExpired) returns them when
+    /// timestamp](crate::Stamp) are skipped. [`ScanExpired`](Self::ScanExpired) returns them when
     /// the wait is over.
     ScanTombstones { after: Option<Key>, limit: u32 },
     /// Returns the digest of each key's versions, and whether the key has hints.
@@ -70,9 +70,9 @@ pub enum StorageOp {
     Occupied,
     /// Reads a page of the stored keys, buckets or index entries, skipping keys that have only tombstones.
     Scan { scan: Box<Scan> },
-    /// Reads the first page of the records that are [due](crate::internal::Record::is_due): first those with
+    /// Reads the first page of the records that are [due](crate::Record::is_due): first those with
     /// a value that has expired by `now`, then those whose tombstones are waiting under a [retention
-    /// timestamp](crate::internal::Stamp) of `stamped_by` or earlier. Each group is ordered earliest first.
+    /// timestamp](crate::Stamp) of `stamped_by` or earlier. Each group is ordered earliest first.
     ScanExpired {
         now: WallTime,
         stamped_by: WallTime,

@@ -170,7 +170,6 @@ impl Cluster {
     }
 
     /// Returns whether some key may have been written to fewer than N homes.
-    #[doc(hidden)]
     pub fn has_had_fewer_homes(&self, defaults: &EffectiveProps) -> bool {
         let of_types = self.types.keys().map(|name| Bucket {
             bucket_type: name.clone(),

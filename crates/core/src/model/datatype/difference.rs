@@ -57,7 +57,6 @@ impl DataType {
 
     /// Estimates the size of the [delta](Self::difference_from) from `base`, or returns the full size if no
     /// delta is possible.
-    #[doc(hidden)]
     pub fn differing_bytes(&self, base: &Self) -> u64 {
         match (&self.state, &base.state) {
             (Form::Large(new), Form::Large(old)) => new.differing_bytes(old),

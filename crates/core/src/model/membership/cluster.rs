@@ -214,7 +214,6 @@ impl Cluster {
     }
 
     /// Returns whether `node` is leaving, and is no longer a home of any partition.
-    #[doc(hidden)]
     pub fn is_relieved(&self, node: NodeId) -> bool {
         self.status(node) == Some(MemberStatus::Leaving) && !self.ring.members().contains(&node)
     }

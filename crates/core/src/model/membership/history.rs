@@ -92,7 +92,6 @@ impl Cluster {
 
     /// Returns whether an earlier version of a bucket's properties may have had another `n_val` than `current`.
     /// An empty `bucket` means the bucket type.
-    #[doc(hidden)]
     pub fn may_have_changed_homes(
         &self,
         bucket_type: &[u8],
@@ -105,7 +104,6 @@ impl Cluster {
     }
 
     /// Returns whether keys of `bucket` that were written under a lower `n_val` may not be on all their homes yet.
-    #[doc(hidden)]
     pub fn awaits_copies(&self, bucket: &Bucket) -> bool {
         let bucket_type = &bucket.bucket_type;
         let of_type = self.types.get(bucket_type);

@@ -34,7 +34,6 @@ pub(crate) struct Inventory {
 
 impl Cluster {
     /// Returns the partitions of which no home has a complete copy, in order.
-    #[doc(hidden)]
     pub fn lost_partitions(&self) -> Vec<Partition> {
         let holders = self.complete_homes();
         let partitions = (0..self.ring.partitions()).map(Partition);
@@ -45,7 +44,6 @@ impl Cluster {
 
     /// Returns the changes to the metadata after which the present copies of all lost partitions count as
     /// complete, or `None` if one of these partitions has yet to get a living home.
-    #[doc(hidden)]
     pub fn acceptance_of_loss(&self) -> Option<Vec<(Vec<u8>, Option<MetadataValue>)>> {
         let mut accepted = BTreeMap::new();
         for partition in self.lost_partitions() {

@@ -51,7 +51,7 @@ impl Stamp {
 }
 
 impl Record {
-    /// Returns whether [`ScanTombstones`](crate::internal::StorageOp::ScanTombstones) returns this record: it
+    /// Returns whether [`ScanTombstones`](crate::storage::StorageOp::ScanTombstones) returns this record: it
     /// has only tombstones, no hints, and no retention in progress.
     pub fn is_reapable(&self) -> bool {
         self.has_only_tombstones()
@@ -68,7 +68,7 @@ impl Record {
         Some(stamp.since.unwrap_or_default())
     }
 
-    /// Returns whether [`ScanExpired`](crate::internal::StorageOp::ScanExpired) with these times returns this
+    /// Returns whether [`ScanExpired`](crate::storage::StorageOp::ScanExpired) with these times returns this
     /// record.
     pub fn is_due(&self, now: WallTime, stamped_by: WallTime) -> bool {
         // The time is compared first, because `waits_since` computes a digest.

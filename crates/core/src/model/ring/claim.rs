@@ -47,7 +47,6 @@ pub struct Claimant {
 ///
 /// Panics if there are no claimants, if one is listed twice, if `partitions` is not a power of two, or if
 /// `before` is from a ring with a different number of partitions.
-#[doc(hidden)]
 pub fn claim_homes(before: &[NodeId], claimants: &[Claimant], partitions: u32, n: u8) -> Vec<NodeId> {
     claim_with(before, claimants, partitions, n, None)
 }

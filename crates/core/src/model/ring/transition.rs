@@ -82,7 +82,6 @@ impl Placement {
     }
 }
 
-#[doc(hidden)]
 impl Ring {
     pub(super) fn settled(epoch: RingEpoch, now: Arc<Layout>) -> Self {
         Self::of(epoch, now, None, None)

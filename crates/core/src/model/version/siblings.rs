@@ -309,7 +309,7 @@ impl Siblings {
     /// Returns this state with a new `version`. The versions in its causal history are dropped, and the
     /// others become its siblings.
     ///
-    /// The dot must be new. [`Update::Coordinate`](crate::compat::record::Update::Coordinate) issues such
+    /// The dot must be new. [`Update::Coordinate`](crate::Update::Coordinate) issues such
     /// dots.
     ///
     /// # Panics

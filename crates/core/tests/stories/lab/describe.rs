@@ -1,9 +1,9 @@
 //! The text form of messages and states in the golden scripts.
 
 use super::{ClientReply, Event, Message, values};
-use cartwheel_core::internal::ForwardMessage;
 use cartwheel_core::listing::ListingMessage;
 use cartwheel_core::membership::{Cluster, MemberStatus};
+use cartwheel_core::message::ForwardMessage;
 use cartwheel_core::message::{ReapMessage, ReplicaMessage};
 
 /// Returns `None` for received and recovered partitions, because there are dozens of them. The script command

@@ -4,9 +4,10 @@ use std::time::Duration;
 
 use cartwheel_core::bucket::Props;
 use cartwheel_core::id::CallId;
-use cartwheel_core::internal::{LinkMessage, Message};
 use cartwheel_core::listing::{Listing, ListingError, ListingMessage, Query};
+use cartwheel_core::message::LinkMessage;
 use cartwheel_core::message::LivenessMessage;
+use cartwheel_core::message::Message;
 use cartwheel_core::version::{Context, Value};
 use cartwheel_core::{AdminOp, Key, Quorum};
 

@@ -1,7 +1,9 @@
 //! How and where a run can deviate from the default order of its steps.
 
-use cartwheel_core::internal::{Message, StorageOp, StorageRequest};
+use cartwheel_core::message::Message;
 use cartwheel_core::message::ReplicaMessage;
+use cartwheel_core::storage::StorageOp;
+use cartwheel_core::storage::StorageRequest;
 
 use super::world::Step;
 

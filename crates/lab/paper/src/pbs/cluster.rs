@@ -12,12 +12,18 @@ use std::collections::{BinaryHeap, VecDeque};
 use std::time::Duration;
 
 use bytes::Bytes;
+use cartwheel_core::Input;
+use cartwheel_core::Node;
+use cartwheel_core::Outbox;
+use cartwheel_core::Output;
+use cartwheel_core::Record;
 use cartwheel_core::id::{CallId, NodeId, RequestId, StoreId};
-use cartwheel_core::internal::{
-    Input, Message, Node, Outbox, Output, Record, StorageCompletion, StorageOp, StorageRequest,
-};
+use cartwheel_core::message::Message;
 use cartwheel_core::message::ReplicaMessage;
 use cartwheel_core::ring::{Ring, RingEpoch};
+use cartwheel_core::storage::StorageCompletion;
+use cartwheel_core::storage::StorageOp;
+use cartwheel_core::storage::StorageRequest;
 use cartwheel_core::time::{Instant, Now, WallTime};
 use cartwheel_core::version::{Context, Value};
 use cartwheel_core::{

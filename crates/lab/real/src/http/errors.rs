@@ -19,7 +19,10 @@ pub fn parse(key: &Key, response: &Response<Bytes>) -> ClientError {
             bytes: 0,
             limit: 0,
         },
-        ErrorCode::Overloaded => ClientError::Overloaded { limit: 0 },
+        ErrorCode::Overloaded => ClientError::Overloaded {
+            limit: 0,
+            cause: cartwheel_core::Overload::Unknown,
+        },
         ErrorCode::NotServing => ClientError::NotAMember,
         ErrorCode::StorageFailed | ErrorCode::Starting => ClientError::StorageFailed,
         // Some replica may have replied, so the read before a delete is worth a retry with a lower quorum.

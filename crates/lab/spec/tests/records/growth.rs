@@ -1,6 +1,6 @@
 //! Checks that the size of an empty key is bounded, whatever its history.
 
-use cartwheel_core::internal::Record;
+use cartwheel_core::Record;
 use cartwheel_wire::{encode_context, encode_record};
 
 /// The maximum encoded size of a version vector entry.

@@ -1,6 +1,6 @@
 //! Generators for a node's inputs and settings.
 
-use cartwheel_core::internal::BackgroundLimits;
+use cartwheel_core::BackgroundLimits;
 
 use super::*;
 

@@ -3,8 +3,9 @@
 use std::path::Path;
 
 use bytes::Bytes;
+use cartwheel_core::Input;
 use cartwheel_core::id::{NodeId, RequestId, StoreId};
-use cartwheel_core::internal::{Input, StorageCompletion};
+use cartwheel_core::storage::StorageCompletion;
 use cartwheel_core::storage::Ticket;
 use cartwheel_core::time::{Instant, Now, WallTime};
 use cartwheel_core::version::{Actor, Dot, Expiry, Siblings, Value, Version, VersionVector};

@@ -2,12 +2,13 @@
 
 use std::ops::ControlFlow;
 
-use cartwheel_core::internal::{Input, StorageCompletion};
+use cartwheel_core::Input;
+use cartwheel_core::storage::StorageCompletion;
 use cartwheel_core::storage::Ticket;
 use cartwheel_core::version::{Siblings, Value};
 use cartwheel_core::{ClientOp, ReadOptions};
 use cartwheel_flight::{BootRecording, Item, Limits, Outcome, Segment, Values, find, re_execute, redact};
-use cartwheel_sim::internal::swarm;
+use cartwheel_sim::swarm;
 
 use crate::simulated::{RecordedRun, UNLIMITED, record_simulation};
 

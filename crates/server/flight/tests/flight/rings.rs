@@ -4,10 +4,10 @@ use std::fs;
 use std::ops::ControlFlow;
 use std::path::{Path, PathBuf};
 
-use cartwheel_core::internal::Input;
+use cartwheel_core::Input;
 use cartwheel_core::time::WallTime;
 use cartwheel_flight::{Limits, Origin, Outcome, Recorder, Segment, Values, find, re_execute};
-use cartwheel_sim::internal::swarm;
+use cartwheel_sim::swarm;
 
 use crate::simulated::{UNLIMITED, record_simulation};
 

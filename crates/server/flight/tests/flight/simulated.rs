@@ -4,10 +4,13 @@ use std::collections::BTreeMap;
 use std::path::Path;
 use std::sync::atomic::Ordering;
 
+use cartwheel_core::Input;
 use cartwheel_core::id::{NodeId, StoreId};
-use cartwheel_core::internal::Input;
 use cartwheel_flight::{BootStart, Limits, Origin, RecordOutcome, Recorder, Values};
-use cartwheel_sim::internal::{NodeStep, Observers, Scenario, StepCause};
+use cartwheel_sim::NodeStep;
+use cartwheel_sim::Observers;
+use cartwheel_sim::ScenarioFile;
+use cartwheel_sim::StepCause;
 use tempfile::TempDir;
 
 pub const UNLIMITED: Limits = Limits {
@@ -37,7 +40,7 @@ pub struct RecordedRun {
 
 /// Runs and records a simulation. If `replace` returns an input, it is recorded instead of the real one.
 pub fn record_simulation(
-    scenario: &Scenario,
+    scenario: &ScenarioFile,
     seed: u64,
     values: Values,
     limits: Limits,

@@ -5,7 +5,9 @@ use std::collections::VecDeque;
 
 use bytes::Bytes;
 use bytes::buf::Chain;
-use cartwheel_core::internal::{Charge, Message, QueuedValues};
+use cartwheel_core::Charge;
+use cartwheel_core::QueuedValues;
+use cartwheel_core::message::Message;
 use cartwheel_wire::DeltaWriter;
 
 use super::{DropCause, Event, MessageId};

@@ -1,7 +1,7 @@
 use std::time::Duration;
 
 use bytes::{BufMut, BytesMut};
-use cartwheel_core::internal::LinkMessage;
+use cartwheel_core::message::LinkMessage;
 use cartwheel_core::time::Instant;
 use cartwheel_link::Priority::Foreground;
 use cartwheel_link::frame::{self, Kind};

@@ -1,4 +1,4 @@
-use cartwheel_core::internal::Message;
+use cartwheel_core::message::Message;
 use cartwheel_link::Priority::{Background, Foreground};
 use cartwheel_link::{CHUNKS_VERSION, DropCause, Limits, VERSIONS};
 use cartwheel_wire::{decode_message, encode_message};

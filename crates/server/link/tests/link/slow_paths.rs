@@ -1,5 +1,5 @@
 use cartwheel_core::id::OpId;
-use cartwheel_core::internal::LinkMessage;
+use cartwheel_core::message::LinkMessage;
 use cartwheel_link::Priority::{Background, Foreground};
 use cartwheel_link::{CHUNKS_VERSION, DELTAS_VERSION, Limits};
 

@@ -7,8 +7,8 @@ use std::collections::BTreeMap;
 use std::time::{Duration, SystemTime};
 
 use cartwheel_core::Key;
+use cartwheel_core::Record;
 use cartwheel_core::id::NodeId;
-use cartwheel_core::internal::Record;
 use cartwheel_core::version::{Dot, Policy, Siblings, Value, Version, VersionVector};
 use cartwheel_riak::content::Content;
 use cartwheel_wire::limits::KEY_BYTES_MAX;

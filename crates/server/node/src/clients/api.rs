@@ -7,8 +7,9 @@ use std::sync::Arc;
 use std::sync::atomic::AtomicU64;
 use std::time::Duration;
 
+use cartwheel_core::ClientError;
+use cartwheel_core::Overload;
 use cartwheel_core::id::RequestId;
-use cartwheel_core::internal::{ClientError, Overload};
 use cartwheel_core::version::Value;
 use cartwheel_core::{AdminOp, ClientOp};
 use cartwheel_riak::http::Defaults;

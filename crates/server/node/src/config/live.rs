@@ -5,8 +5,8 @@ use std::path::PathBuf;
 use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
+use cartwheel_core::BackgroundLimits;
 use cartwheel_core::NodeConfig;
-use cartwheel_core::internal::BackgroundLimits;
 use cartwheel_store::ScrubSettings;
 use serde::{Deserialize, Serialize};
 use serde_json::{Value, json};

@@ -7,10 +7,10 @@ mod replace;
 use std::collections::VecDeque;
 use std::time::Duration;
 
+use cartwheel_core::ClientError;
 use cartwheel_core::bucket::Bucket;
 use cartwheel_core::id::RequestId;
 use cartwheel_core::import::Homes;
-use cartwheel_core::internal::ClientError;
 use cartwheel_core::listing::{Entry, Listing, ListingError, Query, Span};
 use cartwheel_core::version::Value;
 use cartwheel_core::{Answer, ClientOp, Key, Quorum, ReadOptions, WriteOptions};

@@ -3,8 +3,8 @@
 use std::sync::Arc;
 
 use cartwheel_core::Boot;
-use cartwheel_core::internal::StorageCompletion;
 use cartwheel_core::membership::Cluster;
+use cartwheel_core::storage::StorageCompletion;
 use cartwheel_riak::index;
 use cartwheel_store::{Identity, Indexing, OpenError, OpenedStore, RebuildReport, Store, StoreHandle};
 use tokio::sync::mpsc;

@@ -14,7 +14,7 @@ use std::sync::atomic::Ordering;
 use std::time::Duration;
 
 use bytes::Bytes;
-use cartwheel_core::internal::ClientError;
+use cartwheel_core::ClientError;
 use cartwheel_core::membership::NotReadyReason;
 use cartwheel_riak::ErrorCode;
 use http::header::{CONTENT_TYPE, HeaderName, HeaderValue};

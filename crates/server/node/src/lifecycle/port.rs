@@ -147,7 +147,7 @@ async fn asks_for_probe(stream: &mut TcpStream) {
 mod tests {
     use std::time::Duration;
 
-    use cartwheel_core::internal::ClientError;
+    use cartwheel_core::ClientError;
     use tokio::io::{AsyncReadExt, AsyncWriteExt};
     use tokio::time::timeout;
 

@@ -11,8 +11,8 @@ use std::sync::{Arc, Mutex};
 
 use bytes::BytesMut;
 use cartwheel_core::id::NodeId;
-use cartwheel_core::internal::Message;
 use cartwheel_core::message::MembershipMessage;
+use cartwheel_core::message::Message;
 use cartwheel_core::time::Instant;
 use cartwheel_link::{DropCause, Event, Limits, Priority, Sender};
 use cartwheel_wire::limits::MESSAGE_BYTES_MAX;

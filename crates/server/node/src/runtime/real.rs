@@ -6,7 +6,7 @@ use std::net::SocketAddr;
 use std::os::fd::AsRawFd;
 use std::time::Duration;
 
-use cartwheel_core::internal::StorageCompletion;
+use cartwheel_core::storage::StorageCompletion;
 use cartwheel_store::{OpenedStore, StoreHandle};
 use mio::unix::SourceFd;
 use mio::{Events, Interest, Poll, Token};

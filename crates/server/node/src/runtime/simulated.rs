@@ -8,7 +8,7 @@ use std::io;
 use std::net::SocketAddr;
 use std::time::Duration;
 
-use cartwheel_core::internal::StorageCompletion;
+use cartwheel_core::storage::StorageCompletion;
 use cartwheel_store::{OpenedStore, Step, StoreHandle, Worker};
 use tokio::net::{TcpListener, TcpStream};
 use tokio::sync::watch;

@@ -1,6 +1,6 @@
 //! Operators' changes: their validation and conversion for the core, and the responses to them.
 
-use cartwheel_core::internal::Input;
+use cartwheel_core::Input;
 use cartwheel_core::membership::{Cluster, PlanError};
 use cartwheel_core::{AdminOp, AdminReply, AdminRequest};
 use tokio::sync::oneshot;

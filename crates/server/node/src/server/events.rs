@@ -3,9 +3,9 @@
 use std::collections::BTreeSet;
 use std::time::Duration;
 
+use cartwheel_core::Event;
 use cartwheel_core::Key;
 use cartwheel_core::id::NodeId;
-use cartwheel_core::internal::Event;
 use cartwheel_core::listing::{ListingError, Query};
 use cartwheel_core::membership::MemberStatus;
 use cartwheel_core::ring::Token;

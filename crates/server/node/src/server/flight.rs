@@ -6,7 +6,8 @@ use std::time::Duration;
 
 use bytes::Bytes;
 use cartwheel_core::Boot;
-use cartwheel_core::internal::{Input, Output};
+use cartwheel_core::Input;
+use cartwheel_core::Output;
 use cartwheel_core::time::{Instant, Now};
 use cartwheel_flight::{BootStart, Limits, Origin, RecordOutcome, Recorder, Values, default_bytes_max};
 

@@ -1,8 +1,8 @@
 //! Relays listings between the core and the tasks that serve their clients.
 
+use cartwheel_core::Input;
 use cartwheel_core::Quorum;
 use cartwheel_core::id::CallId;
-use cartwheel_core::internal::Input;
 use cartwheel_core::listing::{
     Entry, Listing, ListingError, ListingOp, ListingReply, ListingRequest, Part, Query,
 };

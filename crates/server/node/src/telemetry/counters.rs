@@ -5,7 +5,9 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::Duration;
 
-use cartwheel_core::internal::{Event, StorageOp, Update};
+use cartwheel_core::Event;
+use cartwheel_core::Update;
+use cartwheel_core::storage::StorageOp;
 use cartwheel_core::time::Instant;
 use serde::{Deserialize, Serialize};
 

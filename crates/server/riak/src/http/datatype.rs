@@ -7,10 +7,10 @@
 use std::time::Duration;
 
 use bytes::Bytes;
+use cartwheel_core::ClientError;
 use cartwheel_core::bucket::{Bucket, EffectiveProps};
 use cartwheel_core::datatype::{self, Kind, Op, State};
 use cartwheel_core::id::RequestId;
-use cartwheel_core::internal::ClientError;
 use cartwheel_core::version::{Context, Policy};
 use cartwheel_core::{Answer, ClientOp, Key, ReadOptions, WriteOptions};
 use cartwheel_wire::ContextFormat;

@@ -2,8 +2,8 @@
 
 use std::time::Duration;
 
+use cartwheel_core::ClientError;
 use cartwheel_core::id::RequestId;
-use cartwheel_core::internal::ClientError;
 use cartwheel_core::version::{Context, Value};
 use cartwheel_core::{Answer, ClientOp, Key, ReadOptions, WriteOptions};
 use cartwheel_wire::ContextFormat;

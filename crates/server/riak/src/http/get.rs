@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use cartwheel_core::internal::ClientError;
+use cartwheel_core::ClientError;
 use cartwheel_core::version::Version;
 use cartwheel_core::{Answer, ClientOp, Key};
 use cartwheel_wire::ContextFormat;

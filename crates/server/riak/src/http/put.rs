@@ -3,8 +3,8 @@
 use std::time::Duration;
 
 use bytes::Bytes;
+use cartwheel_core::ClientError;
 use cartwheel_core::id::RequestId;
-use cartwheel_core::internal::ClientError;
 use cartwheel_core::version::Context;
 use cartwheel_core::{Answer, ClientOp, Key, ReadOptions, WriteOptions};
 use cartwheel_wire::ContextFormat;

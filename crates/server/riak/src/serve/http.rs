@@ -3,9 +3,9 @@
 mod listing;
 
 use bytes::Bytes;
+use cartwheel_core::ClientError;
 use cartwheel_core::bucket::Props;
 use cartwheel_core::id::RequestId;
-use cartwheel_core::internal::ClientError;
 use cartwheel_core::membership::PlanError;
 use cartwheel_core::version::Context;
 use cartwheel_core::{AdminOp, Answer, ClientOp};

@@ -4,10 +4,13 @@ use std::collections::{BTreeMap, HashMap};
 use std::sync::Arc;
 
 use bytes::Bytes;
+use cartwheel_core::Change;
+use cartwheel_core::ClientError;
+use cartwheel_core::Record;
+use cartwheel_core::Update;
 use cartwheel_core::bucket::{Datatype, EffectiveProps, Props};
 use cartwheel_core::datatype::Mutation;
 use cartwheel_core::id::{NodeId, RequestId, StoreId};
-use cartwheel_core::internal::{Change, ClientError, Record, Update};
 use cartwheel_core::listing::{Entry, Listing, ListingError, Scan};
 use cartwheel_core::membership::{Cluster, PlanError};
 use cartwheel_core::replica::{UpdateError, Write, WriteContent};

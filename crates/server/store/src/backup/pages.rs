@@ -10,7 +10,7 @@ use std::ops::Bound;
 use std::{fs, io};
 
 use bytes::{Buf, BufMut, Bytes};
-use cartwheel_core::internal::Record;
+use cartwheel_core::Record;
 use cartwheel_core::ring::Token;
 
 use super::{BackupError, FILES};

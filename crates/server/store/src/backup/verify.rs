@@ -3,7 +3,7 @@
 use std::path::Path;
 
 use bytes::Bytes;
-use cartwheel_core::internal::Record;
+use cartwheel_core::Record;
 
 use crate::database::record::decode_with_checksum;
 use crate::database::{Database, Entry, format_1};

@@ -15,7 +15,7 @@
 use std::mem;
 
 use bytes::{Bytes, BytesMut};
-use cartwheel_core::internal::Record;
+use cartwheel_core::Record;
 
 use super::links::Links;
 use super::lsm::{KEY_BYTES_MAX, index_bytes};

@@ -4,7 +4,7 @@
 use std::sync::{Arc, Mutex};
 
 use bytes::Bytes;
-use cartwheel_core::internal::Record;
+use cartwheel_core::Record;
 use cartwheel_wire::decode_record_with_delta;
 
 use super::Slice;

@@ -14,7 +14,7 @@ use std::sync::Mutex;
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::{Duration, Instant};
 
-use cartwheel_core::internal::Update;
+use cartwheel_core::Update;
 
 use crate::system::sync::lock;
 

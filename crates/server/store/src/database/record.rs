@@ -9,7 +9,7 @@
 //! The checksum covers the key, so that it also detects a record stored under the wrong key.
 
 use bytes::Bytes;
-use cartwheel_core::internal::Record;
+use cartwheel_core::Record;
 use cartwheel_wire::{DecodeError, EncodeError, decode_record, encode_record_after};
 use thiserror::Error;
 

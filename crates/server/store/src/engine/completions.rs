@@ -2,7 +2,7 @@
 
 use std::sync::Arc;
 
-use cartwheel_core::internal::StorageCompletion;
+use cartwheel_core::storage::StorageCompletion;
 use cartwheel_core::storage::{StorageError, Ticket};
 
 /// The node's callback for completions. Any of the store's threads may call it.

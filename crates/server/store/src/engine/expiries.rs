@@ -7,7 +7,7 @@ use std::ops::Bound;
 
 use bytes::Bytes;
 use cartwheel_core::Key;
-use cartwheel_core::internal::Record;
+use cartwheel_core::Record;
 use cartwheel_core::storage::{Page, StorageError};
 use cartwheel_core::time::WallTime;
 use cartwheel_wire::{decode_key, encode_key};

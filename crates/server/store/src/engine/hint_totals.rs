@@ -7,8 +7,8 @@
 
 use std::collections::BTreeMap;
 
+use cartwheel_core::Record;
 use cartwheel_core::id::NodeId;
-use cartwheel_core::internal::Record;
 use cartwheel_core::replica::HintTotal;
 use cartwheel_core::storage::StorageError;
 

@@ -17,8 +17,8 @@ use std::ops::Bound;
 
 use bytes::Bytes;
 use cartwheel_core::Key;
+use cartwheel_core::Record;
 use cartwheel_core::bucket::Bucket;
-use cartwheel_core::internal::Record;
 use cartwheel_core::listing::{Entry, EntryPage, Indexer, PAGE_BYTES_MAX, Query, Scan, Span};
 use cartwheel_core::storage::StorageError;
 use cartwheel_core::version::{Policy, Value};

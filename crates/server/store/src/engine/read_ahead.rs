@@ -8,7 +8,7 @@ use std::sync::{Arc, OnceLock};
 use std::time::{Duration, Instant};
 
 use cartwheel_core::Key;
-use cartwheel_core::internal::StorageRequest;
+use cartwheel_core::storage::StorageRequest;
 
 use crate::engine::Engine;
 

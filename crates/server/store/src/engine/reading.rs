@@ -2,7 +2,7 @@
 
 use bytes::Bytes;
 use cartwheel_core::Key;
-use cartwheel_core::internal::Record;
+use cartwheel_core::Record;
 use cartwheel_core::storage::StorageError;
 use cartwheel_core::version::Siblings;
 use cartwheel_wire::{encode_key, key_fits};

@@ -9,7 +9,7 @@ use std::sync::Mutex;
 
 use bytes::Bytes;
 use cartwheel_core::Key;
-use cartwheel_core::internal::Record;
+use cartwheel_core::Record;
 use cartwheel_core::version::{Siblings, Value, Version};
 use cartwheel_wire::{LargeCache, bytes_after_siblings, has_large_value};
 use quick_cache::Weighter;

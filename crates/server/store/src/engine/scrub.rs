@@ -10,7 +10,7 @@ mod position;
 use std::sync::{Condvar, Mutex, PoisonError};
 use std::time::{Duration, Instant, SystemTime};
 
-use cartwheel_core::internal::StorageCompletion;
+use cartwheel_core::storage::StorageCompletion;
 
 use self::position::Position;
 use crate::database::TableFile;

@@ -1,7 +1,7 @@
 //! The tombstone index. A directory from a release that lacked it gets one when it is opened. The completion
 //! marker is written last, so if a crash or a damaged block interrupts the build, the next start tries again.
 
-use cartwheel_core::internal::Record;
+use cartwheel_core::Record;
 use cartwheel_core::version::Siblings;
 
 use super::{Engine, RecordChange, decode_stored};

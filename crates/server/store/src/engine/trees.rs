@@ -12,8 +12,8 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Mutex;
 
 use cartwheel_core::Key;
+use cartwheel_core::Record;
 use cartwheel_core::anti_entropy::{MerkleTree, TreeHash, TreeNode};
-use cartwheel_core::internal::Record;
 use cartwheel_core::ring::Partition;
 use cartwheel_core::version::Siblings;
 

@@ -4,7 +4,7 @@ use std::sync::{Arc, Weak};
 use std::time::SystemTime;
 
 use cartwheel_core::Key;
-use cartwheel_core::internal::Record;
+use cartwheel_core::Record;
 use cartwheel_core::storage::StorageError;
 
 use crate::backup::catalog::{self, BackupScope, StoredBackup};

@@ -6,7 +6,7 @@ use std::path::{Path, PathBuf};
 
 use bytes::Bytes;
 use cartwheel_core::Key;
-use cartwheel_core::internal::Update;
+use cartwheel_core::Update;
 use cartwheel_core::membership::Cluster;
 use cartwheel_core::storage::StorageError;
 use cartwheel_core::version::{Policy, Siblings};

@@ -12,8 +12,9 @@ use std::sync::mpsc::Receiver;
 use std::time::Instant;
 
 use cartwheel_core::Key;
+use cartwheel_core::Update;
 use cartwheel_core::datatype::SMALL_BYTES_MAX;
-use cartwheel_core::internal::{StorageCompletion, Update};
+use cartwheel_core::storage::StorageCompletion;
 use cartwheel_core::storage::Ticket;
 
 pub use self::batch::Batch;

@@ -2,7 +2,7 @@
 
 use std::path::Path;
 
-use cartwheel_core::internal::Update;
+use cartwheel_core::Update;
 use cartwheel_core::storage::StorageError;
 use cartwheel_core::version::Policy;
 use cartwheel_wire::encode_key;

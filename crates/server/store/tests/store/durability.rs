@@ -1,7 +1,9 @@
 //! Synced updates must survive every kind of stop, and reads must see all applied updates.
 
+use cartwheel_core::Update;
 use cartwheel_core::id::{NodeId, RequestId, StoreId};
-use cartwheel_core::internal::{StorageCompletion, StorageOp, Update};
+use cartwheel_core::storage::StorageCompletion;
+use cartwheel_core::storage::StorageOp;
 use cartwheel_core::storage::Ticket;
 use cartwheel_core::time::WallTime;
 use cartwheel_core::version::{

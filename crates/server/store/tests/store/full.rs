@@ -88,7 +88,8 @@ fn the_last_write_before_a_start_on_a_full_disk_does_not_count_as_durable() {
     use std::os::unix::fs::symlink;
     use std::sync::mpsc;
 
-    use cartwheel_core::internal::{StorageCompletion, Update};
+    use cartwheel_core::Update;
+    use cartwheel_core::storage::StorageCompletion;
     use cartwheel_core::version::Policy;
 
     use crate::support::{PARTITIONS, start};

@@ -1,7 +1,7 @@
 //! The hint index must always match the hints in the records.
 
+use cartwheel_core::Update;
 use cartwheel_core::id::NodeId;
-use cartwheel_core::internal::Update;
 use cartwheel_core::replica::{LastHintAction, UpdateError};
 use cartwheel_core::storage::HINT_PAGE_BYTES_MAX;
 use cartwheel_core::version::{Policy, Siblings};

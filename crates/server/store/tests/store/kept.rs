@@ -5,10 +5,11 @@ use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
 use cartwheel_core::id::NodeId;
-use cartwheel_core::internal::{StorageCompletion, StorageOp};
 use cartwheel_core::membership::Cluster;
 use cartwheel_core::ring::Ring;
+use cartwheel_core::storage::StorageCompletion;
 use cartwheel_core::storage::StorageError;
+use cartwheel_core::storage::StorageOp;
 use cartwheel_store::{OpenError, Store};
 use tempfile::TempDir;
 

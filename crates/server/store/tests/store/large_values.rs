@@ -3,7 +3,7 @@
 use std::fs;
 use std::path::{Path, PathBuf};
 
-use cartwheel_core::internal::Update;
+use cartwheel_core::Update;
 use cartwheel_core::version::Siblings;
 use cartwheel_store::Store;
 

@@ -1,11 +1,13 @@
 //! The Merkle trees must always match the stored records.
 
 use cartwheel_core::Key;
+use cartwheel_core::Update;
 use cartwheel_core::anti_entropy::{Leaf, MerkleTree, TreeHash, TreeNode};
-use cartwheel_core::internal::{StorageCompletion, StorageOp, Update};
 use cartwheel_core::replica::LastHintAction;
 use cartwheel_core::ring::Partition;
+use cartwheel_core::storage::StorageCompletion;
 use cartwheel_core::storage::StorageError;
+use cartwheel_core::storage::StorageOp;
 use cartwheel_core::version::{Digest, Siblings};
 use tempfile::TempDir;
 

@@ -1,8 +1,10 @@
 use std::sync::Arc;
 use std::time::Duration;
 
+use cartwheel_core::ClientError;
+use cartwheel_core::Overload;
 use cartwheel_core::id::{OpId, RequestId};
-use cartwheel_core::internal::{ClientError, ForwardMessage, Overload};
+use cartwheel_core::message::ForwardMessage;
 use cartwheel_core::replica::WriteContent;
 use cartwheel_core::version::Value;
 use cartwheel_core::{Answer, InvalidRequest, Needs, QuorumKind, UnmetCondition};

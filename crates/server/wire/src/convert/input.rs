@@ -4,9 +4,10 @@ mod storage;
 use std::sync::Arc;
 use std::time::Duration;
 
+use cartwheel_core::BackgroundLimits;
+use cartwheel_core::Input;
 use cartwheel_core::datatype::Mutation;
 use cartwheel_core::id::{CallId, NodeId, RequestId};
-use cartwheel_core::internal::{BackgroundLimits, Input};
 use cartwheel_core::time::{Instant, Now, WallTime};
 use cartwheel_core::version::Value;
 use cartwheel_core::{ClientOp, ClientRequest, ClockReading, Condition, ReadOptions, WriteOptions};

@@ -4,8 +4,11 @@ use std::time::Duration;
 use cartwheel_core::Key;
 use cartwheel_core::anti_entropy::{LEAVES_PER_STEP, Leaf, TreeHash, TreeNode};
 use cartwheel_core::id::{NodeId, OpId, StoreId};
-use cartwheel_core::internal::{DotsMessage, LinkMessage, Message, ReportMessage};
 use cartwheel_core::membership::{BootConflict, BootId, ClusterDigest, StoreMark};
+use cartwheel_core::message::DotsMessage;
+use cartwheel_core::message::LinkMessage;
+use cartwheel_core::message::Message;
+use cartwheel_core::message::ReportMessage;
 use cartwheel_core::message::{
     AntiEntropyMessage, LivenessMessage, MembershipMessage, ReapMessage, ReplicaError, ReplicaMessage,
 };

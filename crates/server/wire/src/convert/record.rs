@@ -1,7 +1,9 @@
 use std::sync::Arc;
 
+use cartwheel_core::Record;
+use cartwheel_core::encodings::stamp::join_dot_and_stamp;
+use cartwheel_core::encodings::stamp::split_dot_and_stamp;
 use cartwheel_core::id::RequestId;
-use cartwheel_core::internal::{Record, join_dot_and_stamp, split_dot_and_stamp};
 use cartwheel_core::time::WallTime;
 use cartwheel_core::version::{Expiry, Siblings, Value, Version, VersionVector};
 

@@ -85,7 +85,7 @@ impl TryFrom<proto::Config> for NodeConfig {
     type Error = DecodeError;
     fn try_from(config: proto::Config) -> Result<Self> {
         let share = |proto::NodeShare { node, share }| Ok((NodeId(node), required("share.share", share)?));
-        let mut decoded = Self::of_former_driver(Config {
+        let mut decoded = Self::with_options_off(Config {
             node: NodeId(config.node),
             contact: Contact {
                 name: config.name,

@@ -4,8 +4,8 @@ use std::borrow::Cow;
 use std::sync::Arc;
 
 use bytes::Bytes;
+use cartwheel_core::Record;
 use cartwheel_core::datatype::DataType;
-use cartwheel_core::internal::Record;
 use cartwheel_core::version::{Dot, Siblings};
 
 use super::{

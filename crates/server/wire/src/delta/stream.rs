@@ -11,9 +11,12 @@
 use std::sync::Arc;
 
 use bytes::{Bytes, BytesMut};
+use cartwheel_core::Input;
 use cartwheel_core::datatype::DataType;
-use cartwheel_core::internal::{ForwardMessage, Input, Message, StorageCompletion};
+use cartwheel_core::message::ForwardMessage;
+use cartwheel_core::message::Message;
 use cartwheel_core::message::ReplicaMessage;
+use cartwheel_core::storage::StorageCompletion;
 use cartwheel_core::version::{Actor, Dot, Siblings};
 
 use super::{
@@ -70,7 +73,7 @@ macro_rules! input_with {
                 result: Ok($state),
                 ..
             } | StorageCompletion::Applied {
-                result: Ok(Ok(cartwheel_core::internal::Change { siblings: $state, .. })),
+                result: Ok(Ok(cartwheel_core::Change { siblings: $state, .. })),
                 ..
             },
         )

@@ -3,10 +3,13 @@
 use std::sync::Arc;
 
 use bytes::{Bytes, BytesMut};
+use cartwheel_core::KeptIds;
 use cartwheel_core::Key;
+use cartwheel_core::Record;
+use cartwheel_core::Update;
 use cartwheel_core::datatype::{DataType, FieldOp, MapOp, MergedValue, Mutation, Op, SetOp};
 use cartwheel_core::id::{NodeId, OpId, RequestId, StoreId};
-use cartwheel_core::internal::{KeptIds, Message, Record, Update};
+use cartwheel_core::message::Message;
 use cartwheel_core::message::ReplicaMessage;
 use cartwheel_core::replica::{Write, WriteContent};
 use cartwheel_core::time::WallTime;

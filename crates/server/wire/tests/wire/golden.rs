@@ -6,18 +6,22 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use bytes::Bytes;
+use cartwheel_core::ClientError;
+use cartwheel_core::Record;
 use cartwheel_core::anti_entropy::{Leaf, TreeHash, TreeNode};
 use cartwheel_core::bucket::{Bucket, BucketType, Datatype, Props};
 use cartwheel_core::datatype::{Count, Counter, DataType, DeferredRemovals, RecentRequest, Set, State};
 use cartwheel_core::id::{NodeId, OpId, RequestId, StoreId};
-use cartwheel_core::internal::{
-    ClientError, DotsMessage, ForwardMessage, LinkMessage, Message, Record, ReportMessage,
-};
 use cartwheel_core::listing::{Entry, EntryPage, ListingMessage, Query, Refusal, Scan, Span};
 use cartwheel_core::membership::{
     Change, Cluster, ClusterDigest, Contact, Departure, LastBoot, Member, MemberStatus, MetadataValue,
     Progress, Register, Share,
 };
+use cartwheel_core::message::DotsMessage;
+use cartwheel_core::message::ForwardMessage;
+use cartwheel_core::message::LinkMessage;
+use cartwheel_core::message::Message;
+use cartwheel_core::message::ReportMessage;
 use cartwheel_core::message::{
     AntiEntropyMessage, LivenessMessage, MembershipMessage, ReapMessage, ReplicaError, ReplicaMessage,
 };

@@ -3,8 +3,9 @@
 
 use bytes::Bytes;
 use cartwheel_core::Key;
+use cartwheel_core::Record;
 use cartwheel_core::id::OpId;
-use cartwheel_core::internal::{Message, Record};
+use cartwheel_core::message::Message;
 use cartwheel_core::message::ReplicaMessage;
 use cartwheel_core::version::{Context, Dot, VersionVector};
 use cartwheel_testkit::arbitrary::{AnyCluster, AnyContext, AnyKey, AnyMessage, AnyRecord};

@@ -1,17 +1,19 @@
 //! Tests that nothing beyond a limit is decoded, and that nothing is encoded that could not be decoded.
 
 use bytes::Bytes;
+use cartwheel_core::Input;
+use cartwheel_core::Record;
 use cartwheel_core::anti_entropy::{LEAVES_PER_STEP, Leaf};
 use cartwheel_core::bucket::{
     Bucket, BucketType, OTHERS_BYTES_OF_ALL_MAX, PROPS_BUCKETS_MAX, PROPS_NAME_BYTES_MAX, Props, TYPES_MAX,
 };
 use cartwheel_core::id::{CallId, NodeId, OpId, RequestId, StoreId};
-use cartwheel_core::internal::{Input, Message, Record};
 use cartwheel_core::listing::{ENTRIES_PER_PAGE_MAX, Entry, EntryPage, ListingMessage, Query, Scan};
 use cartwheel_core::membership::{
     Change, Cluster, Contact, LastBoot, METADATA_BYTES_MAX, METADATA_ENTRIES_MAX, METADATA_NAME_BYTES_MAX,
     Member, Register,
 };
+use cartwheel_core::message::Message;
 use cartwheel_core::message::{AntiEntropyMessage, ReapMessage, ReplicaMessage};
 use cartwheel_core::replica::REAP_BATCH_MAX;
 use cartwheel_core::ring::{Partition, Ring, RingEpoch};

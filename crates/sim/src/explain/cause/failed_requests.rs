@@ -3,7 +3,7 @@
 mod attempt;
 
 use cartwheel_check::{Service, Violation};
-use cartwheel_core::internal::ClientError;
+use cartwheel_core::ClientError;
 
 use super::obstacles::{self, Kind};
 use super::trail::{Event, Trail};
@@ -183,7 +183,7 @@ fn availability(trail: &Trail, Violation { sentence, detail, .. }: &Violation) -
     let report = &trail.report;
     let share = percent(report.availability);
     let failed = report.gets.failed.total() + report.puts.failed.total();
-    let missed = match report.count_of(Counter::MissedVisits) {
+    let missed = match report.count(Counter::MissedVisits) {
         0 => String::new(),
         missed => {
             format!(

@@ -2,7 +2,7 @@
 //! one.
 
 use cartwheel_check::{Violation, ViolationKind};
-use cartwheel_core::internal::Event as Note;
+use cartwheel_core::Event as Note;
 
 use super::Cause;
 use super::trail::{Event, Trail, hits, lane};

@@ -4,7 +4,7 @@
 //! that place and time. For example, if n1 sends a write to n2 and the reply is lost, the obstacle of n2 is
 //! [`Kind::ReplyLost`]. Its fault is a partition only if that separated the two when n2 replied.
 
-use cartwheel_core::internal::Event as Note;
+use cartwheel_core::Event as Note;
 use cartwheel_core::message::ReplicaError;
 
 use super::custody::{Subject, clauses, destroys};

@@ -42,8 +42,7 @@ pub fn stale(trail: &Trail, violation: &Violation, cause: &mut Cause) -> Option<
         None => "homes had acknowledged it before".into(),
     };
     let opening = if violation.client.is_some() {
-        let count =
-            trail.report.count_of(Counter::StaleReads) + trail.report.measurements.stale_reads_in_warmup;
+        let count = trail.report.count(Counter::StaleReads) + trail.report.measurements.stale_reads_in_warmup;
         let count = counted(count as usize, "stale read");
         format!("The run has {count}, and in the first one, ")
     } else {

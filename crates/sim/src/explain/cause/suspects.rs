@@ -10,7 +10,7 @@ use std::ops::Range;
 use super::Cause;
 use crate::scenario::Span;
 use crate::scenario::faults::Fault;
-use crate::scenario::file::Scenario;
+use crate::scenario::file::ScenarioFile;
 use crate::trace::fault_name::fault_name;
 use crate::util::parallel;
 use crate::util::words::{and, plural, seconds};
@@ -43,11 +43,11 @@ pub struct Effort<'a> {
 /// The search for the faults that a failure requires.
 pub struct Suspects<'a> {
     /// The failing scenario, with its seed and all of its faults listed explicitly.
-    pub scenario: &'a Scenario,
+    pub scenario: &'a ScenarioFile,
     /// The number of events in the failing run.
     pub events: u64,
     /// Runs a scenario with a seed, and returns whether it fails in the same way.
-    pub fails: &'a (dyn Fn(&Scenario, u64) -> bool + Sync),
+    pub fails: &'a (dyn Fn(&ScenarioFile, u64) -> bool + Sync),
     /// Whether the failure is a lost write. This affects only the wording.
     pub loses_write: bool,
     /// The limits of the search.
@@ -90,7 +90,7 @@ impl Suspects<'_> {
             ));
         }
 
-        let fault_free = Scenario {
+        let fault_free = ScenarioFile {
             fault: Vec::new(),
             ..self.scenario.clone()
         };
@@ -102,7 +102,7 @@ impl Suspects<'_> {
         };
 
         if !suspects.is_empty() {
-            let variants: Vec<Scenario> = [self.scenario.clone()]
+            let variants: Vec<ScenarioFile> = [self.scenario.clone()]
                 .into_iter()
                 .chain(suspects.iter().map(|index| self.without(*index)))
                 .collect();
@@ -187,7 +187,7 @@ impl Suspects<'_> {
         };
         order.truncate(candidates_max);
 
-        let variants: Vec<Scenario> = order.iter().map(|index| self.without(*index)).collect();
+        let variants: Vec<ScenarioFile> = order.iter().map(|index| self.without(*index)).collect();
         let failures = self.failures(&variants, ORIGINAL_SEED)?;
 
         let mut needed: Vec<usize> = order
@@ -224,7 +224,7 @@ impl Suspects<'_> {
     /// `faults`.
     fn sufficient_part(&self, mut faults: Vec<Fault>) -> Option<Vec<Fault>> {
         let fails = |faults: &[Fault]| {
-            let variant = Scenario {
+            let variant = ScenarioFile {
                 fault: faults.to_vec(),
                 ..self.scenario.clone()
             };
@@ -243,7 +243,7 @@ impl Suspects<'_> {
         Some(faults)
     }
 
-    fn without(&self, index: usize) -> Scenario {
+    fn without(&self, index: usize) -> ScenarioFile {
         let mut scenario = self.scenario.clone();
         scenario.fault.remove(index);
         scenario
@@ -251,7 +251,7 @@ impl Suspects<'_> {
 
     /// Shares a budget of `runs` among `variants`. Returns the number of seeds that were run, and the number
     /// of failures of each variant.
-    fn run_seeds(&self, variants: &[Scenario], runs: u64) -> Option<(u64, Vec<u64>)> {
+    fn run_seeds(&self, variants: &[ScenarioFile], runs: u64) -> Option<(u64, Vec<u64>)> {
         let affordable = (runs / variants.len() as u64).clamp(1, SEEDS_MAX);
         let seeds_max = self.effort.seeds.unwrap_or(affordable);
 
@@ -269,7 +269,7 @@ impl Suspects<'_> {
 
     /// Counts the failures of each variant. `seeds` are offsets from the failing run's seed. An invalid
     /// variant counts as failing, so that the fault it lacks is not blamed.
-    fn failures(&self, variants: &[Scenario], seeds: Range<u64>) -> Option<Vec<u64>> {
+    fn failures(&self, variants: &[ScenarioFile], seeds: Range<u64>) -> Option<Vec<u64>> {
         let jobs = seeds.flat_map(|seed| (0..variants.len()).map(move |index| (seed, index)));
         let jobs = jobs.take_while(|_| (self.effort.may_continue)());
         let results = parallel::map(self.effort.threads, jobs, |(seed, index)| {

@@ -6,7 +6,7 @@ use serde::Serialize;
 use crate::explain::text::faults::missed_fault;
 use crate::explain::text::verdict;
 use crate::report::{Report, describe_copies};
-use crate::scenario::file::Scenario;
+use crate::scenario::file::ScenarioFile;
 use crate::util::words::{counted, plural, seconds};
 
 /// The texts shown above and beside the diagrams.
@@ -39,8 +39,7 @@ pub struct PageHead {
 }
 
 impl PageHead {
-    #[doc(hidden)]
-    pub fn of_run(scenario: &Scenario, report: &Report) -> Self {
+    pub fn of_run(scenario: &ScenarioFile, report: &Report) -> Self {
         let flaw = report
             .flaw
             .as_ref()
@@ -69,7 +68,8 @@ impl PageHead {
                 .map(|found| (found.what.clone(), found.holds))
                 .collect(),
             counters: report
-                .counts()
+                .counters
+                .clone()
                 .iter()
                 .map(|(counter, count)| (counter.name(), *count))
                 .collect(),
@@ -78,7 +78,6 @@ impl PageHead {
 }
 
 /// The result of a run at a glance.
-#[doc(hidden)]
 #[derive(Clone, Debug, Serialize)]
 #[non_exhaustive]
 pub struct Badge {

@@ -17,7 +17,7 @@ const PERIODS_MAX: usize = 6;
 const MISSED_MAX: usize = 2;
 
 pub(super) fn brief(report: &Report) -> Vec<String> {
-    let counts = whole_faults(report.counts(), &report.measurements.parts_of_faults);
+    let counts = whole_faults(report.counters.clone(), &report.measurements.parts_of_faults);
     let mut rows = vec![injected_briefly(&counts)];
     rows.extend(periods(report, PERIODS_MAX));
 
@@ -68,7 +68,7 @@ pub fn whole_faults(
 }
 
 pub(super) fn details(report: &Report) -> Vec<String> {
-    let counts = whole_faults(report.counts(), &report.measurements.parts_of_faults);
+    let counts = whole_faults(report.counters.clone(), &report.measurements.parts_of_faults);
     let mut rows = vec![injected(&counts)];
     rows.extend(periods(report, usize::MAX));
 

@@ -17,7 +17,7 @@ pub(super) fn service(report: &Report) -> Vec<String> {
     }
     let mut rows = vec![row("availability", availability)];
 
-    if let missed @ 1.. = report.count_of(Counter::MissedVisits) {
+    if let missed @ 1.. = report.count(Counter::MissedVisits) {
         let visits = plural(missed, "visit", "visits");
         rows.push(row(
             "",
@@ -53,7 +53,7 @@ pub fn busy_clients(queued_visits: u64, visits: u64) -> Option<String> {
 /// Returns the rows for the price of availability: stale reads, siblings and hints.
 pub(super) fn trade(report: &Report) -> Vec<String> {
     let gets = report.gets.succeeded;
-    let stale = report.count_of(Counter::StaleReads);
+    let stale = report.count(Counter::StaleReads);
     let stale = if gets == 0 {
         "unknown, because no get succeeded".into()
     } else if report.measurements.read_your_writes_violations.is_none() {
@@ -89,7 +89,7 @@ pub(super) fn experiment(report: &Report) -> Vec<String> {
 }
 
 fn siblings(report: &Report) -> String {
-    match report.count_of(Counter::SiblingReads) {
+    match report.count(Counter::SiblingReads) {
         0 => "no read returned several versions".into(),
         reads => format!(
             "{} returned several versions, at most {}",
@@ -150,15 +150,15 @@ fn mechanisms(report: &Report) -> Vec<String> {
         (Counter::Forwards, "forward"),
         (Counter::Suspicions, "suspicion"),
     ];
-    let repairs = repairs.map(|(counter, noun)| plural(report.count_of(counter), noun, &format!("{noun}s")));
+    let repairs = repairs.map(|(counter, noun)| plural(report.count(counter), noun, &format!("{noun}s")));
 
     vec![row("repairs", repairs.join(", "))]
 }
 
 fn hints(report: &Report) -> String {
-    let stored = report.count_of(Counter::HintsStored);
-    let delivered = report.count_of(Counter::HintsDelivered);
-    let refused = match report.count_of(Counter::HintsRefused) {
+    let stored = report.count(Counter::HintsStored);
+    let delivered = report.count(Counter::HintsDelivered);
+    let refused = match report.count(Counter::HintsRefused) {
         0 => String::new(),
         refused => format!(", {refused} refused"),
     };
@@ -175,8 +175,8 @@ fn anomalies(report: &Report) -> Vec<String> {
     let measured = &report.measurements;
     let mut rows = Vec::new();
     if report.violations_of(Promise::Merged).is_none() {
-        let stale = report.count_of(Counter::StaleReads);
-        let conflicts = report.count_of(Counter::FalseConflicts);
+        let stale = report.count(Counter::StaleReads);
+        let conflicts = report.count(Counter::FalseConflicts);
         rows.push(row(
             "gets",
             format!("{stale} stale, {conflicts} with a false conflict"),
@@ -193,8 +193,8 @@ fn anomalies(report: &Report) -> Vec<String> {
         ));
     }
 
-    if let removed @ 1.. = report.count_of(Counter::ItemsRemoved) {
-        let undone = report.count_of(Counter::RemovalsUndone);
+    if let removed @ 1.. = report.count(Counter::ItemsRemoved) {
+        let undone = report.count(Counter::RemovalsUndone);
         let items = plural(removed, "removed item", "removed items");
         rows.push(row(
             "removals",

@@ -146,7 +146,7 @@ impl Report {
                 plural(changes, "acknowledged change", "acknowledged changes") + " to data types",
                 rulings().any(|ruling| ruling.cases() > 0),
             ),
-            (writes, 0) if writes == self.count_of(Counter::Deletes) => (
+            (writes, 0) if writes == self.count(Counter::Deletes) => (
                 plural(writes, "acknowledged delete", "acknowledged deletes"),
                 self.has_checked(NO_LOST_ACK),
             ),

@@ -12,7 +12,7 @@ use cartwheel_check::{Internals, Outage, Part, Peaks};
 use cartwheel_core::storage::Ticket;
 
 use crate::scenario::DiskSpeeds;
-use crate::scenario::file::Scenario;
+use crate::scenario::file::ScenarioFile;
 use crate::util::node_index::NodeIndex;
 
 /// Each access has a weight of one in this many in the moving average of their durations.
@@ -65,7 +65,7 @@ impl Queue {
 }
 
 impl DiskQueues {
-    pub fn new(scenario: &Scenario) -> Self {
+    pub fn new(scenario: &ScenarioFile) -> Self {
         let cluster = &scenario.cluster;
         let timeout_ns = scenario.cluster.request_timeout.ns();
         let wait_max_ns = match scenario.further.cluster.storage_wait_max {

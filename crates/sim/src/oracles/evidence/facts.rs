@@ -4,16 +4,21 @@
 use std::ops::Range;
 
 use cartwheel_check::{Internals, Outage, Part};
+use cartwheel_core::Event;
+use cartwheel_core::Input;
 use cartwheel_core::Key;
+use cartwheel_core::Output;
 use cartwheel_core::id::RequestId;
-use cartwheel_core::internal::{Event, ForwardMessage, Input, Message, Output, StorageOp};
+use cartwheel_core::message::ForwardMessage;
+use cartwheel_core::message::Message;
 use cartwheel_core::message::{MembershipMessage, ReplicaMessage};
+use cartwheel_core::storage::StorageOp;
 
 use super::disk_queues::{Access, DiskQueues};
 use super::limits::HintRoom;
 use super::service::ServiceRecord;
 use crate::scenario::faults::Fault;
-use crate::scenario::file::Scenario;
+use crate::scenario::file::ScenarioFile;
 use crate::util::lookup::Lookup;
 use crate::util::node_index::NodeIndex;
 use crate::world::cluster_snapshot::ClusterSnapshot;
@@ -72,7 +77,7 @@ struct PeerFacts {
 }
 
 impl Facts {
-    pub fn new(scenario: &Scenario) -> Self {
+    pub fn new(scenario: &ScenarioFile) -> Self {
         let cluster = &scenario.cluster;
         let nodes = (cluster.nodes + cluster.spares) as usize;
         let node = NodeFacts {

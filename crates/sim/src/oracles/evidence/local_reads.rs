@@ -1,9 +1,11 @@
 //! Remembers the reads that a node makes from its own disk for its clients, because a completion contains
 //! only their ticket.
 
+use cartwheel_core::Input;
 use cartwheel_core::Key;
 use cartwheel_core::id::NodeId;
-use cartwheel_core::internal::{DotsMessage, Input, Message};
+use cartwheel_core::message::DotsMessage;
+use cartwheel_core::message::Message;
 use cartwheel_core::message::ReplicaMessage;
 use cartwheel_core::storage::Ticket;
 

@@ -6,7 +6,7 @@ use cartwheel_core::membership::MemberStatus;
 use crate::oracles::Findings;
 use crate::oracles::findings::found;
 use crate::scenario::faults::Fault;
-use crate::scenario::file::Scenario;
+use crate::scenario::file::ScenarioFile;
 use crate::scenario::promise::Promise;
 use crate::util::node_index::NodeIndex;
 use crate::util::words::seconds;
@@ -35,7 +35,7 @@ enum Cause {
 }
 
 impl NodeOutages {
-    pub fn new(scenario: &Scenario) -> Self {
+    pub fn new(scenario: &ScenarioFile) -> Self {
         let nodes = scenario.cluster.nodes + scenario.cluster.spares;
         let has_clones = scenario.nemesis.is_some_and(|nemesis| nemesis.copy_beside > 0)
             || scenario

@@ -3,7 +3,7 @@
 use cartwheel_check::{Load, ServiceLog};
 
 use crate::scenario::ArrivalSpec;
-use crate::scenario::file::Scenario;
+use crate::scenario::file::ScenarioFile;
 
 /// How long a cluster has to recover its load after a fault, in multiples of `request_timeout`. That is 15 s
 /// with a real node's defaults.
@@ -19,7 +19,7 @@ pub(crate) struct ServiceRecord {
 }
 
 impl ServiceRecord {
-    pub fn new(scenario: &Scenario) -> Self {
+    pub fn new(scenario: &ScenarioFile) -> Self {
         let mut log = ServiceLog::default();
         let mut load = Load::default();
         load.until_ns = scenario.duration.ns();
@@ -91,7 +91,7 @@ impl ServiceRecord {
 
 /// Returns the period in which the load exceeds its initial rate, if it later drops back. The cluster must
 /// recover from that as from a fault.
-fn spike(scenario: &Scenario) -> Option<(u64, u64)> {
+fn spike(scenario: &ScenarioFile) -> Option<(u64, u64)> {
     let ArrivalSpec::Open { rate } = scenario.workload.arrivals else {
         return None;
     };

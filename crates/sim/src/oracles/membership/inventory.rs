@@ -88,7 +88,7 @@ impl InventoryOracle {
 mod tests {
     use super::*;
     use crate::run::{Observers, Simulator};
-    use crate::scenario::file::Scenario;
+    use crate::scenario::file::ScenarioFile;
 
     /// Calls `test` at the end of a run in which the first `wiped` of three nodes lose their disks, with N = 2.
     fn after_wiping(wiped: u32, test: impl FnOnce(&InventoryOracle, &ClusterSnapshot<'_>)) {
@@ -99,7 +99,7 @@ mod tests {
             cluster = {{ nodes = 3, n = 2, partitions = 8, keeps_inventory = true }}
             workload.registers = {{ keys = 16, clients = 1, rate = 10, read = 0.0 }}"
         );
-        let scenario = Scenario::parse("test", &text).unwrap();
+        let scenario = ScenarioFile::parse("test", &text).unwrap();
         let mut simulator = Simulator::new(&scenario, 1, Observers::default());
         simulator.run();
         simulator.inform(|oracle, snapshot| test(&oracle.inventory, snapshot));

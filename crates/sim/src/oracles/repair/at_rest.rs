@@ -4,9 +4,12 @@
 //! node may change a record, or send key or cluster state, except for work that ends within a time limit.
 
 use cartwheel_check::{Violation, ViolationKind};
+use cartwheel_core::Event;
+use cartwheel_core::Output;
 use cartwheel_core::id::NodeId;
-use cartwheel_core::internal::{Event, Message, Output, StorageOp};
+use cartwheel_core::message::Message;
 use cartwheel_core::message::{MembershipMessage, ReplicaMessage};
+use cartwheel_core::storage::StorageOp;
 
 use crate::oracles::Findings;
 use crate::scenario::promise::Promise;

@@ -13,7 +13,7 @@ use cartwheel_core::version::{Digest, Siblings};
 
 use crate::oracles::Findings;
 use crate::oracles::findings::{found, number};
-use crate::scenario::file::Scenario;
+use crate::scenario::file::ScenarioFile;
 use crate::scenario::promise::Promise;
 use crate::util::node_index::NodeIndex;
 use crate::util::words::seconds;
@@ -54,7 +54,7 @@ impl DeliveryLimit {
     /// tail of the latency distribution, and one that races with a write. With loss (one message in fifty, in
     /// each direction), nine failures in a row are less likely than one in 10^12. The limit also allows for
     /// clock drift.
-    pub fn of(scenario: &Scenario) -> Self {
+    pub fn of(scenario: &ScenarioFile) -> Self {
         let cluster = &scenario.cluster;
         let pause = cluster.hint_interval.ns();
         let wait = cluster.request_timeout.ns();

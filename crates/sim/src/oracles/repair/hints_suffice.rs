@@ -19,7 +19,7 @@ use crate::oracles::Findings;
 use crate::oracles::evidence::NodeKnowledge;
 use crate::oracles::evidence::one_value::Missing;
 use crate::oracles::findings::found;
-use crate::scenario::file::Scenario;
+use crate::scenario::file::ScenarioFile;
 use crate::scenario::promise::Promise;
 use crate::util::words::seconds;
 use crate::world::cluster_snapshot::ClusterSnapshot;
@@ -115,7 +115,7 @@ impl FinishedPut {
 }
 
 impl HintsSufficeOracle {
-    pub fn new(scenario: &Scenario) -> Self {
+    pub fn new(scenario: &ScenarioFile) -> Self {
         let cluster = &scenario.cluster;
         Self {
             applies: cluster.hints && !cluster.anti_entropy,

@@ -12,7 +12,7 @@ use cartwheel_core::version::{Digest, Siblings};
 use super::handoff::Removal;
 use crate::oracles::Findings;
 use crate::scenario::Span;
-use crate::scenario::file::Scenario;
+use crate::scenario::file::ScenarioFile;
 use crate::scenario::promise::Promise;
 use crate::util::words::seconds;
 use crate::world::cluster_snapshot::ClusterSnapshot;
@@ -28,7 +28,7 @@ pub struct RetentionOracle {
 }
 
 impl RetentionOracle {
-    pub fn new(scenario: &Scenario) -> Self {
+    pub fn new(scenario: &ScenarioFile) -> Self {
         let retention_ns = scenario.further.cluster.tombstone_retention.map_or(0, Span::ns);
         Self {
             retention_ns,
@@ -84,13 +84,13 @@ mod tests {
     use super::*;
     use crate::run::{Observers, Simulator};
 
-    fn scenario(retention: &str) -> Scenario {
+    fn scenario(retention: &str) -> ScenarioFile {
         let text = format!(
             "name = 'deletes'\nabout = ''\nduration = '1s'\nsettle = '60s'
             cluster = {{ nodes = 3, reap_after = '50ms', tombstone_retention = '{retention}' }}
             workload.cart = {{ carts = 20, clients = 1, rate = 50, delete = 0.5 }}"
         );
-        Scenario::parse("deletes", &text).unwrap()
+        ScenarioFile::parse("deletes", &text).unwrap()
     }
 
     #[test]

@@ -24,8 +24,8 @@ pub fn check(at_ns: u64, node: NodeIndex, what: &str, disk: &Disk, findings: &mu
 
 #[cfg(test)]
 mod tests {
+    use cartwheel_core::Update;
     use cartwheel_core::id::StoreId;
-    use cartwheel_core::internal::Update;
     use cartwheel_core::storage::Ticket;
     use cartwheel_core::version::Policy;
 

@@ -126,8 +126,8 @@ pub fn check_acknowledgement(at_ns: u64, to: NodeId, claim: Claim<'_>, holds: bo
 
 #[cfg(test)]
 mod tests {
+    use cartwheel_core::Update;
     use cartwheel_core::id::StoreId;
-    use cartwheel_core::internal::Update;
     use cartwheel_core::storage::Ticket;
     use cartwheel_core::version::Policy;
 

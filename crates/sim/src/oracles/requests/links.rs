@@ -6,7 +6,8 @@
 //!   its largest value.
 
 use cartwheel_check::{Skip, ViolationKind};
-use cartwheel_core::internal::{Message, QueuedValues};
+use cartwheel_core::QueuedValues;
+use cartwheel_core::message::Message;
 use cartwheel_core::message::ReplicaMessage;
 use cartwheel_core::version::Siblings;
 use cartwheel_link::{Limits, Priority};

@@ -37,7 +37,7 @@ use super::recovery::RecoveryOracle;
 use crate::oracles::Findings;
 use crate::oracles::findings::found;
 use crate::oracles::versions::expiry::ExpiryOracle;
-use crate::scenario::file::Scenario;
+use crate::scenario::file::ScenarioFile;
 use crate::scenario::promise::Promise;
 use crate::util::node_index::NodeIndex;
 use crate::util::words::{readable, seconds};
@@ -123,7 +123,7 @@ impl<'a> DurableKeys<'a> {
 }
 
 impl ListingOracle {
-    pub fn new(scenario: &Scenario) -> Self {
+    pub fn new(scenario: &ScenarioFile) -> Self {
         // The coordinator waits for five timeouts, but on its own clock, which may be fast.
         let patience_ns = 3 * scenario.cluster.replica_timeout.ns();
         Self {

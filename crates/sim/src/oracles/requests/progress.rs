@@ -6,7 +6,7 @@
 use cartwheel_check::{Guarantee, Judgement, Ruling, Service, Violation, ViolationKind};
 
 use crate::report::Requests;
-use crate::scenario::file::Scenario;
+use crate::scenario::file::ScenarioFile;
 
 #[derive(Debug, Default)]
 pub struct ProgressOracle {
@@ -25,7 +25,7 @@ pub struct Attempts {
 
 impl ProgressOracle {
     /// Returns whether a run that was meant to do something has had no request.
-    pub fn is_idle(&self, scenario: &Scenario, requests: u64) -> bool {
+    pub fn is_idle(&self, scenario: &ScenarioFile, requests: u64) -> bool {
         // `requests` leaves out the warm-up.
         let has_sent = requests > 0 || self.gets.has_success || self.writes.has_success;
         // Faults test the preloaded keys even if no client asks for them.
@@ -34,7 +34,7 @@ impl ProgressOracle {
     }
 
     /// `gets` and `puts` are what the clients have counted.
-    pub fn judge(&self, scenario: &Scenario, gets: &Requests, puts: &Requests) -> Judgement {
+    pub fn judge(&self, scenario: &ScenarioFile, gets: &Requests, puts: &Requests) -> Judgement {
         let mut judgement = Judgement::default();
         if !scenario.demands_progress() {
             return judgement;
@@ -82,7 +82,12 @@ impl Attempts {
     }
 
     /// Describes the failure, if no request of this kind has succeeded.
-    fn failure(&self, request: &str, scenario: &Scenario, counted: &Requests) -> Option<(Violation, String)> {
+    fn failure(
+        &self,
+        request: &str,
+        scenario: &ScenarioFile,
+        counted: &Requests,
+    ) -> Option<(Violation, String)> {
         if self.has_success || (self.has_successful_delete && self.failed_deletes == self.failures) {
             return None;
         }

@@ -16,9 +16,9 @@ use std::ops::RangeInclusive;
 use std::time::Duration;
 
 use cartwheel_check::ViolationKind;
+use cartwheel_core::ClientError;
 use cartwheel_core::bucket::Bucket;
 use cartwheel_core::id::{CallId, NodeId, OpId, RequestId};
-use cartwheel_core::internal::ClientError;
 use cartwheel_core::version::{Digest, Dot, Policy, Siblings};
 use cartwheel_core::{Answer, ClientOp, ClientRequest, Key, Quorum, Status};
 

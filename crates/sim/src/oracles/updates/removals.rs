@@ -2,8 +2,8 @@
 
 use cartwheel_check::Skip;
 use cartwheel_core::Key;
+use cartwheel_core::Update;
 use cartwheel_core::id::NodeId;
-use cartwheel_core::internal::Update;
 use cartwheel_core::replica::LastHintAction;
 use cartwheel_core::version::{Digest, Siblings};
 

@@ -17,9 +17,9 @@ use cartwheel_check::{Exemption, Violation, ViolationKind};
 use cartwheel_core::Key;
 use cartwheel_core::datatype::MergedValue;
 use cartwheel_core::id::RequestId;
-use cartwheel_core::internal::RETRIES_MIN;
 use cartwheel_core::replica::Write;
 use cartwheel_core::ring::Ring;
+use cartwheel_core::version::RETRIES_MIN;
 use cartwheel_core::version::{Dot, Siblings, Value, Version, VersionVector};
 use cartwheel_spec::{History, Wrong};
 
@@ -27,7 +27,7 @@ use self::history::{Execution, HistoryBuilder};
 use self::lineage::Lineage;
 use super::merged;
 use crate::oracles::Findings;
-use crate::scenario::file::Scenario;
+use crate::scenario::file::ScenarioFile;
 use crate::scenario::promise::Promise;
 use crate::workload::changes::{Change, Effect, effect, has_seen};
 use crate::workload::log::text;
@@ -57,7 +57,7 @@ pub struct DataTypeOracle {
 }
 
 impl DataTypeOracle {
-    pub fn new(scenario: &Scenario) -> Self {
+    pub fn new(scenario: &ScenarioFile) -> Self {
         let lineage = scenario.expiry.as_ref().map(|_| Lineage::default());
         let limits = scenario.further.cluster.record_limits();
         let mut settings = History::default();

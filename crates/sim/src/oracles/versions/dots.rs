@@ -11,12 +11,12 @@ use cartwheel_check::ViolationKind;
 use cartwheel_core::Key;
 use cartwheel_core::flaw::Flaw;
 use cartwheel_core::id::{RequestId, StoreId};
-use cartwheel_core::internal::first_lane;
+use cartwheel_core::version::first_lane;
 use cartwheel_core::version::{Actor, Dot};
 
 use crate::oracles::Findings;
 use crate::oracles::findings::found;
-use crate::scenario::file::Scenario;
+use crate::scenario::file::ScenarioFile;
 use crate::scenario::promise::Promise;
 use crate::util::lookup::Lookup;
 use crate::util::node_index::NodeIndex;
@@ -65,7 +65,7 @@ pub struct DotOracle {
 }
 
 impl DotOracle {
-    pub fn new(scenario: &Scenario) -> Self {
+    pub fn new(scenario: &ScenarioFile) -> Self {
         Self {
             ignores_owners: matches!(
                 scenario.flaw,

@@ -15,9 +15,13 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::fmt;
 
 use cartwheel_check::{Violation, ViolationKind, WriteId};
+use cartwheel_core::Output;
+use cartwheel_core::Update;
+use cartwheel_core::encodings::fixed_expiry::take_fixed_expiry;
 use cartwheel_core::id::{NodeId, RequestId};
-use cartwheel_core::internal::{Message, Output, StorageOp, Update, take_fixed_expiry};
+use cartwheel_core::message::Message;
 use cartwheel_core::replica::{Write, WriteContent};
+use cartwheel_core::storage::StorageOp;
 use cartwheel_core::time::WallTime;
 use cartwheel_core::version::{Dot, Expiry, Siblings, Value, Version};
 use cartwheel_core::{AdminOp, ClientOp, ClientRequest, Key};
@@ -26,7 +30,7 @@ use self::clock_errors::{ClockErrors, Leads};
 use self::requested_ttls::RequestedTtls;
 use crate::oracles::Findings;
 use crate::oracles::findings::found;
-use crate::scenario::file::Scenario;
+use crate::scenario::file::ScenarioFile;
 use crate::scenario::promise::Promise;
 use crate::util::lookup::Lookup;
 use crate::util::node_index::NodeIndex;
@@ -203,7 +207,7 @@ fn wall_time(at_ns: u64, lead_us: i64) -> WallTime {
 }
 
 impl ExpiryOracle {
-    pub fn new(scenario: &Scenario) -> Self {
+    pub fn new(scenario: &ScenarioFile) -> Self {
         Self {
             bucket_ttl: scenario.expiry.as_ref().map(|expiry| expiry.bucket_ttl),
             ..Self::default()

@@ -7,14 +7,17 @@
 //! The tests in `crates/lab/spec` measure the resulting size in bytes.
 
 use cartwheel_check::ViolationKind;
+use cartwheel_core::Change;
 use cartwheel_core::Key;
-use cartwheel_core::internal::{Change, RETRIES_MIN, Update, first_lane};
+use cartwheel_core::Update;
+use cartwheel_core::version::RETRIES_MIN;
+use cartwheel_core::version::first_lane;
 use cartwheel_core::version::{Actor, Policy, Siblings};
 
 use super::version_with;
 use crate::oracles::Findings;
 use crate::oracles::findings::found;
-use crate::scenario::file::Scenario;
+use crate::scenario::file::ScenarioFile;
 use crate::scenario::promise::Promise;
 use crate::util::lookup::Lookup;
 use crate::util::node_index::NodeIndex;
@@ -33,7 +36,7 @@ pub struct GrowthOracle {
 }
 
 impl GrowthOracle {
-    pub fn new(scenario: &Scenario) -> Self {
+    pub fn new(scenario: &ScenarioFile) -> Self {
         let room = (PAST_ENTRIES.max(scenario.cluster.past_entries_max as usize) / 2).max(RETRIES_MIN);
         let retries_max = room.min(scenario.further.cluster.record_limits().retries_max);
         Self {
@@ -126,8 +129,8 @@ fn inherited_retries(before: &Siblings, after: &Siblings) -> usize {
 mod tests {
     use std::sync::Arc;
 
+    use cartwheel_core::Record;
     use cartwheel_core::id::RequestId;
-    use cartwheel_core::internal::Record;
     use cartwheel_core::replica::Write;
     use cartwheel_core::time::WallTime;
     use cartwheel_core::version::{Context, Expiry, Value};

@@ -14,10 +14,10 @@ mod missed_deletes;
 use std::collections::{BTreeMap, BTreeSet};
 
 use cartwheel_check::{Exemption, Skip, Violation, ViolationKind};
+use cartwheel_core::Update;
 use cartwheel_core::datatype::Op;
 use cartwheel_core::id::NodeId;
 use cartwheel_core::import::Outcome;
-use cartwheel_core::internal::Update;
 use cartwheel_core::replica::WriteContent;
 use cartwheel_core::version::{Actor, Dot, Expiry, Policy, Siblings, Value, Version, VersionVector};
 use cartwheel_core::{Answer, ClientOp, Key};
@@ -25,7 +25,7 @@ use cartwheel_core::{Answer, ClientOp, Key};
 use self::missed_deletes::SentUpdate;
 use super::merged;
 use crate::oracles::Findings;
-use crate::scenario::file::Scenario;
+use crate::scenario::file::ScenarioFile;
 use crate::scenario::promise::Promise;
 use crate::workload::entries::{self, DOUBLED, Entries};
 use crate::world::cluster_snapshot::ClusterSnapshot;
@@ -96,7 +96,7 @@ struct Claims {
 }
 
 impl LedgerOracle {
-    pub fn new(scenario: &Scenario) -> Self {
+    pub fn new(scenario: &ScenarioFile) -> Self {
         let mut accounts = BTreeMap::new();
         for (key, kind) in entries::keys(scenario) {
             let account = Account {

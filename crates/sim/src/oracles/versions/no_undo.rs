@@ -13,7 +13,7 @@ use cartwheel_core::version::{Policy, Siblings};
 use crate::oracles::Findings;
 use crate::oracles::findings::found;
 use crate::scenario::faults::Fault;
-use crate::scenario::file::Scenario;
+use crate::scenario::file::ScenarioFile;
 use crate::scenario::promise::Promise;
 use crate::util::node_index::NodeIndex;
 use crate::util::words::seconds;
@@ -25,7 +25,7 @@ pub struct UndoOracle {
 }
 
 impl UndoOracle {
-    pub fn new(scenario: &Scenario) -> Self {
+    pub fn new(scenario: &ScenarioFile) -> Self {
         let clock = &scenario.clock;
         let is_exact = clock.offset_max.is_zero() && clock.tick.is_zero() && clock.drift_max_ppm == 0;
         let jumps = |fault: &Fault| matches!(fault, Fault::ClockJump { .. });

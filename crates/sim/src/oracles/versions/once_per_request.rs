@@ -14,14 +14,15 @@ use std::collections::BTreeMap;
 
 use cartwheel_check::{Skip, ViolationKind};
 use cartwheel_core::Key;
+use cartwheel_core::PUTS_MIN;
 use cartwheel_core::id::{NodeId, RequestId};
-use cartwheel_core::internal::{PUTS_MIN, RETRIES_MIN};
+use cartwheel_core::version::RETRIES_MIN;
 use cartwheel_core::version::{Dot, Siblings};
 
 use super::dots::IssuedDot;
 use crate::oracles::Findings;
 use crate::oracles::findings::found;
-use crate::scenario::file::Scenario;
+use crate::scenario::file::ScenarioFile;
 use crate::scenario::promise::Promise;
 use crate::util::lookup::Lookup;
 use crate::util::node_index::NodeIndex;
@@ -117,7 +118,7 @@ pub fn is_renewal(held: u64, attempt: u64) -> bool {
 }
 
 impl OncePerRequestOracle {
-    pub fn new(scenario: &Scenario) -> Self {
+    pub fn new(scenario: &ScenarioFile) -> Self {
         let keys = &scenario.further.cluster;
         Self {
             puts_max: keys.puts_remembered_max,

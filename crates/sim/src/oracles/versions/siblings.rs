@@ -6,8 +6,9 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use cartwheel_check::{Skip, ViolationKind, WriteId};
+use cartwheel_core::Change;
 use cartwheel_core::Key;
-use cartwheel_core::internal::{Change, first_lane};
+use cartwheel_core::version::first_lane;
 use cartwheel_core::version::{Actor, Dot, Siblings, Version, VersionVector};
 
 use super::contexts::ContextOracle;

@@ -5,9 +5,9 @@ use std::cmp::Reverse;
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
+use cartwheel_core::Input;
 use cartwheel_core::datatype::Op;
 use cartwheel_core::id::{CallId, RequestId};
-use cartwheel_core::internal::{Frozen, Input};
 use cartwheel_core::listing::{Entry, Indexer, Listing, ListingOp, ListingReply, ListingRequest};
 use cartwheel_core::time::WallTime;
 use cartwheel_core::version::{Policy, Siblings};
@@ -17,7 +17,7 @@ use super::calls::Call;
 use crate::report::Report;
 use crate::run::Simulator;
 use crate::run::observers::Observers;
-use crate::scenario::file::Scenario;
+use crate::scenario::file::ScenarioFile;
 use crate::scenario::{AppVisit, Span};
 pub use crate::trace::operation_in_words;
 use crate::util::node_index::NodeIndex;
@@ -58,14 +58,14 @@ pub enum Link {
 }
 
 /// Runs `application` against the cluster and faults of `scenario`, which must come from
-/// [`Scenario::for_application`]. Returns the report, and an explicit scenario that lists all visits and
+/// [`ScenarioFile::for_application`]. Returns the report, and an explicit scenario that lists all visits and
 /// faults of the run.
 pub fn run<'a>(
-    scenario: &'a Scenario,
+    scenario: &'a ScenarioFile,
     seed: u64,
     application: &'a mut dyn Application,
     observers: Observers<'a>,
-) -> (Report, Scenario) {
+) -> (Report, ScenarioFile) {
     let mut simulator = Simulator::new(scenario, seed, observers);
     simulator.clients.serve_application(scenario);
     simulator.nodes.repairs_only_n_val = !scenario.cluster.anti_entropy;
@@ -85,7 +85,7 @@ pub fn run<'a>(
     clients.complete_application_writes(&oracle.data_types.destroyed, |key| oracle.has_expired(key));
 
     let report = simulator.finish(seed);
-    let explicit = Scenario {
+    let explicit = ScenarioFile {
         seed: Some(seed),
         app_visit,
         fault,
@@ -134,7 +134,7 @@ pub(crate) enum CallEnd {
 }
 
 impl<'a> Host<'a> {
-    fn new(scenario: &Scenario, application: &'a mut dyn Application) -> Self {
+    fn new(scenario: &ScenarioFile, application: &'a mut dyn Application) -> Self {
         let mut listed = BTreeMap::<_, Vec<_>>::new();
         for visit in &scenario.app_visit {
             let client = visit.client as usize - 1;
@@ -224,7 +224,6 @@ impl Cluster<'_, '_> {
     }
 
     /// Pauses all nodes, so that the time until `until_ns` passes without their background events.
-    #[doc(hidden)]
     pub fn pause_until(&mut self, until_ns: u64) {
         let Simulator {
             nodes, oracle, queue, ..
@@ -236,13 +235,11 @@ impl Cluster<'_, '_> {
     }
 
     /// Returns the requests of the data type updates that `state` reflects.
-    #[doc(hidden)]
     pub fn updates_in(&self, key: &Key, state: &Siblings) -> Vec<RequestId> {
         self.0.oracle.updates_in(key, state)
     }
 
     /// Returns whether any disk holds the effect of a write.
-    #[doc(hidden)]
     pub fn holds(&self, key: &Key, request: RequestId) -> bool {
         self.0
             .nodes
@@ -255,7 +252,6 @@ impl Cluster<'_, '_> {
     }
 
     /// Returns what a get would if it reached every disk.
-    #[doc(hidden)]
     pub fn newest(&self, key: &Key) -> Answer {
         let status = self.0.nodes.iter().find_map(|process| process.status());
         let policy = status.map_or(Policy::KeepSiblings, |status| {
@@ -325,7 +321,7 @@ impl Cluster<'_, '_> {
     }
 
     /// Like [`execute`](Self::execute), for a [get on which a write
-    /// depends](cartwheel_core::internal::Input::GetForWrite).
+    /// depends](cartwheel_core::Input::GetForWrite).
     pub fn get_for_write(
         &mut self,
         ticket: Ticket,
@@ -340,7 +336,6 @@ impl Cluster<'_, '_> {
 
     /// Returns whether the node has said that the failed attempt with this ticket had no effect. A second
     /// call with the same ticket returns `false`.
-    #[doc(hidden)]
     pub fn take_not_applied(&mut self, ticket: Ticket) -> bool {
         self.0.host().not_applied.remove(&ticket)
     }
@@ -356,12 +351,10 @@ impl Cluster<'_, '_> {
     }
 
     /// Returns whether the listing that has just ended was marked as partial, and forgets that.
-    #[doc(hidden)]
     pub fn take_partial(&mut self, ticket: Ticket) -> bool {
         self.0.host().partial.remove(&ticket)
     }
 
-    #[doc(hidden)]
     pub fn list_with_pr(&mut self, ticket: Ticket, node: u32, listing: Listing, pr: Option<Quorum>) {
         let node = NodeIndex::new(node);
         let call = self.begin_call(ticket, node);
@@ -504,9 +497,7 @@ impl<'a> Simulator<'a> {
             Err(AttemptFailure::Error(
                 ClientError::Invalid(_) | ClientError::NoType | ClientError::Refused(_),
             )) => None,
-            Err(AttemptFailure::Error(error)) => {
-                self.failure_of(call, &attempt.request, Some(&error.clone().into_open()))
-            }
+            Err(AttemptFailure::Error(error)) => self.failure_of(call, &attempt.request, Some(error)),
             Err(AttemptFailure::Disconnected) if !is_abandoned => {
                 self.failure_of(call, &attempt.request, None)
             }

@@ -11,7 +11,7 @@ use cartwheel_core::{Key, Needs};
 
 use super::listings::Listings;
 use crate::scenario::Span;
-use crate::scenario::file::Scenario;
+use crate::scenario::file::ScenarioFile;
 use crate::util::node_index::NodeIndex;
 use crate::world::event_queue::event_seeds::EventSeed;
 use crate::world::event_queue::{Event, EventQueue};
@@ -99,7 +99,7 @@ impl Calls {
 }
 
 /// Returns when a client times out an attempt that reaches its node at `arrives_ns`.
-pub fn call_expires_ns(scenario: &Scenario, arrives_ns: u64, timeout: Option<Span>) -> u64 {
+pub fn call_expires_ns(scenario: &ScenarioFile, arrives_ns: u64, timeout: Option<Span>) -> u64 {
     let timeout = timeout.unwrap_or(scenario.cluster.request_timeout);
     arrives_ns
         .saturating_add(timeout.ns())

@@ -7,8 +7,8 @@
 //! checkers compare them with the outages.
 
 use cartwheel_check::{Attempt, Exemption, FailedGet, Failure, Outcome, Violation, ViolationKind};
+use cartwheel_core::ClientError;
 use cartwheel_core::id::NodeId;
-use cartwheel_core::internal::ClientError;
 use cartwheel_core::membership::{Cluster, MemberStatus};
 use cartwheel_core::ring::{Ring, RingEpoch};
 use cartwheel_core::version::{Siblings, Value};

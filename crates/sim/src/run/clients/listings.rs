@@ -13,7 +13,7 @@ use crate::run::ending::final_reads::FinalReads;
 use crate::run::observers::meter::Meter;
 use crate::run::operator::settings::bucket_of;
 use crate::scenario::counter::Counter;
-use crate::scenario::file::Scenario;
+use crate::scenario::file::ScenarioFile;
 use crate::util::node_index::NodeIndex;
 use crate::workload::Clients;
 use crate::workload::entries::PREFIX;
@@ -150,7 +150,7 @@ impl Listings {
     }
 
     /// Returns the number of the next listing of the final round, unless one is running.
-    pub fn next_final(&mut self, scenario: &Scenario) -> Option<u64> {
+    pub fn next_final(&mut self, scenario: &ScenarioFile) -> Option<u64> {
         let remaining = (0..query_count(scenario)).collect();
         let round = self.final_round.get_or_insert(FinalRound {
             remaining,
@@ -175,7 +175,7 @@ impl Listings {
     /// Returns the key listings of the final round, each paired with what the final reads found.
     pub fn final_listings(
         &self,
-        scenario: &Scenario,
+        scenario: &ScenarioFile,
         clients: &Clients,
         reads: &FinalReads,
     ) -> Vec<cartwheel_check::Listing> {
@@ -215,7 +215,7 @@ impl Listings {
 
 /// Returns the query for listing `number`. The queries cycle through the keys of each bucket, and then the
 /// buckets.
-pub fn query(scenario: &Scenario, number: u64) -> Query {
+pub fn query(scenario: &ScenarioFile, number: u64) -> Query {
     let number = number % query_count(scenario);
     if number == u64::from(scenario.workload.buckets) {
         return Query::Buckets {
@@ -237,7 +237,7 @@ pub fn by_index(query: Query) -> Query {
     Query::Index { bucket, field, span }
 }
 
-fn query_count(scenario: &Scenario) -> u64 {
+fn query_count(scenario: &ScenarioFile) -> u64 {
     u64::from(scenario.workload.buckets) + 1
 }
 

@@ -2,7 +2,8 @@
 
 use std::sync::Arc;
 
-use cartwheel_core::internal::{Change, Update};
+use cartwheel_core::Change;
+use cartwheel_core::Update;
 use cartwheel_core::replica::Write;
 use cartwheel_core::time::WallTime;
 use cartwheel_core::version::{Actor, Expiry, Siblings};

@@ -4,8 +4,8 @@
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 
 use cartwheel_core::Answer;
+use cartwheel_core::ClientError;
 use cartwheel_core::id::CallId;
-use cartwheel_core::internal::ClientError;
 use cartwheel_core::version::Siblings;
 
 use crate::util::node_index::NodeIndex;

@@ -5,14 +5,14 @@ use std::iter;
 
 use cartwheel_core::Status;
 use cartwheel_core::id::NodeId;
-use cartwheel_core::internal::Message;
 use cartwheel_core::membership::MemberStatus;
+use cartwheel_core::message::Message;
 use cartwheel_core::message::{MembershipMessage, ReplicaMessage};
 use cartwheel_core::time::WallTime;
 
 use self::WorkKind::{Expiry, Other, Storage};
 use crate::oracles::membership::ring_converge::must_postpone_leave;
-use crate::scenario::file::Scenario;
+use crate::scenario::file::ScenarioFile;
 use crate::util::node_index::NodeIndex;
 use crate::util::words::{counted, seconds};
 use crate::world::event_queue::{Event, EventQueue};
@@ -43,7 +43,11 @@ impl Work {
 }
 
 /// Describes the pending work lazily, because most callers only ask whether there is any.
-pub fn work_in_cluster(scenario: &Scenario, queue: &EventQueue, nodes: &Nodes) -> impl Iterator<Item = Work> {
+pub fn work_in_cluster(
+    scenario: &ScenarioFile,
+    queue: &EventQueue,
+    nodes: &Nodes,
+) -> impl Iterator<Item = Work> {
     let of_nodes = nodes
         .existing_processes()
         .flat_map(|(process, node)| work_of(scenario, queue, nodes, process, node));
@@ -112,7 +116,7 @@ fn misjudged_members(nodes: &Nodes, status: &Status<'_>) -> usize {
 /// Returns the wall time that `process` will use shortly before the convergence deadline. A node that had
 /// reason to doubt the time may assign a later expiry.
 fn wall_time_near_deadline(
-    scenario: &Scenario,
+    scenario: &ScenarioFile,
     queue: &EventQueue,
     nodes: &Nodes,
     process: &Process,
@@ -136,7 +140,7 @@ fn wall_time_near_deadline(
     times[(times.len() - 1) / 2]
 }
 
-fn reaps(scenario: &Scenario, process: &Process) -> bool {
+fn reaps(scenario: &ScenarioFile, process: &Process) -> bool {
     // Nodes reap a tombstone once all homes have it. A node that has left can still have some on a stale
     // copy of its disk.
     let cluster = &scenario.cluster;
@@ -145,7 +149,7 @@ fn reaps(scenario: &Scenario, process: &Process) -> bool {
 
 /// Returns whether `node` has values that expire, or tombstones whose retention ends, before the deadline.
 fn awaits_expiry(
-    scenario: &Scenario,
+    scenario: &ScenarioFile,
     queue: &EventQueue,
     nodes: &Nodes,
     node: NodeIndex,
@@ -172,7 +176,7 @@ fn awaits_expiry(
 }
 
 fn work_of(
-    scenario: &Scenario,
+    scenario: &ScenarioFile,
     queue: &EventQueue,
     nodes: &Nodes,
     process: &Process,

@@ -70,8 +70,8 @@ impl Simulator<'_> {
             lost: self.checkpoints.lost.examples,
             ..self.meter.into_report(self.queue.now())
         };
-        report.set_counts(&counts);
-        report.set_violations(&promises(self.scenario, &self.oracle));
+        report.counters = counts;
+        report.promises = promises(self.scenario, &self.oracle);
         report.add_linearizability(self.scenario, &self.clients);
 
         let mut report = report.judge(verdict, self.scenario, self.clients.keys().len() as u64);

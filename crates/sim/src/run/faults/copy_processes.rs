@@ -7,9 +7,14 @@
 
 use std::collections::BTreeMap;
 
-use cartwheel_core::internal::{Input, Message, Node, Outbox, Output, StorageCompletion};
+use cartwheel_core::Input;
+use cartwheel_core::Node;
+use cartwheel_core::Outbox;
+use cartwheel_core::Output;
 use cartwheel_core::membership::{BootId, PeerAdmission};
 use cartwheel_core::message::MembershipMessage;
+use cartwheel_core::message::Message;
+use cartwheel_core::storage::StorageCompletion;
 use cartwheel_core::time::Instant;
 
 use super::fault_log::Strike;

@@ -6,7 +6,7 @@ use std::collections::BTreeMap;
 use crate::report::timeline::FaultPeriod;
 use crate::report::unused_fault_kind;
 use crate::scenario::faults::Fault;
-use crate::scenario::file::Scenario;
+use crate::scenario::file::ScenarioFile;
 use crate::scenario::nemesis::FaultKind;
 use crate::trace::describe;
 use crate::trace::fault_name::fault_name;
@@ -40,7 +40,7 @@ enum Source {
 const TOO_LATE: Strike = Err("it was due after all faults had ended");
 
 impl FaultLog {
-    pub fn new(scenario: &Scenario) -> Self {
+    pub fn new(scenario: &ScenarioFile) -> Self {
         let listed = scenario.fault.iter().map(|fault| Entry {
             source: Source::Listed(fault.clone()),
             strike: TOO_LATE,
@@ -63,7 +63,7 @@ impl FaultLog {
     }
 
     /// Returns the periods of slow disks, and of the injected faults that the report does not call missed.
-    pub fn periods(&self, scenario: &Scenario) -> Vec<FaultPeriod> {
+    pub fn periods(&self, scenario: &ScenarioFile) -> Vec<FaultPeriod> {
         let period = |from_ns: u64, lasts_ns: u64, name| FaultPeriod {
             from_ns,
             until_ns: from_ns.saturating_add(lasts_ns).min(scenario.duration.ns()),

@@ -9,7 +9,7 @@ use cartwheel_core::Key;
 use cartwheel_core::ring::Ring;
 
 use crate::scenario::faults::{Fault, Trait};
-use crate::scenario::file::Scenario;
+use crate::scenario::file::ScenarioFile;
 use crate::util::node_index::NodeIndex;
 use crate::workload::Clients;
 use crate::world::cluster_snapshot::ClusterSnapshot;
@@ -27,7 +27,7 @@ pub(crate) struct Healing {
 }
 
 impl Healing {
-    pub fn new(scenario: &Scenario) -> Self {
+    pub fn new(scenario: &ScenarioFile) -> Self {
         Self {
             request_timeout_ns: scenario.cluster.request_timeout.ns(),
             earliest_ns: 0,

@@ -6,7 +6,7 @@ use std::ops::Deref;
 use cartwheel_core::Key;
 use cartwheel_core::ring::{Partition, Ring};
 
-use crate::scenario::file::Scenario;
+use crate::scenario::file::ScenarioFile;
 use crate::streams::Streams;
 use crate::util::node_index::NodeIndex;
 
@@ -28,7 +28,7 @@ pub struct Group {
 impl Groups {
     /// Builds the groups. Each group's first leader is the home that leads the fewest groups so far, with
     /// ties going to the lowest number.
-    pub fn of(scenario: &Scenario, streams: Streams) -> Self {
+    pub fn of(scenario: &ScenarioFile, streams: Streams) -> Self {
         let ring = scenario.first_ring_of_run(streams);
         let mut groups = Vec::new();
         let mut by_homes = BTreeMap::new();

@@ -73,7 +73,7 @@ impl Run<'_> {
             timeline: self.meter.timeline.finish(self.now_ns),
             ..Report::default()
         };
-        report.set_counts(&counts);
+        report.counters = counts;
         report.add_linearizability(self.scenario, &self.clients);
 
         let verdict = Verdict {

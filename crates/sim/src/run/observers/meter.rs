@@ -3,8 +3,11 @@
 use std::collections::BTreeMap;
 use std::num::NonZeroU32;
 
+use cartwheel_core::Event as CoreEvent;
+use cartwheel_core::Input;
+use cartwheel_core::Output;
 use cartwheel_core::id::NodeId;
-use cartwheel_core::internal::{Event as CoreEvent, Input, Message, Output};
+use cartwheel_core::message::Message;
 use cartwheel_core::message::ReplicaMessage;
 use cartwheel_core::ring::{Phase, RingVersion};
 use cartwheel_core::{Answer, Purpose};
@@ -16,7 +19,7 @@ use crate::report::operations::Staleness;
 use crate::report::timeline::Timeline;
 use crate::report::{Measurements, NodeLoad, Report, Traffic};
 use crate::scenario::counter::Counter;
-use crate::scenario::file::Scenario;
+use crate::scenario::file::ScenarioFile;
 use crate::trace::TraceDigest;
 use crate::util::node_index::NodeIndex;
 use crate::workload::{Clients, FinishedRequest, OperationKind};
@@ -325,7 +328,7 @@ impl Meter {
 
     pub fn measurements(
         &self,
-        scenario: &Scenario,
+        scenario: &ScenarioFile,
         nodes: &Nodes,
         network: &Network,
         clients: &Clients,

@@ -12,9 +12,13 @@ pub(super) mod parts;
 
 use std::collections::{BTreeMap, VecDeque};
 
+use cartwheel_core::Change;
+use cartwheel_core::Input;
 use cartwheel_core::Key;
+use cartwheel_core::Output;
+use cartwheel_core::Update;
 use cartwheel_core::id::CallId;
-use cartwheel_core::internal::{Change, Input, Message, Output, Update};
+use cartwheel_core::message::Message;
 use cartwheel_core::replica::UpdateError;
 use cartwheel_core::ring::Ring;
 use cartwheel_core::version::Siblings;
@@ -25,7 +29,7 @@ use self::disks::KnownCopies;
 use crate::report::Traffic;
 use crate::scenario::KindSpec;
 use crate::scenario::faults::Fault;
-use crate::scenario::file::Scenario;
+use crate::scenario::file::ScenarioFile;
 use crate::trace::describe::{self, Operations};
 use crate::trace::fault_name::fault_name;
 use crate::trace::fields::{self, Field};
@@ -63,7 +67,7 @@ pub(crate) struct Recorder {
 }
 
 impl Recorder {
-    pub fn new(scenario: &Scenario, nodes: u32, clients: u32, (ring, n): (Ring, u8)) -> Self {
+    pub fn new(scenario: &ScenarioFile, nodes: u32, clients: u32, (ring, n): (Ring, u8)) -> Self {
         let buckets = (0..scenario.workload.buckets)
             .map(|number| scenario.workload.kind.bucket(number))
             .collect();

@@ -2,9 +2,9 @@
 
 use cartwheel_core::Key;
 use cartwheel_core::id::NodeId;
-use cartwheel_core::internal::StorageOp;
 use cartwheel_core::replica::HintTotal;
 use cartwheel_core::ring::Ring;
+use cartwheel_core::storage::StorageOp;
 use cartwheel_core::version::{Value, Version};
 
 use super::Observers;
@@ -15,7 +15,7 @@ use crate::run::replay::{
     VersionState, View,
 };
 use crate::scenario::Span;
-use crate::scenario::file::Scenario;
+use crate::scenario::file::ScenarioFile;
 use crate::trace::{
     Lane, MessageOutcome, Recording, request_name, siblings_in_words, value_in_words, version_in_words,
 };
@@ -26,7 +26,7 @@ use crate::world::clock::since_epoch;
 use crate::world::event_queue::{Event, EventQueue};
 use crate::world::nodes::Nodes;
 
-impl Scenario {
+impl ScenarioFile {
     /// Runs the scenario up to the time in `question`. Returns the state of the key and node in question, and
     /// the recording so far.
     pub fn replay(&self, seed: u64, question: &Question) -> Result<(Situation, Recording), ReplayError> {
@@ -104,7 +104,7 @@ fn find_key(keys: &[Key], name: &str) -> Result<Key, ReplayError> {
 }
 
 struct StoppedRun<'a> {
-    scenario: &'a Scenario,
+    scenario: &'a ScenarioFile,
     seed: u64,
     is_over: bool,
     queue: &'a EventQueue,

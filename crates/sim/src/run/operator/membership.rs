@@ -12,7 +12,7 @@ use super::{Command, Console, Operator, RETRY_NS};
 use crate::run::faults::fault_log::Strike;
 use crate::scenario::counter::Counter;
 use crate::scenario::faults::Fault;
-use crate::scenario::file::Scenario;
+use crate::scenario::file::ScenarioFile;
 use crate::util::node_index::NodeIndex;
 use crate::world::event_queue::{Event, EventQueue, Origin};
 use crate::world::nodes::Nodes;
@@ -95,7 +95,7 @@ impl Operator {
     /// Rejects a change that can never succeed, before it destroys a node or makes an operator wait forever.
     pub fn check_possible(
         &self,
-        scenario: &Scenario,
+        scenario: &ScenarioFile,
         nodes: &Nodes,
         node: NodeIndex,
         change: &Change,
@@ -116,7 +116,7 @@ impl Operator {
     }
 
     /// Returns whether the cluster ends up with at least N members if `leaving` also leave.
-    fn can_do_without(&self, scenario: &Scenario, nodes: &Nodes, leaving: &[NodeId]) -> bool {
+    fn can_do_without(&self, scenario: &ScenarioFile, nodes: &Nodes, leaving: &[NodeId]) -> bool {
         let staying = nodes.indexes().filter(|&node| {
             let is_ever_member = !is_unused_spare(scenario, nodes, node) || is_to_join(scenario, node);
             is_ever_member && !leaving.contains(&node.id()) && !self.departs(node)
@@ -273,11 +273,11 @@ impl Operator {
     }
 }
 
-fn is_unused_spare(scenario: &Scenario, nodes: &Nodes, node: NodeIndex) -> bool {
+fn is_unused_spare(scenario: &ScenarioFile, nodes: &Nodes, node: NodeIndex) -> bool {
     node.index() >= scenario.cluster.nodes && nodes[node].starts == 0
 }
 
-fn is_to_join(scenario: &Scenario, node: NodeIndex) -> bool {
+fn is_to_join(scenario: &ScenarioFile, node: NodeIndex) -> bool {
     scenario.all_faults().any(|fault| match *fault {
         Fault::Join { node: new, .. } | Fault::Replace { with: new, .. } => new == node.number(),
         _ => false,

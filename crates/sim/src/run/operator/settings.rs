@@ -9,7 +9,7 @@ use super::{Command, Console, Operator, RETRY_NS};
 use crate::report::Feature;
 use crate::scenario::counter::Counter;
 use crate::scenario::faults::Fault;
-use crate::scenario::file::Scenario;
+use crate::scenario::file::ScenarioFile;
 use crate::scenario::{QuorumSpec, TypeStep};
 use crate::util::node_index::NodeIndex;
 use crate::world::event_queue::{Event, Origin};
@@ -167,7 +167,7 @@ fn may_have_state(nodes: &Nodes, is_wanted: impl Fn(&Cluster) -> bool) -> bool {
 }
 
 /// Returns the node that `fault` specifies, and the request to send to it.
-pub fn setting_of(scenario: &Scenario, fault: &Fault) -> Option<(NodeIndex, AdminOp)> {
+pub fn setting_of(scenario: &ScenarioFile, fault: &Fault) -> Option<(NodeIndex, AdminOp)> {
     let (node, op) = match *fault {
         Fault::SetBucketProps {
             node,
@@ -240,7 +240,7 @@ pub fn setting_of(scenario: &Scenario, fault: &Fault) -> Option<(NodeIndex, Admi
     Some((NodeIndex::from_number(node), op))
 }
 
-pub fn bucket_of(scenario: &Scenario, number: u32) -> Bucket {
+pub fn bucket_of(scenario: &ScenarioFile, number: u32) -> Bucket {
     let name = scenario.workload.kind.bucket(number).into_bytes();
     Bucket {
         bucket_type: Key::DEFAULT_TYPE.to_vec(),
@@ -248,7 +248,7 @@ pub fn bucket_of(scenario: &Scenario, number: u32) -> Bucket {
     }
 }
 
-fn set_props_op(scenario: &Scenario, bucket: u32, props: Props) -> AdminOp {
+fn set_props_op(scenario: &ScenarioFile, bucket: u32, props: Props) -> AdminOp {
     let bucket = bucket_of(scenario, bucket);
     AdminOp::SetProps { bucket, props }
 }

@@ -4,7 +4,7 @@
 use std::collections::BTreeSet;
 
 use crate::scenario::faults::Fault;
-use crate::scenario::file::Scenario;
+use crate::scenario::file::ScenarioFile;
 use crate::scenario::{KindSpec, Span};
 use crate::search::UNLIMITED_LOSSES;
 use crate::streams::Stream;
@@ -20,10 +20,10 @@ const COINCIDENCE_WINDOW: Span = Span::from_ms(200);
 /// Returns `base` with mutated faults, some of which may come from `donor`. If `base` is within the fault
 /// budget, so is the result. If no attempt succeeds, returns `base` itself, which then just runs with a
 /// different seed.
-pub fn mutate(base: &Scenario, donor: &Scenario, stream: &mut Stream) -> Scenario {
+pub fn mutate(base: &ScenarioFile, donor: &ScenarioFile, stream: &mut Stream) -> ScenarioFile {
     let is_budget_required = base.is_within_budget();
     for _ in 0..TRIES {
-        let mut mutant = Scenario {
+        let mut mutant = ScenarioFile {
             seed: None,
             flaw: None,
             ..base.clone()
@@ -38,7 +38,7 @@ pub fn mutate(base: &Scenario, donor: &Scenario, stream: &mut Stream) -> Scenari
         }
     }
 
-    Scenario {
+    ScenarioFile {
         seed: None,
         flaw: None,
         ..base.clone()
@@ -47,7 +47,7 @@ pub fn mutate(base: &Scenario, donor: &Scenario, stream: &mut Stream) -> Scenari
 
 /// Returns `true` if every node is a member by the time an operator removes it. Otherwise the operator would
 /// wait forever.
-fn members_join_first(scenario: &Scenario) -> bool {
+fn members_join_first(scenario: &ScenarioFile) -> bool {
     let mut members: BTreeSet<u32> = (1..=scenario.cluster.nodes).collect();
     for fault in &scenario.fault {
         if let Fault::Join { node, .. } | Fault::Replace { with: node, .. } = fault {
@@ -62,7 +62,7 @@ fn members_join_first(scenario: &Scenario) -> bool {
     true
 }
 
-fn change(mutant: &mut Scenario, donor: &Scenario, stream: &mut Stream) {
+fn change(mutant: &mut ScenarioFile, donor: &ScenarioFile, stream: &mut Stream) {
     let chosen = stream.index(mutant.fault.len());
     let is_empty = mutant.fault.is_empty();
     match stream.below(6) {
@@ -82,7 +82,7 @@ fn change(mutant: &mut Scenario, donor: &Scenario, stream: &mut Stream) {
 }
 
 /// Moves a fault to a random time, or close to another fault, because coinciding faults are otherwise rare.
-fn move_fault(mutant: &mut Scenario, chosen: usize, stream: &mut Stream) {
+fn move_fault(mutant: &mut ScenarioFile, chosen: usize, stream: &mut Stream) {
     let at = if stream.below(2) == 0 {
         stream.below(mutant.duration.ns())
     } else {
@@ -96,7 +96,7 @@ fn move_fault(mutant: &mut Scenario, chosen: usize, stream: &mut Stream) {
 }
 
 /// Multiplies the duration of a fault by a random factor between 0.25 and 3.75.
-fn change_duration(mutant: &mut Scenario, chosen: usize, stream: &mut Stream) {
+fn change_duration(mutant: &mut ScenarioFile, chosen: usize, stream: &mut Stream) {
     let fault = &mut mutant.fault[chosen];
     if let Some(lasts) = fault.lasts_mut() {
         let quarters = 1 + stream.below(15);
@@ -106,7 +106,7 @@ fn change_duration(mutant: &mut Scenario, chosen: usize, stream: &mut Stream) {
 }
 
 /// Swaps one of the fault's nodes with another node of the cluster.
-fn redirect(mutant: &mut Scenario, chosen: usize, stream: &mut Stream) {
+fn redirect(mutant: &mut ScenarioFile, chosen: usize, stream: &mut Stream) {
     let affected = mutant.fault[chosen].nodes();
     let members = mutant.cluster.nodes;
     let Some(from) = affected
@@ -126,7 +126,7 @@ fn redirect(mutant: &mut Scenario, chosen: usize, stream: &mut Stream) {
 }
 
 /// Copies a fault from another scenario, without the nodes that do not exist in this one.
-fn copy_from(mutant: &mut Scenario, donor: &Scenario, stream: &mut Stream) {
+fn copy_from(mutant: &mut ScenarioFile, donor: &ScenarioFile, stream: &mut Stream) {
     let Some(mut fault) = donor.fault.get(stream.index(donor.fault.len())).cloned() else {
         return;
     };

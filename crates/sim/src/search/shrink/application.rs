@@ -5,7 +5,7 @@ use super::settings::remove_settings;
 use super::{Search, Size, Trial, nodes, steps};
 use crate::report::Report;
 use crate::scenario::AppVisit;
-use crate::scenario::file::Scenario;
+use crate::scenario::file::ScenarioFile;
 
 const SMALL: Size = Size {
     visits: 6,
@@ -18,16 +18,16 @@ const SMALL: Size = Size {
 /// `failing` must list the seed, visits and faults of a failing run. `trial` runs a candidate with a seed and
 /// reports whether it fails in the same way.
 pub fn shrink(
-    failing: Scenario,
+    failing: ScenarioFile,
     report: Report,
     trial: Trial<'_>,
     may_continue: &dyn Fn() -> bool,
-) -> (Scenario, u64) {
+) -> (ScenarioFile, u64) {
     let mut search = Search::new(failing, report, trial, may_continue);
     search.small.visits = SMALL.visits;
     search.repeat(round);
 
-    let smallest = Scenario {
+    let smallest = ScenarioFile {
         seed: Some(search.seed),
         ..search.best
     };
@@ -37,7 +37,7 @@ pub fn shrink(
 /// Tries all steps once.
 fn round(search: &mut Search<'_>) {
     end_early(search);
-    search.try_two_seeds(&Scenario {
+    search.try_two_seeds(&ScenarioFile {
         fault: Vec::new(),
         ..search.best.clone()
     });
@@ -58,7 +58,7 @@ fn round(search: &mut Search<'_>) {
 fn end_early(search: &mut Search<'_>) {
     let mut count = 8;
     while let Some(end) = search.best.app_visit.get(count).map(|visit| visit.at) {
-        let mut candidate = Scenario {
+        let mut candidate = ScenarioFile {
             duration: end,
             ..search.best.clone()
         };

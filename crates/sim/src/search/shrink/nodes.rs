@@ -7,7 +7,7 @@
 
 use super::steps::named_key;
 use super::{Search, Size};
-use crate::scenario::file::Scenario;
+use crate::scenario::file::ScenarioFile;
 use crate::scenario::{RequestSpec, VisitSpec};
 use crate::streams::Streams;
 use crate::workload::Keyspace;
@@ -47,7 +47,7 @@ fn try_node_count<'a>(
     search: &mut Search<'a>,
     nodes: u32,
     key: u32,
-    attempt: fn(&mut Search<'a>, &Scenario) -> bool,
+    attempt: fn(&mut Search<'a>, &ScenarioFile) -> bool,
 ) -> bool {
     for partitions in [search.best.cluster.partitions, 8, 16] {
         for surplus in [SurplusNodes::Dropped, SurplusNodes::Merged] {
@@ -75,12 +75,12 @@ pub(super) enum SurplusNodes {
 /// `key`: homes replace homes, and the first fallback replaces the first fallback. Spare nodes are numbered
 /// after the last member.
 pub(super) fn with_nodes(
-    scenario: &Scenario,
+    scenario: &ScenarioFile,
     nodes_left: u32,
     partitions: u32,
     key: u32,
     surplus: SurplusNodes,
-) -> Option<Scenario> {
+) -> Option<ScenarioFile> {
     let mut candidate = scenario.clone();
     candidate.cluster.nodes = nodes_left;
     candidate.cluster.partitions = partitions;
@@ -136,10 +136,10 @@ impl Renumbering {
 
 /// Renumbers the nodes in all faults and requests, and removes faults that are left without effect.
 fn rename_nodes(
-    mut scenario: Scenario,
+    mut scenario: ScenarioFile,
     in_fault: impl Fn(u32) -> Option<u32>,
     in_request: impl Fn(u32) -> u32,
-) -> Scenario {
+) -> ScenarioFile {
     scenario.fault.retain_mut(|fault| fault.retain_nodes(&in_fault));
     let requests = scenario.visit.iter_mut().flat_map(VisitSpec::requests_mut);
     for node in requests.flat_map(RequestSpec::nodes_mut) {
@@ -149,7 +149,7 @@ fn rename_nodes(
 }
 
 /// Returns the founding members in the order of the preference list of `key`, homes first.
-fn preference_list(scenario: &Scenario, key: u32) -> Option<Vec<u32>> {
+fn preference_list(scenario: &ScenarioFile, key: u32) -> Option<Vec<u32>> {
     scenario.check_zones().ok()?;
     scenario.cluster.check_homes().ok()?;
     let ring = scenario.first_ring().ok()?;
@@ -170,7 +170,7 @@ pub(super) fn remove_nodes(search: &mut Search<'_>) {
 }
 
 /// Removes one node. Later nodes are renumbered, and its clients use another node.
-fn without_node(scenario: &Scenario, removed: u32) -> Option<Scenario> {
+fn without_node(scenario: &ScenarioFile, removed: u32) -> Option<ScenarioFile> {
     let mut candidate = scenario.clone();
     let cluster = &mut candidate.cluster;
     if removed > cluster.nodes {
@@ -218,7 +218,7 @@ mod tests {
                 .collect();
             let smaller = |surplus| with_nodes(&scenario, 5, 8, key, surplus).unwrap();
             let after = preference_list(&smaller(SurplusNodes::Dropped), key).unwrap();
-            let named = |small: Scenario| small.fault.iter().flat_map(Fault::nodes).collect::<Vec<_>>();
+            let named = |small: ScenarioFile| small.fault.iter().flat_map(Fault::nodes).collect::<Vec<_>>();
             assert_eq!(
                 named(smaller(SurplusNodes::Dropped)),
                 after,

@@ -6,7 +6,7 @@ use toml::{Table, Value};
 use super::Search;
 use super::ddmin::remove_parts;
 use crate::scenario::Span;
-use crate::scenario::file::Scenario;
+use crate::scenario::file::ScenarioFile;
 use crate::scenario::latency::Latency;
 
 /// The tables whose keys are removed one by one, besides that of the workload's kind.
@@ -70,9 +70,9 @@ pub fn remove_settings(search: &mut Search<'_>) {
     }
 }
 
-fn file_of(scenario: &Scenario) -> Table {
+fn file_of(scenario: &ScenarioFile) -> Table {
     // A TOML table cannot hold a seed of 2^63 or more.
-    let scenario = Scenario {
+    let scenario = ScenarioFile {
         seed: None,
         ..scenario.clone()
     }
@@ -102,7 +102,7 @@ fn removable_keys(table: &Table, workload: &str) -> Vec<Path> {
 }
 
 /// Returns `scenario` without `keys`, or `None` if that is invalid.
-fn without(scenario: &Scenario, keys: &[Path]) -> Option<Scenario> {
+fn without(scenario: &ScenarioFile, keys: &[Path]) -> Option<ScenarioFile> {
     let mut file = file_of(scenario);
     for (key, sections) in keys.iter().filter_map(|path| path.split_last()) {
         let mut table = &mut file;
@@ -113,9 +113,9 @@ fn without(scenario: &Scenario, keys: &[Path]) -> Option<Scenario> {
     }
 
     let parse = if scenario.app_visit.is_empty() {
-        Scenario::parse
+        ScenarioFile::parse
     } else {
-        Scenario::parse_for_application
+        ScenarioFile::parse_for_application
     };
     let mut candidate = parse("", &file.to_string()).ok()?.with_bug(scenario.bug());
 

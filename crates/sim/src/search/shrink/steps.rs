@@ -10,7 +10,7 @@ use super::settings::remove_settings;
 use super::{Search, Size};
 use crate::report::failure::Failure;
 use crate::scenario::faults::Fault;
-use crate::scenario::file::Scenario;
+use crate::scenario::file::ScenarioFile;
 use crate::scenario::{Span, VisitAction, VisitSpec};
 use crate::streams::Streams;
 use crate::workload::Keyspace;
@@ -74,7 +74,12 @@ fn keep_surroundings_of_failure(search: &mut Search<'_>) {
 
 /// Returns a scenario with only the last visits to `key` up to `failure_ns`, and the faults during that time.
 /// It starts shortly before the first of these events.
-fn keep_last_visits(scenario: &Scenario, key: u32, failure_ns: u64, visits_max: usize) -> Option<Scenario> {
+fn keep_last_visits(
+    scenario: &ScenarioFile,
+    key: u32,
+    failure_ns: u64,
+    visits_max: usize,
+) -> Option<ScenarioFile> {
     const WAIT_NS: u64 = 300_000_000;
 
     let mut candidate = scenario.clone();
@@ -116,7 +121,7 @@ fn keep_visits(search: &mut Search<'_>, keep: impl Fn(usize, &VisitSpec) -> bool
         .iter()
         .enumerate()
         .filter(|(index, visit)| keep(*index, visit));
-    let candidate = Scenario {
+    let candidate = ScenarioFile {
         visit: kept.map(|(_, visit)| visit.clone()).collect(),
         ..search.best.clone()
     };
@@ -166,7 +171,7 @@ fn end_at_failure(search: &mut Search<'_>) {
 fn shorten_settle_time(search: &mut Search<'_>) {
     for divisor in [16, 4, 2] {
         let settle = rounded(Span::from_ns(search.best.settle.ns() / divisor), 1_000_000_000);
-        let candidate = Scenario {
+        let candidate = ScenarioFile {
             settle,
             ..search.best.clone()
         };
@@ -255,7 +260,7 @@ fn merge_with_later_fault(search: &mut Search<'_>, index: usize) -> bool {
 
 /// Removes the fault at index `removed` and extends the one at `kept` to cover both. Returns `None` if they
 /// affect different nodes, or if the kept one has no duration.
-fn merged(scenario: &Scenario, kept: usize, removed: usize) -> Option<Scenario> {
+fn merged(scenario: &ScenarioFile, kept: usize, removed: usize) -> Option<ScenarioFile> {
     let mut candidate = scenario.clone();
     let one = &scenario.fault[kept];
     let other = &scenario.fault[removed];
@@ -299,7 +304,7 @@ pub(super) fn move_events_earlier(search: &mut Search<'_>) {
     }
 }
 
-fn event_times(scenario: &Scenario) -> impl Iterator<Item = Span> {
+fn event_times(scenario: &ScenarioFile) -> impl Iterator<Item = Span> {
     let visits = scenario
         .visit
         .iter()
@@ -309,7 +314,7 @@ fn event_times(scenario: &Scenario) -> impl Iterator<Item = Span> {
 }
 
 /// Applies `new_ns` to the duration of the run, and to the start of each visit and fault.
-fn move_times(scenario: &Scenario, new_ns: impl Fn(u64) -> u64) -> Scenario {
+fn move_times(scenario: &ScenarioFile, new_ns: impl Fn(u64) -> u64) -> ScenarioFile {
     let move_to = |span: Span| Span::from_ns(new_ns(span.ns()));
     let mut candidate = scenario.clone();
     candidate.duration = move_to(candidate.duration);

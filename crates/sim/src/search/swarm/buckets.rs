@@ -4,14 +4,14 @@ use cartwheel_core::Quorum;
 
 use super::pick;
 use crate::scenario::faults::Fault;
-use crate::scenario::file::Scenario;
+use crate::scenario::file::ScenarioFile;
 use crate::scenario::{ClockSpec, KindSpec, QuorumSpec, Span};
 use crate::search::UNLIMITED_LOSSES;
 use crate::streams::Stream;
 
 /// For one seed in four, gives each bucket 1 to N homes at the start and makes membership changes more
 /// likely.
-pub(super) fn draw_replicas(stream: &mut Stream, scenario: &mut Scenario) {
+pub(super) fn draw_replicas(stream: &mut Stream, scenario: &mut ScenarioFile) {
     let buckets = pick(stream, &[1_u32, 1, 2, 3]);
     let moves = stream.between(1, 3) as u32;
     if scenario.cluster.n == 1 || stream.below(4) != 0 {
@@ -49,7 +49,7 @@ pub(super) fn draw_replicas(stream: &mut Stream, scenario: &mut Scenario) {
 /// For one seed in six, makes reads return only one value and lets forwarded writes arrive long after another
 /// node has applied them. Half of these seeds have exact clocks, so a client's writes must stay in order even
 /// if it does not read between them. These buckets lose concurrent writes.
-pub(super) fn draw_one_value(stream: &mut Stream, scenario: &mut Scenario) {
+pub(super) fn draw_one_value(stream: &mut Stream, scenario: &mut ScenarioFile) {
     let late_links = pick(stream, &[2, 8]);
     let has_exact_clocks = stream.below(2) == 0;
     if stream.below(6) != 0 {
@@ -82,7 +82,7 @@ pub(super) fn draw_one_value(stream: &mut Stream, scenario: &mut Scenario) {
 
 /// For one seed in six, has operators change properties up to four times, each time on a random node. Some
 /// changes are simultaneous.
-pub(super) fn draw_changes(stream: &mut Stream, scenario: &mut Scenario) {
+pub(super) fn draw_changes(stream: &mut Stream, scenario: &mut ScenarioFile) {
     if stream.below(6) != 0 || matches!(scenario.workload.kind, KindSpec::DataTypes { .. }) {
         return;
     }
@@ -115,7 +115,7 @@ fn keeps_one_value(fault: &Fault) -> bool {
     *allow_mult == Some(false) || *last_write_wins == Some(true)
 }
 
-fn draw_change(stream: &mut Stream, scenario: &Scenario, at: Span) -> Fault {
+fn draw_change(stream: &mut Stream, scenario: &ScenarioFile, at: Span) -> Fault {
     let cluster = &scenario.cluster;
     let n = u64::from(scenario.cluster.n);
     let node = stream.between(1, cluster.nodes.into()) as u32;

@@ -4,7 +4,7 @@ use cartwheel_core::Quorum;
 
 use super::pick;
 use crate::scenario::faults::Fault;
-use crate::scenario::file::Scenario;
+use crate::scenario::file::ScenarioFile;
 use crate::scenario::{ClusterSpec, KindSpec, QuorumSpec, Span, TargetSpec};
 use crate::streams::Stream;
 
@@ -83,7 +83,7 @@ pub(super) fn draw_repair_mechanisms(stream: &mut Stream, cluster: &mut ClusterS
 /// For one seed in ten, makes nodes reject writes that would grow a key beyond a few hundred bytes. With data
 /// types, the store then has little more room than the merged states of all coordinators need. With plain
 /// values, the store gets no such limit.
-pub(super) fn draw_size_limits(stream: &mut Stream, scenario: &mut Scenario) {
+pub(super) fn draw_size_limits(stream: &mut Stream, scenario: &mut ScenarioFile) {
     /// Causal histories, clocks and request IDs do not count towards the nodes' limits.
     const UNCOUNTED_BYTES: u32 = 16 << 10;
 
@@ -101,22 +101,22 @@ pub(super) fn draw_size_limits(stream: &mut Stream, scenario: &mut Scenario) {
     }
 }
 
-pub(super) fn draw_background_pauses(stream: &mut Stream, scenario: &mut Scenario) {
+pub(super) fn draw_background_pauses(stream: &mut Stream, scenario: &mut ScenarioFile) {
     scenario.cluster.background_pause_factor = pick(stream, &[0, 0, 3]);
 }
 
-pub(super) fn draw_old_ring(stream: &mut Stream, scenario: &mut Scenario) {
+pub(super) fn draw_old_ring(stream: &mut Stream, scenario: &mut ScenarioFile) {
     scenario.cluster.old_ring = stream.below(4) == 0;
 }
 
 /// Sometimes lowers the threshold for digest replies, which the values are otherwise too small to reach.
-pub(super) fn draw_digest_replies(stream: &mut Stream, scenario: &mut Scenario) {
+pub(super) fn draw_digest_replies(stream: &mut Stream, scenario: &mut ScenarioFile) {
     let usual = scenario.cluster.digest_reply_bytes_min;
     scenario.cluster.digest_reply_bytes_min = pick(stream, &[usual, usual, usual, usual, 0, 50]);
 }
 
 /// Sometimes makes nodes wait for each other longer than reaping or a ring change takes.
-pub(super) fn draw_long_timeouts(stream: &mut Stream, scenario: &mut Scenario) {
+pub(super) fn draw_long_timeouts(stream: &mut Stream, scenario: &mut ScenarioFile) {
     let is_hurried = super::load::must_raise_n_in_time(scenario);
     let cluster = &mut scenario.cluster;
     let is_usual = cluster.request_timeout == Span::from_ms(1_000) && scenario.nemesis.is_some();

@@ -2,7 +2,7 @@
 
 use super::faults::ensure_nemesis;
 use super::{pick, tenths};
-use crate::scenario::file::Scenario;
+use crate::scenario::file::ScenarioFile;
 use crate::streams::Stream;
 use crate::world::nemesis::lossy_nodes;
 
@@ -11,7 +11,7 @@ use crate::world::nemesis::lossy_nodes;
 /// Also adds coinciding faults to scenarios with stale disks and no random faults, because those reach the
 /// rarest states. Clusters that grow from one or two nodes are excluded: they must finish growing before they
 /// lose a disk.
-pub(super) fn draw(stream: &mut Stream, scenario: &mut Scenario) {
+pub(super) fn draw(stream: &mut Stream, scenario: &mut ScenarioFile) {
     let coincide = tenths(pick(stream, &[0, 1, 3, 6]));
     let loses_data = scenario.all_faults().any(|fault| !lossy_nodes(fault).is_empty());
     if loses_data && scenario.cluster.nodes > 2 && coincide.value() > 0.0 {

@@ -5,7 +5,7 @@ use super::load::must_raise_n_in_time;
 use super::shapes::write_busily;
 use super::small_limits::is_light;
 use super::{large_values, pick};
-use crate::scenario::file::Scenario;
+use crate::scenario::file::ScenarioFile;
 use crate::scenario::{DiskSpec, FurtherNetworkKeys, KindSpec, NetworkSpec, Probability, Span, TypeSpec};
 use crate::streams::Stream;
 
@@ -13,7 +13,7 @@ use crate::streams::Stream;
 const REQUEST_BYTES: u64 = 100;
 
 /// For one in seven of the light scenarios with few clients, sends messages over connections.
-pub(super) fn draw(stream: &mut Stream, scenario: &mut Scenario) {
+pub(super) fn draw(stream: &mut Stream, scenario: &mut ScenarioFile) {
     let is_padded = scenario.further.workload.value_bytes.is_some();
     let is_hurried = must_raise_n_in_time(scenario);
     let is_suitable = is_light(scenario) && scenario.workload.clients <= 8 && !(is_padded && is_hurried);
@@ -37,7 +37,7 @@ pub(super) fn draw(stream: &mut Stream, scenario: &mut Scenario) {
 }
 
 /// Enlarges plain values and the elements of sets and maps.
-fn draw_padding(stream: &mut Stream, scenario: &mut Scenario) {
+fn draw_padding(stream: &mut Stream, scenario: &mut ScenarioFile) {
     match scenario.workload.kind {
         KindSpec::DataTypes {
             of: TypeSpec::Set | TypeSpec::Map,
@@ -62,7 +62,7 @@ fn draw_padding(stream: &mut Stream, scenario: &mut Scenario) {
 }
 
 /// Has many clients change one large set for a moment, so that its versions queue up on the links.
-pub(super) fn share_one_large_set(stream: &mut Stream, scenario: &mut Scenario) {
+pub(super) fn share_one_large_set(stream: &mut Stream, scenario: &mut ScenarioFile) {
     let is_set = matches!(
         scenario.workload.kind,
         KindSpec::DataTypes {
@@ -119,7 +119,7 @@ pub(super) fn use_streams(network: &mut NetworkSpec) {
     };
 }
 
-fn has_no_size_limits(scenario: &Scenario) -> bool {
+fn has_no_size_limits(scenario: &ScenarioFile) -> bool {
     scenario.cluster.siblings_bytes_max.is_none()
         && scenario.disk.record_bytes_max == DiskSpec::default().record_bytes_max
 }

@@ -5,14 +5,14 @@ use cartwheel_core::Quorum;
 use super::pick;
 use super::shapes::{keep_harmless_faults, resize, speed_up};
 use crate::scenario::faults::{DiskDamage, Fault};
-use crate::scenario::file::Scenario;
+use crate::scenario::file::ScenarioFile;
 use crate::scenario::nemesis::NemesisSpec;
 use crate::scenario::{QuorumSpec, Span};
 use crate::streams::Stream;
 
 /// Damages a block on every node. One node is cut off for a while, so that many writes have only two copies
 /// when the damage occurs.
-pub(super) fn draw_blocks_everywhere(stream: &mut Stream, scenario: &mut Scenario) {
+pub(super) fn draw_blocks_everywhere(stream: &mut Stream, scenario: &mut ScenarioFile) {
     let nodes = stream.between(3, 5) as u32;
     resize(scenario, nodes, pick(stream, &[8, 16]));
     let cluster = &mut scenario.cluster;
@@ -51,7 +51,7 @@ pub(super) fn draw_blocks_everywhere(stream: &mut Stream, scenario: &mut Scenari
 
 /// For one seed in eight, replaces the other kinds of data loss with disk damage, because they would
 /// otherwise use up the fault budget first.
-pub(super) fn draw_journals(stream: &mut Stream, scenario: &mut Scenario) {
+pub(super) fn draw_journals(stream: &mut Stream, scenario: &mut ScenarioFile) {
     let Some(nemesis) = &mut scenario.nemesis else {
         return;
     };

@@ -3,13 +3,13 @@
 use super::shapes::keep_harmless_faults;
 use super::{pick, tenths};
 use crate::scenario::faults::Fault;
-use crate::scenario::file::Scenario;
+use crate::scenario::file::ScenarioFile;
 use crate::scenario::{ArrivalSpec, ClockSpec, ExpirySpec, KindSpec, ListingSpec, Probability, Span};
 use crate::streams::Stream;
 
 /// For one seed in four, makes values expire. Half of these seeds have exact clocks, so that no clock error
 /// excuses an early or late expiry. Independently, half of them have one clock that is off by a day.
-pub(super) fn draw(stream: &mut Stream, scenario: &mut Scenario) {
+pub(super) fn draw(stream: &mut Stream, scenario: &mut ScenarioFile) {
     if stream.below(4) != 0 {
         return;
     }
@@ -53,7 +53,7 @@ pub(super) fn draw(stream: &mut Stream, scenario: &mut Scenario) {
 }
 
 /// Clients keep renewing a few data types while nodes are away for longer than the time to live.
-pub(super) fn draw_renewals(stream: &mut Stream, scenario: &mut Scenario) {
+pub(super) fn draw_renewals(stream: &mut Stream, scenario: &mut ScenarioFile) {
     if matches!(scenario.workload.kind, KindSpec::DataTypes { .. }) && stream.below(5) == 0 {
         scenario.expiry = Some(ExpirySpec {
             bucket_ttl: 0,
@@ -65,7 +65,7 @@ pub(super) fn draw_renewals(stream: &mut Stream, scenario: &mut Scenario) {
 }
 
 /// Clients write more short-lived values to one key than its sibling limit allows, and never read it.
-pub(super) fn draw_leases(stream: &mut Stream, scenario: &mut Scenario) {
+pub(super) fn draw_leases(stream: &mut Stream, scenario: &mut ScenarioFile) {
     let has_carts = matches!(scenario.workload.kind, KindSpec::Cart { .. });
     if scenario.expiry.is_none() || !has_carts || stream.below(15) != 0 {
         return;
@@ -92,7 +92,7 @@ pub(super) fn draw_leases(stream: &mut Stream, scenario: &mut Scenario) {
 }
 
 /// Makes one clock wrong, from the start or from a random time, and sometimes corrects it later.
-fn draw_wrong_clock(stream: &mut Stream, scenario: &mut Scenario) {
+fn draw_wrong_clock(stream: &mut Stream, scenario: &mut ScenarioFile) {
     const DAY_MS: i64 = 86_400_000;
 
     let node = stream.between(1, scenario.cluster.nodes.into()) as u32;

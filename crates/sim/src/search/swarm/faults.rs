@@ -2,7 +2,7 @@
 
 use super::{pick, tenths};
 use crate::scenario::Span;
-use crate::scenario::file::Scenario;
+use crate::scenario::file::ScenarioFile;
 use crate::scenario::nemesis::NemesisSpec;
 use crate::streams::Stream;
 
@@ -47,7 +47,7 @@ pub(super) const AFTER: Weight = Weight(|nemesis| &mut nemesis.after, &[0, 0, 3,
 pub(super) const FURTHER_WEIGHTS: &[Weight] = &[];
 
 /// Returns the scenario's nemesis, after adding one without any weights if there is none.
-pub(super) fn ensure_nemesis(scenario: &mut Scenario) -> &mut NemesisSpec {
+pub(super) fn ensure_nemesis(scenario: &mut ScenarioFile) -> &mut NemesisSpec {
     let pace = Span::from_ms(300);
     scenario.nemesis.get_or_insert(NemesisSpec {
         every: pace,
@@ -56,7 +56,7 @@ pub(super) fn ensure_nemesis(scenario: &mut Scenario) -> &mut NemesisSpec {
     })
 }
 
-pub(super) fn draw_weights(stream: &mut Stream, scenario: &mut Scenario, weights: &[Weight]) {
+pub(super) fn draw_weights(stream: &mut Stream, scenario: &mut ScenarioFile, weights: &[Weight]) {
     let nemesis = ensure_nemesis(scenario);
     for Weight(field, values) in weights {
         *field(nemesis) = pick(stream, values);
@@ -92,16 +92,16 @@ pub(super) fn draw(stream: &mut Stream) -> NemesisSpec {
 }
 
 /// Sometimes enables rollbacks. A rollback needs a copy, so the two kinds of fault are enabled together.
-pub(super) fn draw_rollbacks(stream: &mut Stream, scenario: &mut Scenario) {
+pub(super) fn draw_rollbacks(stream: &mut Stream, scenario: &mut ScenarioFile) {
     let nemesis = ensure_nemesis(scenario);
     nemesis.copy_stopped = pick(stream, &[0, 0, 0, 0, 2]);
     nemesis.roll_back = 2 * nemesis.copy_stopped;
 }
 
-pub(super) fn draw_follow_ups(stream: &mut Stream, scenario: &mut Scenario) {
+pub(super) fn draw_follow_ups(stream: &mut Stream, scenario: &mut ScenarioFile) {
     ensure_nemesis(scenario).follow_up = tenths(pick(stream, &[0, 0, 3, 7]));
 }
 
-pub(super) fn draw_losses_after_healing(stream: &mut Stream, scenario: &mut Scenario) {
+pub(super) fn draw_losses_after_healing(stream: &mut Stream, scenario: &mut ScenarioFile) {
     ensure_nemesis(scenario).losses_after_healing = stream.below(2) == 0;
 }

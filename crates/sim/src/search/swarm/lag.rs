@@ -7,7 +7,7 @@ use super::cluster::settle;
 use super::small_limits::is_light;
 use super::{add_within_budget, has_only_random_faults, pick};
 use crate::scenario::faults::{DiskDamage, Fault};
-use crate::scenario::file::Scenario;
+use crate::scenario::file::ScenarioFile;
 use crate::scenario::{KindSpec, Probability, Span};
 use crate::streams::Stream;
 
@@ -15,7 +15,7 @@ use crate::streams::Stream;
 const ROUND_MIN: Span = Span::from_ms(3_000);
 
 /// For half of the scenarios with only random faults, cuts a node off for a long time.
-pub(super) fn draw(stream: &mut Stream, scenario: &mut Scenario) {
+pub(super) fn draw(stream: &mut Stream, scenario: &mut ScenarioFile) {
     let is_suitable = has_only_random_faults(scenario) && is_light(scenario) && scenario.cluster.n > 1;
     // Runs with many late messages need the repairs that this would slow down.
     let has_echoes = scenario.network.duplication.value() >= 0.2;
@@ -71,7 +71,7 @@ pub(super) fn draw(stream: &mut Stream, scenario: &mut Scenario) {
     scenario.fault.sort_by_key(Fault::at);
 }
 
-fn slow_down_repairs(stream: &mut Stream, scenario: &mut Scenario) {
+fn slow_down_repairs(stream: &mut Stream, scenario: &mut ScenarioFile) {
     let cluster = &mut scenario.cluster;
     if !cluster.anti_entropy {
         return;
@@ -85,7 +85,7 @@ fn slow_down_repairs(stream: &mut Stream, scenario: &mut Scenario) {
 }
 
 /// Makes `node` lose data or stop, or changes the members or the number of homes.
-fn draw_event(stream: &mut Stream, scenario: &mut Scenario, at: Span, node: u32) {
+fn draw_event(stream: &mut Stream, scenario: &mut ScenarioFile, at: Span, node: u32) {
     let lasts = Span::from_ms(stream.between(10, 500));
     let cluster = &mut scenario.cluster;
     let has_plain_values = !matches!(scenario.workload.kind, KindSpec::DataTypes { .. });

@@ -2,13 +2,13 @@
 //! deltas.
 
 use super::pick;
-use crate::scenario::file::Scenario;
+use crate::scenario::file::ScenarioFile;
 use crate::streams::Stream;
 
 /// The number of elements at which a value reaches the size limit, if the scenario has one.
 const ELEMENTS_MAX: u32 = 10;
 
-pub(super) fn draw(stream: &mut Stream, scenario: &mut Scenario) {
+pub(super) fn draw(stream: &mut Stream, scenario: &mut ScenarioFile) {
     let element_bytes = pick(stream, &[3_000, 3_000, 5_000, 9_000]);
     scenario.further.workload.value_bytes = Some(element_bytes);
 

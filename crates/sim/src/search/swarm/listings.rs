@@ -2,14 +2,14 @@
 
 use super::pick;
 use crate::scenario::faults::Fault;
-use crate::scenario::file::Scenario;
+use crate::scenario::file::ScenarioFile;
 use crate::scenario::{ListingSpec, Span};
 use crate::streams::Stream;
 
 /// For one seed in three, has clients list keys and buckets during the run. Some buckets with fewer than N
 /// homes are later raised to N. Their existing keys are then only on the first homes until anti-entropy has
 /// copied them.
-pub(super) fn draw(stream: &mut Stream, scenario: &mut Scenario) {
+pub(super) fn draw(stream: &mut Stream, scenario: &mut ScenarioFile) {
     let every = Span::from_ms(stream.between(150, 800));
     let at = Span::from_ms(stream.between(500, 4_000));
     if stream.below(3) != 0 {

@@ -3,11 +3,11 @@
 use super::pick;
 use super::small_limits::is_light;
 use crate::scenario::faults::Fault;
-use crate::scenario::file::Scenario;
+use crate::scenario::file::ScenarioFile;
 use crate::scenario::{ArrivalSpec, KindSpec, RateChange, Routing, SlowDisk, Span};
 use crate::streams::Stream;
 
-pub(super) fn draw(stream: &mut Stream, scenario: &mut Scenario) {
+pub(super) fn draw(stream: &mut Stream, scenario: &mut ScenarioFile) {
     let keys = &mut scenario.further.workload;
     keys.routing = pick(
         stream,
@@ -51,7 +51,7 @@ pub(super) fn draw(stream: &mut Stream, scenario: &mut Scenario) {
 
 /// Returns whether a rollback at a fixed time could destroy all copies of a write, should a slow disk, a saturated
 /// link or a long timeout delay the raise of N.
-pub(super) fn must_raise_n_in_time(scenario: &Scenario) -> bool {
+pub(super) fn must_raise_n_in_time(scenario: &ScenarioFile) -> bool {
     let faults = &scenario.fault;
     faults.iter().any(|fault| matches!(fault, Fault::RaiseN { .. }))
         && faults.iter().any(|fault| matches!(fault, Fault::RollBack { .. }))
@@ -59,7 +59,7 @@ pub(super) fn must_raise_n_in_time(scenario: &Scenario) -> bool {
 
 /// Makes a few runs with only random faults several times as long, and their faults too. Nodes then forget
 /// requests, declare each other down, and finish one ring change before the next.
-pub(super) fn draw_length(stream: &mut Stream, scenario: &mut Scenario) {
+pub(super) fn draw_length(stream: &mut Stream, scenario: &mut ScenarioFile) {
     let is_suitable = scenario.fault.is_empty()
         && is_light(scenario)
         && scenario.workload.clients <= 8
@@ -78,7 +78,7 @@ pub(super) fn draw_length(stream: &mut Stream, scenario: &mut Scenario) {
 }
 
 /// Removes the changes of the load that a later generator has cut off by shortening the run.
-pub(super) fn drop_changes_after_the_end(scenario: &mut Scenario) {
+pub(super) fn drop_changes_after_the_end(scenario: &mut ScenarioFile) {
     let end = scenario.duration;
     let further = &mut scenario.further;
     further

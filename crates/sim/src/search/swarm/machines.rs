@@ -4,7 +4,7 @@ use super::shapes::write_busily;
 use super::small_limits::is_light;
 use super::{add_within_budget, has_only_random_faults, pick};
 use crate::scenario::faults::Fault;
-use crate::scenario::file::Scenario;
+use crate::scenario::file::ScenarioFile;
 use crate::scenario::{ClockSpec, DiskSpec, KindSpec, Latency, Span};
 use crate::search::UNLIMITED_LOSSES;
 use crate::streams::Stream;
@@ -30,7 +30,7 @@ pub(super) fn draw_store(stream: &mut Stream, disk: &mut DiskSpec) {
 }
 
 /// Gives half of the default disks slower updates or reads, so that either can overtake the other.
-pub(super) fn draw_access_times(stream: &mut Stream, scenario: &mut Scenario) {
+pub(super) fn draw_access_times(stream: &mut Stream, scenario: &mut ScenarioFile) {
     let disk = &mut scenario.disk;
     let usual = DiskSpec::default();
     if stream.below(2) == 0 || disk.device.is_some() || disk.read != usual.read || disk.write != usual.write {
@@ -57,14 +57,14 @@ pub(super) fn draw_clock(stream: &mut Stream) -> ClockSpec {
 }
 
 /// Sometimes sets a coarse clock, and sometimes last-write-wins. All replicas must then lose the same writes.
-pub(super) fn draw_clock_use(stream: &mut Stream, scenario: &mut Scenario) {
+pub(super) fn draw_clock_use(stream: &mut Stream, scenario: &mut ScenarioFile) {
     scenario.clock.tick = Span::from_ms(pick(stream, &[0, 0, 16, 1_000]));
     scenario.cluster.last_write_wins = stream.below(8) == 0;
     scenario.expect.lost_writes_max = scenario.cluster.last_write_wins.then_some(UNLIMITED_LOSSES);
 }
 
 /// For half of the runs with last-write-wins, makes the clocks coarse and equal, so that concurrent writes tie.
-pub(super) fn draw_ties(stream: &mut Stream, scenario: &mut Scenario) {
+pub(super) fn draw_ties(stream: &mut Stream, scenario: &mut ScenarioFile) {
     if !scenario.cluster.last_write_wins || stream.below(2) != 0 {
         return;
     }

@@ -1,7 +1,7 @@
 //! The fault-free behaviour of the links between nodes.
 
 use super::pick;
-use crate::scenario::file::Scenario;
+use crate::scenario::file::ScenarioFile;
 use crate::scenario::{Latency, NetworkSpec, Probability, Span};
 use crate::streams::Stream;
 
@@ -28,7 +28,7 @@ pub(super) fn draw(stream: &mut Stream) -> NetworkSpec {
     }
 }
 
-pub(super) fn draw_bandwidth(stream: &mut Stream, scenario: &mut Scenario) {
+pub(super) fn draw_bandwidth(stream: &mut Stream, scenario: &mut ScenarioFile) {
     scenario.network.bandwidth_kib = pick(stream, &[0, 0, 100, 10_000]);
 }
 

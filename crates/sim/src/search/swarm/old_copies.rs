@@ -8,14 +8,14 @@ use super::service::draw_plain_cluster;
 use super::shapes::{keep_harmless_faults, resize, speed_up};
 use super::{pick, tenths};
 use crate::scenario::faults::{Fault, Trait, Trigger};
-use crate::scenario::file::Scenario;
+use crate::scenario::file::ScenarioFile;
 use crate::scenario::{KindSpec, QuorumSpec, RequestMix, Span};
 use crate::search::UNLIMITED_LOSSES;
 use crate::streams::Stream;
 
 /// A node restarts on a stale disk while it is cut off, and only then accepts writes with W = 1. It may
 /// restart again before it learns that its disk is stale.
-pub(super) fn draw_unreplicated_writes(stream: &mut Stream, scenario: &mut Scenario) {
+pub(super) fn draw_unreplicated_writes(stream: &mut Stream, scenario: &mut ScenarioFile) {
     let (node, at_ms) = draw_stale_disk(stream, scenario);
     let at = Span::from_ms(at_ms);
     let alone_ms = stream.between(1_500, 3_500);
@@ -39,7 +39,7 @@ pub(super) fn draw_unreplicated_writes(stream: &mut Stream, scenario: &mut Scena
 
 /// A node restarts on a stale disk while another node also loses its data. The nodes assume W = 2, but the
 /// buckets have W = 3.
-pub(super) fn draw_second_loss(stream: &mut Stream, scenario: &mut Scenario) {
+pub(super) fn draw_second_loss(stream: &mut Stream, scenario: &mut ScenarioFile) {
     let (old, at_ms) = draw_stale_disk(stream, scenario);
     set_w(scenario, Span::from_ms(1), 1, 3);
 
@@ -69,7 +69,7 @@ pub(super) fn draw_second_loss(stream: &mut Stream, scenario: &mut Scenario) {
 }
 
 /// Two nodes restart on stale disks, can reach only each other, and only then accept writes with W = 2.
-pub(super) fn draw_two_stale_disks(stream: &mut Stream, scenario: &mut Scenario) {
+pub(super) fn draw_two_stale_disks(stream: &mut Stream, scenario: &mut ScenarioFile) {
     let (first, at_ms) = draw_stale_disk(stream, scenario);
     let at = Span::from_ms(at_ms);
     let side = vec![first, first % scenario.cluster.nodes + 1];
@@ -95,7 +95,7 @@ pub(super) fn draw_two_stale_disks(stream: &mut Stream, scenario: &mut Scenario)
 }
 
 /// A node leaves the cluster after its disk was copied, and later accepts unreplicated writes on that copy.
-pub(super) fn draw_former_member(stream: &mut Stream, scenario: &mut Scenario) {
+pub(super) fn draw_former_member(stream: &mut Stream, scenario: &mut ScenarioFile) {
     draw_unreplicated_writes(stream, scenario);
     if let [Fault::CopyStopped { at, nodes, .. }, ..] = &scenario.fault[..] {
         let at = Span::from_ns(at.ns() + Span::from_ms(150).ns());
@@ -106,7 +106,7 @@ pub(super) fn draw_former_member(stream: &mut Stream, scenario: &mut Scenario) {
 /// A cluster of one or two nodes grows and raises N. The first node then restarts on a disk copy from before
 /// that, and accepts writes while it is cut off. With two founding members, one may have left in the
 /// meantime; if it was the second, it comes back too.
-pub(super) fn draw_outgrown_copy(stream: &mut Stream, scenario: &mut Scenario) {
+pub(super) fn draw_outgrown_copy(stream: &mut Stream, scenario: &mut ScenarioFile) {
     if stream.below(100) != 0 || scenario.workload.keys > 40 {
         return;
     }
@@ -172,7 +172,7 @@ pub(super) fn draw_outgrown_copy(stream: &mut Stream, scenario: &mut Scenario) {
 /// Slow links and failing disks can delay that, and until then the founder has the only copy of some keys.
 ///
 /// This must come last, because other generators do not look for a rollback inside [`Fault::After`].
-pub(super) fn wait_for_growth(scenario: &mut Scenario) {
+pub(super) fn wait_for_growth(scenario: &mut ScenarioFile) {
     let faults = &mut scenario.fault;
     let Some(at) = faults
         .iter()
@@ -212,7 +212,7 @@ fn draw_leaving_founder(stream: &mut Stream, founders: u32) -> Option<u32> {
 
 /// Each key has one home, and one home restarts on a stale disk. Only the writes made since that copy may be
 /// lost.
-pub(super) fn draw_only_home(stream: &mut Stream, scenario: &mut Scenario) {
+pub(super) fn draw_only_home(stream: &mut Stream, scenario: &mut ScenarioFile) {
     if matches!(scenario.workload.kind, KindSpec::DataTypes { .. }) {
         return;
     }
@@ -229,7 +229,7 @@ pub(super) fn draw_only_home(stream: &mut Stream, scenario: &mut Scenario) {
 }
 
 /// Adds disk failures, and crashes at chosen protocol steps, to the histories with a stale disk.
-pub(super) fn draw_extra_faults(stream: &mut Stream, scenario: &mut Scenario) {
+pub(super) fn draw_extra_faults(stream: &mut Stream, scenario: &mut ScenarioFile) {
     if rolls_back_one_node(scenario) && stream.below(2) == 0 {
         let nemesis = ensure_nemesis(scenario);
         nemesis.read_errors = 1;
@@ -242,7 +242,7 @@ pub(super) fn draw_extra_faults(stream: &mut Stream, scenario: &mut Scenario) {
 }
 
 /// Gives a disk a past before it is copied: earlier boots, unclean stops, and hints for a peer.
-pub(super) fn draw_past(stream: &mut Stream, scenario: &mut Scenario) {
+pub(super) fn draw_past(stream: &mut Stream, scenario: &mut ScenarioFile) {
     // The nemesis makes its own copies at any time, and mostly of disks that no fault has hit yet.
     let has_random_copies = scenario
         .nemesis
@@ -277,7 +277,7 @@ pub(super) fn draw_past(stream: &mut Stream, scenario: &mut Scenario) {
 
 /// Between the copy of a disk and its return, lets the cluster forget what the copy has: it reaps tombstones, and
 /// the other nodes may restart. Only then is a stale disk dangerous, and hard to recognize.
-pub(super) fn draw_forgetting(stream: &mut Stream, scenario: &mut Scenario) {
+pub(super) fn draw_forgetting(stream: &mut Stream, scenario: &mut ScenarioFile) {
     let Some((copied_ns, node)) = scenario.fault.iter().find_map(disk_copy) else {
         return;
     };
@@ -324,7 +324,7 @@ fn disk_copy(fault: &Fault) -> Option<(u64, u32)> {
 
 /// Makes all writes blind if a key's only home can be rolled back, so that losing a write cannot bring back
 /// what it replaced.
-pub(super) fn make_losable_writes_blind(scenario: &mut Scenario) {
+pub(super) fn make_losable_writes_blind(scenario: &mut ScenarioFile) {
     if scenario.cluster.n == 1 && scenario.cluster.nodes > 1 && rolls_back_one_node(scenario) {
         scenario.workload.requests = RequestMix::default();
         scenario.workload.kind = KindSpec::Cart {
@@ -336,7 +336,7 @@ pub(super) fn make_losable_writes_blind(scenario: &mut Scenario) {
     }
 }
 
-fn rolls_back_one_node(scenario: &Scenario) -> bool {
+fn rolls_back_one_node(scenario: &ScenarioFile) -> bool {
     scenario
         .fault
         .iter()
@@ -352,7 +352,7 @@ fn draw_stop(stream: &mut Stream, at: Span, lasts: Span, node: u32) -> Fault {
 
 /// Replaces the listed faults with one rollback to a stale disk. Returns the node and the time of the
 /// rollback in milliseconds.
-fn draw_stale_disk(stream: &mut Stream, scenario: &mut Scenario) -> (u32, u64) {
+fn draw_stale_disk(stream: &mut Stream, scenario: &mut ScenarioFile) -> (u32, u64) {
     resize(scenario, stream.between(4, 6) as u32, pick(stream, &[8, 16]));
     let cluster = &mut scenario.cluster;
     speed_up(cluster);
@@ -383,7 +383,7 @@ fn draw_stale_disk(stream: &mut Stream, scenario: &mut Scenario) -> (u32, u64) {
 }
 
 /// Has an operator set W for all buckets, through `node`.
-fn set_w(scenario: &mut Scenario, at: Span, node: u32, w: u8) {
+fn set_w(scenario: &mut ScenarioFile, at: Span, node: u32, w: u8) {
     for bucket in 0..scenario.workload.buckets {
         scenario.fault.push(Fault::SetQuorums {
             at,

@@ -3,11 +3,11 @@
 use cartwheel_core::Quorum;
 
 use super::pick;
-use crate::scenario::file::Scenario;
+use crate::scenario::file::ScenarioFile;
 use crate::scenario::{Latency, PublishedLatencies, ReadPolicySpec, Span, ZoneSpec};
 use crate::streams::Stream;
 
-pub(super) fn draw(stream: &mut Stream, scenario: &mut Scenario) {
+pub(super) fn draw(stream: &mut Stream, scenario: &mut ScenarioFile) {
     if stream.below(3) == 0 {
         scenario.cluster.read_policy = ReadPolicySpec::Hedged;
         scenario.cluster.hedge_after = Span::from_ms(pick(stream, &[0, 0, 1, 30, 1_000]));
@@ -40,7 +40,7 @@ pub(super) fn draw(stream: &mut Stream, scenario: &mut Scenario) {
     }
 }
 
-fn draw_zones(stream: &mut Stream, scenario: &mut Scenario) {
+fn draw_zones(stream: &mut Stream, scenario: &mut ScenarioFile) {
     let zone = |number| ZoneSpec {
         name: format!("z{number}"),
         ..ZoneSpec::default()
@@ -71,7 +71,7 @@ fn draw_zones(stream: &mut Stream, scenario: &mut Scenario) {
 }
 
 /// Lists the homes explicitly. They are unbalanced, but each founding member is in at least one list.
-fn draw_homes(stream: &mut Stream, scenario: &mut Scenario) {
+fn draw_homes(stream: &mut Stream, scenario: &mut ScenarioFile) {
     let cluster = &mut scenario.cluster;
     for first in 0..cluster.nodes {
         let mut others: Vec<u32> = (1..=cluster.nodes).collect();

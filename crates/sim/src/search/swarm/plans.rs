@@ -9,14 +9,14 @@ use super::service::draw_plain_cluster;
 use super::shapes::{has_rollback, resize, speed_up};
 use super::small_limits::is_light;
 use crate::scenario::faults::{Fault, Trigger};
-use crate::scenario::file::Scenario;
+use crate::scenario::file::ScenarioFile;
 use crate::scenario::{QuorumSpec, Span};
 use crate::streams::Stream;
 use crate::world::nemesis::Budget;
 
 /// For about one seed in eight, has one or two nodes join. An operator then raises N, cancels the change, or
 /// does both.
-pub(super) fn draw(stream: &mut Stream, scenario: &mut Scenario) {
+pub(super) fn draw(stream: &mut Stream, scenario: &mut ScenarioFile) {
     let cluster = &scenario.cluster;
     if stream.below(8) != 0 || cluster.nodes > 12 || cluster.old_ring || has_rollback(scenario) {
         return;
@@ -32,7 +32,7 @@ pub(super) fn draw(stream: &mut Stream, scenario: &mut Scenario) {
     if starts_with_n_nodes && cluster.homes.is_empty() && scenario.zone.is_empty() {
         resize(&mut drawn, founders, cluster.partitions);
     }
-    let Scenario {
+    let ScenarioFile {
         cluster,
         fault,
         duration,
@@ -76,14 +76,14 @@ fn draw_ms_in_first_half(stream: &mut Stream, duration: Span) -> u64 {
 }
 
 /// Replaces `scenario` with `drawn`, which has additional membership changes, unless that is invalid.
-fn adopt_changes(scenario: &mut Scenario, mut drawn: Scenario) {
+fn adopt_changes(scenario: &mut ScenarioFile, mut drawn: ScenarioFile) {
     // These changes move the keys once more.
     drawn.settle = Span::from_ns(2 * drawn.settle.max(settle(&drawn.cluster)).ns());
     adopt_if_valid(scenario, drawn);
 }
 
 /// A node joins. While data is moving, that node or a member is destroyed, and an operator removes it.
-pub(super) fn draw_death_during_change(stream: &mut Stream, scenario: &mut Scenario) {
+pub(super) fn draw_death_during_change(stream: &mut Stream, scenario: &mut ScenarioFile) {
     let is_suitable = scenario.fault.is_empty() && is_light(scenario) && !scenario.cluster.old_ring;
     if stream.below(12) != 0 || !is_suitable {
         return;
@@ -116,7 +116,7 @@ pub(super) fn draw_death_during_change(stream: &mut Stream, scenario: &mut Scena
 
 /// A member leaves. While its data is moving, an operator cancels the leave or adds a node. After a
 /// cancellation, the member may leave again.
-pub(super) fn draw_interrupted_leave(stream: &mut Stream, scenario: &mut Scenario) {
+pub(super) fn draw_interrupted_leave(stream: &mut Stream, scenario: &mut ScenarioFile) {
     let cluster = &scenario.cluster;
     let has_spare_member = cluster.nodes > u32::from(cluster.n) && cluster.nodes <= 12;
     let has_other_plan = scenario.all_faults().any(|fault| {
@@ -131,7 +131,7 @@ pub(super) fn draw_interrupted_leave(stream: &mut Stream, scenario: &mut Scenari
     }
 
     let mut drawn = scenario.clone();
-    let Scenario {
+    let ScenarioFile {
         cluster,
         fault,
         duration,
@@ -165,14 +165,14 @@ pub(super) fn draw_interrupted_leave(stream: &mut Stream, scenario: &mut Scenari
     adopt_changes(scenario, drawn);
 }
 
-pub(super) fn draw_operator_habits(stream: &mut Stream, scenario: &mut Scenario) {
+pub(super) fn draw_operator_habits(stream: &mut Stream, scenario: &mut ScenarioFile) {
     scenario.further.cluster.careful_operators = (stream.below(5) == 0).then_some(true);
     scenario.further.cluster.reuses_names = (stream.below(3) > 0).then_some(true);
 }
 
 /// A single node grows into a cluster of three and then loses its disk. Its configuration still lists only
 /// itself.
-pub(super) fn draw_sole_founder(stream: &mut Stream, scenario: &mut Scenario) {
+pub(super) fn draw_sole_founder(stream: &mut Stream, scenario: &mut ScenarioFile) {
     if stream.below(150) != 0 || scenario.workload.keys > 40 {
         return;
     }

@@ -5,13 +5,13 @@ use cartwheel_core::Quorum;
 use super::cluster::settle;
 use super::pick;
 use super::small_limits::is_light;
-use crate::scenario::file::Scenario;
+use crate::scenario::file::ScenarioFile;
 use crate::scenario::{ArrivalSpec, KindSpec, Latency, QuorumSpec, Span};
 use crate::streams::Stream;
 
 /// For two seeds in five, chooses the default quorums. With W = 1 no node may lose data, and with W = N no
 /// replica misses an acknowledged write.
-pub(super) fn draw_default_quorums(stream: &mut Stream, scenario: &mut Scenario) {
+pub(super) fn draw_default_quorums(stream: &mut Stream, scenario: &mut ScenarioFile) {
     if stream.below(5) < 2 {
         let cluster = &mut scenario.cluster;
         cluster.n = 3;
@@ -23,7 +23,7 @@ pub(super) fn draw_default_quorums(stream: &mut Stream, scenario: &mut Scenario)
 
 /// For half of the runs with data types, has impatient clients update one or two keys while nodes are cut off.
 /// Their retries then meet other clients' updates of the same elements.
-pub(super) fn draw_contention(stream: &mut Stream, scenario: &mut Scenario) {
+pub(super) fn draw_contention(stream: &mut Stream, scenario: &mut ScenarioFile) {
     let has_data_types = matches!(scenario.workload.kind, KindSpec::DataTypes { .. });
     let is_suitable = has_data_types
         && is_light(scenario)
@@ -61,7 +61,7 @@ pub(super) fn draw_contention(stream: &mut Stream, scenario: &mut Scenario) {
 }
 
 /// For one seed in eight, makes nodes reject work as soon as a few requests wait for their disks.
-pub(super) fn draw_short_queues(stream: &mut Stream, scenario: &mut Scenario) {
+pub(super) fn draw_short_queues(stream: &mut Stream, scenario: &mut ScenarioFile) {
     if stream.below(8) != 0
         || !is_light(scenario)
         || scenario.has_real_defaults()

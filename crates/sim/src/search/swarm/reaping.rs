@@ -2,14 +2,14 @@
 
 use super::service::draw_plain_cluster;
 use super::{pick, tenths};
-use crate::scenario::file::Scenario;
+use crate::scenario::file::ScenarioFile;
 use crate::scenario::{
     ArrivalSpec, FurtherKeys, KindSpec, Latency, PopularitySpec, Probability, RequestMix, Span,
 };
 use crate::streams::Stream;
 
 /// For one seed in three, makes the reapers' batches and queues so small that a few tombstones fill them.
-pub(super) fn draw_limits(stream: &mut Stream, scenario: &mut Scenario) {
+pub(super) fn draw_limits(stream: &mut Stream, scenario: &mut ScenarioFile) {
     if stream.below(3) != 0 {
         return;
     }
@@ -27,7 +27,7 @@ pub(super) fn draw_limits(stream: &mut Stream, scenario: &mut Scenario) {
 
 /// For one seed in fifty, has clients delete keys steadily, without any faults. Links or disks are so slow
 /// that reaping rounds run back to back. No write may fail, and all tombstones must be gone at the end.
-pub(super) fn draw_many_deletes(stream: &mut Stream, scenario: &mut Scenario) {
+pub(super) fn draw_many_deletes(stream: &mut Stream, scenario: &mut ScenarioFile) {
     if stream.below(50) != 0 || matches!(scenario.workload.kind, KindSpec::DataTypes { .. }) {
         return;
     }
@@ -64,7 +64,7 @@ pub(super) fn draw_many_deletes(stream: &mut Stream, scenario: &mut Scenario) {
 
 /// Makes nodes scan for tombstones only rarely if there will be none, because such scans would be a large part of
 /// the run.
-pub(super) fn avoid_idle_scans(scenario: &mut Scenario) {
+pub(super) fn avoid_idle_scans(scenario: &mut ScenarioFile) {
     let workload = &scenario.workload;
     let has_tombstones = workload.delete.value() + workload.requests.blind_delete.value() > 0.0
         || scenario.further.workload.ledger_every.is_some()
@@ -75,7 +75,7 @@ pub(super) fn avoid_idle_scans(scenario: &mut Scenario) {
     }
 }
 
-fn draw_slow_links(stream: &mut Stream, scenario: &mut Scenario) {
+fn draw_slow_links(stream: &mut Stream, scenario: &mut ScenarioFile) {
     let one_way_ms = pick(stream, &[20, 50, 100]);
     scenario.network.client = Some(scenario.network.latency.clone());
     scenario.network.latency = Latency::Fixed {
@@ -85,7 +85,7 @@ fn draw_slow_links(stream: &mut Stream, scenario: &mut Scenario) {
 }
 
 /// Makes disks slow. The cluster may have a single node, so that no peer helps it with its fence.
-fn draw_slow_disks(stream: &mut Stream, scenario: &mut Scenario) {
+fn draw_slow_disks(stream: &mut Stream, scenario: &mut ScenarioFile) {
     let cluster = &mut scenario.cluster;
     cluster.nodes = pick(stream, &[1, 1, 3]);
     cluster.n = cluster.nodes as u8;

@@ -3,7 +3,7 @@
 use super::faults::ensure_nemesis;
 use super::small_limits::is_light;
 use super::{has_only_random_faults, pick, tenths};
-use crate::scenario::file::Scenario;
+use crate::scenario::file::ScenarioFile;
 use crate::scenario::nemesis::NemesisSpec;
 use crate::scenario::{KindSpec, Latency, Probability, Span};
 use crate::streams::Stream;
@@ -11,7 +11,7 @@ use crate::streams::Stream;
 /// For one seed in five, makes deleted records likely to come back: clients delete often, nodes reap
 /// tombstones early, disks lose records, and links deliver repairs after the tombstones that would supersede
 /// them are gone.
-pub(super) fn draw_among_other_faults(stream: &mut Stream, scenario: &mut Scenario) {
+pub(super) fn draw_among_other_faults(stream: &mut Stream, scenario: &mut ScenarioFile) {
     let soon = Span::from_ms(stream.between(20, 300));
     if stream.below(5) != 0 {
         return;
@@ -32,7 +32,7 @@ pub(super) fn draw_among_other_faults(stream: &mut Stream, scenario: &mut Scenar
 ///
 /// Single-value buckets are excluded, because in them a forwarded delete may be applied again after its
 /// tombstone was reaped.
-pub(super) fn draw_without_other_faults(stream: &mut Stream, scenario: &mut Scenario) {
+pub(super) fn draw_without_other_faults(stream: &mut Stream, scenario: &mut ScenarioFile) {
     let soon = Span::from_ms(stream.between(20, 300));
     let every = Span::from_ms(stream.between(50, 300));
     let wipe_key = pick(stream, &[1, 3]);
@@ -60,7 +60,7 @@ pub(super) fn draw_without_other_faults(stream: &mut Stream, scenario: &mut Scen
 
 /// For some runs of carts, reaps early and delivers writes and repairs again much later, to nodes that restart often. A
 /// node must reject those, although it has forgotten which keys it agreed to reap.
-pub(super) fn draw_echoes(stream: &mut Stream, scenario: &mut Scenario) {
+pub(super) fn draw_echoes(stream: &mut Stream, scenario: &mut ScenarioFile) {
     let shows_one_value = scenario.expect.lost_writes_max.is_some_and(|lost| lost > 0);
     let is_suitable = matches!(scenario.workload.kind, KindSpec::Cart { .. })
         && !shows_one_value
@@ -101,7 +101,7 @@ pub(super) fn draw_echoes(stream: &mut Stream, scenario: &mut Scenario) {
 
 /// For half of the seeds, retains tombstones: for less than the age of most stale disks, for longer, or for a
 /// week.
-pub(super) fn draw_retention(stream: &mut Stream, scenario: &mut Scenario) {
+pub(super) fn draw_retention(stream: &mut Stream, scenario: &mut ScenarioFile) {
     let retention = Span::from_ms(pick(stream, &[300, 2_000, 604_800_000]));
     scenario.further.cluster.tombstone_retention = (stream.below(2) == 0).then_some(retention);
 }

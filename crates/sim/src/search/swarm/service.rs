@@ -8,19 +8,19 @@ use super::faults::ensure_nemesis;
 use super::shapes::keep_harmless_faults;
 use super::{pick, tenths};
 use crate::scenario::faults::{Fault, Stall};
-use crate::scenario::file::Scenario;
+use crate::scenario::file::ScenarioFile;
 use crate::scenario::{
     ArrivalSpec, ClusterSpec, DeviceSpec, DiskSpec, KindSpec, Latency, NetworkSpec, PopularitySpec,
     Probability, QuorumSpec, RequestMix, SlowDisk, Span,
 };
 use crate::streams::Stream;
 
-pub(super) fn draw_read_rule(stream: &mut Stream, scenario: &mut Scenario) {
+pub(super) fn draw_read_rule(stream: &mut Stream, scenario: &mut ScenarioFile) {
     scenario.further.cluster.fallbacks_fill_reads = (stream.below(8) == 0).then_some(false);
 }
 
 /// Turns a few scenarios into runs with disk queues, one slow disk, or slow links.
-pub(super) fn draw(stream: &mut Stream, scenario: &mut Scenario) {
+pub(super) fn draw(stream: &mut Stream, scenario: &mut ScenarioFile) {
     match stream.below(240) {
         0..3 => draw_queues(stream, scenario),
         3..7 => draw_slow_links(stream, scenario),
@@ -31,7 +31,7 @@ pub(super) fn draw(stream: &mut Stream, scenario: &mut Scenario) {
 
 /// Gives the scenario a small cluster with the default quorums, and background work that suits slow disks and
 /// links.
-pub(super) fn draw_plain_cluster(stream: &mut Stream, scenario: &mut Scenario, request_timeout: Span) {
+pub(super) fn draw_plain_cluster(stream: &mut Stream, scenario: &mut ScenarioFile, request_timeout: Span) {
     let ClusterSpec {
         read_policy,
         hedge_after,
@@ -64,7 +64,7 @@ pub(super) fn draw_plain_cluster(stream: &mut Stream, scenario: &mut Scenario, r
 
 /// Some or all disks stall under a steady load, which then continues. The disks are slow, so that few
 /// requests are needed to saturate them.
-fn draw_queues(stream: &mut Stream, scenario: &mut Scenario) {
+fn draw_queues(stream: &mut Stream, scenario: &mut ScenarioFile) {
     draw_plain_cluster(stream, scenario, Span::from_ms(2_000));
 
     let nodes = scenario.cluster.nodes;
@@ -118,7 +118,7 @@ fn draw_queues(stream: &mut Stream, scenario: &mut Scenario) {
 }
 
 /// One disk cannot keep up with a steady load. Where the quorums are as large as N, fallbacks must replace it.
-fn draw_slow_disk(stream: &mut Stream, scenario: &mut Scenario) {
+fn draw_slow_disk(stream: &mut Stream, scenario: &mut ScenarioFile) {
     draw_queues(stream, scenario);
     scenario.fault = Vec::new();
     scenario.duration = Span::from_ms(4_000);
@@ -136,7 +136,7 @@ fn draw_slow_disk(stream: &mut Stream, scenario: &mut Scenario) {
 }
 
 /// A round trip takes up to five times `replica_timeout`, with the timeouts of real nodes.
-fn draw_slow_links(stream: &mut Stream, scenario: &mut Scenario) {
+fn draw_slow_links(stream: &mut Stream, scenario: &mut ScenarioFile) {
     draw_plain_cluster(stream, scenario, Span::from_ms(5_000));
     let min = Span::from_ms(pick(stream, &[100, 150, 300, 600]));
     scenario.network.client = Some(scenario.network.latency.clone());

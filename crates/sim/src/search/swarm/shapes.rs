@@ -7,7 +7,7 @@ use super::cluster::settle;
 use super::faults::ensure_nemesis;
 use super::{damage, old_copies, pick, tenths};
 use crate::scenario::faults::{Fault, Trait};
-use crate::scenario::file::Scenario;
+use crate::scenario::file::ScenarioFile;
 use crate::scenario::nemesis::NemesisSpec;
 use crate::scenario::{
     ArrivalSpec, ClusterSpec, KindSpec, Latency, NetworkSpec, PopularitySpec, Probability, QuorumSpec, Span,
@@ -15,7 +15,7 @@ use crate::scenario::{
 use crate::streams::Stream;
 
 /// Gives some seeds one of the special shapes. Independently, one seed in five gets random zones and weights.
-pub(super) fn draw(stream: &mut Stream, scenario: &mut Scenario) {
+pub(super) fn draw(stream: &mut Stream, scenario: &mut ScenarioFile) {
     match stream.below(400) {
         0..32 => draw_membership_churn(stream, scenario),
         32..56 => draw_losses_in_a_row(stream, scenario),
@@ -45,12 +45,12 @@ pub(super) fn draw(stream: &mut Stream, scenario: &mut Scenario) {
     }
 }
 
-pub(super) fn has_rollback(scenario: &Scenario) -> bool {
+pub(super) fn has_rollback(scenario: &ScenarioFile) -> bool {
     scenario.fault.iter().any(|fault| fault.has(Trait::RollsBack))
 }
 
 /// Sets the number of founding members to `nodes`, and drops the listed faults of all other nodes.
-pub(super) fn resize(scenario: &mut Scenario, nodes: u32, partitions: u32) {
+pub(super) fn resize(scenario: &mut ScenarioFile, nodes: u32, partitions: u32) {
     scenario
         .fault
         .retain_mut(|fault| fault.retain_nodes(|node| (node <= nodes).then_some(node)));
@@ -65,7 +65,7 @@ pub(super) fn speed_up(cluster: &mut ClusterSpec) {
 }
 
 /// A small cluster changes its membership repeatedly, so that nodes lose partitions and get them back.
-fn draw_membership_churn(stream: &mut Stream, scenario: &mut Scenario) {
+fn draw_membership_churn(stream: &mut Stream, scenario: &mut ScenarioFile) {
     resize(
         scenario,
         u32::from(scenario.cluster.n).max(2),
@@ -85,7 +85,7 @@ fn draw_membership_churn(stream: &mut Stream, scenario: &mut Scenario) {
 }
 
 /// Nodes lose data one after another. There are few other faults that could keep the cluster from healing.
-fn draw_losses_in_a_row(stream: &mut Stream, scenario: &mut Scenario) {
+fn draw_losses_in_a_row(stream: &mut Stream, scenario: &mut ScenarioFile) {
     let cluster = &mut scenario.cluster;
     speed_up(cluster);
     cluster.partitions = pick(stream, &[8, 16]);
@@ -117,7 +117,7 @@ fn draw_losses_in_a_row(stream: &mut Stream, scenario: &mut Scenario) {
 /// An operator rolls the whole cluster back while its clients keep their contexts. These runs have no
 /// membership or property changes, which the operator would have to repeat, and no disk losses, after which
 /// the operator would have to choose different copies.
-fn draw_rollback(stream: &mut Stream, scenario: &mut Scenario) {
+fn draw_rollback(stream: &mut Stream, scenario: &mut ScenarioFile) {
     let copied_ms = stream.between(1_000, 2_500);
     let lasts = Span::from_ms(stream.between(10, 500));
     let at = Span::from_ms(copied_ms + stream.between(600, 2_400));
@@ -149,7 +149,7 @@ fn draw_rollback(stream: &mut Stream, scenario: &mut Scenario) {
 }
 
 /// Restricts the nemesis to faults that change no membership and lose no data.
-pub(super) fn keep_harmless_faults(scenario: &mut Scenario) {
+pub(super) fn keep_harmless_faults(scenario: &mut ScenarioFile) {
     let NemesisSpec {
         every,
         lasts,
@@ -178,7 +178,7 @@ pub(super) fn keep_harmless_faults(scenario: &mut Scenario) {
 }
 
 /// Has many clients write `keys` keys for a short time, with fast links and disks.
-pub(super) fn write_busily(scenario: &mut Scenario, duration: Span, keys: u32, rate: f64) {
+pub(super) fn write_busily(scenario: &mut ScenarioFile, duration: Span, keys: u32, rate: f64) {
     scenario.duration = duration;
     scenario.fault.retain(|fault| fault.at() < duration);
 
@@ -206,7 +206,7 @@ pub(super) fn write_busily(scenario: &mut Scenario, duration: Span, keys: u32, r
 
 /// The cluster has more nodes than fit in a 32-bit mask, and W of them are cut off from the rest. A put has
 /// enough time to try all the others.
-fn draw_many_nodes(stream: &mut Stream, scenario: &mut Scenario) {
+fn draw_many_nodes(stream: &mut Stream, scenario: &mut ScenarioFile) {
     let nodes = stream.between(33, 40) as u32;
     let duration = Span::from_ms(5_000);
     resize(scenario, nodes, 64);
@@ -234,7 +234,7 @@ fn draw_many_nodes(stream: &mut Stream, scenario: &mut Scenario) {
 
 /// Clients write thousands of keys, and background work is so slow that repairs take far longer than its
 /// timers.
-fn draw_many_keys(stream: &mut Stream, scenario: &mut Scenario) {
+fn draw_many_keys(stream: &mut Stream, scenario: &mut ScenarioFile) {
     resize(scenario, u32::from(scenario.cluster.n).max(3), 8);
     write_busily(
         scenario,

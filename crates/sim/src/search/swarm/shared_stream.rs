@@ -7,11 +7,11 @@ use super::{
     resurrections, shapes, workload,
 };
 use crate::scenario::expect::ExpectSpec;
-use crate::scenario::file::Scenario;
+use crate::scenario::file::ScenarioFile;
 use crate::scenario::{FurtherKeys, Span, TypeSpec};
 use crate::streams::{Component, Stream, Streams};
 
-pub(super) fn draw(streams: Streams, data_type: Option<TypeSpec>) -> Scenario {
+pub(super) fn draw(streams: Streams, data_type: Option<TypeSpec>) -> ScenarioFile {
     let stream = &mut streams.stream(Component::Swarm);
     let mut scenario = draw_base(stream);
     pressure::draw_default_quorums(&mut streams.of_swarm_subject(34), &mut scenario);
@@ -26,9 +26,9 @@ pub(super) fn draw(streams: Streams, data_type: Option<TypeSpec>) -> Scenario {
 }
 
 /// Generates a scenario with a cart workload, a nemesis and no listed faults.
-fn draw_base(stream: &mut Stream) -> Scenario {
+fn draw_base(stream: &mut Stream) -> ScenarioFile {
     let cluster = cluster::draw(stream);
-    Scenario {
+    ScenarioFile {
         name: super::NAME.into(),
         about: "The general swarm: options drawn from the seed.".into(),
         duration: Span::from_ms(stream.between(5_000, 7_000)),
@@ -57,7 +57,7 @@ fn draw_base(stream: &mut Stream) -> Scenario {
     }
 }
 
-fn draw_options(stream: &mut Stream, scenario: &mut Scenario, data_type: Option<TypeSpec>) {
+fn draw_options(stream: &mut Stream, scenario: &mut ScenarioFile, data_type: Option<TypeSpec>) {
     cluster::draw_background_throttling(stream, &mut scenario.cluster);
     faults::draw_weights(stream, scenario, &[faults::RESTART, faults::RESTORE_DISK]);
     workload::draw_more_keys(stream, scenario);

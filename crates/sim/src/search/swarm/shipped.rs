@@ -3,7 +3,7 @@
 
 use super::small_limits::is_light;
 use super::{cluster, connections, pick};
-use crate::scenario::file::Scenario;
+use crate::scenario::file::ScenarioFile;
 use crate::scenario::{
     ArrivalSpec, ClusterSpec, Defaults, DiskSpec, FurtherClusterKeys, FurtherNetworkKeys, Latency, Routing,
     Span,
@@ -14,7 +14,7 @@ use crate::streams::Stream;
 const SLOWDOWN: u64 = 2;
 
 /// Converts half of the scenarios without listed faults, whose timing would depend on the drawn settings.
-pub(super) fn draw(stream: &mut Stream, scenario: &mut Scenario) {
+pub(super) fn draw(stream: &mut Stream, scenario: &mut ScenarioFile) {
     let is_suitable = scenario.fault.is_empty() && is_light(scenario) && scenario.workload.clients <= 8;
     if stream.below(2) != 0 || !is_suitable {
         return;

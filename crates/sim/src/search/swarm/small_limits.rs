@@ -3,11 +3,11 @@
 
 use super::shapes::{has_rollback, write_busily};
 use super::{large_values, pick};
-use crate::scenario::file::Scenario;
+use crate::scenario::file::ScenarioFile;
 use crate::scenario::{KindSpec, Span, TypeSpec};
 use crate::streams::Stream;
 
-pub(super) fn draw_limits(stream: &mut Stream, scenario: &mut Scenario) {
+pub(super) fn draw_limits(stream: &mut Stream, scenario: &mut ScenarioFile) {
     let keys = &mut scenario.further.cluster;
     keys.counter_names_max = pick(stream, &[None, Some(1), Some(4), Some(16)]);
     keys.retries_remembered_max = pick(stream, &[None, None, Some(2), Some(8)]);
@@ -18,7 +18,7 @@ pub(super) fn draw_limits(stream: &mut Stream, scenario: &mut Scenario) {
 
 /// Sometimes makes sets and maps large. The threshold for a large value is part of the formats and cannot be
 /// lowered, so this enlarges the elements instead.
-pub(super) fn draw_large_values(stream: &mut Stream, scenario: &mut Scenario) {
+pub(super) fn draw_large_values(stream: &mut Stream, scenario: &mut ScenarioFile) {
     let has_elements = matches!(
         scenario.workload.kind,
         KindSpec::DataTypes {
@@ -32,7 +32,7 @@ pub(super) fn draw_large_values(stream: &mut Stream, scenario: &mut Scenario) {
 }
 
 /// For a few seeds, has many clients write a single key.
-pub(super) fn draw_hot_key(stream: &mut Stream, scenario: &mut Scenario) {
+pub(super) fn draw_hot_key(stream: &mut Stream, scenario: &mut ScenarioFile) {
     let has_data_type = matches!(scenario.workload.kind, KindSpec::DataTypes { .. });
     let is_drawn = stream.below(if has_data_type { 32 } else { 320 }) == 0;
     if is_drawn && is_light(scenario) && !has_rollback(scenario) {
@@ -42,6 +42,6 @@ pub(super) fn draw_hot_key(stream: &mut Stream, scenario: &mut Scenario) {
 }
 
 /// Returns `true` unless another generator has made the run expensive or has matched its load to its disks.
-pub(super) fn is_light(scenario: &Scenario) -> bool {
+pub(super) fn is_light(scenario: &ScenarioFile) -> bool {
     scenario.disk.device.is_none() && scenario.cluster.nodes <= 12 && scenario.workload.keys <= 150
 }

@@ -7,7 +7,7 @@ use super::pick;
 use super::service::draw_plain_cluster;
 use super::shapes::{keep_harmless_faults, speed_up};
 use crate::scenario::faults::{DiskDamage, Fault};
-use crate::scenario::file::Scenario;
+use crate::scenario::file::ScenarioFile;
 use crate::scenario::{QuorumSpec, Span};
 use crate::streams::Stream;
 
@@ -16,7 +16,7 @@ const EARLY: Span = Span::from_ms(300);
 
 /// A node that has left rejoins under the same name. Meanwhile N is raised, an operator may cancel that, and
 /// W - 1 nodes lose data.
-pub(super) fn draw(stream: &mut Stream, scenario: &mut Scenario) {
+pub(super) fn draw(stream: &mut Stream, scenario: &mut ScenarioFile) {
     if stream.below(80) != 0 || scenario.workload.keys > 150 || scenario.disk.device.is_some() {
         return;
     }

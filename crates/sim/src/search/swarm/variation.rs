@@ -5,11 +5,11 @@ use super::cluster::{draw_digest_replies, settle};
 use super::small_limits::{self, is_light};
 use super::{coincidences, faults, pick, reaping, tenths, workload};
 use crate::scenario::Span;
-use crate::scenario::file::Scenario;
+use crate::scenario::file::ScenarioFile;
 use crate::streams::Stream;
 
 /// Changes one or two aspects of the settings, the workload or the nemesis.
-pub(crate) fn vary(stream: &mut Stream, scenario: &mut Scenario) {
+pub(crate) fn vary(stream: &mut Stream, scenario: &mut ScenarioFile) {
     if !is_light(scenario) {
         return;
     }
@@ -25,7 +25,7 @@ pub(crate) fn vary(stream: &mut Stream, scenario: &mut Scenario) {
     }
 }
 
-fn vary_subject(stream: &mut Stream, scenario: &mut Scenario) {
+fn vary_subject(stream: &mut Stream, scenario: &mut ScenarioFile) {
     let has_random_faults = scenario.nemesis.is_some_and(|nemesis| nemesis.has_weights());
     match stream.below(9) {
         0 => small_limits::draw_limits(stream, scenario),

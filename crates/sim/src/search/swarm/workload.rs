@@ -6,7 +6,7 @@ use super::faults::ensure_nemesis;
 use super::small_limits::is_light;
 use super::{DATA_TYPES, pick, tenths};
 use crate::scenario::faults::Fault;
-use crate::scenario::file::Scenario;
+use crate::scenario::file::ScenarioFile;
 use crate::scenario::latency::Share;
 use crate::scenario::{
     ArrivalSpec, KindSpec, Latency, ListingSpec, Mix, PopularitySpec, Probability, QuorumSpec, RequestMix,
@@ -94,13 +94,13 @@ fn draw_mix(stream: &mut Stream) -> Mix {
 }
 
 /// Sometimes adds keys. With many, some are used so rarely that nodes reap their tombstones during the run.
-pub(super) fn draw_more_keys(stream: &mut Stream, scenario: &mut Scenario) {
+pub(super) fn draw_more_keys(stream: &mut Stream, scenario: &mut ScenarioFile) {
     let keys = scenario.workload.keys;
     scenario.workload.keys = pick(stream, &[keys, keys, keys, keys, 16, 16, 30, 60]);
 }
 
 /// Switches the workload to a data type: always if one is `wanted`, otherwise for one seed in five.
-pub(super) fn draw_data_type(stream: &mut Stream, scenario: &mut Scenario, wanted: Option<TypeSpec>) {
+pub(super) fn draw_data_type(stream: &mut Stream, scenario: &mut ScenarioFile, wanted: Option<TypeSpec>) {
     let drawn = pick(stream, &DATA_TYPES);
     let is_drawn = stream.below(5) == 0;
     let of = match wanted {
@@ -135,7 +135,7 @@ pub(super) fn draw_data_type(stream: &mut Stream, scenario: &mut Scenario, wante
 
 /// Generates custom timeouts, colliding request IDs, wrong or missing contexts, and listings at the end of
 /// the run.
-pub(super) fn draw_unusual_requests(stream: &mut Stream, scenario: &mut Scenario) {
+pub(super) fn draw_unusual_requests(stream: &mut Stream, scenario: &mut ScenarioFile) {
     let between = |weight, min, max| Share {
         weight,
         latency: Latency::Uniform {
@@ -171,12 +171,12 @@ pub(super) fn draw_unusual_requests(stream: &mut Stream, scenario: &mut Scenario
 
 /// Sometimes makes checkpoints frequent. The simulator forgets old writes at a checkpoint, and most swarm
 /// runs are shorter than the usual interval.
-pub(super) fn draw_checkpoints(stream: &mut Stream, scenario: &mut Scenario) {
+pub(super) fn draw_checkpoints(stream: &mut Stream, scenario: &mut ScenarioFile) {
     scenario.judge_every = Span::from_ms(pick(stream, &[10_000, 10_000, 10_000, 1_000]));
 }
 
 /// For about one seed in three, makes some puts and deletes conditional.
-pub(super) fn draw_conditions(stream: &mut Stream, scenario: &mut Scenario) {
+pub(super) fn draw_conditions(stream: &mut Stream, scenario: &mut ScenarioFile) {
     let every = pick(stream, &[2, 5]);
     // The load on disks with queues leaves no room for additional gets.
     scenario.further.workload.conditional_every =
@@ -184,7 +184,7 @@ pub(super) fn draw_conditions(stream: &mut Stream, scenario: &mut Scenario) {
 }
 
 /// For one seed in twelve, sends requests without IDs, as Riak's clients do. Such requests cannot be retried.
-pub(super) fn draw_anonymous_requests(stream: &mut Stream, scenario: &mut Scenario) {
+pub(super) fn draw_anonymous_requests(stream: &mut Stream, scenario: &mut ScenarioFile) {
     let has_plain_values = !matches!(scenario.workload.kind, KindSpec::DataTypes { .. });
     if stream.below(12) != 0 || !has_plain_values || scenario.has_real_defaults() {
         return;
@@ -197,7 +197,7 @@ pub(super) fn draw_anonymous_requests(stream: &mut Stream, scenario: &mut Scenar
 }
 
 /// For one light scenario in eight, gives all requests an option that overrides the bucket's setting.
-pub(super) fn draw_request_options(stream: &mut Stream, scenario: &mut Scenario) {
+pub(super) fn draw_request_options(stream: &mut Stream, scenario: &mut ScenarioFile) {
     if stream.below(8) != 0 || !is_light(scenario) || scenario.nemesis.is_none() {
         return;
     }
@@ -222,7 +222,7 @@ pub(super) fn draw_request_options(stream: &mut Stream, scenario: &mut Scenario)
 
 /// For one seed in three, adds the ledger to the workload if the scenario allows it. Half of these seeds also
 /// create a bucket type named `ledger`, and later change it.
-pub(super) fn draw_ledger(stream: &mut Stream, scenario: &mut Scenario) {
+pub(super) fn draw_ledger(stream: &mut Stream, scenario: &mut ScenarioFile) {
     let every = Span::from_ms(pick(stream, &[350, 700]));
     let is_possible = scenario.disk.device.is_none() && scenario.cluster.anti_entropy;
     let has_ledger = stream.below(3) == 0 && is_possible;

@@ -2,8 +2,8 @@
 
 use std::collections::BTreeMap;
 
+use cartwheel_core::Event;
 use cartwheel_core::id::NodeId;
-use cartwheel_core::internal::Event;
 use serde_json::{Value, json};
 
 use super::Field;

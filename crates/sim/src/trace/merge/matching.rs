@@ -9,7 +9,7 @@ use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::hash::Hash;
 
 use cartwheel_core::canonical::CanonicalBytes;
-use cartwheel_core::internal::Message;
+use cartwheel_core::message::Message;
 use xxhash_rust::xxh3::xxh3_64;
 
 use super::TraceMerger;

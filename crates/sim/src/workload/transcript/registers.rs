@@ -7,14 +7,14 @@ use cartwheel_check::{Outcome, Ruling, Violation, ViolationKind};
 
 use super::{Entry, Operation, Transcript};
 use crate::report::{Report, Violations};
-use crate::scenario::file::Scenario;
+use crate::scenario::file::ScenarioFile;
 use crate::util::words::{and, seconds};
 use crate::workload::PutCondition;
 use crate::workload::client::Edit;
 
 impl Transcript {
     /// Returns the verdict, in which each key is one case, and the details of its example violations.
-    pub fn judge_linearizability(&self, scenario: &Scenario) -> (Ruling, Vec<Violation>) {
+    pub fn judge_linearizability(&self, scenario: &ScenarioFile) -> (Ruling, Vec<Violation>) {
         let mut keys = BTreeMap::<usize, Vec<&Entry>>::new();
         for entry in self.entries.iter().filter(|entry| entry.access().is_some()) {
             keys.entry(entry.key).or_default().push(entry);

@@ -2,7 +2,7 @@
 
 use std::collections::{BTreeSet, VecDeque};
 
-use cartwheel_core::internal::Record;
+use cartwheel_core::Record;
 use cartwheel_wire::{decode_record_with_delta, encode_record_delta};
 
 use super::log::LoggedUpdate;

@@ -6,7 +6,9 @@
 use std::collections::VecDeque;
 
 use cartwheel_core::Key;
-use cartwheel_core::internal::{StorageOp, StorageRequest, Update};
+use cartwheel_core::Update;
+use cartwheel_core::storage::StorageOp;
+use cartwheel_core::storage::StorageRequest;
 use cartwheel_core::version::Siblings;
 
 use super::Disk;

@@ -1,6 +1,6 @@
 //! Injected disk errors and stalls.
 
-use cartwheel_core::internal::StorageOp;
+use cartwheel_core::storage::StorageOp;
 
 use crate::scenario::counter::Counter;
 use crate::scenario::faults::Stall;

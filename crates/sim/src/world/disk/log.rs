@@ -12,7 +12,7 @@ use std::cell::OnceCell;
 use std::collections::{BTreeSet, VecDeque};
 
 use cartwheel_core::Key;
-use cartwheel_core::internal::Record;
+use cartwheel_core::Record;
 use cartwheel_core::storage::Ticket;
 use cartwheel_core::version::Value;
 use cartwheel_journal::simulated_disk::{Directory, PowerCut};

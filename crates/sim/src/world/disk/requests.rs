@@ -4,14 +4,19 @@
 use std::ops::Bound;
 use std::sync::Arc;
 
+use cartwheel_core::Change;
 use cartwheel_core::Key;
+use cartwheel_core::Record;
+use cartwheel_core::Update;
 use cartwheel_core::anti_entropy::{Leaf, MerkleTree, TreeHash, TreeNode};
+use cartwheel_core::datatype::RequestLog;
 use cartwheel_core::id::NodeId;
-use cartwheel_core::internal::{Change, Record, RequestLog, StorageCompletion, StorageOp, Update};
 use cartwheel_core::listing::{EntryPage, Indexer, Scan};
 use cartwheel_core::membership::{Cluster, Member};
 use cartwheel_core::replica::UpdateError;
 use cartwheel_core::ring::{Partition, Token};
+use cartwheel_core::storage::StorageCompletion;
+use cartwheel_core::storage::StorageOp;
 use cartwheel_core::storage::{HINT_PAGE_BYTES_MAX, Page, RecordSummary, StorageError, Ticket};
 use cartwheel_core::time::WallTime;
 use cartwheel_core::version::{Digest, Siblings, Value, Version};
@@ -30,11 +35,11 @@ pub struct Limits {
     vector_entries_max: usize,
     page_bytes_max: u64,
     scanned_entries_max: usize,
-    pub of_records: cartwheel_core::internal::Limits,
+    pub of_records: cartwheel_core::Limits,
 }
 
 impl Limits {
-    pub fn of(spec: &DiskSpec, of_records: cartwheel_core::internal::Limits) -> Self {
+    pub fn of(spec: &DiskSpec, of_records: cartwheel_core::Limits) -> Self {
         Self {
             of_records,
             update_bytes: spec.update_bytes as usize,

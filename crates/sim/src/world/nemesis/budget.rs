@@ -5,7 +5,7 @@ use std::collections::BTreeSet;
 use cartwheel_core::Quorum;
 
 use crate::scenario::faults::{DiskDamage, Fault, Trait, Trigger};
-use crate::scenario::file::Scenario;
+use crate::scenario::file::ScenarioFile;
 use crate::scenario::{ClusterSpec, QuorumSpec, Span};
 
 pub(super) const NO_LOSS_LEFT: &str =
@@ -51,7 +51,7 @@ impl Budget {
     }
 
     /// Returns the budget of a scenario, in which some buckets can have fewer than N replicas, or a lower W.
-    pub fn of(scenario: &Scenario) -> Self {
+    pub fn of(scenario: &ScenarioFile) -> Self {
         let cluster = &scenario.cluster;
         let homes_min = fewest_homes(scenario);
         let of_buckets = scenario.all_faults().filter_map(|fault| match fault {
@@ -73,7 +73,7 @@ impl Budget {
     }
 
     /// Returns the budget that remains after the listed faults of `scenario`.
-    pub(super) fn left_by(scenario: &Scenario) -> Self {
+    pub(super) fn left_by(scenario: &ScenarioFile) -> Self {
         let [down_max, lossy_nodes_max] = scenario.nemesis_limits().map(|limit| limit as usize);
         Self {
             down_max,
@@ -133,7 +133,7 @@ impl Budget {
     }
 
     /// Returns whether the cluster must survive the faults that `scenario` lists.
-    pub fn covers(mut self, scenario: &Scenario) -> bool {
+    pub fn covers(mut self, scenario: &ScenarioFile) -> bool {
         self.lossy_nodes_max = self.lossy_nodes_max.min(Self::of(scenario).lossy_nodes_max);
         for fault in &scenario.fault {
             if !self.try_charge(fault) {
@@ -166,7 +166,7 @@ impl Budget {
     }
 }
 
-impl Scenario {
+impl ScenarioFile {
     /// Returns how many nodes the nemesis may take down at once, and how many it may make lose data.
     pub fn nemesis_limits(&self) -> [u32; 2] {
         let budget = Budget::of(self);
@@ -209,7 +209,7 @@ pub(crate) fn lossy_nodes(fault: &Fault) -> Vec<u32> {
 }
 
 /// Returns the lowest number of replicas that any bucket of `scenario` can have.
-pub(super) fn fewest_homes(scenario: &Scenario) -> u8 {
+pub(super) fn fewest_homes(scenario: &ScenarioFile) -> u8 {
     let set = scenario.all_faults().filter_map(|fault| match fault {
         Fault::SetBucketProps { n_val, .. } => *n_val,
         _ => None,
@@ -223,7 +223,7 @@ mod tests {
 
     #[test]
     fn fewer_than_w_nodes_may_lose_data() {
-        let scenario: crate::scenario::file::Scenario = r#"
+        let scenario: crate::scenario::file::ScenarioFile = r#"
             name = "t"
             about = "t"
             duration = "1s"
@@ -249,7 +249,7 @@ mod tests {
             node,
             one_in,
         };
-        let all_fail = crate::scenario::file::Scenario {
+        let all_fail = crate::scenario::file::ScenarioFile {
             fault: (1..=5).map(failing).collect(),
             ..scenario.clone()
         };
@@ -258,7 +258,7 @@ mod tests {
             "a disk that rejects writes loses nothing"
         );
         let wipes = (1..=2).map(|node| Fault::WipeDisk { at, lasts, node }).collect();
-        let mut left = Budget::left_by(&Scenario {
+        let mut left = Budget::left_by(&ScenarioFile {
             fault: wipes,
             ..scenario
         });

@@ -5,7 +5,7 @@ use std::ops::Range;
 
 use bytes::BytesMut;
 use cartwheel_core::id::OpId;
-use cartwheel_core::internal::Message;
+use cartwheel_core::message::Message;
 use cartwheel_core::time::Instant;
 use cartwheel_link::{
     BACKOFF_MAX, CHUNKS_VERSION, DELTAS_VERSION, HANDSHAKE_TIMEOUT, Limits, MessageId, Receiver, Sender,
@@ -13,7 +13,7 @@ use cartwheel_link::{
 
 use crate::report::Traffic;
 use crate::scenario::PlantedBug;
-use crate::scenario::file::Scenario;
+use crate::scenario::file::ScenarioFile;
 use crate::util::node_index::NodeIndex;
 use crate::world::network::{RETRANSMISSION_NS, Segment};
 
@@ -76,7 +76,7 @@ pub(crate) struct Tracked {
 
 impl Links {
     /// Returns `None` if the scenario does not simulate connections.
-    pub fn of(scenario: &Scenario) -> Option<Self> {
+    pub fn of(scenario: &ScenarioFile) -> Option<Self> {
         if !scenario.has_connections() {
             return None;
         }

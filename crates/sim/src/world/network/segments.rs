@@ -9,7 +9,7 @@
 
 use std::ops::Range;
 
-use cartwheel_core::internal::Message;
+use cartwheel_core::message::Message;
 
 use super::links::Ends;
 use super::{Leg, LinkFault, Network, slowness};
@@ -206,7 +206,7 @@ impl Network {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::scenario::file::Scenario;
+    use crate::scenario::file::ScenarioFile;
     use crate::streams::Streams;
     use crate::util::node_index::NodeIndex;
 
@@ -220,7 +220,7 @@ mod tests {
             workload.registers = { keys = 1, clients = 1, rate = 1 }";
         let ends = (NodeIndex::from_number(1), NodeIndex::from_number(2));
         let outage_until = |value_bytes, faults_ns| {
-            let mut network = Network::of(&Scenario::parse("links", text).unwrap(), 3, Streams::new(1));
+            let mut network = Network::of(&ScenarioFile::parse("links", text).unwrap(), 3, Streams::new(1));
             network.note_demand(10 * SECOND, value_bytes);
             network.note_time_on_link(ends, 10 * SECOND..60 * SECOND, faults_ns);
             assert_eq!(network.outages.congestions.is_empty(), value_bytes == 100);

@@ -4,7 +4,7 @@
 use std::collections::BTreeMap;
 
 use bytes::BytesMut;
-use cartwheel_core::internal::Message;
+use cartwheel_core::message::Message;
 use cartwheel_wire::{DecodeError, DeltaReader, DeltaWriter};
 
 use crate::util::node_index::NodeIndex;

@@ -3,8 +3,8 @@
 
 use std::collections::BTreeMap;
 
-use cartwheel_core::internal::Message;
 use cartwheel_core::membership::{Callee, base_name, member_name, next_name};
+use cartwheel_core::message::Message;
 
 use crate::util::node_index::NodeIndex;
 

@@ -2,16 +2,18 @@
 
 use std::collections::VecDeque;
 
+use cartwheel_core::Node;
 use cartwheel_core::id::{NodeId, StoreId};
-use cartwheel_core::internal::{Node, StorageCompletion, StorageOp};
 use cartwheel_core::membership::MemberStatus;
 use cartwheel_core::ring::Ring;
+use cartwheel_core::storage::StorageCompletion;
+use cartwheel_core::storage::StorageOp;
 use cartwheel_core::storage::Ticket;
 use cartwheel_core::time::Instant;
 use cartwheel_core::{Config, NodeConfig, RepairMechanisms, Status};
 
 use super::connections::Connections;
-use crate::scenario::file::Scenario;
+use crate::scenario::file::ScenarioFile;
 use crate::scenario::{ClockSpec, PlantedBug, Span};
 use crate::streams::{Component, Stream, Streams};
 use crate::util::node_index::NodeIndex;
@@ -67,7 +69,7 @@ pub(crate) struct Process {
 }
 
 impl Process {
-    pub fn new(node: NodeIndex, scenario: &Scenario, config: &NodeConfig, streams: Streams) -> Self {
+    pub fn new(node: NodeIndex, scenario: &ScenarioFile, config: &NodeConfig, streams: Streams) -> Self {
         let mut clock_stream = streams.stream(Component::Clock { node: node.index() });
         let clock = draw_clock(&scenario.clock, &mut clock_stream);
 
@@ -215,7 +217,7 @@ fn draw_clock(spec: &ClockSpec, stream: &mut Stream) -> Clock {
 }
 
 /// Returns the settings of the first node. The others differ only in their ID.
-pub(crate) fn config(scenario: &Scenario, ring: Ring) -> NodeConfig {
+pub(crate) fn config(scenario: &ScenarioFile, ring: Ring) -> NodeConfig {
     let keys = &scenario.further.cluster;
     let mut config = NodeConfig::from(base_config(scenario, ring));
     config.fallbacks_fill_reads = keys.fallbacks_fill_reads.unwrap_or(config.fallbacks_fill_reads);
@@ -247,7 +249,7 @@ pub(crate) fn config(scenario: &Scenario, ring: Ring) -> NodeConfig {
     config
 }
 
-fn base_config(scenario: &Scenario, ring: Ring) -> Config {
+fn base_config(scenario: &ScenarioFile, ring: Ring) -> Config {
     let cluster = &scenario.cluster;
     // A scenario has no keys for these settings.
     let mut implied = Config::new(NodeId(1), ring);
@@ -332,7 +334,7 @@ mod tests {
                 ..FurtherKeys::default()
             };
             config(
-                &Scenario {
+                &ScenarioFile {
                     further,
                     ..scenario.clone()
                 },

@@ -262,16 +262,6 @@ fn homes_move_only_if_a_node_is_more_than_one_partition_off_its_share() {
 }
 
 #[test]
-#[expect(deprecated)]
-fn the_owners_of_earlier_releases_are_the_first_homes() {
-    let nodes = equal_nodes(0..5);
-    assert_eq!(
-        crate::model::ring::claim(&[], &nodes, 16, 3),
-        first_homes(&claim_homes(&[], &nodes, 16, 3), 16)
-    );
-}
-
-#[test]
 fn the_order_of_members_does_not_matter() {
     let members: Vec<NodeId> = (1..=7).map(NodeId).collect();
     let reversed: Vec<NodeId> = members.iter().rev().copied().collect();

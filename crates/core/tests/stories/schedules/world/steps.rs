@@ -2,11 +2,17 @@
 
 use std::time::Duration;
 
+use cartwheel_core::ClientReply;
+use cartwheel_core::Event;
+use cartwheel_core::Input;
+use cartwheel_core::Node;
+use cartwheel_core::Output;
 use cartwheel_core::id::{CallId, NodeId};
-use cartwheel_core::internal::{
-    ClientReply, Event, Input, Message, Node, Output, StorageCompletion, StorageOp, StorageRequest,
-};
+use cartwheel_core::message::Message;
+use cartwheel_core::storage::StorageCompletion;
 use cartwheel_core::storage::StorageError;
+use cartwheel_core::storage::StorageOp;
+use cartwheel_core::storage::StorageRequest;
 use cartwheel_core::{ClientRequest, ClockReading, Config};
 
 use super::{World, words};

@@ -2,7 +2,7 @@
 
 use cartwheel_core::Answer;
 use cartwheel_core::id::RequestId;
-use cartwheel_core::internal::Message;
+use cartwheel_core::message::Message;
 use cartwheel_core::message::ReplicaMessage;
 
 use super::{Step, World};

@@ -2,8 +2,8 @@
 
 use std::collections::BTreeMap;
 
+use cartwheel_core::Node;
 use cartwheel_core::id::NodeId;
-use cartwheel_core::internal::Node;
 use cartwheel_core::membership::Cluster;
 use cartwheel_core::ring::Partition;
 use serde::{Deserialize, Serialize};

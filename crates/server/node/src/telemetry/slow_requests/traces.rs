@@ -8,13 +8,16 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
+use cartwheel_core::Input;
 use cartwheel_core::Key;
 use cartwheel_core::id::{CallId, NodeId, OpId};
-use cartwheel_core::internal::{
-    ForwardMessage, Input, Message, StorageCompletion, StorageOp, StorageRequest,
-};
+use cartwheel_core::message::ForwardMessage;
+use cartwheel_core::message::Message;
 use cartwheel_core::message::ReplicaMessage;
 use cartwheel_core::ring::Token;
+use cartwheel_core::storage::StorageCompletion;
+use cartwheel_core::storage::StorageOp;
+use cartwheel_core::storage::StorageRequest;
 use cartwheel_core::storage::Ticket;
 use cartwheel_core::time::Instant;
 

@@ -5,8 +5,11 @@ use std::collections::HashMap;
 use std::hash::Hash;
 use std::sync::Arc;
 
+use cartwheel_core::datatype::CounterPaths;
+use cartwheel_core::datatype::LoggedRequest;
+use cartwheel_core::datatype::RequestEffect;
+use cartwheel_core::datatype::RequestLog;
 use cartwheel_core::datatype::{DEPTH_MAX, Field, FieldKind};
-use cartwheel_core::internal::{CounterPaths, LoggedRequest, RequestEffect, RequestLog};
 use cartwheel_core::version::Dot;
 
 use super::ClockPositions;

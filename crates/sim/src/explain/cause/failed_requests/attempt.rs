@@ -4,7 +4,7 @@
 //! forwarded, and on to the replicas. For example, if the client's own message was lost, that is the only
 //! obstacle, whatever state the replicas were in.
 
-use cartwheel_core::internal::ClientError;
+use cartwheel_core::ClientError;
 
 use crate::explain::cause::obstacles::{self, Kind, Obstacle};
 use crate::explain::cause::trail::{Event, Trail, hits};

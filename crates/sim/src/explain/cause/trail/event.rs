@@ -2,8 +2,8 @@
 
 use cartwheel_check::WriteId;
 use cartwheel_core::AdminOp;
+use cartwheel_core::Event as Note;
 use cartwheel_core::id::{NodeId, OpId, RequestId};
-use cartwheel_core::internal::Event as Note;
 use cartwheel_core::membership::PlanError;
 use cartwheel_core::ring::Partition;
 use cartwheel_core::version::Dot;

@@ -1,4 +1,4 @@
-use cartwheel_core::internal::Update;
+use cartwheel_core::Update;
 use cartwheel_core::storage::Ticket;
 use cartwheel_core::time::WallTime;
 use cartwheel_core::version::{Dot, Expiry, Value, Version};
@@ -38,7 +38,7 @@ fn is_excused_after_restart(node: u64, mut listing: ActiveListing) -> bool {
         "duration = '300ms'\ncluster.nodes = 3\nworkload.registers = {{ keys = 1, clients = 1, rate = 100 }}
         [[fault]]\nrestart = {{ at = '100ms', lasts = '50ms', node = {node} }}"
     );
-    let scenario = Scenario::parse("test", &text).unwrap();
+    let scenario = ScenarioFile::parse("test", &text).unwrap();
     let mut simulator = Simulator::new(&scenario, 1, Observers::default());
     simulator.run();
 
@@ -157,7 +157,7 @@ fn the_keys_of_first_homes_are_required_once_a_change_of_properties_has_replaced
             [[fault]]\nset_props = {{ at = '100ms', node = 1, bucket = 0, n_val = 2 }}
             [[fault]]\nset_props = {{ at = '200ms', node = 1, bucket = 0, {change} }}"
         );
-        let scenario = Scenario::parse("test", &text).unwrap();
+        let scenario = ScenarioFile::parse("test", &text).unwrap();
         let mut simulator = Simulator::new(&scenario, 1, Observers::default());
         simulator.run();
 

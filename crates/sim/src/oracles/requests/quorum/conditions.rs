@@ -9,9 +9,9 @@ use std::collections::BTreeSet;
 use std::ops::RangeInclusive;
 
 use cartwheel_check::{Skip, ViolationKind};
+use cartwheel_core::ClientError;
 use cartwheel_core::boundary::UnmetCondition;
 use cartwheel_core::id::NodeId;
-use cartwheel_core::internal::ClientError;
 use cartwheel_core::time::WallTime;
 use cartwheel_core::version::{Digest, Policy, Siblings};
 use cartwheel_core::{Answer, Condition};

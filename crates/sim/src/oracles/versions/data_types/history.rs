@@ -3,8 +3,8 @@
 use std::collections::BTreeMap;
 
 use cartwheel_core::datatype::Op;
+use cartwheel_core::encodings::context_time;
 use cartwheel_core::id::RequestId;
-use cartwheel_core::internal::context_time;
 use cartwheel_core::replica::Write;
 use cartwheel_core::version::{Actor, Context, Dot, Expiry, Siblings, Value, Version, VersionVector};
 use cartwheel_spec::{Action, History, Seen, Time};
@@ -34,7 +34,7 @@ impl Execution {
     pub fn new(number: usize, write: &Write, before: &Siblings, version: &Version) -> Self {
         // If clocks are compared, an update's context carries its coordinator's time.
         let written_at = write.written_at.0;
-        let applied_at = context_time(&write.context).map_or(written_at, |time| time.0);
+        let applied_at = context_time::decode(&write.context).map_or(written_at, |time| time.0);
 
         // An assignment is ordered after its coordinator's earlier ones, and another node's clock may have
         // expired a value.

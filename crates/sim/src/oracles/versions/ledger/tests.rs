@@ -8,7 +8,7 @@ use cartwheel_core::version::Context;
 use super::*;
 use crate::oracles::test_history::{TestHistory, dot, key, siblings, version};
 use crate::run::{Observers, Simulator};
-use crate::scenario::file::Scenario;
+use crate::scenario::file::ScenarioFile;
 
 #[test]
 fn a_deleted_entry_may_be_written_again_only_by_a_retried_request() {
@@ -124,7 +124,7 @@ fn a_home_with_a_hint_may_skip_its_read_only_if_it_knows_no_other_member() {
                 cluster = {{ nodes = {nodes}, n = {nodes}, r = 1, w = 1 }}
                 workload.registers = {{ keys = 1, clients = 1, rate = 100 }}"
         );
-        let scenario = Scenario::parse("ledger", &text).unwrap();
+        let scenario = ScenarioFile::parse("ledger", &text).unwrap();
         let mut simulator = Simulator::new(&scenario, 1, Observers::default());
         simulator.run();
         let holder = simulator.nodes.iter_mut().last().unwrap();
@@ -246,7 +246,7 @@ fn after_a_loss_only_a_stored_tombstone_keeps_an_entry_deleted() {
 fn entries_that_vanish_without_a_fault_are_found() {
     let text = "name = 'ledger'\nabout = ''\nduration = '2s'\nsettle = '60s'\ncluster.nodes = 3
             [workload]\nledger_every = '100ms'\nregisters = { keys = 1, clients = 1, rate = 1 }";
-    let scenario = Scenario::parse("ledger", text).unwrap();
+    let scenario = ScenarioFile::parse("ledger", text).unwrap();
     for is_wiped in [false, true] {
         let mut simulator = Simulator::new(&scenario, 1, Observers::default());
         simulator.run();

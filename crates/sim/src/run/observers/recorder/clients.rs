@@ -1,7 +1,7 @@
 //! Recording of the clients' requests, and of how each attempt ends.
 
+use cartwheel_core::ClientError;
 use cartwheel_core::id::CallId;
-use cartwheel_core::internal::ClientError;
 use cartwheel_core::{Answer, ClientRequest, Key};
 
 use super::Recorder;

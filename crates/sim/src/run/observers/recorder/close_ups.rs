@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 
 use cartwheel_core::id::NodeId;
-use cartwheel_core::internal::Message;
+use cartwheel_core::message::Message;
 use cartwheel_core::version::{Siblings, Value};
 use cartwheel_core::{ClientOp, ClientRequest, Key, Status};
 
