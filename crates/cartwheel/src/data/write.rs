@@ -62,7 +62,7 @@ pub struct PutArgs {
     #[arg(long)]
     drop_metadata: bool,
     /// Write without reading the key first. If the bucket allows siblings, an existing value is kept as a
-    /// sibling.
+    /// sibling. Otherwise it is replaced, with its metadata and expiry.
     #[arg(long, conflicts_with = "vclock")]
     blind: bool,
     #[command(flatten)]

@@ -83,6 +83,29 @@ fn founders_that_have_all_lost_their_disks_return_to_the_later_members() {
 }
 
 #[test]
+#[ignore = "second tier: slow"]
+fn a_cluster_that_was_founded_anew_is_unhealthy_when_the_old_one_calls() {
+    let mut cluster = Cluster::of_three();
+    cluster.start_new_node("n4");
+    cluster.commit_changes(0, &[&["join", "n4"]]);
+
+    cluster.nodes.iter_mut().for_each(Node::kill);
+    for node in &mut cluster.nodes[..3] {
+        node.lose_disk();
+        node.spawn();
+    }
+    wait_until("n1 serves", || {
+        get(cluster.http(0), PATH).is_ok_and(|response| response.status == 404)
+    });
+    sleep(Duration::from_secs(3));
+    cluster.nodes[3].spawn();
+    wait_until("n1 reports the other cluster", || {
+        let status = cluster.nodes[0].cluster_command(&["status"]);
+        String::from_utf8_lossy(&status.stdout).contains("n4 calls it as a member of another cluster")
+    });
+}
+
+#[test]
 fn a_sole_founder_must_list_the_nodes_that_join_it() {
     let dir = tempfile::tempdir().expect("a directory");
     let mut nodes = Vec::from(["n1", "n2"].map(|name| Node::new(&dir, name)));

@@ -213,9 +213,8 @@ fn a_waiting_founding_member_reports_who_is_missing() {
     let waits = get(nodes[0].http, "/ready").expect("answered");
     assert_eq!(waits.status, 503);
     assert!(
-        waits
-            .body
-            .contains("is waiting for most founding members to start; it has not heard from n2, n3 yet"),
+        waits.body.contains("is waiting for the other founding members")
+            && waits.body.contains("has not heard from n2, n3 yet"),
         "{waits:?}"
     );
     let checked = nodes[0].cluster_command(&["ready"]);
@@ -225,8 +224,8 @@ fn a_waiting_founding_member_reports_who_is_missing() {
         "{checked:?}"
     );
     assert!(!nodes[0].log().contains("ready"), "{}", nodes[0].log());
-    nodes[1].start();
-    wait_until("two of three are enough", || {
+    nodes[1..].iter_mut().for_each(Node::start);
+    wait_until("n1 is ready", || {
         nodes[0].cluster_command(&["ready"]).status.success()
     });
     nodes[0].wait_until_logged("ready: takes client requests");

@@ -170,7 +170,7 @@ fn a_name_that_cannot_be_looked_up_is_not_reported_as_an_empty_bucket() {
     for words in [&["keys", "lone/b"][..], &["bucket", "size", "lone/b"]] {
         let (printed, error) = run(&cluster.nodes[0], words, 1);
         assert!(
-            printed.is_empty() && error.contains("keys could be missed"),
+            printed.is_empty() && error.contains("the lookup failed"),
             "{error}"
         );
     }

@@ -1,6 +1,9 @@
 //! Tests that a removal which can lose data or split the cluster needs `--force`.
 
+use serde_json::json;
+
 use crate::cluster::{Cluster, wait_until};
+use crate::data_commands::set_props;
 use crate::growing::{refusal, wait_for_status};
 use crate::membership::{cluster_report, member_status};
 
@@ -55,6 +58,20 @@ fn the_only_home_of_a_partition_is_removed_only_by_force() {
     assert!(why.contains("the only copies of"), "{why}");
     cluster.nodes[0].cluster_command_output(&["commit", "--force"]);
     wait_for_status(&cluster, "n3", "removed");
+}
+
+#[test]
+fn the_only_home_in_a_bucket_is_removed_only_by_force() {
+    let mut cluster = five_nodes();
+    set_props(&cluster.nodes[0], "one", &json!({ "n_val": 1 }));
+    cluster.nodes[4].kill();
+    cluster.nodes[0].cluster_command_output(&["remove", "n5"]);
+
+    for n_val in [1, 3] {
+        set_props(&cluster.nodes[0], "one", &json!({ "n_val": n_val }));
+        let why = refusal(&cluster.nodes[0], &["commit"]);
+        assert!(why.contains("the only copies of"), "{why}");
+    }
 }
 
 #[test]

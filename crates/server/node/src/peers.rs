@@ -11,6 +11,7 @@ pub(crate) mod generation;
 pub(crate) mod handshake;
 pub(crate) mod inquiry;
 pub(crate) mod listener;
+mod namesakes;
 pub(crate) mod outgoing;
 mod roster;
 pub(crate) mod saved_cluster;

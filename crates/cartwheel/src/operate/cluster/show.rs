@@ -169,7 +169,7 @@ pub fn plan(plan: &PlanReport, warnings: &[String]) -> String {
     if plan.abandoned > 0 {
         let partitions = counted(plan.abandoned, "partition");
         lines.push(format!(
-            "warning: every home of {partitions} is declared dead, which loses their data, so `commit` needs --force"
+            "warning: every home of some keys in {partitions} is declared dead, which loses them, so `commit` needs --force"
         ));
     }
     if let Some(n) = plan.n {

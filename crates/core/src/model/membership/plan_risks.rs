@@ -31,15 +31,12 @@ pub struct RemovalRisks {
 }
 
 impl Cluster {
-    /// Returns the `unreachable` nodes without which `plan` cannot finish. A removal may proceed despite them,
-    /// because more removals may have to follow.
+    /// Returns the `unreachable` nodes without which `plan` cannot finish. A removal may proceed despite the members
+    /// among them, because more removals may have to follow.
     pub fn awaited_by_commit(&self, plan: &Plan, unreachable: &[NodeId]) -> Vec<NodeId> {
-        if plan.changes.values().any(Change::is_forced) {
-            return Vec::new();
-        }
-
+        let is_removal = plan.changes.values().any(Change::is_forced);
         let mut awaited = self.participants(plan);
-        awaited.retain(|node| unreachable.contains(node));
+        awaited.retain(|node| unreachable.contains(node) && !(is_removal && self.is_active(*node)));
         awaited
     }
 
@@ -80,22 +77,35 @@ impl Cluster {
     }
 
     /// Counts the partitions whose homes, or whose complete copies, `plan` all declares dead. New homes that
-    /// are still fetching their data do not count as homes.
+    /// are still fetching their data do not count as homes, nor do those that a bucket's `n_val` leaves out.
     pub fn abandoned_partitions(&self, plan: &Plan) -> usize {
         let complete_homes = self.complete_homes();
         let loses_complete_copies = |partition| {
             let homes = complete_homes.get(&partition);
             homes.is_some_and(|homes| homes.iter().all(|home| plan.declares_dead(*home)))
         };
+        let n = self.fewest_homes();
         (0..self.ring.partitions())
             .map(Partition)
-            .filter(|&partition| self.is_abandoned(partition, plan) || loses_complete_copies(partition))
+            .filter(|&partition| self.is_abandoned(partition, n, plan) || loses_complete_copies(partition))
             .count()
     }
 
-    /// Returns whether `plan` declares the last living homes of `partition` dead.
-    fn is_abandoned(&self, partition: Partition, plan: &Plan) -> bool {
-        let homes = self.ring.read_homes(partition, self.homes_per_get());
+    /// Returns the fewest homes that any key may be on.
+    fn fewest_homes(&self) -> u8 {
+        if self.open_n_val_changes().next().is_some() {
+            return 1;
+        }
+        let types = self.types.values().map(|of_type| &of_type.props);
+        let n_vals = types
+            .chain(self.props.values())
+            .filter_map(|props| props.value.n_val);
+        n_vals.fold(self.homes_per_get(), u8::min)
+    }
+
+    /// Returns whether `plan` declares the last living ones among the first `n` homes of `partition` dead.
+    fn is_abandoned(&self, partition: Partition, n: u8, plan: &Plan) -> bool {
+        let homes = self.ring.read_homes(partition, n);
         homes.iter().any(|&home| plan.declares_dead(home))
             && homes
                 .iter()
@@ -204,6 +214,19 @@ mod tests {
             may_remove(&left, &right) == (left.len() > right.len())
                 && may_remove(&right, &left) == (right.len() > left.len())
         }
+    }
+
+    #[test]
+    fn a_removal_awaits_a_node_that_is_to_join_with_it() {
+        let mut cluster = copying();
+        cluster
+            .stage(FOUNDER, NodeId(3), Change::Join(Share::default()))
+            .unwrap();
+        cluster.stage(FOUNDER, NodeId(1), Change::Remove).unwrap();
+        assert_eq!(
+            cluster.awaited_by_commit(&cluster.plan().unwrap(), &nodes(0b1110)),
+            [NodeId(3)]
+        );
     }
 
     #[test]

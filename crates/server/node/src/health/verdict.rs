@@ -64,6 +64,8 @@ pub(crate) struct NodeFacts {
     pub partitions: usize,
     /// The number of partitions of which no home has a complete copy.
     pub partitions_lost: usize,
+    /// A member of another cluster with the same name, which takes this node for one of its own.
+    pub namesake_caller: Option<String>,
 }
 
 #[derive(Clone, Debug)]
@@ -311,6 +313,12 @@ fn catching_up(node: &NodeFacts) -> Outcome {
 fn data_lost(node: &NodeFacts) -> Outcome {
     if node.not_serving.is_some() {
         return NOT_SERVING;
+    }
+    if let Some(caller) = &node.namesake_caller {
+        return Outcome::Failed(format!(
+            "{caller} calls it as a member of another cluster with the same name; one of the two was founded anew and \
+             lacks the data: export its keys, stop and empty all its nodes, and start them while the other is up"
+        ));
     }
     describe_loss(node.partitions_lost, node.partitions).map_or(Outcome::Passed, Outcome::Failed)
 }

@@ -201,6 +201,7 @@ async fn header_names_are_capitalized_as_in_riak() {
             "X-Riak-Meta-color",
             "X-Riak-Meta-color",
             "X-Riak-Vclock",
+            "x-cartwheel-altered",
             "x-riak-index-age_int",
         ]
     );

@@ -16,6 +16,7 @@ use tokio::io::{AsyncRead, AsyncWrite, AsyncWriteExt};
 
 use crate::peers::callers::CallerTable;
 use crate::peers::frame::{self, FrameError, FrameReader};
+use crate::peers::namesakes::Namesakes;
 use crate::peers::saved_cluster::SavedCluster;
 use crate::tls::{Proof, TlsError, Transport, is_hang_up};
 use crate::util::connection_limiter::EVICTED;
@@ -246,6 +247,7 @@ pub(crate) struct Credentials {
     pub boot: Option<BootId>,
     pub saved_cluster: SavedCluster,
     pub callers: CallerTable,
+    pub namesakes: Namesakes,
     pub tls: Transport,
 }
 
@@ -412,6 +414,7 @@ impl Credentials {
         if ours == theirs || self.saved_cluster.knows_store(&hello.node, hello.boot()) {
             return Ok(());
         }
+        self.namesakes.record(&hello.node);
         Err(Rejection::OtherIdentity {
             name: self.cluster.clone(),
             theirs,

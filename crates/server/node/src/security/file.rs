@@ -105,8 +105,8 @@ pub enum SecurityFileError {
 pub enum NameError {
     #[error("{kind}: {name:?} is not a valid name for a user or a group")]
     Reserved { kind: &'static str, name: String },
-    #[error("{kind}: {name:?}: a name must not contain a colon")]
-    Colon { kind: &'static str, name: String },
+    #[error("{kind}: the name that begins with {start:?} must not contain a colon")]
+    Colon { kind: &'static str, start: String },
     #[error("{kind}: {name:?} occurs twice; users and groups need distinct names")]
     Duplicate { kind: &'static str, name: String },
 }
@@ -276,8 +276,11 @@ pub(super) fn check_new_name(kind: &'static str, name: &str, policy: &Policy) ->
         return Err(NameError::Reserved { kind, name });
     }
     // In HTTP Basic credentials, the first colon ends the name.
-    if name.contains(':') {
-        return Err(NameError::Colon { kind, name });
+    if let Some((start, _maybe_password)) = name.split_once(':') {
+        return Err(NameError::Colon {
+            kind,
+            start: start.to_owned(),
+        });
     }
     if policy.has_role(&name) {
         return Err(NameError::Duplicate { kind, name });

@@ -75,7 +75,7 @@ pub(crate) enum DenialReason {
     OtherMachine,
     #[error(
         "security is off, and the host {host:?} is not in this node's configuration; use an IP address or \
-         localhost, or add the name to `web_origins`"
+         localhost, or add an origin such as \"http://NAME:PORT\" to `web_origins` and restart the node"
     )]
     UnknownHost { host: String },
     #[error("security is on, and this connection has no TLS")]

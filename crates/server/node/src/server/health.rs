@@ -50,6 +50,7 @@ impl Server {
             fetches: status.fetches(),
             partitions: status.cluster().ring.partitions() as usize,
             partitions_lost: status.cluster().lost_partitions().len(),
+            namesake_caller: self.peers.credentials().namesakes.recent_caller(),
         }
     }
 

@@ -140,7 +140,8 @@ fn check_removal(
     }
     if abandoned > 0 {
         let risk = format!(
-            "the only copies of {abandoned} partitions would be given up. Keep or restart one of the homes of each"
+            "the only copies of {abandoned} partitions, or of their keys in a bucket whose n_val is or was lower, would be \
+             given up. Keep or restart one of the homes of each"
         );
         risks.push((AdminErrorKind::LastCopy, risk));
     }

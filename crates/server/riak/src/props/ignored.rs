@@ -90,6 +90,12 @@ pub fn check_name(name: &str) -> Result<(), PropertyError> {
     if EFFECTIVE.contains(&name) || SHOWN.contains(&name) {
         return Ok(());
     }
+    if name == "props" {
+        return Err(PropertyError::ours(
+            name,
+            "it would have no effect; the properties are wrapped in props twice",
+        ));
+    }
     let Some(meant) = meant_by(&simplified(name)) else {
         return Ok(());
     };

@@ -1,0 +1,26 @@
+//! Calls from another cluster of the same name, which has a member with this node's name. They are the only
+//! sign that this cluster was founded on empty disks in place of that one.
+
+use std::sync::Mutex;
+use std::time::Duration;
+
+use tokio::time::Instant;
+
+use crate::util::sync::lock;
+
+/// Many times the longest pause between a node's attempts to connect.
+const REMEMBERED: Duration = Duration::from_secs(30);
+
+#[derive(Debug, Default)]
+pub(crate) struct Namesakes(Mutex<Option<(String, Instant)>>);
+
+impl Namesakes {
+    pub fn record(&self, caller: &str) {
+        *lock(&self.0) = Some((caller.to_owned(), Instant::now()));
+    }
+
+    pub fn recent_caller(&self) -> Option<String> {
+        let (caller, at) = lock(&self.0).clone()?;
+        (at.elapsed() < REMEMBERED).then_some(caller)
+    }
+}
