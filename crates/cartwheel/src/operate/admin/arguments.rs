@@ -24,6 +24,10 @@ pub fn list(text: &str) -> Result<Vec<String>> {
 /// Parses a list of users and groups. Strips Riak's `user/` and `group/` prefixes, because users and groups
 /// share one namespace here.
 pub fn roles(text: &str) -> Result<Vec<String>> {
+    ensure!(
+        !text.contains(':'),
+        "a name must not contain a colon; give a password as password=PASSWORD"
+    );
     Ok(list(text)?
         .iter()
         .map(|name| without_prefix(name).to_owned())
@@ -163,6 +167,12 @@ mod tests {
                 "{wrong}"
             );
         }
+    }
+
+    #[test]
+    fn a_password_after_a_colon_is_not_repeated() {
+        let error = name("alice:secret").expect_err("a colon");
+        assert!(!error.to_string().contains("secret"), "{error}");
     }
 
     #[test]

@@ -107,7 +107,6 @@ enum Command {
 #[derive(clap::Args)]
 struct NameArgs {
     /// Name of the user or group.
-    #[arg(value_parser = arguments::name)]
     name: String,
 }
 
@@ -136,7 +135,20 @@ impl UserArgs {
     }
 }
 
-pub async fn run(Args { command, force }: Args, client: &Client) -> Result<ExitCode> {
+pub async fn run(Args { mut command, force }: Args, client: &Client) -> Result<ExitCode> {
+    // Not left to clap, whose error would repeat a misplaced password.
+    if let Command::DelUser(args)
+    | Command::PrintUser(args)
+    | Command::DelGroup(args)
+    | Command::PrintGroup(args)
+    | Command::PrintGrants(args) = &mut command
+    {
+        match arguments::name(&args.name) {
+            Ok(name) => args.name = name,
+            Err(why) => return Ok(report_bad_input(&why)),
+        }
+    }
+
     let request = match &command {
         Command::Enable => return enable(force, client).await,
         Command::AddUser(args) => return add_user::run(args, force, client).await,
