@@ -36,8 +36,8 @@ pub use self::unmeasured::why_unmeasured;
 pub use crate::scenario::{Counter, Promise};
 
 /// The violations of one invariant.
-#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
-pub struct Violations {
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+pub(crate) struct Violations {
     /// The total number of violations.
     pub count: u64,
     /// One sentence for each of the first [`Violations::EXAMPLES_MAX`] violations.
@@ -175,9 +175,12 @@ pub struct Report {
     /// The total number of keys whose replicas differ, including those omitted from `diverged`. They are not
     /// a violation if the scenario disables repair.
     pub diverged_keys: u64,
-    /// The violations of each invariant. A count of 0 does not mean that the invariant was checked; see
-    /// `oracles` for that.
-    pub promises: BTreeMap<Promise, Violations>,
+    /// Whether clients changed data types. Stale reads and false conflicts are not measured in such a run.
+    #[serde(skip)]
+    pub has_data_types: bool,
+    /// Whether some bucket kept a single value instead of siblings.
+    #[serde(skip)]
+    pub has_one_value_bucket: bool,
     /// Measurements over time, in intervals of 250 ms of simulated time.
     pub timeline: Vec<TimelineEntry>,
     /// The scenario's expectations, each compared with the result of the run.
@@ -281,16 +284,21 @@ impl Report {
         self.counters.get(&counter).copied().unwrap_or(0)
     }
 
-    /// Returns the violations of an invariant, or `None` if it does not apply to this kind of run.
-    pub fn violations_of(&self, promise: Promise) -> Option<Violations> {
-        self.promises.get(&promise).cloned()
+    /// Returns the verdict of the oracle for `promise`.
+    pub(crate) fn oracle(&self, promise: Promise) -> Option<&Ruling> {
+        self.oracles.get(&promise.to_string())
     }
 
-    /// Returns the invariants that apply to this kind of run, with their violations.
-    pub(crate) fn violations_by_promise(&self) -> impl Iterator<Item = (Promise, Violations)> {
+    /// Returns whether the run violated `promise`.
+    pub fn breaks(&self, promise: Promise) -> bool {
+        self.oracle(promise).is_some_and(|ruling| ruling.violations() > 0)
+    }
+
+    /// Returns the verdict on each invariant, in the order of [`Promise::ALL`].
+    pub(crate) fn promise_rulings(&self) -> impl Iterator<Item = (Promise, &Ruling)> {
         Promise::ALL
             .iter()
-            .filter_map(|&promise| Some((promise, self.violations_of(promise)?)))
+            .filter_map(|&promise| Some((promise, self.oracle(promise)?)))
     }
 
     /// Describes all problems in the report, in one sentence each.
@@ -304,8 +312,8 @@ impl Report {
         for diverged in self.wrongly_diverged() {
             sentences.push(format!("Replicas of {} differ.", diverged.key));
         }
-        for (promise, broken) in self.violations_by_promise() {
-            for example in broken.examples {
+        for (promise, ruling) in self.promise_rulings() {
+            for example in ruling.examples() {
                 sentences.push(format!("{promise}: {example}"));
             }
         }
@@ -372,10 +380,8 @@ impl Report {
     fn check_expectations(&self, scenario: &ScenarioFile) -> Vec<Expectation> {
         let mut found = self.check_data_expectations(scenario);
 
-        for (promise, broken) in self.violations_by_promise() {
-            if self.has_checked(&promise.to_string()) {
-                found.extend(at_most(&format!("{promise} broken"), broken.count, 0));
-            }
+        for (promise, ruling) in self.promise_rulings().filter(|(_, ruling)| ruling.cases() > 0) {
+            found.extend(at_most(&format!("{promise} broken"), ruling.violations(), 0));
         }
         for (guarantee, ruling) in self.judgement.rulings().filter(|(_, ruling)| ruling.cases() > 0) {
             found.extend(at_most(&format!("{guarantee} broken"), ruling.violations(), 0));

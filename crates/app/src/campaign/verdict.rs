@@ -74,14 +74,9 @@ fn has_own_words(one: &Outcome, other: &Outcome) -> bool {
         .any(|word| !word.contains(char::is_numeric) && !one.story.has_in_data(word))
 }
 
-/// Returns whether the run has a single-value bucket. Only such runs check the `NoUndo` invariant.
-fn keeps_one_value(report: &Report) -> bool {
-    report.violations_of(Promise::NoUndo).is_some()
-}
-
 /// Returns whether a lost write in this run is within the store's known limits.
 fn may_lose_writes(report: &Report) -> bool {
-    report.judgement.is_green() && (keeps_one_value(report) || !report.judgement.exemptions.is_empty())
+    report.judgement.is_green() && (report.has_one_value_bucket || !report.judgement.exemptions.is_empty())
 }
 
 /// Returns the first sign that the store failed, if any. A write that a single-value bucket discarded does
@@ -91,7 +86,7 @@ fn symptom(outcome: &Outcome) -> Option<Symptom> {
     let is_destroyed = [Exemption::LastCopyDestroyed, Exemption::RolledBack]
         .iter()
         .any(|exemption| report.judgement.exemptions.contains_key(exemption));
-    let is_intended = outcome.may_discard_writes && keeps_one_value(report) && !is_destroyed;
+    let is_intended = outcome.may_discard_writes && report.has_one_value_bucket && !is_destroyed;
 
     let mut symptoms = Vec::new();
     if !may_lose_writes(report) {

@@ -610,8 +610,7 @@ fn skip_reason(fault: &Fault) -> &'static str {
         | Fault::PartialPartition { .. }
         | Fault::OneWay { .. }
         | Fault::Flapping { .. } => "requires network namespaces",
-        Fault::SetBucketProps { .. }
-        | Fault::SetProps { .. }
+        Fault::SetProps { .. }
         | Fault::SetQuorums { .. }
         | Fault::ResetProps { .. }
         | Fault::SetType { .. } => "runs on real nodes do not set properties",

@@ -108,9 +108,7 @@ impl Symptom {
     pub fn is_in(self, report: &Report) -> bool {
         match self {
             Self::LostWrite => report.lost_writes > 0 && report.misses(LOSSES),
-            Self::Broken(promise) => report
-                .violations_of(promise)
-                .is_some_and(|broken| broken.count > 0),
+            Self::Broken(promise) => report.breaks(promise),
             Self::Guarantee(_) => self.judge(report).is_some(),
             Self::Diverged => report.misses(DIVERGED_KEYS),
             Self::HintsLeft => report.hints_left > 0,
@@ -155,8 +153,8 @@ impl Symptom {
         match self {
             Self::LostWrite => report.lost.clone(),
             Self::Broken(promise) => report
-                .violations_of(promise)
-                .map(|broken| broken.examples)
+                .oracle(promise)
+                .map(|ruling| ruling.examples().to_vec())
                 .unwrap_or_default(),
             Self::Guarantee(_) => self
                 .conviction(report)
@@ -203,11 +201,12 @@ mod tests {
     #[test]
     fn a_check_with_many_rules_says_which_was_broken() {
         let mut report = Report::default();
-        let broken = crate::report::Violations {
-            count: 1,
+        let broken = Ruling::Broken {
+            cases: 1,
+            violations: 1,
             examples: vec!["n1 ignored a fence".into()],
         };
-        report.promises.insert(crate::report::Promise::DurableAck, broken);
+        report.oracles.insert(Promise::DurableAck.to_string(), broken);
         assert_eq!(
             Symptom::of(&report).unwrap().cause(&report),
             "n1 ignored a fence (DurableAck)"

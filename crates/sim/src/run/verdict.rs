@@ -15,10 +15,8 @@ use crate::oracles::Oracle;
 use crate::report::{CONVERGE, Report, Violations};
 use crate::run::faults::Faults;
 use crate::run::observers::meter::Meter;
-use crate::scenario::KindSpec;
 use crate::scenario::counter::Counter;
 use crate::scenario::file::ScenarioFile;
-use crate::scenario::promise::Promise;
 use crate::util::node_index::NodeIndex;
 use crate::workload::Clients;
 use crate::world::event_queue::EventQueue;
@@ -343,29 +341,6 @@ impl Evidence<'_> {
         }
         judge_guarantees(&observations)
     }
-}
-
-/// Returns the violations of each invariant that applies to this kind of run.
-pub fn promises(scenario: &ScenarioFile, oracle: &Oracle) -> BTreeMap<Promise, Violations> {
-    let findings = &oracle.findings;
-    let has_data_types = matches!(scenario.workload.kind, KindSpec::DataTypes { .. });
-    let applies = |promise: &&Promise| match promise {
-        Promise::Merged => {
-            has_data_types
-                || scenario.further.workload.ledger_writers > Some(0)
-                || oracle.data_types.is_of_application
-        }
-        Promise::ContextTruth | Promise::HintsSuffice => !has_data_types,
-        Promise::NoUndo => !findings.one_value.is_empty(),
-        Promise::Expires => scenario.expiry.is_some() || oracle.data_types.is_of_application,
-        _ => true,
-    };
-
-    Promise::ALL
-        .iter()
-        .filter(applies)
-        .map(|promise| (*promise, findings.violations(*promise)))
-        .collect()
 }
 
 impl Report {

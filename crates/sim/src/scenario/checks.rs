@@ -401,7 +401,7 @@ impl ScenarioFile {
         let keys_name = self.workload.kind.keys_name();
 
         match fault {
-            Fault::SetBucketProps {
+            Fault::SetProps {
                 n_val: Some(n_val), ..
             } if !(1..=n).contains(n_val) => {
                 return invalid(
@@ -409,11 +409,7 @@ impl ScenarioFile {
                     format!("{n_val}; allowed: 1 to {n} (cluster.n)"),
                 );
             }
-            Fault::SetBucketProps {
-                node_confirms: Some(confirms),
-                ..
-            }
-            | Fault::SetProps {
+            Fault::SetProps {
                 node_confirms: Some(confirms),
                 ..
             }
@@ -424,8 +420,7 @@ impl ScenarioFile {
                 let message = format!("{confirms}; allowed: 0 to {n} (cluster.n)");
                 return invalid(format!(".{}.node_confirms", fault.name()), message);
             }
-            Fault::SetBucketProps { bucket, .. }
-            | Fault::SetProps { bucket, .. }
+            Fault::SetProps { bucket, .. }
             | Fault::SetQuorums { bucket, .. }
             | Fault::ResetProps { bucket, .. }
                 if *bucket >= buckets =>

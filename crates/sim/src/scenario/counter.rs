@@ -122,7 +122,7 @@ pub enum Counter {
     Replacements,
     /// An operator declared a node dead.
     Removals,
-    /// See [`Fault::SetBucketProps`](crate::scenario::Fault::SetBucketProps).
+    /// See [`Fault::SetProps`](crate::scenario::Fault::SetProps).
     PropsSet,
     /// A message was delayed, so that later messages overtook it.
     MessagesDelayed,

@@ -191,27 +191,13 @@ pub enum Fault {
     Replace { at: Span, node: u32, with: u32 },
     /// An operator sets properties of a bucket, retrying until that succeeds. `allow_mult = false` and
     /// `last_write_wins = true` lose acknowledged writes.
-    #[serde(rename = "set_props")]
-    #[strum(serialize = "set_props")]
-    SetBucketProps {
+    SetProps {
         at: Span,
         node: u32,
         #[serde(default)]
         bucket: u32,
         #[serde(default, skip_serializing_if = "Option::is_none")]
         n_val: Option<u8>,
-        node_confirms: Option<u8>,
-        allow_mult: Option<bool>,
-        last_write_wins: Option<bool>,
-    },
-    /// [`Self::SetBucketProps`] without `n_val`, for the released API. Files are always parsed as
-    /// `SetBucketProps`.
-    #[serde(rename = "set_props", skip_deserializing)]
-    SetProps {
-        at: Span,
-        node: u32,
-        #[serde(default)]
-        bucket: u32,
         node_confirms: Option<u8>,
         allow_mult: Option<bool>,
         last_write_wins: Option<bool>,
@@ -451,7 +437,6 @@ impl Fault {
             Self::WipeKey { at, .. }
             | Self::CorruptRecord { at, .. }
             | Self::ClockJump { at, .. }
-            | Self::SetBucketProps { at, .. }
             | Self::SetProps { at, .. }
             | Self::SetType { at, .. }
             | Self::Join { at, .. }
@@ -567,7 +552,6 @@ impl Fault {
             | Self::WriteErrors { node, .. }
             | Self::DiskFull { node, .. }
             | Self::ClockJump { node, .. }
-            | Self::SetBucketProps { node, .. }
             | Self::SetProps { node, .. }
             | Self::SetType { node, .. }
             | Self::Join { node, .. }

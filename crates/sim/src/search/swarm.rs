@@ -181,7 +181,7 @@ fn has_only_random_faults(scenario: &ScenarioFile) -> bool {
 fn is_setting(fault: &Fault) -> bool {
     matches!(
         fault,
-        Fault::SetBucketProps { .. }
+        Fault::SetProps { .. }
             | Fault::SetQuorums { .. }
             | Fault::ResetProps { .. }
             | Fault::SetType { .. }

@@ -54,8 +54,7 @@ pub fn fault_name(fault: &Fault) -> String {
         Fault::Replace { node, with, .. } => format!("n{with} replaces n{node}"),
         Fault::Remove { .. } => format!("{node} is removed permanently"),
         Fault::Reshare { .. } => format!("{node} gets a different share"),
-        Fault::SetBucketProps { bucket, .. }
-        | Fault::SetProps { bucket, .. }
+        Fault::SetProps { bucket, .. }
         | Fault::SetQuorums { bucket, .. }
         | Fault::ResetProps { bucket, .. } => format!("{node} changes the properties of bucket {bucket}"),
         Fault::SetType { .. } => format!("{node} changes a bucket type"),

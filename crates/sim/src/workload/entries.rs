@@ -85,12 +85,7 @@ pub fn keys(scenario: &ScenarioFile) -> Vec<(Key, Option<Kind>)> {
 
 fn drops_siblings(fault: &Fault) -> bool {
     match *fault {
-        Fault::SetBucketProps {
-            allow_mult,
-            last_write_wins,
-            ..
-        }
-        | Fault::SetProps {
+        Fault::SetProps {
             allow_mult,
             last_write_wins,
             ..

@@ -448,7 +448,7 @@ impl Nemesis {
     /// node.
     fn draw_props(&mut self, node: u32) -> Fault {
         let node_confirms = Some(self.stream.between(0, u64::from(self.node_confirms_max)) as u8);
-        Fault::SetBucketProps {
+        Fault::SetProps {
             at: Span::default(),
             node,
             bucket: 0,

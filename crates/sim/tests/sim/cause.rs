@@ -6,7 +6,7 @@ use std::path::Path;
 use cartwheel_sim::Report;
 use cartwheel_sim::ScenarioFile;
 use cartwheel_sim::cause::{Cause, Effort};
-use cartwheel_sim::report::{Exemption, Promise, Violation, ViolationKind, Violations};
+use cartwheel_sim::report::{Exemption, Promise, Ruling, Violation, ViolationKind};
 use cartwheel_sim::shrink::Failure;
 use cartwheel_sim::swarm;
 use cartwheel_sim::trace::{Format, Recording};
@@ -493,10 +493,11 @@ fn the_verdict_the_summary_and_the_cause_concern_the_same_one_of_two_violations(
         let mut report = green.clone();
         for promise in [Promise::DotUnique, other] {
             let sentence = format!("an example of {promise}");
-            report.promises.insert(
-                promise,
-                Violations {
-                    count: 1,
+            report.oracles.insert(
+                promise.to_string(),
+                Ruling::Broken {
+                    cases: 1,
+                    violations: 1,
                     examples: vec![sentence.clone()],
                 },
             );

@@ -40,7 +40,7 @@ fn a_mutant_gets_no_fault_that_its_cluster_cannot_undo() {
     base.cluster.spares = 1;
     let at = Span::from_ms(1);
     let node = base.cluster.nodes + 1;
-    let fewer_homes = Fault::SetBucketProps {
+    let fewer_homes = Fault::SetProps {
         at,
         node: 1,
         bucket: 0,
@@ -66,7 +66,7 @@ fn a_mutant_with_data_types_keeps_siblings() {
         nemesis: None,
         ..swarm::data_types(3)
     };
-    let one_value = Fault::SetBucketProps {
+    let one_value = Fault::SetProps {
         at: Span::from_ms(1),
         node: 1,
         bucket: 0,

@@ -189,7 +189,7 @@ fn a_late_forward_that_undoes_a_later_write_is_found_and_explained() {
     let scenario = load("regressions/late-forward-undoes-a-later-write.toml");
     let report = ScenarioFile { flaw, ..scenario }.run(1);
     assert!(
-        report.violations_of(Promise::NoUndo).unwrap().count > 0 && report.lost_writes == 1,
+        report.breaks(Promise::NoUndo) && report.lost_writes == 1,
         "{report}"
     );
     // In seed 3 the same bug shows differently: without the handshake, a forwarded put waits for a

@@ -187,10 +187,9 @@ fn add_remaining_promises(all: &mut Vec<Measure>) {
 
 fn counter_measure(counter: Counter) -> Measure {
     Measure::new(counter.name(), Kind::Int, move |report| {
-        // The simulator cannot detect stale reads or false conflicts for data types. Only runs with data
-        // types have the `Merged` invariant.
-        let is_known = ![Counter::StaleReads, Counter::FalseConflicts].contains(&counter)
-            || report.violations_of(Promise::Merged).is_none();
+        // The simulator cannot detect stale reads or false conflicts for data types.
+        let is_known =
+            ![Counter::StaleReads, Counter::FalseConflicts].contains(&counter) || !report.has_data_types;
         if is_known {
             count(report.count(counter))
         } else {
@@ -396,8 +395,6 @@ fn to_snake_case(name: &impl Debug) -> String {
 mod tests {
     use std::collections::BTreeSet;
 
-    use cartwheel_sim::report::Violations;
-
     use super::*;
 
     #[test]
@@ -408,10 +405,9 @@ mod tests {
             .find(|measure| measure.column.name == "stale_reads")
             .unwrap();
         assert_eq!(stale.cell(&Report::default()), count(0));
-        let promises = [(cartwheel_sim::Promise::Merged, Violations::default())].into();
         assert_eq!(
             stale.cell(&Report {
-                promises,
+                has_data_types: true,
                 ..Report::default()
             }),
             Cell::Null

@@ -25,12 +25,7 @@ fn last_change<'a>(trail: &'a Trail, now: &Event, is_wanted: impl Fn(&Fault) -> 
 /// setting after it is reverted.
 pub fn one_value<'a>(trail: &'a Trail, now: &Event) -> Option<&'a Event> {
     trail.fault(..=now.at_ns, |fault| match fault {
-        Fault::SetBucketProps {
-            allow_mult,
-            last_write_wins,
-            ..
-        }
-        | Fault::SetProps {
+        Fault::SetProps {
             allow_mult,
             last_write_wins,
             ..
@@ -53,7 +48,7 @@ pub fn quorums(trail: &Trail, answer: &Event, cause: &mut Cause) {
         _ => false,
     });
     let of_homes = last_change(trail, answer, |fault| match fault {
-        Fault::SetBucketProps {
+        Fault::SetProps {
             n_val, node_confirms, ..
         } => n_val.is_some() || (!is_success && !is_get && node_confirms.is_some()),
         _ => false,

@@ -191,8 +191,7 @@ impl Trail {
 
     /// Returns whether `fault` changes the properties of the key's bucket.
     pub fn changes_bucket(&self, fault: &Fault) -> bool {
-        let (Fault::SetBucketProps { bucket, .. }
-        | Fault::SetProps { bucket, .. }
+        let (Fault::SetProps { bucket, .. }
         | Fault::SetQuorums { bucket, .. }
         | Fault::ResetProps { bucket, .. }) = fault
         else {

@@ -162,14 +162,9 @@ fn findings(report: &Report) -> Vec<(String, Vec<String>)> {
         report.lost.clone(),
     ));
 
-    for (promise, broken) in report
-        .violations_by_promise()
-        .filter(|(_, broken)| broken.count > 0)
-    {
-        found.push((
-            format!("{promise}: {}", counted(broken.count as usize, "violation")),
-            broken.examples.clone(),
-        ));
+    for (promise, ruling) in report.promise_rulings() {
+        let violations = counted(ruling.violations() as usize, "violation");
+        found.push((format!("{promise}: {violations}"), ruling.examples().to_vec()));
     }
 
     let differs = |diverged: &DivergedKey| format!("{}: {}", diverged.key, describe_copies(diverged));

@@ -183,8 +183,8 @@ fn examples(report: &Report) -> Vec<String> {
         rows.push(row("unfinished", work));
     }
 
-    for (promise, broken) in report.violations_by_promise() {
-        rows.extend(example_rows(&promise.to_string(), &broken.examples));
+    for (promise, ruling) in report.promise_rulings() {
+        rows.extend(example_rows(&promise.to_string(), ruling.examples()));
     }
     rows
 }

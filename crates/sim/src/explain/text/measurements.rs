@@ -4,7 +4,6 @@ use super::row;
 use crate::report::unmeasured::why_unmeasured;
 use crate::report::{Measurements, NodeLoad, Quantiles, Report, Requests, percent};
 use crate::scenario::counter::Counter;
-use crate::scenario::promise::Promise;
 use crate::util::words::{join, milliseconds, plural, seconds};
 
 /// Returns the availability and latency rows.
@@ -174,7 +173,7 @@ fn hints(report: &Report) -> String {
 fn anomalies(report: &Report) -> Vec<String> {
     let measured = &report.measurements;
     let mut rows = Vec::new();
-    if report.violations_of(Promise::Merged).is_none() {
+    if !report.has_data_types {
         let stale = report.count(Counter::StaleReads);
         let conflicts = report.count(Counter::FalseConflicts);
         rows.push(row(

@@ -100,8 +100,8 @@ impl Report {
         }
 
         let promises = self
-            .violations_by_promise()
-            .filter(|(_, broken)| broken.count > 0)
+            .promise_rulings()
+            .filter(|(_, ruling)| ruling.violations() > 0)
             .map(|(promise, _)| promise);
         let promises = join(promises, " ");
         if !promises.is_empty() {
@@ -122,10 +122,7 @@ impl Report {
             return Some(self.describe_losses());
         }
 
-        let rulings = [
-            self.guarantee(Guarantee::Kept),
-            self.oracles.get(&Promise::Merged.to_string()),
-        ];
+        let rulings = [self.guarantee(Guarantee::Kept), self.oracle(Promise::Merged)];
         let rulings = || rulings.into_iter().flatten();
         if rulings().any(|ruling| ruling.violations() > 0) {
             return None;
@@ -192,9 +189,7 @@ impl Report {
     fn describe_replicas(&self) -> Option<String> {
         if self.diverged_keys == 0 {
             let has_converged = matches!(self.oracles.get(CONVERGE), Some(Ruling::Held { .. }));
-            let is_merged = self
-                .violations_of(Promise::Merged)
-                .is_none_or(|broken| broken.count == 0);
+            let is_merged = !self.breaks(Promise::Merged);
             return (has_converged && is_merged).then(|| "all replicas agree".into());
         }
 

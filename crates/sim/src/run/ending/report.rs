@@ -5,7 +5,7 @@ use cartwheel_check::{Judgement, Violation};
 use crate::report::experiment::figures_of;
 use crate::report::{Measurements, Report};
 use crate::run::Simulator;
-use crate::run::verdict::promises;
+use crate::scenario::KindSpec;
 use crate::scenario::promise::Promise;
 use crate::util::words::counted;
 
@@ -47,6 +47,10 @@ impl Simulator<'_> {
             puts,
             hints_left: self.nodes.hints_left(),
             unfinished,
+            has_data_types: matches!(self.scenario.workload.kind, KindSpec::DataTypes { .. })
+                || self.scenario.further.workload.ledger_writers > Some(0)
+                || self.oracle.data_types.is_of_application,
+            has_one_value_bucket: !findings.one_value.is_empty(),
             measurements: Measurements {
                 unused_fault_kinds: self.faults.log.unused_kinds(),
                 faults: self.faults.log.periods(self.scenario),
@@ -71,7 +75,6 @@ impl Simulator<'_> {
             ..self.meter.into_report(self.queue.now())
         };
         report.counters = counts;
-        report.promises = promises(self.scenario, &self.oracle);
         report.add_linearizability(self.scenario, &self.clients);
 
         let mut report = report.judge(verdict, self.scenario, self.clients.keys().len() as u64);

@@ -107,8 +107,7 @@ impl Simulator<'_> {
             Fault::RaiseN { .. } | Fault::Cancel { .. } => {
                 self.operator.request_plan_change(&mut self.queue, origin, fault)
             }
-            Fault::SetBucketProps { .. }
-            | Fault::SetProps { .. }
+            Fault::SetProps { .. }
             | Fault::SetQuorums { .. }
             | Fault::ResetProps { .. }
             | Fault::SetType { .. } => {

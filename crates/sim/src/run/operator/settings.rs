@@ -169,27 +169,15 @@ fn may_have_state(nodes: &Nodes, is_wanted: impl Fn(&Cluster) -> bool) -> bool {
 /// Returns the node that `fault` specifies, and the request to send to it.
 pub fn setting_of(scenario: &ScenarioFile, fault: &Fault) -> Option<(NodeIndex, AdminOp)> {
     let (node, op) = match *fault {
-        Fault::SetBucketProps {
+        Fault::SetProps {
             node,
             bucket,
-            node_confirms,
-            allow_mult,
-            last_write_wins,
-            ..
-        }
-        | Fault::SetProps {
-            node,
-            bucket,
+            n_val,
             node_confirms,
             allow_mult,
             last_write_wins,
             ..
         } => {
-            let n_val = if let Fault::SetBucketProps { n_val, .. } = *fault {
-                n_val
-            } else {
-                None
-            };
             let props = Props {
                 n_val,
                 node_confirms,

@@ -77,10 +77,7 @@ impl Fault {
             Self::Remove { .. } | Self::Replace { .. } | Self::Cancel { .. } => {
                 &[ChangesMembers, DestroysNodes, LosesData]
             }
-            Self::SetBucketProps { .. }
-            | Self::SetProps { .. }
-            | Self::SetQuorums { .. }
-            | Self::ResetProps { .. } => &[SetsProps],
+            Self::SetProps { .. } | Self::SetQuorums { .. } | Self::ResetProps { .. } => &[SetsProps],
             Self::SetType { .. } => &[SetsType],
 
             // These only delay or drop work, or are made of other faults, which have the traits.

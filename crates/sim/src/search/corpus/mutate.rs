@@ -131,7 +131,7 @@ fn copy_from(mutant: &mut ScenarioFile, donor: &ScenarioFile, stream: &mut Strea
         return;
     };
 
-    if let Fault::SetBucketProps {
+    if let Fault::SetProps {
         n_val,
         allow_mult,
         last_write_wins,

@@ -22,7 +22,7 @@ pub(super) fn draw_replicas(stream: &mut Stream, scenario: &mut ScenarioFile) {
     for bucket in 0..scenario.workload.buckets {
         let n_val = Some(stream.between(1, u64::from(scenario.cluster.n)) as u8);
         // Set all properties on the same node, so that no change overwrites another.
-        scenario.fault.push(Fault::SetBucketProps {
+        scenario.fault.push(Fault::SetProps {
             at: Span::from_ms(1),
             node: 1,
             bucket,
@@ -57,7 +57,7 @@ pub(super) fn draw_one_value(stream: &mut Stream, scenario: &mut ScenarioFile) {
     }
 
     if !scenario.cluster.last_write_wins {
-        scenario.fault.push(Fault::SetBucketProps {
+        scenario.fault.push(Fault::SetProps {
             at: Span::from_ms(1),
             node: 1,
             bucket: 0,
@@ -104,7 +104,7 @@ pub(super) fn draw_changes(stream: &mut Stream, scenario: &mut ScenarioFile) {
 
 /// Returns whether `fault` makes a bucket keep only one value, and so lose concurrent writes.
 fn keeps_one_value(fault: &Fault) -> bool {
-    let Fault::SetBucketProps {
+    let Fault::SetProps {
         allow_mult,
         last_write_wins,
         ..
@@ -120,7 +120,7 @@ fn draw_change(stream: &mut Stream, scenario: &ScenarioFile, at: Span) -> Fault 
     let n = u64::from(scenario.cluster.n);
     let node = stream.between(1, cluster.nodes.into()) as u32;
     let bucket = stream.below(scenario.workload.buckets.into()) as u32;
-    let set = |n_val, allow_mult, last_write_wins| Fault::SetBucketProps {
+    let set = |n_val, allow_mult, last_write_wins| Fault::SetProps {
         at,
         node,
         bucket,

@@ -120,7 +120,7 @@ fn draw_event(stream: &mut Stream, scenario: &mut ScenarioFile, at: Span, node: 
         }
         8 => Fault::Leave { at, node },
         // Only anti-entropy copies existing keys when their replica count changes.
-        9 if cluster.anti_entropy && has_plain_values => Fault::SetBucketProps {
+        9 if cluster.anti_entropy && has_plain_values => Fault::SetProps {
             at,
             node,
             bucket: 0,

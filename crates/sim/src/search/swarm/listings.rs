@@ -21,7 +21,7 @@ pub(super) fn draw(stream: &mut Stream, scenario: &mut ScenarioFile) {
     let n = scenario.cluster.n;
     let mut increases = Vec::new();
     for mut fault in scenario.fault.iter().cloned() {
-        let Fault::SetBucketProps {
+        let Fault::SetProps {
             at: when,
             n_val: Some(homes),
             ..

@@ -69,7 +69,7 @@ pub(super) fn draw(stream: &mut Stream, scenario: &mut ScenarioFile) {
             node: 5,
             one_in: 2,
         },
-        _ => Fault::SetBucketProps {
+        _ => Fault::SetProps {
             at,
             node: 5,
             bucket: 0,
@@ -112,7 +112,7 @@ fn draw_losses(stream: &mut Stream, at: Span, lasts: Span) -> Vec<Fault> {
             node,
             what: DiskDamage::Block,
         },
-        _ => Fault::SetBucketProps {
+        _ => Fault::SetProps {
             at: EARLY,
             node,
             bucket: 0,

@@ -114,7 +114,7 @@ pub(super) fn draw_data_type(stream: &mut Stream, scenario: &mut ScenarioFile, w
     // Data type keys are in buckets of other bucket types, which these faults do not change.
     scenario
         .fault
-        .retain(|fault| !matches!(fault, Fault::SetBucketProps { .. }));
+        .retain(|fault| !matches!(fault, Fault::SetProps { .. }));
 
     scenario.workload = WorkloadSpec {
         kind: KindSpec::DataTypes {

@@ -211,7 +211,7 @@ pub(crate) fn lossy_nodes(fault: &Fault) -> Vec<u32> {
 /// Returns the lowest number of replicas that any bucket of `scenario` can have.
 pub(super) fn fewest_homes(scenario: &ScenarioFile) -> u8 {
     let set = scenario.all_faults().filter_map(|fault| match fault {
-        Fault::SetBucketProps { n_val, .. } => *n_val,
+        Fault::SetProps { n_val, .. } => *n_val,
         _ => None,
     });
     set.fold(scenario.cluster.n, u8::min)
