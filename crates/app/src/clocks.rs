@@ -13,7 +13,7 @@ pub struct Clock(Vec<(u64, i64)>);
 
 impl Clock {
     pub fn draw(scenario: &ScenarioFile, seed: u64, client: usize) -> Self {
-        let keys = &scenario.further.clock;
+        let keys = &scenario.clock;
         let Some(max_ns) = keys.client_offset_max.map(|max| max.ns()) else {
             return Self::default();
         };

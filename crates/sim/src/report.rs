@@ -395,7 +395,7 @@ impl Report {
         if let Some(ruling) = self.oracles.get(Self::LINEARIZABLE)
             && ruling.cases() > 0
         {
-            let max = scenario.further.expect.nonlinearizable_keys_max.unwrap_or(0);
+            let max = scenario.expect.nonlinearizable_keys_max.unwrap_or(0);
             let what = format!("{} broken", Self::LINEARIZABLE);
             found.extend(at_most(&what, ruling.violations(), max));
         }

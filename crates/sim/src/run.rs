@@ -111,7 +111,7 @@ impl ScenarioFile {
 
         let mut explicit = explicit.expect("every run emits its explicit scenario");
         if report.measurements.lack_of_progress.is_some() && !explicit.demands_progress() {
-            explicit.further.expect.all_may_fail = Some(false);
+            explicit.expect.all_may_fail = Some(false);
         }
         (report, explicit)
     }
@@ -169,7 +169,7 @@ impl<'a> Simulator<'a> {
         let streams = Streams::new(seed);
         let nodes = Nodes::new(scenario, streams);
         let mut clients = observers.clients(scenario, streams);
-        clients.conditional_every = scenario.further.workload.conditional_every.unwrap_or(0);
+        clients.conditional_every = scenario.workload.conditional_every.unwrap_or(0);
 
         Self {
             scenario,
@@ -177,7 +177,7 @@ impl<'a> Simulator<'a> {
             queue: EventQueue::new(scenario, streams),
             network: Network::of(scenario, nodes.count(), streams),
             feedback: Feedback::new(scenario),
-            disk_speeds: DiskSpeeds::new(scenario.further.disk.slow.as_deref(), scenario.duration),
+            disk_speeds: DiskSpeeds::new(scenario.disk.slow.as_deref(), scenario.duration),
             ledger: Ledger::new(scenario, streams),
             calls: Calls::default(),
             host: None,

@@ -14,7 +14,6 @@ mod expiry;
 pub(crate) mod faults;
 pub(crate) mod file;
 mod first_ring;
-mod further_keys;
 pub mod latency;
 mod leader;
 mod load;
@@ -38,9 +37,10 @@ pub(crate) mod vocabulary;
 mod workload;
 mod write;
 
+use cartwheel_core::Limits;
+use cartwheel_core::ReapLimits;
 use serde::{Deserialize, Serialize};
 
-pub use self::connections::FurtherNetworkKeys;
 pub use self::counter::Counter;
 pub use self::expect::ExpectSpec;
 pub use self::faults::{DiskDamage, Fault, Stall, Trigger};
@@ -57,10 +57,6 @@ pub use defaults::Defaults;
 pub use expiry::ExpirySpec;
 pub use faults::TypeStep;
 pub(crate) use first_ring::share;
-pub use further_keys::{
-    FurtherClockKeys, FurtherClusterKeys, FurtherDiskKeys, FurtherExpectKeys, FurtherKeys,
-    FurtherWorkloadKeys,
-};
 pub use latency::Latency;
 pub use leader::{LeaderReads, Replication};
 pub(crate) use load::{DiskSpeeds, VALUE_BYTES_MAX};
@@ -195,6 +191,59 @@ pub struct ClusterSpec {
     /// Whether nodes store hints for homes that missed a write.
     #[serde(default = "enabled", skip_serializing_if = "Clone::clone")]
     pub hints: bool,
+    /// The source of the settings that the file does not state. Defaults to `simulator`.
+    pub defaults: Option<Defaults>,
+    /// Whether fallbacks without the key count towards the quorum of a get whose other homes are unreachable
+    /// (a sloppy read). Defaults to `true`.
+    pub fallbacks_fill_reads: Option<bool>,
+    /// The storage queue delay at which a node rejects new work. 0 means no limit. Defaults to that of a real
+    /// node.
+    pub storage_wait_max: Option<Span>,
+    /// How long tombstones are retained after all nodes have agreed on them. Defaults to 0.
+    pub tombstone_retention: Option<Span>,
+    /// The number of keys per reaping round, and per page of tombstones or expired values. Cannot exceed a
+    /// real node's limit.
+    pub reap_batch_max: Option<u32>,
+    /// The number of tombstones that a node reaps concurrently. Cannot exceed a real node's limit.
+    pub reap_candidates_max: Option<u32>,
+    /// The backlog of tombstones to delete or timestamp at which a node pauses reaping. Cannot exceed a real
+    /// node's limit.
+    pub reap_waiting_drops_max: Option<u32>,
+    /// If set, a sole founding member keeps its configuration, and listens this long before it bootstraps a
+    /// cluster on an empty disk. By default it does not wait, and an operator adds the other members to its
+    /// configuration.
+    pub founding_wait: Option<Span>,
+    /// Whether operators avoid commits and cancels that would need an unreachable node, and restart a node
+    /// only if `ok-to-stop` allows it.
+    pub careful_operators: Option<bool>,
+    /// Whether a joining node reuses the name and address of one that has left.
+    pub reuses_names: Option<bool>,
+    /// The replication design. Defaults to `leaderless`.
+    pub replication: Option<Replication>,
+    /// A group elects a new leader after 1 to 1.5 times this long without a heartbeat. Defaults to 500 ms.
+    pub election_timeout: Option<Span>,
+    /// How a leader serves gets. Defaults to `log`.
+    pub leader_reads: Option<LeaderReads>,
+    /// The number of increment request IDs that a counter remembers per node. Cannot exceed a real node's
+    /// limit.
+    pub counter_names_max: Option<u32>,
+    /// The number of numbered retries that a key remembers. Defaults to that of a real node.
+    pub retries_remembered_max: Option<u32>,
+    /// The number of removes in one value that can wait for updates they have seen. Cannot exceed a real
+    /// node's limit.
+    pub deferred_removes_max: Option<u32>,
+    /// The number of completed puts that a node remembers. Defaults to that of a real node.
+    pub puts_remembered_max: Option<u32>,
+    /// Whether nodes track their complete copies of partitions, as real nodes do. Defaults to `false`.
+    pub keeps_inventory: Option<bool>,
+    /// The probability that a get repairs the stale homes it finds. A get that needs all homes always does.
+    /// Defaults to 1.
+    pub read_repair_chance: Option<Probability>,
+    /// Whether each seed shuffles the founding members in the first ring, so that a fault on fixed nodes hits
+    /// random ring positions.
+    pub shuffle_homes: Option<bool>,
+    /// Whether keys keep concurrent versions as siblings. Defaults to `true`.
+    pub allow_mult: Option<bool>,
 }
 
 impl ClusterSpec {
@@ -215,6 +264,29 @@ impl ClusterSpec {
 
     fn default_hint_bytes_max() -> u64 {
         1 << 30
+    }
+
+    pub(crate) fn record_limits(&self) -> Limits {
+        let mut limits = Limits::default();
+        if let Some(max) = self.counter_names_max {
+            limits.names_max = max as usize;
+        }
+        if let Some(max) = self.retries_remembered_max {
+            limits.retries_max = max as usize;
+        }
+        if let Some(max) = self.deferred_removes_max {
+            limits.deferred_max = max as usize;
+        }
+        limits
+    }
+
+    pub(crate) fn reap_limits(&self) -> ReapLimits {
+        let real = ReapLimits::default();
+        ReapLimits {
+            batch_max: self.reap_batch_max.unwrap_or(real.batch_max),
+            candidates_max: self.reap_candidates_max.unwrap_or(real.candidates_max),
+            waiting_drops_max: self.reap_waiting_drops_max.unwrap_or(real.waiting_drops_max),
+        }
     }
 }
 
@@ -273,6 +345,8 @@ pub struct DiskSpec {
     pub page_bytes_max: u32,
     /// A listing page ends after scanning this many entries, even if none of them matched.
     pub scanned_entries_max: u32,
+    /// The disks that are slower than the others.
+    pub slow: Option<Vec<SlowDisk>>,
 }
 
 /// Additional latencies of a single-device disk.
@@ -305,6 +379,7 @@ impl Default for DiskSpec {
             vector_entries_max: cartwheel_wire::limits::VECTOR_ENTRIES_MAX as u32,
             page_bytes_max: 1 << 20,
             scanned_entries_max: 16_384,
+            slow: None,
         }
     }
 }
@@ -319,6 +394,18 @@ pub struct ClockSpec {
     pub drift_max_ppm: u32,
     /// The resolution of wall clocks. 0 means one microsecond.
     pub tick: Span,
+    /// The maximum error of each application client's wall clock, in either direction.
+    pub client_offset_max: Option<Span>,
+    /// The mean interval at which a client's clock jumps to a new offset.
+    pub client_jump_every: Option<Span>,
+}
+
+impl ClockSpec {
+    /// Makes the clocks of an application's clients exact.
+    pub fn correct_clients(&mut self) {
+        self.client_offset_max = None;
+        self.client_jump_every = None;
+    }
 }
 
 /// The `[museum]` section: a bug that tests switch on deliberately, and the oracles that must detect it.

@@ -21,7 +21,7 @@ use cartwheel_core::{Answer, Key};
 use cartwheel_sim::ScenarioFile;
 use cartwheel_sim::application::Ticket;
 use cartwheel_sim::cause::Cause;
-use cartwheel_sim::scenario::{AppVisit, FurtherClockKeys, Span};
+use cartwheel_sim::scenario::{AppVisit, Span};
 
 use self::writes::Write;
 use super::verdict::is_same_failure;
@@ -349,7 +349,7 @@ impl<'a> Inquiry<'a> {
         };
 
         let mut scenario = self.failed.expanded.clone();
-        scenario.further.clock = FurtherClockKeys::default();
+        scenario.clock.correct_clients();
         match (self.repeat)(&scenario, Story::default(), Variation::None) {
             Some(outcome) if self.has_passed(&outcome) => {
                 let latest = latest.join(", and ");
@@ -372,7 +372,7 @@ impl<'a> Inquiry<'a> {
             fault: Vec::new(),
             ..original.clone()
         };
-        scenario.further.clock = FurtherClockKeys::default();
+        scenario.clock.correct_clients();
         scenario.app_visit = self.visits_in_printed_order();
         for visit in &mut scenario.app_visit {
             visit.client = 1;

@@ -87,7 +87,7 @@ impl<'a> RequestFiles<'a> {
     /// Attaches the scenario's request file. Makes its path absolute, so that a copy of the scenario in
     /// another folder still finds it.
     pub fn attach(&mut self, mut scenario: ScenarioFile) -> Result<ScenarioFile> {
-        let Some(file) = &mut scenario.further.workload.file else {
+        let Some(file) = &mut scenario.workload.file else {
             return Ok(scenario);
         };
 

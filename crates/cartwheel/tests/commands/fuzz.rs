@@ -366,7 +366,7 @@ fn all_files_of_a_campaign_keep_additional_keys_and_reproduce_their_runs() {
 }
 
 #[test]
-fn an_additional_key_changes_the_run_in_each_command() {
+fn an_optional_key_changes_the_run_in_each_command() {
     let directory = directory();
     let scenario = "name = 'cut'\nabout = ''\nduration = '1s'\nsettle = '30s'\n\
         cluster = { nodes = 5, partitions = 8, fallbacks_fill_reads = false }\n\

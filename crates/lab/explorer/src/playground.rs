@@ -62,7 +62,7 @@ impl Setup {
         }
 
         let scenario = ScenarioFile::parse("scenario", &self.text)?;
-        if scenario.further.workload.file.is_some() {
+        if scenario.workload.file.is_some() {
             return Err(SetupError::NeedsFile);
         }
         if !scenario.app_visit.is_empty() {

@@ -204,7 +204,7 @@ impl Report {
             availability,
             is_available: availability_min <= 0.0 || availability >= availability_min,
             linearizable,
-            nonlinearizable_keys_max: scenario.further.expect.nonlinearizable_keys_max.unwrap_or(0),
+            nonlinearizable_keys_max: scenario.expect.nonlinearizable_keys_max.unwrap_or(0),
             transcript: clients.transcript().cloned(),
         }
     }

@@ -169,7 +169,6 @@ fn of_all_releases(scenario: &ScenarioFile, addresses: impl Fn(u32) -> Addresses
 
 fn with_cluster(scenario: &ScenarioFile, file: ConfigFile) -> ConfigFile {
     let cluster = &scenario.cluster;
-    let further = &scenario.further.cluster;
     let is_hedged = cluster.read_policy == ReadPolicySpec::Hedged;
 
     ConfigFile {
@@ -189,7 +188,7 @@ fn with_cluster(scenario: &ScenarioFile, file: ConfigFile) -> ConfigFile {
         anti_entropy_interval_ms: Some(ms(cluster.anti_entropy_interval)),
         gossip_interval_ms: Some(ms(cluster.gossip_interval)),
         start_wait_ms: (!scenario.has_real_defaults()).then(|| ms(cluster.gossip_interval)),
-        founding_wait_ms: further.founding_wait.map(ms).or((cluster.nodes > 1).then_some(0)),
+        founding_wait_ms: cluster.founding_wait.map(ms).or((cluster.nodes > 1).then_some(0)),
         flight_values: FlightValues::Whole,
         swim_interval_ms: Some(ms(cluster.swim_interval)),
         handoff_interval_ms: (!scenario.has_real_defaults()).then(|| ms(cluster.hint_interval)),
@@ -199,9 +198,9 @@ fn with_cluster(scenario: &ScenarioFile, file: ConfigFile) -> ConfigFile {
         siblings_bytes_max: cluster.siblings_bytes_max,
         past_entries_max: Some(cluster.past_entries_max),
         suspect_after: Some(cluster.suspect_after),
-        fallbacks_fill_reads: further.fallbacks_fill_reads,
-        storage_wait_max_ms: further.storage_wait_max.map(ms),
-        tombstone_retention_ms: Some(further.tombstone_retention.map_or(0, ms)),
+        fallbacks_fill_reads: cluster.fallbacks_fill_reads,
+        storage_wait_max_ms: cluster.storage_wait_max.map(ms),
+        tombstone_retention_ms: Some(cluster.tombstone_retention.map_or(0, ms)),
         ..file
     }
 }

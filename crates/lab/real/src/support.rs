@@ -99,7 +99,7 @@ fn check_features(scenario: &ScenarioFile) -> Result<(), PlayError> {
             "true; only the simulator can set it for all buckets; leave it out",
         );
     }
-    if scenario.further.cluster.allow_mult == Some(false) {
+    if scenario.cluster.allow_mult == Some(false) {
         return unplayable(
             "cluster.allow_mult",
             "false; only the simulator can set it for all buckets; leave it out",
@@ -162,7 +162,7 @@ pub fn ignored_keys(scenario: &ScenarioFile) -> Ignored {
         ignore("clock.offset_max", "libfaketime is not installed");
     }
 
-    let workload = &scenario.further.workload;
+    let workload = &scenario.workload;
     if workload.routing == Some(Routing::Ring) && settings::can_members_change(scenario) {
         ignore("workload.routing", "the clients know only the first ring");
     }

@@ -258,7 +258,7 @@ impl Simulator<'_> {
 
         // Only a get that requires all homes is certain to query and repair them.
         let repairs_all = self.scenario.read_policy() == ReadPolicy::AllAtOnce
-            && self.scenario.further.cluster.read_repair_chance.is_none();
+            && self.scenario.cluster.read_repair_chance.is_none();
         let r = if repairs_all { Quorum::Default } else { Quorum::All };
 
         for _ in 0..count {

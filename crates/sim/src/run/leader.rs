@@ -165,7 +165,7 @@ impl<'a> Run<'a> {
             seeds: EventSeeds::new(streams),
             groups,
             nodes: (0..nodes).map(|_| Node::default()).collect(),
-            disk_speeds: DiskSpeeds::new(scenario.further.disk.slow.as_deref(), scenario.duration),
+            disk_speeds: DiskSpeeds::new(scenario.disk.slow.as_deref(), scenario.duration),
             network: Network::of(scenario, nodes, streams),
             clients,
             calls: BTreeMap::new(),

@@ -151,7 +151,7 @@ impl PlannedWrite {
 impl Ledger {
     pub fn new(scenario: &ScenarioFile, streams: Streams) -> Self {
         let shared = entries::shared_keys(scenario);
-        let writers = scenario.further.workload.ledger_writers.unwrap_or(0);
+        let writers = scenario.workload.ledger_writers.unwrap_or(0);
         let owner = |((key, kind), client)| Owner {
             is_shared: shared.iter().any(|(other, _)| *other == key),
             key,
@@ -172,7 +172,7 @@ impl Ledger {
         let owners = keys.zip(FIRST_CLIENT..).map(owner).collect();
         Self {
             owners,
-            every_ns: scenario.further.workload.ledger_every.map_or(0, Span::ns),
+            every_ns: scenario.workload.ledger_every.map_or(0, Span::ns),
             listing: None,
         }
     }
@@ -514,7 +514,7 @@ impl Simulator<'_> {
         if let ClientOp::Update { op, .. } = &mut op
             && matches!(self.scenario.workload.kind, KindSpec::DataTypes { .. })
         {
-            *op = padded(op.clone(), self.scenario.further.workload.value_bytes);
+            *op = padded(op.clone(), self.scenario.workload.value_bytes);
         }
         self.send_ledger_request(index, node, Step::Writing { features: 0 }, None, op);
     }

@@ -222,7 +222,7 @@ impl Simulator<'_> {
         if matches!(cause, DropCause::TooManyBytes | DropCause::TooManyMessages) {
             self.meter.count(Counter::QueueOverflows);
             // An overflow excuses lost messages only if the scenario has set its own limits for the queue.
-            let keys = &self.scenario.further.network;
+            let keys = &self.scenario.network;
             if keys.peer_queue_max.or(keys.peer_queue_bytes_max).is_some() {
                 self.network.outages.hinder(link.ends, self.queue.now());
             }

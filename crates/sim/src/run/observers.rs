@@ -226,8 +226,8 @@ impl Observers<'_> {
         };
         explicit.workload.requests.listed = clients.unusual_visits();
         explicit.workload.clients = clients.clients() as u32;
-        explicit.further.workload.clients_max = None;
-        explicit.further.workload.preload = Some(scenario.preloaded_keys()).filter(|keys| *keys > 0);
+        explicit.workload.clients_max = None;
+        explicit.workload.preload = Some(scenario.preloaded_keys()).filter(|keys| *keys > 0);
         on_scenario(explicit);
     }
 }

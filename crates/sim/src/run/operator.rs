@@ -59,8 +59,8 @@ pub(crate) type Command = (NodeIndex, AdminRequest);
 impl Operator {
     pub fn new(scenario: &ScenarioFile) -> Self {
         Self {
-            is_careful: scenario.further.cluster.careful_operators == Some(true),
-            reuses_names: scenario.further.cluster.reuses_names == Some(true),
+            is_careful: scenario.cluster.careful_operators == Some(true),
+            reuses_names: scenario.cluster.reuses_names == Some(true),
             ..Self::default()
         }
     }

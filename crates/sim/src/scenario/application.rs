@@ -1,5 +1,7 @@
 //! Adapts a scenario for running an application.
 
+use std::collections::BTreeMap;
+
 use serde::{Deserialize, Serialize};
 
 use super::{KindSpec, Probability, RequestMix, ScenarioError, Span};
@@ -66,7 +68,7 @@ impl ScenarioFile {
         scenario.adopt_real(text, |key| REAL_KEYS.contains(&key));
 
         // These keys apply only to the built-in clients.
-        let workload = &mut scenario.further.workload;
+        let workload = &mut scenario.workload;
         workload.file = None;
         workload.routing = None;
         workload.backoff = None;
@@ -88,7 +90,6 @@ impl ScenarioFile {
             ..self.clone()
         };
         unseeded
-            .further
             .workload
             .clients_max
             .take_if(|max| *max == super::derived::CLIENTS_MAX);
@@ -126,18 +127,15 @@ impl ScenarioFile {
             };
         }
         self.workload.requests = RequestMix::default();
-        self.further.workload.clients_max = None;
-        self.further.workload.preload = None;
+        self.workload.clients_max = None;
+        self.workload.preload = None;
 
-        let ExpectSpec {
-            lost_writes_max,
-            diverged_keys_max,
-            ..
-        } = self.expect;
         let expect = ExpectSpec {
-            lost_writes_max,
-            diverged_keys_max,
-            ..ExpectSpec::default()
+            lost_writes_min: 0,
+            stale_reads_max: None,
+            availability_min: never,
+            happened: BTreeMap::new(),
+            ..self.expect
         };
 
         // An application can send an old context at any time, so the run must remember all writes.

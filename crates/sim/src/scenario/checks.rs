@@ -84,7 +84,7 @@ impl ScenarioFile {
     fn check_client_clocks(&self) -> Result<(), KeyError> {
         const YEAR: Span = Span::from_ms(365 * 24 * 60 * 60 * 1_000);
 
-        let clock = &self.further.clock;
+        let clock = &self.clock;
         if let Some(offset) = clock.client_offset_max.filter(|offset| *offset > YEAR) {
             return invalid(
                 "clock.client_offset_max",
@@ -178,7 +178,7 @@ impl ScenarioFile {
     }
 
     fn check_memory_limits(&self) -> Result<(), KeyError> {
-        let keys = &self.further.cluster;
+        let keys = &self.cluster;
         let check = |key, value: Option<u32>, max: usize| match value {
             Some(value) => check_range(key, value, 1..=max as u32, Some("a real node")),
             None => Ok(()),
@@ -223,7 +223,7 @@ impl ScenarioFile {
     }
 
     fn check_reap_limits(&self) -> Result<(), KeyError> {
-        let limits = self.further.cluster.reap_limits();
+        let limits = self.cluster.reap_limits();
         let real = ReapLimits::default();
         let check = |key, value, max| check_range(key, value, 1..=max, Some("a real node"));
 

@@ -1,36 +1,13 @@
 //! The `[network]` keys that route messages through the same link layer as real nodes.
 
 use cartwheel_link::{Limits, VERSIONS};
-use serde::{Deserialize, Serialize};
 
-use super::Probability;
+use super::NetworkSpec;
 use super::checks::{KeyError, check_range, invalid};
 use crate::scenario::file::ScenarioFile;
 
-/// The additional keys of the `[network]` section.
-#[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
-#[non_exhaustive]
-pub struct FurtherNetworkKeys {
-    /// Whether nodes queue and encode messages as real ones do, and send them over ordered byte streams.
-    /// Required for the peer protocol keys below.
-    pub connections: Option<bool>,
-    /// Whether messages on a link arrive in order. Applies with or without a leader, and does not require
-    /// `connections`.
-    pub ordered: Option<bool>,
-    /// The peer protocol version. Defaults to the latest.
-    pub connection_version: Option<u32>,
-    /// The probability that a write breaks its connection.
-    pub reset: Option<Probability>,
-    /// The maximum number of messages queued for one peer. Defaults to that of a real node.
-    pub peer_queue_max: Option<u32>,
-    /// The maximum bytes of values queued for one peer. Cannot exceed a real node's limit.
-    pub peer_queue_bytes_max: Option<u32>,
-    /// The size above which messages are split into chunks. Cannot exceed a real node's limit.
-    pub small_message_bytes_max: Option<u32>,
-}
-
-impl FurtherNetworkKeys {
-    pub(crate) fn limits(&self) -> Limits {
+impl NetworkSpec {
+    pub(crate) fn link_limits(&self) -> Limits {
         let mut limits = Limits::default();
         if let Some(max) = self.peer_queue_max {
             limits.messages_max = max as usize;
@@ -48,7 +25,7 @@ impl FurtherNetworkKeys {
 
 impl ScenarioFile {
     pub(crate) fn has_connections(&self) -> bool {
-        self.further.network.connections == Some(true)
+        self.network.connections == Some(true)
     }
 
     pub(super) fn check_connections(&self) -> Result<(), KeyError> {
@@ -56,7 +33,7 @@ impl ScenarioFile {
             self.reject_per_message_keys()?;
         }
 
-        let keys = &self.further.network;
+        let keys = &self.network;
         let real = Limits::default();
         let numbers = [
             ("network.connection_version", keys.connection_version, VERSIONS),
@@ -96,7 +73,7 @@ impl ScenarioFile {
     fn reject_per_message_keys(&self) -> Result<(), KeyError> {
         let network = &self.network;
         let keys = [
-            ("network.ordered", self.further.network.ordered == Some(false)),
+            ("network.ordered", network.ordered == Some(false)),
             ("network.published", network.published.is_some()),
             ("network.write", network.write.is_some()),
             ("network.ack", network.ack.is_some()),

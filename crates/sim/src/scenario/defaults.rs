@@ -71,7 +71,7 @@ impl ClusterSpec {
 impl ScenarioFile {
     /// Returns whether the settings that the file does not state are those of a real node.
     pub fn has_real_defaults(&self) -> bool {
-        self.further.cluster.defaults == Some(Defaults::Real)
+        self.cluster.defaults == Some(Defaults::Real)
     }
 
     /// Gives the selected keys a real node's values, unless `text` states them. Also retains tombstones as a
@@ -90,8 +90,7 @@ impl ScenarioFile {
             .adopt_real(|key| is_selected(key) && !stated.contains_key(key));
 
         let retention = real_node().tombstone_retention;
-        self.further
-            .cluster
+        self.cluster
             .tombstone_retention
             .get_or_insert(span(retention.unwrap_or_default()));
     }
@@ -100,11 +99,10 @@ impl ScenarioFile {
     pub(crate) fn with_defaults(mut self, text: &str) -> Self {
         if self.has_real_defaults() {
             self.adopt_real(text, |_| true);
-            self.further
-                .cluster
+            self.cluster
                 .founding_wait
                 .get_or_insert(span(real_node().founding_wait));
-            self.further.network.connections.get_or_insert(true);
+            self.network.connections.get_or_insert(true);
         }
         self
     }

@@ -49,7 +49,7 @@ impl ScenarioFile {
     pub(super) fn has_clients_as_needed(&self) -> bool {
         self.adds_clients_by_default()
             && self.workload.clients == FIRST_CLIENTS
-            && self.further.workload.clients_max == Some(CLIENTS_MAX)
+            && self.workload.clients_max == Some(CLIENTS_MAX)
     }
 
     /// Derives the settings that depend on others, unless the document that the user wrote has `stated` them.
@@ -74,11 +74,11 @@ impl ScenarioFile {
         if lacks("cluster.partitions") {
             self.cluster.partitions = self.default_partitions();
         }
-        self.further.limits_unrepaired_keys = !self.cluster.converges() && !lacks("expect.diverged_keys_max");
+        self.limits_unrepaired_keys = !self.cluster.converges() && !lacks("expect.diverged_keys_max");
 
         if self.adds_clients_by_default() && lacks(&format!("workload.{}.clients", self.workload.kind.name()))
         {
-            let max = self.further.workload.clients_max.get_or_insert(CLIENTS_MAX);
+            let max = self.workload.clients_max.get_or_insert(CLIENTS_MAX);
             self.workload.clients = self.workload.clients.min(*max).max(1);
         }
 

@@ -26,4 +26,12 @@ pub struct ExpectSpec {
     pub availability_min: Probability,
     /// The minimum count of each event. For example, a run without hints proves nothing about hint delivery.
     pub happened: BTreeMap<Counter, u64>,
+    /// The maximum number of keys that do not behave like linearizable registers. By default, this is checked
+    /// only in runs with a leader, where the limit is 0.
+    pub nonlinearizable_keys_max: Option<u64>,
+    /// The oracles that check nothing in this run, by name.
+    pub oracles_off: Option<Vec<String>>,
+    /// Whether a run can be green in which no get, or no write, succeeds. By default, it can only if the scenario
+    /// has faults and lists its visits.
+    pub all_may_fail: Option<bool>,
 }

@@ -13,7 +13,7 @@ impl ScenarioFile {
     /// Lets the code on this thread read the settings, until the result is dropped.
     pub(crate) fn begin_experiment(&self) -> Run {
         let mut settings = BTreeMap::new();
-        for (name, value) in &self.further.experiment {
+        for (name, value) in &self.experiment {
             settings.extend(convert(value).map(|value| (name.clone(), value)));
         }
         Run::begin(settings)
@@ -21,19 +21,19 @@ impl ScenarioFile {
 
     /// Returns the names of the oracles that the scenario turns off.
     pub fn oracles_off(&self) -> &[String] {
-        self.further.expect.oracles_off.as_deref().unwrap_or_default()
+        self.expect.oracles_off.as_deref().unwrap_or_default()
     }
 
     /// Returns the scenario for a build without the researcher's changes.
     #[must_use]
     pub fn without_experiment(mut self) -> Self {
-        self.further.experiment.clear();
-        self.further.expect.oracles_off = None;
+        self.experiment.clear();
+        self.expect.oracles_off = None;
         self
     }
 
     pub(super) fn check_experiment(&self) -> Result<(), KeyError> {
-        for (name, value) in &self.further.experiment {
+        for (name, value) in &self.experiment {
             check_setting(name, value).map_err(|message| (format!("experiment.{name}"), message))?;
         }
 

@@ -6,8 +6,8 @@ use cartwheel_core::version::Policy;
 use serde::{Deserialize, Serialize};
 
 use super::{
-    AppVisit, ClockSpec, ClusterSpec, DiskSpec, ExpirySpec, FurtherKeys, ListingSpec, MuseumSpec,
-    NetworkSpec, ReadPolicySpec, Span, VisitSpec, WorkloadSpec, ZoneSpec, millis,
+    AppVisit, ClockSpec, ClusterSpec, DiskSpec, ExpirySpec, ListingSpec, MuseumSpec, NetworkSpec, PlantedBug,
+    ReadPolicySpec, Span, VisitSpec, WorkloadSpec, ZoneSpec, millis,
 };
 use crate::scenario::expect::ExpectSpec;
 use crate::scenario::faults::{DiskDamage, Fault};
@@ -82,24 +82,33 @@ pub struct ScenarioFile {
     /// A custom read policy, which overrides `cluster.read_policy`.
     #[serde(skip)]
     pub custom_read_policy: Option<CustomReadPolicy>,
-    /// The keys in the sections above for which the released types have no field.
+    /// The planted bug that [`Self::with_bug`] has enabled, if it is not a `Flaw`.
     #[serde(skip)]
-    pub further: FurtherKeys,
+    pub bug: Option<PlantedBug>,
+    /// The `[experiment]` table.
+    #[serde(skip_deserializing, skip_serializing_if = "toml::Table::is_empty")]
+    pub experiment: toml::Table,
+    /// Whether the file has no `settle`.
+    #[serde(skip)]
+    pub has_default_settle: bool,
+    /// Whether the file states `diverged_keys_max`, although it turns off what makes replicas converge.
+    #[serde(skip)]
+    pub limits_unrepaired_keys: bool,
     /// The build and run that the file was saved from, if a command wrote it.
     #[serde(skip)]
     pub origin: Option<Origin>,
 }
 
 impl ScenarioFile {
-    /// Finalizes a modified scenario, such as a shrunk one, by dropping its origin and any additional keys
+    /// Finalizes a modified scenario, such as a shrunk one, by dropping its origin and any settings
     /// that refer to nodes or times it no longer has.
     #[must_use]
     pub fn into_variant(mut self) -> Self {
         let nodes = self.cluster.nodes + self.cluster.spares;
-        if let Some(disks) = &mut self.further.disk.slow {
+        if let Some(disks) = &mut self.disk.slow {
             disks.retain(|disk| disk.node <= nodes && disk.at <= self.duration);
         }
-        if let Some(changes) = &mut self.further.workload.rate_changes {
+        if let Some(changes) = &mut self.workload.rate_changes {
             changes.retain(|change| change.at <= self.duration);
         }
         Self { origin: None, ..self }
@@ -109,7 +118,7 @@ impl ScenarioFile {
     pub(crate) fn policy(&self) -> Policy {
         if self.cluster.last_write_wins {
             Policy::LastWriteWins
-        } else if self.further.cluster.allow_mult == Some(false) {
+        } else if self.cluster.allow_mult == Some(false) {
             Policy::OneValue
         } else {
             Policy::KeepSiblings
@@ -118,7 +127,7 @@ impl ScenarioFile {
 
     /// Returns whether `expect.diverged_keys_max` applies. Without repair, it has no default.
     pub(crate) fn limits_diverged_keys(&self) -> bool {
-        self.cluster.converges() || self.further.limits_unrepaired_keys || self.expect.diverged_keys_max > 0
+        self.cluster.converges() || self.limits_unrepaired_keys || self.expect.diverged_keys_max > 0
     }
 
     pub(crate) fn has_faults(&self) -> bool {
@@ -129,7 +138,7 @@ impl ScenarioFile {
     /// be meant to show what a fault does to them.
     pub(crate) fn demands_progress(&self) -> bool {
         let is_demonstration = self.has_faults() && !self.visit.is_empty();
-        !self.further.expect.all_may_fail.unwrap_or(is_demonstration)
+        !self.expect.all_may_fail.unwrap_or(is_demonstration)
     }
 
     pub(crate) fn read_policy(&self) -> ReadPolicy {

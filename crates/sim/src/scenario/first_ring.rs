@@ -62,7 +62,7 @@ impl ScenarioFile {
     /// Returns [`Self::first_ring`], with the founding members shuffled if the scenario sets `shuffle_homes`.
     pub(crate) fn first_ring_of_run(&self, streams: Streams) -> Ring {
         let ring = self.first_ring().expect("a checked scenario has a first ring");
-        if self.further.cluster.shuffle_homes != Some(true) {
+        if self.cluster.shuffle_homes != Some(true) {
             return ring;
         }
 
@@ -87,7 +87,7 @@ impl ScenarioFile {
 
     pub(super) fn check_shuffle(&self) -> Result<(), KeyError> {
         let are_alike = self.founders_shares().is_empty() && !self.cluster.old_ring;
-        if self.further.cluster.shuffle_homes == Some(true) && !are_alike {
+        if self.cluster.shuffle_homes == Some(true) && !are_alike {
             return invalid(
                 "cluster.shuffle_homes",
                 "allowed: only without zones, weights and `old_ring`",

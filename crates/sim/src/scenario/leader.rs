@@ -4,7 +4,7 @@ use cartwheel_core::Quorum;
 use serde::{Deserialize, Serialize};
 
 use super::checks::{KeyError, invalid};
-use super::{ContextSpec, DiskSpec, FurtherKeys, KindSpec, Probability, ReadPolicySpec, Span};
+use super::{ContextSpec, DiskSpec, KindSpec, Probability, ReadPolicySpec, Span};
 use crate::scenario::file::ScenarioFile;
 
 /// The faults that runs with a leader support.
@@ -63,16 +63,16 @@ pub enum LeaderReads {
 impl ScenarioFile {
     /// Returns whether `cluster.replication` is `leader`.
     pub fn has_leader(&self) -> bool {
-        self.further.cluster.replication == Some(Replication::Leader)
+        self.cluster.replication == Some(Replication::Leader)
     }
 
     /// Returns whether a run checks that each key behaves like a linearizable register.
     pub fn checks_linearizability(&self) -> bool {
-        self.has_leader() || self.further.expect.nonlinearizable_keys_max.is_some()
+        self.has_leader() || self.expect.nonlinearizable_keys_max.is_some()
     }
 
     pub(crate) fn election_timeout(&self) -> Span {
-        self.further.cluster.election_timeout.unwrap_or(ELECTION_TIMEOUT)
+        self.cluster.election_timeout.unwrap_or(ELECTION_TIMEOUT)
     }
 
     /// Checks that the chosen replication design can run the scenario.
@@ -146,25 +146,21 @@ impl ScenarioFile {
     /// Returns the first key that is set although runs with a leader do not model it.
     fn unmodelled_setting(&self) -> Option<&'static str> {
         let cluster = &self.cluster;
-        let FurtherKeys {
-            cluster: further,
-            workload,
-            ..
-        } = &self.further;
+        let workload = &self.workload;
         let is_on = |span: Option<Span>| span.is_some_and(|span| !span.is_zero());
         let settings = [
             ("cluster.spares", cluster.spares > 0),
             ("cluster.last_write_wins", cluster.last_write_wins),
-            ("cluster.allow_mult", further.allow_mult == Some(false)),
+            ("cluster.allow_mult", cluster.allow_mult == Some(false)),
             (
                 "cluster.read_policy",
                 cluster.read_policy != ReadPolicySpec::AllAtOnce,
             ),
             ("cluster.siblings_bytes_max", cluster.siblings_bytes_max.is_some()),
-            ("cluster.storage_wait_max", is_on(further.storage_wait_max)),
+            ("cluster.storage_wait_max", is_on(cluster.storage_wait_max)),
             (
                 "cluster.careful_operators",
-                further.careful_operators == Some(true),
+                cluster.careful_operators == Some(true),
             ),
             ("workload.pr", workload.pr.is_some()),
             ("workload.pw", workload.pw.is_some()),

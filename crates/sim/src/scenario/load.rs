@@ -1,4 +1,4 @@
-//! The additional keys that shape the load: routing, backoff, value sizes, rates and slow disks.
+//! The keys that shape the load: routing, backoff, value sizes, rates and slow disks.
 
 use std::ops::Range;
 
@@ -136,7 +136,7 @@ impl ScenarioFile {
             Some(needed) => keys.min(self.workload.keys).max(needed),
             None => keys,
         };
-        self.further.workload.requests = Some(requests);
+        self.workload.request_file = Some(requests);
         self.check().map_err(|(key, message)| format!("{key}: {message}"))
     }
 
@@ -144,7 +144,7 @@ impl ScenarioFile {
     pub(crate) fn clients_max(&self) -> u32 {
         let is_open_loop =
             self.visit.is_empty() && matches!(self.workload.arrivals, ArrivalSpec::Open { .. });
-        match self.further.workload.clients_max {
+        match self.workload.clients_max {
             Some(max) if is_open_loop => max.max(self.workload.clients),
             _ => self.workload.clients,
         }
@@ -152,7 +152,7 @@ impl ScenarioFile {
 
     /// Returns the number of keys that are written before time zero.
     pub(crate) fn preloaded_keys(&self) -> u32 {
-        match (self.further.workload.preload, &self.workload.kind) {
+        match (self.workload.preload, &self.workload.kind) {
             (_, KindSpec::DataTypes { .. }) => 0,
             (Some(keys), _) => keys.min(self.workload.keys),
             (None, KindSpec::Ycsb { .. }) if self.visit.is_empty() => self.workload.initial_keys(),
@@ -161,7 +161,7 @@ impl ScenarioFile {
     }
 
     pub(super) fn check_load(&self) -> Result<(), KeyError> {
-        let keys = &self.further.workload;
+        let keys = &self.workload;
         if let Some(writers) = keys.ledger_writers
             && (writers > 16 || keys.ledger_every.is_none_or(Span::is_zero))
         {
@@ -195,7 +195,7 @@ impl ScenarioFile {
     }
 
     fn check_request_options(&self) -> Result<(), KeyError> {
-        let keys = &self.further.workload;
+        let keys = &self.workload;
         let n = self.cluster.n;
         let confirms = keys.node_confirms.map(|count| QuorumSpec(Quorum::Count(count)));
         for (key, quorum) in [
@@ -217,7 +217,7 @@ impl ScenarioFile {
     }
 
     fn check_value_sizes(&self) -> Result<(), KeyError> {
-        let keys = &self.further.workload;
+        let keys = &self.workload;
         if let KindSpec::DataTypes { of, .. } = self.workload.kind {
             if keys.value_bytes.is_some() && of == TypeSpec::Counter {
                 let message = "with counters; allowed: only with plain values, sets and maps";
@@ -246,7 +246,7 @@ impl ScenarioFile {
     }
 
     fn check_backoff(&self) -> Result<(), KeyError> {
-        let keys = &self.further.workload;
+        let keys = &self.workload;
         match (keys.backoff, keys.backoff_max) {
             (None, Some(_)) => invalid("workload.backoff_max", "allowed: only with `backoff`"),
             (Some(first), Some(max)) if max < first => {
@@ -258,7 +258,7 @@ impl ScenarioFile {
     }
 
     fn check_measurement(&self) -> Result<(), KeyError> {
-        let keys = &self.further.workload;
+        let keys = &self.workload;
         if let Some(warmup) = keys.warmup.filter(|warmup| *warmup >= self.duration) {
             return invalid(
                 "workload.warmup",
@@ -291,7 +291,7 @@ impl ScenarioFile {
     }
 
     fn check_rate_changes(&self) -> Result<(), KeyError> {
-        let workload = &self.further.workload;
+        let workload = &self.workload;
         let mut earliest = Span::default();
         for (index, change) in workload.rate_changes.iter().flatten().enumerate() {
             let RateChange { at, rate, over } = *change;
@@ -329,7 +329,7 @@ impl ScenarioFile {
 
     fn check_slow_disks(&self) -> Result<(), KeyError> {
         let nodes = 1..=self.cluster.nodes + self.cluster.spares;
-        for (index, disk) in self.further.disk.slow.iter().flatten().enumerate() {
+        for (index, disk) in self.disk.slow.iter().flatten().enumerate() {
             let key = |name| format!("disk.slow[{index}].{name}");
             check_range(
                 &key("node"),

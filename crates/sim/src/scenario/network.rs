@@ -36,6 +36,22 @@ pub struct NetworkSpec {
     pub reordering_delay: Latency,
     /// The one-way capacity of a link, in KiB per second. Messages queue for it. 0 means unlimited.
     pub bandwidth_kib: u64,
+    /// Whether nodes queue and encode messages as real ones do, and send them over ordered byte streams.
+    /// Required for the peer protocol keys below.
+    pub connections: Option<bool>,
+    /// Whether messages on a link arrive in order. Applies with or without a leader, and does not require
+    /// `connections`.
+    pub ordered: Option<bool>,
+    /// The peer protocol version. Defaults to the latest.
+    pub connection_version: Option<u32>,
+    /// The probability that a write breaks its connection.
+    pub reset: Option<Probability>,
+    /// The maximum number of messages queued for one peer. Defaults to that of a real node.
+    pub peer_queue_max: Option<u32>,
+    /// The maximum bytes of values queued for one peer. Cannot exceed a real node's limit.
+    pub peer_queue_bytes_max: Option<u32>,
+    /// The size above which messages are split into chunks. Cannot exceed a real node's limit.
+    pub small_message_bytes_max: Option<u32>,
 }
 
 impl Default for NetworkSpec {
@@ -60,6 +76,13 @@ impl Default for NetworkSpec {
                 mean: Span::from_ms(20),
             },
             bandwidth_kib: 0,
+            connections: None,
+            ordered: None,
+            connection_version: None,
+            reset: None,
+            peer_queue_max: None,
+            peer_queue_bytes_max: None,
+            small_message_bytes_max: None,
         }
     }
 }

@@ -1,6 +1,4 @@
 //! The scenario file parser. Each mistake gets one line with the location, the problem and the allowed values.
-//!
-//! A file's keys are the fields of [`ScenarioFile`], [`FurtherKeys`] and their parts, deserialized with serde.
 
 use std::fmt;
 use std::path::Path;
@@ -10,8 +8,7 @@ use serde::Deserialize;
 use toml::de::{DeTable, DeValue};
 
 use super::checks::KeyError;
-use super::further_keys::FURTHER_PATHS;
-use super::{FurtherKeys, mistakes, shorthand, suggestions};
+use super::{mistakes, shorthand, suggestions};
 use crate::scenario::file::ScenarioFile;
 use crate::scenario::origin::Origin;
 
@@ -105,14 +102,11 @@ impl ScenarioFile {
         let mut stated = cartwheel_toml::document(text).map_err(|_| KeyError::default())?;
         shorthand::expand(&mut stated)?;
         let experiment = take_experiment(&mut stated)?;
-        let (scenario, further) = deserialize(stated.clone())?;
+        let scenario = deserialize(stated.clone())?;
 
         let origin = Origin::read(text, scenario.seed.unwrap_or(1));
         let mut scenario = Self {
-            further: FurtherKeys {
-                experiment,
-                ..further
-            },
+            experiment,
             origin,
             ..scenario
         }
@@ -154,11 +148,11 @@ fn take_experiment(document: &mut DeTable<'_>) -> Result<toml::Table, KeyError> 
 }
 
 /// Deserializes an expanded document, with its defaults.
-fn deserialize(mut document: DeTable<'_>) -> Result<(ScenarioFile, FurtherKeys), KeyError> {
+fn deserialize(mut document: DeTable<'_>) -> Result<ScenarioFile, KeyError> {
     // Serde stops at the first missing key, so add one default at a time and try again.
     loop {
-        let error = match cartwheel_toml::split(document.clone(), &FURTHER_PATHS) {
-            Ok(parts) => return Ok(parts),
+        let error = match cartwheel_toml::from_document(document.clone()) {
+            Ok(scenario) => return Ok(scenario),
             Err(error) => error,
         };
         if !shorthand::try_repair(&mut document, &error) {
@@ -342,7 +336,7 @@ think = { fixed = { value = "5ms" } }
     }
 
     #[test]
-    fn additional_keys_are_checked_and_suggested_like_the_others() {
+    fn optional_keys_are_checked_and_suggested() {
         let with = |line: &str| error_after("nodes = 3", &format!("nodes = 3\n{line}"));
         let value = with("storage_wait_max = 5");
         assert!(

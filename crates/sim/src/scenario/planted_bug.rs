@@ -67,10 +67,10 @@ impl ScenarioFile {
     /// Enables a planted bug on all nodes, or disables it with `None`.
     pub fn with_bug(mut self, bug: Option<PlantedBug>) -> Self {
         self.flaw = None;
-        self.further.bug = None;
+        self.bug = None;
         match bug {
             Some(PlantedBug::Core(flaw)) => self.flaw = Some(flaw),
-            other => self.further.bug = other,
+            other => self.bug = other,
         }
         self
     }
@@ -82,6 +82,6 @@ impl ScenarioFile {
 
     /// Returns the planted bug that is enabled, if any.
     pub fn bug(&self) -> Option<PlantedBug> {
-        self.flaw.map(PlantedBug::Core).or(self.further.bug)
+        self.flaw.map(PlantedBug::Core).or(self.bug)
     }
 }

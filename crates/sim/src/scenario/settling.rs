@@ -32,11 +32,11 @@ impl ScenarioFile {
     /// Lets runs wait for convergence as long as the cluster makes progress.
     pub(crate) fn settle_while_progressing(&mut self) {
         self.settle = self.patience();
-        self.further.has_default_settle = true;
+        self.has_default_settle = true;
     }
 
     /// Returns whether `settle` starts again after progress, because nobody has set it.
     pub(crate) fn settles_while_progressing(&self) -> bool {
-        self.further.has_default_settle && self.settle == self.patience()
+        self.has_default_settle && self.settle == self.patience()
     }
 }

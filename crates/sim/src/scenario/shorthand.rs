@@ -10,10 +10,8 @@ use toml::Spanned;
 use toml::de::{DeTable, DeValue};
 
 use super::checks::{KeyError, invalid};
-use super::further_keys::FURTHER_PATHS;
-use super::vocabulary;
-
-pub(super) const WORKLOADS: [&str; 5] = ["cart", "registers", "counters", "data_types", "ycsb"];
+use super::workload::{KINDS, SHARED_KEYS};
+use super::{suggestions, vocabulary};
 
 /// The settings of a workload whose values can be tables. Apart from these and the shared keys, any table in
 /// `[workload]` is taken for the section of a kind, so that a misspelled kind is reported as one.
@@ -185,14 +183,9 @@ fn expand_values(key: &str, value: &mut DeValue<'_>) {
     }
 }
 
-/// Returns whether `key` belongs in `[workload]` itself, and not in the section of a kind.
-fn is_shared(key: &str) -> bool {
-    FURTHER_PATHS.contains(&("workload", key))
-}
-
 /// Returns whether an entry of `[workload]` is the section of a kind, which may be misspelled.
 fn is_kind_section(key: &str, value: &DeValue<'_>) -> bool {
-    value.is_table() && !WORKLOAD_TABLES.contains(&key) && !is_shared(key)
+    value.is_table() && !WORKLOAD_TABLES.contains(&key) && !SHARED_KEYS.contains(&key)
 }
 
 /// Rewrites `[workload]` so that it holds only the shared keys and the section of its kind.
@@ -205,34 +198,49 @@ fn expand_workload(workload: &mut DeTable<'_>) -> Result<(), KeyError> {
         workload.entry(unspanned(kind.into())).or_insert(literal("{}"));
     }
 
-    let mut kinds = workload
-        .iter()
-        .filter(|(key, value)| is_kind_section(key.get_ref(), value.get_ref()));
-    let kind = kinds
-        .next()
-        .map_or("cart".into(), |(key, _)| key.get_ref().clone());
-    if kinds.next().is_some() {
-        // Deserialization rejects a second kind.
-        return Ok(());
-    }
-
-    let section = workload.remove(&*kind).unwrap_or_else(|| literal("{}"));
+    let kind = kind_of(workload)?;
+    let section = workload.remove(kind).unwrap_or_else(|| literal("{}"));
     let DeValue::Table(stated) = section.into_inner() else {
         // Only the default kind gets here, because any other was recognized by being a table.
         return invalid("workload.cart", "expected a table");
     };
-    let mut own = distribute_keys(&kind, workload, stated)?;
+    let mut own = distribute_keys(kind, workload, stated)?;
 
     if workload.contains_key("file") {
-        add_request_file_defaults(&kind, &mut own)?;
+        add_request_file_defaults(kind, &mut own)?;
     }
     if !own.contains_key("rate") {
         own.entry(unspanned("think".into()))
             .or_insert(literal("{ exponential = { mean = '100ms' } }"));
     }
 
-    workload.insert(unspanned(kind), unspanned(DeValue::Table(own)));
+    workload.insert(unspanned(kind.into()), unspanned(DeValue::Table(own)));
     Ok(())
+}
+
+/// Returns the kind whose section `workload` has, or else the default kind.
+fn kind_of(workload: &DeTable<'_>) -> Result<&'static str, KeyError> {
+    let mut known = Vec::new();
+    let mut unknown = Vec::new();
+    for (key, value) in workload {
+        if is_kind_section(key.get_ref(), value.get_ref()) {
+            match KINDS.iter().find(|kind| **kind == key.get_ref()) {
+                Some(kind) => known.push(*kind),
+                None => unknown.push(key.get_ref()),
+            }
+        }
+    }
+
+    match (&known[..], &unknown[..]) {
+        ([], []) => Ok("cart"),
+        ([kind], []) => Ok(kind),
+        (_, []) => Err(("workload".into(), "several kinds; allowed: one of them".into())),
+        ([], [name, ..]) => Err(("workload".into(), suggestions::unknown_variant(name, KINDS))),
+        ([kind, ..], [name, ..]) => Err((
+            format!("workload.{name}"),
+            format!("not allowed beside `{kind}`; move it into that table, or to its own section"),
+        )),
+    }
 }
 
 /// Sorts the keys of `workload` and of its kind's section `stated`, wherever the user wrote them. The shared
@@ -252,7 +260,7 @@ fn distribute_keys<'i>(
             value = literal(if *is_on { "1" } else { "0" });
         }
 
-        let section = if is_shared(key.get_ref()) {
+        let section = if SHARED_KEYS.contains(&&**key.get_ref()) {
             &mut *workload
         } else {
             &mut own

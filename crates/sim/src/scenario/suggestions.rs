@@ -5,9 +5,8 @@ use std::collections::BTreeSet;
 use cartwheel_toml::{Problem, ValueError};
 
 use super::file::ScenarioFile;
-use super::further_keys::FURTHER_PATHS;
-use super::shorthand::WORKLOADS;
-use super::{FurtherKeys, advice, experiment, vocabulary};
+use super::workload::{KINDS, SHARED_KEYS};
+use super::{advice, experiment, vocabulary};
 use crate::util::words::join;
 
 const SECTIONS: [&str; 9] = [
@@ -24,29 +23,25 @@ const LISTED_MAX: usize = 16;
 fn keys_of(section: &str) -> Vec<&'static str> {
     let tables = match section {
         "" => vec![String::new()],
-        "workload" => WORKLOADS.map(|kind| format!("[workload.{kind}]")).into(),
+        "workload" => KINDS.iter().map(|kind| format!("[workload.{kind}]")).collect(),
         _ => vec![format!("[{section}]")],
     };
 
-    let mut keys = further_keys_of(section);
+    let mut keys = if section == "workload" {
+        SHARED_KEYS.to_vec()
+    } else {
+        Vec::new()
+    };
     for table in tables {
         let text = format!("{table}\n'?' = 0");
         if let Ok(document) = cartwheel_toml::document(&text)
-            && let Err(error) = cartwheel_toml::split::<ScenarioFile, FurtherKeys>(document, &[])
+            && let Err(error) = cartwheel_toml::from_document::<ScenarioFile>(document)
             && let Problem::UnknownKey(known) = error.problem
         {
             keys.extend(known);
         }
     }
     keys
-}
-
-fn further_keys_of(section: &str) -> Vec<&'static str> {
-    FURTHER_PATHS
-        .iter()
-        .filter(|(of, _)| *of == section)
-        .map(|(_, key)| *key)
-        .collect()
 }
 
 /// Returns the sections that have `key`, with `cluster` first. The top level has an empty name.
@@ -99,26 +94,24 @@ pub(super) fn explain(error: &ValueError) -> String {
         Problem::UnknownKey(known) => {
             let is_workload = table
                 .strip_prefix("workload.")
-                .is_some_and(|kind| WORKLOADS.contains(&kind));
-            let known = [
-                known,
-                &further_keys_of(if is_workload { "workload" } else { table })[..],
-            ]
-            .concat();
+                .is_some_and(|kind| KINDS.contains(&kind));
+            let known = [*known, if is_workload { SHARED_KEYS } else { &[] }].concat();
             match tip(table, key, &known) {
                 Some(tip) => format!("unknown field `{key}`; {tip}"),
                 None => format!("unknown field `{key}`{}", choices(&known)),
             }
         }
-        Problem::UnknownVariant(name, known) => {
-            let explanation = advice::find(advice::VARIANTS, name, known).map(str::to_owned);
-            match explanation.or_else(|| did_you_mean(name, known)) {
-                Some(tip) => format!("unknown variant `{name}`; {tip}"),
-                None => format!("unknown variant `{name}`{}", choices(known)),
-            }
-        }
+        Problem::UnknownVariant(name, known) => unknown_variant(name, known),
         _ if path == "cluster.replication" => format!("{}; the number of replicas is `n`", error.message),
         _ => error.message.clone(),
+    }
+}
+
+pub(super) fn unknown_variant(name: &str, known: &[&str]) -> String {
+    let explanation = advice::find(advice::VARIANTS, name, known).map(str::to_owned);
+    match explanation.or_else(|| did_you_mean(name, known)) {
+        Some(tip) => format!("unknown variant `{name}`; {tip}"),
+        None => format!("unknown variant `{name}`{}", choices(known)),
     }
 }
 

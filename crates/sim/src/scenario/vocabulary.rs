@@ -8,7 +8,8 @@ use toml::Spanned;
 use toml::de::{DeTable, DeValue};
 
 use super::checks::{KeyError, invalid};
-use super::shorthand::{WORKLOADS, literal, unspanned};
+use super::shorthand::{literal, unspanned};
+use super::workload::KINDS;
 
 /// The section and key under which a setting is parsed, with its other names.
 const SETTINGS: &[(&str, &str, &[&str])] = &[
@@ -65,7 +66,7 @@ pub(super) fn all_names() -> impl Iterator<Item = &'static str> {
 
 /// Gives each of these settings its own name and section.
 pub(super) fn translate(document: &mut DeTable<'_>) -> Result<(), KeyError> {
-    let kinds = WORKLOADS.map(|kind| format!("workload.{kind}"));
+    let kinds = Vec::from_iter(KINDS.iter().map(|kind| format!("workload.{kind}")));
     for place in ["cluster", "clock", "expiry", "workload"]
         .into_iter()
         .chain(kinds.iter().map(String::as_str))

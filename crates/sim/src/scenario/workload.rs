@@ -5,9 +5,10 @@ mod requests;
 
 use serde::{Deserialize, Serialize};
 
+pub(super) use self::file::{KINDS, SHARED_KEYS};
 pub use self::requests::{ContextSpec, RequestMix, UnusualVisit};
 use super::checks::{KeyError, check_range, invalid};
-use super::{Latency, Probability};
+use super::{Latency, Probability, QuorumSpec, RateChange, RequestFile, Routing, Span};
 
 /// The maximum number of clients, and of keys.
 pub(super) const COUNT_MAX: u32 = 1_000_000;
@@ -19,7 +20,7 @@ pub struct WorkloadSpec {
     /// What a visit (one client action) does.
     pub kind: KindSpec,
     /// The number of clients. Each has one request in flight at a time. An open loop can
-    /// [add more](super::FurtherWorkloadKeys::clients_max).
+    /// [add more](Self::clients_max).
     pub clients: u32,
     /// The number of keys, shared by all clients.
     pub keys: u32,
@@ -45,6 +46,53 @@ pub struct WorkloadSpec {
     pub restart_after: Latency,
     /// Unusual requests: custom timeouts, colliding IDs or wrong contexts.
     pub requests: RequestMix,
+    /// Makes one in this many puts and deletes conditional on the key being as its client last saw it. 0
+    /// disables this.
+    pub conditional_every: Option<u32>,
+    /// Enables the ledger: extra keys, next to the workload, that get requests of every kind, including
+    /// exports and imports. The value is the mean pause between two tasks on one key. 0 disables the ledger.
+    pub ledger_every: Option<Span>,
+    /// The number of clients that concurrently update and delete each of three more data types in the ledger.
+    pub ledger_writers: Option<u32>,
+    /// Which node gets the first attempt of a request. Defaults to any node in the client's zone.
+    pub routing: Option<Routing>,
+    /// The maximum wait before the first retry. It doubles with each subsequent retry.
+    pub backoff: Option<Span>,
+    /// The upper limit on the wait before a retry. Defaults to 32 times `backoff`.
+    pub backoff_max: Option<Span>,
+    /// The size to which values are padded.
+    pub value_bytes: Option<u32>,
+    /// If set, sizes are log-normal with this sigma and a median of `value_bytes`.
+    pub value_bytes_sigma: Option<f64>,
+    /// Changes to the rate of an open loop. `rate` applies until the first one.
+    pub rate_changes: Option<Vec<RateChange>>,
+    /// A CSV or Parquet file to read the requests from.
+    pub file: Option<String>,
+    /// The time before which requests and bytes are left out of the figures. They are still checked.
+    pub warmup: Option<Span>,
+    /// The nodes to which clients send no first attempts.
+    pub avoided_nodes: Option<Vec<u32>>,
+    /// Whether requests have IDs, which is the default. Those of Riak's clients have none.
+    pub request_ids: Option<bool>,
+    /// The number up to which an open loop adds clients while all are busy. Defaults to `clients` if the file
+    /// states those, and otherwise to 10,000.
+    pub clients_max: Option<u32>,
+    /// The number of keys that are written before time zero. By default, only YCSB loads its keys.
+    pub preload: Option<u32>,
+    /// The number of homes (primary replicas) that must answer a get.
+    pub pr: Option<QuorumSpec>,
+    /// The number of homes that must store a put.
+    pub pw: Option<QuorumSpec>,
+    /// The number of durable copies that a put needs.
+    pub dw: Option<QuorumSpec>,
+    /// The number of distinct nodes that must answer a request.
+    pub node_confirms: Option<u8>,
+    /// Whether "not found" from a replica counts towards R.
+    pub notfound_ok: Option<bool>,
+    /// Whether a get returns "not found" as soon as a majority has said so.
+    pub basic_quorum: Option<bool>,
+    /// The contents of `file`, which [`ScenarioFile::set_requests`](crate::ScenarioFile::set_requests) attaches.
+    pub request_file: Option<RequestFile>,
 }
 
 /// The kind of a workload. `read` is the probability that a visit only reads, and `remove` that it removes
@@ -229,6 +277,10 @@ impl WorkloadSpec {
         self.popularity
             .clone()
             .unwrap_or_else(|| self.kind.default_popularity())
+    }
+
+    pub(crate) fn has_request_file(&self) -> bool {
+        self.file.is_some() || self.request_file.is_some()
     }
 
     /// Returns the number of keys in use at the start. A workload that inserts keys starts with half of them.

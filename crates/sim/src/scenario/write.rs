@@ -77,7 +77,7 @@ impl ScenarioFile {
         text
     }
 
-    /// Returns the settings except the seed, with each additional key in its section.
+    /// Returns the settings except the seed.
     fn settings_table(&self) -> Table {
         // A `Table` cannot hold integers of 2^63 or more, so write the seed separately, and cap the limits,
         // which no run reaches anyway.
@@ -97,16 +97,6 @@ impl ScenarioFile {
         }
 
         let mut whole = table(&scenario);
-        for (section, keys) in Table::try_from(&self.further).unwrap_or_default() {
-            if let (Some(Value::Table(values)), Value::Table(keys)) = (whole.get_mut(&section), keys) {
-                values.extend(keys);
-            }
-        }
-
-        if !self.further.experiment.is_empty() {
-            whole.insert("experiment".into(), self.further.experiment.clone().into());
-        }
-
         if self.has_real_defaults()
             && let Some(Value::Table(cluster)) = whole.get_mut("cluster")
         {

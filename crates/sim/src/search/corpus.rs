@@ -110,7 +110,7 @@ impl Corpus {
     pub fn load(dir: &Path) -> Result<Self, String> {
         Self::load_with(dir, |file| {
             let scenario = ScenarioFile::load(file).map_err(|error| error.to_string())?;
-            if scenario.further.workload.file.is_some() {
+            if scenario.workload.file.is_some() {
                 return Err(format!(
                     "{}: only the command `cartwheel` reads `workload.file`",
                     file.display()

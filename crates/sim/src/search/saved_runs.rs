@@ -62,7 +62,7 @@ impl ScenarioFile {
             .map_err(|error| error.to_string())?
             .with_bug(self.bug());
         copy.custom_read_policy = self.custom_read_policy;
-        if let Some(requests) = &self.further.workload.requests {
+        if let Some(requests) = &self.workload.request_file {
             copy.set_requests(requests.clone())?;
         }
 

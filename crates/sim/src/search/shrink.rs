@@ -56,7 +56,7 @@ impl ScenarioFile {
 
         let (report, mut explicit) = self.run_and_spell_out(seed);
         let failure = Failure::of(&report)?;
-        explicit.expect = expectations_of_smaller_runs(&self.expect, failure);
+        explicit.expect = expectations_of_smaller_runs(&explicit.expect, failure);
 
         let target = Target {
             failure,

@@ -155,7 +155,7 @@ fn with_variants(seed: u64, mut scenario: ScenarioFile) -> ScenarioFile {
 
 /// Drawn faults can fail every request of a short run. Each failure still needs an excuse of its own.
 fn allow_outage(scenario: &mut ScenarioFile) {
-    scenario.further.expect.all_may_fail = scenario.has_faults().then_some(true);
+    scenario.expect.all_may_fail = scenario.has_faults().then_some(true);
 }
 
 /// Applies a generator, unless its result contradicts what earlier ones have chosen.

@@ -26,7 +26,7 @@ use super::visit_log::VisitLog;
 use crate::report::{Measurements, Requests};
 use crate::scenario::counter::Counter;
 use crate::scenario::file::ScenarioFile;
-use crate::scenario::{ExpirySpec, FurtherWorkloadKeys, Span, VisitSpec, WorkloadSpec};
+use crate::scenario::{ExpirySpec, Span, VisitSpec, WorkloadSpec};
 use crate::streams::{Component, Streams};
 
 /// The simulated clients of a run, with their records of what they sent and received.
@@ -43,7 +43,6 @@ pub struct Clients {
     pub(super) last_write_id: Option<RequestId>,
 
     pub(super) spec: WorkloadSpec,
-    pub(super) settings: FurtherWorkloadKeys,
     pub(super) expiry: ExpirySpec,
     pub(crate) conditional_every: u32,
     pub(super) keeps_one_value: bool,
@@ -86,9 +85,8 @@ impl Clients {
     /// Creates clients that remember all their visits.
     pub(crate) fn with_visits(scenario: &ScenarioFile, streams: Streams) -> Self {
         let spec = &scenario.workload;
-        let settings = &scenario.further.workload;
         let mut keyspace = Keyspace::new(spec, streams);
-        for (name, key) in settings.requests.iter().flat_map(|file| file.keys()) {
+        for (name, key) in spec.request_file.iter().flat_map(|file| file.keys()) {
             keyspace.rename(key, name);
         }
 
@@ -104,7 +102,6 @@ impl Clients {
             shared_views: BTreeMap::new(),
             last_write_id: None,
             spec: spec.clone(),
-            settings: settings.clone(),
             expiry: scenario.expiry.clone().unwrap_or_default(),
             conditional_every: 0,
             keeps_one_value: scenario.policy() != Policy::KeepSiblings,

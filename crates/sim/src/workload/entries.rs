@@ -53,7 +53,7 @@ const SHARED_KEYS: usize = 3;
 /// Returns each key with its data type. The keys are in the workload's buckets, so that property changes
 /// affect them too. If the scenario has a bucket type, the last two keys use it.
 pub fn keys(scenario: &ScenarioFile) -> Vec<(Key, Option<Kind>)> {
-    let interval = scenario.further.workload.ledger_every;
+    let interval = scenario.workload.ledger_every;
     if interval.is_none_or(|interval| interval.is_zero()) {
         return Vec::new();
     }
@@ -96,7 +96,7 @@ fn drops_siblings(fault: &Fault) -> bool {
 
 /// Returns the data types that several clients write.
 pub fn shared_keys(scenario: &ScenarioFile) -> Vec<(Key, Option<Kind>)> {
-    if scenario.further.workload.ledger_writers.unwrap_or(0) == 0 {
+    if scenario.workload.ledger_writers.unwrap_or(0) == 0 {
         return Vec::new();
     }
 

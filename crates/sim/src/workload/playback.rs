@@ -2,7 +2,7 @@
 
 use std::fmt;
 
-use crate::scenario::{FurtherWorkloadKeys, ListedRequest, RequestFile};
+use crate::scenario::{ListedRequest, RequestFile, WorkloadSpec};
 
 type Rows = Box<dyn Iterator<Item = Result<(u32, ListedRequest), String>> + Send>;
 
@@ -17,12 +17,12 @@ pub(super) struct Playback {
 }
 
 impl Playback {
-    pub fn new(keys: &FurtherWorkloadKeys) -> Option<Self> {
-        let file = keys.requests.clone();
+    pub fn new(spec: &WorkloadSpec) -> Option<Self> {
+        let file = spec.request_file.clone();
         let error = match &file {
             Some(_) => None,
             None => {
-                let name = keys.file.as_ref()?;
+                let name = spec.file.as_ref()?;
                 Some(format!(
                     "{name} was not read; `ScenarioFile::set_requests` does that"
                 ))

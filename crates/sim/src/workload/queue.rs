@@ -108,7 +108,7 @@ impl Clients {
         }
 
         let visit = self.plan_visit(client, at_ns, &task);
-        let file = self.settings.requests.as_ref();
+        let file = self.spec.request_file.as_ref();
         let state = &mut self.clients[client];
         state.is_loading = matches!(task, Task::Load { .. });
         state.size = match task {
@@ -156,6 +156,6 @@ impl Clients {
     /// Returns whether `does` starts with a read. Each row of a request file is a single request, so its
     /// deletes do not.
     pub(super) fn reads_first(&self, does: VisitAction) -> bool {
-        does.reads_first() && !(does == VisitAction::Delete && self.settings.has_request_file())
+        does.reads_first() && !(does == VisitAction::Delete && self.spec.has_request_file())
     }
 }

@@ -31,7 +31,7 @@ impl Clients {
         } = *pending;
 
         let attempt_number = pending.attempt_number.unwrap_or(0);
-        let settings = &self.settings;
+        let settings = &self.spec;
         let write_options = WriteOptions {
             sloppy,
             pw: primary.or(settings.pw.map(|pw| pw.0)),
@@ -218,7 +218,7 @@ impl Clients {
 
     pub(super) fn next_request(&self, client: usize) -> RequestId {
         let id = (client as u128) << 64 | u128::from(self.clients[client].requests + 1);
-        if self.settings.request_ids == Some(false) {
+        if self.spec.request_ids == Some(false) {
             RequestId::anonymous(id)
         } else {
             RequestId(id)

@@ -106,7 +106,7 @@ impl Clients {
         // If a write may have been applied, Cartwheel's own clients retry it at the same node, which
         // recognizes the retry. If they number their attempts, they do so only once and then move on, because
         // that node may be cut off.
-        let stays = self.settings.routing == Some(Routing::Client)
+        let stays = self.spec.routing == Some(Routing::Client)
             && is_maybe_done
             && !pending.action.is_read()
             && pending.attempt_number.unwrap_or(0) == 0;
@@ -132,12 +132,12 @@ impl Clients {
 
     /// Samples the delay before retry number `retry` (from 1), using exponential backoff with full jitter.
     fn draw_backoff_ns(&self, client: usize, retry: u32) -> u64 {
-        let Some(first_ns) = self.settings.backoff.map(Span::ns) else {
+        let Some(first_ns) = self.spec.backoff.map(Span::ns) else {
             return 0;
         };
 
         let max_ns = self
-            .settings
+            .spec
             .backoff_max
             .map_or(first_ns.saturating_mul(BACKOFF_GROWTH_MAX), Span::ns);
         let limit_ns = first_ns

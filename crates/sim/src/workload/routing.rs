@@ -29,7 +29,7 @@ pub(crate) struct Router {
 
 impl Router {
     pub fn new(scenario: &ScenarioFile) -> Self {
-        let settings = &scenario.further.workload;
+        let settings = &scenario.workload;
         let avoided = settings.avoided_nodes.iter().flatten();
         Self {
             routing: settings.routing.unwrap_or_default(),

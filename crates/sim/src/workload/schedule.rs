@@ -70,7 +70,7 @@ pub(super) struct Schedule {
 
 impl Schedule {
     pub fn new(scenario: &ScenarioFile, streams: Streams) -> Self {
-        let playback = Playback::new(&scenario.further.workload);
+        let playback = Playback::new(&scenario.workload);
         let mut queues = vec![0; scenario.clients_max() as usize];
         if !scenario.zone.is_empty() && playback.is_none() {
             queues = scenario.zones_of_clients();
@@ -205,12 +205,7 @@ impl Source {
             ArrivalSpec::Closed { think } => return Self::Closed { think: think.clone() },
             ArrivalSpec::Open { rate } => *rate,
         };
-        let changes = scenario
-            .further
-            .workload
-            .rate_changes
-            .as_deref()
-            .unwrap_or_default();
+        let changes = scenario.workload.rate_changes.as_deref().unwrap_or_default();
 
         let mut clients: BTreeMap<usize, u32> = BTreeMap::new();
         for queue in queues {

@@ -35,7 +35,7 @@ pub(crate) struct Statistics {
 impl Statistics {
     pub fn new(scenario: &ScenarioFile) -> Self {
         Self {
-            warmup_ns: scenario.further.workload.warmup.unwrap_or_default().ns(),
+            warmup_ns: scenario.workload.warmup.unwrap_or_default().ns(),
             end_ns: scenario.duration.ns(),
             ..Self::default()
         }

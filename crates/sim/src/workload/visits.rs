@@ -36,8 +36,7 @@ impl Clients {
                 match self.spec.kind {
                     KindSpec::DataTypes { of, .. } => {
                         let request = self.next_request(client);
-                        let op =
-                            changes::padded(changes::blind_change(of, request), self.settings.value_bytes);
+                        let op = changes::padded(changes::blind_change(of, request), self.spec.value_bytes);
                         self.log.begin_change(client, key, request, &op, None);
                         Action::Changing { op, context: None }
                     }
@@ -88,7 +87,7 @@ impl Clients {
         if plan.is_none_or(|plan| plan.does == VisitAction::Read) {
             let too_many = read.siblings.versions().len() >= VERSIONS_MAX
                 && !self.scripted
-                && !self.settings.has_request_file();
+                && !self.spec.has_request_file();
             let reads_one_key = plan.is_some_and(|plan| plan.reads <= 1);
             if !too_many || !reads_one_key {
                 return self.end_visit(client, now_ns, Ok(()));
@@ -126,7 +125,7 @@ impl Clients {
 
         let request = self.next_request(client);
         let (op, context) = changes::removal(of, request, read)?;
-        let op = changes::padded(op, self.settings.value_bytes);
+        let op = changes::padded(op, self.spec.value_bytes);
         self.log
             .begin_change(client, key, request, &op, Some((read, read_ns)));
         Some(Action::Changing {

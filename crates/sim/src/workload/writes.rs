@@ -16,7 +16,7 @@ impl Clients {
     /// Remembers the state of a key that `client` has seen, for later updates without a read. Only YCSB and
     /// request files need this. With a request file, all clients share what they have seen.
     pub(super) fn remember(&mut self, client: usize, key: usize, shown: &Answer) {
-        if self.settings.has_request_file() {
+        if self.spec.has_request_file() {
             self.shared_views.insert(key, self.view(shown));
         } else if matches!(self.spec.kind, KindSpec::Ycsb { .. }) {
             let seen = self.view(shown);
@@ -25,7 +25,7 @@ impl Clients {
     }
 
     pub(super) fn recall(&self, client: usize, key: usize) -> KeyView {
-        let views = if self.settings.has_request_file() {
+        let views = if self.spec.has_request_file() {
             &self.shared_views
         } else {
             &self.clients[client].memory
@@ -80,11 +80,11 @@ impl Clients {
         if let Some(size) = self.clients[client].size {
             return size;
         }
-        let Some(median) = self.settings.value_bytes else {
+        let Some(median) = self.spec.value_bytes else {
             return 0;
         };
 
-        let sigma = self.settings.value_bytes_sigma.unwrap_or(0.0);
+        let sigma = self.spec.value_bytes_sigma.unwrap_or(0.0);
         let size = self.draws_of_visit(client, 0).log_normal(median.into(), sigma);
         size.min(VALUE_BYTES_MAX.into()) as u32
     }

@@ -154,7 +154,7 @@ impl Network {
 
     /// Returns the network of `scenario`, which is the same with and without a leader.
     pub fn of(scenario: &ScenarioFile, nodes: usize, streams: Streams) -> Self {
-        let keys = &scenario.further.network;
+        let keys = &scenario.network;
         let mut network = Self::new(scenario.network.clone(), scenario.sites(), nodes, streams);
 
         // A request must tolerate messages that are late by a twentieth of its timeout.

@@ -32,7 +32,7 @@ fn careful_operators_commit_nothing_while_a_member_is_down() {
     ];
     let mut file = with_faults("nodes = 3\nn = 2", &faults);
     for is_careful in [false, true] {
-        file.further.cluster.careful_operators = Some(is_careful);
+        file.cluster.careful_operators = Some(is_careful);
         let report = file.run(1);
         assert_eq!(
             count(&report, Counter::NRaises),

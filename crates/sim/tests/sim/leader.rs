@@ -95,7 +95,7 @@ fn a_stale_read_of_a_deposed_leader_is_caught() {
         "{CARTS}[[fault]]\npartition = {{ at = '1s', lasts = '3s', side = [1] }}"
     ));
     green(&scenario, 1);
-    scenario.further.cluster.leader_reads = Some(LeaderReads::Local);
+    scenario.cluster.leader_reads = Some(LeaderReads::Local);
     let report = scenario.run(1);
     assert!(report.verdict == "red" && !report.expectations_hold, "{report}");
     assert!(
@@ -172,7 +172,7 @@ fn conflicts_take_the_place_of_siblings_and_no_removed_item_returns() {
         with.count(Counter::ItemsRemoved) > 0 && with.count(Counter::RemovalsUndone) == 0,
         "{with}"
     );
-    scenario.further.cluster.replication = Some(Replication::Leaderless);
+    scenario.cluster.replication = Some(Replication::Leaderless);
     let without = scenario.run(1);
     assert!(
         without.measurements.conflicts == 0 && without.count(Counter::RemovalsUndone) > 0,
@@ -186,14 +186,14 @@ fn a_seed_gives_both_designs_the_same_faults_and_visits() {
     scenario.workload = self::scenario("[workload.cart]\nclients = 100\ncarts = 3\nrate = 30").workload;
     for seed in 0..3 {
         let [with, without] = [Replication::Leader, Replication::Leaderless].map(|design| {
-            scenario.further.cluster.replication = Some(design);
+            scenario.cluster.replication = Some(design);
             scenario.run_and_spell_out(seed).1
         });
         assert!(!with.fault.is_empty() && with.fault == without.fault);
     }
     scenario.nemesis = None;
     let [with, without] = [Replication::Leader, Replication::Leaderless].map(|design| {
-        scenario.further.cluster.replication = Some(design);
+        scenario.cluster.replication = Some(design);
         let visits = scenario.run_and_spell_out(1).1.visit;
         Vec::from_iter(
             visits

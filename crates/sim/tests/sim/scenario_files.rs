@@ -80,17 +80,15 @@ fn any_scenario_has_the_same_digest_after_it_was_written_and_read() {
         drawn.fault.retain(|fault| fault.at() < end);
         drawn.visit.retain(|visit| visit.at < end);
         drawn
-            .further
             .disk
             .slow
             .take_if(|disks| disks.iter().any(|disk| disk.at > end));
         drawn
-            .further
             .workload
             .rate_changes
             .take_if(|changes| changes.iter().any(|change| change.at > end));
-        drawn.further.cluster.fallbacks_fill_reads = fills_reads;
-        drawn.further.cluster.storage_wait_max = wait_ms.map(|ms| Span::from_ms(ms.into()));
+        drawn.cluster.fallbacks_fill_reads = fills_reads;
+        drawn.cluster.storage_wait_max = wait_ms.map(|ms| Span::from_ms(ms.into()));
         let (report, explicit) = drawn.run_and_spell_out(seed);
         check_file(&drawn, &report);
         check_file(&explicit, &report);

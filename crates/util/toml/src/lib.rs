@@ -3,7 +3,6 @@
 mod source;
 
 use serde::de::DeserializeOwned;
-use toml::Spanned;
 use toml::de::{DeTable, DeValue};
 
 use self::source::Source;
@@ -20,40 +19,15 @@ pub enum Mistake {
 }
 
 pub fn parse<T: DeserializeOwned>(text: &str) -> Result<T, Mistake> {
-    deserialize(document(text)?)
+    from_document(document(text)?).map_err(|error| Mistake::Value {
+        path: error.path(),
+        message: error.message,
+    })
 }
 
-/// Deserializes one document into two types. `B` gets the `(section, key)` pairs in `paths`, and `A` gets
-/// everything else.
-pub fn split<A: DeserializeOwned, B: DeserializeOwned>(
-    mut document: DeTable<'_>,
-    paths: &[(&str, &str)],
-) -> Result<(A, B), ValueError> {
-    let mut split_off = DeTable::new();
-    for (name, section) in document.iter_mut() {
-        let span = section.span();
-        let DeValue::Table(values) = section.get_mut() else {
-            continue;
-        };
-
-        let mut taken = DeTable::new();
-        for &(section_name, key) in paths {
-            if section_name != name.get_ref() {
-                continue;
-            }
-            if let Some((key, value)) = values.remove_entry(key) {
-                taken.insert(key, value);
-            }
-        }
-        if !taken.is_empty() {
-            split_off.insert(name.clone(), Spanned::new(span, DeValue::Table(taken)));
-        }
-    }
-
-    Ok((
-        A::deserialize(Source(&DeValue::Table(document)))?,
-        B::deserialize(Source(&DeValue::Table(split_off)))?,
-    ))
+/// Deserializes a parsed document.
+pub fn from_document<T: DeserializeOwned>(document: DeTable<'_>) -> Result<T, ValueError> {
+    T::deserialize(Source(&DeValue::Table(document)))
 }
 
 /// Returns the value at a path such as `fault[1].crash.node`.
@@ -113,13 +87,6 @@ fn likely_cause(line: &str) -> Option<&'static str> {
         });
         has_bare_unit.then_some("a value with a unit needs quotes, such as \"10s\"")
     }
-}
-
-fn deserialize<T: DeserializeOwned>(document: DeTable<'_>) -> Result<T, Mistake> {
-    T::deserialize(Source(&DeValue::Table(document))).map_err(|error: ValueError| Mistake::Value {
-        path: error.path(),
-        message: error.message,
-    })
 }
 
 /// Returns the line number of the value at `path`, or of its enclosing table if the value is missing.

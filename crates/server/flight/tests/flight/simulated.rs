@@ -97,9 +97,9 @@ pub fn record_simulation(
     observers.on_node_step = Some(&mut record);
     // These limits are not configurable on real nodes, so the recording format has no fields for them.
     let mut scenario = scenario.clone();
-    scenario.further.cluster.reap_batch_max = None;
-    scenario.further.cluster.reap_candidates_max = None;
-    scenario.further.cluster.reap_waiting_drops_max = None;
+    scenario.cluster.reap_batch_max = None;
+    scenario.cluster.reap_candidates_max = None;
+    scenario.cluster.reap_waiting_drops_max = None;
     scenario.run_observed(seed, observers);
     drop(recorders);
     RecordedRun { dir, inputs }

@@ -68,7 +68,7 @@ impl DiskQueues {
     pub fn new(scenario: &ScenarioFile) -> Self {
         let cluster = &scenario.cluster;
         let timeout_ns = scenario.cluster.request_timeout.ns();
-        let wait_max_ns = match scenario.further.cluster.storage_wait_max {
+        let wait_max_ns = match scenario.cluster.storage_wait_max {
             Some(wait) if !wait.is_zero() => wait.ns().min(timeout_ns),
             _ => timeout_ns / 5,
         };
@@ -78,7 +78,7 @@ impl DiskQueues {
             long_ns: wait_max_ns / 8,
             is_one_device: scenario.disk.device.is_some(),
             disks: vec![Queue::default(); (cluster.nodes + cluster.spares) as usize],
-            speeds: DiskSpeeds::new(scenario.further.disk.slow.as_deref(), scenario.duration),
+            speeds: DiskSpeeds::new(scenario.disk.slow.as_deref(), scenario.duration),
             ..Self::default()
         }
     }

@@ -96,7 +96,7 @@ fn spike(scenario: &ScenarioFile) -> Option<(u64, u64)> {
         return None;
     };
 
-    let changes = scenario.further.workload.rate_changes.as_deref()?;
+    let changes = scenario.workload.rate_changes.as_deref()?;
     let first = changes.iter().find(|change| change.rate > rate)?;
     let last = changes.iter().rposition(|change| change.rate > rate)?;
     let back = changes.get(last + 1)?;

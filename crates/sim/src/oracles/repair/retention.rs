@@ -29,7 +29,7 @@ pub struct RetentionOracle {
 
 impl RetentionOracle {
     pub fn new(scenario: &ScenarioFile) -> Self {
-        let retention_ns = scenario.further.cluster.tombstone_retention.map_or(0, Span::ns);
+        let retention_ns = scenario.cluster.tombstone_retention.map_or(0, Span::ns);
         Self {
             retention_ns,
             ..Self::default()

@@ -59,7 +59,7 @@ pub struct DataTypeOracle {
 impl DataTypeOracle {
     pub fn new(scenario: &ScenarioFile) -> Self {
         let lineage = scenario.expiry.as_ref().map(|_| Lineage::default());
-        let limits = scenario.further.cluster.record_limits();
+        let limits = scenario.cluster.record_limits();
         let mut settings = History::default();
         settings.names_remembered = limits.names_max;
         settings.retries_remembered = limits.retries_max.min(RETRIES_MIN);

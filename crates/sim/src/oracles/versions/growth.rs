@@ -38,7 +38,7 @@ pub struct GrowthOracle {
 impl GrowthOracle {
     pub fn new(scenario: &ScenarioFile) -> Self {
         let room = (PAST_ENTRIES.max(scenario.cluster.past_entries_max as usize) / 2).max(RETRIES_MIN);
-        let retries_max = room.min(scenario.further.cluster.record_limits().retries_max);
+        let retries_max = room.min(scenario.cluster.record_limits().retries_max);
         Self {
             actors: Lookup::default(),
             retries_max,

@@ -119,7 +119,7 @@ pub fn is_renewal(held: u64, attempt: u64) -> bool {
 
 impl OncePerRequestOracle {
     pub fn new(scenario: &ScenarioFile) -> Self {
-        let keys = &scenario.further.cluster;
+        let keys = &scenario.cluster;
         Self {
             puts_max: keys.puts_remembered_max,
             retries_max: keys.retries_remembered_max,

@@ -48,7 +48,7 @@ impl Simulator<'_> {
             hints_left: self.nodes.hints_left(),
             unfinished,
             has_data_types: matches!(self.scenario.workload.kind, KindSpec::DataTypes { .. })
-                || self.scenario.further.workload.ledger_writers > Some(0)
+                || self.scenario.workload.ledger_writers > Some(0)
                 || self.oracle.data_types.is_of_application,
             has_one_value_bucket: !findings.one_value.is_empty(),
             measurements: Measurements {

@@ -80,7 +80,7 @@ impl FaultLog {
                 periods.push(period(*at_ns, fault.lasts_ns().unwrap_or(0), fault_name(fault)));
             }
         }
-        for disk in scenario.further.disk.slow.iter().flatten() {
+        for disk in scenario.disk.slow.iter().flatten() {
             let lasts = disk.lasts.unwrap_or(scenario.duration);
             periods.push(period(
                 disk.at.ns(),

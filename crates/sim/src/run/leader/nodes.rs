@@ -193,7 +193,7 @@ impl Run<'_> {
         match message {
             Message::Paxos(message) => self.step(node, group, |replica| replica.receive(message)),
             Message::Forward { call, request } => {
-                let reads = self.scenario.further.cluster.leader_reads.unwrap_or_default();
+                let reads = self.scenario.cluster.leader_reads.unwrap_or_default();
                 let waiter = Waiter {
                     router: from,
                     call,

@@ -71,7 +71,7 @@ impl Recorder {
         let buckets = (0..scenario.workload.buckets)
             .map(|number| scenario.workload.kind.bucket(number))
             .collect();
-        let slow_disks = scenario.further.disk.slow.clone().unwrap_or_default();
+        let slow_disks = scenario.disk.slow.clone().unwrap_or_default();
         let has_device = scenario.disk.device.is_some();
         let settings = Some(Box::new(Settings {
             cluster: scenario.cluster.clone(),

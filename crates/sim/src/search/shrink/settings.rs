@@ -123,9 +123,8 @@ fn without(scenario: &ScenarioFile, keys: &[Path]) -> Option<ScenarioFile> {
     candidate.seed = scenario.seed;
     candidate.custom_read_policy = scenario.custom_read_policy;
     candidate
-        .further
         .workload
-        .requests
-        .clone_from(&scenario.further.workload.requests);
+        .request_file
+        .clone_from(&scenario.workload.request_file);
     Some(candidate)
 }

@@ -6,7 +6,7 @@ use super::shapes::write_busily;
 use super::small_limits::is_light;
 use super::{large_values, pick};
 use crate::scenario::file::ScenarioFile;
-use crate::scenario::{DiskSpec, FurtherNetworkKeys, KindSpec, NetworkSpec, Probability, Span, TypeSpec};
+use crate::scenario::{DiskSpec, KindSpec, NetworkSpec, Probability, Span, TypeSpec};
 use crate::streams::Stream;
 
 /// The approximate size of a request without padding.
@@ -14,14 +14,15 @@ const REQUEST_BYTES: u64 = 100;
 
 /// For one in seven of the light scenarios with few clients, sends messages over connections.
 pub(super) fn draw(stream: &mut Stream, scenario: &mut ScenarioFile) {
-    let is_padded = scenario.further.workload.value_bytes.is_some();
+    let is_padded = scenario.workload.value_bytes.is_some();
     let is_hurried = must_raise_n_in_time(scenario);
     let is_suitable = is_light(scenario) && scenario.workload.clients <= 8 && !(is_padded && is_hurried);
     if stream.below(7) > 0 || !is_suitable {
         return;
     }
 
-    let keys = &mut scenario.further.network;
+    use_streams(&mut scenario.network);
+    let keys = &mut scenario.network;
     keys.connections = Some(true);
     keys.connection_version = pick(stream, &[None, None, None, None, None, None, Some(2), Some(1)]);
     keys.reset = Probability::new(pick(stream, &[0.0, 0.0, 0.001])).filter(|chance| chance.value() > 0.0);
@@ -29,7 +30,6 @@ pub(super) fn draw(stream: &mut Stream, scenario: &mut ScenarioFile) {
     keys.peer_queue_max = pick(stream, &[None, None, Some(32), Some(256)]);
     keys.peer_queue_bytes_max = pick(stream, &[None, Some(128 << 10), Some(512 << 10)]);
 
-    use_streams(&mut scenario.network);
     scenario.network.bandwidth_kib = scenario.network.bandwidth_kib.max(100);
     if !is_padded && !is_hurried {
         draw_padding(stream, scenario);
@@ -46,15 +46,15 @@ fn draw_padding(stream: &mut Stream, scenario: &mut ScenarioFile) {
         KindSpec::DataTypes { .. } => {}
         _ if has_no_size_limits(scenario) => {
             let median = pick(stream, &[100, 500]);
-            scenario.further.workload.value_bytes = Some(median);
+            scenario.workload.value_bytes = Some(median);
 
             // The links of earlier releases cannot carry a value whose transfer takes longer than a request.
-            let is_current = scenario.further.network.connection_version.is_none();
-            scenario.further.workload.value_bytes_sigma = Some(if is_current { 2.5 } else { 1.5 });
+            let is_current = scenario.network.connection_version.is_none();
+            scenario.workload.value_bytes_sigma = Some(if is_current { 2.5 } else { 1.5 });
 
             // Siblings of such values would overflow a reduced queue, whereas a real queue holds many pages
             // of hints.
-            scenario.further.network.peer_queue_bytes_max = None;
+            scenario.network.peer_queue_bytes_max = None;
             scenario.network.bandwidth_kib = 100 * u64::from(median) / REQUEST_BYTES * pick(stream, &[1, 4]);
         }
         _ => {}
@@ -70,7 +70,7 @@ pub(super) fn share_one_large_set(stream: &mut Stream, scenario: &mut ScenarioFi
             ..
         }
     );
-    let has_drawn_settings = scenario.further.cluster.defaults.is_none();
+    let has_drawn_settings = scenario.cluster.defaults.is_none();
     let is_suitable = is_set && scenario.fault.is_empty() && is_light(scenario) && has_drawn_settings;
     if stream.below(3) == 0 || !is_suitable {
         return;
@@ -78,24 +78,25 @@ pub(super) fn share_one_large_set(stream: &mut Stream, scenario: &mut ScenarioFi
 
     write_busily(scenario, Span::from_ms(1_500), 1, 100.0);
     scenario.workload.buckets = 1;
-    scenario.further.workload.rate_changes = None;
+    scenario.workload.rate_changes = None;
 
-    scenario.network.bandwidth_kib = pick(stream, &[1_500, 3_000]);
-    scenario.further.network = FurtherNetworkKeys {
+    scenario.network = NetworkSpec {
+        latency: scenario.network.latency.clone(),
+        bandwidth_kib: pick(stream, &[1_500, 3_000]),
         connections: Some(true),
         peer_queue_bytes_max: Some(256 << 10),
-        ..FurtherNetworkKeys::default()
+        ..NetworkSpec::default()
     };
 
     // The set must become large, but stay below half of the queue's limit.
-    scenario.further.workload.value_bytes = Some(2_200);
-    scenario.further.workload.value_bytes_sigma = None;
+    scenario.workload.value_bytes = Some(2_200);
+    scenario.workload.value_bytes_sigma = None;
     scenario.cluster.data_type_bytes_max = None;
     scenario.disk.record_bytes_max = DiskSpec::default().record_bytes_max;
 }
 
 /// Prepares `network` for connections, which carry byte streams. Resets the settings that apply only to
-/// messages that travel on their own.
+/// messages that travel on their own, and those of the connections.
 pub(super) fn use_streams(network: &mut NetworkSpec) {
     let NetworkSpec {
         latency,

@@ -80,7 +80,7 @@ fn slow_down_repairs(stream: &mut Stream, scenario: &mut ScenarioFile) {
     cluster.hint_bytes_max = pick(stream, &[1, 1, cluster.hint_bytes_max]);
     let interval = Span::from_ns(ROUND_MIN.ns() / u64::from(cluster.partitions));
     cluster.anti_entropy_interval = cluster.anti_entropy_interval.max(interval);
-    scenario.further.cluster.read_repair_chance = Probability::new(pick(stream, &[0.0, 0.2, 1.0]));
+    scenario.cluster.read_repair_chance = Probability::new(pick(stream, &[0.0, 0.2, 1.0]));
     scenario.settle = scenario.settle.max(settle(&scenario.cluster));
 }
 

@@ -10,7 +10,7 @@ const ELEMENTS_MAX: u32 = 10;
 
 pub(super) fn draw(stream: &mut Stream, scenario: &mut ScenarioFile) {
     let element_bytes = pick(stream, &[3_000, 3_000, 5_000, 9_000]);
-    scenario.further.workload.value_bytes = Some(element_bytes);
+    scenario.workload.value_bytes = Some(element_bytes);
 
     // A request without padding is about 100 bytes. Scale the bandwidth so that the links have the same
     // headroom as without padding.

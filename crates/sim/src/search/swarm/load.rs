@@ -8,39 +8,39 @@ use crate::scenario::{ArrivalSpec, KindSpec, RateChange, Routing, SlowDisk, Span
 use crate::streams::Stream;
 
 pub(super) fn draw(stream: &mut Stream, scenario: &mut ScenarioFile) {
-    let keys = &mut scenario.further.workload;
-    keys.routing = pick(
+    let workload = &mut scenario.workload;
+    workload.routing = pick(
         stream,
         &[None, None, None, None, Some(Routing::Sticky), Some(Routing::Ring)],
     );
-    keys.backoff = pick(stream, &[None, None, None, None, Some(10), Some(300)]).map(Span::from_ms);
+    workload.backoff = pick(stream, &[None, None, None, None, Some(10), Some(300)]).map(Span::from_ms);
 
     // Runs with disk queues must keep their load at a chosen fraction of the disks' capacity.
     if scenario.disk.device.is_some() {
         return;
     }
 
-    let has_plain_values = !matches!(scenario.workload.kind, KindSpec::DataTypes { .. });
+    let has_plain_values = !matches!(workload.kind, KindSpec::DataTypes { .. });
     if stream.below(12) == 0 && has_plain_values {
-        keys.value_bytes = Some(pick(stream, &[100, 1_000]));
-        keys.value_bytes_sigma = Some(1.0);
+        workload.value_bytes = Some(pick(stream, &[100, 1_000]));
+        workload.value_bytes_sigma = Some(1.0);
     }
 
     // The change of the rate and the slow disk start together.
     let at = Span::from_ns(stream.below(scenario.duration.ns() / 2));
     let period = Span::from_ns(stream.below(scenario.duration.ns() / 2));
-    if let ArrivalSpec::Open { rate } = scenario.workload.arrivals
+    if let ArrivalSpec::Open { rate } = workload.arrivals
         && stream.below(3) == 0
     {
         let away = RateChange::new(at, rate * pick(stream, &[0.0, 3.0]), Span::default());
         let back = RateChange::new(Span::from_ns(at.ns() + period.ns()), rate, period);
-        keys.rate_changes = Some(vec![away, back]);
+        workload.rate_changes = Some(vec![away, back]);
     }
 
     if stream.below(10) == 0 && !must_raise_n_in_time(scenario) {
         let node = stream.between(1, scenario.cluster.nodes.into()) as u32;
         let lasts = pick(stream, &[None, Some(period)]);
-        scenario.further.disk.slow = Some(vec![SlowDisk {
+        scenario.disk.slow = Some(vec![SlowDisk {
             node,
             factor: pick(stream, &[3, 20]),
             at,
@@ -63,7 +63,7 @@ pub(super) fn draw_length(stream: &mut Stream, scenario: &mut ScenarioFile) {
     let is_suitable = scenario.fault.is_empty()
         && is_light(scenario)
         && scenario.workload.clients <= 8
-        && scenario.further.workload.value_bytes.is_none();
+        && scenario.workload.value_bytes.is_none();
     if stream.below(16) != 0 || !is_suitable {
         return;
     }
@@ -80,12 +80,11 @@ pub(super) fn draw_length(stream: &mut Stream, scenario: &mut ScenarioFile) {
 /// Removes the changes of the load that a later generator has cut off by shortening the run.
 pub(super) fn drop_changes_after_the_end(scenario: &mut ScenarioFile) {
     let end = scenario.duration;
-    let further = &mut scenario.further;
-    further
+    scenario
         .disk
         .slow
         .take_if(|disks| disks.iter().any(|disk| disk.at > end));
-    further
+    scenario
         .workload
         .rate_changes
         .take_if(|changes| changes.iter().any(|change| change.at > end));

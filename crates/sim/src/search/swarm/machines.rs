@@ -52,7 +52,7 @@ pub(super) fn draw_clock(stream: &mut Stream) -> ClockSpec {
     ClockSpec {
         offset_max: Span::from_ms(pick(stream, &[0, 10, 10_000])),
         drift_max_ppm: pick(stream, &[0, 200, 100_000]),
-        tick: Span::default(),
+        ..ClockSpec::default()
     }
 }
 

@@ -121,7 +121,7 @@ pub(super) fn draw_outgrown_copy(stream: &mut Stream, scenario: &mut ScenarioFil
     // An isolated node cannot know that others lack its tombstones, so it must be reconnected before it reaps
     // them.
     cluster.reap_after = Span::from_ms(2_500);
-    scenario.further.cluster.founding_wait = Some(Span::from_ms(1_000));
+    scenario.cluster.founding_wait = Some(Span::from_ms(1_000));
 
     let lasts = Span::from_ms(100);
     let copied: Vec<u32> = (1..=founders).collect();
@@ -293,7 +293,7 @@ pub(super) fn draw_forgetting(stream: &mut Stream, scenario: &mut ScenarioFile) 
 
     scenario.cluster.reap_after = Span::from_ms(100);
     scenario.cluster.gossip_interval = Span::from_ms(100);
-    scenario.further.cluster.tombstone_retention = None;
+    scenario.cluster.tombstone_retention = None;
     scenario.workload.delete = tenths(3);
     scenario.workload.keys = scenario.workload.keys.max(30);
 

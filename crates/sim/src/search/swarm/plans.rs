@@ -166,8 +166,8 @@ pub(super) fn draw_interrupted_leave(stream: &mut Stream, scenario: &mut Scenari
 }
 
 pub(super) fn draw_operator_habits(stream: &mut Stream, scenario: &mut ScenarioFile) {
-    scenario.further.cluster.careful_operators = (stream.below(5) == 0).then_some(true);
-    scenario.further.cluster.reuses_names = (stream.below(3) > 0).then_some(true);
+    scenario.cluster.careful_operators = (stream.below(5) == 0).then_some(true);
+    scenario.cluster.reuses_names = (stream.below(3) > 0).then_some(true);
 }
 
 /// A single node grows into a cluster of three and then loses its disk. Its configuration still lists only
@@ -183,7 +183,7 @@ pub(super) fn draw_sole_founder(stream: &mut Stream, scenario: &mut ScenarioFile
     cluster.nodes = 1;
     cluster.n = 1;
     cluster.spares = 2;
-    scenario.further.cluster.founding_wait = Some(Span::from_ms(2_500));
+    scenario.cluster.founding_wait = Some(Span::from_ms(2_500));
 
     let grows_at = Span::from_ms(2_600);
     let loss = vec![

@@ -29,7 +29,7 @@ pub(super) fn draw_contention(stream: &mut Stream, scenario: &mut ScenarioFile) 
         && is_light(scenario)
         && scenario.fault.is_empty()
         && !scenario.has_real_defaults()
-        && scenario.further.workload.value_bytes.is_none();
+        && scenario.workload.value_bytes.is_none();
     if stream.below(2) != 0 || !is_suitable {
         return;
     }
@@ -57,7 +57,7 @@ pub(super) fn draw_contention(stream: &mut Stream, scenario: &mut ScenarioFile) 
         min: Span::from_ms(20),
         max: Span::from_ms(400),
     });
-    scenario.further.workload.rate_changes = None;
+    scenario.workload.rate_changes = None;
 }
 
 /// For one seed in eight, makes nodes reject work as soon as a few requests wait for their disks.
@@ -77,5 +77,5 @@ pub(super) fn draw_short_queues(stream: &mut Stream, scenario: &mut ScenarioFile
     };
     scenario.disk.read = access.clone();
     scenario.disk.write = access;
-    scenario.further.cluster.storage_wait_max = Some(Span::from_us(access_us * pick(stream, &[2, 3, 8])));
+    scenario.cluster.storage_wait_max = Some(Span::from_us(access_us * pick(stream, &[2, 3, 8])));
 }

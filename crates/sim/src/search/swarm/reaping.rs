@@ -3,9 +3,7 @@
 use super::service::draw_plain_cluster;
 use super::{pick, tenths};
 use crate::scenario::file::ScenarioFile;
-use crate::scenario::{
-    ArrivalSpec, FurtherKeys, KindSpec, Latency, PopularitySpec, Probability, RequestMix, Span,
-};
+use crate::scenario::{ArrivalSpec, KindSpec, Latency, PopularitySpec, Span, WorkloadSpec};
 use crate::streams::Stream;
 
 /// For one seed in three, makes the reapers' batches and queues so small that a few tombstones fill them.
@@ -14,14 +12,14 @@ pub(super) fn draw_limits(stream: &mut Stream, scenario: &mut ScenarioFile) {
         return;
     }
 
-    let keys = &mut scenario.further.cluster;
-    keys.reap_batch_max = Some(pick(stream, &[1, 2, 8]));
-    keys.reap_waiting_drops_max = pick(stream, &[None, Some(1), Some(8)]);
+    let cluster = &mut scenario.cluster;
+    cluster.reap_batch_max = Some(pick(stream, &[1, 2, 8]));
+    cluster.reap_waiting_drops_max = pick(stream, &[None, Some(1), Some(8)]);
 
     // Each candidate waits several times for `reap_after`, and the run must end in time.
-    if scenario.cluster.reap_after <= Span::from_ms(300) {
+    if cluster.reap_after <= Span::from_ms(300) {
         let candidates = pick(stream, &[None, Some(4), Some(16)]);
-        keys.reap_candidates_max = candidates.map(|count| count.max(scenario.workload.keys / 40));
+        cluster.reap_candidates_max = candidates.map(|count| count.max(scenario.workload.keys / 40));
     }
 }
 
@@ -38,9 +36,12 @@ pub(super) fn draw_many_deletes(stream: &mut Stream, scenario: &mut ScenarioFile
     scenario.settle = Span::from_ms(300_000);
 
     scenario.cluster.reap_after = Span::from_ms(pick(stream, &[20, 100, 500]));
-    scenario.further = FurtherKeys::default();
-    scenario.further.cluster.reap_batch_max = Some(pick(stream, &[1, 2, 4]));
-    scenario.further.cluster.tombstone_retention = pick(stream, &[None, Some(Span::from_ms(2_000))]);
+    scenario.cluster.fallbacks_fill_reads = None;
+    scenario.cluster.careful_operators = None;
+    scenario.cluster.reuses_names = None;
+    scenario.disk.slow = None;
+    scenario.cluster.reap_batch_max = Some(pick(stream, &[1, 2, 4]));
+    scenario.cluster.tombstone_retention = pick(stream, &[None, Some(Span::from_ms(2_000))]);
 
     if stream.below(2) == 0 {
         draw_slow_links(stream, scenario);
@@ -48,18 +49,20 @@ pub(super) fn draw_many_deletes(stream: &mut Stream, scenario: &mut ScenarioFile
         draw_slow_disks(stream, scenario);
     }
 
-    let workload = &mut scenario.workload;
-    workload.kind = KindSpec::Cart {
-        remove: Probability::default(),
-        blind: Probability::default(),
+    let drawn = &scenario.workload;
+    scenario.workload = WorkloadSpec {
+        clients: 40,
+        keys: 150,
+        arrivals: ArrivalSpec::Open { rate: 60.0 },
+        popularity: Some(PopularitySpec::Uniform),
+        delete: tenths(6),
+        buckets: drawn.buckets,
+        strict: drawn.strict,
+        primary: drawn.primary,
+        retries: drawn.retries,
+        restart_after: drawn.restart_after.clone(),
+        ..WorkloadSpec::default()
     };
-    workload.clients = 40;
-    workload.keys = 150;
-    workload.arrivals = ArrivalSpec::Open { rate: 60.0 };
-    workload.popularity = Some(PopularitySpec::Uniform);
-    workload.delete = tenths(6);
-    workload.requests = RequestMix::default();
-    workload.crash = Probability::default();
 }
 
 /// Makes nodes scan for tombstones only rarely if there will be none, because such scans would be a large part of
@@ -67,7 +70,7 @@ pub(super) fn draw_many_deletes(stream: &mut Stream, scenario: &mut ScenarioFile
 pub(super) fn avoid_idle_scans(scenario: &mut ScenarioFile) {
     let workload = &scenario.workload;
     let has_tombstones = workload.delete.value() + workload.requests.blind_delete.value() > 0.0
-        || scenario.further.workload.ledger_every.is_some()
+        || scenario.workload.ledger_every.is_some()
         || scenario.expiry.is_some();
     let reap_after = &mut scenario.cluster.reap_after;
     if !has_tombstones && !reap_after.is_zero() {
@@ -100,5 +103,5 @@ fn draw_slow_disks(stream: &mut Stream, scenario: &mut ScenarioFile) {
     scenario.disk.sync = Latency::Fixed {
         value: Span::from_ms(pick(stream, &[1, 50])),
     };
-    scenario.further.cluster.reap_batch_max = Some(pick(stream, &[1, 4, 16]));
+    scenario.cluster.reap_batch_max = Some(pick(stream, &[1, 4, 16]));
 }

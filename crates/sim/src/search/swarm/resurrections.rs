@@ -68,7 +68,7 @@ pub(super) fn draw_echoes(stream: &mut Stream, scenario: &mut ScenarioFile) {
         && scenario.cluster.n > 1
         && has_only_random_faults(scenario)
         && is_light(scenario)
-        && scenario.further.network.connections.is_none();
+        && scenario.network.connections.is_none();
     if stream.below(2) != 0 || !is_suitable {
         return;
     }
@@ -87,7 +87,7 @@ pub(super) fn draw_echoes(stream: &mut Stream, scenario: &mut ScenarioFile) {
     scenario.cluster.gossip_interval = Span::from_ms(100);
     scenario.cluster.reap_after = Span::from_ms(100);
     scenario.cluster.replica_timeout = Span::from_ms(50);
-    scenario.further.cluster.tombstone_retention = None;
+    scenario.cluster.tombstone_retention = None;
     scenario.network.duplication = tenths(2);
     scenario.network.reordering = tenths(1);
     scenario.network.reordering_delay = Latency::Exponential {
@@ -103,5 +103,5 @@ pub(super) fn draw_echoes(stream: &mut Stream, scenario: &mut ScenarioFile) {
 /// week.
 pub(super) fn draw_retention(stream: &mut Stream, scenario: &mut ScenarioFile) {
     let retention = Span::from_ms(pick(stream, &[300, 2_000, 604_800_000]));
-    scenario.further.cluster.tombstone_retention = (stream.below(2) == 0).then_some(retention);
+    scenario.cluster.tombstone_retention = (stream.below(2) == 0).then_some(retention);
 }

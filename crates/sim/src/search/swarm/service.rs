@@ -16,7 +16,7 @@ use crate::scenario::{
 use crate::streams::Stream;
 
 pub(super) fn draw_read_rule(stream: &mut Stream, scenario: &mut ScenarioFile) {
-    scenario.further.cluster.fallbacks_fill_reads = (stream.below(8) == 0).then_some(false);
+    scenario.cluster.fallbacks_fill_reads = (stream.below(8) == 0).then_some(false);
 }
 
 /// Turns a few scenarios into runs with disk queues, one slow disk, or slow links.
@@ -38,6 +38,10 @@ pub(super) fn draw_plain_cluster(stream: &mut Stream, scenario: &mut ScenarioFil
         suspect_after,
         last_write_wins,
         digest_reply_bytes_min,
+        fallbacks_fill_reads,
+        tombstone_retention,
+        careful_operators,
+        reuses_names,
         ..
     } = scenario.cluster;
     scenario.cluster = ClusterSpec {
@@ -50,12 +54,19 @@ pub(super) fn draw_plain_cluster(stream: &mut Stream, scenario: &mut ScenarioFil
         suspect_after,
         last_write_wins,
         digest_reply_bytes_min,
+        fallbacks_fill_reads,
+        tombstone_retention,
+        careful_operators,
+        reuses_names,
         ..ClusterSpec::of(stream.between(3, 5) as u32)
     };
     scenario.settle = settle(&scenario.cluster);
 
     scenario.network = NetworkSpec::default();
-    scenario.disk = DiskSpec::default();
+    scenario.disk = DiskSpec {
+        slow: scenario.disk.slow.take(),
+        ..DiskSpec::default()
+    };
     scenario.zone = Vec::new();
     scenario.fault = Vec::new();
     scenario.listing = None;
@@ -122,7 +133,7 @@ fn draw_slow_disk(stream: &mut Stream, scenario: &mut ScenarioFile) {
     draw_queues(stream, scenario);
     scenario.fault = Vec::new();
     scenario.duration = Span::from_ms(4_000);
-    scenario.further.disk.slow = Some(vec![SlowDisk {
+    scenario.disk.slow = Some(vec![SlowDisk {
         node: stream.between(1, scenario.cluster.nodes.into()) as u32,
         factor: pick(stream, &[3, 5, 20]),
         at: Span::from_ms(1_000),

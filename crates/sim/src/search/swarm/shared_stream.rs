@@ -8,7 +8,7 @@ use super::{
 };
 use crate::scenario::expect::ExpectSpec;
 use crate::scenario::file::ScenarioFile;
-use crate::scenario::{FurtherKeys, Span, TypeSpec};
+use crate::scenario::{Span, TypeSpec};
 use crate::streams::{Component, Stream, Streams};
 
 pub(super) fn draw(streams: Streams, data_type: Option<TypeSpec>) -> ScenarioFile {
@@ -51,7 +51,10 @@ fn draw_base(stream: &mut Stream) -> ScenarioFile {
         expiry: None,
         flaw: None,
         custom_read_policy: None,
-        further: FurtherKeys::default(),
+        bug: None,
+        experiment: toml::Table::new(),
+        has_default_settle: false,
+        limits_unrepaired_keys: false,
         origin: None,
         cluster,
     }

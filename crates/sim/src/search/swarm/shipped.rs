@@ -4,10 +4,7 @@
 use super::small_limits::is_light;
 use super::{cluster, connections, pick};
 use crate::scenario::file::ScenarioFile;
-use crate::scenario::{
-    ArrivalSpec, ClusterSpec, Defaults, DiskSpec, FurtherClusterKeys, FurtherNetworkKeys, Latency, Routing,
-    Span,
-};
+use crate::scenario::{ArrivalSpec, ClusterSpec, Defaults, DiskSpec, Latency, Routing, Span};
 use crate::streams::Stream;
 
 /// How much longer these runs and their faults last, because real nodes wait longer.
@@ -36,19 +33,14 @@ pub(super) fn draw(stream: &mut Stream, scenario: &mut ScenarioFile) {
         partitions: if stream.below(16) == 0 { 64 } else { 8 },
         spares: scenario.cluster.spares.min(2),
         last_write_wins: scenario.cluster.last_write_wins,
+        defaults: Some(Defaults::Real),
+        careful_operators: scenario.cluster.careful_operators,
+        reuses_names: scenario.cluster.reuses_names,
         ..ClusterSpec::of(pick(stream, &[3, 3, 4, 5]))
     };
     scenario.disk = DiskSpec {
         sync: scenario.disk.sync.clone(),
         ..DiskSpec::default()
-    };
-    scenario.further.disk.slow = None;
-    scenario.further.network = FurtherNetworkKeys::default();
-    scenario.further.cluster = FurtherClusterKeys {
-        defaults: Some(Defaults::Real),
-        careful_operators: scenario.further.cluster.careful_operators,
-        reuses_names: scenario.further.cluster.reuses_names,
-        ..FurtherClusterKeys::default()
     };
     connections::use_streams(&mut scenario.network);
 
@@ -66,7 +58,7 @@ pub(super) fn draw(stream: &mut Stream, scenario: &mut ScenarioFile) {
     };
 
     scenario.workload.retries = 3;
-    let keys = &mut scenario.further.workload;
+    let keys = &mut scenario.workload;
     keys.routing = Some(Routing::Client);
     keys.backoff = None;
     keys.rate_changes = None;

@@ -8,7 +8,7 @@ use crate::scenario::{KindSpec, Span, TypeSpec};
 use crate::streams::Stream;
 
 pub(super) fn draw_limits(stream: &mut Stream, scenario: &mut ScenarioFile) {
-    let keys = &mut scenario.further.cluster;
+    let keys = &mut scenario.cluster;
     keys.counter_names_max = pick(stream, &[None, Some(1), Some(4), Some(16)]);
     keys.retries_remembered_max = pick(stream, &[None, None, Some(2), Some(8)]);
     keys.deferred_removes_max = pick(stream, &[None, None, Some(1), Some(4)]);

@@ -83,8 +83,8 @@ pub(super) fn draw(stream: &mut Stream, scenario: &mut ScenarioFile) {
     faults.sort_by_key(Fault::at);
     scenario.fault = faults;
     scenario.duration = Span::from_ms(9_000);
-    scenario.further.cluster.reuses_names = Some(true);
-    scenario.further.cluster.careful_operators = Some(is_careful);
+    scenario.cluster.reuses_names = Some(true);
+    scenario.cluster.careful_operators = Some(is_careful);
     keep_harmless_faults(scenario);
     ensure_nemesis(scenario).every = Span::from_ms(2_500);
 }

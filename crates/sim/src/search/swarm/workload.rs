@@ -33,15 +33,8 @@ pub(super) fn draw(stream: &mut Stream) -> WorkloadSpec {
         delete,
         strict: tenths(pick(stream, &[0, 0, 3])),
         primary: tenths(pick(stream, &[0, 0, 3])),
-        buckets: 1,
         retries: pick(stream, &[0, 1, 2, 4]),
-        popularity: None,
-        requests: RequestMix::default(),
-        crash: Probability::default(),
-        restart_after: Latency::Exponential {
-            min: Span::default(),
-            mean: Span::from_ms(500),
-        },
+        ..WorkloadSpec::default()
     }
 }
 
@@ -179,7 +172,7 @@ pub(super) fn draw_checkpoints(stream: &mut Stream, scenario: &mut ScenarioFile)
 pub(super) fn draw_conditions(stream: &mut Stream, scenario: &mut ScenarioFile) {
     let every = pick(stream, &[2, 5]);
     // The load on disks with queues leaves no room for additional gets.
-    scenario.further.workload.conditional_every =
+    scenario.workload.conditional_every =
         (stream.below(3) == 0 && scenario.disk.device.is_none()).then_some(every);
 }
 
@@ -190,7 +183,7 @@ pub(super) fn draw_anonymous_requests(stream: &mut Stream, scenario: &mut Scenar
         return;
     }
 
-    scenario.further.workload.request_ids = Some(false);
+    scenario.workload.request_ids = Some(false);
     scenario.workload.retries = 0;
     scenario.workload.crash = Probability::default();
     scenario.workload.requests.reuse_id = Probability::default();
@@ -206,7 +199,7 @@ pub(super) fn draw_request_options(stream: &mut Stream, scenario: &mut ScenarioF
         stream,
         &[Quorum::One, Quorum::Majority, Quorum::All],
     )));
-    let keys = &mut scenario.further.workload;
+    let keys = &mut scenario.workload;
     match stream.below(6) {
         0 => keys.dw = quorum,
         1 => keys.pw = quorum,
@@ -227,8 +220,8 @@ pub(super) fn draw_ledger(stream: &mut Stream, scenario: &mut ScenarioFile) {
     let is_possible = scenario.disk.device.is_none() && scenario.cluster.anti_entropy;
     let has_ledger = stream.below(3) == 0 && is_possible;
     let writers = pick(stream, &[None, Some(2), Some(3)]);
-    scenario.further.workload.ledger_every = has_ledger.then_some(every);
-    scenario.further.workload.ledger_writers = if has_ledger { writers } else { None };
+    scenario.workload.ledger_every = has_ledger.then_some(every);
+    scenario.workload.ledger_writers = if has_ledger { writers } else { None };
 
     if has_ledger && stream.below(2) == 0 {
         let at = Span::from_ms(1);

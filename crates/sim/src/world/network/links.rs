@@ -81,8 +81,8 @@ impl Links {
             return None;
         }
 
-        let keys = &scenario.further.network;
-        let mut limits = keys.limits();
+        let keys = &scenario.network;
+        let mut limits = keys.link_limits();
         limits.charges_whole_values = scenario.bug() == Some(PlantedBug::DeltasFillQueue);
 
         // With this bug, the links speak a version without chunks, but are checked as if they had them.

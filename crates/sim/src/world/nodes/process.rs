@@ -74,7 +74,7 @@ impl Process {
         let clock = draw_clock(&scenario.clock, &mut clock_stream);
 
         let mut store_ids = streams.stream(Component::Stores { node: node.index() });
-        let limits = Limits::of(&scenario.disk, scenario.further.cluster.record_limits());
+        let limits = Limits::of(&scenario.disk, scenario.cluster.record_limits());
         let disk = Disk::new(StoreId(store_ids.bits()), scenario.cluster.partitions).with_limits(limits);
 
         let mut config = config.clone();
@@ -218,11 +218,11 @@ fn draw_clock(spec: &ClockSpec, stream: &mut Stream) -> Clock {
 
 /// Returns the settings of the first node. The others differ only in their ID.
 pub(crate) fn config(scenario: &ScenarioFile, ring: Ring) -> NodeConfig {
-    let keys = &scenario.further.cluster;
+    let keys = &scenario.cluster;
     let mut config = NodeConfig::from(base_config(scenario, ring));
     config.fallbacks_fill_reads = keys.fallbacks_fill_reads.unwrap_or(config.fallbacks_fill_reads);
     config.request_memory_max = keys.puts_remembered_max.unwrap_or(config.request_memory_max);
-    let queue = scenario.further.network.limits();
+    let queue = scenario.network.link_limits();
     config.fit_send_queue(queue.messages_max, queue.bytes_max);
     config.founding_wait = keys.founding_wait.map_or(config.founding_wait, Span::duration);
     config.keeps_inventory = keys.keeps_inventory.unwrap_or(false);
@@ -235,7 +235,7 @@ pub(crate) fn config(scenario: &ScenarioFile, ring: Ring) -> NodeConfig {
     if let Some(wait) = keys.storage_wait_max {
         config.storage_wait_max = (!wait.is_zero()).then(|| wait.duration());
     }
-    if scenario.further.bug == Some(PlantedBug::OverloadFeedsItself) {
+    if scenario.bug == Some(PlantedBug::OverloadFeedsItself) {
         config.storage_wait_max = None;
     }
 
@@ -323,23 +323,12 @@ impl Downtime {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::scenario::FurtherKeys;
 
     #[test]
-    fn further_keys_replace_the_defaults_of_a_node() {
-        let scenario = crate::search::swarm::scenario(0);
+    fn optional_keys_replace_the_defaults_of_a_node() {
         let with = |keys: &str| {
-            let further = FurtherKeys {
-                cluster: cartwheel_toml::parse(keys).unwrap(),
-                ..FurtherKeys::default()
-            };
-            config(
-                &ScenarioFile {
-                    further,
-                    ..scenario.clone()
-                },
-                scenario.first_ring().unwrap(),
-            )
+            let scenario: ScenarioFile = format!("[cluster]\nnodes = 3\n{keys}").parse().unwrap();
+            config(&scenario, scenario.first_ring().unwrap())
         };
         assert!(with("").fallbacks_fill_reads && !with("fallbacks_fill_reads = false").fallbacks_fill_reads);
         assert_eq!(
