@@ -1,8 +1,10 @@
 //! The report of a simulated run, and its comparison with the scenario's expectations.
 
+mod expectation;
 pub(crate) mod experiment;
 pub(crate) mod failure;
 mod measurements;
+mod missed_fault;
 pub(crate) mod operations;
 mod origin;
 pub(crate) mod pairs;
@@ -11,11 +13,12 @@ pub(crate) mod states;
 pub(crate) mod symptom;
 pub(crate) mod timeline;
 pub(crate) mod unmeasured;
+mod verdict;
 
 use std::collections::BTreeMap;
 
-use cartwheel_check::{DivergedKey, Verdict};
-use serde::{Deserialize, Deserializer, Serialize};
+use cartwheel_check::DivergedKey;
+use serde::Serialize;
 
 use self::timeline::TimelineEntry;
 use crate::scenario::file::ScenarioFile;
@@ -24,10 +27,14 @@ pub use cartwheel_check::{
     Exemption, Guarantee, Judge, Judgement, Ruling, Service, Violation, ViolationKind,
 };
 
+pub use self::expectation::{Amount, Expectation, Limit, Quantity};
 pub use self::measurements::{Measurements, NodeLoad, Traffic};
+pub(crate) use self::missed_fault::FaultSource;
+pub use self::missed_fault::MissedFault;
 pub(crate) use self::pairs::Feature;
 pub use self::pairs::FeaturePairs;
 pub use self::requests::{Failures, Quantiles, Requests};
+pub use self::verdict::Verdict;
 
 pub use self::experiment::{Statistic, experiment_figures};
 pub use self::states::{ReachedStates, Situation, State};
@@ -69,30 +76,6 @@ impl Violations {
     }
 }
 
-/// One of the scenario's expectations, compared with the result of the run.
-#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
-pub struct Expectation {
-    /// The quantity with its actual value and its limit, such as `stale reads: 3, at most 0`.
-    pub what: String,
-    /// Whether the run met the expectation.
-    pub holds: bool,
-}
-
-// `what` is a released format: this type cannot gain a field, and a report that is read from an earlier
-// release's JSON has nothing else. Only these methods interpret it.
-impl Expectation {
-    /// Returns the name of the quantity, such as `stale reads`.
-    pub(crate) fn name(&self) -> &str {
-        self.what.split_once(": ").map_or(&self.what, |(name, _)| name)
-    }
-
-    /// Returns whether this only requires a checker or an oracle to find nothing, and so duplicates that
-    /// check's verdict.
-    pub(crate) fn restates_a_check(&self) -> bool {
-        self.what.ends_with(", at most 0") && self.name() != STALE_READS
-    }
-}
-
 /// The result of a run. `--json` prints all of it.
 ///
 /// ```
@@ -111,7 +94,7 @@ impl Expectation {
 ///     println!("{guarantee}: {} violations in {} cases", ruling.violations(), ruling.cases());
 /// }
 /// ```
-#[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
+#[derive(Clone, Debug, Default, PartialEq, Serialize)]
 pub struct Report {
     /// The verdicts of the checkers, which test guarantees against the clients' history, and the exemptions
     /// that checkers and oracles applied. In JSON, these are the fields `guarantees`, `service` and
@@ -119,22 +102,19 @@ pub struct Report {
     #[serde(flatten)]
     pub judgement: Judgement,
     /// The verdict of each oracle, by name. An oracle checks an invariant and can see inside the nodes.
-    #[serde(default)]
     pub oracles: BTreeMap<String, Ruling>,
     /// The build that produced the report.
-    #[serde(default)]
     pub build: String,
-    /// One sentence for each fault in the scenario that was never injected.
-    #[serde(default)]
-    pub missed_faults: Vec<String>,
+    /// The faults in the scenario that were never injected.
+    pub missed_faults: Vec<MissedFault>,
     /// The name of the scenario.
     pub scenario: String,
     /// The seed of the run.
     pub seed: u64,
     /// The name of the planted bug (a bug that only tests enable), if the run had one.
     pub flaw: Option<String>,
-    /// `green` if the run found no problem, otherwise `red`.
-    pub verdict: String,
+    /// Whether the run found a problem.
+    pub verdict: Verdict,
     /// A hash of everything that nodes received and clients were told. Two runs are identical if their digests are.
     pub trace_digest: String,
     /// The length of the run in nanoseconds of simulated time, including the time to converge.
@@ -151,7 +131,6 @@ pub struct Report {
     pub puts: Requests,
     /// The fraction of requests that succeeded, between 0 and 1. NaN (`null` in JSON) if there were no
     /// requests.
-    #[serde(deserialize_with = "number_or_null")]
     pub availability: f64,
     /// Additional measurements. In JSON, their fields are flattened into the report.
     #[serde(flatten)]
@@ -194,7 +173,12 @@ impl Report {
     pub const EXAMPLES_MAX: usize = 20;
 
     /// Adds the checker's result to the measurements of a run, and compares them with the expectations.
-    pub(crate) fn judge(mut self, verdict: Verdict, scenario: &ScenarioFile, keys: u64) -> Self {
+    pub(crate) fn judge(
+        mut self,
+        verdict: cartwheel_check::Verdict,
+        scenario: &ScenarioFile,
+        keys: u64,
+    ) -> Self {
         let succeeded = self.gets.succeeded + self.puts.succeeded;
         self.availability = succeeded as f64 / self.operations() as f64;
         self.acked_writes += verdict.acked_writes;
@@ -217,13 +201,17 @@ impl Report {
 
         self.expectations = self.check_expectations(scenario);
         if self.measurements.is_idle {
-            self.expectations.push(at_least(REQUESTS, 0, 1));
+            self.expectations
+                .push(Expectation::at_least(Quantity::Requests, 0, 1));
         }
         self.conclude();
 
         // Stale and failed requests are violations only if they exceed the scenario's limits.
-        for name in [STALE_READS, AVAILABILITY] {
-            if !self.misses(name) {
+        for (quantity, name) in [
+            (Quantity::StaleReads, STALE_READS),
+            (Quantity::Availability, AVAILABILITY),
+        ] {
+            if !self.misses(quantity) {
                 self.judgement
                     .violations
                     .retain(|violation| violation.check != name);
@@ -236,15 +224,15 @@ impl Report {
         let is_green = !self.measurements.is_idle
             && self.judgement.is_green()
             && self.oracles.values().all(|ruling| ruling.violations() == 0);
-        self.verdict = if is_green { "green" } else { "red" }.to_string();
-        self.expectations_hold = self.expectations.iter().all(|expectation| expectation.holds);
+        self.verdict = if is_green { Verdict::Green } else { Verdict::Red };
+        self.expectations_hold = self.expectations.iter().all(Expectation::holds);
     }
 
     /// One seed of a short scenario can be idle by chance. A campaign fails only if all its seeds are.
     pub(crate) fn into_part_of_campaign(mut self) -> Self {
         if std::mem::take(&mut self.measurements.is_idle) {
             self.expectations
-                .retain(|expectation| expectation.name() != REQUESTS);
+                .retain(|expectation| expectation.quantity != Quantity::Requests);
             self.conclude();
         }
         self
@@ -340,18 +328,23 @@ impl Report {
         self.gets.attempted + self.puts.attempted + self.count(Counter::MissedVisits)
     }
 
-    /// Returns whether the run fails the named expectation.
-    pub(crate) fn misses(&self, name: &str) -> bool {
-        self.expectations
-            .iter()
-            .any(|expected| !expected.holds && expected.name().starts_with(name))
+    /// Returns the expectations that the run did not meet.
+    pub fn unmet_expectations(&self) -> impl Iterator<Item = &Expectation> {
+        self.expectations.iter().filter(|expected| !expected.holds())
+    }
+
+    /// Returns whether the run fails an expectation about `quantity`.
+    pub(crate) fn misses(&self, quantity: Quantity) -> bool {
+        self.unmet_expectations()
+            .any(|expected| expected.quantity == quantity)
     }
 
     /// Returns the unmet expectations that no failed check accounts for.
     pub(crate) fn unexplained_misses(&self) -> impl Iterator<Item = &Expectation> {
-        self.expectations.iter().filter(|expected| {
-            let has_no_check = expected.name() == DIVERGED_KEYS && self.wrongly_diverged().is_empty();
-            !expected.holds && (has_no_check || !expected.restates_a_check())
+        self.unmet_expectations().filter(|expected| {
+            let has_no_check =
+                expected.quantity == Quantity::DivergedKeys && self.wrongly_diverged().is_empty();
+            has_no_check || !expected.restates_a_check()
         })
     }
 
@@ -381,23 +374,34 @@ impl Report {
         let mut found = self.check_data_expectations(scenario);
 
         for (promise, ruling) in self.promise_rulings().filter(|(_, ruling)| ruling.cases() > 0) {
-            found.extend(at_most(&format!("{promise} broken"), ruling.violations(), 0));
+            found.extend(at_most(
+                Quantity::OracleViolations(promise),
+                ruling.violations(),
+                0,
+            ));
         }
         for (guarantee, ruling) in self.judgement.rulings().filter(|(_, ruling)| ruling.cases() > 0) {
-            found.extend(at_most(&format!("{guarantee} broken"), ruling.violations(), 0));
+            found.extend(at_most(
+                Quantity::CheckerViolations(guarantee),
+                ruling.violations(),
+                0,
+            ));
         }
 
         found.extend(self.check_availability(scenario));
         for (counter, min) in &scenario.expect.happened {
-            found.push(at_least(&counter.name(), self.count(*counter), *min));
+            found.push(Expectation::at_least(
+                Quantity::Events(*counter),
+                self.count(*counter),
+                *min,
+            ));
         }
 
         if let Some(ruling) = self.oracles.get(Self::LINEARIZABLE)
             && ruling.cases() > 0
         {
             let max = scenario.expect.nonlinearizable_keys_max.unwrap_or(0);
-            let what = format!("{} broken", Self::LINEARIZABLE);
-            found.extend(at_most(&what, ruling.violations(), max));
+            found.extend(at_most(Quantity::NonlinearizableKeys, ruling.violations(), max));
         }
         found
     }
@@ -410,25 +414,29 @@ impl Report {
             // A scenario that demands losses allows any number of them, unless it sets a limit.
             let default_max = if expect.lost_writes_min > 0 { NO_LIMIT } else { 0 };
             let max = expect.lost_writes_max.unwrap_or(default_max);
-            found.extend(at_most(LOSSES, self.lost_writes, max));
+            found.extend(at_most(Quantity::LostWrites, self.lost_writes, max));
         }
         if expect.lost_writes_min > 0 {
-            found.push(at_least(LOSSES, self.lost_writes, expect.lost_writes_min));
+            found.push(Expectation::at_least(
+                Quantity::LostWrites,
+                self.lost_writes,
+                expect.lost_writes_min,
+            ));
         }
 
         if scenario.limits_diverged_keys() {
             found.extend(at_most(
-                DIVERGED_KEYS,
+                Quantity::DivergedKeys,
                 self.diverged_keys,
                 expect.diverged_keys_max,
             ));
         }
         if let Some(max) = expect.stale_reads_max {
             let stale_reads = self.count(Counter::StaleReads) + self.measurements.stale_reads_in_warmup;
-            found.extend(at_most(STALE_READS, stale_reads, max));
+            found.extend(at_most(Quantity::StaleReads, stale_reads, max));
         }
-        found.extend(at_most("hints left", self.hints_left, 0));
-        found.extend(at_most("things unfinished", self.unfinished.len() as u64, 0));
+        found.extend(at_most(Quantity::HintsLeft, self.hints_left, 0));
+        found.extend(at_most(Quantity::Unfinished, self.unfinished.len() as u64, 0));
         found
     }
 
@@ -436,9 +444,10 @@ impl Report {
         let actual = self.availability;
         let min = scenario.expect.availability_min.value();
         let is_measured = !actual.is_nan();
-        (is_measured || min > 0.0).then(|| Expectation {
-            what: format!("{AVAILABILITY}: {}, at least {}", percent(actual), percent(min)),
-            holds: actual >= min,
+        (is_measured || min > 0.0).then_some(Expectation {
+            quantity: Quantity::Availability,
+            actual: Amount::Fraction(actual),
+            limit: Limit::AtLeast(Amount::Fraction(min)),
         })
     }
 }
@@ -449,38 +458,13 @@ const NO_LIMIT: u64 = u64::MAX;
 pub(crate) const NO_LOST_ACK: &str = "NoLostAck";
 pub(crate) const CONVERGE: &str = "Converge";
 
-/// The names that the descriptions of expectations start with.
-pub(crate) const LOSSES: &str = "acknowledged writes lost";
-pub(crate) const DIVERGED_KEYS: &str = "keys diverged";
+/// The names of the checks whose findings are violations only beyond a limit of the scenario.
 pub(crate) const STALE_READS: &str = "stale reads";
 pub(crate) const AVAILABILITY: &str = "availability";
-const REQUESTS: &str = "requests";
-
-/// Returns the entry of [`Report::missed_faults`] for one of the [`Measurements::unused_fault_kinds`].
-pub(crate) fn unused_fault_kind(kind: &str, reason: &str) -> String {
-    format!("the nemesis's {kind} never struck: {reason}")
-}
-
-fn number_or_null<'de, D: Deserializer<'de>>(from: D) -> Result<f64, D::Error> {
-    Ok(Option::deserialize(from)?.unwrap_or(f64::NAN))
-}
 
 /// Returns `None` if there is no limit.
-fn at_most(what: &str, found: u64, max: u64) -> Option<Expectation> {
-    if max == NO_LIMIT {
-        return None;
-    }
-    Some(Expectation {
-        what: format!("{what}: {found}, at most {max}"),
-        holds: found <= max,
-    })
-}
-
-fn at_least(what: &str, found: u64, min: u64) -> Expectation {
-    Expectation {
-        what: format!("{what}: {found}, at least {min}"),
-        holds: found >= min,
-    }
+fn at_most(quantity: Quantity, actual: u64, max: u64) -> Option<Expectation> {
+    (max != NO_LIMIT).then(|| Expectation::at_most(quantity, actual, max))
 }
 
 /// Formats a fraction between 0 and 1 as a percentage with three decimals, without ever rounding up to 100 %.

@@ -40,6 +40,7 @@ pub use self::observers::{NodeStep, Observers, StepCause};
 use self::operator::Operator;
 use self::verdict::Evidence;
 use crate::oracles::Oracle;
+use crate::report::Verdict;
 use crate::report::experiment::figures_of;
 use crate::report::{Feature, Report};
 use crate::scenario::file::ScenarioFile;
@@ -122,7 +123,7 @@ impl ScenarioFile {
         const TOLERANCE_NS: u64 = 1_000_000_000;
 
         let has_run_out = report.simulated_ns + TOLERANCE_NS >= self.duration.ns() + self.settle.ns();
-        if report.verdict == "green" || !has_run_out || self.settles_while_progressing() {
+        if report.verdict == Verdict::Green || !has_run_out || self.settles_while_progressing() {
             return;
         }
 
@@ -130,7 +131,7 @@ impl ScenarioFile {
         unlimited.settle_while_progressing();
         let rerun = unlimited.run(report.seed);
         let needed_us = rerun.simulated_ns.saturating_sub(self.duration.ns()) / 1_000;
-        report.measurements.settle_needed_us = (rerun.verdict == "green").then_some(needed_us);
+        report.measurements.settle_needed_us = (rerun.verdict == Verdict::Green).then_some(needed_us);
     }
 }
 

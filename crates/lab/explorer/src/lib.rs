@@ -23,6 +23,7 @@ use serde::Deserialize;
 use serde_json::{Value, json};
 
 use self::changes::{Change, Changed};
+use cartwheel_sim::report::Verdict;
 
 /// A recording takes about a kilobyte per event, both here and in the browser.
 const EVENTS_MAX: u64 = 1_500_000;
@@ -168,8 +169,8 @@ impl Explorer {
     /// Returns whether another run counts as a failure. If the scenario expects to be red, a green run misses
     /// its expectations, but is what the reader is looking for.
     fn fails(&self, other: &Report) -> bool {
-        let expects_red = self.report.verdict != "green" && self.report.expectations_hold;
-        other.verdict != "green" || !(other.expectations_hold || expects_red)
+        let expects_red = self.report.verdict != Verdict::Green && self.report.expectations_hold;
+        other.verdict != Verdict::Green || !(other.expectations_hold || expects_red)
     }
 
     fn listed(&self) -> &ScenarioFile {

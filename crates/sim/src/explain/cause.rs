@@ -189,12 +189,7 @@ impl ScenarioFile {
         }
         let failure = failure(report)?;
 
-        // A report read from JSON lacks the structured violations.
-        let mut trail = if report.judgement.violations.is_empty() {
-            self.trail(&self.run(report.seed))?
-        } else {
-            self.trail(report)?
-        };
+        let mut trail = self.trail(report)?;
         let mut cause = Cause::of_trail(&trail);
         if effort.seeds == Some(0) {
             return Some(cause);

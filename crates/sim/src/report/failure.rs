@@ -4,7 +4,7 @@
 use cartwheel_check::{Violation, ViolationKind};
 
 use super::symptom::Symptom;
-use crate::report::{AVAILABILITY, Report, STALE_READS};
+use crate::report::{AVAILABILITY, Quantity, Report, STALE_READS};
 
 /// A failure that can be explained and shrunk.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -36,9 +36,9 @@ impl Failure {
     pub fn is_in(self, report: &Report) -> bool {
         match self {
             Self::Symptom(symptom) => symptom.is_in(report),
-            Self::StaleReads => report.misses(STALE_READS),
-            Self::LowAvailability => report.misses(AVAILABILITY) && !report.availability.is_nan(),
-            Self::NotLinearizable => report.misses(Report::LINEARIZABLE),
+            Self::StaleReads => report.misses(Quantity::StaleReads),
+            Self::LowAvailability => report.misses(Quantity::Availability) && !report.availability.is_nan(),
+            Self::NotLinearizable => report.misses(Quantity::NonlinearizableKeys),
         }
     }
 

@@ -6,7 +6,7 @@ use std::fmt;
 use cartwheel_check::{Guarantee, Judge, Ruling, Service};
 
 use super::failure::Failure;
-use crate::report::{DIVERGED_KEYS, LOSSES, Report, describe_copies};
+use crate::report::{Quantity, Report, describe_copies};
 use crate::scenario::promise::Promise;
 use crate::util::words::plural;
 
@@ -107,10 +107,10 @@ impl Symptom {
     /// scenario's limits.
     pub fn is_in(self, report: &Report) -> bool {
         match self {
-            Self::LostWrite => report.lost_writes > 0 && report.misses(LOSSES),
+            Self::LostWrite => report.lost_writes > 0 && report.misses(Quantity::LostWrites),
             Self::Broken(promise) => report.breaks(promise),
             Self::Guarantee(_) => self.judge(report).is_some(),
-            Self::Diverged => report.misses(DIVERGED_KEYS),
+            Self::Diverged => report.misses(Quantity::DivergedKeys),
             Self::HintsLeft => report.hints_left > 0,
             Self::Unfinished => !report.unfinished.is_empty(),
         }

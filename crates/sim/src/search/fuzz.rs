@@ -11,6 +11,7 @@ use cartwheel_check::Judgement;
 use super::corpus::{Corpus, GENERATION};
 use crate::explain::text::faults::missed_fault;
 use crate::report::Report;
+use crate::report::Verdict;
 use crate::report::pairs::FeaturePairs;
 use crate::report::states::ReachedStates;
 use crate::scenario::counter::Counter;
@@ -287,12 +288,9 @@ impl Campaign {
     /// Counts the faults that a run missed. This is left to the caller, because it only makes sense if all
     /// seeds have the same faults.
     pub fn add_missed_faults(&mut self, report: &Report) {
-        for sentence in &report.missed_faults {
-            *self.missed_faults.entry(sentence.clone()).or_default() += 1;
-            *self
-                .missed_fault_rows
-                .entry(missed_fault(report, sentence))
-                .or_default() += 1;
+        for missed in &report.missed_faults {
+            *self.missed_faults.entry(missed.to_string()).or_default() += 1;
+            *self.missed_fault_rows.entry(missed_fault(missed)).or_default() += 1;
         }
     }
 
@@ -330,7 +328,7 @@ impl Campaign {
 
         if !report.expectations_hold {
             self.failures.push(report.clone());
-        } else if report.verdict == "red" {
+        } else if report.verdict == Verdict::Red {
             self.expected_red += 1;
             self.expected_losses += report.lost_writes;
         }

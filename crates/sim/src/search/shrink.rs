@@ -378,9 +378,5 @@ impl<'a> Search<'a> {
 }
 
 fn failed_checks(report: &Report) -> usize {
-    report
-        .expectations
-        .iter()
-        .filter(|expected| !expected.holds)
-        .count()
+    report.unmet_expectations().count()
 }

@@ -1,6 +1,7 @@
 //! Classification of failures, using the shrinker's definition of failing in the same way.
 
 use crate::explain::cause::Mechanism;
+use crate::report::Quantity;
 use crate::report::Report;
 use crate::report::failure::Failure;
 use crate::scenario::file::ScenarioFile;
@@ -10,6 +11,8 @@ use crate::scenario::file::ScenarioFile;
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct FailureKind {
     failure: Option<Failure>,
+    /// The subject of the first unmet expectation, if there is no `failure`.
+    missed: Option<Quantity>,
     check: String,
     mechanism: Option<Mechanism>,
 }
@@ -19,18 +22,21 @@ impl FailureKind {
     /// expectation.
     pub fn of_check(report: &Report) -> Self {
         let failure = Failure::of(report);
+        let missed = match failure {
+            Some(_) => None,
+            None => report
+                .unmet_expectations()
+                .next()
+                .map(|expected| expected.quantity),
+        };
         let check = match failure {
             Some(failure) => failure.check(report),
-            None => {
-                let missed = report.expectations.iter().find(|expected| !expected.holds);
-                missed
-                    .map(|expected| expected.name().to_owned())
-                    .unwrap_or_default()
-            }
+            None => missed.map(|quantity| quantity.to_string()).unwrap_or_default(),
         };
 
         Self {
             failure,
+            missed,
             check,
             mechanism: None,
         }
@@ -61,10 +67,7 @@ impl FailureKind {
     pub fn has_check_of(&self, report: &Report) -> bool {
         match self.failure {
             Some(failure) => failure.is_in(report) && failure.check(report) == self.check,
-            None => report
-                .expectations
-                .iter()
-                .any(|expected| !expected.holds && expected.name() == self.check),
+            None => self.missed.is_some_and(|quantity| report.misses(quantity)),
         }
     }
 }

@@ -140,6 +140,9 @@ pub(crate) fn request(request: &ClientRequest, truth: &Truth) -> (MessageKind, S
     if !is_sloppy {
         fields.push(Field::Strict);
     }
+    if request.timeout.is_some() {
+        fields.push(Field::OwnTimeout);
+    }
     fields.extend(options::in_words(request).map(|words| Field::Options(words.into())));
     (kind, text, fields)
 }

@@ -53,6 +53,8 @@ pub(crate) enum Field {
     Strict,
     /// The options of a request that differ from the defaults, such as `r = 1 and pr = 2`.
     Options(Box<str>),
+    /// The request has its own timeout.
+    OwnTimeout,
     Fence(u64),
     /// The home for which the receiver of a write must store a hint.
     HintFor(NodeId),

@@ -359,22 +359,6 @@ fn structured_violations_are_omitted_from_json_but_the_cause_is_the_same() {
     );
     assert!(report.lost[0].starts_with(&format!("{} ", lost.write.unwrap())));
     assert!(report.lost[0].contains(lost.key.as_deref().unwrap()));
-
-    let read: Report = serde_json::from_str(&serde_json::to_string(&report).unwrap()).unwrap();
-    assert!(read.judgement.violations.is_empty() && read.judgement == report.judgement);
-    let chain = |report| {
-        scenario
-            .explain(
-                report,
-                &Effort {
-                    seeds: Some(0),
-                    ..EFFORT
-                },
-            )
-            .unwrap()
-            .to_string()
-    };
-    assert_eq!(chain(&read), chain(&report));
 }
 
 #[test]

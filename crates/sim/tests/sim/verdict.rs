@@ -214,10 +214,6 @@ fn nothing_holds_in_a_run_without_requests() {
         "{json}"
     );
     assert_eq!(json["guarantees"]["Kept"]["outcome"], "not_checked");
-    assert_eq!(
-        serde_json::from_value::<Report>(json).unwrap().to_string(),
-        report.to_string()
-    );
 }
 
 #[test]

@@ -343,11 +343,7 @@ fn cause(report: &Report) -> String {
         return symptom.cause(report);
     }
 
-    let unmet = report
-        .expectations
-        .iter()
-        .filter(|expectation| !expectation.holds);
-    let unmet = Vec::from_iter(unmet.map(|expectation| expectation.what.as_str()));
+    let unmet = Vec::from_iter(report.unmet_expectations().map(ToString::to_string));
     format!(
         "The run does not meet its scenario's expectations: {}",
         unmet.join("; ")

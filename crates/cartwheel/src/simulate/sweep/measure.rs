@@ -169,7 +169,9 @@ fn add_check_measures(all: &mut Vec<Measure>) {
     all.push(Measure::new(MISSED_FAULTS, Kind::Text, |report| {
         match &report.missed_faults[..] {
             [] => Cell::Null,
-            sentences => sentences.join(" | ").into(),
+            missed => Vec::from_iter(missed.iter().map(ToString::to_string))
+                .join(" | ")
+                .into(),
         }
     }));
     all.push(Measure::new("build", Kind::Text, |report| {

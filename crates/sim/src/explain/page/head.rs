@@ -5,6 +5,7 @@ use serde::Serialize;
 
 use crate::explain::text::faults::missed_fault;
 use crate::explain::text::verdict;
+use crate::report::Verdict;
 use crate::report::{Report, describe_copies};
 use crate::scenario::file::ScenarioFile;
 use crate::util::words::{counted, plural, seconds};
@@ -56,7 +57,7 @@ impl PageHead {
                 "seed {seed} · {flaw}{end} simulated · trace digest {digest} · build {}",
                 report.build
             ),
-            verdict: report.verdict.clone(),
+            verdict: report.verdict.to_string(),
             summary: report.summary(),
             guarantees: report.judgement.rulings().map(guarantee).collect(),
             notes: notes(report),
@@ -65,7 +66,7 @@ impl PageHead {
             expectations: report
                 .expectations
                 .iter()
-                .map(|found| (found.what.clone(), found.holds))
+                .map(|found| (found.to_string(), found.holds()))
                 .collect(),
             counters: report
                 .counters
@@ -91,17 +92,14 @@ pub struct Badge {
 
 impl Badge {
     pub fn of_run(report: &Report) -> Self {
-        let is_green = report.verdict == "green";
-        let missed = report
-            .expectations
-            .iter()
-            .find(|expectation| is_green && !expectation.holds);
+        let is_green = report.verdict == Verdict::Green;
+        let missed = report.unmet_expectations().next().filter(|_| is_green);
 
         Self {
             passes: is_green && missed.is_none(),
             label: verdict::label(report),
             headline: match missed {
-                Some(missed) => format!("{} expected", missed.what),
+                Some(missed) => format!("{missed} expected"),
                 None => verdict::headline(report),
             },
         }
@@ -137,11 +135,7 @@ fn notes(report: &Report) -> Vec<(String, Vec<String>)> {
         ("Not checked", report.unchecked_oracles()),
         (
             "Faults never injected",
-            report
-                .missed_faults
-                .iter()
-                .map(|sentence| missed_fault(report, sentence))
-                .collect(),
+            report.missed_faults.iter().map(missed_fault).collect(),
         ),
     ];
     notes

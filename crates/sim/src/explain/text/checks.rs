@@ -148,8 +148,8 @@ pub(super) fn details(report: &Report) -> Vec<String> {
     let met = report
         .expectations
         .iter()
-        .filter(|expectation| expectation.holds && !expectation.restates_a_check());
-    rows.extend(met.map(|expectation| row("expectation", format!("holds  {}", expectation.what))));
+        .filter(|expectation| expectation.holds() && !expectation.restates_a_check());
+    rows.extend(met.map(|expectation| row("expectation", format!("holds  {expectation}"))));
     rows.extend(examples(report));
     rows
 }

@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 
 use super::row;
-use crate::report::{Report, unused_fault_kind};
+use crate::report::{MissedFault, Report};
 use crate::scenario::counter::Counter;
 use crate::util::words::{join, plural};
 
@@ -21,10 +21,10 @@ pub(super) fn brief(report: &Report) -> Vec<String> {
     let mut rows = vec![injected_briefly(&counts)];
     rows.extend(periods(report, PERIODS_MAX));
 
-    let is_notable = |sentence: &&String| unused_kind(report, sentence).is_none();
-    let listed: Vec<&String> = report.missed_faults.iter().filter(is_notable).collect();
-    for sentence in listed.iter().take(MISSED_MAX) {
-        rows.push(row("missed", sentence));
+    let is_listed = |missed: &&MissedFault| missed.nemesis_kind().is_none();
+    let listed = Vec::from_iter(report.missed_faults.iter().filter(is_listed));
+    for missed in listed.iter().take(MISSED_MAX) {
+        rows.push(row("missed", missed));
     }
     if let more @ 1.. = listed.len().saturating_sub(MISSED_MAX) {
         rows.push(row("", format!("... and {more} more of the listed faults")));
@@ -73,10 +73,10 @@ pub(super) fn details(report: &Report) -> Vec<String> {
     rows.extend(periods(report, usize::MAX));
 
     let mut by_reason: BTreeMap<&str, Vec<&str>> = BTreeMap::new();
-    for sentence in &report.missed_faults {
-        match unused_kind(report, sentence) {
-            Some((kind, reason)) => by_reason.entry(reason).or_default().push(kind),
-            None => rows.push(row("missed", sentence)),
+    for missed in &report.missed_faults {
+        match missed.nemesis_kind() {
+            Some(kind) => by_reason.entry(missed.reason).or_default().push(kind),
+            None => rows.push(row("missed", missed)),
         }
     }
     for (reason, kinds) in by_reason {
@@ -119,12 +119,11 @@ pub fn injected_briefly(counts: &BTreeMap<Counter, u64>) -> String {
     )
 }
 
-/// Rewords a sentence from [`Report::missed_faults`] so that it does not contradict the fault counts next to
-/// it.
-pub fn missed_fault(report: &Report, sentence: &str) -> String {
-    match unused_kind(report, sentence) {
-        Some((kind, reason)) => describe_unused(&[kind], reason),
-        None => sentence.to_owned(),
+/// Describes `missed` in words that do not contradict the fault counts next to it.
+pub fn missed_fault(missed: &MissedFault) -> String {
+    match missed.nemesis_kind() {
+        Some(kind) => describe_unused(&[kind], missed.reason),
+        None => missed.to_string(),
     }
 }
 
@@ -135,13 +134,6 @@ pub fn missed_fault(report: &Report, sentence: &str) -> String {
 fn describe_unused(kinds: &[&str], reason: &str) -> String {
     let kinds = join(kinds.iter().map(|kind| format!("`{kind}`")), ", ");
     format!("the nemesis added no {kinds} of its own: {reason}")
-}
-
-/// Returns the fault kind and the reason if this entry of [`Report::missed_faults`] is about the nemesis.
-fn unused_kind<'a>(report: &'a Report, sentence: &str) -> Option<(&'a str, &'a str)> {
-    let mut kinds = report.measurements.unused_fault_kinds.iter();
-    let (kind, reason) = kinds.find(|(kind, reason)| unused_fault_kind(kind, reason) == sentence)?;
-    Some((kind, reason))
 }
 
 fn kinds(counts: &BTreeMap<Counter, u64>) -> Vec<String> {

@@ -4,6 +4,7 @@ use cartwheel_check::{Exemption, Guarantee, Ruling};
 
 use super::{checks, row};
 use crate::explain::cause;
+use crate::report::Verdict;
 use crate::report::failure::Failure;
 use crate::report::symptom::Symptom;
 use crate::report::{CONVERGE, NO_LOST_ACK, Report};
@@ -22,13 +23,13 @@ const EXEMPT_LOSSES: [Exemption; 3] = [
 pub fn verdict(report: &Report) -> Vec<String> {
     let mut rows = vec![row("verdict", format!("{}: {}", label(report), headline(report)))];
     let missed = report.unexplained_misses();
-    rows.extend(missed.map(|expected| row("expectation", format!("FAILS  {}", expected.what))));
+    rows.extend(missed.map(|expected| row("expectation", format!("FAILS  {expected}"))));
     rows
 }
 
 /// Returns the verdict's colour, with a remark if the expectations say otherwise.
 pub fn label(report: &Report) -> String {
-    let remark = match (report.verdict == "green", report.expectations_hold) {
+    let remark = match (report.verdict == Verdict::Green, report.expectations_hold) {
         (true, false) => ", but NOT as expected",
         (false, true) => ", as the scenario expects",
         _ => "",

@@ -4,7 +4,7 @@
 use std::collections::BTreeMap;
 
 use crate::report::timeline::FaultPeriod;
-use crate::report::unused_fault_kind;
+use crate::report::{FaultSource, MissedFault};
 use crate::scenario::faults::Fault;
 use crate::scenario::file::ScenarioFile;
 use crate::scenario::nemesis::FaultKind;
@@ -128,9 +128,9 @@ impl FaultLog {
         }
     }
 
-    /// Describes each listed fault, and each weighted kind of nemesis fault, that never took effect.
-    pub fn missed_faults(&self) -> Vec<String> {
-        self.entries.iter().filter_map(Entry::describe_miss).collect()
+    /// Returns each listed fault, and each weighted kind of nemesis fault, that never took effect.
+    pub fn missed_faults(&self) -> Vec<MissedFault> {
+        self.entries.iter().filter_map(Entry::miss).collect()
     }
 
     /// Returns the name of each weighted kind of nemesis fault that never took effect, with the reason.
@@ -148,19 +148,18 @@ impl FaultLog {
 }
 
 impl Entry {
-    fn describe_miss(&self) -> Option<String> {
+    fn miss(&self) -> Option<MissedFault> {
         let reason = self.strike.err()?;
-        Some(match &self.source {
-            Source::Listed(fault) => {
-                let at = fault.at();
-                let what = describe::fault(fault);
-                format!("the fault at {at} ({what}) never struck: {reason}")
-            }
-            Source::Aimed(fault) => {
-                let what = describe::fault(fault);
-                format!("the fault after an event ({what}) never struck: {reason}")
-            }
-            Source::Drawn(_, name) => unused_fault_kind(name, reason),
-        })
+        let source = match &self.source {
+            Source::Listed(fault) => FaultSource::Listed {
+                at: fault.at(),
+                what: describe::fault(fault),
+            },
+            Source::Aimed(fault) => FaultSource::Aimed {
+                what: describe::fault(fault),
+            },
+            Source::Drawn(_, kind) => FaultSource::Nemesis { kind },
+        };
+        Some(MissedFault { source, reason })
     }
 }

@@ -39,7 +39,9 @@ impl Field {
                 object.extend(of_fault(fault));
                 ("fault", json!(fault.name()))
             }
-            Self::Options(_) | Self::Listed(_) | Self::Command(_) | Self::Refusal(_) => return,
+            Self::Options(_) | Self::OwnTimeout | Self::Listed(_) | Self::Command(_) | Self::Refusal(_) => {
+                return;
+            }
         };
         object.insert(name, value);
     }

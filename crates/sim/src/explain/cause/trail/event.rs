@@ -197,7 +197,7 @@ impl Event {
     }
 
     pub fn has_own_timeout(&self) -> bool {
-        field!(self, Options).is_some_and(|options| options.contains("timeout = "))
+        self.all_fields().any(|field| matches!(field, Field::OwnTimeout))
     }
 
     /// Returns the options of a client's request as the end of a sentence, such as ` with r = 1`.
