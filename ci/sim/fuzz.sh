@@ -1,5 +1,5 @@
 #!/usr/bin/env bash
-# Runs many seeds of the scenarios, the general swarm, the swarm with data types, and corpus mutations. Then
+# Runs many seeds of the scenarios, the general swarm, and the swarm with data types. Then
 # checks that the swarm finds a planted bug. `short` is a gate; with SEEDS, this is a search.
 #
 #   ci/sim/fuzz.sh [SEEDS|short]
@@ -16,14 +16,12 @@ if [ "$seeds" = short ]; then
   "$cartwheel" fuzz --scenario sim-scenarios/shopping-cart.toml --seeds 0..20
   "$cartwheel" fuzz --data-types --seeds 0..50
   "$cartwheel" fuzz --large-data-types --seeds 0..30
-  "$cartwheel" fuzz --corpus "$work/corpus" --seeds 500..628
 else
   leader_seeds=$seeds
   "$cartwheel" fuzz --scenario sim-scenarios/shopping-cart.toml --seeds "$seeds"
   "$cartwheel" fuzz --seeds "$seeds"
   "$cartwheel" fuzz --data-types --seeds "$seeds"
   "$cartwheel" fuzz --large-data-types --seeds "$seeds"
-  "$cartwheel" fuzz --corpus "$work/corpus" --seeds "$seeds"
   for seed in 1 2; do ci/sim/each-scenario.sh $seed; done
   for file in sim-scenarios/datatypes/*.toml; do
     "$cartwheel" fuzz --scenario "$file" --seeds 0..25

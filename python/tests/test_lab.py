@@ -86,10 +86,9 @@ def stop_after_first_line(arguments, stream, cwd, sent):
 
 @pytest.mark.parametrize("sent", [signal.SIGINT, signal.SIGTERM])
 def test_a_stopped_campaign_writes_what_it_has(sent, tmp_path):
-    arguments = ["fuzz", *FAILING, "--seeds=1000000000", "--keep-going", "--junit=junit.xml", "--corpus=corpus"]
+    arguments = ["fuzz", *FAILING, "--seeds=1000000000", "--keep-going", "--junit=junit.xml"]
     assert stop_after_first_line(arguments, "stderr", tmp_path, sent).startswith("found         seed ")
     assert "<failure" in (tmp_path / "junit.xml").read_text()
-    assert list((tmp_path / "corpus").glob("*.toml"))
     rows = stop_after_first_line(["sweep", "tie-by-arrival", "--seeds=1000000000", "--json"], "stdout", tmp_path, sent)
     assert rows.startswith('{"run":0,')
 
@@ -99,11 +98,6 @@ def test_a_seed_that_does_not_end_is_reported(tmp_path):
     (tmp_path / "long.toml").write_text(text.replace('duration = "12s"', 'duration = "500h"'))
     arguments = ["fuzz", "--scenario=long.toml", "--seeds=7..8"]
     assert stop_after_first_line(arguments, "stderr", tmp_path, signal.SIGINT).count("seed 7 has not ended") == 2
-
-
-def test_a_damaged_file_of_the_corpus_is_reported_and_skipped(tmp_path):
-    (tmp_path / "half.toml").write_bytes(b"name = '\xff")
-    assert "half.toml" in command("fuzz", "--scenario=tie-by-arrival", "--seeds=1", "--corpus", tmp_path).stderr
 
 
 def test_the_job_for_kubernetes_has_valid_arguments(tmp_path):

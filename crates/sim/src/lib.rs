@@ -51,7 +51,7 @@ pub use report::operations::{OperationRow, Staleness};
 pub use report::timeline::TimelineEntry;
 pub use run::{NodeStep, Observers, StepCause, application, replay};
 pub use scenario::{Promise, ScenarioError, ScenarioFile, latency};
-pub use search::{corpus, fuzz, museum, saved_runs, shrink, swarm, triage};
+pub use search::{fuzz, museum, saved_runs, shrink, swarm, triage};
 pub use util::{parallel, words};
 pub use world::nemesis;
 

@@ -1,7 +1,6 @@
 //! Fuzzing and shrinking: running many scenarios to find failures, and reducing them until a person can
 //! understand them.
 
-pub mod corpus;
 pub mod fuzz;
 pub mod museum;
 pub mod saved_runs;

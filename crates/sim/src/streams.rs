@@ -34,8 +34,6 @@ pub enum Component {
     Nemesis,
     /// The options of a swarm scenario.
     Swarm,
-    /// The mutations of a campaign with a corpus.
-    Mutation,
     /// The crashes of a client.
     Outages { client: u32 },
     /// The popularity ranking of the keys.
@@ -57,7 +55,6 @@ impl Component {
             Self::Swarm => [8, 0, 0, 0],
             Self::Outages { client } => [9, client, 0, 0],
             Self::Keys => [10, 0, 0, 0],
-            Self::Mutation => [11, 0, 0, 0],
             Self::Expiry => [20, 0, 0, 0],
         }
     }

@@ -12,22 +12,19 @@ use std::ops::Range;
 use std::path::{Path, PathBuf};
 use std::time::{Duration, Instant};
 
-use anyhow::{Error, Result};
+use anyhow::Result;
 use cartwheel_sim::ScenarioFile;
-use cartwheel_sim::corpus::{Corpus, Mark};
 use cartwheel_sim::fuzz::{Campaign, Shard};
 use cartwheel_sim::scenario::PlantedBug;
 use cartwheel_sim::text::row;
-use cartwheel_sim::words::plural;
 
 use self::findings::{Findings, StopReason};
 use self::triage::Triage;
 use super::arguments::{Seeds, SwarmArgs, campaign_seeds, flaw_option, flaws, refuse_leader, shard};
-use super::rows::print_rows;
 use super::settings::{ScenarioPath, Settings};
+use super::watch;
 use super::watch::Watch;
 use super::why::WhyArgs;
-use super::{rerun, scenario, watch};
 use crate::common::build::warn_if_slow;
 use crate::common::files;
 use crate::common::output::{CommandResult, print_line, print_progress, shell_path, success_if};
@@ -75,13 +72,6 @@ pub struct Args {
     /// describes them.
     #[arg(long, value_parser = flaws())]
     flaw: Option<PlantedBug>,
-    /// Use coverage-guided fuzzing, with the corpus in this directory.
-    ///
-    /// Each run that reaches something new is saved as a scenario file. After the first 64 seeds, half of the
-    /// seeds mutate the faults, settings and workload of a saved run, so a seed's run depends on the runs
-    /// before it.
-    #[arg(long, value_name = "DIR", conflicts_with = "swarm")]
-    corpus: Option<PathBuf>,
     /// Directory for failures; the first seed of each group is shrunk to a small scenario file there.
     #[arg(long, default_value = "fuzz-failures")]
     failures: PathBuf,
@@ -127,7 +117,6 @@ pub fn run(args: &Args) -> CommandResult {
 
     let scenario = args.settings.load_any(args.scenario.path())?;
     args.check(scenario.as_ref())?;
-    let mut corpus = args.corpus.as_deref().map(open_corpus).transpose()?;
 
     watch::catch_signals()?;
     warn_if_slow();
@@ -136,9 +125,8 @@ pub fn run(args: &Args) -> CommandResult {
     if let Some(Seeds::Fresh(first)) = args.seeds {
         print_progress(&row("seeds", format!("fresh, from {first}")));
     }
-    let mut campaign = search::search(args, scenario.as_ref(), corpus.as_mut(), &watch);
-    if corpus.is_none()
-        && let Some(scenario) = &scenario
+    let mut campaign = search::search(args, scenario.as_ref(), &watch);
+    if let Some(scenario) = &scenario
         && let Some(report) = campaign.failures.first_mut()
     {
         args.scenario_of_seed(Some(scenario), report.seed)
@@ -152,7 +140,7 @@ pub fn run(args: &Args) -> CommandResult {
     {
         print_progress(&note);
     }
-    let written = triage_and_write(args, scenario.as_ref(), corpus.as_ref(), &mut findings);
+    let written = triage_and_write(args, scenario.as_ref(), &mut findings);
 
     if args.json {
         print_line(&findings.to_json());
@@ -172,14 +160,6 @@ pub fn run(args: &Args) -> CommandResult {
     ))
 }
 
-fn open_corpus(dir: &Path) -> Result<Corpus> {
-    let corpus = load_corpus(dir).map_err(Error::msg)?;
-    for mistake in corpus.skipped() {
-        print_progress(&format!("skipped       a damaged corpus file: {mistake}"));
-    }
-    Ok(corpus)
-}
-
 fn print_exempt_and_skipped(campaign: &Campaign) {
     for (exemption, uses) in &campaign.judgement.exemptions {
         print_progress(&format!("exemption     {uses} {}", exemption.name()));
@@ -191,13 +171,10 @@ fn print_exempt_and_skipped(campaign: &Campaign) {
 
 impl Args {
     fn check(&self, scenario: Option<&ScenarioFile>) -> Result<()> {
-        if let Some(scenario) = scenario {
-            if self.flaw.is_some() {
-                refuse_leader(scenario, "--flaw")?;
-            }
-            if self.corpus.is_some() {
-                refuse_leader(scenario, "--corpus")?;
-            }
+        if let Some(scenario) = scenario
+            && self.flaw.is_some()
+        {
+            refuse_leader(scenario, "--flaw")?;
         }
 
         if let Some(path) = self.scenario.path() {
@@ -254,7 +231,7 @@ impl Args {
         self.json || self.digests
     }
 
-    /// Returns the unmutated scenario for `seed`. `scenario` is the loaded `--scenario`.
+    /// Returns the scenario for `seed`. `scenario` is the loaded `--scenario`.
     fn scenario_of_seed(&self, scenario: Option<&ScenarioFile>, seed: u64) -> ScenarioFile {
         scenario
             .cloned()
@@ -262,12 +239,8 @@ impl Args {
             .with_bug(self.flaw)
     }
 
-    fn mutant_path(&self, seed: u64) -> PathBuf {
-        self.failures.join(format!("mutant-{seed}.toml"))
-    }
-
-    fn replay_command(&self, mutant: Option<&Path>, seed: u64) -> String {
-        let run = match mutant.or(self.scenario.path()) {
+    fn replay_command(&self, seed: u64) -> String {
+        let run = match self.scenario.path() {
             Some(path) => format!("run {}", self.select(path)),
             None => self.swarm.subcommand().to_owned(),
         };
@@ -278,17 +251,8 @@ impl Args {
 /// Completes the findings, writes their files, and prints each part of the summary as soon as it is known.
 ///
 /// Continues after an error, so that no finding is lost, and returns the first error.
-fn triage_and_write(
-    args: &Args,
-    scenario: Option<&ScenarioFile>,
-    corpus: Option<&Corpus>,
-    findings: &mut Findings<'_>,
-) -> Result<()> {
-    let saved_corpus = match (corpus, &args.corpus) {
-        (Some(corpus), Some(dir)) => Some(save_corpus(corpus, dir)),
-        _ => None,
-    };
-    let mut written = write_mutants(args, findings.campaign);
+fn triage_and_write(args: &Args, scenario: Option<&ScenarioFile>, findings: &mut Findings<'_>) -> Result<()> {
+    let mut written = Ok(());
 
     // A CI system may kill this process during triage, so the report is also written beforehand. A pipe gets
     // only the final report.
@@ -296,7 +260,7 @@ fn triage_and_write(
         && let Some(path) = &args.junit
         && files::is_replaceable(path)
     {
-        written = written.and(junit::write(path, findings));
+        written = junit::write(path, findings);
     }
 
     let mut triage = Triage::new(args, scenario, findings.campaign);
@@ -308,14 +272,11 @@ fn triage_and_write(
 
     if !args.prints_data() {
         summary::print_totals(args, findings);
-        if let Some(Ok(row)) = &saved_corpus {
-            print_rows([row.clone()]);
-        }
     }
     if let Some(path) = &args.junit {
         written = written.and(junit::write(path, findings));
     }
-    saved_corpus.transpose().and(written)
+    written
 }
 
 /// The first group is examined even if no time is left. An error does not stop the later groups.
@@ -333,54 +294,4 @@ fn examine_groups(args: &Args, triage: &mut Triage<'_>, findings: &mut Findings<
         }
     }
     written
-}
-
-fn write_mutants(args: &Args, campaign: &Campaign) -> Result<()> {
-    for report in &campaign.failures {
-        let Some(mutant) = campaign.mutants.get(&report.seed) else {
-            continue;
-        };
-        rerun::write(
-            &args.mutant_path(report.seed),
-            &mutant.to_file_of(report),
-            mutant,
-            report,
-        )?;
-    }
-    Ok(())
-}
-
-fn load_corpus(dir: &Path) -> Result<Corpus, String> {
-    let mut requests = scenario::RequestFiles::in_folder(dir);
-    Corpus::load_with(dir, |file| {
-        let scenario = ScenarioFile::load(file).map_err(|error| error.to_string())?;
-        requests
-            .attach(scenario)
-            .map_err(|error| format!("{}: {error}", file.display()))
-    })
-}
-
-/// Saves the corpus and returns a row for the summary.
-fn save_corpus(corpus: &Corpus, dir: &Path) -> Result<String> {
-    let new = corpus.write_new(dir).map_err(Error::msg)?;
-    let mut checks = corpus.check_new(dir);
-    while watch::signal().is_none()
-        && let Some((path, result)) = checks.next()
-    {
-        if let Err(why) = result {
-            rerun::warn(&path, &why);
-        }
-    }
-
-    let kept = plural(corpus.kept().len() as u64, "scenario", "scenarios");
-    let states = corpus
-        .marks()
-        .filter(|mark| matches!(mark, Mark::State(..)))
-        .count();
-    let states = plural(states as u64, "combination", "combinations");
-    let directory = dir.display();
-    Ok(row(
-        "corpus",
-        format!("uses {kept} of {directory} ({new} new), with {states} of a state and a situation"),
-    ))
 }

@@ -35,11 +35,7 @@ pub fn check(path: &Path, text: &str, scenario: &ScenarioFile, report: &Report) 
         Err(error) => Some(format!("cannot read: {error}")),
     };
     if let Some(why) = &difference {
-        warn(path, why);
+        print_progress(&saved_runs::warning(path, why));
     }
     difference
-}
-
-pub fn warn(path: &Path, why: &str) {
-    print_progress(&saved_runs::warning(path, why));
 }

@@ -248,26 +248,10 @@ fn scenarios_with_seeds_above_the_integers_of_toml_can_be_used_again() {
     let directory = directory();
     let dir = directory.path();
     let seeds = ["--seeds", "18446744073709551600..18446744073709551602"];
-    let output = cartwheel(
-        dir,
-        &[&RED[..], &seeds, &["--json", "--corpus", "corpus"]].concat(),
-    );
+    let output = cartwheel(dir, &[&RED[..], &seeds, &["--json"]].concat());
     let json: Value = serde_json::from_slice(&output.stdout).unwrap();
     let shrunk = &json["failures"][0]["shrunk"];
     assert_eq!(paste(dir, &shrunk["replay"]), Some(1), "{shrunk}");
-    let again = cartwheel(
-        dir,
-        &[
-            "fuzz",
-            "--scenario",
-            FILE,
-            "--seeds",
-            "0..1",
-            "--corpus",
-            "corpus",
-        ],
-    );
-    assert_eq!(again.status.code(), Some(0), "{}", text(again.stderr));
     let sweep = cartwheel(dir, &["sweep", shrunk["file"].as_str().unwrap(), "--seeds", "1"]);
     assert_eq!(sweep.status.code(), Some(0), "{}", text(sweep.stderr));
 }
@@ -309,60 +293,6 @@ fn a_seed_of_the_swarm_of_data_types_can_be_shrunk() {
     assert_eq!(output.status.code(), Some(0), "{}", text(output.stdout));
     let scenario = std::fs::read_to_string(directory.path().join("shrunk.toml")).unwrap();
     assert!(scenario.contains("[workload.data_types]"), "{scenario}");
-}
-
-#[test]
-#[ignore = "second tier: slow"]
-fn all_files_of_a_campaign_keep_additional_keys_and_reproduce_their_runs() {
-    const KEY: &str = "storage_wait_max = \"123ms\"";
-    let directory = directory();
-    let dir = directory.path();
-    std::fs::write(
-        dir.join(FILE),
-        scenario().replace("[cluster]", &format!("[cluster]\n{KEY}")),
-    )
-    .unwrap();
-    // The second campaign mutates the corpus saved by the first. The third keeps its files apart, because
-    // shrinking drops the key if it gets that far.
-    for (seeds, shrink, failures) in [
-        ("0..1", "0s", "fuzz-failures"),
-        ("1..6", "0s", "fuzz-failures"),
-        ("0..6", "200ms", "shrunk"),
-    ] {
-        let options = [
-            "--seeds",
-            seeds,
-            "--corpus",
-            "corpus",
-            "--shrink",
-            shrink,
-            "--failures",
-            failures,
-            "--why-seeds",
-            "0",
-        ];
-        let stderr = text(cartwheel(dir, &[&RED[..], &options].concat()).stderr);
-        assert!(!stderr.contains("WARNING"), "{stderr}");
-    }
-    let entries = ["corpus", "fuzz-failures"].map(|name| std::fs::read_dir(dir.join(name)).unwrap());
-    let files: Vec<_> = entries
-        .into_iter()
-        .flatten()
-        .map(|entry| entry.unwrap().path())
-        .collect();
-    assert!(
-        files
-            .iter()
-            .any(|file| file.to_string_lossy().contains("mutant-")),
-        "{files:?}"
-    );
-    for file in files {
-        assert!(
-            std::fs::read_to_string(&file).unwrap().contains(KEY),
-            "{}",
-            file.display()
-        );
-    }
 }
 
 #[test]

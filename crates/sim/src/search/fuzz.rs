@@ -8,14 +8,12 @@ use std::sync::{Mutex, MutexGuard};
 
 use cartwheel_check::Judgement;
 
-use super::corpus::{Corpus, GENERATION};
 use crate::explain::text::faults::missed_fault;
 use crate::report::Report;
 use crate::report::Verdict;
 use crate::report::pairs::FeaturePairs;
 use crate::report::states::ReachedStates;
 use crate::scenario::counter::Counter;
-use crate::scenario::file::ScenarioFile;
 use crate::util::parallel;
 
 /// The combined results of a campaign's runs.
@@ -35,9 +33,6 @@ pub struct Campaign {
     pub judgement: Judgement,
     /// The reports of the runs that failed an expectation, ordered by seed.
     pub failures: Vec<Report>,
-    /// The scenarios of the failing runs that were mutants, by seed. The seed alone is not enough to
-    /// reproduce these runs.
-    pub mutants: BTreeMap<u64, ScenarioFile>,
     /// The pairs of features that occurred together.
     pub pairs: FeaturePairs,
     /// The protocol states that were reached.
@@ -168,42 +163,8 @@ impl Fuzzer {
         progress: impl Fn(&Report) -> bool + Sync,
     ) {
         parallel::map(self.threads, self.until_stopped(seeds), |seed| {
-            _ = self.run_seed(seed, &run, &progress);
+            self.run_seed(seed, &run, &progress);
         });
-    }
-
-    /// Like [`Self::run`], but guided by coverage.
-    ///
-    /// The seeds run in generations. For each seed, `corpus` provides either a new scenario from `fresh` or a
-    /// mutant of an earlier one. After each generation, the corpus keeps the scenarios that reached something
-    /// new.
-    pub fn run_with_corpus(
-        &self,
-        mut seeds: impl Iterator<Item = u64>,
-        corpus: &mut Corpus,
-        fresh: impl Fn(u64) -> ScenarioFile + Sync,
-        run: impl Fn(&ScenarioFile, u64) -> Option<Report> + Sync,
-        progress: impl Fn(&Report) -> bool + Sync,
-    ) {
-        loop {
-            let generation: Vec<u64> = self.until_stopped(&mut seeds).take(GENERATION).collect();
-            if generation.is_empty() {
-                return;
-            }
-
-            let runs = parallel::map(self.threads, self.until_stopped(generation.into_iter()), |seed| {
-                let scenario = corpus.scenario(seed, fresh(seed));
-                let report = self.run_seed(seed, |seed| run(&scenario, seed), &progress)?;
-                if !report.expectations_hold && scenario != fresh(seed) {
-                    self.campaign().mutants.insert(seed, scenario.clone());
-                }
-                Some((seed, (scenario, report)))
-            });
-
-            // The corpus learns in seed order, whichever thread finished first.
-            let by_seed = BTreeMap::from_iter(runs.into_iter().flatten());
-            corpus.learn(by_seed.into_values());
-        }
     }
 
     /// Returns the final results.
@@ -214,9 +175,6 @@ impl Fuzzer {
             // All seeds below the first failing one were run. Which later ones ran depends on thread timing,
             // so drop them.
             campaign.failures.truncate(1);
-            campaign
-                .mutants
-                .retain(|seed, _| *seed == campaign.failures[0].seed);
         }
         campaign
     }
@@ -236,18 +194,13 @@ impl Fuzzer {
         self.is_stopped.store(true, Ordering::Relaxed);
     }
 
-    fn run_seed(
-        &self,
-        seed: u64,
-        run: impl Fn(u64) -> Option<Report>,
-        progress: impl Fn(&Report) -> bool,
-    ) -> Option<Report> {
+    fn run_seed(&self, seed: u64, run: impl Fn(u64) -> Option<Report>, progress: impl Fn(&Report) -> bool) {
         // Catch a panic to stop the other threads, and to name the seed.
         let result = panic::catch_unwind(AssertUnwindSafe(|| run(seed).map(Report::into_part_of_campaign)));
         let Ok(Some(report)) = result else {
             self.stop();
             assert!(result.is_ok(), "the run of seed {seed} panicked");
-            return None;
+            return;
         };
 
         self.campaign().add(&report);
@@ -256,7 +209,6 @@ impl Fuzzer {
         if !may_continue || stops_at_failure {
             self.stop();
         }
-        Some(report)
     }
 }
 

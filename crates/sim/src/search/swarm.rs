@@ -31,10 +31,8 @@ mod shared_stream;
 mod shipped;
 mod small_limits;
 mod upheaval;
-mod variation;
 mod workload;
 
-pub(crate) use self::variation::vary;
 use crate::scenario::faults::Fault;
 use crate::scenario::file::ScenarioFile;
 use crate::scenario::{Probability, TypeSpec};

@@ -13,7 +13,6 @@ mod jsonl;
 mod lab;
 mod leader;
 mod load;
-mod mutants;
 mod open_loop;
 mod overload;
 mod page;

@@ -4,11 +4,9 @@ use std::sync::atomic::{AtomicBool, Ordering};
 
 use cartwheel_sim::Report;
 use cartwheel_sim::ScenarioFile;
-use cartwheel_sim::corpus::mutate;
 use cartwheel_sim::saved_runs;
 use cartwheel_sim::scenario::Counter;
 use cartwheel_sim::scenario::{ListingSpec, Span};
-use cartwheel_sim::streams::{Component, Streams};
 use cartwheel_sim::swarm;
 
 #[test]
@@ -92,10 +90,6 @@ fn any_scenario_has_the_same_digest_after_it_was_written_and_read() {
         let (report, explicit) = drawn.run_and_spell_out(seed);
         check_file(&drawn, &report);
         check_file(&explicit, &report);
-
-        let stream = &mut Streams::new(seed).stream(Component::Mutation);
-        let mutant = mutate(&explicit, &explicit, stream).into_variant();
-        check_file(&mutant, &mutant.run(seed));
 
         // Few clusters converge so quickly, so there is usually a failure to shrink.
         drawn.settle = Span::from_us(1);

@@ -4,7 +4,6 @@ use std::fmt;
 use std::time::Duration;
 
 use cartwheel_sim::Report;
-use cartwheel_sim::ScenarioFile;
 use cartwheel_sim::cause::Cause;
 use cartwheel_sim::fuzz::{Campaign, Shard};
 use cartwheel_sim::shrink::Symptom;
@@ -36,10 +35,6 @@ pub struct Failure<'a> {
     pub report: &'a Report,
     pub cause: String,
     pub replay: String,
-    /// The text of the scenario that `replay` runs, if it is a corpus mutant. The seed alone cannot reproduce
-    /// such a run.
-    #[serde(skip_serializing_if = "Option::is_none")]
-    pub mutant: Option<String>,
     /// The index in [`Findings::groups`].
     group: Option<usize>,
     /// A smaller scenario that fails in the same way. Only the first failure of a group has one.
@@ -91,18 +86,13 @@ pub enum StopReason {
 impl<'a> Findings<'a> {
     pub fn new(args: &Args, campaign: &'a Campaign, took: Duration, unfinished: Vec<String>) -> Self {
         let seeds_planned = args.shard.unwrap_or(Shard::WHOLE).count(&args.seeds());
-        let failures = campaign.failures.iter().map(|report| {
-            let mutant = campaign.mutants.get(&report.seed);
-            let path = mutant.map(|_| args.mutant_path(report.seed));
-            Failure {
-                report,
-                cause: cause(report),
-                replay: args.replay_command(path.as_deref(), report.seed),
-                mutant: mutant.map(ScenarioFile::to_file),
-                group: None,
-                shrunk: None,
-                why: None,
-            }
+        let failures = campaign.failures.iter().map(|report| Failure {
+            report,
+            cause: cause(report),
+            replay: args.replay_command(report.seed),
+            group: None,
+            shrunk: None,
+            why: None,
         });
 
         let stopped_by = if campaign.seeds == seeds_planned {

@@ -78,9 +78,6 @@ fn test_case(findings: &Findings<'_>, failure: &Failure<'_>) -> TestCase {
     {
         description += &format!("\n\n{file}:\n\n{scenario}");
     }
-    if let Some(mutant) = &failure.mutant {
-        description += &format!("\n\nscenario of the first replay command:\n\n{mutant}");
-    }
     description += &format!(
         "\n\nreport of seed {}:\n\n{}\n",
         failure.report.seed, failure.report

@@ -5,7 +5,6 @@ use std::time::{Duration, Instant};
 
 use cartwheel_sim::Report;
 use cartwheel_sim::ScenarioFile;
-use cartwheel_sim::corpus::Corpus;
 use cartwheel_sim::fuzz::{Campaign, FailurePolicy, Fuzzer, Shard};
 use cartwheel_sim::scenario::Counter;
 use cartwheel_sim::text::row;
@@ -17,12 +16,7 @@ use crate::common::output::{print_progress, progress_bar};
 use crate::simulate::arguments::threads;
 use crate::simulate::watch::{OrderedLines, Watch};
 
-pub fn search(
-    args: &Args,
-    scenario: Option<&ScenarioFile>,
-    corpus: Option<&mut Corpus>,
-    watch: &Watch,
-) -> Campaign {
+pub fn search(args: &Args, scenario: Option<&ScenarioFile>, watch: &Watch) -> Campaign {
     let shard = args.shard.unwrap_or(Shard::WHOLE);
     let seeds = shard.seeds(args.seeds());
     let bar = seeds_bar(args, shard);
@@ -34,20 +28,16 @@ pub fn search(
     };
     let deadline = args.budget.and_then(|budget| Instant::now().checked_add(budget));
     let fuzzer = Fuzzer::new(threads(args.threads), on_failure);
-    let new_scenario = |seed| args.scenario_of_seed(scenario, seed);
     let digests = Mutex::new(OrderedLines::new(seeds.clone()));
 
-    let run = |scenario: &ScenarioFile, seed| {
-        let report = watch.run(&format!("seed {seed}"), scenario, seed)?;
+    let run = |seed| {
+        let report = watch.run(
+            &format!("seed {seed}"),
+            &args.scenario_of_seed(scenario, seed),
+            seed,
+        )?;
         if !report.expectations_hold {
-            // A mutant has no replay command yet, because its file is written only after the search.
-            let is_mutant = *scenario != new_scenario(seed);
-            let replay = if is_mutant {
-                "a mutant".into()
-            } else {
-                args.replay_command(None, seed)
-            };
-            bar.suspend(|| print_found(&report, seed, &replay));
+            bar.suspend(|| print_found(&report, seed, &args.replay_command(seed)));
         }
         Some(report)
     };
@@ -61,7 +51,7 @@ pub fn search(
         }
         let mut campaign = fuzzer.campaign();
         // Missed faults can be added up only if all seeds run the same scenario.
-        if scenario.is_some() && args.corpus.is_none() {
+        if scenario.is_some() {
             campaign.add_missed_faults(report);
         }
         bar.inc(1);
@@ -69,10 +59,7 @@ pub fn search(
         deadline.is_none_or(|deadline| Instant::now() < deadline)
     };
 
-    watch.during(&bar, || match corpus {
-        Some(corpus) => fuzzer.run_with_corpus(seeds, corpus, new_scenario, run, after_each),
-        None => fuzzer.run(seeds, |seed| run(&new_scenario(seed), seed), after_each),
-    });
+    watch.during(&bar, || fuzzer.run(seeds, run, after_each));
     bar.finish_and_clear();
     if let Ok(digests) = digests.into_inner() {
         digests.finish();

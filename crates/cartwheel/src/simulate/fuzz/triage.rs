@@ -131,8 +131,7 @@ impl<'a> Triage<'a> {
     }
 
     fn scenario_of(&self, seed: u64) -> ScenarioFile {
-        let mutant = self.campaign.mutants.get(&seed).cloned();
-        mutant.unwrap_or_else(|| self.args.scenario_of_seed(self.scenario, seed))
+        self.args.scenario_of_seed(self.scenario, seed)
     }
 
     /// Measures how often the failure recurs. Returns `None` if no other seed finishes within `time`.
@@ -178,7 +177,6 @@ impl<'a> Triage<'a> {
     ) -> Result<Retest> {
         let mut text = None;
         let path = match self.args.scenario.path() {
-            _ if self.campaign.mutants.contains_key(&report.seed) => self.args.mutant_path(report.seed),
             Some(path) => path.to_owned(),
             None => {
                 let name = files::name_of_run(&report.scenario, report.seed);

@@ -200,34 +200,6 @@ fn the_command_that_tests_a_fix_works_for_each_swarm() {
 }
 
 #[test]
-#[ignore = "second tier: slow"]
-fn the_command_that_tests_a_fix_works_for_a_mutant() {
-    let directory = directory();
-    let dir = directory.path();
-    cartwheel(
-        dir,
-        &["fuzz", "--scenario", FILE, "--seeds", "1", "--corpus", "corpus"],
-    );
-    let mut campaigns = (1..20).map(|seed| {
-        let seeds = format!("{seed}..{}", seed + 1);
-        let options = [
-            "--seeds", &seeds, "--corpus", "corpus", "--shrink", "0s", "--triage", "0s", "--json",
-        ];
-        serde_json::from_slice::<Value>(&cartwheel(dir, &[&RED[..], &options].concat()).stdout).unwrap()
-    });
-    let json = campaigns
-        .find(|json| json["failures"][0]["mutant"].is_string())
-        .unwrap();
-    assert!(
-        json["groups"][0]["retest"]["file"]
-            .as_str()
-            .unwrap()
-            .contains("mutant-")
-    );
-    assert_tests_the_fix(dir, &json["groups"][0]);
-}
-
-#[test]
 fn failures_of_one_check_with_different_causes_are_in_different_groups() {
     let second_loss = ", { one_way = { at = '700ms', lasts = '300ms', from = [2], to = [1, 3] } }, \
         { wipe_disk = { at = '1s', lasts = '100ms', node = 2 } }]";
