@@ -39,7 +39,7 @@ def attempt(settings: Settings, count: int, ttl: int) -> float | None:
         cluster.create_bucket_type("sessions", ttl=ttl)
         meter = Meter(cluster.pids, settings.scale.rest_seconds)
         first_expiry = time.monotonic() + ttl
-        records = ["--bucket-type", "sessions", "--records", count, "--value-size", 8, "--load-time-max", "1h"]
+        records = ["--type", "sessions", "--records", count, "--value-size", 8, "--load-time-max", "1h"]
         one_read = ["--workload", "read", "--operations", 1, "--warmup", "0s"]
         cluster.bench(cluster.pb_target, *records, *one_read, "--clients", 200)
         meter.wait_for_rest()

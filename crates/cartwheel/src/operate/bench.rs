@@ -55,7 +55,7 @@ pub struct Args {
     #[arg(long, value_parser = url_safe_name)]
     bucket: Option<String>,
     /// Bucket type for the records.
-    #[arg(long = "type", short = 't', alias = "bucket-type", value_name = "TYPE", value_parser = url_safe_name)]
+    #[arg(long = "type", short = 't', value_name = "TYPE", value_parser = url_safe_name)]
     bucket_type: Option<String>,
     /// Skip the load phase and use the records that an earlier run left in --bucket.
     #[arg(long, requires = "bucket")]
@@ -74,7 +74,7 @@ pub struct Args {
     #[arg(long)]
     json: bool,
     /// Plot the latencies and the results over time to this SVG file, overwriting it if it exists.
-    #[arg(long, alias = "svg", value_name = "FILE")]
+    #[arg(long, value_name = "FILE")]
     plot: Option<PathBuf>,
 }
 

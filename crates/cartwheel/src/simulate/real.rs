@@ -24,11 +24,8 @@ use crate::common::provenance;
 #[command(after_help = "Exit status: 0 if all runs pass, 1 if any fails, 2 if a scenario could not be run.")]
 pub struct Args {
     /// Scenario files (TOML) or names of built-in scenarios, run one after another.
-    #[arg(required_unless_present = "scenario")]
+    #[arg(required = true)]
     scenarios: Vec<PathBuf>,
-    /// The same as the argument.
-    #[arg(long, hide = true)]
-    scenario: Vec<PathBuf>,
     #[command(flatten)]
     settings: super::settings::Settings,
     /// Seeds to run, as FROM..TO (excluding TO) or as a count starting from 0.
@@ -72,15 +69,14 @@ pub struct Args {
 }
 
 pub fn run(args: &Args) -> CommandResult {
-    let paths = [&args.scenarios[..], &args.scenario].concat();
     let times = args
         .seeds
         .as_ref()
         .map_or(args.times, |seeds| seeds.end - seeds.start);
-    check_outputs(args, &paths, times)?;
+    check_outputs(args, &args.scenarios, times)?;
 
     let mut scenarios = Vec::new();
-    for path in &paths {
+    for path in &args.scenarios {
         scenarios.push(with_duration(args.settings.load(path)?, args.duration));
     }
 
@@ -134,8 +130,7 @@ fn with_duration(mut scenario: ScenarioFile, duration: Option<std::time::Duratio
 }
 
 fn run_directory(args: &Args, scenario: &ScenarioFile, seed: u64) -> Result<(PathBuf, Option<TempDir>)> {
-    let has_several_runs =
-        args.times > 1 || args.seeds.is_some() || args.scenarios.len() + args.scenario.len() > 1;
+    let has_several_runs = args.times > 1 || args.seeds.is_some() || args.scenarios.len() > 1;
     match &args.dir {
         Some(dir) if has_several_runs => Ok((dir.join(name_of_run(&scenario.name, seed)), None)),
         Some(dir) => Ok((dir.clone(), None)),

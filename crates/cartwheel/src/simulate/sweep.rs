@@ -58,11 +58,8 @@ enum Command {
 struct SweepArgs {
     /// Scenario files (TOML) or names of built-in scenarios. Multiple scenarios count as one more varied
     /// setting, after all others.
-    #[arg(required_unless_present = "scenario", value_name = "SCENARIO")]
+    #[arg(required = true, value_name = "SCENARIO")]
     scenarios: Vec<PathBuf>,
-    /// The same as the argument.
-    #[arg(long, hide = true)]
-    scenario: Vec<PathBuf>,
     #[command(flatten)]
     settings: super::settings::Settings,
     /// Setting to vary and its values, such as workload.cart.clients=5,10,20 (can be repeated).
@@ -112,8 +109,7 @@ pub fn run(args: &Args) -> CommandResult {
 }
 
 fn sweep(args: &SweepArgs) -> Result<()> {
-    let paths = [&args.scenarios[..], &args.scenario].concat();
-    let plan = Plan::new(&paths, args)?;
+    let plan = Plan::new(&args.scenarios, args)?;
     if let Some(output) = &args.output {
         data_file::check(output, args.force)?;
     }

@@ -67,7 +67,7 @@ const SHORT: [&str; 5] = [
 fn successful_requests_give_exit_status_0() {
     let directory = tempfile::tempdir().unwrap();
     let svg = directory.path().join("bench.svg");
-    let drawn = format!("--svg={}", svg.display());
+    let drawn = format!("--plot={}", svg.display());
     let output = bench(&[&[&start_node()[..], "--workload=insert", &drawn], &SHORT[..]].concat());
     assert_eq!(
         output.status.code(),
@@ -106,20 +106,13 @@ fn bad_input_is_refused_before_the_run() {
             "`cartwheel dev`",
         ),
         (
-            &[
-                "--node",
-                &unreachable,
-                "--node",
-                &unreachable,
-                "--bucket-type",
-                "t",
-            ],
+            &["--node", &unreachable, "--node", &unreachable, "--type", "t"],
             "no node responds",
         ),
         (&[&unreachable, "--plot", "x.png"], "writes .svg, not .png"),
         (&[&unreachable], "no node responds"),
         (
-            &[&unreachable, "--svg", &nowhere],
+            &[&unreachable, "--plot", &nowhere],
             "cannot write a file at this path",
         ),
         (&[&unreachable, "--workload", "g"], "unknown workload \"g\""),
