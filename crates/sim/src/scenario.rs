@@ -14,6 +14,7 @@ mod expiry;
 pub(crate) mod faults;
 pub(crate) mod file;
 mod first_ring;
+mod key_error;
 pub mod latency;
 mod leader;
 mod load;
@@ -76,120 +77,92 @@ pub use workload::{
 
 /// The `[cluster]` section, whose settings apply to all nodes.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
-#[serde(deny_unknown_fields)]
+#[serde(deny_unknown_fields, default)]
 pub struct ClusterSpec {
     /// The number of founding members, named n1, n2 and so on.
     pub nodes: u32,
     /// Q, the number of partitions. Must be a power of two.
-    #[serde(default = "count::<64>")]
     pub partitions: u32,
     /// N, the number of homes (primary replicas) of each key.
-    #[serde(default = "ClusterSpec::default_n")]
     pub n: u8,
     /// Whether the cluster starts with the ring format of earlier releases, which lists only each partition's
     /// owner until the first membership change.
-    #[serde(default)]
     pub old_ring: bool,
     /// The number of zones, or 0 for none. Nodes are assigned round-robin: n1 to the first, n2 to the second,
     /// and so on.
-    #[serde(default)]
     pub zones: u32,
     /// The weights of n1, n2 and so on. A short list is repeated. By default, all nodes have the same weight.
-    #[serde(default)]
     pub weights: Vec<u16>,
     /// The N homes of each partition in the first ring, as node numbers from 1. A short list is repeated. By
     /// default, the founding members are assigned round-robin.
-    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    #[serde(skip_serializing_if = "Vec::is_empty")]
     pub homes: Vec<Vec<u32>>,
     /// How a get chooses which homes to ask first.
-    #[serde(default)]
     pub read_policy: ReadPolicySpec,
     /// How long a hedged get waits before asking the other homes. With 0, the delay adapts to the homes'
     /// latencies.
-    #[serde(default)]
     pub hedge_after: Span,
     /// R, the number of nodes that must answer a get.
-    #[serde(default)]
     pub r: QuorumSpec,
     /// W, the number of nodes that must acknowledge a put.
-    #[serde(default)]
     pub w: QuorumSpec,
     /// Whether a key keeps only the version with the latest timestamp. This loses acknowledged writes.
-    #[serde(default)]
     pub last_write_wins: bool,
     /// How long a coordinator works on a client's request before timing out.
-    #[serde(default = "millis::<1_000>")]
     pub request_timeout: Span,
     /// How long to wait for a replica before using a fallback. A coordinator must accept a forwarded put
     /// within the same time.
-    #[serde(default = "millis::<100>")]
     pub replica_timeout: Span,
     /// The number of consecutive requests that a peer must leave unanswered before it is suspected.
-    #[serde(default = "count::<3>")]
     pub suspect_after: u32,
     /// The interval between hint delivery passes, and between pings of a suspected peer.
-    #[serde(default = "millis::<500>")]
     pub hint_interval: Span,
     /// The maximum number of entries in a version's causal history. Longer ones are pruned when the version
     /// is written.
-    #[serde(default = "count::<10>")]
     pub past_entries_max: u32,
     /// The maximum total size of the values that a node holds hints for, per home, in bytes.
-    #[serde(default = "ClusterSpec::default_hint_bytes_max")]
     pub hint_bytes_max: u64,
     /// The maximum total size of a key's sibling values, in bytes. Nodes refuse writes that would exceed it.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
     pub siblings_bytes_max: Option<u64>,
     /// The maximum size of a data type, in bytes. Nodes refuse updates that would grow one beyond it.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
     pub data_type_bytes_max: Option<u64>,
     /// The size of a key's values, in bytes, from which a home may answer a get with just a digest.
-    #[serde(default = "count::<4_096>")]
     pub digest_reply_bytes_min: u32,
     /// The number of nodes that operators can add to the cluster. They are numbered after the founding
     /// members.
-    #[serde(default)]
     pub spares: u32,
     /// The interval between a node's probes of other nodes (SWIM's protocol period).
-    #[serde(default = "millis::<1_000>")]
     pub swim_interval: Span,
     /// The interval between a node's gossip messages. After a restart, a node waits at most this long for its
     /// peers.
-    #[serde(default = "millis::<500>")]
     pub gossip_interval: Span,
     /// The delay before each round that confirms a tombstone for reaping. With 0, tombstones are never
     /// reaped.
-    #[serde(default = "millis::<2_500>")]
     pub reap_after: Span,
     /// The interval between the anti-entropy exchanges that a node starts. Each covers one partition and one
     /// other home.
-    #[serde(default = "millis::<100>")]
     pub anti_entropy_interval: Span,
     /// Background work is throttled while the 99th percentile of request latency exceeds this. With `off`, it
     /// is never throttled.
-    #[serde(default)]
     pub background_latency_target: TargetSpec,
     /// The window over which that percentile is measured.
-    #[serde(default = "millis::<60_000>")]
     pub background_window: Span,
     /// The minimum rate of background work, in records per second.
-    #[serde(default = "count::<100>")]
     pub background_rate_min: u32,
     /// The maximum rate of background work, in records per second.
-    #[serde(default = "count::<10_000>")]
     pub background_rate_max: u32,
     /// While a node serves requests, background work pauses after each step for this multiple of the step's
     /// duration.
-    #[serde(default, skip_serializing_if = "equals::<0>")]
+    #[serde(skip_serializing_if = "equals::<0>")]
     pub background_pause_factor: u32,
     /// Whether homes compare their partitions with each other.
-    #[serde(default = "enabled", skip_serializing_if = "Clone::clone")]
+    #[serde(skip_serializing_if = "Clone::clone")]
     pub anti_entropy: bool,
     /// Whether gets send missing data to the homes.
-    #[serde(default = "enabled", skip_serializing_if = "Clone::clone")]
+    #[serde(skip_serializing_if = "Clone::clone")]
     pub read_repair: bool,
     /// Whether nodes store hints for homes that missed a write.
-    #[serde(default = "enabled", skip_serializing_if = "Clone::clone")]
+    #[serde(skip_serializing_if = "Clone::clone")]
     pub hints: bool,
     /// The source of the settings that the file does not state. Defaults to `simulator`.
     pub defaults: Option<Defaults>,
@@ -246,24 +219,81 @@ pub struct ClusterSpec {
     pub allow_mult: Option<bool>,
 }
 
+impl Default for ClusterSpec {
+    fn default() -> Self {
+        Self {
+            nodes: 5,
+            partitions: 64,
+            n: 3,
+            old_ring: false,
+            zones: 0,
+            weights: Vec::new(),
+            homes: Vec::new(),
+            read_policy: ReadPolicySpec::default(),
+            hedge_after: Span::default(),
+            r: QuorumSpec::default(),
+            w: QuorumSpec::default(),
+            last_write_wins: false,
+            request_timeout: Span::from_ms(1_000),
+            replica_timeout: Span::from_ms(100),
+            suspect_after: 3,
+            hint_interval: Span::from_ms(500),
+            past_entries_max: 10,
+            hint_bytes_max: 1 << 30,
+            siblings_bytes_max: None,
+            data_type_bytes_max: None,
+            digest_reply_bytes_min: 4_096,
+            spares: 0,
+            swim_interval: Span::from_ms(1_000),
+            gossip_interval: Span::from_ms(500),
+            reap_after: Span::from_ms(2_500),
+            anti_entropy_interval: Span::from_ms(100),
+            background_latency_target: TargetSpec::default(),
+            background_window: Span::from_ms(60_000),
+            background_rate_min: 100,
+            background_rate_max: 10_000,
+            background_pause_factor: 0,
+            anti_entropy: true,
+            read_repair: true,
+            hints: true,
+            defaults: None,
+            fallbacks_fill_reads: None,
+            storage_wait_max: None,
+            tombstone_retention: None,
+            reap_batch_max: None,
+            reap_candidates_max: None,
+            reap_waiting_drops_max: None,
+            founding_wait: None,
+            careful_operators: None,
+            reuses_names: None,
+            replication: None,
+            election_timeout: None,
+            leader_reads: None,
+            counter_names_max: None,
+            retries_remembered_max: None,
+            deferred_removes_max: None,
+            puts_remembered_max: None,
+            keeps_inventory: None,
+            read_repair_chance: None,
+            shuffle_homes: None,
+            allow_mult: None,
+        }
+    }
+}
+
 impl ClusterSpec {
     /// Returns a cluster with this many nodes and default settings.
     pub fn of(nodes: u32) -> Self {
-        cartwheel_toml::parse(&format!("nodes = {nodes}")).expect("all settings except `nodes` have defaults")
+        Self {
+            nodes,
+            ..Self::default()
+        }
     }
 
     /// Returns whether all homes of a key eventually reach the same state, which requires anti-entropy or
     /// read repair.
     pub fn converges(&self) -> bool {
         self.anti_entropy || self.read_repair
-    }
-
-    fn default_n() -> u8 {
-        3
-    }
-
-    fn default_hint_bytes_max() -> u64 {
-        1 << 30
     }
 
     pub(crate) fn record_limits(&self) -> Limits {
@@ -290,7 +320,7 @@ impl ClusterSpec {
     }
 }
 
-// Serde helpers for the settings above.
+// Serde helpers for the sections.
 
 fn millis<const MS: u64>() -> Span {
     Span::from_ms(MS)
@@ -303,10 +333,6 @@ fn count<const COUNT: u32>() -> u32 {
 #[expect(clippy::trivially_copy_pass_by_ref, reason = "serde passes references")]
 fn equals<const COUNT: u32>(count: &u32) -> bool {
     *count == COUNT
-}
-
-fn enabled() -> bool {
-    true
 }
 
 /// The `[listing]` section: clients periodically list the keys of each bucket, and then the buckets. They do

@@ -49,8 +49,8 @@ use crate::world::network::{LinkFault, Network};
 const CHECK_INTERVAL_NS: u64 = 100_000_000;
 
 pub(super) fn simulate<'a>(scenario: &'a ScenarioFile, seed: u64, observers: Observers<'a>) -> Report {
-    if let Err((key, message)) = scenario.check_leader() {
-        panic!("{key}: {message}");
+    if let Err(error) = scenario.check_leader() {
+        panic!("{error}");
     }
 
     let mut run = Run::new(scenario, Streams::new(seed), observers);

@@ -4,6 +4,7 @@ use std::collections::BTreeMap;
 
 use serde::{Deserialize, Serialize};
 
+use super::key_error::KeyError;
 use super::{KindSpec, Probability, RequestMix, ScenarioError, Span};
 use crate::scenario::expect::ExpectSpec;
 use crate::scenario::file::ScenarioFile;
@@ -57,13 +58,11 @@ impl ScenarioFile {
     pub fn parse_for_application(file: &str, text: &str) -> Result<Self, ScenarioError> {
         let mut scenario = Self::parse(file, text)?;
         if scenario.has_leader() {
-            let message = "leader; allowed for an application: leaderless".into();
-            return Err(ScenarioError::at_key(
-                file,
-                text,
-                "cluster.replication".into(),
-                message,
-            ));
+            let error = KeyError::new(
+                "cluster.replication",
+                "leader; allowed for an application: leaderless",
+            );
+            return Err(ScenarioError::at_key(file, text, error));
         }
         scenario.adopt_real(text, |key| REAL_KEYS.contains(&key));
 

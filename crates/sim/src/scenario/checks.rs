@@ -12,15 +12,13 @@ use cartwheel_core::ring::{PREFERENCE_LIST_MAX, Ring};
 use cartwheel_core::version::RETRIES_MIN;
 use cartwheel_core::{InvalidRequest, Quorum};
 
+use super::key_error::{KeyError, beyond_limit, invalid};
 use super::{DiskSpec, PlantedBug, Span};
 use crate::scenario::faults::Fault;
 use crate::scenario::file::ScenarioFile;
 use crate::scenario::promise::Promise;
 
 const NODES_MAX: u32 = 1_000;
-
-/// The path of an invalid key, such as `cluster.n`, and a message that gives the allowed values.
-pub(crate) type KeyError = (String, String);
 
 impl ScenarioFile {
     /// Returns the highest N that the cluster can reach.
@@ -115,10 +113,8 @@ impl ScenarioFile {
         )?;
         for (key, quorum) in [("cluster.r", cluster.r), ("cluster.w", cluster.w)] {
             if let Err(InvalidRequest::Quorum { asked, n }) = quorum.0.resolve(Quorum::Majority, cluster.n) {
-                return invalid(
-                    key,
-                    format!("{asked}; allowed: 1 to {n} (cluster.n), one, quorum, all"),
-                );
+                let message = format!("{asked}; allowed: 1 to {n} (cluster.n), one, quorum, all");
+                return Err(KeyError::new(key, message).limited_by("cluster.n"));
             }
         }
 
@@ -166,8 +162,12 @@ impl ScenarioFile {
         let min = cluster.background_rate_min;
         let max = cluster.background_rate_max;
         if min == 0 || min > max {
-            let allowed = format!("{min}; allowed: 1 to {max} (cluster.background_rate_max)");
-            return invalid("cluster.background_rate_min", allowed);
+            let allowed = format!("{min}; allowed: 1 to {max}");
+            return beyond_limit(
+                "cluster.background_rate_min",
+                allowed,
+                "cluster.background_rate_max",
+            );
         }
 
         check_interval("cluster.anti_entropy_interval", cluster.anti_entropy_interval)?;
@@ -286,9 +286,10 @@ impl ScenarioFile {
                 Some(&keys),
             )?;
             if let Some(node) = visit.nodes().find(|node| !(1..=nodes).contains(node)) {
-                return invalid(
+                return beyond_limit(
                     key,
-                    format!("node {node}; allowed: 1 to {nodes} (cluster.nodes + cluster.spares)"),
+                    format!("node {node}; allowed: 1 to {nodes}"),
+                    "cluster.nodes + cluster.spares",
                 );
             }
 
@@ -339,7 +340,7 @@ impl ScenarioFile {
     fn check_faults(&self) -> Result<(), KeyError> {
         for (index, fault) in self.fault.iter().enumerate() {
             self.check_fault(fault)
-                .map_err(|(key, message)| (format!("fault[{index}]{key}"), message))?;
+                .map_err(|error| error.within(&format!("fault[{index}]")))?;
         }
 
         let Some(nemesis) = &self.nemesis else {
@@ -365,7 +366,7 @@ impl ScenarioFile {
             // A delay may extend past the end of the run. The report then says that the fault was never
             // injected.
             self.check_fault(&fault.clone().struck_at(Span::default()))
-                .map_err(|(key, message)| (format!(".after.then[{index}]{key}"), message))?;
+                .map_err(|error| error.within(&format!(".after.then[{index}]")))?;
         }
         Ok(())
     }
@@ -374,8 +375,8 @@ impl ScenarioFile {
     fn check_fault(&self, fault: &Fault) -> Result<(), KeyError> {
         let nodes = self.cluster.nodes + self.cluster.spares;
         if let Some(node) = fault.nodes().into_iter().find(|node| !(1..=nodes).contains(node)) {
-            let message = format!("node {node}; allowed: 1 to {nodes} (cluster.nodes + cluster.spares)");
-            return invalid("", message);
+            let message = format!("node {node}; allowed: 1 to {nodes}");
+            return beyond_limit("", message, "cluster.nodes + cluster.spares");
         }
 
         self.check_fault_settings(fault)?;
@@ -385,9 +386,10 @@ impl ScenarioFile {
         }
         let at = fault.at();
         if at > self.duration {
-            return invalid(
+            return beyond_limit(
                 "",
-                format!("at {at}; allowed: up to {} (duration)", self.duration),
+                format!("at {at}; allowed: up to {}", self.duration),
+                "duration",
             );
         }
         Ok(())
@@ -404,9 +406,10 @@ impl ScenarioFile {
             Fault::SetProps {
                 n_val: Some(n_val), ..
             } if !(1..=n).contains(n_val) => {
-                return invalid(
+                return beyond_limit(
                     ".set_props.n_val",
-                    format!("{n_val}; allowed: 1 to {n} (cluster.n)"),
+                    format!("{n_val}; allowed: 1 to {n}"),
+                    "cluster.n",
                 );
             }
             Fault::SetProps {
@@ -417,8 +420,8 @@ impl ScenarioFile {
                 node_confirms: Some(confirms),
                 ..
             } if *confirms > n => {
-                let message = format!("{confirms}; allowed: 0 to {n} (cluster.n)");
-                return invalid(format!(".{}.node_confirms", fault.name()), message);
+                let message = format!("{confirms}; allowed: 0 to {n}");
+                return beyond_limit(format!(".{}.node_confirms", fault.name()), message, "cluster.n");
             }
             Fault::SetProps { bucket, .. }
             | Fault::SetQuorums { bucket, .. }
@@ -426,15 +429,22 @@ impl ScenarioFile {
                 if *bucket >= buckets =>
             {
                 let last = buckets - 1;
-                let message = format!("bucket {bucket}; allowed: 0 to {last} (workload.{kind}.buckets - 1)");
-                return invalid(format!(".{}", fault.name()), message);
+                let message = format!("bucket {bucket}; allowed: 0 to {last}");
+                return beyond_limit(
+                    format!(".{}", fault.name()),
+                    message,
+                    &format!("workload.{kind}.buckets - 1"),
+                );
             }
             Fault::WipeKey { carts, .. } | Fault::CorruptRecord { carts, .. } => {
                 if let Some(cart) = carts.iter().find(|cart| **cart >= keys) {
                     let last = keys - 1;
-                    let message =
-                        format!("cart {cart}; allowed: 0 to {last} (workload.{kind}.{keys_name} - 1)");
-                    return invalid(format!(".{}", fault.name()), message);
+                    let message = format!("cart {cart}; allowed: 0 to {last}");
+                    return beyond_limit(
+                        format!(".{}", fault.name()),
+                        message,
+                        &format!("workload.{kind}.{keys_name} - 1"),
+                    );
                 }
             }
             Fault::After { then, .. } => self.check_aimed_faults(then)?,
@@ -460,10 +470,6 @@ impl ScenarioFile {
     }
 }
 
-pub(super) fn invalid(key: impl Into<String>, message: impl Into<String>) -> Result<(), KeyError> {
-    Err((key.into(), message.into()))
-}
-
 /// Checks that `value` is in `range`. `limit` names the setting that determines the end of the range.
 pub(super) fn check_range(
     key: &str,
@@ -475,9 +481,11 @@ pub(super) fn check_range(
         return Ok(());
     }
 
-    let limit = limit.map(|limit| format!(" ({limit})")).unwrap_or_default();
-    let (min, max) = range.into_inner();
-    invalid(key, format!("{value}; allowed: {min} to {max}{limit}"))
+    let message = format!("{value}; allowed: {} to {}", range.start(), range.end());
+    match limit {
+        Some(formula) => beyond_limit(key, message, formula),
+        None => invalid(key, message),
+    }
 }
 
 fn check_name(key: &str, name: &str) -> Result<(), KeyError> {

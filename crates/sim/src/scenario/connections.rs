@@ -3,7 +3,8 @@
 use cartwheel_link::{Limits, VERSIONS};
 
 use super::NetworkSpec;
-use super::checks::{KeyError, check_range, invalid};
+use super::checks::check_range;
+use super::key_error::{KeyError, invalid};
 use crate::scenario::file::ScenarioFile;
 
 impl NetworkSpec {

@@ -4,8 +4,8 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use experiment::{Kind, Run, Value, declarations};
 
-use super::checks::{KeyError, invalid};
 use super::file::ScenarioFile;
+use super::key_error::{KeyError, invalid};
 use super::promise::Promise;
 use crate::util::words::join;
 
@@ -34,7 +34,8 @@ impl ScenarioFile {
 
     pub(super) fn check_experiment(&self) -> Result<(), KeyError> {
         for (name, value) in &self.experiment {
-            check_setting(name, value).map_err(|message| (format!("experiment.{name}"), message))?;
+            check_setting(name, value)
+                .map_err(|message| KeyError::new(format!("experiment.{name}"), message))?;
         }
 
         for counter in declarations().filter(|declared| matches!(declared.kind, Kind::Counter)) {

@@ -2,7 +2,8 @@
 
 use serde::{Deserialize, Serialize};
 
-use super::checks::{KeyError, check_range, invalid};
+use super::checks::check_range;
+use super::key_error::{KeyError, invalid};
 use crate::scenario::file::ScenarioFile;
 
 /// The `[expiry]` section. All times are whole seconds, and 0 means no expiry.

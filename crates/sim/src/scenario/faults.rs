@@ -105,6 +105,7 @@ pub enum Fault {
         lasts: Span,
         from: Vec<u32>,
         to: Vec<u32>,
+        #[serde(default = "count::<100>")]
         percent: u32,
         by: Span,
     },

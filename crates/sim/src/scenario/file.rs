@@ -14,20 +14,27 @@ use crate::scenario::faults::{DiskDamage, Fault};
 use crate::scenario::nemesis::NemesisSpec;
 use crate::scenario::origin::Origin;
 
+/// The `duration` of a file that states none, unless its faults or visits need longer.
+pub(super) const DEFAULT_DURATION: Span = Span::from_ms(10_000);
+
 /// The full contents of a scenario file.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
 pub struct ScenarioFile {
     /// The scenario's name. By convention, the file name without `.toml`.
+    #[serde(default)]
     pub name: String,
     /// The purpose of the scenario, shown in the scenario list and the HTML report.
+    #[serde(default)]
     pub about: String,
     /// The seed for all random choices. The command line can override it.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub seed: Option<u64>,
     /// How long clients work and faults are injected.
+    #[serde(default = "default_duration")]
     pub duration: Span,
     /// How long the cluster has to converge after all faults have ended.
+    #[serde(default = "millis::<60_000>")]
     pub settle: Span,
     /// How long the converged cluster must stay idle while all keys are read again.
     #[serde(default, skip_serializing_if = "Span::is_zero_ref")]
@@ -36,7 +43,8 @@ pub struct ScenarioFile {
     /// are kept until the end of the run.
     #[serde(default = "millis::<10_000>", skip_serializing_if = "is_ten_seconds")]
     pub judge_every: Span,
-    /// The `[cluster]` section. Only `nodes` is required.
+    /// The `[cluster]` section.
+    #[serde(default)]
     pub cluster: ClusterSpec,
     /// The `[[zone]]` sections. Without any, all nodes are equidistant, and every client reaches every node.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
@@ -178,6 +186,10 @@ fn needs_snapshot(fault: &Fault) -> bool {
         Fault::DamageDisk { what, .. } => matches!(what, DiskDamage::Block | DiskDamage::Table),
         _ => false,
     }
+}
+
+fn default_duration() -> Span {
+    DEFAULT_DURATION
 }
 
 fn is_ten_seconds(span: &Span) -> bool {

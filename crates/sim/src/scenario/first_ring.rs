@@ -12,7 +12,7 @@ use cartwheel_core::membership::Share;
 use cartwheel_core::ring::{HOMES_MAX, PREFERENCE_LIST_MAX, Partition, Ring, RingEpoch, RingError};
 
 use super::ClusterSpec;
-use super::checks::{KeyError, invalid};
+use super::key_error::{KeyError, beyond_limit, invalid};
 use crate::scenario::file::ScenarioFile;
 use crate::streams::Streams;
 use crate::util::node_index::NodeIndex;
@@ -146,9 +146,8 @@ impl ClusterSpec {
         for list in homes {
             let founders: BTreeSet<&u32> = list.iter().filter(|home| (1..=nodes).contains(home)).collect();
             if founders.len() != list.len() || list.len() != usize::from(n) {
-                return wrong(format!(
-                    "{list:?}; allowed: {n} (cluster.n) different nodes of 1 to {nodes}"
-                ));
+                let message = format!("{list:?}; allowed: {n} (cluster.n) different nodes of 1 to {nodes}");
+                return Err(KeyError::new("cluster.homes", message).limited_by("cluster.n"));
             }
         }
 
@@ -161,10 +160,8 @@ impl ClusterSpec {
         }
 
         if homes.len() > partitions as usize {
-            return wrong(format!(
-                "{} lists; allowed: at most {partitions} (cluster.partitions)",
-                homes.len()
-            ));
+            let message = format!("{} lists; allowed: at most {partitions}", homes.len());
+            return beyond_limit("cluster.homes", message, "cluster.partitions");
         }
         let n_max = PREFERENCE_LIST_MAX.min(HOMES_MAX / partitions as usize);
         if self.old_ring || usize::from(n) > n_max {
@@ -240,7 +237,7 @@ mod tests {
             assert!(
                 with(vec![wrong])
                     .check_homes()
-                    .is_err_and(|(_, why)| why.ends_with("nodes of 1 to 4"))
+                    .is_err_and(|error| error.message.ends_with("nodes of 1 to 4"))
             );
         }
         assert!(with(vec![vec![1, 2]; 9]).check_homes().is_err());

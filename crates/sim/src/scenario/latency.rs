@@ -8,7 +8,7 @@ mod sampling;
 
 use serde::{Deserialize, Serialize};
 
-use super::checks::{KeyError, invalid};
+use super::key_error::{KeyError, invalid};
 use super::{Span, millis};
 
 /// A distribution of durations, sampled for each message, disk operation or client pause.

@@ -3,7 +3,7 @@
 use cartwheel_core::Quorum;
 use serde::{Deserialize, Serialize};
 
-use super::checks::{KeyError, invalid};
+use super::key_error::{KeyError, invalid};
 use super::{ContextSpec, DiskSpec, KindSpec, Probability, ReadPolicySpec, Span};
 use crate::scenario::file::ScenarioFile;
 

@@ -5,7 +5,8 @@ use std::ops::Range;
 use cartwheel_core::Quorum;
 use serde::{Deserialize, Serialize};
 
-use super::checks::{KeyError, check_range, invalid};
+use super::checks::check_range;
+use super::key_error::{KeyError, beyond_limit, invalid};
 use super::workload::COUNT_MAX;
 use super::{ArrivalSpec, KindSpec, QuorumSpec, RequestFile, Span, TypeSpec};
 use crate::scenario::file::ScenarioFile;
@@ -137,7 +138,7 @@ impl ScenarioFile {
             None => keys,
         };
         self.workload.request_file = Some(requests);
-        self.check().map_err(|(key, message)| format!("{key}: {message}"))
+        self.check().map_err(|error| error.to_string())
     }
 
     /// Returns the most clients that a run may have.
@@ -207,9 +208,10 @@ impl ScenarioFile {
             if let Some(QuorumSpec(Quorum::Count(count))) = quorum
                 && count > n
             {
-                return invalid(
+                return beyond_limit(
                     format!("workload.{key}"),
-                    format!("{count}; allowed: 0 to {n} (cluster.n)"),
+                    format!("{count}; allowed: 0 to {n}"),
+                    "cluster.n",
                 );
             }
         }
@@ -251,7 +253,7 @@ impl ScenarioFile {
             (None, Some(_)) => invalid("workload.backoff_max", "allowed: only with `backoff`"),
             (Some(first), Some(max)) if max < first => {
                 let message = format!("{max}; allowed: {first} (workload.backoff) or more");
-                invalid("workload.backoff_max", message)
+                Err(KeyError::new("workload.backoff_max", message).limited_by("workload.backoff"))
             }
             _ => Ok(()),
         }
@@ -260,9 +262,10 @@ impl ScenarioFile {
     fn check_measurement(&self) -> Result<(), KeyError> {
         let keys = &self.workload;
         if let Some(warmup) = keys.warmup.filter(|warmup| *warmup >= self.duration) {
-            return invalid(
+            return beyond_limit(
                 "workload.warmup",
-                format!("{warmup}; allowed: less than {} (duration)", self.duration),
+                format!("{warmup}; allowed: less than {}", self.duration),
+                "duration",
             );
         }
 
@@ -318,8 +321,8 @@ impl ScenarioFile {
                 return invalid(format!("{key}.at"), message);
             }
             if at > self.duration {
-                let message = format!("{at}; allowed: up to {} (duration)", self.duration);
-                return invalid(format!("{key}.at"), message);
+                let message = format!("{at}; allowed: up to {}", self.duration);
+                return beyond_limit(format!("{key}.at"), message, "duration");
             }
 
             earliest = Span::from_ns(at.ns().saturating_add(over.ns()));
@@ -339,9 +342,10 @@ impl ScenarioFile {
             )?;
             check_range(&key("factor"), disk.factor, 1..=10_000, None)?;
             if disk.at > self.duration {
-                return invalid(
+                return beyond_limit(
                     key("at"),
-                    format!("{}; allowed: up to {} (duration)", disk.at, self.duration),
+                    format!("{}; allowed: up to {}", disk.at, self.duration),
+                    "duration",
                 );
             }
         }

@@ -6,8 +6,8 @@ use cartwheel_toml::Mistake;
 use serde::Deserialize;
 use toml::{Table, Value};
 
-use super::checks::KeyError;
 use super::file::ScenarioFile;
+use super::key_error::{KeyError, KeyErrorKind};
 use super::parse::ScenarioError;
 use super::shorthand;
 
@@ -39,8 +39,8 @@ pub(super) fn find_all(file: &str, text: &str) -> Vec<ScenarioError> {
     }
 
     let text = lines.join("\n");
-    for (key, message) in find_invalid_values(&text, &mut doubts) {
-        errors.push(ScenarioError::at_key(file, &text, key, message));
+    for error in find_invalid_values(&text, &mut doubts) {
+        errors.push(ScenarioError::at_key(file, &text, error));
     }
     errors.sort_by_key(|error| error.line().unwrap_or(usize::MAX));
     errors
@@ -52,15 +52,16 @@ fn find_invalid_values(text: &str, doubts: &mut Doubts) -> Vec<KeyError> {
     let mut numbers = OriginalNumbers::default();
 
     for _ in 0..ATTEMPTS_MAX {
-        let Err((path, message)) = ScenarioFile::parse_values("", &text) else {
+        let Err(mut error) = ScenarioFile::parse_values("", &text) else {
             break;
         };
-        let original = numbers.restore(&path);
-        if doubts.explain(&original, &message) {
-            doubts.paths.push(original);
+        let original = numbers.restore(&error.key);
+        let path = std::mem::replace(&mut error.key, original);
+        if doubts.explain(&error) {
+            doubts.paths.push(error.key);
         } else {
-            doubts.add(&original, &message);
-            found.push((original, message));
+            doubts.add(&error);
+            found.push(error);
         }
 
         let Some(mut table) = expanded(&text) else { break };
@@ -81,28 +82,29 @@ struct Doubts {
 }
 
 impl Doubts {
-    fn add(&mut self, path: &str, message: &str) {
-        self.paths.push(path.to_owned());
-        self.names.extend(path.rsplit('.').next().map(str::to_owned));
-        if let Some((_, suggestions)) = message.split_once("did you mean ") {
-            self.names
-                .extend(suggestions.split('`').skip(1).step_by(2).map(str::to_owned));
+    fn add(&mut self, error: &KeyError) {
+        self.paths.push(error.key.clone());
+        self.names.extend(error.key.rsplit('.').next().map(str::to_owned));
+        if let KeyErrorKind::Misspelled(meant) = &error.kind {
+            self.names.extend(meant.iter().copied().map(str::to_owned));
         }
     }
 
-    fn explain(&self, path: &str, message: &str) -> bool {
+    /// Returns whether `error` may be due to a setting that has been taken out.
+    fn explain(&self, error: &KeyError) -> bool {
+        let path = &error.key;
         let is_around = |inner: &String| {
             let rest = inner.strip_prefix(path);
             rest.is_some_and(|rest| path.is_empty() || rest.is_empty() || rest.starts_with(['.', '[']))
         };
-        // A limit names the settings that it comes from, as in `1 to 3 (cluster.n)`.
-        let limit = message.split_once('(').map_or("", |(_, limit)| limit);
-        let is_needed = |name: &String| {
-            limit.split(['.', ' ', ')']).any(|word| word == name)
-                || message == format!("missing field `{name}`")
+        let has_doubts = !self.names.is_empty();
+        let needs_doubted_setting = match &error.kind {
+            KeyErrorKind::BeyondLimit(settings) => settings.iter().any(|name| self.names.contains(name)),
+            KeyErrorKind::Missing(key) => self.names.iter().any(|name| name == key),
+            KeyErrorKind::Empty => has_doubts,
+            KeyErrorKind::Misspelled(_) | KeyErrorKind::Other => false,
         };
-        let is_emptied = !self.names.is_empty() && (path.is_empty() || message.starts_with("empty;"));
-        is_emptied || self.paths.iter().any(is_around) || self.names.iter().any(is_needed)
+        needs_doubted_setting || (has_doubts && path.is_empty()) || self.paths.iter().any(is_around)
     }
 }
 

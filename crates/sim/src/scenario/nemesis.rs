@@ -2,6 +2,7 @@
 
 use serde::{Deserialize, Serialize};
 
+use super::millis;
 use super::units::{Probability, Span};
 
 #[cfg(doc)]
@@ -15,8 +16,10 @@ macro_rules! random_faults {
         #[serde(deny_unknown_fields)]
         pub struct NemesisSpec {
             /// The average time between two faults.
+            #[serde(default = "millis::<2_000>")]
             pub every: Span,
             /// The average duration of a fault.
+            #[serde(default = "millis::<1_000>")]
             pub lasts: Span,
             $(
                 #[doc = concat!("Weight of [`Fault::", stringify!($kind), "`].")]

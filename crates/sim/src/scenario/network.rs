@@ -2,7 +2,7 @@
 
 use serde::{Deserialize, Serialize};
 
-use super::checks::KeyError;
+use super::key_error::KeyError;
 use super::latency::Share;
 use super::{Latency, Probability, Span};
 

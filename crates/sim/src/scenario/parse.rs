@@ -7,7 +7,7 @@ use cartwheel_toml::{Mistake, find_line};
 use serde::Deserialize;
 use toml::de::{DeTable, DeValue};
 
-use super::checks::KeyError;
+use super::key_error::KeyError;
 use super::{mistakes, shorthand, suggestions};
 use crate::scenario::file::ScenarioFile;
 use crate::scenario::origin::Origin;
@@ -48,7 +48,8 @@ impl ScenarioError {
         self.line
     }
 
-    pub(super) fn at_key(file: &str, text: &str, key: String, message: String) -> Self {
+    pub(super) fn at_key(file: &str, text: &str, error: KeyError) -> Self {
+        let KeyError { key, message, .. } = error;
         Self {
             file: file.to_string(),
             line: find_line(text, &key),
@@ -76,7 +77,9 @@ impl ScenarioError {
                 message: in_terms_of_toml(&message),
                 others: Vec::new(),
             },
-            Mistake::Value { path, message } => Self::at_key(file, text, path, in_terms_of_toml(&message)),
+            Mistake::Value { path, message } => {
+                Self::at_key(file, text, KeyError::new(path, in_terms_of_toml(&message)))
+            }
         }
     }
 }
@@ -134,7 +137,7 @@ impl ScenarioFile {
 }
 
 fn take_experiment(document: &mut DeTable<'_>) -> Result<toml::Table, KeyError> {
-    let invalid = |message: &str| ("experiment".to_owned(), message.to_owned());
+    let invalid = |message: &str| KeyError::new("experiment", message);
     match document.remove("experiment").map(toml::Spanned::into_inner) {
         None => Ok(toml::Table::new()),
         Some(DeValue::Table(table)) => {
@@ -149,14 +152,16 @@ fn take_experiment(document: &mut DeTable<'_>) -> Result<toml::Table, KeyError> 
 
 /// Deserializes an expanded document, with its defaults.
 fn deserialize(mut document: DeTable<'_>) -> Result<ScenarioFile, KeyError> {
-    // Serde stops at the first missing key, so add one default at a time and try again.
+    // Some abbreviations depend on the type that serde expects, so they are expanded when it fails on them.
     loop {
         let error = match cartwheel_toml::from_document(document.clone()) {
             Ok(scenario) => return Ok(scenario),
             Err(error) => error,
         };
         if !shorthand::try_repair(&mut document, &error) {
-            return Err((error.path(), in_terms_of_toml(&suggestions::explain(&error))));
+            let mut error = suggestions::explain(&error);
+            error.message = in_terms_of_toml(&error.message);
+            return Err(error);
         }
     }
 }

@@ -4,7 +4,7 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use serde::{Deserialize, Serialize};
 
-use super::checks::{KeyError, invalid};
+use super::key_error::{KeyError, invalid};
 use super::{Latency, PublishedLatencies};
 use crate::scenario::file::ScenarioFile;
 

@@ -1,6 +1,6 @@
 //! Rejects scenarios that would never end, because visits take no simulated time.
 
-use super::checks::{KeyError, invalid};
+use super::key_error::{KeyError, invalid};
 use super::{ArrivalSpec, KindSpec, Latency, Mix, Span, WorkloadSpec};
 use crate::scenario::file::ScenarioFile;
 

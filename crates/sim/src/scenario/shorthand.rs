@@ -9,7 +9,8 @@ use cartwheel_toml::{Problem, ValueError, value_at};
 use toml::Spanned;
 use toml::de::{DeTable, DeValue};
 
-use super::checks::{KeyError, invalid};
+use super::file::DEFAULT_DURATION;
+use super::key_error::{KeyError, invalid};
 use super::workload::{KINDS, SHARED_KEYS};
 use super::{suggestions, vocabulary};
 
@@ -30,28 +31,6 @@ const NODE_KEYS: [&str; 10] = [
     "dead",
     "avoided_nodes",
 ];
-
-/// Returns the value of a missing key, as TOML. `section` is the first word of its table's path.
-fn default_value(section: &str, key: &str) -> Option<&'static str> {
-    Some(match (section, key) {
-        ("", "name" | "about") => "''",
-        ("", "duration") => "'10s'",
-        ("", "settle") => "'1m'",
-        ("", "cluster") => "{}",
-        ("cluster", "nodes") => "5",
-        ("workload", "clients") => "5",
-        ("workload", "carts" | "keys") => "10",
-        ("workload", "of") => "'counter'",
-        ("workload", "mix") => "'a'",
-        ("workload", "theta") => "0.99",
-        ("nemesis", "every") => "'2s'",
-        ("nemesis", "lasts") => "'1s'",
-        ("fault", "at") => "'1s'",
-        ("fault", "lasts") => "'2s'",
-        ("fault", "percent") => "100",
-        _ => return None,
-    })
-}
 
 pub(super) fn unspanned<T>(value: T) -> Spanned<T> {
     Spanned::new(0..0, value)
@@ -89,7 +68,7 @@ pub(super) fn expand(document: &mut DeTable<'_>) -> Result<(), KeyError> {
         }
     }
 
-    let default_duration = literal(default_value("", "duration").expect("it has a default"));
+    let default_duration = unspanned(DeValue::String(DEFAULT_DURATION.to_string().into()));
     let duration = document.get("duration").cloned().unwrap_or(default_duration);
     if let Some(DeValue::Array(faults)) = value_at(document, "fault") {
         for fault in faults.iter_mut() {
@@ -234,9 +213,9 @@ fn kind_of(workload: &DeTable<'_>) -> Result<&'static str, KeyError> {
     match (&known[..], &unknown[..]) {
         ([], []) => Ok("cart"),
         ([kind], []) => Ok(kind),
-        (_, []) => Err(("workload".into(), "several kinds; allowed: one of them".into())),
-        ([], [name, ..]) => Err(("workload".into(), suggestions::unknown_variant(name, KINDS))),
-        ([kind, ..], [name, ..]) => Err((
+        (_, []) => Err(KeyError::new("workload", "several kinds; allowed: one of them")),
+        ([], [name, ..]) => Err(suggestions::unknown_variant("workload", name, KINDS)),
+        ([kind, ..], [name, ..]) => Err(KeyError::new(
             format!("workload.{name}"),
             format!("not allowed beside `{kind}`; move it into that table, or to its own section"),
         )),
@@ -266,9 +245,9 @@ fn distribute_keys<'i>(
             &mut own
         };
         if section.insert(key.clone(), value).is_some() {
-            return Err((
+            return Err(KeyError::new(
                 format!("workload.{kind}.{key}"),
-                "stated twice; remove one".into(),
+                "stated twice; remove one",
             ));
         }
     }
@@ -290,13 +269,14 @@ fn add_request_file_defaults(kind: &str, own: &mut DeTable<'_>) -> Result<(), Ke
     Ok(())
 }
 
-/// Removes the cause of `error` if it is a key with a default, a duration in place of a distribution, a
+/// Removes the cause of `error` if it is a fault without its times, a duration in place of a distribution, a
 /// distribution without its parameters, several nodes in place of one, or one in place of several. Returns `false`
 /// for any other error.
 pub(super) fn try_repair(document: &mut DeTable<'_>, error: &ValueError) -> bool {
     let path = error.path();
     match &error.problem {
-        Problem::MissingKey(key) => insert_default(document, &path, key),
+        Problem::MissingKey("at") => insert_time(document, &path, "at", "'1s'"),
+        Problem::MissingKey("lasts") => insert_time(document, &path, "lasts", "'2s'"),
         Problem::UnknownVariant(name, known)
             if known.contains(&"fixed") && name.starts_with(char::is_numeric) =>
         {
@@ -306,7 +286,7 @@ pub(super) fn try_repair(document: &mut DeTable<'_>, error: &ValueError) -> bool
             *value = wrapped("fixed", wrapped("value", value.clone()));
             true
         }
-        Problem::Other if error.message.contains("unit variant, expected struct variant") => {
+        Problem::BareVariant => {
             let Some(value) = value_at(document, &path) else {
                 return false;
             };
@@ -316,9 +296,7 @@ pub(super) fn try_repair(document: &mut DeTable<'_>, error: &ValueError) -> bool
             *value = wrapped(name, DeValue::Table(DeTable::new()));
             true
         }
-        _ if error.message.contains("expected a sequence")
-            && NODE_KEYS.iter().any(|key| path.ends_with(&format!(".{key}"))) =>
-        {
+        Problem::NotAList if NODE_KEYS.iter().any(|key| path.ends_with(&format!(".{key}"))) => {
             let Some(value @ DeValue::Integer(_)) = value_at(document, &path) else {
                 return false;
             };
@@ -359,23 +337,14 @@ fn repeat_for_each_node(document: &mut DeTable<'_>, path: &str) -> Option<()> {
     Some(())
 }
 
-/// Adds the default of `key` to the table at `path`. Returns whether the table has gained a key.
-fn insert_default(document: &mut DeTable<'_>, path: &str, key: &'static str) -> bool {
-    let section = path.split(['.', '[']).next().unwrap_or_default();
-    // In tables inside a workload, `keys` and `of` have other meanings.
-    if section == "workload" && path.matches('.').count() > 1 && key != "theta" {
-        return false;
+/// Adds `key` to the table at `path` if that is a fault. Returns whether the table has gained a key.
+///
+/// As serde defaults, the two times would have to be repeated in every variant of `Fault`.
+fn insert_time(document: &mut DeTable<'_>, path: &str, key: &'static str, value: &'static str) -> bool {
+    match value_at(document, path) {
+        Some(DeValue::Table(fault)) if path.starts_with("fault[") => {
+            fault.insert(unspanned(key.into()), literal(value)).is_none()
+        }
+        _ => false,
     }
-    let Some(value) = default_value(section, key) else {
-        return false;
-    };
-
-    let table = match section {
-        "" => document,
-        _ => match value_at(document, path) {
-            Some(DeValue::Table(table)) => table,
-            _ => return false,
-        },
-    };
-    table.insert(unspanned(key.into()), literal(value)).is_none()
 }

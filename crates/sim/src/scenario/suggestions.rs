@@ -5,6 +5,7 @@ use std::collections::BTreeSet;
 use cartwheel_toml::{Problem, ValueError};
 
 use super::file::ScenarioFile;
+use super::key_error::{KeyError, KeyErrorKind};
 use super::workload::{KINDS, SHARED_KEYS};
 use super::{advice, experiment, vocabulary};
 use crate::util::words::join;
@@ -78,40 +79,69 @@ fn is_meant_as(word: &str, key: &str) -> bool {
         && strsim::damerau_levenshtein(word, key) == 1
 }
 
-/// Returns a question that names the `known` words that `word` may be meant as, if there are any.
-fn did_you_mean(word: &str, known: &[&str]) -> Option<String> {
-    let word = word.to_lowercase().replace(['-', ' '], "_");
-    let keys: BTreeSet<_> = known.iter().filter(|key| is_meant_as(&word, key)).collect();
-    let keys = join(keys.iter().map(|key| format!("`{key}`")), " or ");
-    (!keys.is_empty()).then(|| format!("did you mean {keys}?"))
+/// Advice for an unknown word.
+enum Tip {
+    /// The known words that it may be meant as.
+    DidYouMean(Vec<&'static str>),
+    Other(String),
 }
 
-/// Returns the message for `error`. It lists known keys only if none is close.
-pub(super) fn explain(error: &ValueError) -> String {
+/// Returns the `known` words that `word` may be meant as, if there are any.
+fn did_you_mean(word: &str, known: &[&'static str]) -> Option<Tip> {
+    let word = word.to_lowercase().replace(['-', ' '], "_");
+    let keys: BTreeSet<_> = known
+        .iter()
+        .copied()
+        .filter(|key| is_meant_as(&word, key))
+        .collect();
+    (!keys.is_empty()).then(|| Tip::DidYouMean(keys.into_iter().collect()))
+}
+
+/// Words `error` for the author of the file. It lists known keys only if none is close.
+pub(super) fn explain(error: &ValueError) -> KeyError {
     let path = error.path();
     let (table, key) = path.rsplit_once('.').unwrap_or(("", &path));
+    let plain = KeyError::new(&path, &error.message);
     match &error.problem {
         Problem::UnknownKey(known) => {
             let is_workload = table
                 .strip_prefix("workload.")
                 .is_some_and(|kind| KINDS.contains(&kind));
             let known = [*known, if is_workload { SHARED_KEYS } else { &[] }].concat();
-            match tip(table, key, &known) {
-                Some(tip) => format!("unknown field `{key}`; {tip}"),
-                None => format!("unknown field `{key}`{}", choices(&known)),
-            }
+            unknown(
+                &path,
+                &format!("unknown field `{key}`"),
+                tip(table, key, &known),
+                &known,
+            )
         }
-        Problem::UnknownVariant(name, known) => unknown_variant(name, known),
-        _ if path == "cluster.replication" => format!("{}; the number of replicas is `n`", error.message),
-        _ => error.message.clone(),
+        Problem::UnknownVariant(name, known) => unknown_variant(&path, name, known),
+        _ if path == "cluster.replication" => {
+            KeyError::new(&path, format!("{}; the number of replicas is `n`", error.message))
+        }
+        Problem::MissingKey(key) => plain.of_kind(KeyErrorKind::Missing(key)),
+        Problem::NoVariant => plain.of_kind(KeyErrorKind::Empty),
+        Problem::BareVariant | Problem::NotAList | Problem::Other => plain,
     }
 }
 
-pub(super) fn unknown_variant(name: &str, known: &[&str]) -> String {
-    let explanation = advice::find(advice::VARIANTS, name, known).map(str::to_owned);
-    match explanation.or_else(|| did_you_mean(name, known)) {
-        Some(tip) => format!("unknown variant `{name}`; {tip}"),
-        None => format!("unknown variant `{name}`{}", choices(known)),
+pub(super) fn unknown_variant(path: &str, name: &str, known: &[&'static str]) -> KeyError {
+    let tip = match advice::find(advice::VARIANTS, name, known) {
+        Some(explanation) => Some(Tip::Other(explanation.into())),
+        None => did_you_mean(name, known),
+    };
+    unknown(path, &format!("unknown variant `{name}`"), tip, known)
+}
+
+fn unknown(path: &str, problem: &str, tip: Option<Tip>, known: &[&str]) -> KeyError {
+    match tip {
+        Some(Tip::DidYouMean(names)) => {
+            let quoted = join(names.iter().map(|name| format!("`{name}`")), " or ");
+            KeyError::new(path, format!("{problem}; did you mean {quoted}?"))
+                .of_kind(KeyErrorKind::Misspelled(names))
+        }
+        Some(Tip::Other(tip)) => KeyError::new(path, format!("{problem}; {tip}")),
+        None => KeyError::new(path, format!("{problem}{}", choices(known))),
     }
 }
 
@@ -127,17 +157,19 @@ fn choices(known: &[&str]) -> String {
 }
 
 /// Returns advice for an unknown `key` in `table`: a synonym, a unit, another section, or a similar key.
-fn tip(table: &str, key: &str, known: &[&'static str]) -> Option<String> {
+fn tip(table: &str, key: &str, known: &[&'static str]) -> Option<Tip> {
     for (theirs, ours) in advice::SYNONYMS {
         if theirs.contains(&key) && known.contains(ours) {
-            return Some(format!("did you mean `{ours}`?"));
+            return Some(Tip::DidYouMean(vec![ours]));
         }
     }
     if let Some(advice) = advice::find(advice::EXPLANATIONS, key, known) {
-        return Some(advice.into());
+        return Some(Tip::Other(advice.into()));
     }
     if let Some(stem) = key.strip_suffix("_ms").filter(|stem| known.contains(stem)) {
-        return Some(format!("write `{stem}` with a unit, such as \"250ms\""));
+        return Some(Tip::Other(format!(
+            "write `{stem}` with a unit, such as \"250ms\""
+        )));
     }
 
     // In a fault, `nodes` is more likely a typo than a setting of the cluster.
@@ -151,7 +183,7 @@ fn tip(table: &str, key: &str, known: &[&'static str]) -> Option<String> {
     }));
 
     if !places.is_empty() {
-        return Some(format!("it belongs {}", places.join(" or ")));
+        return Some(Tip::Other(format!("it belongs {}", places.join(" or "))));
     }
 
     let mut names = known.to_vec();

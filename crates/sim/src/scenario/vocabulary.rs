@@ -7,7 +7,7 @@ use cartwheel_toml::value_at;
 use toml::Spanned;
 use toml::de::{DeTable, DeValue};
 
-use super::checks::{KeyError, invalid};
+use super::key_error::{KeyError, invalid};
 use super::shorthand::{literal, unspanned};
 use super::workload::KINDS;
 
@@ -87,8 +87,8 @@ pub(super) fn translate(document: &mut DeTable<'_>) -> Result<(), KeyError> {
 
         for (section, key, name, value) in moved {
             let path = format!("{place}.{name}");
-            let value =
-                convert(name, value).map_err(|allowed| (path.clone(), format!("allowed: {allowed}")))?;
+            let value = convert(name, value)
+                .map_err(|allowed| KeyError::new(path.clone(), format!("allowed: {allowed}")))?;
             let target = document.entry(unspanned(section.into())).or_insert(literal("{}"));
             if let DeValue::Table(target) = target.get_mut()
                 && target.insert(unspanned(key.into()), value).is_some()

@@ -7,7 +7,8 @@ use serde::{Deserialize, Serialize};
 
 pub(super) use self::file::{KINDS, SHARED_KEYS};
 pub use self::requests::{ContextSpec, RequestMix, UnusualVisit};
-use super::checks::{KeyError, check_range, invalid};
+use super::checks::check_range;
+use super::key_error::{KeyError, invalid};
 use super::{Latency, Probability, QuorumSpec, RateChange, RequestFile, Routing, Span};
 
 /// The maximum number of clients, and of keys.
@@ -121,10 +122,11 @@ pub enum KindSpec {
 }
 
 /// The `of` of a data type workload.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "snake_case")]
 pub enum TypeSpec {
     /// Counters that only increase.
+    #[default]
     Counter,
     /// Sets with a few elements.
     Set,
@@ -133,10 +135,11 @@ pub enum TypeSpec {
 }
 
 /// The core workloads of YCSB, named by their letters.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "lowercase")]
 pub enum Mix {
     /// 50 % reads, 50 % updates.
+    #[default]
     A,
     /// 95 % reads, 5 % updates.
     B,

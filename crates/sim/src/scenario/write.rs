@@ -2,7 +2,6 @@
 
 use toml::{Table, Value};
 
-use super::KindSpec;
 use crate::scenario::file::ScenarioFile;
 
 /// The keys before the first section, in the order in which they are written.
@@ -117,27 +116,17 @@ impl ScenarioFile {
         whole
     }
 
-    /// Returns the values that a file has if it contains only the required settings. The cluster settings in
+    /// Returns the values that a file has if it states nothing. The cluster settings in
     /// `real_keys` get the defaults of a real node even if the scenario uses the simulator's defaults.
     pub(super) fn default_values(&self, real_keys: &[&str]) -> Table {
         let kind = self.workload.kind.name();
         let keys = self.workload.kind.keys_name();
-        let required_by_kind = match self.workload.kind {
-            KindSpec::Ycsb { .. } => ", mix = \"a\"",
-            KindSpec::DataTypes { .. } => ", of = \"counter\"",
-            _ => "",
-        };
-        // No valid scenario has this many nodes, so `nodes` is always written.
-        let nodes = u32::MAX;
-        let minimum = format!(
-            "name = \"\"\nabout = \"\"\nduration = \"1s\"\nsettle = \"1s\"\n\
-             cluster = {{ nodes = {nodes} }}\n\
-             workload.{kind} = {{ clients = 1, {keys} = 1, rate = 1{required_by_kind} }}"
-        );
-
+        let minimum = format!("workload.{kind}.rate = 1");
         let Ok(mut minimum) = cartwheel_toml::parse::<Self>(&minimum) else {
             return Table::new();
         };
+        // No valid scenario has this many nodes, so `nodes` is always written.
+        minimum.cluster.nodes = u32::MAX;
         minimum
             .cluster
             .adopt_real(|key| self.has_real_defaults() || real_keys.contains(&key));
@@ -150,7 +139,7 @@ impl ScenarioFile {
             minimum.expect.diverged_keys_max = u32::MAX.into();
         }
 
-        // The required settings have no default, so they are always written.
+        // These describe the workload, so they are always written.
         let mut defaults = table(&minimum);
         let workload = defaults.get_mut("workload").and_then(|kinds| kinds.get_mut(kind));
         if let Some(Value::Table(workload)) = workload {

@@ -33,6 +33,11 @@ pub enum Problem {
     /// The last key of the path is not one of these. The message ends with their list.
     UnknownKey(&'static [&'static str]),
     UnknownVariant(String, &'static [&'static str]),
+    /// A variant that has fields is given only by its name.
+    BareVariant,
+    /// An empty table stands where a variant is expected.
+    NoVariant,
+    NotAList,
     Other,
 }
 
@@ -40,6 +45,10 @@ impl ValueError {
     pub fn path(&self) -> String {
         let path: String = self.steps.iter().rev().map(String::as_str).collect();
         path.trim_start_matches('.').to_owned()
+    }
+
+    fn caused_by(self, problem: Problem) -> Self {
+        Self { problem, ..self }
     }
 
     fn within(mut self, step: String) -> Self {
@@ -62,24 +71,17 @@ impl Error for ValueError {
     }
 
     fn unknown_field(field: &str, expected: &'static [&'static str]) -> Self {
-        Self {
-            problem: Problem::UnknownKey(expected),
-            ..Self::custom(serde::de::value::Error::unknown_field(field, expected))
-        }
+        Self::custom(serde::de::value::Error::unknown_field(field, expected))
+            .caused_by(Problem::UnknownKey(expected))
     }
 
     fn unknown_variant(variant: &str, expected: &'static [&'static str]) -> Self {
-        Self {
-            problem: Problem::UnknownVariant(variant.into(), expected),
-            ..Self::custom(serde::de::value::Error::unknown_variant(variant, expected))
-        }
+        Self::custom(serde::de::value::Error::unknown_variant(variant, expected))
+            .caused_by(Problem::UnknownVariant(variant.into(), expected))
     }
 
     fn missing_field(field: &'static str) -> Self {
-        Self {
-            problem: Problem::MissingKey(field),
-            ..Self::custom(serde::de::value::Error::missing_field(field))
-        }
+        Self::custom(serde::de::value::Error::missing_field(field)).caused_by(Problem::MissingKey(field))
     }
 }
 
@@ -128,6 +130,13 @@ impl<'de> Deserializer<'de> for Source<'_> {
         visitor.visit_some(self)
     }
 
+    fn deserialize_seq<V: Visitor<'de>>(self, visitor: V) -> Result<V::Value, ValueError> {
+        match self.deserialize_any(visitor) {
+            Err(error) if !self.0.is_array() => Err(error.caused_by(Problem::NotAList)),
+            result => result,
+        }
+    }
+
     fn deserialize_newtype_struct<V: Visitor<'de>>(
         self,
         _name: &'static str,
@@ -153,7 +162,7 @@ impl<'de> Deserializer<'de> for Source<'_> {
                     }),
                     (None, _) => {
                         let expected = expected_one_of(variants);
-                        Err(ValueError::custom(format!("empty; {expected}")))
+                        Err(ValueError::custom(format!("empty; {expected}")).caused_by(Problem::NoVariant))
                     }
                     _ => Err(several_variants(table, variants)),
                 }
@@ -168,7 +177,7 @@ impl<'de> Deserializer<'de> for Source<'_> {
 
     forward_to_deserialize_any! {
         bool i8 i16 i32 i64 i128 u8 u16 u32 u64 u128 f32 f64 char str string bytes byte_buf unit unit_struct
-        seq tuple tuple_struct map struct identifier ignored_any
+        tuple tuple_struct map struct identifier ignored_any
     }
 }
 
@@ -303,7 +312,9 @@ impl<'de> VariantAccess<'de> for Variant<'_> {
         fields: &'static [&'static str],
         visitor: V,
     ) -> Result<V::Value, ValueError> {
-        let content = self.content("struct variant")?;
+        let content = self
+            .content("struct variant")
+            .map_err(|error| error.caused_by(Problem::BareVariant))?;
         if let DeValue::Table(table) = content
             && let Some(key) = table
                 .keys()

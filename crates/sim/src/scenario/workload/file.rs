@@ -18,7 +18,9 @@ macro_rules! kinds {
             #[derive(Serialize, Deserialize)]
             #[serde(deny_unknown_fields)]
             struct $kind {
+                #[serde(default = "count::<CLIENTS>")]
                 clients: u32,
+                #[serde(default = "count::<KEYS>")]
                 $keys: u32,
                 #[serde(default = "count::<1>")]
                 buckets: u32,
@@ -214,6 +216,7 @@ kinds! {
         read: Probability,
     }
     DataTypes as data_types counts keys with {
+        #[serde(default)]
         of: TypeSpec,
         #[serde(default)]
         read: Probability,
@@ -221,6 +224,7 @@ kinds! {
         remove: Probability,
     }
     Ycsb as ycsb counts keys with {
+        #[serde(default)]
         mix: Mix,
         #[serde(default = "count::<10>")]
         scan_max: u32,
