@@ -18,7 +18,7 @@ mod verdict;
 use std::collections::BTreeMap;
 
 use cartwheel_check::DivergedKey;
-use serde::Serialize;
+use serde::{Deserialize, Deserializer, Serialize};
 
 use self::timeline::TimelineEntry;
 use crate::scenario::file::ScenarioFile;
@@ -29,8 +29,8 @@ pub use cartwheel_check::{
 
 pub use self::expectation::{Amount, Expectation, Limit, Quantity};
 pub use self::measurements::{Measurements, NodeLoad, Traffic};
-pub(crate) use self::missed_fault::FaultSource;
 pub use self::missed_fault::MissedFault;
+pub(crate) use self::missed_fault::UnusedKind;
 pub(crate) use self::pairs::Feature;
 pub use self::pairs::FeaturePairs;
 pub use self::requests::{Failures, Quantiles, Requests};
@@ -94,7 +94,7 @@ impl Violations {
 ///     println!("{guarantee}: {} violations in {} cases", ruling.violations(), ruling.cases());
 /// }
 /// ```
-#[derive(Clone, Debug, Default, PartialEq, Serialize)]
+#[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
 pub struct Report {
     /// The verdicts of the checkers, which test guarantees against the clients' history, and the exemptions
     /// that checkers and oracles applied. In JSON, these are the fields `guarantees`, `service` and
@@ -131,6 +131,7 @@ pub struct Report {
     pub puts: Requests,
     /// The fraction of requests that succeeded, between 0 and 1. NaN (`null` in JSON) if there were no
     /// requests.
+    #[serde(deserialize_with = "number_or_null")]
     pub availability: f64,
     /// Additional measurements. In JSON, their fields are flattened into the report.
     #[serde(flatten)]
@@ -155,14 +156,16 @@ pub struct Report {
     /// a violation if the scenario disables repair.
     pub diverged_keys: u64,
     /// Whether clients changed data types. Stale reads and false conflicts are not measured in such a run.
-    #[serde(skip)]
+    #[serde(default)]
     pub has_data_types: bool,
     /// Whether some bucket kept a single value instead of siblings.
-    #[serde(skip)]
+    #[serde(default)]
     pub has_one_value_bucket: bool,
     /// Measurements over time, in intervals of 250 ms of simulated time.
     pub timeline: Vec<TimelineEntry>,
-    /// The scenario's expectations, each compared with the result of the run.
+    /// The scenario's expectations, each compared with the result of the run. JSON has only their sentences,
+    /// so a report that is read from it has none.
+    #[serde(skip_deserializing)]
     pub expectations: Vec<Expectation>,
     /// Whether the run met all expectations. A `red` run meets them if the scenario expects its violations.
     pub expectations_hold: bool,
@@ -461,6 +464,10 @@ pub(crate) const CONVERGE: &str = "Converge";
 /// The names of the checks whose findings are violations only beyond a limit of the scenario.
 pub(crate) const STALE_READS: &str = "stale reads";
 pub(crate) const AVAILABILITY: &str = "availability";
+
+fn number_or_null<'de, D: Deserializer<'de>>(from: D) -> Result<f64, D::Error> {
+    Ok(Option::deserialize(from)?.unwrap_or(f64::NAN))
+}
 
 /// Returns `None` if there is no limit.
 fn at_most(quantity: Quantity, actual: u64, max: u64) -> Option<Expectation> {

@@ -118,7 +118,8 @@ fn sweep(args: &SweepArgs) -> Result<()> {
         .plot
         .check(&plan.columns, &plan.dimensions(&args.vary))?;
 
-    let names = paths
+    let names = args
+        .scenarios
         .iter()
         .map(|path| path.file_stem().unwrap_or_default().to_string_lossy());
     let mut title = names.collect::<Vec<_>>().join(", ");

@@ -296,6 +296,21 @@ fn a_seed_of_the_swarm_of_data_types_can_be_shrunk() {
 }
 
 #[test]
+#[ignore = "second tier: slow"]
+fn the_files_of_a_campaign_reproduce_their_runs() {
+    let directory = directory();
+    let options = ["--seeds", "0..6", "--shrink", "200ms", "--why-seeds", "0"];
+    let stderr = text(cartwheel(directory.path(), &[&RED[..], &options].concat()).stderr);
+    assert!(!stderr.contains("WARNING"), "{stderr}");
+    assert!(
+        std::fs::read_dir(directory.path().join("fuzz-failures"))
+            .unwrap()
+            .count()
+            > 0
+    );
+}
+
+#[test]
 fn an_optional_key_changes_the_run_in_each_command() {
     let directory = directory();
     let scenario = "name = 'cut'\nabout = ''\nduration = '1s'\nsettle = '30s'\n\

@@ -2,7 +2,7 @@
 
 use std::collections::BTreeMap;
 
-use serde::Serialize;
+use serde::{Deserialize, Serialize};
 use strum::{IntoStaticStr, VariantArray};
 
 /// The fraction by which the load of a balanced node may differ from the mean (Dynamo paper, section 6.2).
@@ -10,7 +10,8 @@ const BALANCE_TOLERANCE: f64 = 0.15;
 
 /// Additional measurements of a run. Times are in microseconds of simulated time. A time or a mean is `None`
 /// if the run had nothing to measure.
-#[derive(Clone, Debug, Default, PartialEq, Serialize)]
+#[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
+#[serde(default)]
 #[non_exhaustive]
 pub struct Measurements {
     /// The number of visits that ended or were missed. A visit is one action of a simulated client, and may make
@@ -158,7 +159,7 @@ impl Measurements {
 }
 
 /// The data stored and the work done by one node.
-#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize)]
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[non_exhaustive]
 pub struct NodeLoad {
     /// The node's name, such as `n1`.
@@ -177,7 +178,9 @@ pub struct NodeLoad {
 }
 
 /// The purpose of a message between nodes. A reply has the purpose of its request.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, IntoStaticStr, VariantArray)]
+#[derive(
+    Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize, IntoStaticStr, VariantArray,
+)]
 #[serde(rename_all = "snake_case")]
 #[strum(serialize_all = "snake_case")]
 #[non_exhaustive]

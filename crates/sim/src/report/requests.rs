@@ -1,10 +1,10 @@
 //! Summaries of the latencies and failures that clients saw.
 
 use hdrhistogram::Histogram;
-use serde::{Serialize, Serializer};
+use serde::{Deserialize, Serialize};
 
 /// Latency percentiles, in microseconds of simulated time.
-#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize)]
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Quantiles {
     /// The median.
     pub p50_us: u64,
@@ -33,31 +33,52 @@ impl Quantiles {
 }
 
 /// Statistics for one kind of request. A request counts once, even if it was retried.
-#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize)]
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Requests {
     /// The number of requests that clients sent.
     pub attempted: u64,
     /// The number of requests that succeeded.
     pub succeeded: u64,
     /// The latencies of the successful requests, including retries. All 0 (`null` in JSON) if none succeeded.
-    #[serde(serialize_with = "unknown_as_null")]
+    #[serde(with = "unknown_as_null")]
     pub latency: Quantiles,
     /// The failed requests, by reason.
     pub failed: Failures,
 }
 
-fn unknown_as_null<S: Serializer>(latency: &Quantiles, to: S) -> Result<S::Ok, S::Error> {
+mod unknown_as_null {
+    use std::collections::BTreeMap;
+
+    use serde::{Deserialize, Deserializer, Serialize, Serializer};
+
+    use super::Quantiles;
+
     const NAMES: [&str; 5] = ["p50_us", "p95_us", "p99_us", "p999_us", "max_us"];
 
-    if *latency == Quantiles::default() {
-        to.collect_map(NAMES.map(|name| (name, ())))
-    } else {
-        latency.serialize(to)
+    pub fn serialize<S: Serializer>(latency: &Quantiles, to: S) -> Result<S::Ok, S::Error> {
+        if *latency == Quantiles::default() {
+            to.collect_map(NAMES.map(|name| (name, ())))
+        } else {
+            latency.serialize(to)
+        }
+    }
+
+    pub fn deserialize<'de, D: Deserializer<'de>>(from: D) -> Result<Quantiles, D::Error> {
+        let fields = BTreeMap::<String, Option<u64>>::deserialize(from)?;
+        let [p50_us, p95_us, p99_us, p999_us, max_us] =
+            NAMES.map(|name| fields.get(name).copied().flatten().unwrap_or(0));
+        Ok(Quantiles {
+            p50_us,
+            p95_us,
+            p99_us,
+            p999_us,
+            max_us,
+        })
     }
 }
 
 /// The number of failed requests, by the result of their last attempt.
-#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize)]
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Failures {
     /// Too few replicas answered in time.
     pub timeout: u64,

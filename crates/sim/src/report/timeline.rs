@@ -1,9 +1,9 @@
 //! Client latency and background work over the course of a run.
 
-use serde::Serialize;
+use serde::{Deserialize, Serialize};
 
 /// The measurements for one interval of 250 ms of simulated time.
-#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize)]
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct TimelineEntry {
     /// The start of the interval, in milliseconds of simulated time.
     pub from_ms: u64,
@@ -67,7 +67,7 @@ impl Timeline {
 }
 
 /// When a fault was in effect.
-#[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize)]
+#[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 pub struct FaultPeriod {
     pub from_ns: u64,
     /// Equals `from_ns` for an event without a duration, such as a join.

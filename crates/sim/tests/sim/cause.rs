@@ -350,8 +350,8 @@ fn two_of_three_faults_are_not_called_sufficient() {
 }
 
 #[test]
-fn structured_violations_are_omitted_from_json_but_the_cause_is_the_same() {
-    let (scenario, report) = failing("repaired-loss");
+fn structured_violations_are_omitted_from_json() {
+    let (_, report) = failing("repaired-loss");
     let lost = report.judgement.violations_of("NoLostAck").next().unwrap();
     assert_eq!(
         (lost.kind, lost.exemption),
@@ -359,6 +359,9 @@ fn structured_violations_are_omitted_from_json_but_the_cause_is_the_same() {
     );
     assert!(report.lost[0].starts_with(&format!("{} ", lost.write.unwrap())));
     assert!(report.lost[0].contains(lost.key.as_deref().unwrap()));
+
+    let read: Report = serde_json::from_str(&serde_json::to_string(&report).unwrap()).unwrap();
+    assert!(read.judgement.violations.is_empty() && read.judgement == report.judgement);
 }
 
 #[test]

@@ -102,7 +102,7 @@ fn a_fault_that_cannot_be_injected_is_reported_and_not_counted() {
     ] {
         let report = with_faults("nodes = 3\nspares = 1", &[fault]).run(1);
         assert!(
-            matches!(&report.missed_faults[..], [only] if only.contains(reason)),
+            matches!(&report.missed_faults[..], [only] if only.to_string().contains(reason)),
             "{fault}: {report}"
         );
         assert!(
@@ -134,9 +134,9 @@ fn a_nemesis_fault_kind_that_the_budget_forbids_is_reported() {
     let report =
         scenario("nodes = 3\nw = 1\n[nemesis]\nevery = '50ms'\nlasts = '10ms'\nwipe_disk = 1\ncrash = 1")
             .run(1);
-    let is_named = |only: &String| only.starts_with("the nemesis's wipe_disk never struck: the fault budget");
+    let is_named = |only: String| only.starts_with("the nemesis's wipe_disk never struck: the fault budget");
     assert!(
-        matches!(&report.missed_faults[..], [only] if is_named(only)),
+        matches!(&report.missed_faults[..], [only] if is_named(only.to_string())),
         "{report}"
     );
 }

@@ -214,6 +214,10 @@ fn nothing_holds_in_a_run_without_requests() {
         "{json}"
     );
     assert_eq!(json["guarantees"]["Kept"]["outcome"], "not_checked");
+
+    let mut read: Report = serde_json::from_value(json.clone()).unwrap();
+    read.expectations = report.expectations;
+    assert_eq!(serde_json::to_value(read).unwrap(), json);
 }
 
 #[test]

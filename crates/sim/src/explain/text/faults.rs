@@ -21,7 +21,7 @@ pub(super) fn brief(report: &Report) -> Vec<String> {
     let mut rows = vec![injected_briefly(&counts)];
     rows.extend(periods(report, PERIODS_MAX));
 
-    let is_listed = |missed: &&MissedFault| missed.nemesis_kind().is_none();
+    let is_listed = |missed: &&MissedFault| missed.of_nemesis.is_none();
     let listed = Vec::from_iter(report.missed_faults.iter().filter(is_listed));
     for missed in listed.iter().take(MISSED_MAX) {
         rows.push(row("missed", missed));
@@ -74,8 +74,8 @@ pub(super) fn details(report: &Report) -> Vec<String> {
 
     let mut by_reason: BTreeMap<&str, Vec<&str>> = BTreeMap::new();
     for missed in &report.missed_faults {
-        match missed.nemesis_kind() {
-            Some(kind) => by_reason.entry(missed.reason).or_default().push(kind),
+        match missed.of_nemesis {
+            Some(kind) => by_reason.entry(kind.reason).or_default().push(kind.name),
             None => rows.push(row("missed", missed)),
         }
     }
@@ -121,8 +121,8 @@ pub fn injected_briefly(counts: &BTreeMap<Counter, u64>) -> String {
 
 /// Describes `missed` in words that do not contradict the fault counts next to it.
 pub fn missed_fault(missed: &MissedFault) -> String {
-    match missed.nemesis_kind() {
-        Some(kind) => describe_unused(&[kind], missed.reason),
+    match missed.of_nemesis {
+        Some(kind) => describe_unused(&[kind.name], kind.reason),
         None => missed.to_string(),
     }
 }

@@ -4,7 +4,7 @@
 use std::collections::BTreeMap;
 
 use crate::report::timeline::FaultPeriod;
-use crate::report::{FaultSource, MissedFault};
+use crate::report::{MissedFault, UnusedKind};
 use crate::scenario::faults::Fault;
 use crate::scenario::file::ScenarioFile;
 use crate::scenario::nemesis::FaultKind;
@@ -150,16 +150,20 @@ impl FaultLog {
 impl Entry {
     fn miss(&self) -> Option<MissedFault> {
         let reason = self.strike.err()?;
-        let source = match &self.source {
-            Source::Listed(fault) => FaultSource::Listed {
-                at: fault.at(),
-                what: describe::fault(fault),
-            },
-            Source::Aimed(fault) => FaultSource::Aimed {
-                what: describe::fault(fault),
-            },
-            Source::Drawn(_, kind) => FaultSource::Nemesis { kind },
+        let (subject, of_nemesis) = match &self.source {
+            Source::Listed(fault) => (
+                format!("the fault at {} ({})", fault.at(), describe::fault(fault)),
+                None,
+            ),
+            Source::Aimed(fault) => (
+                format!("the fault after an event ({})", describe::fault(fault)),
+                None,
+            ),
+            Source::Drawn(_, name) => (format!("the nemesis's {name}"), Some(UnusedKind { name, reason })),
         };
-        Some(MissedFault { source, reason })
+        Some(MissedFault {
+            sentence: format!("{subject} never struck: {reason}"),
+            of_nemesis,
+        })
     }
 }
