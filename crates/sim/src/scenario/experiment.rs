@@ -4,8 +4,8 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use experiment::{Kind, Run, Value, declarations};
 
-use super::checks::{KeyError, invalid};
 use super::file::ScenarioFile;
+use super::key_error::{KeyError, invalid};
 use super::promise::Promise;
 use crate::util::words::join;
 
@@ -13,7 +13,7 @@ impl ScenarioFile {
     /// Lets the code on this thread read the settings, until the result is dropped.
     pub(crate) fn begin_experiment(&self) -> Run {
         let mut settings = BTreeMap::new();
-        for (name, value) in &self.further.experiment {
+        for (name, value) in &self.experiment {
             settings.extend(convert(value).map(|value| (name.clone(), value)));
         }
         Run::begin(settings)
@@ -21,20 +21,21 @@ impl ScenarioFile {
 
     /// Returns the names of the oracles that the scenario turns off.
     pub fn oracles_off(&self) -> &[String] {
-        self.further.expect.oracles_off.as_deref().unwrap_or_default()
+        self.expect.oracles_off.as_deref().unwrap_or_default()
     }
 
     /// Returns the scenario for a build without the researcher's changes.
     #[must_use]
     pub fn without_experiment(mut self) -> Self {
-        self.further.experiment.clear();
-        self.further.expect.oracles_off = None;
+        self.experiment.clear();
+        self.expect.oracles_off = None;
         self
     }
 
     pub(super) fn check_experiment(&self) -> Result<(), KeyError> {
-        for (name, value) in &self.further.experiment {
-            check_setting(name, value).map_err(|message| (format!("experiment.{name}"), message))?;
+        for (name, value) in &self.experiment {
+            check_setting(name, value)
+                .map_err(|message| KeyError::new(format!("experiment.{name}"), message))?;
         }
 
         for counter in declarations().filter(|declared| matches!(declared.kind, Kind::Counter)) {

@@ -1,11 +1,12 @@
-//! The additional keys that shape the load: routing, backoff, value sizes, rates and slow disks.
+//! The keys that shape the load: routing, backoff, value sizes, rates and slow disks.
 
 use std::ops::Range;
 
 use cartwheel_core::Quorum;
 use serde::{Deserialize, Serialize};
 
-use super::checks::{KeyError, check_range, invalid};
+use super::checks::check_range;
+use super::key_error::{KeyError, beyond_limit, invalid};
 use super::workload::COUNT_MAX;
 use super::{ArrivalSpec, KindSpec, QuorumSpec, RequestFile, Span, TypeSpec};
 use crate::scenario::file::ScenarioFile;
@@ -136,15 +137,15 @@ impl ScenarioFile {
             Some(needed) => keys.min(self.workload.keys).max(needed),
             None => keys,
         };
-        self.further.workload.requests = Some(requests);
-        self.check().map_err(|(key, message)| format!("{key}: {message}"))
+        self.workload.request_file = Some(requests);
+        self.check().map_err(|error| error.to_string())
     }
 
     /// Returns the most clients that a run may have.
     pub(crate) fn clients_max(&self) -> u32 {
         let is_open_loop =
             self.visit.is_empty() && matches!(self.workload.arrivals, ArrivalSpec::Open { .. });
-        match self.further.workload.clients_max {
+        match self.workload.clients_max {
             Some(max) if is_open_loop => max.max(self.workload.clients),
             _ => self.workload.clients,
         }
@@ -152,7 +153,7 @@ impl ScenarioFile {
 
     /// Returns the number of keys that are written before time zero.
     pub(crate) fn preloaded_keys(&self) -> u32 {
-        match (self.further.workload.preload, &self.workload.kind) {
+        match (self.workload.preload, &self.workload.kind) {
             (_, KindSpec::DataTypes { .. }) => 0,
             (Some(keys), _) => keys.min(self.workload.keys),
             (None, KindSpec::Ycsb { .. }) if self.visit.is_empty() => self.workload.initial_keys(),
@@ -161,7 +162,7 @@ impl ScenarioFile {
     }
 
     pub(super) fn check_load(&self) -> Result<(), KeyError> {
-        let keys = &self.further.workload;
+        let keys = &self.workload;
         if let Some(writers) = keys.ledger_writers
             && (writers > 16 || keys.ledger_every.is_none_or(Span::is_zero))
         {
@@ -195,7 +196,7 @@ impl ScenarioFile {
     }
 
     fn check_request_options(&self) -> Result<(), KeyError> {
-        let keys = &self.further.workload;
+        let keys = &self.workload;
         let n = self.cluster.n;
         let confirms = keys.node_confirms.map(|count| QuorumSpec(Quorum::Count(count)));
         for (key, quorum) in [
@@ -207,9 +208,10 @@ impl ScenarioFile {
             if let Some(QuorumSpec(Quorum::Count(count))) = quorum
                 && count > n
             {
-                return invalid(
+                return beyond_limit(
                     format!("workload.{key}"),
-                    format!("{count}; allowed: 0 to {n} (cluster.n)"),
+                    format!("{count}; allowed: 0 to {n}"),
+                    "cluster.n",
                 );
             }
         }
@@ -217,7 +219,7 @@ impl ScenarioFile {
     }
 
     fn check_value_sizes(&self) -> Result<(), KeyError> {
-        let keys = &self.further.workload;
+        let keys = &self.workload;
         if let KindSpec::DataTypes { of, .. } = self.workload.kind {
             if keys.value_bytes.is_some() && of == TypeSpec::Counter {
                 let message = "with counters; allowed: only with plain values, sets and maps";
@@ -246,23 +248,24 @@ impl ScenarioFile {
     }
 
     fn check_backoff(&self) -> Result<(), KeyError> {
-        let keys = &self.further.workload;
+        let keys = &self.workload;
         match (keys.backoff, keys.backoff_max) {
             (None, Some(_)) => invalid("workload.backoff_max", "allowed: only with `backoff`"),
             (Some(first), Some(max)) if max < first => {
                 let message = format!("{max}; allowed: {first} (workload.backoff) or more");
-                invalid("workload.backoff_max", message)
+                Err(KeyError::new("workload.backoff_max", message).limited_by("workload.backoff"))
             }
             _ => Ok(()),
         }
     }
 
     fn check_measurement(&self) -> Result<(), KeyError> {
-        let keys = &self.further.workload;
+        let keys = &self.workload;
         if let Some(warmup) = keys.warmup.filter(|warmup| *warmup >= self.duration) {
-            return invalid(
+            return beyond_limit(
                 "workload.warmup",
-                format!("{warmup}; allowed: less than {} (duration)", self.duration),
+                format!("{warmup}; allowed: less than {}", self.duration),
+                "duration",
             );
         }
 
@@ -291,7 +294,7 @@ impl ScenarioFile {
     }
 
     fn check_rate_changes(&self) -> Result<(), KeyError> {
-        let workload = &self.further.workload;
+        let workload = &self.workload;
         let mut earliest = Span::default();
         for (index, change) in workload.rate_changes.iter().flatten().enumerate() {
             let RateChange { at, rate, over } = *change;
@@ -318,8 +321,8 @@ impl ScenarioFile {
                 return invalid(format!("{key}.at"), message);
             }
             if at > self.duration {
-                let message = format!("{at}; allowed: up to {} (duration)", self.duration);
-                return invalid(format!("{key}.at"), message);
+                let message = format!("{at}; allowed: up to {}", self.duration);
+                return beyond_limit(format!("{key}.at"), message, "duration");
             }
 
             earliest = Span::from_ns(at.ns().saturating_add(over.ns()));
@@ -329,7 +332,7 @@ impl ScenarioFile {
 
     fn check_slow_disks(&self) -> Result<(), KeyError> {
         let nodes = 1..=self.cluster.nodes + self.cluster.spares;
-        for (index, disk) in self.further.disk.slow.iter().flatten().enumerate() {
+        for (index, disk) in self.disk.slow.iter().flatten().enumerate() {
             let key = |name| format!("disk.slow[{index}].{name}");
             check_range(
                 &key("node"),
@@ -339,9 +342,10 @@ impl ScenarioFile {
             )?;
             check_range(&key("factor"), disk.factor, 1..=10_000, None)?;
             if disk.at > self.duration {
-                return invalid(
+                return beyond_limit(
                     key("at"),
-                    format!("{}; allowed: up to {} (duration)", disk.at, self.duration),
+                    format!("{}; allowed: up to {}", disk.at, self.duration),
+                    "duration",
                 );
             }
         }

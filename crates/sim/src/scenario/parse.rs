@@ -1,6 +1,4 @@
 //! The scenario file parser. Each mistake gets one line with the location, the problem and the allowed values.
-//!
-//! A file's keys are the fields of [`ScenarioFile`], [`FurtherKeys`] and their parts, deserialized with serde.
 
 use std::fmt;
 use std::path::Path;
@@ -9,9 +7,8 @@ use cartwheel_toml::{Mistake, find_line};
 use serde::Deserialize;
 use toml::de::{DeTable, DeValue};
 
-use super::checks::KeyError;
-use super::further_keys::FURTHER_PATHS;
-use super::{FurtherKeys, mistakes, shorthand, suggestions};
+use super::key_error::KeyError;
+use super::{mistakes, shorthand, suggestions};
 use crate::scenario::file::ScenarioFile;
 use crate::scenario::origin::Origin;
 
@@ -51,7 +48,8 @@ impl ScenarioError {
         self.line
     }
 
-    pub(super) fn at_key(file: &str, text: &str, key: String, message: String) -> Self {
+    pub(super) fn at_key(file: &str, text: &str, error: KeyError) -> Self {
+        let KeyError { key, message, .. } = error;
         Self {
             file: file.to_string(),
             line: find_line(text, &key),
@@ -79,7 +77,9 @@ impl ScenarioError {
                 message: in_terms_of_toml(&message),
                 others: Vec::new(),
             },
-            Mistake::Value { path, message } => Self::at_key(file, text, path, in_terms_of_toml(&message)),
+            Mistake::Value { path, message } => {
+                Self::at_key(file, text, KeyError::new(path, in_terms_of_toml(&message)))
+            }
         }
     }
 }
@@ -105,14 +105,11 @@ impl ScenarioFile {
         let mut stated = cartwheel_toml::document(text).map_err(|_| KeyError::default())?;
         shorthand::expand(&mut stated)?;
         let experiment = take_experiment(&mut stated)?;
-        let (scenario, further) = deserialize(stated.clone())?;
+        let scenario = deserialize(stated.clone())?;
 
         let origin = Origin::read(text, scenario.seed.unwrap_or(1));
         let mut scenario = Self {
-            further: FurtherKeys {
-                experiment,
-                ..further
-            },
+            experiment,
             origin,
             ..scenario
         }
@@ -140,7 +137,7 @@ impl ScenarioFile {
 }
 
 fn take_experiment(document: &mut DeTable<'_>) -> Result<toml::Table, KeyError> {
-    let invalid = |message: &str| ("experiment".to_owned(), message.to_owned());
+    let invalid = |message: &str| KeyError::new("experiment", message);
     match document.remove("experiment").map(toml::Spanned::into_inner) {
         None => Ok(toml::Table::new()),
         Some(DeValue::Table(table)) => {
@@ -154,15 +151,17 @@ fn take_experiment(document: &mut DeTable<'_>) -> Result<toml::Table, KeyError> 
 }
 
 /// Deserializes an expanded document, with its defaults.
-fn deserialize(mut document: DeTable<'_>) -> Result<(ScenarioFile, FurtherKeys), KeyError> {
-    // Serde stops at the first missing key, so add one default at a time and try again.
+fn deserialize(mut document: DeTable<'_>) -> Result<ScenarioFile, KeyError> {
+    // Some abbreviations depend on the type that serde expects, so they are expanded when it fails on them.
     loop {
-        let error = match cartwheel_toml::split(document.clone(), &FURTHER_PATHS) {
-            Ok(parts) => return Ok(parts),
+        let error = match cartwheel_toml::from_document(document.clone()) {
+            Ok(scenario) => return Ok(scenario),
             Err(error) => error,
         };
         if !shorthand::try_repair(&mut document, &error) {
-            return Err((error.path(), in_terms_of_toml(&suggestions::explain(&error))));
+            let mut error = suggestions::explain(&error);
+            error.message = in_terms_of_toml(&error.message);
+            return Err(error);
         }
     }
 }
@@ -342,7 +341,7 @@ think = { fixed = { value = "5ms" } }
     }
 
     #[test]
-    fn additional_keys_are_checked_and_suggested_like_the_others() {
+    fn optional_keys_are_checked_and_suggested() {
         let with = |line: &str| error_after("nodes = 3", &format!("nodes = 3\n{line}"));
         let value = with("storage_wait_max = 5");
         assert!(

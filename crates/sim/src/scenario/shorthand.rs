@@ -9,11 +9,10 @@ use cartwheel_toml::{Problem, ValueError, value_at};
 use toml::Spanned;
 use toml::de::{DeTable, DeValue};
 
-use super::checks::{KeyError, invalid};
-use super::further_keys::FURTHER_PATHS;
-use super::vocabulary;
-
-pub(super) const WORKLOADS: [&str; 5] = ["cart", "registers", "counters", "data_types", "ycsb"];
+use super::file::DEFAULT_DURATION;
+use super::key_error::{KeyError, invalid};
+use super::workload::{KINDS, SHARED_KEYS};
+use super::{suggestions, vocabulary};
 
 /// The settings of a workload whose values can be tables. Apart from these and the shared keys, any table in
 /// `[workload]` is taken for the section of a kind, so that a misspelled kind is reported as one.
@@ -32,28 +31,6 @@ const NODE_KEYS: [&str; 10] = [
     "dead",
     "avoided_nodes",
 ];
-
-/// Returns the value of a missing key, as TOML. `section` is the first word of its table's path.
-fn default_value(section: &str, key: &str) -> Option<&'static str> {
-    Some(match (section, key) {
-        ("", "name" | "about") => "''",
-        ("", "duration") => "'10s'",
-        ("", "settle") => "'1m'",
-        ("", "cluster") => "{}",
-        ("cluster", "nodes") => "5",
-        ("workload", "clients") => "5",
-        ("workload", "carts" | "keys") => "10",
-        ("workload", "of") => "'counter'",
-        ("workload", "mix") => "'a'",
-        ("workload", "theta") => "0.99",
-        ("nemesis", "every") => "'2s'",
-        ("nemesis", "lasts") => "'1s'",
-        ("fault", "at") => "'1s'",
-        ("fault", "lasts") => "'2s'",
-        ("fault", "percent") => "100",
-        _ => return None,
-    })
-}
 
 pub(super) fn unspanned<T>(value: T) -> Spanned<T> {
     Spanned::new(0..0, value)
@@ -91,7 +68,7 @@ pub(super) fn expand(document: &mut DeTable<'_>) -> Result<(), KeyError> {
         }
     }
 
-    let default_duration = literal(default_value("", "duration").expect("it has a default"));
+    let default_duration = unspanned(DeValue::String(DEFAULT_DURATION.to_string().into()));
     let duration = document.get("duration").cloned().unwrap_or(default_duration);
     if let Some(DeValue::Array(faults)) = value_at(document, "fault") {
         for fault in faults.iter_mut() {
@@ -185,14 +162,9 @@ fn expand_values(key: &str, value: &mut DeValue<'_>) {
     }
 }
 
-/// Returns whether `key` belongs in `[workload]` itself, and not in the section of a kind.
-fn is_shared(key: &str) -> bool {
-    FURTHER_PATHS.contains(&("workload", key))
-}
-
 /// Returns whether an entry of `[workload]` is the section of a kind, which may be misspelled.
 fn is_kind_section(key: &str, value: &DeValue<'_>) -> bool {
-    value.is_table() && !WORKLOAD_TABLES.contains(&key) && !is_shared(key)
+    value.is_table() && !WORKLOAD_TABLES.contains(&key) && !SHARED_KEYS.contains(&key)
 }
 
 /// Rewrites `[workload]` so that it holds only the shared keys and the section of its kind.
@@ -205,34 +177,49 @@ fn expand_workload(workload: &mut DeTable<'_>) -> Result<(), KeyError> {
         workload.entry(unspanned(kind.into())).or_insert(literal("{}"));
     }
 
-    let mut kinds = workload
-        .iter()
-        .filter(|(key, value)| is_kind_section(key.get_ref(), value.get_ref()));
-    let kind = kinds
-        .next()
-        .map_or("cart".into(), |(key, _)| key.get_ref().clone());
-    if kinds.next().is_some() {
-        // Deserialization rejects a second kind.
-        return Ok(());
-    }
-
-    let section = workload.remove(&*kind).unwrap_or_else(|| literal("{}"));
+    let kind = kind_of(workload)?;
+    let section = workload.remove(kind).unwrap_or_else(|| literal("{}"));
     let DeValue::Table(stated) = section.into_inner() else {
         // Only the default kind gets here, because any other was recognized by being a table.
         return invalid("workload.cart", "expected a table");
     };
-    let mut own = distribute_keys(&kind, workload, stated)?;
+    let mut own = distribute_keys(kind, workload, stated)?;
 
     if workload.contains_key("file") {
-        add_request_file_defaults(&kind, &mut own)?;
+        add_request_file_defaults(kind, &mut own)?;
     }
     if !own.contains_key("rate") {
         own.entry(unspanned("think".into()))
             .or_insert(literal("{ exponential = { mean = '100ms' } }"));
     }
 
-    workload.insert(unspanned(kind), unspanned(DeValue::Table(own)));
+    workload.insert(unspanned(kind.into()), unspanned(DeValue::Table(own)));
     Ok(())
+}
+
+/// Returns the kind whose section `workload` has, or else the default kind.
+fn kind_of(workload: &DeTable<'_>) -> Result<&'static str, KeyError> {
+    let mut known = Vec::new();
+    let mut unknown = Vec::new();
+    for (key, value) in workload {
+        if is_kind_section(key.get_ref(), value.get_ref()) {
+            match KINDS.iter().find(|kind| **kind == key.get_ref()) {
+                Some(kind) => known.push(*kind),
+                None => unknown.push(key.get_ref()),
+            }
+        }
+    }
+
+    match (&known[..], &unknown[..]) {
+        ([], []) => Ok("cart"),
+        ([kind], []) => Ok(kind),
+        (_, []) => Err(KeyError::new("workload", "several kinds; allowed: one of them")),
+        ([], [name, ..]) => Err(suggestions::unknown_variant("workload", name, KINDS)),
+        ([kind, ..], [name, ..]) => Err(KeyError::new(
+            format!("workload.{name}"),
+            format!("not allowed beside `{kind}`; move it into that table, or to its own section"),
+        )),
+    }
 }
 
 /// Sorts the keys of `workload` and of its kind's section `stated`, wherever the user wrote them. The shared
@@ -252,15 +239,15 @@ fn distribute_keys<'i>(
             value = literal(if *is_on { "1" } else { "0" });
         }
 
-        let section = if is_shared(key.get_ref()) {
+        let section = if SHARED_KEYS.contains(&&**key.get_ref()) {
             &mut *workload
         } else {
             &mut own
         };
         if section.insert(key.clone(), value).is_some() {
-            return Err((
+            return Err(KeyError::new(
                 format!("workload.{kind}.{key}"),
-                "stated twice; remove one".into(),
+                "stated twice; remove one",
             ));
         }
     }
@@ -282,13 +269,14 @@ fn add_request_file_defaults(kind: &str, own: &mut DeTable<'_>) -> Result<(), Ke
     Ok(())
 }
 
-/// Removes the cause of `error` if it is a key with a default, a duration in place of a distribution, a
+/// Removes the cause of `error` if it is a fault without its times, a duration in place of a distribution, a
 /// distribution without its parameters, several nodes in place of one, or one in place of several. Returns `false`
 /// for any other error.
 pub(super) fn try_repair(document: &mut DeTable<'_>, error: &ValueError) -> bool {
     let path = error.path();
     match &error.problem {
-        Problem::MissingKey(key) => insert_default(document, &path, key),
+        Problem::MissingKey("at") => insert_time(document, &path, "at", "'1s'"),
+        Problem::MissingKey("lasts") => insert_time(document, &path, "lasts", "'2s'"),
         Problem::UnknownVariant(name, known)
             if known.contains(&"fixed") && name.starts_with(char::is_numeric) =>
         {
@@ -298,7 +286,7 @@ pub(super) fn try_repair(document: &mut DeTable<'_>, error: &ValueError) -> bool
             *value = wrapped("fixed", wrapped("value", value.clone()));
             true
         }
-        Problem::Other if error.message.contains("unit variant, expected struct variant") => {
+        Problem::BareVariant => {
             let Some(value) = value_at(document, &path) else {
                 return false;
             };
@@ -308,9 +296,7 @@ pub(super) fn try_repair(document: &mut DeTable<'_>, error: &ValueError) -> bool
             *value = wrapped(name, DeValue::Table(DeTable::new()));
             true
         }
-        _ if error.message.contains("expected a sequence")
-            && NODE_KEYS.iter().any(|key| path.ends_with(&format!(".{key}"))) =>
-        {
+        Problem::NotAList if NODE_KEYS.iter().any(|key| path.ends_with(&format!(".{key}"))) => {
             let Some(value @ DeValue::Integer(_)) = value_at(document, &path) else {
                 return false;
             };
@@ -351,23 +337,14 @@ fn repeat_for_each_node(document: &mut DeTable<'_>, path: &str) -> Option<()> {
     Some(())
 }
 
-/// Adds the default of `key` to the table at `path`. Returns whether the table has gained a key.
-fn insert_default(document: &mut DeTable<'_>, path: &str, key: &'static str) -> bool {
-    let section = path.split(['.', '[']).next().unwrap_or_default();
-    // In tables inside a workload, `keys` and `of` have other meanings.
-    if section == "workload" && path.matches('.').count() > 1 && key != "theta" {
-        return false;
+/// Adds `key` to the table at `path` if that is a fault. Returns whether the table has gained a key.
+///
+/// As serde defaults, the two times would have to be repeated in every variant of `Fault`.
+fn insert_time(document: &mut DeTable<'_>, path: &str, key: &'static str, value: &'static str) -> bool {
+    match value_at(document, path) {
+        Some(DeValue::Table(fault)) if path.starts_with("fault[") => {
+            fault.insert(unspanned(key.into()), literal(value)).is_none()
+        }
+        _ => false,
     }
-    let Some(value) = default_value(section, key) else {
-        return false;
-    };
-
-    let table = match section {
-        "" => document,
-        _ => match value_at(document, path) {
-            Some(DeValue::Table(table)) => table,
-            _ => return false,
-        },
-    };
-    table.insert(unspanned(key.into()), literal(value)).is_none()
 }

@@ -7,8 +7,9 @@ use cartwheel_toml::value_at;
 use toml::Spanned;
 use toml::de::{DeTable, DeValue};
 
-use super::checks::{KeyError, invalid};
-use super::shorthand::{WORKLOADS, literal, unspanned};
+use super::key_error::{KeyError, invalid};
+use super::shorthand::{literal, unspanned};
+use super::workload::KINDS;
 
 /// The section and key under which a setting is parsed, with its other names.
 const SETTINGS: &[(&str, &str, &[&str])] = &[
@@ -65,7 +66,7 @@ pub(super) fn all_names() -> impl Iterator<Item = &'static str> {
 
 /// Gives each of these settings its own name and section.
 pub(super) fn translate(document: &mut DeTable<'_>) -> Result<(), KeyError> {
-    let kinds = WORKLOADS.map(|kind| format!("workload.{kind}"));
+    let kinds = Vec::from_iter(KINDS.iter().map(|kind| format!("workload.{kind}")));
     for place in ["cluster", "clock", "expiry", "workload"]
         .into_iter()
         .chain(kinds.iter().map(String::as_str))
@@ -86,8 +87,8 @@ pub(super) fn translate(document: &mut DeTable<'_>) -> Result<(), KeyError> {
 
         for (section, key, name, value) in moved {
             let path = format!("{place}.{name}");
-            let value =
-                convert(name, value).map_err(|allowed| (path.clone(), format!("allowed: {allowed}")))?;
+            let value = convert(name, value)
+                .map_err(|allowed| KeyError::new(path.clone(), format!("allowed: {allowed}")))?;
             let target = document.entry(unspanned(section.into())).or_insert(literal("{}"));
             if let DeValue::Table(target) = target.get_mut()
                 && target.insert(unspanned(key.into()), value).is_some()

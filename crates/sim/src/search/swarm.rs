@@ -31,10 +31,8 @@ mod shared_stream;
 mod shipped;
 mod small_limits;
 mod upheaval;
-mod variation;
 mod workload;
 
-pub(crate) use self::variation::vary;
 use crate::scenario::faults::Fault;
 use crate::scenario::file::ScenarioFile;
 use crate::scenario::{Probability, TypeSpec};
@@ -155,7 +153,7 @@ fn with_variants(seed: u64, mut scenario: ScenarioFile) -> ScenarioFile {
 
 /// Drawn faults can fail every request of a short run. Each failure still needs an excuse of its own.
 fn allow_outage(scenario: &mut ScenarioFile) {
-    scenario.further.expect.all_may_fail = scenario.has_faults().then_some(true);
+    scenario.expect.all_may_fail = scenario.has_faults().then_some(true);
 }
 
 /// Applies a generator, unless its result contradicts what earlier ones have chosen.
@@ -181,7 +179,7 @@ fn has_only_random_faults(scenario: &ScenarioFile) -> bool {
 fn is_setting(fault: &Fault) -> bool {
     matches!(
         fault,
-        Fault::SetBucketProps { .. }
+        Fault::SetProps { .. }
             | Fault::SetQuorums { .. }
             | Fault::ResetProps { .. }
             | Fault::SetType { .. }

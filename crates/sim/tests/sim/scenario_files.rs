@@ -1,13 +1,12 @@
+use cartwheel_sim::report::Ruling;
 use std::cell::Cell;
 use std::sync::atomic::{AtomicBool, Ordering};
 
 use cartwheel_sim::Report;
 use cartwheel_sim::ScenarioFile;
-use cartwheel_sim::corpus::mutate;
 use cartwheel_sim::saved_runs;
 use cartwheel_sim::scenario::Counter;
 use cartwheel_sim::scenario::{ListingSpec, Span};
-use cartwheel_sim::streams::{Component, Streams};
 use cartwheel_sim::swarm;
 
 #[test]
@@ -79,24 +78,18 @@ fn any_scenario_has_the_same_digest_after_it_was_written_and_read() {
         drawn.fault.retain(|fault| fault.at() < end);
         drawn.visit.retain(|visit| visit.at < end);
         drawn
-            .further
             .disk
             .slow
             .take_if(|disks| disks.iter().any(|disk| disk.at > end));
         drawn
-            .further
             .workload
             .rate_changes
             .take_if(|changes| changes.iter().any(|change| change.at > end));
-        drawn.further.cluster.fallbacks_fill_reads = fills_reads;
-        drawn.further.cluster.storage_wait_max = wait_ms.map(|ms| Span::from_ms(ms.into()));
+        drawn.cluster.fallbacks_fill_reads = fills_reads;
+        drawn.cluster.storage_wait_max = wait_ms.map(|ms| Span::from_ms(ms.into()));
         let (report, explicit) = drawn.run_and_spell_out(seed);
         check_file(&drawn, &report);
         check_file(&explicit, &report);
-
-        let stream = &mut Streams::new(seed).stream(Component::Mutation);
-        let mutant = mutate(&explicit, &explicit, stream).into_variant();
-        check_file(&mutant, &mutant.run(seed));
 
         // Few clusters converge so quickly, so there is usually a failure to shrink.
         drawn.settle = Span::from_us(1);
@@ -134,11 +127,12 @@ fn a_copy_with_another_run_or_another_verdict_is_noticed() {
     let slower = scenario.check_copy(&LATE_PUT.replace("50ms", "51ms"), &report);
     assert!(slower.is_err_and(|why| why.contains(&report.trace_digest)));
     assert!(scenario.check_copy("name = 1", &report).is_err());
-    report
-        .promises
-        .entry(cartwheel_sim::Promise::OncePerRequest)
-        .or_default()
-        .count = 1;
+    let broken = Ruling::Broken {
+        cases: 1,
+        violations: 1,
+        examples: Vec::new(),
+    };
+    report.oracles.insert("OncePerRequest".into(), broken);
     assert!(
         scenario
             .check_copy(LATE_PUT, &report)

@@ -148,8 +148,8 @@ pub(super) fn details(report: &Report) -> Vec<String> {
     let met = report
         .expectations
         .iter()
-        .filter(|expectation| expectation.holds && !expectation.restates_a_check());
-    rows.extend(met.map(|expectation| row("expectation", format!("holds  {}", expectation.what))));
+        .filter(|expectation| expectation.holds() && !expectation.restates_a_check());
+    rows.extend(met.map(|expectation| row("expectation", format!("holds  {expectation}"))));
     rows.extend(examples(report));
     rows
 }
@@ -183,8 +183,8 @@ fn examples(report: &Report) -> Vec<String> {
         rows.push(row("unfinished", work));
     }
 
-    for (promise, broken) in report.violations_by_promise() {
-        rows.extend(example_rows(&promise.to_string(), &broken.examples));
+    for (promise, ruling) in report.promise_rulings() {
+        rows.extend(example_rows(&promise.to_string(), ruling.examples()));
     }
     rows
 }

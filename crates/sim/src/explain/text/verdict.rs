@@ -4,6 +4,7 @@ use cartwheel_check::{Exemption, Guarantee, Ruling};
 
 use super::{checks, row};
 use crate::explain::cause;
+use crate::report::Verdict;
 use crate::report::failure::Failure;
 use crate::report::symptom::Symptom;
 use crate::report::{CONVERGE, NO_LOST_ACK, Report};
@@ -22,13 +23,13 @@ const EXEMPT_LOSSES: [Exemption; 3] = [
 pub fn verdict(report: &Report) -> Vec<String> {
     let mut rows = vec![row("verdict", format!("{}: {}", label(report), headline(report)))];
     let missed = report.unexplained_misses();
-    rows.extend(missed.map(|expected| row("expectation", format!("FAILS  {}", expected.what))));
+    rows.extend(missed.map(|expected| row("expectation", format!("FAILS  {expected}"))));
     rows
 }
 
 /// Returns the verdict's colour, with a remark if the expectations say otherwise.
 pub fn label(report: &Report) -> String {
-    let remark = match (report.verdict == "green", report.expectations_hold) {
+    let remark = match (report.verdict == Verdict::Green, report.expectations_hold) {
         (true, false) => ", but NOT as expected",
         (false, true) => ", as the scenario expects",
         _ => "",
@@ -100,8 +101,8 @@ impl Report {
         }
 
         let promises = self
-            .violations_by_promise()
-            .filter(|(_, broken)| broken.count > 0)
+            .promise_rulings()
+            .filter(|(_, ruling)| ruling.violations() > 0)
             .map(|(promise, _)| promise);
         let promises = join(promises, " ");
         if !promises.is_empty() {
@@ -122,10 +123,7 @@ impl Report {
             return Some(self.describe_losses());
         }
 
-        let rulings = [
-            self.guarantee(Guarantee::Kept),
-            self.oracles.get(&Promise::Merged.to_string()),
-        ];
+        let rulings = [self.guarantee(Guarantee::Kept), self.oracle(Promise::Merged)];
         let rulings = || rulings.into_iter().flatten();
         if rulings().any(|ruling| ruling.violations() > 0) {
             return None;
@@ -192,9 +190,7 @@ impl Report {
     fn describe_replicas(&self) -> Option<String> {
         if self.diverged_keys == 0 {
             let has_converged = matches!(self.oracles.get(CONVERGE), Some(Ruling::Held { .. }));
-            let is_merged = self
-                .violations_of(Promise::Merged)
-                .is_none_or(|broken| broken.count == 0);
+            let is_merged = !self.breaks(Promise::Merged);
             return (has_converged && is_merged).then(|| "all replicas agree".into());
         }
 

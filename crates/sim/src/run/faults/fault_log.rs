@@ -4,7 +4,7 @@
 use std::collections::BTreeMap;
 
 use crate::report::timeline::FaultPeriod;
-use crate::report::unused_fault_kind;
+use crate::report::{MissedFault, UnusedKind};
 use crate::scenario::faults::Fault;
 use crate::scenario::file::ScenarioFile;
 use crate::scenario::nemesis::FaultKind;
@@ -80,7 +80,7 @@ impl FaultLog {
                 periods.push(period(*at_ns, fault.lasts_ns().unwrap_or(0), fault_name(fault)));
             }
         }
-        for disk in scenario.further.disk.slow.iter().flatten() {
+        for disk in scenario.disk.slow.iter().flatten() {
             let lasts = disk.lasts.unwrap_or(scenario.duration);
             periods.push(period(
                 disk.at.ns(),
@@ -128,9 +128,9 @@ impl FaultLog {
         }
     }
 
-    /// Describes each listed fault, and each weighted kind of nemesis fault, that never took effect.
-    pub fn missed_faults(&self) -> Vec<String> {
-        self.entries.iter().filter_map(Entry::describe_miss).collect()
+    /// Returns each listed fault, and each weighted kind of nemesis fault, that never took effect.
+    pub fn missed_faults(&self) -> Vec<MissedFault> {
+        self.entries.iter().filter_map(Entry::miss).collect()
     }
 
     /// Returns the name of each weighted kind of nemesis fault that never took effect, with the reason.
@@ -148,19 +148,22 @@ impl FaultLog {
 }
 
 impl Entry {
-    fn describe_miss(&self) -> Option<String> {
+    fn miss(&self) -> Option<MissedFault> {
         let reason = self.strike.err()?;
-        Some(match &self.source {
-            Source::Listed(fault) => {
-                let at = fault.at();
-                let what = describe::fault(fault);
-                format!("the fault at {at} ({what}) never struck: {reason}")
-            }
-            Source::Aimed(fault) => {
-                let what = describe::fault(fault);
-                format!("the fault after an event ({what}) never struck: {reason}")
-            }
-            Source::Drawn(_, name) => unused_fault_kind(name, reason),
+        let (subject, of_nemesis) = match &self.source {
+            Source::Listed(fault) => (
+                format!("the fault at {} ({})", fault.at(), describe::fault(fault)),
+                None,
+            ),
+            Source::Aimed(fault) => (
+                format!("the fault after an event ({})", describe::fault(fault)),
+                None,
+            ),
+            Source::Drawn(_, name) => (format!("the nemesis's {name}"), Some(UnusedKind { name, reason })),
+        };
+        Some(MissedFault {
+            sentence: format!("{subject} never struck: {reason}"),
+            of_nemesis,
         })
     }
 }
