@@ -1,7 +1,5 @@
 //! The file or pipe that `cartwheel import` reads.
 
-mod decoding;
-
 use std::fmt::Display;
 use std::fs::File;
 use std::io::{self, BufRead, BufReader, Chain, Cursor, IsTerminal, Read};
@@ -10,10 +8,9 @@ use std::path::{Path, PathBuf};
 
 use anyhow::{Error, Result, anyhow, bail};
 use cartwheel_node::data::LINE_BYTES_MAX;
+use cartwheel_tables::decoding::Decoding;
 use encoding_rs::Encoding;
 
-use self::decoding::Decoding;
-pub(crate) use self::decoding::encoding_named;
 use super::plain::Format;
 
 const BUFFER_BYTES: usize = 256 << 10;

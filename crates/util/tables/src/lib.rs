@@ -3,6 +3,7 @@
 //! [`Rows`] is the only reader, and holds one row at a time. [`requests`] interprets its rows as requests.
 
 pub mod csv_file;
+pub mod decoding;
 pub mod frame;
 pub mod number;
 pub mod parquet_file;

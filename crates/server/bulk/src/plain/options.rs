@@ -3,10 +3,11 @@
 
 use anyhow::{Result, bail, ensure};
 use cartwheel_tables::csv_file::{Dialect, Header};
+use cartwheel_tables::decoding::encoding_named;
 use encoding_rs::Encoding;
 
 use super::Format;
-use crate::input::{Input, encoding_named};
+use crate::input::Input;
 
 const TABLES: &str = "CSV and TSV";
 

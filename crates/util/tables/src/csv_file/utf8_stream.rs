@@ -1,10 +1,12 @@
 //! A stream that converts UTF-16 to UTF-8 and ends every row, including the last, with a line feed.
 
 use std::io::{self, BufRead, BufReader, Read};
-use std::ops::Range;
+
+use encoding_rs::{UTF_16BE, UTF_16LE};
 
 use super::layout::Dialect;
 use super::quotes::Quotes;
+use crate::decoding::Decoding;
 
 /// Keeps an unclosed quote from pulling the rest of the file into memory.
 const ROW_BYTES_MAX: usize = 4 << 20;
@@ -14,20 +16,10 @@ pub const CELLS_MAX: usize = 1_000_000;
 
 const CHUNK_BYTES: u64 = 8 << 10;
 
-/// Stands for a code unit that cannot be decoded, since UTF-8 never has it.
-const INVALID: u8 = 0xff;
-
-const HIGH_SURROGATES: Range<u16> = 0xd800..0xdc00;
-
-/// Decodes a UTF-16 code unit.
-type ByteOrder = fn([u8; 2]) -> u16;
-
 pub type Source = Box<dyn Read + Send>;
 
 pub struct Utf8Stream {
-    file: BufReader<Source>,
-    /// `None` unless the file is UTF-16.
-    byte_order: Option<ByteOrder>,
+    file: Source,
     converted: Vec<u8>,
     /// The number of bytes in `converted` that have been read.
     position: usize,
@@ -45,21 +37,8 @@ pub struct Utf8Stream {
 
 impl Utf8Stream {
     pub fn new(file: Source, dialect: &Dialect, separator: u8) -> io::Result<Self> {
-        // Without a byte order mark, UTF-16 shows in the zero bytes of its ASCII characters.
-        let mut file = BufReader::new(file);
-        let (mark_bytes, byte_order): (_, Option<ByteOrder>) = match file.fill_buf()? {
-            [0xef, 0xbb, 0xbf, ..] => (3, None),
-            [0xff, 0xfe, ..] => (2, Some(u16::from_le_bytes)),
-            [0xfe, 0xff, ..] => (2, Some(u16::from_be_bytes)),
-            [_, 0, _, 0, ..] => (0, Some(u16::from_le_bytes)),
-            [0, _, 0, _, ..] => (0, Some(u16::from_be_bytes)),
-            _ => (0, None),
-        };
-        file.consume(mark_bytes);
-
         Ok(Self {
-            file,
-            byte_order,
+            file: in_utf8(file)?,
             converted: Vec::new(),
             position: 0,
             has_last_line_feed: false,
@@ -95,44 +74,30 @@ impl Utf8Stream {
         self.converted.clear();
         self.position = 0;
 
-        if self.append_from_file(CHUNK_BYTES)? == 0 {
+        let mut chunk = self.file.by_ref().take(CHUNK_BYTES);
+        if chunk.read_to_end(&mut self.converted)? == 0 {
             self.converted.push(b'\n');
             self.has_last_line_feed = true;
-        } else if let Some(byte_order) = self.byte_order {
-            self.decode_utf16(byte_order)?;
         }
 
         self.quotes.scan(&mut self.converted);
         Ok(())
     }
+}
 
-    fn append_from_file(&mut self, bytes_max: u64) -> io::Result<usize> {
-        self.file
-            .by_ref()
-            .take(bytes_max)
-            .read_to_end(&mut self.converted)
-    }
-
-    fn decode_utf16(&mut self, byte_order: ByteOrder) -> io::Result<()> {
-        // The two units of a surrogate pair must be decoded together.
-        if let Some(last) = self.converted.last_chunk()
-            && HIGH_SURROGATES.contains(&byte_order(*last))
-        {
-            self.append_from_file(2)?;
+/// Drops the byte order mark of `file`, and decodes it if it is UTF-16.
+fn in_utf8(file: Source) -> io::Result<Source> {
+    let mut file = BufReader::new(file);
+    // Without a byte order mark, UTF-16 shows in the zero bytes of its ASCII characters.
+    Ok(match file.fill_buf()? {
+        [0xef, 0xbb, 0xbf, ..] => {
+            file.consume(3);
+            Box::new(file)
         }
-
-        let (pairs, half_unit) = self.converted.as_chunks();
-        let mut decoded = Vec::new();
-        for letter in char::decode_utf16(pairs.iter().copied().map(byte_order)) {
-            match letter {
-                Ok(letter) => decoded.extend(letter.encode_utf8(&mut [0; 4]).bytes()),
-                Err(_) => decoded.push(INVALID),
-            }
-        }
-        decoded.extend(half_unit.iter().map(|_| INVALID));
-        self.converted = decoded;
-        Ok(())
-    }
+        [0xff, 0xfe, ..] | [_, 0, _, 0, ..] => Box::new(Decoding::new(file, UTF_16LE)),
+        [0xfe, 0xff, ..] | [0, _, 0, _, ..] => Box::new(Decoding::new(file, UTF_16BE)),
+        _ => Box::new(file),
+    })
 }
 
 impl Read for Utf8Stream {

@@ -58,7 +58,11 @@ fn the_layout_of_a_csv_file_changes_no_request() {
     ] {
         assert_eq!(read(&text), Ok(expected()), "{text}");
     }
-    assert_eq!(read(utf16(CLEAN, u16::to_be_bytes)), Ok(expected()));
+    for byte_order in [u16::to_be_bytes, u16::to_le_bytes] {
+        let marked = utf16(CLEAN, byte_order);
+        assert_eq!(read(&marked), Ok(expected()));
+        assert_eq!(read(&marked[2..]), Ok(expected()));
+    }
 }
 
 #[test]
