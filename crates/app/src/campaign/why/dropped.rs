@@ -8,7 +8,7 @@ use cartwheel_riak::content::{Content, Pair};
 use serde_json::{Map, Value as Json, json};
 
 use super::reads::as_siblings;
-use super::what_if::Hypothesis;
+use super::what_if::Experiment;
 use super::writes::Write;
 use super::{Finding, Inquiry, SUSPECTS_MAX};
 use crate::gateway::Change;
@@ -39,7 +39,7 @@ impl<'a> Inquiry<'a> {
         let writes = &writes[writes.len().saturating_sub(2 * SUSPECTS_MAX)..];
         let mut parts = [Part::Indexes, Part::Metadata, Part::Expiry, Part::Json].into_iter();
         parts.find_map(|part| {
-            self.test(
+            self.try_each(
                 writes
                     .iter()
                     .filter_map(|write| self.keeping(write, part))
@@ -97,8 +97,8 @@ impl<'a> Inquiry<'a> {
         None
     }
 
-    /// Returns the hypothesis that `write` should have kept `part`, if it has dropped any of that.
-    fn keeping(&self, write: &Write<'a>, part: Part) -> Option<Hypothesis> {
+    /// Returns the experiment in which `write` keeps `part`, if it has dropped any of that.
+    fn keeping(&self, write: &Write<'a>, part: Part) -> Option<Experiment> {
         let mut restored = Restored {
             content: content_of(write.first.value()?)?,
             expiry: None,
@@ -132,7 +132,7 @@ impl<'a> Inquiry<'a> {
             replaced.join(" and "),
             parts.join(", and ")
         );
-        Some(Hypothesis {
+        Some(Experiment {
             position: write.first.position,
             change: Change::Put(content.to_value(), expiry),
             condition: "the write keeps that",

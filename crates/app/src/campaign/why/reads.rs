@@ -8,7 +8,7 @@ use cartwheel_core::time::WallTime;
 use cartwheel_core::version::{Actor, Dot, Expiry, Policy, Siblings, Value, Version, VersionVector};
 
 use super::writes::Write;
-use super::{Finding, Inquiry};
+use super::{Finding, Inquiry, Kind};
 use crate::gateway::{Change, Changes};
 use crate::run::Variation;
 use crate::story::{Access, answer_in_words, value_in_words, value_tokens};
@@ -171,7 +171,9 @@ impl<'a> Inquiry<'a> {
             .writes_of(&read.key)
             .find(|write| write.first.at_ns < read.ended_ns && write.is_applied() && write.replaces(wanted));
 
-        finding.is_ordinary = wanted.has_unmet_condition() && !wanted.has_taken_effect();
+        if wanted.has_unmet_condition() && !wanted.has_taken_effect() {
+            finding.kind = Kind::Ordinary;
+        }
 
         if wanted.is_among(answer) && !shows_value_of(answer, wanted) {
             finding.say(format!("{wrote}. Its time to live had ended, so it had expired"));
@@ -242,7 +244,7 @@ impl<'a> Inquiry<'a> {
             }
             _ => {
                 finding.say(format!("{wrote}, and so replaced that value"));
-                finding.is_ordinary = true;
+                finding.kind = Kind::Ordinary;
             }
         }
         Some(finding)

@@ -11,7 +11,7 @@ use cartwheel_sim::words::counted;
 
 use super::reads::{as_siblings, made_up_dot};
 use super::writes::Write;
-use super::{Finding, Inquiry, SUSPECTS_MAX};
+use super::{Finding, Inquiry, Kind, SUSPECTS_MAX};
 use crate::story::answer_in_words;
 
 const SHOWN_MAX: usize = 6;
@@ -71,7 +71,7 @@ impl Inquiry<'_> {
         };
 
         let mut finding = Finding {
-            is_effect: true,
+            kind: Kind::Effect,
             ..Finding::new(&read.key, [read.in_words()])
         };
         finding.sentences.extend(self.composition(included));

@@ -12,7 +12,7 @@ use crate::story::Access;
 const ERROR_DELAY_NS_MAX: u64 = 10_000_000_000;
 
 /// A change to one request, and the finding if it makes the run pass.
-pub(super) struct Hypothesis {
+pub(super) struct Experiment {
     pub position: Position,
     pub change: Change,
     /// The change in words, such as `that read succeeds`.
@@ -21,21 +21,21 @@ pub(super) struct Hypothesis {
 }
 
 impl<'a> Inquiry<'a> {
-    /// Returns the finding of the latest hypothesis that makes the run pass. A run that could not be shrunk may
+    /// Returns the finding of the latest experiment that makes the run pass. A run that could not be shrunk may
     /// have one mistake several times, so they are also tried together.
-    pub(super) fn test(&self, mut hypotheses: Vec<Hypothesis>) -> Option<Finding> {
-        let passes = |hypotheses: &[Hypothesis]| {
-            let changes = hypotheses.iter().map(|one| (one.position, one.change.clone()));
+    pub(super) fn try_each(&self, mut experiments: Vec<Experiment>) -> Option<Finding> {
+        let passes = |experiments: &[Experiment]| {
+            let changes = experiments.iter().map(|one| (one.position, one.change.clone()));
             self.passes(Variation::Requests(Changes::from_iter(changes)))
         };
 
-        let mut latest = (0..hypotheses.len()).rev().take(SUSPECTS_MAX);
-        let (index, others) = match latest.find(|index| passes(&hypotheses[*index..=*index])) {
+        let mut latest = (0..experiments.len()).rev().take(SUSPECTS_MAX);
+        let (index, others) = match latest.find(|index| passes(&experiments[*index..=*index])) {
             Some(index) => (index, ""),
-            None if hypotheses.len() > 1 && passes(&hypotheses) => {
+            None if experiments.len() > 1 && passes(&experiments) => {
                 // The shortest prefix that suffices needs its last change.
-                let counts = Vec::from_iter(1..hypotheses.len());
-                let index = counts.partition_point(|count| !passes(&hypotheses[..*count]));
+                let counts = Vec::from_iter(1..experiments.len());
+                let index = counts.partition_point(|count| !passes(&experiments[..*count]));
                 let others = if index == 0 {
                     ""
                 } else {
@@ -46,11 +46,11 @@ impl<'a> Inquiry<'a> {
             None => return None,
         };
 
-        let Hypothesis {
+        let Experiment {
             condition,
             mut finding,
             ..
-        } = hypotheses.swap_remove(index);
+        } = experiments.swap_remove(index);
         finding.say(format!("If {condition}{others}, the run passes"));
         Some(finding)
     }
@@ -60,7 +60,7 @@ impl<'a> Inquiry<'a> {
         let story = &self.failed.story;
         let lesson = "An error does not mean that there is no data";
 
-        let mut hypotheses = Vec::new();
+        let mut experiments = Vec::new();
         for (index, read) in self.accesses.iter().enumerate() {
             if !read.is_read() || read.answer().is_some() {
                 continue;
@@ -74,7 +74,7 @@ impl<'a> Inquiry<'a> {
             if let Some(next) = self.later_accesses(index).find(|next| !next.is_read()) {
                 finding.say(format!("Then {}. {lesson}", next.in_words()));
             }
-            hypotheses.push(Hypothesis {
+            experiments.push(Experiment {
                 position: read.position,
                 change: Change::Succeed,
                 condition: "that read succeeds",
@@ -89,7 +89,7 @@ impl<'a> Inquiry<'a> {
                     "{}, and got an error. {lesson}",
                     listed.request_in_words()
                 ));
-                hypotheses.push(Hypothesis {
+                experiments.push(Experiment {
                     position: listed.position,
                     change: Change::Succeed,
                     condition: "that query succeeds",
@@ -97,7 +97,7 @@ impl<'a> Inquiry<'a> {
                 });
             }
         }
-        self.test(hypotheses)
+        self.try_each(experiments)
     }
 
     /// Returns the accesses that follow the one at `index` in its visit.
@@ -119,7 +119,7 @@ impl<'a> Inquiry<'a> {
 
     /// Tests whether the failure depends on a write that has ended with an error.
     pub(super) fn failed_write(&self) -> Option<Finding> {
-        let mut hypotheses = Vec::new();
+        let mut experiments = Vec::new();
         for write in &self.writes {
             let has_ended = write.last.ended_ns != u64::MAX;
             if write.acknowledgement().is_some() || write.has_unmet_condition() || !has_ended {
@@ -131,19 +131,19 @@ impl<'a> Inquiry<'a> {
                 write.first.in_words(),
                 write.last.error_in_words()
             );
-            hypotheses.push(Hypothesis {
+            experiments.push(Experiment {
                 position: write.first.position,
                 change: Change::Succeed,
                 condition: "that write succeeds",
                 finding: Finding::new(write.key(), [failed]).blaming(write.first),
             });
         }
-        self.test(hypotheses)
+        self.try_each(experiments)
     }
 
     /// Tests whether the failure depends on one of `writes` that took effect despite returning an error.
     pub(super) fn unknown_outcome(&self, writes: &[&Write<'a>]) -> Option<Finding> {
-        let mut hypotheses = Vec::new();
+        let mut experiments = Vec::new();
         for write in writes {
             if !write.is_in_doubt || write.acknowledgement().is_some() || !write.has_taken_effect() {
                 continue;
@@ -168,19 +168,19 @@ impl<'a> Inquiry<'a> {
                 finding = finding.blaming(retry.first);
             }
 
-            hypotheses.push(Hypothesis {
+            experiments.push(Experiment {
                 position: write.first.position,
                 change: failure_of(write, ClientError::Timeout { needed: 2, got: 0 }),
                 condition: "the failed write has no effect",
                 finding,
             });
         }
-        self.test(hypotheses)
+        self.try_each(experiments)
     }
 
     /// Tests whether the failure depends on one of `writes` whose condition held despite a concurrent write.
     pub(super) fn second_winner(&self, writes: &[&Write<'a>]) -> Option<Finding> {
-        let mut hypotheses = Vec::new();
+        let mut experiments = Vec::new();
         for write in writes {
             if !write.is_conditional() || write.acknowledgement().is_none() {
                 continue;
@@ -200,14 +200,14 @@ impl<'a> Inquiry<'a> {
                 "The condition of {who} still held. A node checks it with a read before the write, so it is not \
                  a lock"
             ));
-            hypotheses.push(Hypothesis {
+            experiments.push(Experiment {
                 position: write.first.position,
                 change: failure_of(write, ClientError::Unfit(UnmetCondition::Found)),
                 condition: "that condition fails",
                 finding,
             });
         }
-        self.test(hypotheses)
+        self.try_each(experiments)
     }
 }
 
