@@ -3,6 +3,8 @@
 use std::fmt;
 use std::ops::Range;
 
+use console::{Alignment, measure_text_width, pad_str};
+
 use super::output::as_text;
 
 /// A plain-text table. Numeric columns are right-aligned.
@@ -63,11 +65,13 @@ impl Table {
     }
 
     fn fits(&self, width: usize) -> bool {
-        self.to_string().lines().all(|line| line.chars().count() <= width)
+        self.to_string()
+            .lines()
+            .all(|line| measure_text_width(line) <= width)
     }
 
     fn layout(&self, column: usize) -> Layout {
-        let widths = self.rows.iter().map(|row| row[column].chars().count());
+        let widths = self.rows.iter().map(|row| measure_text_width(&row[column]));
         let mut initials = self.rows[1..].iter().filter_map(|row| row[column].chars().next());
         Layout {
             width: widths.max().unwrap_or(0),
@@ -89,12 +93,12 @@ struct Layout {
 
 impl Layout {
     fn pad(self, cell: &str) -> String {
-        let width = self.width;
-        if self.is_numeric {
-            format!("{cell:>width$}")
+        let alignment = if self.is_numeric {
+            Alignment::Right
         } else {
-            format!("{cell:<width$}")
-        }
+            Alignment::Left
+        };
+        pad_str(cell, self.width, alignment, None).into_owned()
     }
 }
 
@@ -127,5 +131,18 @@ mod tests {
             table.to_string(),
             "node  owns  zone\nn1       7\nn10     12  east"
         );
+    }
+
+    #[test]
+    fn columns_line_up_with_wide_and_combining_characters() {
+        let mut table = Table::new(["key", "size"]);
+        table.row(&[&"東京都", &1]);
+        table.row(&[&"🛒", &2]);
+        table.row(&[&"cafe\u{301}", &3]);
+        assert_eq!(
+            table.to_string(),
+            "key     size\n東京都     1\n🛒         2\ncafe\u{301}       3"
+        );
+        assert!(table.fits(12) && !table.fits(11));
     }
 }

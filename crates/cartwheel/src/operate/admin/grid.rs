@@ -2,6 +2,8 @@
 
 use std::fmt;
 
+use console::{Alignment, measure_text_width, pad_str};
+
 /// A bordered table whose cells can span several lines.
 pub struct Grid {
     /// The name and the minimum width of each column.
@@ -38,7 +40,7 @@ impl Grid {
     fn width(&self, column: usize) -> usize {
         self.lines
             .iter()
-            .map(|line| line[column].chars().count())
+            .map(|line| measure_text_width(&line[column]))
             .fold(self.header[column].1, usize::max)
     }
 }
@@ -52,7 +54,7 @@ fn wrap(words: &[String], width: usize) -> Vec<String> {
         let line = lines.last_mut().expect("never empty");
         if line.is_empty() {
             line.push_str(word);
-        } else if line.chars().count() + word.chars().count() + PUNCTUATION <= width {
+        } else if measure_text_width(line) + measure_text_width(word) + PUNCTUATION <= width {
             line.push_str(", ");
             line.push_str(word);
         } else {
@@ -88,7 +90,7 @@ fn write_line<'a>(
     widths: &[usize],
 ) -> fmt::Result {
     for (cell, width) in cells.zip(widths) {
-        write!(f, "|{cell:^width$}")?;
+        write!(f, "|{}", pad_str(cell, *width, Alignment::Center, None))?;
     }
     writeln!(f, "|")
 }

@@ -4,6 +4,7 @@ use cartwheel_node::{
     AdminAnswer, ChangeKind, ChangeReport, ClusterReport, MemberState, PlanReport, ReloadReport, Report,
     RingPhase, RingReport, TransferReport,
 };
+use console::{Alignment, measure_text_width, pad_str};
 
 use super::space;
 use super::status::{ClusterStatus, address_cell};
@@ -210,10 +211,17 @@ pub fn ring(cluster: &ClusterReport) -> String {
     let cells: Vec<String> = (0..cluster.ring.owners.len())
         .map(|partition| owner_cell(&cluster.ring, partition))
         .collect();
-    let width = cells.iter().map(|cell| cell.chars().count()).max().unwrap_or(0);
+    let width = cells
+        .iter()
+        .map(|cell| measure_text_width(cell))
+        .max()
+        .unwrap_or(0);
     for (index, row) in cells.chunks(OWNERS_PER_LINE).enumerate() {
         let first = index * OWNERS_PER_LINE;
-        let padded: Vec<_> = row.iter().map(|cell| format!("{cell:<width$}")).collect();
+        let padded: Vec<_> = row
+            .iter()
+            .map(|cell| pad_str(cell, width, Alignment::Left, None))
+            .collect();
         lines.push(format!("{first:>5}  {}", padded.join("  ").trim_end()));
     }
 
