@@ -6,9 +6,9 @@
 //! guarantees.
 
 use cartwheel_sim::ScenarioFile;
-use cartwheel_sim::scenario::{AppVisit, Span};
+use cartwheel_sim::scenario::{AppVisit, Fault, Span, Stall};
 use cartwheel_sim::streams::Draws;
-use toml::{Table, Value};
+use toml::{Table, Value, toml};
 
 /// The name under which a test can select these scenarios, as it would a built-in one.
 pub const NAME: &str = "hostile";
@@ -35,13 +35,13 @@ const CHECKED_SEEDS: u64 = 64;
 struct Generator<'a> {
     draws: Draws,
     names: &'a [String],
-    nodes: u64,
-    clients: u64,
+    nodes: u32,
+    clients: u32,
     /// The maximum number of visits per client in one burst.
     burst_max: u64,
-    faults: Vec<String>,
+    faults: Vec<Fault>,
     /// The time and the client of each visit.
-    visits: Vec<(u64, u64)>,
+    visits: Vec<(u64, u32)>,
 }
 
 /// Returns the settings in a scenario file that only changes the default scenarios: one that has their name,
@@ -85,7 +85,7 @@ pub fn scenario(
     let nodes = count_in(settings, &["cluster", "nodes"]).unwrap_or(nodes);
     let clients = count_in(settings, &["workload", "clients"])
         .or(count_in(settings, &["workload", "cart", "clients"]))
-        .unwrap_or(draws.between(2, 4));
+        .unwrap_or(draws.between(2, 4) as u32);
     let burst_max = pick(&mut draws, &[2, 3, 3, 4, 4, 12]);
     let mut generator = Generator {
         draws,
@@ -103,34 +103,31 @@ pub fn scenario(
     generator.burst(start);
     let end = generator.outages_with_bursts(start);
 
-    let mut text = generator.text(end + 3 * SECOND);
-    if !settings.is_empty() {
-        text = with_settings(&text, settings);
-    }
+    let mut visits = generator.named_visits();
+    draw_pauses(&mut Draws::from(seed), &mut visits);
 
-    let mut scenario =
-        ScenarioFile::parse_for_application(NAME, &text).map_err(|error| error.without_line().to_string())?;
-    draw_pauses(&mut Draws::from(seed), &mut scenario.app_visit);
-    Ok(scenario)
+    let table = with_settings(generator.sections(end + 3 * SECOND), settings);
+    ScenarioFile::parse_for_application(NAME, &table.to_string())
+        .and_then(|scenario| scenario.with_schedule(generator.faults, visits))
+        .map_err(|error| error.without_line().to_string())
 }
 
-fn with_settings(text: &str, settings: &Table) -> String {
-    let mut table: Table = text.parse().expect("a generated scenario is TOML");
+fn with_settings(mut table: Table, settings: &Table) -> Table {
     merge(&mut table, settings);
-    // The generated text already has this number, as `workload.cart.clients`.
+    // The table already has this number, as `workload.cart.clients`.
     if let Some(workload) = table["workload"].as_table_mut() {
         workload.remove("clients");
     }
-    table.to_string()
+    table
 }
 
-fn count_in(settings: &Table, path: &[&str]) -> Option<u64> {
+fn count_in(settings: &Table, path: &[&str]) -> Option<u32> {
     let mut value = settings.get(path[0])?;
     for key in &path[1..] {
         value = value.get(key)?;
     }
     // The parser rejects numbers that are out of range.
-    Some(value.as_integer()?.clamp(1, 1_000).unsigned_abs())
+    Some(value.as_integer()?.clamp(1, 1_000) as u32)
 }
 
 fn merge(table: &mut Table, changes: &Table) {
@@ -161,13 +158,6 @@ fn pick<T: Copy>(draws: &mut Draws, choices: &[T]) -> T {
     choices[draws.index(choices.len())]
 }
 
-/// Quotes `text` for TOML, whose strings are like JSON's except that DEL must be escaped.
-fn quoted(text: &str) -> String {
-    serde_json::Value::from(text)
-        .to_string()
-        .replace('\x7f', "\\u007f")
-}
-
 impl Generator<'_> {
     /// Returns when the last outage ends.
     fn outages_with_bursts(&mut self, start: u64) -> u64 {
@@ -176,7 +166,7 @@ impl Generator<'_> {
             let begin = end + self.draws.between(200 * MS, 3 * SECOND);
             let lasts = pick(&mut self.draws, &OUTAGES_US);
             end = begin + lasts;
-            self.outage(begin, lasts);
+            self.outage(Span::from_us(begin), Span::from_us(lasts));
 
             let just_before = begin - self.draws.below(15 * MS);
             let during = self.draws.between(begin, end);
@@ -200,90 +190,110 @@ impl Generator<'_> {
     }
 
     /// Adds the faults of one outage of a random kind.
-    fn outage(&mut self, at: u64, lasts: u64) {
-        let all: Vec<u64> = (1..=self.nodes).collect();
-        let first = self.draws.below(self.nodes);
-        let side: Vec<u64> = (0..self.nodes / 2)
+    fn outage(&mut self, at: Span, lasts: Span) {
+        let all: Vec<u32> = (1..=self.nodes).collect();
+        let first = self.draws.below(self.nodes.into()) as u32;
+        let side: Vec<u32> = (0..self.nodes / 2)
             .map(|step| (first + step) % self.nodes + 1)
             .collect();
-        let others: Vec<u64> = all.iter().copied().filter(|node| !side.contains(node)).collect();
-        let each = |nodes: &[u64], keys: &str| {
-            nodes
-                .iter()
-                .map(|node| format!(", node = {node}{keys}"))
-                .collect()
-        };
+        let others: Vec<u32> = all.iter().copied().filter(|node| !side.contains(node)).collect();
+        let each = |nodes: Vec<u32>, fault: &dyn Fn(u32) -> Fault| nodes.into_iter().map(fault).collect();
 
-        let (kind, faults): (&str, Vec<String>) = match self.draws.below(13) {
+        let faults = match self.draws.below(13) {
             // Both sides stay available, which causes siblings and stale reads.
-            0..=3 => ("partition", vec![format!(", side = {side:?}")]),
-            4 => ("one_way", vec![format!(", from = {others:?}, to = {side:?}")]),
+            0..=3 => vec![Fault::Partition { at, lasts, side }],
+            4 => vec![Fault::OneWay {
+                at,
+                lasts,
+                from: others,
+                to: side,
+            }],
             // Reads succeed, and writes take effect despite timing out.
-            5 | 6 => ("disk_stall", each(&all, ", what = 'syncs'")),
-            7 => ("drop_acks", vec![format!(", from = {all:?}, to = {all:?}")]),
-            8 => ("power_cut", vec![String::new()]),
-            9 => ("pause", each(&all, "")),
-            10 => ("disk_full", each(&all, "")),
+            5 | 6 => each(all, &|node| Fault::DiskStall {
+                at,
+                lasts,
+                node,
+                what: Stall::Syncs,
+            }),
+            7 => vec![Fault::DropAcks {
+                at,
+                lasts,
+                from: all.clone(),
+                to: all,
+            }],
+            8 => vec![Fault::PowerCut { at, lasts }],
+            9 => each(all, &|node| Fault::Pause { at, lasts, node }),
+            10 => each(all, &|node| Fault::DiskFull { at, lasts, node }),
             // Connections break in the middle of requests.
-            11 if lasts <= 12 * SECOND => ("crash_loop", each(&all, ", every = '150ms'")),
-            _ => ("kill", each(&others, "")),
+            11 if lasts <= Span::from_us(12 * SECOND) => each(all, &|node| Fault::CrashLoop {
+                at,
+                lasts,
+                node,
+                every: Span::from_ms(150),
+            }),
+            _ => each(others, &|node| Fault::Kill { at, lasts, node }),
         };
-
-        for keys in faults {
-            self.faults.push(format!(
-                "{{ {kind} = {{ at = '{at}us', lasts = '{lasts}us'{keys} }} }}"
-            ));
-        }
+        self.faults.extend(faults);
     }
 
-    fn text(mut self, duration: u64) -> String {
-        let Self { nodes, clients, .. } = self;
+    /// Returns the visits in the order of their times, and draws which function each one calls.
+    fn named_visits(&mut self) -> Vec<AppVisit> {
         self.visits.sort_unstable();
         let mut visits = Vec::new();
-        for ((at, client), id) in self.visits.iter().zip(1..) {
-            let name = quoted(&self.names[self.draws.index(self.names.len())]);
-            let seed = self.draws.bits() as u32;
-            visits.push(format!(
-                "{{ at = '{at}us', client = {client}, name = {name}, id = {id}, seed = {seed} }}"
-            ));
+        for (&(at, client), id) in self.visits.iter().zip(1..) {
+            visits.push(AppVisit {
+                at: Span::from_us(at),
+                client,
+                name: self.names[self.draws.index(self.names.len())].clone(),
+                id,
+                seed: self.draws.bits() as u32,
+                pause: None,
+                pause_after: None,
+            });
         }
-        let visits = visits.join(", ");
-        let faults = self.faults.join(", ");
+        visits
+    }
 
-        let client_clocks = pick(
-            &mut self.draws,
-            &[
-                "",
-                "client_offset_max = '50ms'",
-                "client_offset_max = '2s'",
-                "client_offset_max = '2s'\nclient_jump_every = '200ms'",
-                "client_offset_max = '1m'\nclient_jump_every = '10s'",
-            ],
-        );
-        // With a zone, a partition also cuts off clients and drops their responses.
-        let zone = pick(&mut self.draws, &["", "", "zone = [{ name = 'site' }]"]);
+    /// Returns the sections that a user's settings can change. They are a table, as those settings are, because
+    /// the defaults of a scenario depend on which keys are stated.
+    fn sections(&mut self, duration: u64) -> Table {
+        let Self { nodes, clients, .. } = *self;
+        let duration = Span::from_us(duration).to_string();
 
-        format!(
-            "name = '{NAME}'
-            about = 'Outages, wrong clocks and bursts of visits, drawn from the seed.'
-            duration = '{duration}us'
-            settle = '10m'
-            fault = [{faults}]
-            app_visit = [{visits}]
-            {zone}
-            workload.cart = {{ clients = {clients}, carts = 1, think.exponential.mean = '50ms' }}
+        let mut clock = match self.draws.index(5) {
+            0 => Table::new(),
+            1 => toml! { client_offset_max = "50ms" },
+            2 => toml! { client_offset_max = "2s" },
+            3 => toml! { client_offset_max = "2s" client_jump_every = "200ms" },
+            _ => toml! { client_offset_max = "1m" client_jump_every = "10s" },
+        };
+        clock.extend(toml! { offset_max = "100ms" });
+
+        let mut table = toml! {
+            name = NAME
+            about = "Outages, wrong clocks and bursts of visits, drawn from the seed."
+            duration = duration
+            settle = "10m"
+
+            [workload.cart]
+            clients = clients
+            carts = 1
+            think = { exponential = { mean = "50ms" } }
 
             [cluster]
-            nodes = {nodes}
+            nodes = nodes
             partitions = 8
-            anti_entropy_interval = '2s'
-            gossip_interval = '2s'
-            hint_interval = '1s'
+            anti_entropy_interval = "2s"
+            gossip_interval = "2s"
+            hint_interval = "1s"
+        };
+        table.insert("clock".into(), clock.into());
 
-            [clock]
-            offset_max = '100ms'
-            {client_clocks}"
-        )
+        // With a zone, a partition also cuts off clients and drops their responses.
+        if pick(&mut self.draws, &[false, false, true]) {
+            table.extend(toml! { zone = [{ name = "site" }] });
+        }
+        table
     }
 }
 
@@ -304,5 +314,13 @@ mod tests {
             );
             assert!(!drawn.fault.is_empty());
         }
+    }
+
+    #[test]
+    fn settings_that_do_not_fit_the_faults_are_refused() {
+        let names = ["add".to_owned()];
+        let alone = toml! { cluster = { nodes = 1, n = 1, r = 1, w = 1 } };
+        let error = check(&alone, &names).unwrap_err();
+        assert!(error.starts_with("hostile: fault["), "{error}");
     }
 }

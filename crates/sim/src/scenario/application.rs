@@ -4,6 +4,7 @@ use serde::{Deserialize, Serialize};
 
 use super::{KindSpec, Probability, RequestMix, ScenarioError, Span};
 use crate::scenario::expect::ExpectSpec;
+use crate::scenario::faults::Fault;
 use crate::scenario::file::ScenarioFile;
 
 /// The timeouts and limits, which default to those of a real node. Background work keeps the simulator's pace,
@@ -30,7 +31,6 @@ const PARTLY_USED: [(&str, &[&str]); 5] = [
 /// time, the visit starts as soon as it is free.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
-#[non_exhaustive]
 pub struct AppVisit {
     /// When the visit is due, relative to the start of the run.
     pub at: Span,
@@ -78,6 +78,15 @@ impl ScenarioFile {
         workload.request_ids = None;
 
         Ok(scenario.for_application())
+    }
+
+    /// Replaces the faults and the application's visits, and checks that they fit the cluster and the clients.
+    pub fn with_schedule(mut self, faults: Vec<Fault>, visits: Vec<AppVisit>) -> Result<Self, ScenarioError> {
+        self.fault = faults;
+        self.app_visit = visits;
+        self.check()
+            .map_err(|(key, message)| ScenarioError::at_key(&self.name, "", key, message))?;
+        Ok(self)
     }
 
     /// Returns the keys that differ from their defaults, but have no effect on an application.
