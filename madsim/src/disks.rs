@@ -2,7 +2,7 @@
 //! one replica's response hide another's errors.
 
 use std::collections::BTreeMap;
-use std::sync::{Arc, Mutex, PoisonError};
+use std::sync::Arc;
 
 use cartwheel_check::{Copies, Copy, WriteId};
 use cartwheel_core::Key;
@@ -13,6 +13,7 @@ use cartwheel_core::storage::Ticket;
 use cartwheel_core::version::{Siblings, Value};
 use cartwheel_riak::content::Content;
 use cartwheel_store::{Identity, Step, Store};
+use parking_lot::Mutex;
 
 use crate::cluster::{CLUSTER, Cluster, Host, N, PARTITIONS};
 use crate::shop::{BUCKET, Shop, items};
@@ -73,7 +74,7 @@ fn read_carts(host: &Host, carts: &[String]) -> Result<BTreeMap<String, Siblings
     let done = Arc::new(Mutex::new(Vec::new()));
     let sink = Arc::clone(&done);
     let on_completions = move |new: Vec<StorageCompletion>| {
-        sink.lock().unwrap_or_else(PoisonError::into_inner).extend(new);
+        sink.lock().extend(new);
     };
     let (store, workers) = opened.start_stepped(PARTITIONS, on_completions, || {});
 
@@ -90,7 +91,7 @@ fn read_carts(host: &Host, carts: &[String]) -> Result<BTreeMap<String, Siblings
     store.close().map_err(|error| error.to_string())?;
 
     let mut held = BTreeMap::new();
-    for completion in std::mem::take(&mut *done.lock().unwrap_or_else(PoisonError::into_inner)) {
+    for completion in std::mem::take(&mut *done.lock()) {
         let StorageCompletion::Read { ticket, result } = completion else {
             continue;
         };

@@ -3,10 +3,11 @@
 use std::collections::BTreeMap;
 use std::io;
 use std::net::{IpAddr, SocketAddr};
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::sync::Arc;
 use std::time::Duration;
 
 use cartwheel_node::Resolver;
+use parking_lot::{Mutex, MutexGuard};
 use tokio::time::sleep;
 
 /// How often the C library repeats a question that got no answer, and after how many it gives up.
@@ -65,6 +66,6 @@ impl NameServer {
     }
 
     fn state(&self) -> MutexGuard<'_, State> {
-        self.0.lock().unwrap_or_else(PoisonError::into_inner)
+        self.0.lock()
     }
 }

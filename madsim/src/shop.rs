@@ -2,11 +2,11 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
-use std::sync::{Mutex, MutexGuard, PoisonError};
 
 use cartwheel_check::{
     Attempt, Change, Failure, History, KeyHistory, KeyKind, Operation, Outcome, Read, Reading, Write, WriteId,
 };
+use parking_lot::{Mutex, MutexGuard};
 
 use crate::cluster::{N, REQUEST_TIMEOUT};
 use crate::http::{Client, Reply};
@@ -57,10 +57,6 @@ fn write_of(items: &[u64]) -> WriteId {
     WriteId(items[items.len() - 1])
 }
 
-fn lock<T>(what: &Mutex<T>) -> MutexGuard<'_, T> {
-    what.lock().unwrap_or_else(PoisonError::into_inner)
-}
-
 /// One client, with an HTTP client for each node.
 pub struct Shopper {
     number: u32,
@@ -105,18 +101,19 @@ impl Shop {
     }
 
     pub fn history(&self) -> MutexGuard<'_, History> {
-        lock(&self.history)
+        self.history.lock()
     }
 
     pub fn is_repeated(&self, id: WriteId) -> bool {
-        lock(&self.keys)
+        self.keys
+            .lock()
             .values()
             .flat_map(|key| &key.writes)
             .any(|write| write.id == id && write.is_repeated())
     }
 
     pub fn key_histories(&self) -> Vec<KeyHistory> {
-        let mut keys: Vec<KeyHistory> = lock(&self.keys).values().cloned().collect();
+        let mut keys: Vec<KeyHistory> = self.keys.lock().values().cloned().collect();
         for key in &mut keys {
             key.writes.sort_by_key(|write| write.id);
         }
@@ -124,7 +121,7 @@ impl Shop {
     }
 
     fn record(&self, cart: &str, change: impl FnOnce(&mut KeyHistory)) {
-        let mut keys = lock(&self.keys);
+        let mut keys = self.keys.lock();
         let key = keys
             .entry(cart.to_owned())
             .or_insert_with(|| KeyHistory::new(cart, KeyKind::Siblings));

@@ -1,9 +1,10 @@
 //! A run's events as lines of text, and their digest. Two runs of a seed are identical if their lines are.
 
 use std::fmt;
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::sync::Arc;
 
 use madsim::time::Instant;
+use parking_lot::{Mutex, MutexGuard};
 use serde::{Deserialize, Serialize};
 use xxhash_rust::xxh3::xxh3_64;
 
@@ -39,7 +40,7 @@ impl Trace {
 
     /// Locks and returns what has been recorded so far.
     pub fn told(&self) -> MutexGuard<'_, TraceContent> {
-        self.told.lock().unwrap_or_else(PoisonError::into_inner)
+        self.told.lock()
     }
 }
 

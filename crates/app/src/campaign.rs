@@ -22,14 +22,15 @@ mod why;
 use std::fmt;
 use std::ops::Range;
 use std::path::{Path, PathBuf};
+use std::sync::OnceLock;
 use std::sync::atomic::{AtomicU64, Ordering};
-use std::sync::{Mutex, MutexGuard, OnceLock};
 
 use cartwheel_core::Key;
 use cartwheel_core::bucket::Props;
 use cartwheel_core::flaw::Flaw;
 use cartwheel_sim::Observers;
 use cartwheel_sim::ScenarioFile;
+use parking_lot::Mutex;
 use serde::{Deserialize, Serialize};
 use toml::Table;
 
@@ -395,7 +396,7 @@ impl<'a> Campaign<'a> {
 
         let summary = Mutex::new(Summary::of(first, plan));
         // A test must not fail merely because time ran out before each visit had its turn.
-        let may_end = || lock(&summary).may_end_early(self.subject.definition());
+        let may_end = || summary.lock().may_end_early(self.subject.definition());
         let seeds = seeds.take_while(move |_| !(self.subject.is_stopped() || plan.is_over() && may_end()));
         let queue = Mutex::new(Seeds::new(seeds));
         let work =
@@ -410,8 +411,8 @@ impl<'a> Campaign<'a> {
         // A worker may have returned its seed after all the others finished.
         work(self.subject, Runner::Main);
 
-        let Some(failed) = lock(&queue).failed.take() else {
-            let mut summary = std::mem::take(&mut *lock(&summary));
+        let Some(failed) = queue.lock().failed.take() else {
+            let mut summary = std::mem::take(&mut *summary.lock());
             summary.warnings = self.warnings();
             return summary.checked(self.subject.definition());
         };
@@ -463,22 +464,22 @@ impl<'a> Campaign<'a> {
             .unwrap_or_default();
         loop {
             // A `while let` would hold the lock during the run.
-            let Some(seed) = lock(queue).take(runner) else {
+            let Some(seed) = queue.lock().take(runner) else {
                 return;
             };
 
             let scenario = self.scenario_of(seed);
             let outcome = self.run_in(subject, &scenario, seed, Story::default(), Variation::None);
             if subject.has_quit() {
-                lock(queue).put_back(seed);
+                queue.lock().put_back(seed);
                 return;
             }
             if Kind::of(&outcome).is_some() {
-                lock(queue).fail(outcome);
+                queue.lock().fail(outcome);
                 continue;
             }
 
-            let mut summary = lock(summary);
+            let mut summary = summary.lock();
             summary.add(outcome);
             self.progress.set(format!("{}{goal} seeds", summary.seeds));
         }
@@ -531,10 +532,6 @@ impl<'a> Campaign<'a> {
             Ok(outcome)
         })
     }
-}
-
-fn lock<T>(mutex: &Mutex<T>) -> MutexGuard<'_, T> {
-    mutex.lock().expect("no thread panics with the lock")
 }
 
 impl fmt::Display for Failure {

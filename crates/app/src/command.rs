@@ -13,8 +13,9 @@ mod visits;
 
 use std::ffi::OsString;
 use std::path::Path;
-use std::sync::{Mutex, MutexGuard};
 use std::time::Duration;
+
+use parking_lot::{Mutex, MutexGuard};
 
 use self::habits::Habits;
 use self::protocol::{Greeting, Version};
@@ -112,7 +113,7 @@ fn fuzz_with(
 
 impl Command<'_> {
     fn session(&self) -> MutexGuard<'_, Option<Session>> {
-        self.session.lock().expect("no thread panics with the lock")
+        self.session.lock()
     }
 }
 

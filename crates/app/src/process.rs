@@ -9,11 +9,11 @@ use std::fs::File;
 use std::io::{self, BufRead, BufReader, Read, Write};
 use std::path::Path;
 use std::sync::atomic::{AtomicBool, Ordering};
-use std::sync::{Mutex, MutexGuard};
 
 use bytes::Bytes;
 use cartwheel_sim::application::{EPOCH_NS, Ticket};
 use http::StatusCode;
+use parking_lot::{Mutex, MutexGuard};
 use serde::de::IgnoredAny;
 use serde::{Deserialize, Serialize};
 
@@ -213,7 +213,7 @@ impl Pipes {
 
 impl Process {
     fn pipes(&self) -> MutexGuard<'_, Pipes> {
-        self.pipes.lock().expect("no thread panics with the lock")
+        self.pipes.lock()
     }
 
     /// Sends `line`, and returns what the application does in response.

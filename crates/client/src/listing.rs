@@ -2,7 +2,7 @@
 
 use std::io::ErrorKind;
 use std::pin::Pin;
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::sync::Arc;
 use std::task::{Context as TaskContext, Poll};
 use std::time::Duration;
 
@@ -13,6 +13,7 @@ use cartwheel_riak::pb::message::{
     CodedMessage, RpbListBucketsReq, RpbListBucketsResp, RpbListKeysReq, RpbListKeysResp,
 };
 use futures_util::stream::{Stream, StreamExt, TryStreamExt, iter, try_unfold};
+use parking_lot::Mutex;
 use tokio::time::timeout_at;
 
 use crate::bucket::{Bucket, BucketType};
@@ -43,20 +44,13 @@ pub struct Listing<T> {
 }
 
 /// What a [`Listing`] shares with the stream of its parts.
-#[derive(Clone, Default)]
-pub(crate) struct Shared(Arc<Mutex<Coverage>>);
+pub(crate) type Shared = Arc<Mutex<Coverage>>;
 
 #[derive(Default)]
 pub(crate) struct Coverage {
     /// The wire format of PR.
     pub pr: Option<u32>,
     pub is_partial: bool,
-}
-
-impl Shared {
-    pub fn lock(&self) -> MutexGuard<'_, Coverage> {
-        self.0.lock().unwrap_or_else(PoisonError::into_inner)
-    }
 }
 
 /// The content of one message of a response.

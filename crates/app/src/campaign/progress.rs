@@ -2,10 +2,10 @@
 
 use std::collections::BTreeMap;
 use std::io::Write;
-use std::sync::{Mutex, MutexGuard};
 use std::time::{Duration, Instant};
 
 use cartwheel_sim::parallel;
+use parking_lot::{Mutex, MutexGuard};
 
 const INTERVAL: Duration = Duration::from_secs(20);
 
@@ -37,7 +37,7 @@ impl Progress {
     }
 
     fn state(&self) -> MutexGuard<'_, State> {
-        self.state.lock().expect("no thread panics with the lock")
+        self.state.lock()
     }
 
     pub fn set(&self, activity: String) {

@@ -5,9 +5,11 @@ use std::fs;
 use std::io::{self, Read, Write};
 use std::os::unix::process::CommandExt;
 use std::process::{self, Command, ExitStatus, Stdio};
-use std::sync::{Arc, Mutex};
+use std::sync::Arc;
 use std::thread;
 use std::time::{Duration, Instant};
+
+use parking_lot::Mutex;
 
 use super::Options;
 use crate::story::one_line;
@@ -82,7 +84,7 @@ impl Child {
 
     /// Returns `message`, followed by the end of the program's output.
     pub fn with_output(&self, message: &str) -> String {
-        let mut tail = self.tail.lock().expect("no thread panics with the lock");
+        let mut tail = self.tail.lock();
         let text = String::from_utf8_lossy(tail.make_contiguous()).replace('\t', "  ");
         let lines = Vec::from_iter(text.trim_end().lines().map(one_line));
         if lines.is_empty() {
@@ -122,7 +124,7 @@ fn collect_output(mut output: impl Read, tail: &Mutex<VecDeque<u8>>, mut echo: O
             _ = echo.write_all(&buffer[..count]);
         }
 
-        let mut tail = tail.lock().expect("no thread panics with the lock");
+        let mut tail = tail.lock();
         tail.extend(&buffer[..count]);
         let excess = tail.len().saturating_sub(TAIL_BYTES_MAX);
         tail.drain(..excess);

@@ -4,11 +4,11 @@ mod requests;
 mod turns;
 
 use std::collections::{BTreeMap, BTreeSet};
-use std::sync::MutexGuard;
 use std::time::Duration;
 
 use cartwheel_sim::application::{EPOCH_NS, Ticket};
 use cartwheel_sim::streams::Draws;
+use parking_lot::MutexGuard;
 
 use self::requests::Sent;
 use super::Command;

@@ -3,12 +3,13 @@
 use std::any::{Any, TypeId};
 use std::cell::RefCell;
 use std::collections::BTreeMap;
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::sync::Arc;
 use std::time::{Duration, SystemTime};
 
 use cartwheel_client::{Client, Error};
 use cartwheel_sim::application::EPOCH_NS;
 use cartwheel_sim::streams::Draws;
+use parking_lot::Mutex;
 use tokio::time::Instant;
 
 use super::errors::failed_request_in;
@@ -25,11 +26,7 @@ type ByType = BTreeMap<TypeId, Arc<dyn Any + Send + Sync>>;
 
 impl Instances {
     pub fn clear(&self) {
-        self.lock().clear();
-    }
-
-    fn lock(&self) -> MutexGuard<'_, ByType> {
-        self.0.lock().unwrap_or_else(PoisonError::into_inner)
+        self.0.lock().clear();
     }
 }
 
@@ -84,11 +81,12 @@ impl Visit {
     /// instance, and the setup and the check get fresh ones.
     pub fn per_client<T: Send + Sync + 'static>(&self, new: impl FnOnce() -> T) -> Arc<T> {
         // The lock is not held while `new` runs, because it may call `per_client` itself.
-        let known = self.instances.lock().get(&TypeId::of::<T>()).cloned();
+        let known = self.instances.0.lock().get(&TypeId::of::<T>()).cloned();
         let instance = known
             .and_then(|known| known.downcast().ok())
             .unwrap_or_else(|| Arc::new(new()));
         self.instances
+            .0
             .lock()
             .insert(TypeId::of::<T>(), Arc::clone(&instance) as _);
         instance

@@ -5,10 +5,10 @@ use std::fs::{self, File, Metadata, Permissions};
 use std::io::{self, BufWriter, ErrorKind, Write};
 use std::os::unix::fs::{MetadataExt, OpenOptionsExt, PermissionsExt};
 use std::path::{Path, PathBuf};
-use std::sync::{Mutex, PoisonError};
 use std::time::SystemTime;
 
 use anyhow::{Error, Result, anyhow, bail, ensure};
+use parking_lot::Mutex;
 use tempfile::{NamedTempFile, TempPath};
 
 /// The protected inputs of this process, with their descriptions.
@@ -223,14 +223,14 @@ pub fn protect_requests(path: &Path) {
 
 /// Prevents all functions in this module from overwriting `path`, under any name.
 pub fn protect_input(path: &Path, description: &'static str) {
-    let mut inputs = INPUTS.lock().unwrap_or_else(PoisonError::into_inner);
+    let mut inputs = INPUTS.lock();
     if let Some(input) = identity(path) {
         inputs.insert(input, description);
     }
 }
 
 pub fn check_is_not_input(output: &Path) -> io::Result<()> {
-    let inputs = INPUTS.lock().unwrap_or_else(PoisonError::into_inner);
+    let inputs = INPUTS.lock();
     if let Some(description) = identity(output).and_then(|output| inputs.get(&output)) {
         Err(io::Error::other(format!(
             "it is {description}; choose another file"
@@ -243,7 +243,7 @@ pub fn check_is_not_input(output: &Path) -> io::Result<()> {
 /// Remembers what `path` holds, for [`report_replaced`]. Fails if it is a protected input.
 fn register_output(path: &Path) -> io::Result<()> {
     check_is_not_input(path)?;
-    let mut outputs = OUTPUTS.lock().unwrap_or_else(PoisonError::into_inner);
+    let mut outputs = OUTPUTS.lock();
     outputs
         .entry(resolve_links(path))
         .or_insert_with_key(|path| revision(path));
@@ -261,7 +261,7 @@ fn revision(path: &Path) -> Option<Revision> {
 /// Names the files that the command has replaced. This happens afterwards, because a command may write a file
 /// several times, or fail and leave the old one.
 pub fn report_replaced() {
-    let outputs = std::mem::take(&mut *OUTPUTS.lock().unwrap_or_else(PoisonError::into_inner));
+    let outputs = std::mem::take(&mut *OUTPUTS.lock());
     for (path, before) in outputs {
         if before.is_some() && before != revision(&path) {
             let verb = if path.exists() { "replaced" } else { "removed" };

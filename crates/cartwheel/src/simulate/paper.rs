@@ -2,7 +2,6 @@
 
 use std::fmt::Write;
 use std::path::PathBuf;
-use std::sync::Mutex;
 use std::time::{Duration, Instant};
 
 use anyhow::Error;
@@ -10,6 +9,7 @@ use cartwheel_paper::pbs::{Latencies, Model};
 use cartwheel_paper::{Comparison, Lab, Row, fig8, jepsen, pbs, siblings};
 use cartwheel_sim::scenario::PublishedLatencies;
 use clap::builder::{PossibleValuesParser, TypedValueParser};
+use parking_lot::Mutex;
 
 use super::arguments;
 use crate::common::build::warn_if_slow;
@@ -126,7 +126,7 @@ pub fn run(args: &Args) -> CommandResult {
         bar.set_length(parts as u64);
         bar.set_position(done as u64);
         bar.set_message(step.to_owned());
-        let mut last_line = last_line.lock().expect("the lock is not poisoned");
+        let mut last_line = last_line.lock();
         if bar.is_hidden() && last_line.elapsed() >= PROGRESS_INTERVAL {
             *last_line = Instant::now();
             print_progress(&format!("{step}: {} %", 100 * done / parts));

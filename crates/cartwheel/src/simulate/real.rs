@@ -3,13 +3,14 @@
 mod comparison;
 
 use std::path::{Path, PathBuf};
-use std::sync::{Arc, Mutex, PoisonError};
+use std::sync::Arc;
 
 use anyhow::{Result, anyhow, bail};
 use cartwheel_real::{NetworkKind, Options, PlayError, Report, check, play};
 use cartwheel_sim::OperationRow;
 use cartwheel_sim::ScenarioFile;
 use cartwheel_sim::scenario::Span;
+use parking_lot::Mutex;
 use tempfile::TempDir;
 
 use self::comparison::Comparison;
@@ -171,7 +172,7 @@ fn play_once(args: &Args, scenario: &ScenarioFile, seed: u64, network: NetworkKi
 
     let writer = Arc::clone(&table);
     let on_operation = move |row: &OperationRow<'_>| {
-        if let Some(table) = &mut *writer.lock().unwrap_or_else(PoisonError::into_inner) {
+        if let Some(table) = &mut *writer.lock() {
             table.push(row);
         }
     };
@@ -195,7 +196,7 @@ fn play_once(args: &Args, scenario: &ScenarioFile, seed: u64, network: NetworkKi
     let transcript = report.transcript.take();
     print_outcome(args, scenario, seed, report);
 
-    if let Some(table) = table.lock().unwrap_or_else(PoisonError::into_inner).take() {
+    if let Some(table) = table.lock().take() {
         table.finish()?;
     }
     if let Some((path, transcript)) = args.history.as_ref().zip(transcript) {

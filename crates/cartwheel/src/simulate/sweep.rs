@@ -16,11 +16,11 @@ mod vary;
 use std::ops::Range;
 use std::path::PathBuf;
 use std::process::ExitCode;
-use std::sync::Mutex;
 
 use anyhow::{Result, bail};
 use cartwheel_sim::fuzz::Shard;
 use cartwheel_sim::parallel;
+use parking_lot::Mutex;
 
 use self::comparison::ComparisonArgs;
 use self::plan::Plan;
@@ -190,10 +190,7 @@ fn run_shard(args: &SweepArgs, plan: &Plan, samples: &Samples) -> Vec<Vec<Cell>>
         bar.inc(1);
         if args.json {
             bar.suspend(|| {
-                lines
-                    .lock()
-                    .expect("no thread panics while it prints")
-                    .add(run, json(&plan.columns, &row));
+                lines.lock().add(run, json(&plan.columns, &row));
             });
         }
         Some(row)
@@ -205,9 +202,7 @@ fn run_shard(args: &SweepArgs, plan: &Plan, samples: &Samples) -> Vec<Vec<Cell>>
     let rows: Vec<_> = rows.into_iter().flatten().collect();
 
     bar.finish_and_clear();
-    if let Ok(lines) = lines.into_inner() {
-        lines.finish();
-    }
+    lines.into_inner().finish();
     if let Some(signal) = watch::signal() {
         let unfinished: String = watch.unfinished().iter().map(|run| format!("; {run}")).collect();
         print_progress(&format!(

@@ -3,7 +3,7 @@
 
 use std::collections::BTreeMap;
 use std::sync::atomic::{AtomicBool, AtomicU64, AtomicUsize, Ordering};
-use std::sync::{Arc, LazyLock, Mutex, MutexGuard};
+use std::sync::{Arc, LazyLock};
 use std::time::{Duration, Instant};
 
 use cartwheel_sim::Observers;
@@ -11,6 +11,7 @@ use cartwheel_sim::ScenarioFile;
 use cartwheel_sim::parallel;
 use cartwheel_sim::{OperationRow, Report};
 use indicatif::ProgressBar;
+use parking_lot::{Mutex, MutexGuard};
 use signal_hook::consts::{SIGINT, SIGTERM};
 use signal_hook::{flag, low_level};
 
@@ -59,7 +60,7 @@ struct Running {
 
 impl Watch {
     fn running(&self) -> MutexGuard<'_, BTreeMap<String, Running>> {
-        self.running.lock().expect("the lock is not poisoned")
+        self.running.lock()
     }
 
     /// Runs a scenario. Returns `None` if a signal has stopped the campaign.

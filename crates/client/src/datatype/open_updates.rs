@@ -4,10 +4,11 @@
 //! count, or an attempt that is stranded on a node could bring a removed element back.
 
 use std::collections::VecDeque;
+use std::sync::Arc;
 use std::sync::atomic::{AtomicU32, Ordering};
-use std::sync::{Arc, Mutex, PoisonError};
 
 use bytes::Bytes;
+use parking_lot::Mutex;
 
 const UPDATES_MAX: usize = 4_096;
 
@@ -18,7 +19,7 @@ pub(crate) struct OpenUpdates(Mutex<VecDeque<(Bytes, Arc<AtomicU32>)>>);
 impl OpenUpdates {
     /// Returns the counter for `id`, set to the number of the next attempt.
     pub fn begin(&self, id: &Bytes) -> Arc<AtomicU32> {
-        let mut updates = self.0.lock().unwrap_or_else(PoisonError::into_inner);
+        let mut updates = self.0.lock();
         if let Some((_, attempt)) = updates.iter().find(|(known, _)| known == id) {
             attempt.fetch_add(1, Ordering::Relaxed);
             return Arc::clone(attempt);
@@ -33,7 +34,7 @@ impl OpenUpdates {
     }
 
     pub fn forget(&self, id: &Bytes) {
-        let mut updates = self.0.lock().unwrap_or_else(PoisonError::into_inner);
+        let mut updates = self.0.lock();
         updates.retain(|(known, _)| known != id);
     }
 }

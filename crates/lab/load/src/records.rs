@@ -2,9 +2,9 @@
 
 use std::collections::{BTreeSet, HashMap};
 use std::sync::atomic::{AtomicU64, Ordering};
-use std::sync::{Mutex, MutexGuard, PoisonError};
 
 use bytes::Bytes;
+use parking_lot::Mutex;
 use xxhash_rust::xxh3::xxh3_64_with_seed;
 
 /// The inclusive lower bound of all keys.
@@ -56,7 +56,7 @@ impl Records {
     /// Records the end of an insert. Must be called even if it failed, or later records never become
     /// available.
     pub fn finish_insert(&self, record: u64) {
-        let mut available_ahead = lock(&self.available_ahead);
+        let mut available_ahead = self.available_ahead.lock();
         available_ahead.insert(record);
         while available_ahead.remove(&self.available.load(Ordering::Relaxed)) {
             self.available.fetch_add(1, Ordering::Relaxed);
@@ -75,19 +75,15 @@ impl Records {
     }
 
     pub fn context(&self, record: u64) -> Option<Bytes> {
-        lock(self.contexts.as_ref()?).get(&record).cloned()
+        self.contexts.as_ref()?.lock().get(&record).cloned()
     }
 
     pub fn remember_context(&self, record: u64, context: &[u8]) {
         if let Some(contexts) = &self.contexts {
             // Copy the context, because a slice would keep the whole response alive.
-            lock(contexts).insert(record, Bytes::copy_from_slice(context));
+            contexts.lock().insert(record, Bytes::copy_from_slice(context));
         }
     }
-}
-
-fn lock<T>(mutex: &Mutex<T>) -> MutexGuard<'_, T> {
-    mutex.lock().unwrap_or_else(PoisonError::into_inner)
 }
 
 #[cfg(test)]

@@ -2,7 +2,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::net::SocketAddr;
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::sync::Arc;
 use std::time::{Duration, Instant};
 
 use cartwheel_check::{Exemption, Failure, WriteId};
@@ -11,6 +11,7 @@ use cartwheel_sim::ScenarioFile;
 use cartwheel_sim::scenario::{ClusterSpec, Span};
 use cartwheel_sim::streams::Streams;
 use cartwheel_sim::workload::{Clients, NextStep, OutgoingRequest};
+use parking_lot::{Mutex, MutexGuard};
 use tokio::task::{JoinSet, spawn_blocking};
 use tokio::time::sleep;
 
@@ -106,7 +107,7 @@ impl ClientTasks {
     }
 
     pub fn state(&self) -> MutexGuard<'_, State> {
-        self.state.lock().unwrap_or_else(PoisonError::into_inner)
+        self.state.lock()
     }
 
     pub fn elapsed(&self) -> Duration {

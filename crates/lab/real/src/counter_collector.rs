@@ -2,10 +2,11 @@
 
 use std::collections::BTreeMap;
 use std::net::SocketAddr;
-use std::sync::{Arc, Mutex, PoisonError};
+use std::sync::Arc;
 use std::time::Duration;
 
 use cartwheel_node::Report as Status;
+use parking_lot::Mutex;
 use tokio::task::JoinSet;
 use tokio::time::{sleep, timeout};
 
@@ -55,15 +56,12 @@ impl CounterCollector {
             store: status.about.store,
             number: status.about.boot,
         };
-        self.0
-            .lock()
-            .unwrap_or_else(PoisonError::into_inner)
-            .insert(boot, counts);
+        self.0.lock().insert(boot, counts);
     }
 
     pub fn counters(&self) -> BTreeMap<String, u64> {
         let mut sum: BTreeMap<String, u64> = BTreeMap::new();
-        let boots = self.0.lock().unwrap_or_else(PoisonError::into_inner);
+        let boots = self.0.lock();
         for (name, count) in boots.values().flatten() {
             *sum.entry(name.clone()).or_default() += count;
         }

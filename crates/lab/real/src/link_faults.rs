@@ -1,8 +1,10 @@
 //! The current faults of each link, shared by the network, its detour and the clients.
 
 use std::collections::BTreeMap;
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::sync::Arc;
 use std::time::Duration;
+
+use parking_lot::Mutex;
 
 /// A fault on one link. `Slow` preserves packet order. `Late` delays some packets by a mean of `by`, so that
 /// others can overtake them.
@@ -22,14 +24,14 @@ pub struct LinkFaults(Arc<Mutex<BTreeMap<Link, Vec<LinkFault>>>>);
 
 impl LinkFaults {
     pub fn add(&self, links: &[Link], fault: LinkFault) {
-        let mut faults = self.lock();
+        let mut faults = self.0.lock();
         for link in links {
             faults.entry(*link).or_default().push(fault);
         }
     }
 
     pub fn remove(&self, links: &[Link], fault: LinkFault) {
-        let mut faults = self.lock();
+        let mut faults = self.0.lock();
         for link in links {
             let Some(link_faults) = faults.get_mut(link) else {
                 continue;
@@ -45,15 +47,11 @@ impl LinkFaults {
 
     /// Removes all faults, and returns the links that had any.
     pub fn clear(&self) -> Vec<Link> {
-        std::mem::take(&mut *self.lock()).into_keys().collect()
+        std::mem::take(&mut *self.0.lock()).into_keys().collect()
     }
 
     pub fn of(&self, link: Link) -> Vec<LinkFault> {
-        self.lock().get(&link).cloned().unwrap_or_default()
-    }
-
-    fn lock(&self) -> MutexGuard<'_, BTreeMap<Link, Vec<LinkFault>>> {
-        self.0.lock().unwrap_or_else(PoisonError::into_inner)
+        self.0.lock().get(&link).cloned().unwrap_or_default()
     }
 }
 

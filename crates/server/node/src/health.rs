@@ -10,15 +10,15 @@ pub(crate) mod disk_probe;
 pub(crate) mod links;
 pub(crate) mod verdict;
 
-use std::sync::{Arc, Mutex};
+use std::sync::Arc;
 use std::time::Duration;
 
+use parking_lot::Mutex;
 use serde::{Deserialize, Serialize};
 use tokio::time::Instant;
 
 use self::damping::DampedOutcome;
 use self::verdict::{Facts, Outcome, verdict};
-use crate::util::sync::lock;
 
 /// How long outcomes stay valid. The monitor takes at most six seconds to renew them.
 const AGE_MAX: Duration = Duration::from_secs(10);
@@ -220,28 +220,28 @@ impl Default for Health {
 
 impl Health {
     pub fn phase(&self) -> Phase {
-        lock(&self.0).phase.clone()
+        self.0.lock().phase.clone()
     }
 
     pub(crate) fn set_phase(&self, phase: Phase) {
-        lock(&self.0).phase = phase;
+        self.0.lock().phase = phase;
     }
 
     /// Returns whether the node's tasks have stopped making progress, so that only a restart can help. A hung
     /// disk does not count.
     pub fn is_hung(&self) -> bool {
-        lock(&self.0).responded_at.elapsed() > AGE_MAX
+        self.0.lock().responded_at.elapsed() > AGE_MAX
     }
 
     /// Returns why clients should move to other nodes for good, although this one may still serve them.
     pub(crate) fn why_draining(&self) -> Option<&'static str> {
-        lock(&self.0).why_draining()
+        self.0.lock().why_draining()
     }
 
     /// Runs all checks against `facts`, and logs those that start or stop failing.
     pub(crate) fn update(&self, facts: &Facts) {
         let now = Instant::now();
-        let mut outcomes = lock(&self.0);
+        let mut outcomes = self.0.lock();
         outcomes.updated_at = now;
         if !matches!(facts, Facts::Running { node: None, .. }) {
             outcomes.responded_at = now;
@@ -257,7 +257,7 @@ impl Health {
     }
 
     pub fn report(&self) -> HealthReport {
-        let outcomes = lock(&self.0);
+        let outcomes = self.0.lock();
         let age = outcomes.updated_at.elapsed();
 
         let mut checks = Vec::new();

@@ -6,13 +6,14 @@
 mod collector;
 mod riak;
 
-use std::sync::{Mutex, MutexGuard, OnceLock};
+use std::sync::OnceLock;
 use std::time::Duration;
 
 use cartwheel_core::ClientError;
 use cartwheel_core::listing::ListingError;
 use cartwheel_core::{Answer, QuorumKind};
 use http::HeaderValue;
+use parking_lot::{Mutex, MutexGuard};
 use prometheus_client::encoding::text::{encode, encode_registry};
 use prometheus_client::metrics::counter::Counter;
 use prometheus_client::metrics::family::Family;
@@ -27,7 +28,6 @@ use self::riak::Requests;
 use crate::admin::report::Report;
 use crate::health::HealthReport;
 use crate::telemetry::{Labels, Operation, PREFIX};
-use crate::util::sync::lock;
 
 pub(crate) const OPEN_METRICS: HeaderValue =
     HeaderValue::from_static("application/openmetrics-text; version=1.0.0; charset=utf-8");
@@ -188,7 +188,7 @@ impl Metrics {
     }
 
     fn riak(&self) -> MutexGuard<'_, Requests> {
-        lock(&self.riak)
+        self.riak.lock()
     }
 }
 

@@ -4,4 +4,3 @@ pub(crate) mod connection_limiter;
 pub(crate) mod printable;
 pub(crate) mod socket;
 pub(crate) mod stop;
-pub(crate) mod sync;

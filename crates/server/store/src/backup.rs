@@ -31,7 +31,6 @@ use crate::engine::{self, Engine};
 use crate::error::EngineError;
 use crate::system::file_system::{copy_file, parent_of, remove_directory, sync_directory, with_suffix};
 use crate::system::permissions::create_private_directory;
-use crate::system::sync::lock;
 
 /// The suffix of an incomplete backup.
 const PARTIAL: &str = ".partial";
@@ -134,7 +133,7 @@ impl Engine {
     }
 
     fn copy_files(&self, to: &Path) -> io::Result<()> {
-        let _unchanged = lock(&self.saved_cluster);
+        let _unchanged = self.saved_cluster.lock();
         for name in FILES {
             let is_optional = !FILES[..2].contains(&name);
             match copy_file(&self.data_directory().join(name), &to.join(name)) {
@@ -179,7 +178,9 @@ impl Engine {
         if let Some(gaps) = Gaps::read(self.path()) {
             gaps.write(to)?;
         }
-        let fence = lock(&self.saved_cluster)
+        let fence = self
+            .saved_cluster
+            .lock()
             .as_ref()
             .map_or(0, |cluster| cluster.fence);
         copy.finish()?.secure_removals(fence)?;

@@ -32,10 +32,11 @@ mod token_filter;
 
 use std::fs;
 use std::path::{Path, PathBuf};
+use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
-use std::sync::{Arc, Mutex, PoisonError, RwLock, RwLockReadGuard, RwLockWriteGuard};
 
 use cartwheel_journal::Journal;
+use parking_lot::{Mutex, RwLock, RwLockReadGuard, RwLockWriteGuard};
 
 use self::background::{BackgroundThreads, TABLE_BYTES, Tasks};
 pub use self::batch::{Batch, BatchWriter, Change};
@@ -57,7 +58,6 @@ use self::token_filter::TokenFilter;
 use crate::database::disk_space::{AllowedUpdates, DiskSpace};
 use crate::error::EngineError;
 use crate::system::file_system::{copy_file, sync_directory};
-use crate::system::sync::lock;
 
 /// The sequence number of a database's first batch. A backup gives it to all entries that it copies.
 pub const FIRST_SEQUENCE: u64 = 1;
@@ -321,7 +321,7 @@ impl Database {
         }
         self.shared.wait_for_merges();
 
-        let mut journal = lock(&self.shared.journal);
+        let mut journal = self.shared.journal.lock();
         let active = self.shared.active();
         let last_links = batch.link(|key, delta| active.read().links_for(key, delta))?;
         if !self.has_room_for(&batch) {
@@ -360,7 +360,7 @@ impl Database {
         drop(sweeps);
         drop(journal);
 
-        if let Some(garbage) = lock(&self.shared.garbage).as_mut() {
+        if let Some(garbage) = self.shared.garbage.lock().as_mut() {
             garbage.free(added);
         }
         self.shared.slow_down(added as u64);
@@ -382,17 +382,17 @@ impl Database {
 
     /// Makes the previous process's last batch durable, in case a full disk prevented that at startup.
     pub fn secure_last_batch(&self) -> Result<(), EngineError> {
-        Ok(lock(&self.shared.journal).begin()?)
+        Ok(self.shared.journal.lock().begin()?)
     }
 
     /// Returns `false` if a power cut could lose the last batch.
     pub fn is_durable(&self) -> bool {
-        lock(&self.shared.journal).is_durable()
+        self.shared.journal.lock().is_durable()
     }
 
     /// Makes everything durable. After an error, the state of the disk is unknown.
     pub fn sync(&self) -> Result<(), EngineError> {
-        let mut journal = lock(&self.shared.journal);
+        let mut journal = self.shared.journal.lock();
         journal.sync()?;
         self.shared.removals.note_synced(journal.last_sequence());
         drop(journal);
@@ -401,7 +401,7 @@ impl Database {
 
     /// Checks that the next start would find the journal that is being written.
     pub fn check_in_place(&self) -> Result<(), EngineError> {
-        lock(&self.shared.journal).files().check_in_place()
+        self.shared.journal.lock().files().check_in_place()
     }
 
     /// Commits `batch` and syncs it.
@@ -421,10 +421,10 @@ impl Database {
     /// Records that the caller has handled the losses, so that later starts do not report them. The sequence
     /// numbers of lost batches will be reused, so the removal log must stop referring to them.
     pub fn acknowledge_losses(&self) -> Result<(), EngineError> {
-        let last = lock(&self.shared.journal).last_sequence();
-        let _pruning = lock(&self.shared.pruning);
+        let last = self.shared.journal.lock().last_sequence();
+        let _pruning = self.shared.pruning.lock();
         self.shared.removals.rewrite(last, |old| old.map(Ok))?;
-        Ok(lock(&self.shared.journal).acknowledge_losses()?)
+        Ok(self.shared.journal.lock().acknowledge_losses()?)
     }
 
     /// Makes the removals of all synced batches durable in the removal log. Must be called before the node
@@ -525,11 +525,11 @@ impl DatabaseState {
     }
 
     fn view(&self) -> RwLockReadGuard<'_, View> {
-        self.view.read().unwrap_or_else(PoisonError::into_inner)
+        self.view.read()
     }
 
     fn view_mut(&self) -> RwLockWriteGuard<'_, View> {
-        self.view.write().unwrap_or_else(PoisonError::into_inner)
+        self.view.write()
     }
 
     /// Returns the generation that receives new writes. Writing to it requires the journal lock.

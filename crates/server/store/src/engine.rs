@@ -36,7 +36,7 @@ use std::io;
 use std::ops::Bound;
 use std::path::{Path, PathBuf};
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
-use std::sync::{Arc, Mutex, OnceLock};
+use std::sync::{Arc, OnceLock};
 
 use bytes::Bytes;
 use cartwheel_core::Key;
@@ -49,6 +49,7 @@ use cartwheel_core::storage::StorageError;
 use cartwheel_core::version::Siblings;
 use cartwheel_wire::{decode_key, is_delta};
 use indexmap::IndexMap;
+use parking_lot::Mutex;
 
 use crate::database::disk_space::AllowedUpdates;
 use crate::database::record::{Damage, decode_with_checksum};
@@ -65,7 +66,6 @@ use crate::engine::trees::{KeyCounts, Trees};
 use crate::error::{EngineError, OpenError};
 use crate::system::file_system::{TEMPORARY, parent_of, remove_directory, sync_directory, with_suffix};
 use crate::system::queue::Queue;
-use crate::system::sync::lock;
 
 use recent::RecentRecords;
 
@@ -366,7 +366,7 @@ impl Engine {
                 reap tombstones");
         }
 
-        let mut saved = lock(&self.saved_cluster);
+        let mut saved = self.saved_cluster.lock();
         cluster_file::write(self.data_directory(), cluster)
             .map_err(EngineError::Io)
             .map_err(failed)?;
@@ -387,7 +387,7 @@ impl Engine {
     }
 
     pub fn count_damage(&self, files: u64) {
-        lock(&self.damages).fetch_add(files, Ordering::Relaxed);
+        self.damages.lock().fetch_add(files, Ordering::Relaxed);
     }
 
     /// Returns the number of commits since the engine was created.

@@ -8,16 +8,16 @@ pub mod cancellations;
 pub mod committer;
 pub mod reader;
 
+use std::sync::Arc;
 use std::sync::mpsc::{Receiver, TryRecvError};
-use std::sync::{Arc, Mutex};
 
 use cartwheel_core::storage::StorageCompletion;
+use parking_lot::Mutex;
 
 use crate::engine::completions::Completions;
 use crate::engine::read_ahead::Task;
 use crate::engine::{Engine, TreeBuilder};
 use crate::system::queue::Queue;
-use crate::system::sync::lock;
 use crate::worker::committer::{Committer, QueuedUpdate};
 
 const TREE_RECORDS_PER_STEP: usize = 1_024;
@@ -146,7 +146,7 @@ impl Worker {
     /// Executes one step of the queued work: a commit, the sync after a commit, or a read.
     #[must_use]
     pub fn step(&self) -> Step {
-        match lock(&self.0).as_mut() {
+        match self.0.lock().as_mut() {
             Some(state) => state.step(IdlePolicy::Return),
             None => Step::Ended,
         }
@@ -154,7 +154,7 @@ impl Worker {
 
     /// Executes all queued work, and releases the store.
     pub(crate) fn finish(&self) {
-        let state = lock(&self.0).take();
+        let state = self.0.lock().take();
         if let Some(mut state) = state {
             while state.step(IdlePolicy::Return) == Step::Done {}
         }

@@ -4,11 +4,12 @@ use std::collections::BTreeMap;
 use std::io::Write;
 use std::path::{Path, PathBuf};
 use std::process::{Command, Stdio};
-use std::sync::{Mutex, OnceLock, PoisonError};
+use std::sync::OnceLock;
 
 use anyhow::{Context, Result, anyhow, bail};
 use cartwheel_sim::Report;
 use cartwheel_sim::ScenarioFile;
+use parking_lot::Mutex;
 
 use super::measure::Measure;
 use crate::simulate::data_file::frame::Cell;
@@ -38,7 +39,7 @@ impl Baseline {
 
     /// Returns the `measures` of a run, or `None` after an error.
     pub fn measure(&self, scenario: &ScenarioFile, seed: u64, measures: &[Measure]) -> Option<Vec<Cell>> {
-        let known = || self.known.lock().unwrap_or_else(PoisonError::into_inner);
+        let known = || self.known.lock();
         let run = (scenario.to_file(), seed);
         if let Some(cells) = known().get(&run) {
             return Some(cells.clone());

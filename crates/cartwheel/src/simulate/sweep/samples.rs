@@ -1,12 +1,12 @@
 //! Data that some plots need beyond a sweep's rows: per-request distributions and run timelines.
 
 use std::collections::BTreeMap;
-use std::sync::{Mutex, MutexGuard, PoisonError};
 
 use cartwheel_sim::ScenarioFile;
 use cartwheel_sim::scenario::Span;
 use cartwheel_sim::{OperationRow, Report};
 use hdrhistogram::Histogram;
+use parking_lot::{Mutex, MutexGuard};
 
 use crate::simulate::timeline::Timeline;
 
@@ -143,7 +143,7 @@ impl Samples {
     }
 
     fn collected(&self) -> MutexGuard<'_, Collected> {
-        self.collected.lock().unwrap_or_else(PoisonError::into_inner)
+        self.collected.lock()
     }
 }
 

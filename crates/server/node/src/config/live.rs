@@ -2,12 +2,13 @@
 
 use std::collections::BTreeMap;
 use std::path::PathBuf;
-use std::sync::{Arc, Mutex};
+use std::sync::Arc;
 use std::time::Duration;
 
 use cartwheel_core::BackgroundLimits;
 use cartwheel_core::NodeConfig;
 use cartwheel_store::ScrubSettings;
+use parking_lot::Mutex;
 use serde::{Deserialize, Serialize};
 use serde_json::{Value, json};
 use tokio::sync::watch;
@@ -17,7 +18,6 @@ use super::founders::Founders;
 use super::reload::READ_TIMEOUT;
 use super::{ConfigFile, LogLevel, Settings};
 use crate::runtime::blocking;
-use crate::util::sync::lock;
 
 /// The keys behind [`LiveSettings`].
 const LIVE_KEYS: [&str; 8] = [
@@ -122,12 +122,12 @@ impl Reloader {
 
     /// Returns [`ReloadReport::needs_restart`] of the last successful reload.
     pub fn needs_restart(&self) -> Vec<String> {
-        lock(&self.state).needs_restart.clone()
+        self.state.lock().needs_restart.clone()
     }
 
     /// Returns why the last reload has failed, if it has.
     pub(crate) fn error(&self) -> Option<String> {
-        lock(&self.state).error.clone()
+        self.state.lock().error.clone()
     }
 
     /// Reads the file again, applies the settings that can change, and logs the result. An invalid file changes
@@ -138,7 +138,7 @@ impl Reloader {
             Err(why) => {
                 let error = format!("the previous settings are still in use: {why}");
                 tracing::error!(error, "the configuration was not reloaded");
-                lock(&self.state).error = Some(format!("{error}; correct that, and reload again"));
+                self.state.lock().error = Some(format!("{error}; correct that, and reload again"));
                 return Err(error);
             }
         };
@@ -172,7 +172,7 @@ impl Reloader {
     }
 
     fn adopt(&self, settings: &Settings) -> Result<ReloadReport, String> {
-        let mut state = lock(&self.state);
+        let mut state = self.state.lock();
         let new = by_key(&settings.with_defaults());
         let mut changed: Vec<String> = state.in_effect.keys().chain(new.keys()).cloned().collect();
         changed.retain(|key| state.in_effect.get(key) != new.get(key));

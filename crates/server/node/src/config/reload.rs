@@ -7,15 +7,15 @@
 use std::convert::Infallible;
 use std::fmt::Display;
 use std::path::{Path, PathBuf};
-use std::sync::{Arc, Mutex, PoisonError, RwLock};
+use std::sync::Arc;
 use std::time::Duration;
 
+use parking_lot::{Mutex, RwLock};
 use tokio::time::{Instant, timeout};
 use xxhash_rust::xxh3::xxh3_64;
 
 use crate::error::FileError;
 use crate::runtime::blocking;
-use crate::util::sync::lock;
 
 pub(crate) const RELOAD_INTERVAL: Duration = Duration::from_secs(2);
 /// A reload that takes this long counts as failed.
@@ -107,12 +107,16 @@ impl<T: Send + Sync + 'static, E: Display + Send + 'static> ReloadedFiles<T, E> 
     }
 
     pub fn present(&self) -> Arc<T> {
-        Arc::clone(&self.present.read().unwrap_or_else(PoisonError::into_inner))
+        Arc::clone(&self.present.read())
     }
 
     /// Returns why the files' current content is not in use, if it is invalid or cannot be read.
     pub fn error(&self) -> Option<String> {
-        if lock(&self.reading_since).is_some_and(|since| since.elapsed() >= READ_TIMEOUT) {
+        if self
+            .reading_since
+            .lock()
+            .is_some_and(|since| since.elapsed() >= READ_TIMEOUT)
+        {
             let paths: Vec<_> = self.paths.iter().map(|path| path.to_string_lossy()).collect();
             return Some(format!(
                 "the previous {} are still in use: reading {} hangs; check the mount",
@@ -120,7 +124,7 @@ impl<T: Send + Sync + 'static, E: Display + Send + 'static> ReloadedFiles<T, E> 
                 paths.join(" or ")
             ));
         }
-        lock(&self.error).clone()
+        self.error.lock().clone()
     }
 
     #[cfg(test)]
@@ -130,7 +134,7 @@ impl<T: Send + Sync + 'static, E: Display + Send + 'static> ReloadedFiles<T, E> 
 
     /// Adopts the content of `files` if it has changed and is valid.
     fn adopt(&self, files: Result<Vec<FileContent>, FileError<E>>) {
-        let mut hashes = lock(&self.hashes);
+        let mut hashes = self.hashes.lock();
         // Treat a read error like any other invalid content.
         let hash = match &files {
             Ok(files) => fingerprint(files),
@@ -138,18 +142,18 @@ impl<T: Send + Sync + 'static, E: Display + Send + 'static> ReloadedFiles<T, E> 
         };
         if hash == hashes.valid {
             hashes.invalid = None;
-            *lock(&self.error) = None;
+            *self.error.lock() = None;
             return;
         }
 
         match files.and_then(|files| (self.parse)(&files, Some(&self.present()))) {
             Ok(new) => {
-                *self.present.write().unwrap_or_else(PoisonError::into_inner) = Arc::new(new);
+                *self.present.write() = Arc::new(new);
                 *hashes = ContentHashes {
                     valid: hash,
                     invalid: None,
                 };
-                *lock(&self.error) = None;
+                *self.error.lock() = None;
                 tracing::info!(
                     what = self.subject,
                     "files have changed; their new content is used"
@@ -178,15 +182,15 @@ impl<T: Send + Sync + 'static, E: Display + Send + 'static> ReloadedFiles<T, E> 
             "files have changed and are invalid; their previous content is still used"
         );
         seen.is_logged = true;
-        *lock(&self.error) = Some(format!("the previous {} are still in use: {why}", self.subject));
+        *self.error.lock() = Some(format!("the previous {} are still in use: {why}", self.subject));
     }
 
     pub async fn watch(self: Arc<Self>) -> Infallible {
         loop {
             tokio::time::sleep(RELOAD_INTERVAL).await;
-            *lock(&self.reading_since) = Some(Instant::now());
+            *self.reading_since.lock() = Some(Instant::now());
             let files = self.read_until_answered().await;
-            *lock(&self.reading_since) = None;
+            *self.reading_since.lock() = None;
 
             let this = Arc::clone(&self);
             blocking(move || this.adopt(files)).await;

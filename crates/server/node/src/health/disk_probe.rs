@@ -5,15 +5,15 @@ use std::fs::{self, File};
 use std::io;
 use std::os::unix::fs::FileExt;
 use std::path::{Path, PathBuf};
-use std::sync::{Arc, Mutex};
+use std::sync::Arc;
 use std::time::Duration;
 
 use cartwheel_store::Inspector;
+use parking_lot::Mutex;
 use tokio::time::Instant;
 
 use super::verdict::{DiskFacts, Space, WriteError};
 use crate::runtime;
-use crate::util::sync::lock;
 
 const PROBE_INTERVAL: Duration = Duration::from_secs(1);
 const FILE: &str = "probe.tmp";
@@ -41,7 +41,7 @@ impl DiskProbe {
     }
 
     pub fn facts(&self) -> DiskFacts {
-        let state = lock(&self.state);
+        let state = self.state.lock();
         let probe_wait = state
             .running_since
             .map(|since| since.elapsed())
@@ -57,7 +57,7 @@ impl DiskProbe {
     pub async fn run(self: Arc<Self>) -> Infallible {
         let mut file = None;
         loop {
-            lock(&self.state).running_since = Some(Instant::now());
+            self.state.lock().running_since = Some(Instant::now());
             let path = self.path.clone();
             let inspector = self.inspector.clone();
             let probe = move || {
@@ -67,7 +67,7 @@ impl DiskProbe {
             let (written, space) = runtime::blocking(probe).await;
 
             let write = written.as_ref().map(drop).map_err(classify);
-            *lock(&self.state) = State {
+            *self.state.lock() = State {
                 running_since: None,
                 write: Some(write),
                 space,

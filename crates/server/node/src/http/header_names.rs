@@ -8,7 +8,7 @@ use std::convert::Infallible;
 use std::future::{Future, ready};
 use std::io::Cursor;
 use std::pin::pin;
-use std::sync::{LazyLock, Mutex, PoisonError};
+use std::sync::LazyLock;
 use std::task::{Context, Waker};
 
 use bytes::Bytes;
@@ -19,9 +19,9 @@ use hyper::body::Incoming;
 use hyper::server::conn::http1;
 use hyper::service::service_fn;
 use hyper_util::rt::TokioIo;
+use parking_lot::Mutex;
 
 use super::HEADERS_MAX;
-use crate::util::sync::lock;
 
 /// All header names, except those of index entries (which are lower case) and metadata fields.
 const NAMES: [&str; 19] = [
@@ -94,7 +94,7 @@ fn parse<'a>(names: impl Iterator<Item = &'a str>) -> Option<Extensions> {
 
     let parsed = Mutex::new(None);
     let service = service_fn(|request: Request<Incoming>| {
-        *lock(&parsed) = Some(request.into_parts().0.extensions);
+        *parsed.lock() = Some(request.into_parts().0.extensions);
         ready(Ok::<_, Infallible>(Response::new(Empty::<Bytes>::new())))
     });
     let stream = TokioIo::new(Cursor::new((head + "\r\n").into_bytes()));
@@ -105,5 +105,5 @@ fn parse<'a>(names: impl Iterator<Item = &'a str>) -> Option<Extensions> {
 
     // The whole request is in memory, so hyper never has to wait.
     _ = pin!(builder.serve_connection(stream, service)).poll(&mut Context::from_waker(Waker::noop()));
-    parsed.into_inner().unwrap_or_else(PoisonError::into_inner)
+    parsed.into_inner()
 }

@@ -4,18 +4,18 @@
 //! lookup that takes longer goes on, and serves a later attempt.
 
 use std::net::{IpAddr, SocketAddr};
-use std::sync::{Arc, Mutex};
+use std::sync::Arc;
 use std::time::Duration;
 use std::{fmt, io};
 
 use futures_util::FutureExt;
 use futures_util::future::join_all;
+use parking_lot::Mutex;
 use tokio::sync::Notify;
 use tokio::time::{Instant, timeout};
 
 use crate::config::endpoint::Endpoint;
 use crate::runtime::{Lookup, Resolver};
-use crate::util::sync::lock;
 
 /// How long an attempt waits for lookups, if it has an address to try without them.
 pub(super) const LOOKUP_HEAD_START: Duration = Duration::from_millis(250);
@@ -65,36 +65,36 @@ impl AddressBook {
     }
 
     pub fn advertised(&self) -> Endpoint {
-        lock(&self.known).advertised.endpoint.clone()
+        self.known.lock().advertised.endpoint.clone()
     }
 
     pub fn set_advertised(&self, endpoint: Endpoint) {
-        lock(&self.known).advertised = Host::new(endpoint);
+        self.known.lock().advertised = Host::new(endpoint);
         self.learned.notify_waiters();
     }
 
     /// Records that the peer has connected from `ip`.
     pub fn on_call(&self, ip: IpAddr) {
-        lock(&self.known).last_call_from = Some(ip.to_canonical());
+        self.known.lock().last_call_from = Some(ip.to_canonical());
         self.learned.notify_waiters();
     }
 
     pub(super) fn of_last_call(&self) -> Option<SocketAddr> {
-        lock(&self.known).of_last_call()
+        self.known.lock().of_last_call()
     }
 
     /// Returns the address of the last connection for messages.
     pub(super) fn last_reached(&self) -> Option<SocketAddr> {
-        lock(&self.known).last_reached
+        self.known.lock().last_reached
     }
 
     pub(super) fn set_last_reached(&self, address: SocketAddr) {
-        lock(&self.known).last_reached = Some(address);
+        self.known.lock().last_reached = Some(address);
     }
 
     /// Looks the peer's names up, and returns at least one address.
     pub(super) async fn candidates(&self) -> io::Result<Candidates> {
-        let hosts = lock(&self.known).hosts();
+        let hosts = self.known.lock().hosts();
         let lookups = join_all(hosts.iter().map(|host| async {
             let result = host.look_up(&self.resolver).await;
             self.learned.notify_waiters();
@@ -110,7 +110,7 @@ impl AddressBook {
             () = patience => Some(io::Error::new(io::ErrorKind::TimedOut, "the name server does not answer")),
         };
 
-        let candidates = lock(&self.known).candidates();
+        let candidates = self.known.lock().candidates();
         if candidates.all.is_empty() {
             return Err(error.unwrap_or_else(|| io::Error::other("the name has no address")));
         }
@@ -120,7 +120,7 @@ impl AddressBook {
     async fn wait_for_any_address(&self) {
         loop {
             let learned = self.learned.notified();
-            if !lock(&self.known).candidates().all.is_empty() {
+            if !self.known.lock().candidates().all.is_empty() {
                 return;
             }
             learned.await;
@@ -203,7 +203,7 @@ impl Host {
     fn addresses(&self) -> Vec<SocketAddr> {
         match self.endpoint.ip() {
             Some(ip) => vec![SocketAddr::new(ip, self.endpoint.port())],
-            None => lock(&self.answer).clone(),
+            None => self.answer.lock().clone(),
         }
     }
 
@@ -231,7 +231,7 @@ impl Host {
         let answer = unfinished.answer.as_mut().await;
         *lookup = None;
 
-        *lock(&self.answer) = cartwheel_dial::alternate_families(&answer?);
+        *self.answer.lock() = cartwheel_dial::alternate_families(&answer?);
         Ok(())
     }
 }

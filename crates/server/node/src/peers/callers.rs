@@ -2,13 +2,13 @@
 //! [`PeerAdmission`].
 
 use std::collections::BTreeMap;
-use std::sync::{Arc, Mutex};
+use std::sync::Arc;
 
 use cartwheel_core::id::NodeId;
 use cartwheel_core::membership::{BootConflict, BootId, PeerAdmission};
+use parking_lot::Mutex;
 
 use crate::runtime::Clock;
-use crate::util::sync::lock;
 
 /// The boot IDs that this node accepts messages from. Clones share the same state.
 #[derive(Clone, Debug)]
@@ -37,14 +37,15 @@ impl CallerTable {
     /// Checks that this node may accept a connection from the process with boot ID `boot`, which claims to be
     /// `node`.
     pub fn admit(&self, node: NodeId, boot: BootId) -> Result<(), BootConflict> {
-        lock(&self.state)
+        self.state
+            .lock()
             .callers
             .admit(self.clock.now().monotonic, node, boot)
     }
 
     /// Counts a connection from an admitted process until the returned value is dropped.
     pub fn open_connection(&self, node: NodeId, boot: BootId) -> CallerConnection {
-        *lock(&self.state).connections.entry((node, boot)).or_default() += 1;
+        *self.state.lock().connections.entry((node, boot)).or_default() += 1;
         CallerConnection {
             table: self.clone(),
             node,
@@ -63,13 +64,13 @@ pub(crate) struct CallerConnection {
 impl CallerConnection {
     pub fn record_message(&self) {
         let now = self.table.clock.now().monotonic;
-        lock(&self.table.state).callers.heard(now, self.node, self.boot);
+        self.table.state.lock().callers.heard(now, self.node, self.boot);
     }
 }
 
 impl Drop for CallerConnection {
     fn drop(&mut self) {
-        let mut state = lock(&self.table.state);
+        let mut state = self.table.state.lock();
         let key = (self.node, self.boot);
         if let Some(open) = state.connections.get_mut(&key) {
             *open -= 1;

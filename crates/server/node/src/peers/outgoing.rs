@@ -6,8 +6,8 @@
 use std::collections::BTreeMap;
 use std::convert::Infallible;
 use std::net::IpAddr;
+use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
-use std::sync::{Arc, Mutex};
 
 use bytes::BytesMut;
 use cartwheel_core::id::NodeId;
@@ -16,6 +16,7 @@ use cartwheel_core::message::Message;
 use cartwheel_core::time::Instant;
 use cartwheel_link::{DropCause, Event, Limits, Priority, Sender};
 use cartwheel_wire::limits::MESSAGE_BYTES_MAX;
+use parking_lot::Mutex;
 use tokio::io::{AsyncRead, AsyncReadExt, AsyncWrite, AsyncWriteExt};
 use tokio::sync::{Notify, mpsc};
 use tokio::time::sleep_until;
@@ -31,7 +32,6 @@ use crate::peers::timeouts::write;
 use crate::planted_bugs::PlantedBug;
 use crate::runtime::{self, Clock};
 use crate::telemetry::clock_offset::ClockReport;
-use crate::util::sync::lock;
 
 /// The state of the link to one peer, shared between the server task and the task that sends to the peer.
 #[derive(Debug)]
@@ -104,7 +104,7 @@ impl Peer {
 
     /// Runs `act` on the sender, and then handles the events that it has produced.
     fn with_sender<R>(&self, act: impl FnOnce(&mut Sender) -> R) -> R {
-        let mut link = lock(&self.link);
+        let mut link = self.link.lock();
         let result = act(&mut link.sender);
 
         while let Some(event) = link.sender.poll_event() {
@@ -131,7 +131,7 @@ impl Peer {
     /// Returns the number of dropped messages by kind. Messages are dropped if the queue is full, the peer is
     /// unreachable, or they are too large.
     pub fn dropped(&self) -> BTreeMap<&'static str, u64> {
-        lock(&self.link).dropped.clone()
+        self.link.lock().dropped.clone()
     }
 
     /// Closes the current connection, if any, and opens another one.
@@ -188,7 +188,7 @@ impl Peer {
 
     /// Returns whether the last connection or attempt failed, with no success since.
     pub fn has_failed(&self) -> bool {
-        lock(&self.failure).is_some()
+        self.failure.lock().is_some()
     }
 
     /// Returns whether the peer has acknowledged any bytes since the last call.
@@ -212,17 +212,17 @@ impl Peer {
 
     /// Returns the last measurement of the peer's clock, unless the connection is gone.
     pub fn clock(&self) -> Option<ClockReport> {
-        let clock = lock(&self.clock);
+        let clock = self.clock.lock();
         if self.is_connected() { *clock } else { None }
     }
 
     pub fn set_clock(&self, clock: Option<ClockReport>) {
-        *lock(&self.clock) = clock;
+        *self.clock.lock() = clock;
     }
 
     /// Returns the settings that the peer sent with its clock, unless the connection is gone.
     pub fn settings(&self) -> Option<CommonSettings> {
-        let settings = lock(&self.settings);
+        let settings = self.settings.lock();
         if self.is_connected() {
             settings.clone()
         } else {
@@ -231,7 +231,7 @@ impl Peer {
     }
 
     pub fn set_settings(&self, settings: Option<CommonSettings>) {
-        *lock(&self.settings) = settings;
+        *self.settings.lock() = settings;
     }
 
     pub fn queued(&self) -> usize {
@@ -265,7 +265,7 @@ impl Peer {
     }
 
     fn take_reports(&self) -> impl Iterator<Item = PeerInput> {
-        let reports = std::mem::take(&mut lock(&self.link).reports);
+        let reports = std::mem::take(&mut self.link.lock().reports);
         reports
             .into_iter()
             .map(|message| PeerInput::on_behalf_of(NodeId::from_name(&self.name), message))
@@ -285,7 +285,7 @@ pub(crate) async fn run(
             Ok((connection, version)) => {
                 tracing::info!(peer = peer.name, address = %peer.address(), "connected");
                 peer.connects.fetch_add(1, Ordering::Relaxed);
-                *lock(&peer.failure) = None;
+                *peer.failure.lock() = None;
                 peer.has_stopped.store(false, Ordering::Relaxed);
                 peer.with_sender(|sender| sender.on_connected(peer.now(), version));
                 peer.report_attempt(&peer_inputs).await;
@@ -308,7 +308,7 @@ pub(crate) async fn run(
 
         // Log a repeated failure only once, because a peer may be down for days.
         let failure = reason.to_string();
-        let is_new = lock(&peer.failure).replace(failure.clone()).as_ref() != Some(&failure);
+        let is_new = peer.failure.lock().replace(failure.clone()).as_ref() != Some(&failure);
         let is_absent = reason.is_hang_up() || reason.is_refused_connection();
         if is_new && !(is_absent && peer.has_stopped.load(Ordering::Relaxed)) {
             tracing::warn!(peer = peer.name, address = %peer.address(), error = failure, "no connection; trying again");

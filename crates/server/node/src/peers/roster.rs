@@ -1,10 +1,11 @@
 //! The set of nodes that the cluster knows. All other callers share a small number of slots.
 
 use std::collections::BTreeMap;
+use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
-use std::sync::{Arc, PoisonError, RwLock};
 
 use cartwheel_core::id::NodeId;
+use parking_lot::RwLock;
 use tokio::sync::{OwnedSemaphorePermit, Semaphore, TryAcquireError};
 
 /// The maximum number of connections from nodes that the cluster does not know. These can be joining nodes,
@@ -30,18 +31,11 @@ impl Default for Roster {
 
 impl Roster {
     pub fn knows(&self, node: NodeId) -> bool {
-        self.known
-            .read()
-            .unwrap_or_else(PoisonError::into_inner)
-            .contains_key(&node)
+        self.known.read().contains_key(&node)
     }
 
     pub fn add(&self, node: NodeId) {
-        self.known
-            .write()
-            .unwrap_or_else(PoisonError::into_inner)
-            .entry(node)
-            .or_default();
+        self.known.write().entry(node).or_default();
     }
 
     /// Records that bytes have arrived on a link from `node`.
@@ -55,7 +49,7 @@ impl Roster {
     }
 
     fn replace_heard(&self, node: NodeId, is_heard: bool) -> bool {
-        let known = self.known.read().unwrap_or_else(PoisonError::into_inner);
+        let known = self.known.read();
         known
             .get(&node)
             .is_some_and(|heard| heard.swap(is_heard, Ordering::Relaxed))

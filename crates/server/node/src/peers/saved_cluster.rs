@@ -1,10 +1,11 @@
 //! The cluster state that this node last sent to its store. The handshake uses it to recognize nodes from
 //! another cluster.
 
-use std::sync::{Arc, PoisonError, RwLock};
+use std::sync::Arc;
 
 use cartwheel_core::id::{ClusterId, NodeId};
 use cartwheel_core::membership::{BootId, Cluster};
+use parking_lot::RwLock;
 
 /// Clones share the same state.
 #[derive(Clone, Debug, Default)]
@@ -16,11 +17,11 @@ impl SavedCluster {
     }
 
     pub fn replace(&self, cluster: Arc<Cluster>) {
-        *self.0.write().unwrap_or_else(PoisonError::into_inner) = Some(cluster);
+        *self.0.write() = Some(cluster);
     }
 
     fn load(&self) -> Option<Arc<Cluster>> {
-        self.0.read().unwrap_or_else(PoisonError::into_inner).clone()
+        self.0.read().clone()
     }
 
     /// Returns `None` until the identity is settled.

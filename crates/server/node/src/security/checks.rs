@@ -6,11 +6,10 @@
 
 use std::collections::BTreeMap;
 use std::net::IpAddr;
-use std::sync::{Arc, Mutex};
+use std::sync::Arc;
 
+use parking_lot::Mutex;
 use tokio::sync::{OwnedSemaphorePermit, Semaphore, watch};
-
-use crate::util::sync::lock;
 
 const RUNNING_MAX: usize = 2;
 const QUEUED_MAX: usize = 256;
@@ -53,7 +52,7 @@ impl PasswordChecks {
     /// Queues a check, or returns `None` if the queue is full or `address` has used up its share. `code` is
     /// the HMAC of the credentials, so checks with the same code have the same result.
     pub fn enqueue(&self, address: IpAddr, code: &[u8]) -> Option<QueuedCheck> {
-        let mut queue = lock(&self.queue);
+        let mut queue = self.queue.lock();
         if let Some((_, result)) = queue.get(code) {
             return Some(QueuedCheck::Shared(result.clone()));
         }
@@ -86,7 +85,7 @@ impl QueueSlot {
 
 impl Drop for QueueSlot {
     fn drop(&mut self) {
-        lock(&self.queue).remove(&self.code);
+        self.queue.lock().remove(&self.code);
     }
 }
 
@@ -136,6 +135,6 @@ mod tests {
             .collect();
         assert!(enqueue(&checks, address(100)).is_none());
         drop(all);
-        assert!(lock(&checks.queue).is_empty());
+        assert!(checks.queue.lock().is_empty());
     }
 }

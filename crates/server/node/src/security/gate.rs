@@ -7,13 +7,14 @@
 use std::collections::BTreeSet;
 use std::net::IpAddr;
 use std::path::Path;
-use std::sync::{Arc, Mutex, Weak};
+use std::sync::{Arc, Weak};
 
 use base64::Engine;
 use base64::engine::general_purpose::STANDARD;
 use cartwheel_riak::http::Refusal;
 use http::HeaderMap;
 use http::header::AUTHORIZATION;
+use parking_lot::Mutex;
 use ring::hmac;
 
 use super::access::Access;
@@ -30,7 +31,6 @@ use crate::config::reload::ReloadedFiles;
 use crate::error::FileError;
 use crate::runtime::random;
 use crate::tls::Proof;
-use crate::util::sync::lock;
 
 const REMEMBERED_PASSWORDS_MAX: usize = 1024;
 
@@ -199,7 +199,7 @@ impl Gate {
             return shared;
         };
 
-        let mut merged = lock(&self.merged);
+        let mut merged = self.merged.lock();
         if let Some(merged) = merged.as_ref()
             && Arc::ptr_eq(&merged.file, &file)
             && Arc::ptr_eq(&merged.shared, &shared)
@@ -492,11 +492,11 @@ struct RememberedPasswords(Mutex<BTreeSet<Vec<u8>>>);
 
 impl RememberedPasswords {
     fn contains(&self, code: &[u8]) -> bool {
-        lock(&self.0).contains(code)
+        self.0.lock().contains(code)
     }
 
     fn insert(&self, code: Vec<u8>) {
-        let mut codes = lock(&self.0);
+        let mut codes = self.0.lock();
         if codes.len() >= REMEMBERED_PASSWORDS_MAX {
             codes.clear();
         }

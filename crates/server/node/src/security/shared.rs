@@ -6,12 +6,13 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::path::Path;
+use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
-use std::sync::{Arc, PoisonError, RwLock};
 
 use cartwheel_core::membership::{Cluster, Metadata};
 use cartwheel_store::Store;
 use ipnet::IpNet;
+use parking_lot::RwLock;
 use serde::{Deserialize, Serialize};
 
 use super::marker::{self, Marker};
@@ -28,7 +29,7 @@ pub(crate) struct SharedPolicy {
 
 impl SharedPolicy {
     pub fn load(&self) -> Arc<Policy> {
-        Arc::clone(&self.policy.read().unwrap_or_else(PoisonError::into_inner))
+        Arc::clone(&self.policy.read())
     }
 
     /// Puts the policy in `cluster` into effect, and updates the marker.
@@ -52,7 +53,7 @@ impl SharedPolicy {
 
     pub(super) fn replace(&self, policy: Policy) {
         let policy = Arc::new(policy);
-        *self.policy.write().unwrap_or_else(PoisonError::into_inner) = policy;
+        *self.policy.write() = policy;
     }
 }
 

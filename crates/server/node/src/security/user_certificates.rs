@@ -2,13 +2,12 @@
 
 use std::collections::BTreeMap;
 use std::net::IpAddr;
-use std::sync::Mutex;
 
+use parking_lot::Mutex;
 use tokio::time::Instant;
 
 use super::policy::{Method, Policy};
 use crate::tls::{CERTIFICATE_WARNING_DAYS, REMIND_INTERVAL, days_until};
-use crate::util::sync::lock;
 
 /// Has an entry only for users who have logged in, so strangers cannot make it grow.
 #[derive(Default)]
@@ -24,7 +23,7 @@ struct Seen {
 impl UserCertificates {
     /// Records a login. Logs once a day if it still uses a certificate that expires soon.
     pub(super) fn on_login(&self, user: &str, from: IpAddr, expires: i64) {
-        let mut users = lock(&self.0);
+        let mut users = self.0.lock();
         let seen = users.entry(user.to_owned()).or_insert(Seen {
             expires,
             from,
@@ -43,7 +42,7 @@ impl UserCertificates {
 
     /// Returns the expiry for each user who still needs a certificate under `policy`.
     pub fn report(&self, policy: &Policy) -> BTreeMap<String, i64> {
-        let mut users = lock(&self.0);
+        let mut users = self.0.lock();
         users.retain(|user, seen| {
             policy.users.contains_key(user) && policy.method(user, seen.from) == Some(Method::Certificate)
         });

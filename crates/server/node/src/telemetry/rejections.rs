@@ -3,11 +3,11 @@
 
 use std::collections::BTreeMap;
 use std::hash::{BuildHasher, Hash};
-use std::sync::Mutex;
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::Duration;
 
 use cartwheel_riak::ErrorCode;
+use parking_lot::Mutex;
 use prometheus_client::encoding::text::encode_registry;
 use prometheus_client::metrics::counter::Counter;
 use prometheus_client::metrics::family::Family;
@@ -17,7 +17,6 @@ use tokio::time::Instant;
 use xxhash_rust::xxh3::Xxh3DefaultBuilder;
 
 use super::{Labels, PREFIX};
-use crate::util::sync::lock;
 
 const LOG_BURST_MAX: u32 = 20;
 /// Each interval allows one more log line.
@@ -57,7 +56,7 @@ impl RejectionCounter {
     fn count_hash(&self, kind: Option<u64>) -> Option<u64> {
         self.total.fetch_add(1, Ordering::Relaxed);
 
-        let mut log = lock(&self.log);
+        let mut log = self.log.lock();
         let quota = log.get_or_insert_with(|| LogQuota {
             lines_left: LOG_BURST_MAX,
             refilled_at: Instant::now(),

@@ -1,9 +1,9 @@
 //! Reports and advance warnings of certificate expiry. A chain is only valid while all of its certificates
 //! are.
 
-use std::sync::Mutex;
 use std::time::Duration;
 
+use parking_lot::Mutex;
 use serde::{Deserialize, Serialize};
 use x509_parser::prelude::{FromDer, X509Certificate};
 
@@ -13,7 +13,6 @@ use crate::error::FileError;
 use crate::health::verdict::FileFacts;
 use crate::runtime::unix_seconds;
 use crate::util::printable::printable;
-use crate::util::sync::lock;
 
 const DAY: i64 = 24 * 3_600;
 /// How many days before a certificate expires the warnings start.
@@ -183,7 +182,7 @@ impl Reminder {
         expiring.retain(|certificate| certificate.days_left <= WARNING_DAYS);
 
         let times: Vec<i64> = expiring.iter().map(|certificate| certificate.expires).collect();
-        let mut last = lock(&self.0);
+        let mut last = self.0.lock();
         if let Some((logged, logged_at)) = &*last
             && *logged == times
             && logged_at.elapsed() < REMIND_INTERVAL

@@ -2,15 +2,15 @@
 
 use std::io;
 use std::pin::Pin;
-use std::sync::{Arc, Mutex, Weak};
+use std::sync::{Arc, Weak};
 use std::task::{Context, Poll};
 
+use parking_lot::Mutex;
 use tokio::io::{AsyncRead, AsyncWrite, ReadBuf};
 use tokio::net::TcpStream;
 use tokio::time::Instant;
 
 use crate::runtime;
-use crate::util::sync::lock;
 
 /// The limit on unsent data in the kernel's buffer, which hides a slow client's progress from the node.
 const UNSENT_BYTES_MAX: u32 = 128 << 10;
@@ -51,7 +51,7 @@ impl SocketView {
         let Some(state) = self.0.upgrade() else {
             return true;
         };
-        let state = lock(&state);
+        let state = state.lock();
         state.input_at < time && runtime::has_input_ended(&state.stream).unwrap_or(true)
     }
 }
@@ -62,7 +62,7 @@ impl AsyncRead for ClientSocket {
         cx: &mut Context<'_>,
         buffer: &mut ReadBuf<'_>,
     ) -> Poll<io::Result<()>> {
-        let mut state = lock(&self.0);
+        let mut state = self.0.lock();
         let before = buffer.filled().len();
         let result = Pin::new(&mut state.stream).poll_read(cx, buffer);
 
@@ -76,7 +76,7 @@ impl AsyncRead for ClientSocket {
 
 impl AsyncWrite for ClientSocket {
     fn poll_write(self: Pin<&mut Self>, cx: &mut Context<'_>, bytes: &[u8]) -> Poll<io::Result<usize>> {
-        Pin::new(&mut lock(&self.0).stream).poll_write(cx, bytes)
+        Pin::new(&mut self.0.lock().stream).poll_write(cx, bytes)
     }
 
     fn poll_write_vectored(
@@ -84,19 +84,19 @@ impl AsyncWrite for ClientSocket {
         cx: &mut Context<'_>,
         slices: &[io::IoSlice<'_>],
     ) -> Poll<io::Result<usize>> {
-        Pin::new(&mut lock(&self.0).stream).poll_write_vectored(cx, slices)
+        Pin::new(&mut self.0.lock().stream).poll_write_vectored(cx, slices)
     }
 
     fn is_write_vectored(&self) -> bool {
-        lock(&self.0).stream.is_write_vectored()
+        self.0.lock().stream.is_write_vectored()
     }
 
     fn poll_flush(self: Pin<&mut Self>, cx: &mut Context<'_>) -> Poll<io::Result<()>> {
-        Pin::new(&mut lock(&self.0).stream).poll_flush(cx)
+        Pin::new(&mut self.0.lock().stream).poll_flush(cx)
     }
 
     fn poll_shutdown(self: Pin<&mut Self>, cx: &mut Context<'_>) -> Poll<io::Result<()>> {
-        Pin::new(&mut lock(&self.0).stream).poll_shutdown(cx)
+        Pin::new(&mut self.0.lock().stream).poll_shutdown(cx)
     }
 }
 
@@ -114,7 +114,7 @@ mod tests {
             .await
             .expect("connected");
         let socket = ClientSocket::new(stream, Instant::now());
-        let unsent_bytes_max = socket2::SockRef::from(&lock(&socket.0).stream).tcp_notsent_lowat();
+        let unsent_bytes_max = socket2::SockRef::from(&socket.0.lock().stream).tcp_notsent_lowat();
         assert!((1..1 << 20).contains(&unsent_bytes_max.expect("the option exists")));
     }
 }

@@ -18,7 +18,6 @@ use crate::database::record::decode_with_checksum;
 use crate::database::{Gaps, Keyspace, Tokens, with_checksum, without_checksum};
 use crate::directory::boot::BootFile;
 use crate::engine::{Engine, token_range};
-use crate::system::sync::lock;
 
 /// A page is full once it reaches this size.
 const PAGE_BYTES: usize = 1 << 20;
@@ -96,7 +95,7 @@ impl Engine {
         let mut page = vec![IS_LAST];
         put_entry(&mut page, SOURCE.as_bytes(), self.backup_source()?.as_bytes());
 
-        let _unchanged = lock(&self.saved_cluster);
+        let _unchanged = self.saved_cluster.lock();
         for name in FILES {
             match fs::read(self.data_directory().join(name)) {
                 Ok(content) => put_entry(&mut page, name.as_bytes(), &content),

@@ -12,18 +12,18 @@ mod merges;
 
 use std::collections::VecDeque;
 use std::ops::RangeInclusive;
+use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
-use std::sync::{Arc, Condvar, Mutex, MutexGuard, PoisonError};
 use std::thread::{self, JoinHandle};
 use std::time::{Duration, Instant};
 
 use cartwheel_journal::Journal;
+use parking_lot::{Condvar, Mutex, MutexGuard};
 
 use super::files::Directory;
 use super::lsm::STEP_TABLES_MAX;
 use super::memory::Generation;
 use super::{DatabaseState, EngineError, KEYSPACES, Keyspace};
-use crate::system::sync::lock;
 use crate::system::threads;
 
 /// The writer stalls while this many generations are waiting to be flushed.
@@ -140,24 +140,22 @@ impl State {
 
 impl Tasks {
     fn change(&self, change: impl FnOnce(&mut State)) {
-        change(&mut lock(&self.state));
+        change(&mut self.state.lock());
         self.changed.notify_all();
     }
 
     /// Waits until `is_done` returns `true` or the database is closing.
     fn wait(&self, is_done: impl Fn(&State) -> bool) -> MutexGuard<'_, State> {
         let waits = |state: &mut State| !is_done(state) && !state.is_closing;
-        self.changed
-            .wait_while(lock(&self.state), waits)
-            .unwrap_or_else(PoisonError::into_inner)
+        let mut state = self.state.lock();
+        self.changed.wait_while(&mut state, waits);
+        state
     }
 
     fn pause(&self, duration: Duration) {
-        let state = lock(&self.state);
-        drop(
-            self.changed
-                .wait_timeout_while(state, duration, |state| !state.is_closing),
-        );
+        let mut state = self.state.lock();
+        self.changed
+            .wait_while_for(&mut state, |state| !state.is_closing, duration);
     }
 }
 
@@ -294,7 +292,7 @@ impl DatabaseState {
     /// Returns whether flushes and merges are far enough ahead of the writer that pausing them cannot stall
     /// it.
     fn has_slack(&self) -> bool {
-        let frozen = lock(&self.tasks.state).frozen.len();
+        let frozen = self.tasks.state.lock().frozen.len();
         let active_bytes = self.active().read().bytes as u64;
         !(self.limits().is_backlog(frozen, active_bytes, self.runs()) || self.is_room_scarce())
     }
@@ -307,13 +305,13 @@ impl DatabaseState {
 
     /// Freezes the active generation if it has reached its limits. The last batch must have been synced.
     pub fn freeze_if_full(&self) -> Result<(), EngineError> {
-        if lock(&self.tasks.state).has_failed {
+        if self.tasks.state.lock().has_failed {
             return Err(EngineError::Journal("tables cannot be written".into()));
         }
 
         let limits = self.limits();
         let in_memory = self.active().read().bytes as u64;
-        let in_journal = lock(&self.journal).bytes();
+        let in_journal = self.journal.lock().bytes();
         if in_memory < limits.memory_bytes && in_journal < limits.journal_bytes {
             return Ok(());
         }
@@ -342,13 +340,13 @@ impl DatabaseState {
     pub fn slow_down(&self, bytes: u64) {
         let runs = self.runs();
         if runs > RUNS_WITHOUT_PAUSE {
-            lock(&self.tasks.state).next_batch_at = Some(Instant::now() + batch_pause(bytes, runs));
+            self.tasks.state.lock().next_batch_at = Some(Instant::now() + batch_pause(bytes, runs));
         }
     }
 
     /// Waits for the time that [`slow_down`](Self::slow_down) has set, or until the merges have caught up.
     pub fn wait_for_merges(&self) {
-        let mut state = lock(&self.tasks.state);
+        let mut state = self.tasks.state.lock();
         let Some(deadline) = state.next_batch_at.take() else {
             return;
         };
@@ -357,12 +355,12 @@ impl DatabaseState {
         let waits = |state: &mut State| {
             state.will_merge() && self.runs() > RUNS_WITHOUT_PAUSE && !state.is_closing && !state.has_failed
         };
-        drop(self.tasks.changed.wait_timeout_while(state, pause, waits));
+        self.tasks.changed.wait_while_for(&mut state, waits, pause);
     }
 
     /// Freezes the active generation so that it gets flushed. The last batch must have been synced.
     pub fn freeze(&self) -> Result<(), EngineError> {
-        self.freeze_with(&mut lock(&self.journal))
+        self.freeze_with(&mut self.journal.lock())
     }
 
     fn freeze_with(&self, journal: &mut Journal<Directory>) -> Result<(), EngineError> {
@@ -379,8 +377,8 @@ impl DatabaseState {
         let failed = || EngineError::Journal("cannot flush recent writes to tables".into());
 
         // While flushes lack space, each attempt would only add another frozen generation.
-        if lock(&self.tasks.state).flush_lacks_room {
-            lock(&self.journal).remove_spare()?;
+        if self.tasks.state.lock().flush_lacks_room {
+            self.journal.lock().remove_spare()?;
             return Err(EngineError::NoRoom);
         }
 
@@ -395,12 +393,12 @@ impl DatabaseState {
         if !self.wait_until_retired(last) {
             return Err(failed());
         }
-        Ok(lock(&self.journal).remove_spare()?)
+        Ok(self.journal.lock().remove_spare()?)
     }
 
     /// Locks the journal at a moment when its last batch is synced. Returns `None` after about a second.
     fn lock_durable_journal(&self) -> Option<MutexGuard<'_, Journal<Directory>>> {
-        let mut journal = lock(&self.journal);
+        let mut journal = self.journal.lock();
         // A batch is synced within milliseconds, unless the disk has failed.
         for _ in 0..1_000 {
             if journal.is_durable() {
@@ -408,7 +406,7 @@ impl DatabaseState {
             }
             drop(journal);
             thread::sleep(Duration::from_millis(1));
-            journal = lock(&self.journal);
+            journal = self.journal.lock();
         }
         journal.is_durable().then_some(journal)
     }
@@ -423,7 +421,7 @@ impl DatabaseState {
     }
 
     pub fn is_closing(&self) -> bool {
-        lock(&self.tasks.state).is_closing
+        self.tasks.state.lock().is_closing
     }
 
     /// Requests a compaction and returns its number.
@@ -437,12 +435,12 @@ impl DatabaseState {
     }
 
     pub fn compactions(&self) -> Compactions {
-        lock(&self.tasks.state).compactions
+        self.tasks.state.lock().compactions
     }
 
     /// Makes the merge thread compact the store soon, if that can free space.
     pub fn reclaim_space(&self) {
-        lock(&self.tasks.state).has_rejected = true;
+        self.tasks.state.lock().has_rejected = true;
     }
 
     #[cfg(test)]
@@ -523,13 +521,13 @@ impl DatabaseState {
 
             // If a reader still holds the generation, that reader frees it.
             let garbage = Arc::into_inner(oldest).map(Generation::into_garbage);
-            let earlier = std::mem::replace(&mut *lock(&self.garbage), garbage);
+            let earlier = std::mem::replace(&mut *self.garbage.lock(), garbage);
             if let Some(earlier) = earlier {
                 earlier.free_all();
             }
         }
 
-        match lock(&self.journal).retire(through) {
+        match self.journal.lock().retire(through) {
             Ok(()) => {
                 self.retired.fetch_max(last, Ordering::SeqCst);
                 Ok(())
@@ -553,7 +551,7 @@ impl DatabaseState {
 
     /// Replaces the view's tables with the current ones, and applies `change` to the view in the same step.
     fn publish_tables(&self, change: impl FnOnce(&mut super::View)) {
-        let _publishing = lock(&self.tasks.publishing);
+        let _publishing = self.tasks.publishing.lock();
         let tables = self.trees.each_ref().map(|tree| Arc::new(tree.snapshot()));
         let mut view = self.view_mut();
         change(&mut view);

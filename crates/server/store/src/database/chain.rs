@@ -1,15 +1,15 @@
 //! A record in memory, in the form that the journal has it: in full for its first writes in a generation,
 //! then as a chain of deltas. Tables only hold full records.
 
-use std::sync::{Arc, Mutex};
+use std::sync::Arc;
 
 use bytes::Bytes;
 use cartwheel_core::Record;
 use cartwheel_wire::decode_record_with_delta;
+use parking_lot::Mutex;
 
 use super::Slice;
 use crate::database::record::{Damage, decode_with_checksum, encode_with_checksum};
-use crate::system::sync::lock;
 
 /// Applying a delta takes about as long as decoding this many bytes of a full record.
 const DELTA_COST_BYTES: usize = 1 << 10;
@@ -77,7 +77,7 @@ impl StoredValue {
 
         chain.deltas += 1;
         chain.delta_bytes += delta.len();
-        lock(&chain.pieces.deltas).push(delta);
+        chain.pieces.deltas.lock().push(delta);
         Self::Chain(chain)
     }
 
@@ -103,7 +103,7 @@ impl StoredValue {
 
 impl Chain {
     pub fn decode(&self) -> Result<Record, Damage> {
-        let deltas = lock(&self.pieces.deltas)[..self.deltas].to_vec();
+        let deltas = self.pieces.deltas.lock()[..self.deltas].to_vec();
         let mut record = decode_with_checksum(&self.pieces.key, &self.pieces.full.clone().into())?;
         for delta in deltas {
             record = decode_record_with_delta(&record, &delta.into())?;

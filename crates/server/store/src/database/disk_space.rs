@@ -10,13 +10,11 @@
 //! deletes, and is kept for reaping their tombstones.
 
 use std::path::{Path, PathBuf};
-use std::sync::Mutex;
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::{Duration, Instant};
 
 use cartwheel_core::Update;
-
-use crate::system::sync::lock;
+use parking_lot::Mutex;
 
 /// A check that finds this many bytes more than the store needs is cached for [`AMPLE_SPAN`].
 const AMPLE_BYTES: u64 = 1 << 30;
@@ -84,12 +82,13 @@ impl DiskSpace {
     }
 
     pub fn note_rejection(&self, bytes: u64) {
-        *lock(&self.last_rejection) = Some((Instant::now(), bytes));
+        *self.last_rejection.lock() = Some((Instant::now(), bytes));
     }
 
     /// Returns the space that a recently rejected batch needed, or 0.
     pub fn rejected_bytes(&self) -> u64 {
-        lock(&self.last_rejection)
+        self.last_rejection
+            .lock()
             .filter(|(at, _)| at.elapsed() < REJECTION_SPAN)
             .map_or(0, |(_, bytes)| bytes)
     }
@@ -110,7 +109,7 @@ impl DiskSpace {
         let reserve = self.reserve();
         let now = Instant::now();
         let needed = reserve.saturating_add(pending_bytes);
-        if let Some((checked_at, free)) = *lock(&self.last_check)
+        if let Some((checked_at, free)) = *self.last_check.lock()
             && now - checked_at < AMPLE_SPAN
             && free > needed.saturating_add(AMPLE_BYTES)
         {
@@ -120,7 +119,7 @@ impl DiskSpace {
         let Some(DiskUsage { total, free }) = measure(&self.dir) else {
             return AllowedUpdates::Everything;
         };
-        *lock(&self.last_check) = Some((now, free));
+        *self.last_check.lock() = Some((now, free));
         self.disk_bytes.store(total, Ordering::Relaxed);
         AllowedUpdates::with(free.saturating_sub(pending_bytes), reserve)
     }

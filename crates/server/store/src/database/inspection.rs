@@ -5,7 +5,6 @@ use std::path::Path;
 use std::sync::atomic::Ordering;
 
 use super::{Database, EngineError, KEYSPACES, Keyspace, removals};
-use crate::system::sync::lock;
 
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct DiskUsage {
@@ -126,7 +125,7 @@ impl Database {
             }
         }
 
-        let pruning = lock(&self.shared.pruning);
+        let pruning = self.shared.pruning.lock();
         let is_intact = self.shared.removals.is_intact();
         drop(pruning);
         if !is_intact {

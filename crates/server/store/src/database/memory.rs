@@ -4,9 +4,9 @@ mod map;
 
 use std::collections::BTreeMap;
 use std::iter;
-use std::sync::{Mutex, PoisonError, RwLock, RwLockReadGuard, RwLockWriteGuard};
 
 use indexmap::map::Entry;
+use parking_lot::{Mutex, RwLock, RwLockReadGuard, RwLockWriteGuard};
 
 use self::map::Map;
 use super::batch::Change;
@@ -14,7 +14,6 @@ use super::chain::StoredValue;
 use super::links::{LastLinks, Link, Links};
 use super::lsm::{self, is_empty};
 use super::{KEYSPACES, KeyRange, Keyspace, Slice};
-use crate::system::sync::lock;
 use crate::system::yielding::{Turns, yielding};
 
 /// The approximate memory overhead of an entry, excluding its key and value.
@@ -77,7 +76,7 @@ impl Generation {
     }
 
     pub fn into_garbage(self) -> Garbage {
-        let maps = self.0.into_inner().unwrap_or_else(PoisonError::into_inner);
+        let maps = self.0.into_inner();
         let mut entries = maps.keyspaces.map(Map::into_entries);
         // Each round frees one entry per keyspace, because the writes allocated them side by side.
         let free_round = move || {
@@ -99,12 +98,11 @@ impl Generation {
     }
 
     pub fn read(&self) -> RwLockReadGuard<'_, Maps> {
-        // Poisoning can be ignored: if a thread panicked during a write, the store is fenced.
-        self.0.read().unwrap_or_else(PoisonError::into_inner)
+        self.0.read()
     }
 
     pub fn write(&self) -> RwLockWriteGuard<'_, Maps> {
-        self.0.write().unwrap_or_else(PoisonError::into_inner)
+        self.0.write()
     }
 }
 
@@ -290,11 +288,11 @@ pub struct ActiveSnapshots(Mutex<BTreeMap<u64, usize>>);
 
 impl ActiveSnapshots {
     pub fn add(&self, sequence: u64) {
-        *lock(&self.0).entry(sequence).or_default() += 1;
+        *self.0.lock().entry(sequence).or_default() += 1;
     }
 
     pub fn remove(&self, sequence: u64) {
-        let mut snapshots = lock(&self.0);
+        let mut snapshots = self.0.lock();
         if let Some(count) = snapshots.get_mut(&sequence) {
             *count -= 1;
             if *count == 0 {
@@ -305,7 +303,7 @@ impl ActiveSnapshots {
 
     /// Returns the newest sequence number that any snapshot sees.
     pub fn latest(&self) -> Option<u64> {
-        lock(&self.0).last_key_value().map(|(sequence, _)| *sequence)
+        self.0.lock().last_key_value().map(|(sequence, _)| *sequence)
     }
 }
 

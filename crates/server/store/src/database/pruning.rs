@@ -9,7 +9,6 @@ use std::time::{Duration, Instant};
 use super::opening::removals_in_tables;
 use super::removals::Removal;
 use super::{DatabaseState, EngineError, Keyspace};
-use crate::system::sync::lock;
 
 /// How much of the log is sorted at a time, so that the keys of one block share its read.
 const SORTED_BYTES_MAX: u64 = 4 << 20;
@@ -62,7 +61,7 @@ impl DatabaseState {
     pub fn prune_removals(&self) -> Result<(), EngineError> {
         self.repair_removals()?;
 
-        let _pruning = lock(&self.pruning);
+        let _pruning = self.pruning.lock();
         let mut lookups = Lookups {
             database: self,
             retired: self.retired.load(Ordering::SeqCst),
@@ -86,7 +85,7 @@ impl DatabaseState {
 
     /// Recovers the lost entries of a damaged log from the tables.
     pub fn repair_removals(&self) -> Result<(), EngineError> {
-        let _pruning = lock(&self.pruning);
+        let _pruning = self.pruning.lock();
         if self.removals.is_intact() {
             return Ok(());
         }

@@ -16,12 +16,12 @@ use std::io::{self, BufReader, BufWriter, Read, Seek, SeekFrom, Write};
 use std::iter;
 use std::os::unix::fs::{FileExt, OpenOptionsExt};
 use std::path::{Path, PathBuf};
-use std::sync::Mutex;
 use std::sync::atomic::{AtomicU64, Ordering};
+
+use parking_lot::Mutex;
 
 use super::{Change, EngineError, Keyspace, Slice};
 use crate::system::file_system::{TEMPORARY, parent_of, sync_directory, with_suffix};
-use crate::system::sync::lock;
 
 pub const FILE: &str = "removals";
 
@@ -163,12 +163,12 @@ impl Removals {
     }
 
     pub fn header(&self) -> Header {
-        *lock(&self.header)
+        *self.header.lock()
     }
 
     /// Reads the entire file, and returns whether it is undamaged.
     pub fn is_intact(&self) -> bool {
-        let header = lock(&self.header);
+        let header = self.header.lock();
         let file_bytes = header.file_bytes;
         let found = File::open(&self.path).map(|mut file| Header::read(&mut file));
         let has_header = found.is_ok_and(|found| found == Some(*header));
@@ -185,7 +185,7 @@ impl Removals {
 
     pub fn add(&self, removals: Vec<Removal>) {
         if !removals.is_empty() {
-            lock(&self.waiting).extend(removals);
+            self.waiting.lock().extend(removals);
         }
     }
 
@@ -196,9 +196,11 @@ impl Removals {
     /// Makes the removals of all synced batches durable. If there are none, the file is only written to
     /// record a higher `fence` or to cover batch `needed`.
     pub fn secure(&self, needed: u64, fence: u64) -> Result<(), EngineError> {
-        let mut header = lock(&self.header);
+        let mut header = self.header.lock();
         let synced = self.synced.load(Ordering::SeqCst).max(needed);
-        let due: Vec<Removal> = lock(&self.waiting)
+        let due: Vec<Removal> = self
+            .waiting
+            .lock()
             .iter()
             .take_while(|removal| removal.sequence <= synced)
             .cloned()
@@ -223,7 +225,7 @@ impl Removals {
         new.write(&file)?;
 
         *header = new;
-        lock(&self.waiting).drain(..due.len());
+        self.waiting.lock().drain(..due.len());
         Ok(())
     }
 
@@ -252,7 +254,7 @@ impl Removals {
         let mut file = write_temporary(&self.path, entries.map(|entry| entry.map(within)))?;
 
         // The header was unlocked during the copy, so `secure` may have appended entries to the old file.
-        let mut header = lock(&self.header);
+        let mut header = self.header.lock();
         if header.file_bytes > old_bytes {
             let mut added = File::open(&self.path)?;
             added.seek(SeekFrom::Start(old_bytes))?;

@@ -18,10 +18,10 @@ mod vacancies;
 
 use std::collections::BTreeMap;
 use std::ops::Bound;
-use std::sync::{Mutex, MutexGuard};
 
 use cartwheel_core::time::WallTime;
 use cartwheel_core::version::Expiry;
+use parking_lot::{Mutex, MutexGuard};
 
 use self::additions::Additions;
 use self::survey::Survey;
@@ -30,7 +30,6 @@ use super::snapshot::Writes;
 use super::{
     Change, Database, DatabaseState, EngineError, KEYSPACES, KeyRange, Keyspace, Slice, Snapshot, StoredValue,
 };
-use crate::system::sync::lock;
 
 /// The shortest run of ignored entries that becomes a vacancy. A seek costs about as much as this many steps.
 const RUN_MIN: u64 = 16;
@@ -79,7 +78,7 @@ impl Sweeps {
     /// Removes the keys that `changes` set from all vacancies. The caller must hold the returned guard until
     /// the changes are visible, so that no sweep starts in between.
     pub fn note(&self, changes: &[Change]) -> MutexGuard<'_, [KeyspaceState; KEYSPACES.len()]> {
-        let mut all = lock(&self.keyspaces);
+        let mut all = self.keyspaces.lock();
         self.survey.note(changes);
 
         for Change { keyspace, key, .. } in changes.iter().filter(|change| change.value.is_some()) {
@@ -117,7 +116,7 @@ impl Database {
 impl DatabaseState {
     fn sweep(&self, keyspace: Keyspace, range: KeyRange, filter: Filter) -> Sweep<'_> {
         let sweeps = &self.sweeps;
-        let mut all = lock(&sweeps.keyspaces);
+        let mut all = sweeps.keyspaces.lock();
         let running = &mut all[keyspace as usize].running;
         let id = running.last_key_value().map_or(0, |(last, _)| last + 1);
         running.insert(id, Additions::new(&range));
@@ -210,7 +209,7 @@ impl Sweep<'_> {
             return;
         }
 
-        let all = lock(&self.sweeps.keyspaces);
+        let all = self.sweeps.keyspaces.lock();
         let layers = &all[self.keyspace as usize].layers[..=self.filter.layer as usize];
         let found = layers.iter().filter_map(|vacancies| vacancies.around(key));
         let valid = found.filter(|vacancy| vacancy.since <= self.filter.now);
@@ -233,7 +232,7 @@ impl Sweep<'_> {
             return;
         }
 
-        let mut all = lock(&self.sweeps.keyspaces);
+        let mut all = self.sweeps.keyspaces.lock();
         let KeyspaceState { layers, running, .. } = &mut all[self.keyspace as usize];
         let additions = &running[&self.id];
         let end = additions.limit(successor(&run.last).max(run.jumped_to));
@@ -257,7 +256,7 @@ impl Sweep<'_> {
 impl Drop for Sweep<'_> {
     fn drop(&mut self) {
         self.end_run();
-        lock(&self.sweeps.keyspaces)[self.keyspace as usize]
+        self.sweeps.keyspaces.lock()[self.keyspace as usize]
             .running
             .remove(&self.id);
     }

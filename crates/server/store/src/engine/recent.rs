@@ -5,18 +5,16 @@
 //! cached. To notice this without remembering every changed key, the cache divides the keys into stripes by
 //! their tokens, and remembers the last commit that changed each stripe.
 
-use std::sync::Mutex;
-
 use bytes::Bytes;
 use cartwheel_core::Key;
 use cartwheel_core::Record;
 use cartwheel_core::version::{Siblings, Value, Version};
 use cartwheel_wire::{LargeCache, bytes_after_siblings, has_large_value};
+use parking_lot::Mutex;
 use quick_cache::Weighter;
 use quick_cache::unsync::Cache;
 
 use super::RecordChange;
-use crate::system::sync::lock;
 
 /// The cache's capacity. Approximate, because record sizes are estimated.
 const BYTES_MAX: u64 = 48 << 20;
@@ -91,18 +89,18 @@ impl RecentRecords {
             records,
             large_records,
             ..
-        } = &mut *lock(&self.0);
+        } = &mut *self.0.lock();
         records.get(key).or_else(|| large_records.get(key)).cloned()
     }
 
     /// Returns the number of commits so far, for [`note_read`](Self::note_read).
     pub fn moment(&self) -> u64 {
-        lock(&self.0).commits
+        self.0.lock().commits
     }
 
     /// Caches a record that was read after `moment`, unless a commit since then may have changed it.
     pub fn note_read(&self, moment: u64, key: &Key, record: &Record) {
-        let mut state = lock(&self.0);
+        let mut state = self.0.lock();
         if state.changed_at[stripe(key)] > moment {
             return;
         }
@@ -117,7 +115,7 @@ impl RecentRecords {
     ///
     /// New records are not cached until their first read, because many are never read.
     pub fn note_commit<'a>(&self, changes: impl Iterator<Item = &'a RecordChange>) {
-        let mut state = lock(&self.0);
+        let mut state = self.0.lock();
         state.commits += 1;
 
         let mut evicted = Vec::new();
@@ -142,7 +140,7 @@ impl RecentRecords {
     }
 
     pub fn clear(&self) {
-        let mut state = lock(&self.0);
+        let mut state = self.0.lock();
         state.commits += 1;
         state.changed_at = vec![state.commits; STRIPES];
         state.records.clear();

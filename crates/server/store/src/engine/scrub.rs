@@ -7,10 +7,10 @@
 
 mod position;
 
-use std::sync::{Condvar, Mutex, PoisonError};
 use std::time::{Duration, Instant, SystemTime};
 
 use cartwheel_core::storage::StorageCompletion;
+use parking_lot::{Condvar, Mutex};
 
 use self::position::Position;
 use crate::database::TableFile;
@@ -19,7 +19,6 @@ use crate::directory::cluster_file;
 use crate::directory::identity::Identity;
 use crate::engine::Engine;
 use crate::engine::completions::Completions;
-use crate::system::sync::lock;
 
 /// The pause before the first scrub. It starts short and doubles after each scrub, so that even a node that
 /// restarts often gets scrubbed.
@@ -71,7 +70,7 @@ struct State {
 
 impl Scrub {
     fn change<T>(&self, change: impl FnOnce(&mut State) -> T) -> T {
-        let result = change(&mut lock(&self.state));
+        let result = change(&mut self.state.lock());
         self.changed.notify_all();
         result
     }
@@ -109,16 +108,15 @@ impl Scrub {
     }
 
     pub fn progress(&self) -> ScrubProgress {
-        lock(&self.state).progress
+        self.state.lock().progress
     }
 
     /// Waits for `time`. Returns `false` if the wait was interrupted by a request or by the store closing.
     fn wait(&self, time: Duration) -> bool {
         let keep_going = |state: &mut State| !state.is_requested && !state.is_closing;
-        let waited = self
-            .changed
-            .wait_timeout_while(lock(&self.state), time, keep_going);
-        keep_going(&mut waited.unwrap_or_else(PoisonError::into_inner).0)
+        let mut state = self.state.lock();
+        self.changed.wait_while_for(&mut state, keep_going, time);
+        keep_going(&mut state)
     }
 }
 
@@ -150,7 +148,7 @@ pub fn run(engine: &Engine, boot: &BootFile, completions: &Completions) {
     let mut idle_since = Instant::now();
     let mut position = Position::read(engine.path());
     loop {
-        let state = *lock(&engine.scrub.state);
+        let state = *engine.scrub.state.lock();
         // A scrub that was interrupted by a restart has already had its long pause.
         let bytes = if position.is_some() {
             0
@@ -287,7 +285,7 @@ fn restore_small_files(engine: &Engine, boot: &BootFile) -> Result<(), Box<dyn s
         count("boot");
         boot.write(dir)?;
     }
-    if let Some(saved) = &*lock(&engine.saved_cluster)
+    if let Some(saved) = &*engine.saved_cluster.lock()
         && !cluster_file::are_intact(dir)
     {
         count("cluster");

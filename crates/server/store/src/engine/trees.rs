@@ -9,16 +9,15 @@
 //! because changes to a tree commute. The snapshot includes its commit count, so no commit is applied twice.
 
 use std::collections::{BTreeMap, BTreeSet};
-use std::sync::Mutex;
 
 use cartwheel_core::Key;
 use cartwheel_core::Record;
 use cartwheel_core::anti_entropy::{MerkleTree, TreeHash, TreeNode};
 use cartwheel_core::ring::Partition;
 use cartwheel_core::version::Siblings;
+use parking_lot::Mutex;
 
 use crate::engine::RecordChange;
-use crate::system::sync::lock;
 
 pub struct Trees {
     pub partitions: u32,
@@ -77,12 +76,12 @@ impl Trees {
     }
 
     pub fn missing(&self) -> usize {
-        lock(&self.state).missing.len()
+        self.state.lock().missing.len()
     }
 
     /// Returns `None` while any tree is incomplete.
     pub fn key_counts(&self) -> Option<KeyCounts> {
-        let state = lock(&self.state);
+        let state = self.state.lock();
         if !state.missing.is_empty() {
             return None;
         }
@@ -95,7 +94,7 @@ impl Trees {
 
     /// Applies the changes of commit number `commit` to the trees whose snapshots do not include it.
     pub fn apply_commit<'a>(&self, commit: u64, changes: impl Iterator<Item = &'a RecordChange>) {
-        let mut state = lock(&self.state);
+        let mut state = self.state.lock();
         let none = Siblings::default();
         let siblings = |record: &'a Option<Record>| record.as_ref().map_or(&none, |record| &record.siblings);
         for RecordChange { key, before, now, .. } in changes {
@@ -110,14 +109,14 @@ impl Trees {
 
     /// Discards the tree of `partition`, so that the builder rebuilds it.
     pub fn discard(&self, partition: Partition) {
-        let mut state = lock(&self.state);
+        let mut state = self.state.lock();
         state.trees.remove(&partition);
         state.missing.insert(partition);
     }
 
     /// Returns `None` if the tree of `partition` is incomplete, or if the ring has no such partition.
     pub fn hashes(&self, partition: Partition, nodes: &[TreeNode]) -> Option<Vec<TreeHash>> {
-        let state = lock(&self.state);
+        let state = self.state.lock();
         if state.missing.contains(&partition) {
             return None;
         }
@@ -128,7 +127,7 @@ impl Trees {
 
     /// Returns the first partition at or after `from` whose tree is incomplete, wrapping around if necessary.
     pub fn next_missing(&self, from: Partition) -> Option<Partition> {
-        let missing = &lock(&self.state).missing;
+        let missing = &self.state.lock().missing;
         missing.range(from..).chain(missing).next().copied()
     }
 
@@ -141,7 +140,7 @@ impl Trees {
     ) -> Result<S, E> {
         // A commit updates the trees after it has become visible in the database. The lock makes it wait, so
         // that a commit that is not in the snapshot finds the new tree instead of being missed.
-        let mut state = lock(&self.state);
+        let mut state = self.state.lock();
         let (snapshot, snapshot_commits) = take_snapshot()?;
         let tree = Tree {
             hashes: MerkleTree::default(),
@@ -155,7 +154,7 @@ impl Trees {
     /// Adds a record from the snapshot to its tree. Returns `false` if the tree has been discarded in the
     /// meantime.
     pub fn add(&self, key: &Key, siblings: &Siblings) -> bool {
-        let mut state = lock(&self.state);
+        let mut state = self.state.lock();
         let Some(tree) = state.trees.get_mut(&key.token().partition(self.partitions)) else {
             return false;
         };
@@ -165,7 +164,7 @@ impl Trees {
 
     /// Marks a tree as complete, once the builder has read the entire snapshot.
     pub fn complete(&self, partition: Partition) {
-        let mut state = lock(&self.state);
+        let mut state = self.state.lock();
         if state.trees.contains_key(&partition) {
             state.missing.remove(&partition);
         }

@@ -29,7 +29,6 @@ use crate::lifecycle::upgrade::upgrade;
 use crate::lifecycle::{rebuild, staging};
 use crate::system::file_system::{self, TEMPORARY, parent_of, sync_directory};
 use crate::system::permissions::{create_private_directory, restrict_access};
-use crate::system::sync::lock;
 
 /// How long a closed store may take to release its directory. An aborted backup deletes its copy first.
 const SET_ASIDE_TIMEOUT: Duration = Duration::from_secs(30);
@@ -220,7 +219,7 @@ impl OpenedStore {
     /// Adds the number of damaged files that the store has found, and will find, to `total`, which can
     /// outlive the store.
     pub fn count_damage_in(&self, total: Arc<AtomicU64>) {
-        let found = std::mem::replace(&mut *lock(&self.engine.damages), total);
+        let found = std::mem::replace(&mut *self.engine.damages.lock(), total);
         self.engine.count_damage(found.load(Ordering::Relaxed));
     }
 
@@ -367,7 +366,7 @@ fn create(dir: &Path, identity: &Identity, knows_cluster: bool) -> Result<StoreI
 /// Neither is essential, so a full disk does not prevent the store from opening.
 fn adopt_cluster(engine: &Engine, cluster: &Cluster) {
     let dir = engine.data_directory();
-    *lock(&engine.saved_cluster) = Some(Arc::new(cluster.clone()));
+    *engine.saved_cluster.lock() = Some(Arc::new(cluster.clone()));
     engine.count_damage(u64::from(cluster_file::has_damage(dir)));
 
     let secured = engine.db.secure_removals(cluster.fence);

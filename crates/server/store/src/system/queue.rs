@@ -7,10 +7,9 @@
 
 use std::collections::VecDeque;
 use std::sync::mpsc::TryRecvError;
-use std::sync::{Mutex, MutexGuard};
 use std::thread::{self, Thread, ThreadId};
 
-use crate::system::sync::lock;
+use parking_lot::{Mutex, MutexGuard};
 
 pub struct Queue<T>(Mutex<State<T>>);
 
@@ -35,14 +34,14 @@ impl<T> Default for Queue<T> {
 
 impl<T> Queue<T> {
     pub fn push_all(&self, items: impl IntoIterator<Item = T>) {
-        let mut state = lock(&self.0);
+        let mut state = self.0.lock();
         state.items.extend(items);
         wake_one(state);
     }
 
     /// Lets the threads end once the queue is empty.
     pub fn close(&self) {
-        let mut state = lock(&self.0);
+        let mut state = self.0.lock();
         state.is_closed = true;
         for thread in state.idle.drain(..) {
             thread.unpark();
@@ -50,7 +49,7 @@ impl<T> Queue<T> {
     }
 
     pub fn try_pop(&self) -> Result<T, TryRecvError> {
-        let mut state = lock(&self.0);
+        let mut state = self.0.lock();
         match state.items.pop_front() {
             Some(item) => Ok(item),
             None if state.is_closed => Err(TryRecvError::Disconnected),
@@ -60,7 +59,7 @@ impl<T> Queue<T> {
 
     /// Waits for an item. Returns `None` if the queue is closed and empty.
     pub fn pop(&self) -> Option<T> {
-        let mut state = lock(&self.0);
+        let mut state = self.0.lock();
         while state.items.is_empty() && !state.is_closed {
             let current = thread::current();
             let id = current.id();
@@ -69,7 +68,7 @@ impl<T> Queue<T> {
             while state.waking != Some(id) && !state.is_closed {
                 drop(state);
                 thread::park();
-                state = lock(&self.0);
+                state = self.0.lock();
             }
             state.waking = None;
         }

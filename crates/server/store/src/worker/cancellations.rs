@@ -2,11 +2,9 @@
 //! each update completes once.
 
 use std::collections::BTreeSet;
-use std::sync::Mutex;
 
 use cartwheel_core::storage::Ticket;
-
-use crate::system::sync::lock;
+use parking_lot::Mutex;
 
 #[derive(Debug, Default)]
 pub struct Cancellations(Mutex<State>);
@@ -22,7 +20,7 @@ impl Cancellations {
     /// Claims an update for the committer. Returns `true` if it was not cancelled, in which case the caller
     /// must complete it.
     pub fn take(&self, ticket: Ticket) -> bool {
-        let mut state = lock(&self.0);
+        let mut state = self.0.lock();
         state.last_taken = state.last_taken.max(Some(ticket));
         !state.cancelled.remove(&ticket)
     }
@@ -30,7 +28,7 @@ impl Cancellations {
     /// Cancels an update. Returns `true` if the committer will never apply it, in which case the caller must
     /// complete it.
     pub fn cancel(&self, ticket: Ticket) -> bool {
-        let mut state = lock(&self.0);
+        let mut state = self.0.lock();
         if state.last_taken >= Some(ticket) {
             return false;
         }

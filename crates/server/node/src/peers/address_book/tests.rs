@@ -54,7 +54,7 @@ async fn a_slow_lookup_is_made_once_and_serves_a_later_attempt() {
 async fn an_answer_outlives_a_failed_lookup_but_not_a_new_answer() {
     let answers = Mutex::new([Some(2), None, Some(3)].into_iter());
     let book = named(Resolver::new(move |_, _| {
-        let host = lock(&answers).next().unwrap();
+        let host = answers.lock().next().unwrap();
         async move { Ok(vec![address(host.ok_or(io::ErrorKind::NotFound)?)]) }
     }));
 

@@ -1,6 +1,5 @@
 //! The thread that merges tables.
 
-use std::sync::PoisonError;
 use std::sync::atomic::Ordering;
 use std::time::{Duration, Instant};
 
@@ -9,7 +8,6 @@ use crate::database::DatabaseState;
 use crate::database::compaction::{Activity, Schedule};
 use crate::database::lsm::{Merge, Tree};
 use crate::error::EngineError;
-use crate::system::sync::lock;
 
 /// How often the merge thread checks whether a compaction is due.
 const IDLE_PAUSE: Duration = Duration::from_secs(1);
@@ -24,7 +22,7 @@ enum Work {
 
 impl DatabaseState {
     fn is_compaction_due(&self, schedule: &mut Schedule, now: Instant) -> bool {
-        let has_rejected = std::mem::take(&mut lock(&self.tasks.state).has_rejected);
+        let has_rejected = std::mem::take(&mut self.tasks.state.lock().has_rejected);
         let freed_bytes = self.removals.freed_bytes.load(Ordering::Relaxed);
         let is_full = has_rejected
             || !self
@@ -52,11 +50,8 @@ impl DatabaseState {
 
             let is_idle =
                 |state: &mut State| !state.merges_are_due && !state.will_compact() && !state.is_closing;
-            let waited = self
-                .tasks
-                .changed
-                .wait_timeout_while(lock(&self.tasks.state), IDLE_PAUSE, is_idle);
-            let (mut state, _) = waited.unwrap_or_else(PoisonError::into_inner);
+            let mut state = self.tasks.state.lock();
+            self.tasks.changed.wait_while_for(&mut state, is_idle, IDLE_PAUSE);
             if state.is_closing {
                 return None;
             }
@@ -113,7 +108,7 @@ impl DatabaseState {
     }
 
     pub fn is_compaction_waiting(&self) -> bool {
-        let compactions = &lock(&self.tasks.state).compactions;
+        let compactions = &self.tasks.state.lock().compactions;
         compactions.requested > compactions.begun
     }
 

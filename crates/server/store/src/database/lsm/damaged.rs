@@ -4,17 +4,17 @@
 use std::fs::{self, File};
 use std::iter;
 use std::path::Path;
-use std::sync::{Arc, Mutex};
+use std::sync::Arc;
 
 use lsm_tree::coding::Decode;
 use lsm_tree::table::{Scanner, Writer, block};
 use lsm_tree::{Cache, Checksum, CompressionType, InternalValue, Table};
+use parking_lot::Mutex;
 
 use super::list::replace_checksum;
 use super::{EngineError, Slice, Tree};
 use crate::database::{ALL_TOKENS, Tokens, token_of};
 use crate::system::file_system::{parent_of, sync_directory};
-use crate::system::sync::lock;
 
 /// The search for the end of a gap compares only this many bytes of each key.
 const PREFIX_BYTES: usize = 16;
@@ -51,7 +51,7 @@ impl Tree {
             .finish()?
             .ok_or_else(|| EngineError::damaged(&table.path, "nothing can be read"))?;
 
-        let gaps = lock(&gaps).clone();
+        let gaps = gaps.lock().clone();
         let count = gaps.len();
         tracing::error!(table = %table.path.display(), "{records} records could be read, with {count} gaps; rewriting the table");
         if !gaps.is_empty() {
@@ -83,7 +83,7 @@ pub fn read_table(file: &Path, gaps: &FoundGaps) -> Versions {
     };
 
     tracing::error!(table = %file.display(), ?error, "cannot open a table; reading it up to the first damaged block");
-    lock(gaps).push(ALL_TOKENS);
+    gaps.lock().push(ALL_TOKENS);
 
     // The metadata is unreadable, so the first block has to show whether the table is compressed.
     let header = File::open(file)
@@ -140,7 +140,7 @@ impl TableReader {
         let keys = &self.table.metadata.key_range;
         let first = token_of(keys.min().max(&self.last));
         let last = token_of(end.as_ref().unwrap_or(keys.max())).max(first);
-        lock(&self.gaps).push(first..=last);
+        self.gaps.lock().push(first..=last);
 
         let Some(end) = end else {
             return Box::new(iter::empty());

@@ -11,7 +11,6 @@ use xxhash_rust::xxh3::xxh3_128;
 use super::runs::{LEVELS, Runs};
 use super::{EngineError, Tree};
 use crate::system::file_system::{TEMPORARY, replace, sync_directory, with_suffix};
-use crate::system::sync::lock;
 
 /// The code for the only kind of checksum.
 const XXH3: u8 = 0;
@@ -39,7 +38,7 @@ impl ListFiles {
 impl Tree {
     /// Keeps the list from changing.
     pub fn lock_list(&self) -> impl Sized {
-        lock(&self.list_files)
+        self.list_files.lock()
     }
 
     pub fn is_list_damaged(&self) -> bool {
@@ -53,7 +52,7 @@ impl Tree {
 
     /// Deletes the tables of a failed change, so that retries cannot fill the disk with them.
     pub(super) fn settle_list(&self) -> Result<(), EngineError> {
-        let is_settled = lock(&self.list_files).tables_in_doubt.is_empty();
+        let is_settled = self.list_files.lock().tables_in_doubt.is_empty();
         if is_settled { Ok(()) } else { self.rewrite_list() }
     }
 
@@ -66,7 +65,7 @@ impl Tree {
         new_tables: &mut Vec<PathBuf>,
         change: impl FnOnce(&mut Runs) -> T,
     ) -> Result<T, EngineError> {
-        let mut files = lock(&self.list_files);
+        let mut files = self.list_files.lock();
         let mut runs = self.runs();
         let result = change(&mut runs);
 
@@ -84,7 +83,7 @@ impl Tree {
             return Err(error.into());
         }
         new_tables.clear();
-        *lock(&self.runs) = runs;
+        *self.runs.lock() = runs;
 
         let old_lists = (files.durable..number).map(|old| list_path(&self.path, old));
         // Opening the tree deletes what is left.

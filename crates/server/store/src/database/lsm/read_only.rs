@@ -3,16 +3,16 @@
 
 use std::fs;
 use std::path::{Path, PathBuf};
-use std::sync::{Arc, Mutex};
+use std::sync::Arc;
 
 use lsm_tree::Table;
+use parking_lot::Mutex;
 
 use super::damaged::{FoundGaps, Versions, read_table};
 use super::list;
 use super::merge::latest_entries;
 use super::{Caches, EngineError, Entry, Slice, table, to_internal};
 use crate::database::ALL_TOKENS;
-use crate::system::sync::lock;
 
 /// A tree whose files all have valid checksums.
 pub struct CheckedTree(Vec<Table>);
@@ -92,7 +92,7 @@ impl DamagedTree {
 
     /// Returns the number of unreadable ranges found so far.
     pub fn gaps(&self) -> u64 {
-        lock(&self.gaps).len() as u64
+        self.gaps.lock().len() as u64
     }
 
     /// Like [`CheckedTree::values`], but skips past damage.

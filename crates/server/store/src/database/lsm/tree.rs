@@ -2,17 +2,17 @@
 
 use std::ops::RangeInclusive;
 use std::path::{Path, PathBuf};
-use std::sync::{Arc, Mutex};
+use std::sync::Arc;
 use std::{fs, io};
 
 use lsm_tree::{AbstractTree, AnyTree, Cache, Config, DescriptorTable, SequenceNumberCounter, TreeId};
+use parking_lot::Mutex;
 
 use super::list::{self, ListFiles};
 use super::runs::{Run, Runs};
 use super::writer::{NewTables, Purpose};
 use super::{EngineError, Entry, Slack, Table, table};
 use crate::system::file_system::sync_directory;
-use crate::system::sync::lock;
 
 /// The size of the block cache for all keyspaces.
 const CACHE_BYTES: u64 = 32 << 20;
@@ -154,7 +154,7 @@ impl Tree {
 
     /// Returns the current runs. Their files stay on the disk as long as the result exists.
     pub fn runs(&self) -> Runs {
-        lock(&self.runs).clone()
+        self.runs.lock().clone()
     }
 
     pub fn tables(&self) -> Vec<Table> {

@@ -6,13 +6,12 @@
 use std::cmp::Reverse;
 use std::collections::{BTreeMap, BinaryHeap};
 use std::ops::Bound;
-use std::sync::{Mutex, PoisonError};
 
 use indexmap::IndexMap;
 use indexmap::map::Entry;
+use parking_lot::Mutex;
 
 use crate::database::{KeyRange, Slice, token_of};
-use crate::system::sync::lock;
 use crate::system::yielding::{Turns, yielding};
 
 /// The number of comparisons after which a sort checks whether it should yield the CPU.
@@ -93,7 +92,7 @@ impl<V> Map<V> {
             return true;
         }
 
-        let Order { sorted, waiting } = &mut *lock(&self.order);
+        let Order { sorted, waiting } = &mut *self.order.lock();
         for _ in 0..steps {
             let next = sorted.len() + waiting.len();
             match waiting.peek() {
@@ -110,14 +109,14 @@ impl<V> Map<V> {
 
     #[cfg(test)]
     pub fn sorted_len(&self) -> usize {
-        lock(&self.order).sorted.len()
+        self.order.lock().sorted.len()
     }
 
     /// Returns the first `count` results of `pick` for the [sorted](Self::sort) keys in `range`, which must
     /// not be empty.
     pub fn range<T>(&self, range: &KeyRange, count: usize, pick: impl Fn(&Slice, &V) -> Option<T>) -> Vec<T> {
         let bound = |bound: &Bound<Vec<u8>>| bound.as_ref().map(|key| sort_key(Slice::from(key)));
-        let order = lock(&self.order);
+        let order = self.order.lock();
         let entries = order
             .sorted
             .range((bound(&range.0), bound(&range.1)))
@@ -167,7 +166,7 @@ impl<V> Map<V> {
 
     /// Returns the entries in insertion order.
     pub fn into_entries(self) -> impl Iterator<Item = (Slice, V)> {
-        let order = self.order.into_inner().unwrap_or_else(PoisonError::into_inner);
+        let order = self.order.into_inner();
         for entry in yielding(order.sorted) {
             drop(entry);
         }

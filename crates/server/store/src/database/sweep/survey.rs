@@ -7,13 +7,12 @@
 use std::collections::BTreeSet;
 use std::mem;
 use std::ops::Bound;
-use std::sync::Mutex;
 
 use cartwheel_wire::{decode_index_key, index_prefix};
+use parking_lot::Mutex;
 
 use super::vacancies::{BYTES_MAX, memory_of};
 use super::{Change, DatabaseState, EngineError, Filter, Keyspace, Layer};
-use crate::system::sync::lock;
 use crate::system::yielding::yielding;
 
 /// One in this many removals is sampled. The number is prime, so that the samples do not all land in the same
@@ -53,7 +52,7 @@ impl Survey {
             samples,
             removals,
             additions,
-        } = &mut *lock(&self.backlog);
+        } = &mut *self.backlog.lock();
 
         for Change { key, value, .. } in changes.iter().filter(|change| change.keyspace == Keyspace::Index) {
             if value.is_some() {
@@ -76,7 +75,7 @@ impl Survey {
 
     /// Returns `true` if many entries were set since the last call.
     pub fn take_is_busy(&self) -> bool {
-        mem::take(&mut lock(&self.backlog).additions) > BUSY_ADDITIONS
+        mem::take(&mut self.backlog.lock().additions) > BUSY_ADDITIONS
     }
 }
 
@@ -84,8 +83,8 @@ impl DatabaseState {
     /// Surveys the parts of the index that are due.
     pub fn survey(&self) -> Result<(), EngineError> {
         let Survey { backlog, round } = &self.sweeps.survey;
-        let _round = lock(round);
-        let samples = lock(backlog).samples.replace(Samples::default());
+        let _round = round.lock();
+        let samples = backlog.lock().samples.replace(Samples::default());
         let Some(samples) = samples else {
             self.survey_from(Vec::new(), u64::MAX)?;
             return Ok(());
@@ -119,7 +118,7 @@ impl DatabaseState {
             starts.push(index_prefix(&[bucket_type, bucket, field, term]).to_vec());
         }
 
-        let all = lock(&self.sweeps.keyspaces);
+        let all = self.sweeps.keyspaces.lock();
         let vacancies = &all[Keyspace::Index as usize].layers[Layer::Base as usize];
         if let Some((start, _)) = vacancies.last_until(&sample) {
             starts.push(start.clone());
