@@ -214,14 +214,14 @@ bench-applications:
 [group("measure")]
 bench-page:
     cargo build --release
-    npm install --silent --no-package-lock --prefix ci
+    npm install --silent --no-save --prefix ci
     node ci/pages/bench.mjs
 
 # Measure how soon the playground plays, and its CPU time beside the native binary's (docs/lab/playground.md).
 [group("measure")]
 bench-playground: playground
     cargo build --release
-    npm install --silent --no-package-lock --prefix ci
+    npm install --silent --no-save --prefix ci
     node ci/site/speed.mjs
 
 # Earlier names of groups in ci/steps.toml.

@@ -22,7 +22,7 @@ rm -rf "$tools/wheels"
 pip install --quiet --force-reinstall --no-deps "$tools"/wheels/*.whl
 
 if [ "${1-}" = ray ]; then
-  pip install --quiet ray
+  pip install --quiet -c ci/constraints.txt ray
   mypy --strict --allow-untyped-calls --cache-dir "$tools/mypy" deploy/campaigns/ray_sweep.py
   # Ray listens on all interfaces and queries cloud metadata services, so it gets a network with only loopback.
   # Despite its name, the second variable also makes it use that address on Linux.

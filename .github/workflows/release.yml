@@ -40,6 +40,7 @@ jobs:
       # On Linux, this builds in a container with glibc 2.28, so that the binary runs on older systems too.
       - uses: PyO3/maturin-action@v1
         with:
+          maturin-version: v1.17.3
           working-directory: python
           target: ${{ matrix.target }}
           rust-toolchain: "1.95"
@@ -48,7 +49,7 @@ jobs:
           args: --profile dist --locked --out dist
       - name: Test the wheel
         run: |
-          pip install python/dist/*.whl -r python/requirements-test.txt
+          pip install -c ci/constraints.txt python/dist/*.whl -r python/requirements-test.txt
           pytest --timeout 600 python
           ci/dist.sh check "$(command -v cartwheel)"
       # An artifact keeps no permissions, so the wheel's binary goes into an archive.

@@ -5,7 +5,7 @@ cd "$(dirname "$0")/../.."
 
 cargo build --release --locked
 cargo run --release --locked -p cartwheel-sim --example handoff_storm
-npm install --silent --no-package-lock --prefix ci
+npm install --silent --no-save --prefix ci
 node ci/pages/pictures.mjs
 node ci/pages/animation.mjs
 node ci/pages/status_picture.mjs

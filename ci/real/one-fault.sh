@@ -22,7 +22,7 @@ CARTWHEEL_BINARY=$(ci/binary.sh)
 if [ -z "${PYTHON:-}" ]; then
   PYTHON=$target/script-tools/bin/python
   [ -x "$PYTHON" ] || python3 -m venv "$target/script-tools"
-  "$PYTHON" -m pip install --quiet h11 urllib3
+  "$PYTHON" -m pip install --quiet -c ci/constraints.txt h11 urllib3
 fi
 export OLD_BINARY CARTWHEEL_BINARY PYTHON
 

@@ -22,5 +22,5 @@ if [ "${1-}" = clippy ]; then
   exec cargo clippy "${options[@]}" -- -D warnings
 fi
 cargo build "${options[@]}" --profile wasm
-npm install --silent --no-package-lock --prefix ci
+npm install --silent --no-save --prefix ci
 node ci/site/playground.mjs "$target/wasm/build/$wasm/wasm/cartwheel_playground.wasm" "$target/playground.html"
