@@ -1,15 +1,15 @@
 #!/usr/bin/env bash
 # Builds the static site in target/site: the manual, the API docs and the playground. Needs Node, and installs
-# mdBook with micromamba if it is missing.
+# mdBook and lychee with micromamba if they are missing.
 set -euo pipefail
 cd "$(dirname "$0")/../.."
 target=$(realpath -m "${CARGO_TARGET_DIR:-target}")
 site=$target/site
 
-PATH=$PATH:$target/mdbook/bin
-if ! command -v mdbook >/dev/null; then
-  command -v micromamba >/dev/null || { echo "mdBook is missing; run: cargo install mdbook --locked"; exit 1; }
-  micromamba create -y -q -p "$target/mdbook" -c conda-forge mdbook=0.5
+PATH=$PATH:$target/site-tools/bin
+if ! command -v mdbook >/dev/null || ! command -v lychee >/dev/null; then
+  command -v micromamba >/dev/null || { echo "mdBook or lychee is missing; run: cargo install mdbook lychee --locked"; exit 1; }
+  micromamba create -y -q -p "$target/site-tools" -c conda-forge mdbook=0.5.2 lychee=0.23.0
 fi
 
 rm -rf "$site" "$target/book" "$target/doc"
@@ -28,5 +28,8 @@ echo '<!doctype html><meta http-equiv="refresh" content="0; url=../more.html">' 
 
 ci/site/playground.sh
 cp "$target/playground.html" "$site"
+# Scripts interpret the fragments of the playground and some of rustdoc's, so only those files are checked.
+lychee --offline --no-progress --no-ignore --extensions html --include-fragments --index-files index.html \
+  --remap '^(.*/site/(api/.*|playground\.html))#.* $1' "$site"
 node ci/site/links.mjs "$site"
 echo "the site is in $site"
