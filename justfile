@@ -223,23 +223,3 @@ bench-playground: playground
     cargo build --release
     npm install --silent --no-save --prefix ci
     node ci/site/speed.mjs
-
-# Earlier names of groups in ci/steps.toml.
-[private]
-ci-optimized: (ci-full "optimized")
-[private]
-ci-macos: (ci-full "macos")
-[private]
-ci-arm: (ci-full "arm")
-[private]
-ci-libraries: (ci-full "libraries")
-[private]
-ci-docs: (ci-full "docs")
-[private]
-ci-sim: (ci-full "sim")
-[private]
-ci-disks: (ci-full "disks")
-[private]
-ci-real: (ci-full "real")
-[private]
-second-tier part="second-tier": (ci-full part)

@@ -26,8 +26,6 @@ fn main() -> io::Result<()> {
     let mut files = Vec::new();
     find(&directory, "", &mut files)?;
     files.sort();
-    // The folders in `tests` are also found through their former paths.
-    files.dedup_by(|one, other| one.folder == other.folder && one.name == other.name);
 
     let mut code = String::from("&[\n");
     for ScenarioFile { folder, name, path } in files {

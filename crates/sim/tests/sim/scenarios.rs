@@ -24,7 +24,6 @@ fn files(directory: &Path) -> Vec<PathBuf> {
     let entries = std::fs::read_dir(directory).expect("the directory is there");
     let mut found: Vec<PathBuf> = entries
         .map(|entry| entry.expect("an entry can be read").path())
-        .filter(|path| !path.is_symlink())
         .flat_map(|path| if path.is_dir() { files(&path) } else { vec![path] })
         .filter(|path| path.extension().is_some_and(|extension| extension == "toml"))
         .collect();
@@ -38,7 +37,7 @@ fn every_file_is_valid_and_the_short_ones_meet_their_expectations() {
     for file in files(&directory()) {
         let scenario = load_file(&file);
         // These folders have short runs under a heavy load.
-        let is_busy = ["claims", "large", "sweeps"]
+        let is_busy = ["claims", "sweeps", "tests/large"]
             .iter()
             .any(|name| file.starts_with(directory().join(name)));
         if scenario.duration.ns() <= 5_000_000_000 && !is_busy {
@@ -186,7 +185,7 @@ fn the_scenario_and_the_swarm_find_a_coordinator_that_reuses_dots() {
 #[ignore = "second tier: slow"]
 fn a_late_forward_that_undoes_a_later_write_is_found_and_explained() {
     let flaw = Some(Flaw::LateForwardIsNew);
-    let scenario = load("regressions/late-forward-undoes-a-later-write.toml");
+    let scenario = load("tests/regressions/late-forward-undoes-a-later-write.toml");
     let report = ScenarioFile { flaw, ..scenario }.run(1);
     assert!(
         report.violations_of(Promise::NoUndo).unwrap().count > 0 && report.lost_writes == 1,
@@ -218,7 +217,7 @@ fn a_late_forward_that_undoes_a_later_write_is_found_and_explained() {
 #[test]
 #[ignore = "second tier: slow"]
 fn the_expected_oracles_detect_the_bugs_of_their_studies() {
-    let files = files(&directory().join("judges"));
+    let files = files(&directory().join("tests/judges"));
     assert!(!files.is_empty());
     for file in files {
         let study = load_file(&file)
@@ -231,7 +230,7 @@ fn the_expected_oracles_detect_the_bugs_of_their_studies() {
 #[test]
 #[ignore = "second tier: slow"]
 fn regression_scenarios_fail_without_their_fixes() {
-    let pieces = files(&directory().join("regressions"))
+    let pieces = files(&directory().join("tests/regressions"))
         .into_iter()
         .map(|file| load_file(&file).show_planted_bug());
     let pieces: Vec<_> = pieces.flatten().collect();

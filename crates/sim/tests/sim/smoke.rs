@@ -14,7 +14,7 @@ use cartwheel_sim::swarm;
 
 fn scenarios(directory: &str) -> Vec<(PathBuf, ScenarioFile)> {
     let directory = Path::new(env!("CARGO_MANIFEST_DIR"))
-        .join("../../sim-scenarios")
+        .join("../../sim-scenarios/tests")
         .join(directory);
     let entries = std::fs::read_dir(directory).expect("the directory is there");
     let mut files: Vec<PathBuf> = entries

@@ -64,7 +64,7 @@ fn has_violation(report: &Report, check: &str) -> bool {
 
 #[test]
 fn what_only_a_destroyed_write_had_replaced_may_return() {
-    let report = load("regressions/damaged-disk-passes-on-its-writes.toml").run(1);
+    let report = load("tests/regressions/damaged-disk-passes-on-its-writes.toml").run(1);
     assert!(
         has_violation(&report, "NoLostAck") && !has_violation(&report, "NoResurrect"),
         "{report}"
@@ -176,7 +176,8 @@ fn a_replay_can_stop_in_the_phase_of_rest() {
 #[test]
 #[ignore = "second tier: slow"]
 fn a_shrunk_run_fails_although_it_has_enough_time() {
-    let failing = load("museum/incarnation-from-clock.toml").with_flaw(Some(Flaw::IncarnationFromClock));
+    let failing =
+        load("tests/museum/incarnation-from-clock.toml").with_flaw(Some(Flaw::IncarnationFromClock));
     let shrunk = failing.shrink_failure(1, &|| true).expect("the run fails");
     let with_time = ScenarioFile {
         settle: failing.settle,
