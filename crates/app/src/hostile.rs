@@ -317,10 +317,10 @@ mod tests {
     }
 
     #[test]
-    fn settings_that_do_not_fit_the_faults_are_refused() {
+    fn settings_that_do_not_fit_the_visits_are_refused() {
         let names = ["add".to_owned()];
-        let alone = toml! { cluster = { nodes = 1, n = 1, r = 1, w = 1 } };
-        let error = check(&alone, &names).unwrap_err();
-        assert!(error.starts_with("hostile: fault["), "{error}");
+        let settings = toml! { workload = { clients = 6, cart = { clients = 1 } } };
+        let error = check(&settings, &names).unwrap_err();
+        assert!(error.starts_with("hostile: app_visit["), "{error}");
     }
 }
