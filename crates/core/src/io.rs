@@ -8,7 +8,6 @@ pub(crate) mod config;
 pub mod import;
 pub mod message;
 #[warn(missing_docs)]
-pub(crate) mod node_config;
 pub(crate) mod queued_values;
 pub mod quorum;
 #[warn(missing_docs)]

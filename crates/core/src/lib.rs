@@ -13,6 +13,7 @@
 //! // The only node of a cluster starts on an empty disk.
 //! let id = NodeId::from_name("n1");
 //! let mut config = Config::new(id, Ring::new(&[id], 8, 1).expect("a valid ring"));
+//! config.is_new_cluster = true;
 //! config.n = 1;
 //! config.r = Quorum::All;
 //! config.w = Quorum::All;
@@ -20,7 +21,7 @@
 //! let boot = Boot { store, number: 1, continuous_since: 1, owed: vec![], cluster: None, seed: [7; 32] };
 //! let now = Now::default();
 //! let mut out = Outbox::new();
-//! let mut node = Node::start(config.into(), boot, now, &mut out);
+//! let mut node = Node::start(config, boot, now, &mut out);
 //!
 //! // A client's get goes in, and a request for the disk comes out. The driver would execute it.
 //! let key = Key::new(b"carts", b"alice");
@@ -36,7 +37,7 @@
 //!
 //! | to | see |
 //! |---|---|
-//! | drive a node | [`Node`], [`NodeConfig`], [`Input`], [`Output`], [`storage`] |
+//! | drive a node | [`Node`], [`Config`], [`Input`], [`Output`], [`storage`] |
 //! | place keys by consistent hashing | [`ring`] |
 //! | work with vector clocks and siblings | [`version`] |
 //! | choose which replicas a get asks | [`read_policy`] |
@@ -93,8 +94,7 @@ pub use io::boundary::{
     AdminOp, AdminReply, AdminRequest, Answer, ClientOp, ClientRequest, Condition, QuorumKind, ReadOptions,
     UnmetCondition, WriteOptions,
 };
-pub use io::config::{Boot, Config, ConfigError, RepairMechanisms};
-pub use io::node_config::{BackgroundLimits, NodeConfig, UNLIMITED_RATE};
+pub use io::config::{BackgroundLimits, Boot, Config, ConfigError, RepairMechanisms, UNLIMITED_RATE};
 pub use io::queued_values::{Charge, QueuedValues};
 pub use io::quorum::Needs;
 pub use io::{boundary, import, message, read_policy, retry, storage};

@@ -32,8 +32,7 @@ use crate::env::deadlines::Timer;
 use crate::env::startup::Startup;
 use crate::io::boundary::input::Input;
 use crate::io::boundary::output::Outbox;
-use crate::io::config::Boot;
-use crate::io::node_config::NodeConfig;
+use crate::io::config::{Boot, Config};
 use crate::io::read_policy::ReplicaLoad;
 use crate::machines::anti_entropy::Exchanges;
 use crate::machines::coordinator::copy_checks::CopyChecks;
@@ -103,7 +102,7 @@ impl Node {
     /// # Panics
     ///
     /// Panics if `config` does not [validate](crate::Config::validate).
-    pub fn start(config: NodeConfig, mut boot: Boot, now: Now, out: &mut Outbox) -> Self {
+    pub fn start(config: Config, mut boot: Boot, now: Now, out: &mut Outbox) -> Self {
         if let Err(error) = config.validate() {
             panic!("invalid configuration: {error}");
         }

@@ -216,6 +216,12 @@ impl Pair {
                 n: 2,
                 anti_entropy_interval: INTERVAL,
                 background_latency_target: None,
+                founding_wait: Duration::ZERO,
+                keeps_inventory: false,
+                tombstone_retention: None,
+                expiry_interval: None,
+                compares_clocks: false,
+                background_rate_max: 10_000,
                 ..Config::new(NodeId(id), ring.clone())
             };
             let boot = Boot {
@@ -227,7 +233,7 @@ impl Pair {
                 seed: [id as u8; 32],
             };
             let mut outbox = Outbox::new();
-            let node = Node::start(config.into(), boot, pair.clock(), &mut outbox);
+            let node = Node::start(config, boot, pair.clock(), &mut outbox);
             pair.peers.push(Peer {
                 node,
                 trees: pair.common.trees.clone(),

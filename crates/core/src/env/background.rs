@@ -49,8 +49,7 @@ use self::controller::{STEPS, next_rate};
 use self::latencies::Latencies;
 pub(crate) use self::pause::{IDLE_SCALE, LastStep, RejectionPause};
 use self::token_bucket::TokenBucket;
-use crate::io::config::Config;
-use crate::io::node_config::{BackgroundLimits, UNLIMITED_RATE};
+use crate::io::config::{BackgroundLimits, Config, UNLIMITED_RATE};
 use crate::model::time::Instant;
 
 const DECISIONS_PER_WINDOW: u32 = 60;

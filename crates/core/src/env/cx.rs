@@ -33,7 +33,6 @@ use crate::io::boundary::reply::{ClientError, ClientReply, Overload};
 use crate::io::config::{Boot, Config, first_mint};
 use crate::io::message::ReplicaMessage;
 use crate::io::message::envelope::Message;
-use crate::io::node_config::NodeConfig;
 use crate::io::storage::Ticket;
 use crate::io::storage::request::{StorageOp, StorageRequest};
 use crate::model::bucket::EffectiveProps;
@@ -58,7 +57,7 @@ const REQUEST_TIMEOUT_MAX: Duration = Duration::from_secs(600);
 /// The state that all state machines of a node share.
 #[derive(Debug)]
 pub(crate) struct Env {
-    pub config: NodeConfig,
+    pub config: Config,
     pub boot: Boot,
     pub deadlines: Deadlines,
     pub peer_requests: PeerRequests,
@@ -102,7 +101,7 @@ pub(crate) struct Env {
 }
 
 impl Env {
-    pub fn new(config: NodeConfig, boot: Boot, now: Now) -> Self {
+    pub fn new(config: Config, boot: Boot, now: Now) -> Self {
         // Operation IDs start at a random 63-bit number, so that a late reply to an earlier boot matches no
         // operation of this one.
         let mut rng = ChaCha8Rng::from_seed(boot.seed);

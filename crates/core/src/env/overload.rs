@@ -34,7 +34,7 @@ pub(crate) enum Work {
 
 impl Work {
     /// Returns how long this work may wait, in sixteenths of
-    /// [`storage_wait_max`](crate::NodeConfig::storage_wait_max).
+    /// [`storage_wait_max`](crate::Config::storage_wait_max).
     fn sixteenths(self) -> u32 {
         match self {
             Self::Extra => 1,

@@ -11,7 +11,7 @@ use core::time::Duration;
 use xxhash_rust::xxh3::xxh3_64;
 
 use crate::env::cx::Cx;
-use crate::io::node_config::NodeConfig;
+use crate::io::config::Config;
 use crate::io::quorum::Needs;
 use crate::io::read_policy::{
     Home, ObservedLatency, PlannedRead, ReadChoice, ReadOutcome, ReadPolicy, RepairChoice, ReplicaLoad,
@@ -76,7 +76,7 @@ fn describe_home(cx: &Cx, node: NodeId) -> Home {
 }
 
 impl ReadPlanner {
-    pub fn new(config: &NodeConfig) -> Self {
+    pub fn new(config: &Config) -> Self {
         let instance = match config.read_policy {
             ReadPolicy::Stateful(named) => Some(Box::new(Instance {
                 policy: AssertUnwindSafe((named.new)()),

@@ -10,13 +10,23 @@ use rand_chacha::ChaCha8Rng;
 use rand_core::{Rng, SeedableRng};
 
 use crate::io::read_policy::ReadPolicy;
+use crate::io::storage::HINT_PAGE_BYTES_MAX;
 use crate::model::bucket::quorum::Quorum;
 use crate::model::bucket::{EffectiveProps, HLL_PRECISION_DEFAULT};
 use crate::model::flaw::Flaw;
 use crate::model::id::{NodeId, StoreId};
+use crate::model::limits::ReapLimits;
 use crate::model::membership::{Cluster, Contact, Share};
 use crate::model::ring::Ring;
 use crate::model::version::Policy;
+
+/// A `background_rate_max` that no machine reaches, and that stands for no limit.
+pub const UNLIMITED_RATE: u32 = 1_000_000_000;
+
+const REQUEST_TIMEOUT: Duration = Duration::from_secs(5);
+
+/// The default `storage_wait_max` is the request timeout divided by this.
+const STORAGE_WAITS_PER_TIMEOUT: u32 = 5;
 
 /// The configuration of a node.
 ///
@@ -45,6 +55,10 @@ pub struct Config {
     pub policy: Policy,
     /// How a get chooses the homes to contact first.
     pub read_policy: ReadPolicy,
+    /// Whether to allow sloppy reads. If homes are unreachable, fallbacks without the key then complete the
+    /// quorum of a get, provided that a caught-up home or a node with a copy has replied. Otherwise, such a
+    /// get fails.
+    pub fallbacks_fill_reads: bool,
     /// The time limit of a client request that does not set one.
     pub request_timeout: Duration,
     /// How long to wait for a replica's reply before another node stands in for it.
@@ -85,17 +99,49 @@ pub struct Config {
     /// The maximum time that a restarted node waits for its peers before it starts serving. Does not apply to
     /// a new disk.
     pub start_wait: Duration,
+    /// How long a founding member with an empty disk listens for later members before it bootstraps a cluster,
+    /// in case it has merely lost its disk. Must exceed the longest gap between a peer's connection attempts,
+    /// which depends on the driver.
+    pub founding_wait: Duration,
+    /// Whether the driver knows that the cluster has never existed. A majority of the founding members then
+    /// bootstraps it at once.
+    pub is_new_cluster: bool,
+    /// How long a leaving member goes on serving clients once it is no longer a home, so that load balancers
+    /// can drop it first.
+    pub leave_wait: Duration,
+    /// Whether the node announces all optional protocol features to its peers. The driver must support them.
+    pub announces_features: bool,
+    /// Whether the node lists its complete copies of partitions in the cluster state, which reveals when all
+    /// copies of one are lost.
+    pub keeps_inventory: bool,
     /// The interval at which this node looks for records that belong to other nodes.
     pub handoff_interval: Duration,
     /// The maximum number of records in flight during ownership handoff, while clients use the node.
     pub handoff_batch_max: u32,
+    /// The maximum number of records that one step of a transfer sends to a peer.
+    pub step_records_max: u32,
+    /// The size of values at which such a step is full.
+    pub step_bytes_max: u64,
     /// The delay before a node asks all members whether a tombstone can be reaped, and again before it asks
     /// them to confirm. Safety does not depend on it, but members do not agree while a request for the key is
     /// in flight. With `None`, tombstones are kept forever.
     pub reap_after: Option<Duration>,
+    /// The sizes of the reaper's batches and queues. Only the simulator lowers them.
+    pub reap_limits: ReapLimits,
+    /// How long tombstones are kept after all members have agreed on them, so that a disk snapshot younger
+    /// than that can be merged. With `None`, they are reaped immediately.
+    ///
+    /// Requires an `expiry_interval`, and a store that scans by
+    /// [`Record::is_reapable`](crate::Record::is_reapable) and
+    /// [`Record::next_expiry`](crate::Record::next_expiry). In such a store, shortening the retention affects
+    /// only later tombstones.
+    pub tombstone_retention: Option<Duration>,
     /// The interval at which this node looks for expired values and frees their space. With `None`, they stay
     /// on disk, but reads still do not return them.
     pub expiry_interval: Option<Duration>,
+    /// Whether values expire by the majority's clock rather than this node's. The driver must then pass
+    /// [readings](crate::ClockReading) of the peers' clocks.
+    pub compares_clocks: bool,
     /// The target for the 99th percentile of the time that foreground requests wait for a replica. The node
     /// throttles background work while the percentile exceeds it. Must be longer than a network round trip.
     /// With `None`, background work is never throttled.
@@ -120,17 +166,23 @@ pub struct Config {
     pub requests_max: u32,
     /// The maximum number of storage requests in flight.
     pub storage_inflight_max: u32,
+    /// The limit on the expected wait for the store. The node rejects new requests at half of it, and the
+    /// replication of other nodes' writes at the full limit. With `None`, only the number and size of waiting
+    /// requests are limited.
+    pub storage_wait_max: Option<Duration>,
     /// The maximum number of completed requests that this node remembers, so that it does not execute a retry
     /// again. A request is forgotten after a minute, unless it is among the last 4,096.
     pub request_memory_max: u32,
     /// The repair mechanisms to use. Real nodes use all of them, and the simulator switches some off.
     pub healing: RepairMechanisms,
+    /// How many gets per million repair the stale homes that they find. Only the simulator lowers this.
+    pub read_repairs_per_million: u32,
     /// A bug to inject deliberately, to test that it is detected. Only the simulator sets this.
     pub flaw: Option<Flaw>,
 }
 
 impl Config {
-    /// Returns the default settings for `node`. Where Riak has a default, it is the same: N = 3, majority
+    /// Returns the defaults of a production node. Where Riak has a default, it is the same: N = 3, majority
     /// quorums, and siblings are kept.
     pub fn new(node: NodeId, ring: Ring) -> Self {
         Self {
@@ -142,7 +194,8 @@ impl Config {
             w: Quorum::Majority,
             policy: Policy::KeepSiblings,
             read_policy: ReadPolicy::AllAtOnce,
-            request_timeout: Duration::from_secs(5),
+            fallbacks_fill_reads: true,
+            request_timeout: REQUEST_TIMEOUT,
             replica_timeout: Duration::from_millis(250),
             forward_timeout: Duration::from_millis(250),
             suspect_after: 3,
@@ -151,7 +204,7 @@ impl Config {
             hint_interval: Duration::from_secs(1),
             hint_batch_max: 64,
             hint_bytes_max: 1 << 30,
-            siblings_bytes_max: None,
+            siblings_bytes_max: Some(16 << 20),
             data_type_bytes_max: Some(48 << 20),
             digest_reply_bytes_min: Some(512),
             anti_entropy_interval: Duration::from_secs(1),
@@ -159,22 +212,57 @@ impl Config {
             shares: BTreeMap::new(),
             gossip_interval: Duration::from_secs(1),
             start_wait: Duration::from_secs(1),
+            // Peers redial an unresponsive member at least every two seconds. A request that arrives during
+            // this wait still succeeds, because the default request timeout is longer.
+            founding_wait: Duration::from_millis(4_500),
+            is_new_cluster: false,
+            // Longer than the six seconds in which HAProxy's default checks drop a server, and the second
+            // that the node takes to fail them.
+            leave_wait: Duration::from_secs(10),
+            announces_features: true,
+            keeps_inventory: true,
             handoff_interval: Duration::from_secs(1),
             handoff_batch_max: 64,
+            step_records_max: u32::MAX,
+            step_bytes_max: HINT_PAGE_BYTES_MAX,
             reap_after: Some(Duration::from_secs(10)),
-            expiry_interval: None,
+            reap_limits: ReapLimits::default(),
+            tombstone_retention: Some(Duration::from_hours(7 * 24)),
+            expiry_interval: Some(Duration::from_secs(1)),
+            compares_clocks: true,
             background_latency_target: Some(Duration::from_millis(50)),
             background_window: Duration::from_secs(60),
             background_rate_min: 100,
-            background_rate_max: 10_000,
+            background_rate_max: UNLIMITED_RATE,
             background_pause_factor: 3,
             past_entries_max: 256,
             requests_max: 10_000,
             storage_inflight_max: 50_000,
+            storage_wait_max: Some(REQUEST_TIMEOUT / STORAGE_WAITS_PER_TIMEOUT),
             request_memory_max: 250_000,
             healing: RepairMechanisms::default(),
+            read_repairs_per_million: 1_000_000,
             flaw: None,
         }
+    }
+
+    /// Sets `request_timeout`, and adapts the two settings whose defaults depend on it: `storage_wait_max` and
+    /// `reap_after`.
+    pub fn set_request_timeout(&mut self, timeout: Duration) {
+        self.request_timeout = timeout;
+        self.storage_wait_max = Some(timeout / STORAGE_WAITS_PER_TIMEOUT);
+        self.reap_after = self.reap_after.map(|delay| delay.max(timeout));
+    }
+
+    /// Makes the steps of transfers fit a send queue with these limits, beside each other and client requests.
+    pub fn fit_send_queue(&mut self, messages_max: usize, bytes_max: u64) {
+        /// The steps of any transfer fit a queue with this many messages.
+        const AMPLE_MESSAGES: usize = 4_096;
+
+        if messages_max < AMPLE_MESSAGES {
+            self.step_records_max = (messages_max as u32 / 4).max(1);
+        }
+        self.step_bytes_max = (bytes_max / 4).clamp(1, HINT_PAGE_BYTES_MAX);
     }
 
     /// Returns the effective properties of a bucket that sets none. These are Riak's defaults, except that DW
@@ -256,6 +344,34 @@ impl Config {
             Err(ConfigError::BackgroundRates { min, max })
         } else {
             Ok(())
+        }
+    }
+}
+
+/// The settings of a [`Config`] that pace background work. Unlike the others, they can change while a node runs.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
+pub struct BackgroundLimits {
+    /// See [`Config::background_latency_target`].
+    pub latency_target: Option<Duration>,
+    /// See [`Config::background_window`].
+    pub window: Duration,
+    /// See [`Config::background_rate_min`].
+    pub rate_min: u32,
+    /// See [`Config::background_rate_max`].
+    pub rate_max: u32,
+    /// See [`Config::background_pause_factor`].
+    pub pause_factor: u32,
+}
+
+impl BackgroundLimits {
+    /// Returns the limits with which a node starts.
+    pub fn of(config: &Config) -> Self {
+        Self {
+            latency_target: config.background_latency_target,
+            window: config.background_window,
+            rate_min: config.background_rate_min,
+            rate_max: config.background_rate_max,
+            pause_factor: config.background_pause_factor,
         }
     }
 }

@@ -45,7 +45,16 @@ impl TestNode {
     }
 
     pub fn with(set: impl FnOnce(&mut Config)) -> Self {
-        let mut config = Config::new(ME, ring(5));
+        let mut config = Config {
+            founding_wait: Duration::ZERO,
+            leave_wait: Duration::ZERO,
+            keeps_inventory: false,
+            tombstone_retention: None,
+            expiry_interval: None,
+            compares_clocks: false,
+            background_rate_max: 10_000,
+            ..Config::new(ME, ring(5))
+        };
         set(&mut config);
 
         let store = StoreId(1);
@@ -63,7 +72,7 @@ impl TestNode {
             wall: WallTime(0),
         };
         let startup = Startup::new(&config, &mut boot, start);
-        let env = Env::new(config.into(), boot, start);
+        let env = Env::new(config, boot, start);
 
         let now = Instant(1_000_000_000);
         let mut node = Self {

@@ -276,12 +276,15 @@ impl TestCluster {
 
     /// Starts a node. One that has run before keeps its disk, but not its memory.
     pub fn start(&mut self, node: u64) {
-        let config = Config {
+        let mut config = Config {
             hint_bytes_max: self.hint_bytes_max,
             siblings_bytes_max: self.siblings_bytes_max,
             data_type_bytes_max: self.data_type_bytes_max,
             digest_reply_bytes_min: self.digest_reply_bytes_min,
             expiry_interval: self.expiry_interval,
+            compares_clocks: self.expiry_interval.is_some(),
+            founding_wait: Duration::ZERO,
+            background_rate_max: 10_000,
             contact: Contact {
                 address: self.address.into(),
                 ..Contact::default()
@@ -297,7 +300,6 @@ impl TestCluster {
             seed: [node as u8; 32],
         };
         let mut outbox = Outbox::new();
-        let mut config = cartwheel_core::NodeConfig::from(config);
         config.n = self.founding_n.unwrap_or(config.n);
         if config.founders.len() == 1 {
             config.founding_wait = Duration::from_secs(4);

@@ -12,7 +12,7 @@ use cartwheel_core::read_policy::{
 };
 use cartwheel_core::ring::{Ring, Token};
 use cartwheel_core::time::{Instant, Now};
-use cartwheel_core::{Boot, Config, NodeConfig};
+use cartwheel_core::{Boot, Config};
 
 use crate::lab::TestCluster;
 
@@ -52,10 +52,7 @@ fn a_refused_name_is_told_its_limit() {
 #[test]
 fn a_printed_node_shows_its_failure_detector_and_its_outstanding_reads() {
     let me = NodeId(1);
-    let mut config = NodeConfig::from(Config::new(
-        me,
-        Ring::new(&[me, NodeId(2), NodeId(3)], 8, 3).unwrap(),
-    ));
+    let mut config = Config::new(me, Ring::new(&[me, NodeId(2), NodeId(3)], 8, 3).unwrap());
     config.read_policy = ReadPolicy::Stateful(NamedPolicy::of::<AsksNobody>("nobody"));
     let boot = Boot {
         store: StoreId(1),

@@ -269,7 +269,7 @@ mod tests {
                 let joined = claim_homes(ring.homes(), &Vec::from_iter(claimants), partitions, n);
                 (Vec::from_iter((0..partitions).map(list)), numbers(&joined, &ids))
             };
-            let real = Settings::new(files[0].clone()).expect("valid").core.base.ring;
+            let real = Settings::new(files[0].clone()).expect("valid").core.ring;
             assert_eq!(
                 view(
                     &real,

@@ -48,14 +48,14 @@ use cartwheel_core::version::{
 };
 use cartwheel_core::{
     AdminOp, AdminRequest, Answer, Boot, ClientOp, ClientRequest, ClockReading, Condition, Config,
-    InvalidRequest, Key, Needs, NodeConfig, Quorum, QuorumKind, ReadOptions, RepairMechanisms,
-    UnmetCondition, WriteOptions,
+    InvalidRequest, Key, Needs, Quorum, QuorumKind, ReadOptions, RepairMechanisms, UnmetCondition,
+    WriteOptions,
 };
 use quickcheck::{Arbitrary, Gen};
 
 use self::cluster::{change, cluster, contact, opaque, props_of_bucket, ring, share};
 use self::datatype::{data_type, mutation, refusal};
-use self::inputs::{boot, node_config, node_input};
+use self::inputs::{boot, config, node_input};
 use self::messages::{found, listing_op, message, named_key};
 
 macro_rules! newtypes {
@@ -77,7 +77,7 @@ newtypes! {
     AnyKey(Key) = key;
     AnyCluster(Cluster) = cluster;
     AnyInput(Input) = node_input;
-    AnyConfig(NodeConfig) = node_config;
+    AnyConfig(Config) = config;
     AnyBoot(Boot) = boot;
 }
 

@@ -4,7 +4,7 @@ use bytes::{Buf, Bytes};
 use cartwheel_core::Input;
 use cartwheel_core::id::{NodeId, StoreId};
 use cartwheel_core::time::{Instant, Now, WallTime};
-use cartwheel_core::{Boot, NodeConfig};
+use cartwheel_core::{Boot, Config};
 use cartwheel_wire::{
     DecodeError, DeltaReader, LengthSlot, SplitMessage, decode_boot, decode_config, encode_boot,
     encode_config, put_input, write_padded_varint,
@@ -41,7 +41,7 @@ pub struct Origin {
 /// The start of a boot: everything that was passed to the core, and the digest of its first outputs.
 #[derive(Clone, Debug)]
 pub struct BootStart {
-    pub config: NodeConfig,
+    pub config: Config,
     pub boot: Boot,
     pub now: Now,
     pub digest: u32,

@@ -26,12 +26,12 @@ use std::sync::Arc;
 use std::sync::atomic::AtomicU64;
 use std::time::Duration;
 
+use cartwheel_core::Config;
 use cartwheel_core::id::NodeId;
 use cartwheel_core::membership::Share;
 use cartwheel_core::read_policy::ReadPolicy;
 use cartwheel_core::ring::Ring;
 use cartwheel_core::version::Policy;
-use cartwheel_core::{Config, NodeConfig};
 use cartwheel_riak::limits::{BODY_BYTES_MAX, HEADER_BYTES_MAX};
 use cartwheel_toml::Mistake;
 pub use error::ConfigError;
@@ -50,10 +50,6 @@ use crate::health::Health;
 use crate::planted_bugs::PlantedBug;
 use crate::runtime::Resolver;
 use crate::telemetry::rejections::Rejections;
-
-/// Longer than the six seconds in which HAProxy's default checks drop a server, and the second that the node
-/// takes to fail them.
-const LEAVE_WAIT: Duration = Duration::from_secs(10);
 
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "snake_case")]
@@ -252,7 +248,7 @@ fn number<const DEFAULT: u32, T: From<u32>>() -> T {
 pub struct Settings {
     /// The configuration, with paths relative to the process's working directory.
     pub file: ConfigFile,
-    pub core: NodeConfig,
+    pub core: Config,
     /// Shared between clones, so that these counters are not reset when a process restarts its node.
     pub(crate) storage_failures: Arc<AtomicU64>,
     pub(crate) damaged_files: Arc<AtomicU64>,
@@ -367,7 +363,7 @@ impl ConfigFile {
         }
     }
 
-    fn with_defaults(&self, core: &NodeConfig) -> Self {
+    fn with_defaults(&self, core: &Config) -> Self {
         let mut file = self.clone();
         file.read_policy.get_or_insert_default();
         file.hedge_after_ms.get_or_insert(0);
@@ -421,7 +417,7 @@ impl ConfigFile {
     }
 
     /// Returns the core's settings: its production defaults, overridden by whatever the file sets.
-    fn core(&self, ring: Ring) -> Result<NodeConfig, ConfigError> {
+    fn core(&self, ring: Ring) -> Result<Config, ConfigError> {
         let mut core = Config::new(NodeId::from_name(&self.node), ring);
         core.founders = self.members.iter().map(Member::id).collect();
         core.shares = self
@@ -437,13 +433,9 @@ impl ConfigFile {
             core.policy = Policy::OneValue;
         }
 
-        // The defaults of `reap_after` and `storage_wait_max` depend on this timeout.
         if let Some(ms) = self.request_timeout_ms {
-            core.request_timeout = Duration::from_millis(ms);
+            core.set_request_timeout(Duration::from_millis(ms));
         }
-        let mut core = NodeConfig::for_production(core);
-        core.keeps_inventory = true;
-        core.leave_wait = LEAVE_WAIT;
         core.siblings_bytes_max = core.siblings_bytes_max.max(Some(self.bytes_of_two_siblings()));
 
         self.copy_to(&mut core);

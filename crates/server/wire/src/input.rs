@@ -12,7 +12,7 @@ use cartwheel_core::message::ReplicaMessage;
 use cartwheel_core::replica::WriteContent;
 use cartwheel_core::storage::StorageCompletion;
 use cartwheel_core::version::{Siblings, Value};
-use cartwheel_core::{Boot, NodeConfig};
+use cartwheel_core::{Boot, Config};
 use prost::Message as _;
 use prost::encoding::{fixed64, message, uint64};
 
@@ -152,13 +152,12 @@ pub fn decode_input(bytes: Bytes) -> Result<Input, DecodeError> {
 
 /// Encodes a configuration, omitting the planted bug ([`flaw`](cartwheel_core::Config::flaw)), which real
 /// nodes never have.
-pub fn encode_config(config: &NodeConfig) -> Vec<u8> {
+pub fn encode_config(config: &Config) -> Vec<u8> {
     proto::Config::from(config).encode_to_vec()
 }
 
-/// Decodes a configuration. One written by a release that predates [`NodeConfig`] gets the settings of
-/// [`NodeConfig::with_options_off`].
-pub fn decode_config(bytes: Bytes) -> Result<NodeConfig, DecodeError> {
+/// Decodes a configuration. A setting that the recording release did not have is off, or zero.
+pub fn decode_config(bytes: Bytes) -> Result<Config, DecodeError> {
     proto::Config::decode(bytes)?.try_into()
 }
 

@@ -12,7 +12,7 @@ use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 use cartwheel_core::Input;
 use cartwheel_core::Output;
 use cartwheel_core::time::{Instant, Now};
-use cartwheel_core::{Boot, NodeConfig};
+use cartwheel_core::{Boot, Config};
 
 use self::recorder::Recorder;
 use self::recorder::parts::PendingParts;
@@ -67,7 +67,7 @@ pub struct NodeStep<'a> {
 
 #[derive(Clone, Copy, Debug)]
 pub enum StepCause<'a> {
-    Start(&'a NodeConfig, &'a Boot),
+    Start(&'a Config, &'a Boot),
     Input(&'a Input),
 }
 

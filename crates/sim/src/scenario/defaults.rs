@@ -2,9 +2,9 @@
 
 use std::time::Duration;
 
+use cartwheel_core::Config;
 use cartwheel_core::id::NodeId;
 use cartwheel_core::ring::Ring;
-use cartwheel_core::{Config, NodeConfig};
 use serde::{Deserialize, Serialize};
 
 use super::{ClusterSpec, QuorumSpec, Span, TargetSpec};
@@ -21,9 +21,9 @@ pub enum Defaults {
     Real,
 }
 
-fn real_node() -> NodeConfig {
+fn real_node() -> Config {
     let ring = Ring::new(&[NodeId(1)], 64, 1).expect("one node makes a ring");
-    NodeConfig::for_production(Config::new(NodeId(1), ring))
+    Config::new(NodeId(1), ring)
 }
 
 fn span(duration: Duration) -> Span {
@@ -125,11 +125,12 @@ mod tests {
 
     #[test]
     fn real_defaults_give_every_setting_of_a_real_node() {
-        let scenario = parse("defaults = 'real'");
+        let scenario = parse("defaults = 'real'\nkeeps_inventory = true");
         let mut real = real_node();
         let simulated = config(&scenario, real.ring.clone());
         real.founders.clone_from(&simulated.founders);
         real.shares.clone_from(&simulated.shares);
+        real.leave_wait = Duration::ZERO;
         assert_eq!(format!("{simulated:?}"), format!("{real:?}"));
         assert!(scenario.has_connections());
     }

@@ -8,8 +8,8 @@ use core::time::Duration;
 
 use super::Startup;
 use crate::env::cx::Env;
+use crate::io::config::Config;
 use crate::io::message::envelope::Message;
-use crate::io::node_config::NodeConfig;
 use crate::model::id::NodeId;
 use crate::model::membership::Cluster;
 use crate::model::time::Instant;
@@ -39,7 +39,7 @@ pub(crate) fn is_empty_founder(env: &Env) -> bool {
 }
 
 /// `quiet` is how long no former peer has been in contact.
-fn may_bootstrap(config: &NodeConfig, cluster: &Cluster, quiet: Duration) -> bool {
+fn may_bootstrap(config: &Config, cluster: &Cluster, quiet: Duration) -> bool {
     let founders = &config.founders;
     if !founders.contains(&config.node) {
         return false;
@@ -62,7 +62,6 @@ mod tests {
     use alloc::vec::Vec;
 
     use super::*;
-    use crate::io::config::Config;
     use crate::model::id::StoreId;
     use crate::model::membership::LastBoot;
     use crate::model::ring::Ring;
@@ -80,7 +79,7 @@ mod tests {
                 member.boots.insert(StoreId(1), LastBoot::new(1, 1));
             });
         }
-        let mut config = NodeConfig::from(Config::new(NodeId(*me), ring));
+        let mut config = Config::new(NodeId(*me), ring);
         config.founding_wait = Duration::from_secs(WAIT_S.into());
         config.is_new_cluster = is_new_cluster;
         may_bootstrap(&config, &cluster, Duration::from_secs(quiet_s.into()))

@@ -3,8 +3,8 @@
 use alloc::borrow::Cow;
 
 use super::{AdminRequest, ClientRequest};
+use crate::io::config::BackgroundLimits;
 use crate::io::message::envelope::Message;
-use crate::io::node_config::BackgroundLimits;
 use crate::io::storage::completion::StorageCompletion;
 use crate::model::bucket::quorum::Quorum;
 use crate::model::id::NodeId;
@@ -29,7 +29,7 @@ pub enum Input {
     Admin(AdminRequest),
     Coverage(ListingRequest),
     /// A get whose result determines a write, such as a precondition check. It is never a [sloppy
-    /// read](crate::NodeConfig::fallbacks_fill_reads): fallbacks without the key do not count towards its
+    /// read](crate::Config::fallbacks_fill_reads): fallbacks without the key do not count towards its
     /// quorum.
     GetForWrite(ClientRequest),
     /// A reading of a peer's clock. Produces no outputs, but can change the next timeout.
@@ -65,7 +65,7 @@ impl Input {
 
 /// A reading of a peer's wall clock.
 ///
-/// A driver that [compares clocks](crate::NodeConfig::compares_clocks) queries each peer on connecting to it,
+/// A driver that [compares clocks](crate::Config::compares_clocks) queries each peer on connecting to it,
 /// [periodically](Self::repeat_after) after that, and whenever its own clock
 /// [jumps](crate::Status::clock_jumps).
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]

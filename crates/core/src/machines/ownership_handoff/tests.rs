@@ -2,7 +2,7 @@ use alloc::vec;
 use core::time::Duration;
 
 use super::*;
-use crate::io::node_config::UNLIMITED_RATE;
+use crate::io::config::UNLIMITED_RATE;
 use crate::io::storage::Ticket;
 use crate::machines::test_node::{ME, TestNode, data, state};
 use crate::model::membership::MemberStatus;

@@ -1,5 +1,5 @@
 //! Retention timestamps, which let a tombstone wait out its
-//! [retention](crate::NodeConfig::tombstone_retention) on disk, without using memory.
+//! [retention](crate::Config::tombstone_retention) on disk, without using memory.
 
 use core::time::Duration;
 

@@ -76,12 +76,9 @@ impl Cluster {
         for (index, node) in founders.iter().enumerate() {
             let config = config(*node, &founders, &ring);
             let boot = boot(*node);
-            cluster.nodes.push(Node::start(
-                config.into(),
-                boot,
-                cluster.now(),
-                &mut cluster.outbox,
-            ));
+            cluster
+                .nodes
+                .push(Node::start(config, boot, cluster.now(), &mut cluster.outbox));
             cluster.process_outputs(index, &no_delays);
         }
 
@@ -307,6 +304,7 @@ fn config(node: NodeId, founders: &[NodeId], ring: &Ring) -> Config {
         request_timeout: NEVER,
         replica_timeout: NEVER,
         forward_timeout: NEVER,
+        storage_wait_max: Some(NEVER / 5),
         digest_reply_bytes_min: None,
         background_latency_target: None,
         request_memory_max: 1,
@@ -315,6 +313,12 @@ fn config(node: NodeId, founders: &[NodeId], ring: &Ring) -> Config {
             read_repair: false,
             hints: false,
         },
+        founding_wait: Duration::ZERO,
+        keeps_inventory: false,
+        tombstone_retention: None,
+        expiry_interval: None,
+        compares_clocks: false,
+        background_rate_max: 10_000,
         ..Config::new(node, ring.clone())
     }
 }

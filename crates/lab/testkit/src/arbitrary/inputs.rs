@@ -244,31 +244,15 @@ pub(super) fn node_input(g: &mut Gen) -> Input {
     }
 }
 
-pub(super) fn node_config(g: &mut Gen) -> NodeConfig {
-    let mut config = NodeConfig::from(config(g));
-    config.fallbacks_fill_reads = any(g);
-    config.founding_wait = span(g);
-    config.is_new_cluster = any(g);
-    config.leave_wait = span(g);
-    config.storage_wait_max = option(g, span);
-    config.tombstone_retention = option(g, span);
-    config.announces_features = any(g);
-    config.keeps_inventory = any(g);
-    config.compares_clocks = any(g);
-    config
-}
-
 fn span(g: &mut Gen) -> Duration {
     Duration::from_nanos(any(g))
 }
 
-fn config(g: &mut Gen) -> Config {
+pub(super) fn config(g: &mut Gen) -> Config {
     let policies = [Policy::KeepSiblings, Policy::LastWriteWins, Policy::OneValue];
     Config {
-        node: node(g),
         contact: contact(g),
         founders: list(g, node),
-        ring: ring(g),
         shares: list(g, |g| (node(g), share(g))).into_iter().collect(),
         n: any(g),
         r: any_quorum(g),
@@ -308,8 +292,17 @@ fn config(g: &mut Gen) -> Config {
             read_repair: any(g),
             hints: any(g),
         },
-        flaw: None,
-        expiry_interval: option(g, any).map(Duration::from_nanos),
+        expiry_interval: option(g, span),
+        fallbacks_fill_reads: any(g),
+        founding_wait: span(g),
+        is_new_cluster: any(g),
+        leave_wait: span(g),
+        storage_wait_max: option(g, span),
+        tombstone_retention: option(g, span),
+        announces_features: any(g),
+        keeps_inventory: any(g),
+        compares_clocks: any(g),
+        ..Config::new(node(g), ring(g))
     }
 }
 

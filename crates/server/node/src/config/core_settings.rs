@@ -50,7 +50,7 @@ impl CoreSetting<u64> for Option<Duration> {
     }
 }
 
-/// Declares the struct of the file. A key followed by `=> field` sets that field of the core's `NodeConfig`,
+/// Declares the struct of the file. A key followed by `=> field` sets that field of the core's `Config`,
 /// which also provides its default.
 macro_rules! config_file {
     (
@@ -65,13 +65,13 @@ macro_rules! config_file {
         }
 
         impl $name {
-            fn copy_to(&self, core: &mut NodeConfig) {
+            fn copy_to(&self, core: &mut Config) {
                 $($(if let Some(value) = self.$key {
                     core.$field.set(value);
                 })?)*
             }
 
-            fn copy_from(&mut self, core: &NodeConfig) {
+            fn copy_from(&mut self, core: &Config) {
                 $($(self.$key = core.$field.file_value();)?)*
             }
         }

@@ -6,7 +6,7 @@ use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
 use cartwheel_core::BackgroundLimits;
-use cartwheel_core::NodeConfig;
+use cartwheel_core::Config;
 use cartwheel_store::ScrubSettings;
 use serde::{Deserialize, Serialize};
 use serde_json::{Value, json};
@@ -42,7 +42,7 @@ pub struct LiveSettings {
 }
 
 impl LiveSettings {
-    fn of(file: &ConfigFile, core: &NodeConfig) -> Self {
+    fn of(file: &ConfigFile, core: &Config) -> Self {
         let interval = match file.scrub_interval_ms {
             0 => None,
             ms => Some(Duration::from_millis(ms)),
@@ -99,7 +99,7 @@ impl std::fmt::Debug for Reloader {
 }
 
 impl Reloader {
-    pub(super) fn new(file: &ConfigFile, core: &NodeConfig) -> Self {
+    pub(super) fn new(file: &ConfigFile, core: &Config) -> Self {
         let state = State {
             in_effect: by_key(&file.with_defaults(core)),
             ..State::default()

@@ -6,7 +6,7 @@ use cartwheel_core::membership::Contact;
 use cartwheel_core::read_policy::ReadPolicy;
 use cartwheel_core::replica::HintTotal;
 use cartwheel_core::version::Policy;
-use cartwheel_core::{Boot, Config, NodeConfig, RepairMechanisms};
+use cartwheel_core::{Boot, Config, RepairMechanisms};
 
 use super::common::{decode_quorum, encode_quorum};
 use super::{
@@ -18,10 +18,9 @@ use crate::proto;
 // The policy used by a planted bug is omitted, because no real node uses it.
 codes!(POLICIES: Policy => proto::Policy { KeepSiblings, LastWriteWins, OneValue });
 
-// There are too many settings to destructure. The compiler still flags a new field of `Config` below, where
-// one is constructed.
-impl From<&NodeConfig> for proto::Config {
-    fn from(config: &NodeConfig) -> Self {
+// There are too many settings to destructure, so the compiler does not flag a new one.
+impl From<&Config> for proto::Config {
+    fn from(config: &Config) -> Self {
         let shares = config.shares.iter().map(|(node, share)| proto::NodeShare {
             node: node.0,
             share: Some(share.into()),
@@ -81,18 +80,17 @@ impl From<&NodeConfig> for proto::Config {
     }
 }
 
-impl TryFrom<proto::Config> for NodeConfig {
+impl TryFrom<proto::Config> for Config {
     type Error = DecodeError;
     fn try_from(config: proto::Config) -> Result<Self> {
         let share = |proto::NodeShare { node, share }| Ok((NodeId(node), required("share.share", share)?));
-        let mut decoded = Self::with_options_off(Config {
-            node: NodeId(config.node),
+        let defaults = Self::new(NodeId(config.node), required("config.ring", config.ring)?);
+        Ok(Self {
             contact: Contact {
                 name: config.name,
                 address: config.address,
             },
             founders: config.founders.into_iter().map(NodeId).collect(),
-            ring: required("config.ring", config.ring)?,
             n: narrow("config.n", config.n)?,
             r: decode_quorum("config.r", config.r)?,
             w: decode_quorum("config.w", config.w)?,
@@ -128,20 +126,18 @@ impl TryFrom<proto::Config> for NodeConfig {
             digest_reply_bytes_min: config.digest_reply_bytes_min,
             healing: decode_repairs(config.repairs_off),
             read_policy: decode_read_policy(config.hedge_after),
-            flaw: None,
-        });
-
-        // These settings are newer than `Config`, which is frozen.
-        decoded.fallbacks_fill_reads = config.fallbacks_fill_reads;
-        decoded.founding_wait = Duration::from_nanos(config.founding_wait);
-        decoded.is_new_cluster = config.is_new_cluster;
-        decoded.storage_wait_max = config.storage_wait_max.map(Duration::from_nanos);
-        decoded.tombstone_retention = config.tombstone_retention.map(Duration::from_nanos);
-        decoded.announces_features = config.announces_features;
-        decoded.compares_clocks = config.compares_clocks;
-        decoded.keeps_inventory = config.keeps_inventory;
-        decoded.leave_wait = Duration::from_nanos(config.leave_wait);
-        Ok(decoded)
+            fallbacks_fill_reads: config.fallbacks_fill_reads,
+            founding_wait: Duration::from_nanos(config.founding_wait),
+            is_new_cluster: config.is_new_cluster,
+            storage_wait_max: config.storage_wait_max.map(Duration::from_nanos),
+            tombstone_retention: config.tombstone_retention.map(Duration::from_nanos),
+            announces_features: config.announces_features,
+            compares_clocks: config.compares_clocks,
+            keeps_inventory: config.keeps_inventory,
+            leave_wait: Duration::from_nanos(config.leave_wait),
+            // Only the simulator changes the other settings.
+            ..defaults
+        })
     }
 }
 

@@ -1,6 +1,7 @@
 //! The simulated process of a node: its protocol core, disk and clocks.
 
 use std::collections::VecDeque;
+use std::time::Duration;
 
 use cartwheel_core::Node;
 use cartwheel_core::id::{NodeId, StoreId};
@@ -10,7 +11,7 @@ use cartwheel_core::storage::StorageCompletion;
 use cartwheel_core::storage::StorageOp;
 use cartwheel_core::storage::Ticket;
 use cartwheel_core::time::Instant;
-use cartwheel_core::{Config, NodeConfig, RepairMechanisms, Status};
+use cartwheel_core::{Config, RepairMechanisms, Status};
 
 use super::connections::Connections;
 use crate::scenario::file::ScenarioFile;
@@ -22,12 +23,12 @@ use crate::world::disk::device::Device;
 use crate::world::disk::errors::DiskErrors;
 use crate::world::disk::{Disk, Limits};
 
-const EXPIRY_INTERVAL: std::time::Duration = std::time::Duration::from_secs(1);
+const EXPIRY_INTERVAL: Duration = Duration::from_secs(1);
 
 /// One node and its machine, across all restarts.
 #[derive(Debug)]
 pub(crate) struct Process {
-    pub config: NodeConfig,
+    pub config: Config,
     /// The start count. Events scheduled for an earlier start are ignored.
     pub starts: u32,
     /// The core, or `None` while the node is down.
@@ -69,7 +70,7 @@ pub(crate) struct Process {
 }
 
 impl Process {
-    pub fn new(node: NodeIndex, scenario: &ScenarioFile, config: &NodeConfig, streams: Streams) -> Self {
+    pub fn new(node: NodeIndex, scenario: &ScenarioFile, config: &Config, streams: Streams) -> Self {
         let mut clock_stream = streams.stream(Component::Clock { node: node.index() });
         let clock = draw_clock(&scenario.clock, &mut clock_stream);
 
@@ -217,19 +218,18 @@ fn draw_clock(spec: &ClockSpec, stream: &mut Stream) -> Clock {
 }
 
 /// Returns the settings of the first node. The others differ only in their ID.
-pub(crate) fn config(scenario: &ScenarioFile, ring: Ring) -> NodeConfig {
+pub(crate) fn config(scenario: &ScenarioFile, ring: Ring) -> Config {
     let keys = &scenario.further.cluster;
-    let mut config = NodeConfig::from(base_config(scenario, ring));
+    let mut config = base_config(scenario, ring);
     config.fallbacks_fill_reads = keys.fallbacks_fill_reads.unwrap_or(config.fallbacks_fill_reads);
     config.request_memory_max = keys.puts_remembered_max.unwrap_or(config.request_memory_max);
     let queue = scenario.further.network.limits();
     config.fit_send_queue(queue.messages_max, queue.bytes_max);
-    config.founding_wait = keys.founding_wait.map_or(config.founding_wait, Span::duration);
+    config.founding_wait = keys.founding_wait.map_or(Duration::ZERO, Span::duration);
     config.keeps_inventory = keys.keeps_inventory.unwrap_or(false);
-    config.set_reap_limits(keys.reap_limits());
+    config.reap_limits = keys.reap_limits();
     if let Some(chance) = keys.read_repair_chance {
-        let per_million = (chance.value() * 1e6).round() as u32;
-        config.set_read_repair_chance(per_million);
+        config.read_repairs_per_million = (chance.value() * 1e6).round() as u32;
     }
 
     if let Some(wait) = keys.storage_wait_max {
@@ -251,15 +251,17 @@ pub(crate) fn config(scenario: &ScenarioFile, ring: Ring) -> NodeConfig {
 
 fn base_config(scenario: &ScenarioFile, ring: Ring) -> Config {
     let cluster = &scenario.cluster;
-    // A scenario has no keys for these settings.
     let mut implied = Config::new(NodeId(1), ring);
-    if scenario.has_real_defaults() {
-        implied = NodeConfig::for_production(implied).base;
-    } else {
+    implied.set_request_timeout(cluster.request_timeout.duration());
+
+    // A scenario has no keys for these settings. Its clients use no load balancer.
+    implied.leave_wait = Duration::ZERO;
+    if !scenario.has_real_defaults() {
         implied.probe_interval = cluster.hint_interval.duration();
         implied.handoff_interval = cluster.hint_interval.duration();
         implied.start_wait = cluster.gossip_interval.duration();
         implied.expiry_interval = scenario.expiry.as_ref().map(|_| EXPIRY_INTERVAL);
+        implied.compares_clocks = scenario.expiry.is_some();
     }
 
     Config {
@@ -270,7 +272,6 @@ fn base_config(scenario: &ScenarioFile, ring: Ring) -> Config {
         w: cluster.w.0,
         policy: scenario.policy(),
         read_policy: scenario.read_policy(),
-        request_timeout: cluster.request_timeout.duration(),
         replica_timeout: cluster.replica_timeout.duration(),
         forward_timeout: cluster.replica_timeout.duration(),
         suspect_after: cluster.suspect_after,
@@ -342,10 +343,7 @@ mod tests {
             )
         };
         assert!(with("").fallbacks_fill_reads && !with("fallbacks_fill_reads = false").fallbacks_fill_reads);
-        assert_eq!(
-            with("").storage_wait_max,
-            NodeConfig::from(with("").base).storage_wait_max
-        );
+        assert_eq!(with("").storage_wait_max, Some(with("").request_timeout / 5));
         assert_eq!(
             with("storage_wait_max = '7ms'").storage_wait_max,
             Some(Span::from_ms(7).duration())

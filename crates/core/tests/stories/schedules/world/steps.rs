@@ -55,15 +55,18 @@ impl Step {
 impl World<'_> {
     pub(super) fn start(&mut self, node: u64) {
         let config = Config {
-            // The same interval as on a real node.
-            expiry_interval: Some(Duration::from_secs(1)),
+            founding_wait: Duration::ZERO,
+            leave_wait: Duration::ZERO,
+            keeps_inventory: false,
+            tombstone_retention: None,
+            background_rate_max: 10_000,
             flaw: self.setting.story.flaw,
             ..Config::new(NodeId(node), self.setting.ring.clone())
         };
         let machine = &mut self.machines[node as usize - 1];
         let boot = machine.disk.open(node);
         machine.node = Some(Box::new(Node::start(
-            config.into(),
+            config,
             boot,
             machine.clock(self.now),
             &mut self.outbox,
