@@ -143,6 +143,41 @@ fn keys_states_and_trees_have_the_hashes_of_earlier_releases() {
     );
 }
 
+/// The values are those of release 0.1.5.
+#[test]
+fn expiring_and_mixed_siblings_have_the_digests_of_earlier_releases() {
+    let digest = |versions: &[(Expiry, Value)]| {
+        let plain = state(versions.len() as u64);
+        let pairs = plain.versions().iter().zip(versions.iter().cloned());
+        let versions = pairs.map(|(version, (expiry, value))| Version {
+            value,
+            expiry,
+            ..version.clone()
+        });
+        Siblings::from_versions(versions.collect()).digest().0
+    };
+    let milk = || Value::Data(b"milk".to_vec().into());
+    let lasting = || (Expiry::NEVER, milk());
+    let deleted = || (Expiry::NEVER, Value::Tombstone);
+    let expiring = |time| (Expiry(WallTime(time)), milk());
+    let expired = |time| (Expiry(WallTime(time)), Value::Tombstone);
+
+    assert_hashes(
+        [
+            digest(&[expiring(8)]),
+            digest(&[expired(8)]),
+            digest(&[expiring(8), expired(9)]),
+            digest(&[lasting(), expiring(8), deleted(), expired(9)]),
+        ],
+        [
+            "d694e25cb61a95487ca4f468e5606b49",
+            "f3e829008a503aa1941a40e2dea7e12d",
+            "9b52c7069e17d4fc2033d20ae7fd1ae5",
+            "b5ef2093697e5b785433522ee299d7af",
+        ],
+    );
+}
+
 #[test]
 fn rings_and_plans_have_the_hashes_of_earlier_releases() {
     let copying = ring().moving_to(homes(1));

@@ -52,7 +52,8 @@ impl Default for Expiry {
     }
 }
 
-/// Hashes nothing for [`Expiry::NEVER`], so that traces without expiry have the same digests in all releases.
+/// Hashes nothing for [`Expiry::NEVER`]. This must not change: [`Siblings::digest`] uses it, so nodes of two
+/// releases would disagree on every key in which only some siblings expire.
 impl Hash for Expiry {
     fn hash<H: Hasher>(&self, state: &mut H) {
         if let Some(time) = self.time() {
