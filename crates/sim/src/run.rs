@@ -42,8 +42,8 @@ use self::verdict::Evidence;
 use crate::oracles::Oracle;
 use crate::report::experiment::figures_of;
 use crate::report::{Feature, Report};
+use crate::scenario::DiskSpeeds;
 use crate::scenario::file::ScenarioFile;
-use crate::scenario::{DiskSpeeds, PlantedBug};
 use crate::streams::Streams;
 use crate::trace::Recording;
 use crate::util::node_index::NodeIndex;
@@ -137,7 +137,6 @@ impl ScenarioFile {
 /// The state of one run of the leaderless design.
 pub(crate) struct Simulator<'a> {
     scenario: &'a ScenarioFile,
-    bug: Option<PlantedBug>,
     queue: EventQueue,
     pub nodes: Nodes,
     disk_speeds: DiskSpeeds,
@@ -173,7 +172,6 @@ impl<'a> Simulator<'a> {
 
         Self {
             scenario,
-            bug: scenario.bug(),
             queue: EventQueue::new(scenario, streams),
             network: Network::of(scenario, nodes.count(), streams),
             feedback: Feedback::new(scenario),

@@ -7,7 +7,6 @@ use anyhow::{Result, bail};
 use cartwheel_core::flaw::Flaw;
 use cartwheel_sim::ScenarioFile;
 use cartwheel_sim::fuzz::{Shard, parse_seeds, parse_shard};
-use cartwheel_sim::scenario::PlantedBug;
 use cartwheel_sim::swarm;
 use clap::builder::{PossibleValue, PossibleValuesParser, TypedValueParser};
 
@@ -57,8 +56,8 @@ impl SwarmArgs {
 
 /// Returns the parser for `--flaw`. It accepts all planted bugs, but `--help` omits those that only tests
 /// use.
-pub fn flaws() -> impl TypedValueParser<Value = PlantedBug> {
-    let shown = PlantedBug::shown().map(|bug| PossibleValue::new(bug.name()));
+pub fn flaws() -> impl TypedValueParser<Value = Flaw> {
+    let shown = Flaw::SHOWN.iter().map(|bug| PossibleValue::new(bug.name()));
     let hidden = Flaw::NOT_SHOWN
         .iter()
         .map(|flaw| PossibleValue::new(flaw.name()).hide(true));
@@ -66,7 +65,7 @@ pub fn flaws() -> impl TypedValueParser<Value = PlantedBug> {
 }
 
 /// Returns the `--flaw` option for a printed command, with a leading space, or an empty string.
-pub fn flaw_option(flaw: Option<PlantedBug>) -> String {
+pub fn flaw_option(flaw: Option<Flaw>) -> String {
     flaw.map(|flaw| format!(" --flaw {flaw}")).unwrap_or_default()
 }
 

@@ -12,7 +12,6 @@ use cartwheel_explorer::Explorer;
 use cartwheel_sim::Observers;
 use cartwheel_sim::ScenarioFile;
 use cartwheel_sim::page::Badge;
-use cartwheel_sim::scenario::PlantedBug;
 
 use self::export::Export;
 use self::runs::{Run, Runs};
@@ -21,6 +20,7 @@ use super::settings::{ScenarioPath, Settings};
 use super::sim::with_progress;
 use crate::common::files::protect_scenario;
 use crate::common::output::{CommandResult, print_line};
+use cartwheel_core::flaw::Flaw;
 
 #[derive(clap::Args)]
 #[command(after_help = "Exit status: 0 after Ctrl-C or an export, 2 on bad input.")]
@@ -37,7 +37,7 @@ pub struct Args {
     /// Most are bugs that other systems have had, and some were Cartwheel's own. `cartwheel sim list museum`
     /// describes them.
     #[arg(long, value_parser = flaws())]
-    flaw: Option<PlantedBug>,
+    flaw: Option<Flaw>,
     /// Port to listen on at 127.0.0.1. Defaults to any free port.
     #[arg(long, default_value_t = 0, hide_default_value = true)]
     port: u16,
@@ -56,7 +56,7 @@ pub struct Args {
 pub fn run(args: Args) -> CommandResult {
     let file = args.scenario.required()?;
     protect_scenario(file, &args.export)?;
-    let scenario = args.settings.load(file)?.with_bug(args.flaw);
+    let scenario = args.settings.load(file)?.with_flaw(args.flaw);
     let seed = args.seed.or(scenario.seed).unwrap_or(1);
 
     if let Some(path) = &args.export {

@@ -16,7 +16,6 @@ use anyhow::{Error, Result};
 use cartwheel_sim::ScenarioFile;
 use cartwheel_sim::corpus::{Corpus, Mark};
 use cartwheel_sim::fuzz::{Campaign, Shard};
-use cartwheel_sim::scenario::PlantedBug;
 use cartwheel_sim::text::row;
 use cartwheel_sim::words::plural;
 
@@ -31,6 +30,7 @@ use super::{rerun, scenario, watch};
 use crate::common::build::warn_if_slow;
 use crate::common::files;
 use crate::common::output::{CommandResult, print_line, print_progress, shell_path, success_if};
+use cartwheel_core::flaw::Flaw;
 
 const SEEDS_DEFAULT: u64 = 100;
 /// The number of seeds in a campaign that only `--budget` ends.
@@ -74,7 +74,7 @@ pub struct Args {
     /// Most are bugs that other systems have had, and some were Cartwheel's own. `cartwheel sim list museum`
     /// describes them.
     #[arg(long, value_parser = flaws())]
-    flaw: Option<PlantedBug>,
+    flaw: Option<Flaw>,
     /// Use coverage-guided fuzzing, with the corpus in this directory.
     ///
     /// Each run that reaches something new is saved as a scenario file. After the first 64 seeds, half of the
@@ -259,7 +259,7 @@ impl Args {
         scenario
             .cloned()
             .unwrap_or_else(|| self.swarm.scenario(seed))
-            .with_bug(self.flaw)
+            .with_flaw(self.flaw)
     }
 
     fn mutant_path(&self, seed: u64) -> PathBuf {

@@ -9,7 +9,6 @@ use cartwheel_sim::Observers;
 use cartwheel_sim::OperationRow;
 use cartwheel_sim::ScenarioFile;
 use cartwheel_sim::museum::{PlantedBugResult, SearchResult, find_bug};
-use cartwheel_sim::scenario::PlantedBug;
 use serde::Serialize;
 
 use super::arguments::{flaws, threads};
@@ -17,6 +16,7 @@ use super::scenario;
 use super::timeline::{self, Line, Timeline};
 use crate::common::build::warn_if_slow;
 use crate::common::output::{CommandResult, print_line, print_progress, progress_bar, success_if, to_json};
+use cartwheel_core::flaw::Flaw;
 
 #[derive(clap::Args)]
 #[command(
@@ -34,7 +34,7 @@ pub struct Args {
     /// describes them. The other planted bugs are
     /// accepted too, if a scenario demonstrates them; see crates/core/src/model/flaw.rs for their names.
     #[arg(long, value_parser = flaws())]
-    flaw: Option<PlantedBug>,
+    flaw: Option<Flaw>,
     /// Maximum number of random scenarios (the general swarm) to try per bug.
     #[arg(long, default_value_t = 2_000)]
     seeds_max: u64,
@@ -95,14 +95,14 @@ pub fn run(args: &Args) -> CommandResult {
     Ok(success_if(rows.iter().all(|row| row.is_as_expected)))
 }
 
-fn plot_with_and_without_bug(path: &Path, scenario: &ScenarioFile, bug: Option<PlantedBug>) -> Result<()> {
+fn plot_with_and_without_bug(path: &Path, scenario: &ScenarioFile, bug: Option<Flaw>) -> Result<()> {
     let seed = scenario.seed.unwrap_or(1);
     let runs = [("without the bug", None), ("with the bug", bug)].map(|(name, bug)| {
         let mut timeline = Timeline::new(scenario.duration, scenario.duration);
         let mut record = |row: &OperationRow<'_>| timeline.record(row);
         let mut observers = Observers::default();
         observers.on_operation = Some(&mut record);
-        let report = scenario.clone().with_bug(bug).run_observed(seed, observers);
+        let report = scenario.clone().with_flaw(bug).run_observed(seed, observers);
         (name, report, timeline)
     });
 

@@ -5,7 +5,6 @@ use std::process::ExitCode;
 
 use anyhow::{anyhow, bail};
 use cartwheel_sim::replay::Question;
-use cartwheel_sim::scenario::PlantedBug;
 
 use super::arguments::{flaws, refuse_leader};
 use super::flight;
@@ -14,6 +13,7 @@ use super::record::TraceArgs;
 use super::settings::{ScenarioPath, Settings};
 use crate::common::files::{Readers, protect_scenario};
 use crate::common::output::{CommandResult, print_report};
+use cartwheel_core::flaw::Flaw;
 
 #[derive(clap::Args)]
 #[command(
@@ -39,7 +39,7 @@ pub struct Args {
     /// Most are bugs that other systems have had, and some were Cartwheel's own. `cartwheel sim list museum`
     /// describes them.
     #[arg(long, value_parser = flaws())]
-    flaw: Option<PlantedBug>,
+    flaw: Option<Flaw>,
     /// Simulated time at which to stop, such as 2.31s, 850ms or `1m 3s`. Defaults to the end of the run.
     ///
     /// With --flight, either an offset from the start of the earliest recording or a date such as
@@ -93,7 +93,7 @@ pub fn run(args: &Args) -> CommandResult {
         node: args.node.clone(),
     };
 
-    let scenario = scenario.with_bug(args.flaw);
+    let scenario = scenario.with_flaw(args.flaw);
     let (situation, recording) = scenario
         .replay(seed, &question)
         .map_err(|error| anyhow!("{}, seed {seed}: {error}", path.display()))?;

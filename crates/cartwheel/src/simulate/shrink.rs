@@ -9,7 +9,6 @@ use std::time::{Duration, Instant};
 use anyhow::Result;
 use cartwheel_sim::ScenarioFile;
 use cartwheel_sim::saved_runs;
-use cartwheel_sim::scenario::PlantedBug;
 use cartwheel_sim::shrink::{Failure, ShrunkRun};
 use cartwheel_sim::text;
 use serde::Serialize;
@@ -22,6 +21,7 @@ use super::{rerun, watch};
 use crate::common::build::warn_if_slow;
 use crate::common::files;
 use crate::common::output::{CommandResult, counted, print_progress, progress_bar, shell_path};
+use cartwheel_core::flaw::Flaw;
 
 #[derive(clap::Args)]
 #[command(
@@ -44,7 +44,7 @@ pub struct Args {
     /// Most are bugs that other systems have had, and some were Cartwheel's own. `cartwheel sim list museum`
     /// describes them.
     #[arg(long, value_parser = flaws())]
-    flaw: Option<PlantedBug>,
+    flaw: Option<Flaw>,
     /// File to write the shrunk scenario to.
     #[arg(short, long, default_value = "shrunk.toml")]
     output: PathBuf,
@@ -68,7 +68,7 @@ pub fn run(args: &Args) -> CommandResult {
         .or_else(|| scenario.as_ref().and_then(|scenario| scenario.seed))
         .unwrap_or(1);
     let swarm = || args.swarm.scenario(seed);
-    let scenario = scenario.unwrap_or_else(swarm).with_bug(args.flaw);
+    let scenario = scenario.unwrap_or_else(swarm).with_flaw(args.flaw);
     refuse_leader(&scenario, "`cartwheel shrink`")?;
 
     warn_if_slow();
@@ -164,7 +164,7 @@ impl ShrunkFile {
 pub fn write(seed: u64, shrunk: &Shrunk, path: &Path) -> Result<ShrunkFile> {
     let report = &shrunk.run.report;
     let scenario = renamed_scenario(&shrunk.run, seed, path);
-    let arguments = shell_path(path) + &flaw_option(scenario.bug());
+    let arguments = shell_path(path) + &flaw_option(scenario.flaw);
     let replay = format!("cartwheel sim run {arguments}");
     let explore = format!("cartwheel explore {arguments}");
 
@@ -201,8 +201,8 @@ fn renamed_scenario(run: &ShrunkRun, seed: u64, path: &Path) -> ScenarioFile {
 
 fn describe_failure(run: &ShrunkRun) -> String {
     let mut text = format!("{}.\n", run.failure.summary(&run.report));
-    if let Some(flaw) = run.scenario.bug() {
-        let without_bug = run.scenario.clone().with_bug(None).run(run.report.seed);
+    if let Some(flaw) = run.scenario.flaw {
+        let without_bug = run.scenario.clone().with_flaw(None).run(run.report.seed);
         if without_bug.expectations_hold {
             text += &format!("Only with the planted bug {flaw}: without it, this scenario passes.\n");
         }

@@ -11,7 +11,7 @@ use cartwheel_sim::cause::{Cause, Sentence};
 use cartwheel_sim::page;
 use cartwheel_sim::parallel;
 use cartwheel_sim::saved_runs;
-use cartwheel_sim::scenario::{Origin, PlantedBug};
+use cartwheel_sim::scenario::Origin;
 use cartwheel_sim::text;
 use cartwheel_sim::trace::Recording;
 use cartwheel_sim::workload::Transcript;
@@ -29,6 +29,7 @@ use crate::common::files;
 use crate::common::output::{
     CommandResult, print_line, print_progress, print_success, progress_bar, shell_path, success_if, to_json,
 };
+use cartwheel_core::flaw::Flaw;
 
 const POLL_INTERVAL: Duration = Duration::from_millis(10);
 const PROGRESS_DELAY: Duration = Duration::from_secs(1);
@@ -122,7 +123,7 @@ pub struct OutputArgs {
     /// Most are bugs that other systems have had, and some were Cartwheel's own. `cartwheel sim list museum`
     /// describes them.
     #[arg(long, value_parser = flaws())]
-    flaw: Option<PlantedBug>,
+    flaw: Option<Flaw>,
     /// Write the run and all its messages as a single HTML page. For a failure, the page opens at the cause.
     #[arg(long, value_name = "FILE.html")]
     report: Option<PathBuf>,
@@ -214,7 +215,7 @@ pub fn run(command: Command) -> CommandResult {
             show: true,
             output,
         } => {
-            let mut scenario = swarm.scenario(seed).with_bug(output.flaw);
+            let mut scenario = swarm.scenario(seed).with_flaw(output.flaw);
             scenario.seed = Some(seed);
             // Print the file before running it, in case the run hangs or panics.
             print_line(&scenario.to_file_with_defaults().trim_end());
@@ -246,7 +247,7 @@ fn run_scenario(
     output: &OutputArgs,
 ) -> CommandResult {
     output.check(&scenario)?;
-    let scenario = scenario.with_bug(output.flaw);
+    let scenario = scenario.with_flaw(output.flaw);
     scenario::warn_of_empty_nodes(&scenario);
     let flaw = flaw_option(output.flaw);
     let [replay, published] = selections.map(|words| format!("cartwheel sim {words} --seed {seed}{flaw}"));
@@ -295,7 +296,7 @@ fn run_scenario(
 fn save(path: &Path, scenario: &ScenarioFile, report: &Report, command: &str) -> Result<()> {
     let summary = format!("{}: {}.\nSaved from: {command}", report.verdict, report.summary());
     let name = shell_path(path.file_name().map_or(path, Path::new));
-    let replay = format!("cartwheel sim run {name}{}", flaw_option(scenario.bug()));
+    let replay = format!("cartwheel sim run {name}{}", flaw_option(scenario.flaw));
     let seeded = ScenarioFile {
         seed: Some(report.seed),
         ..scenario.clone()

@@ -4,7 +4,7 @@
 //! Only the simulator can enable a planted bug, at run time. A real node has no setting for it.
 //!
 //! The protocol's modules contain only the branch to a planted bug. Longer bodies live in a child module
-//! `planted_bugs`.
+//! `planted_bugs`. The simulator plants a few bugs itself, in the settings of nodes and links.
 
 use core::fmt;
 use core::str::FromStr;
@@ -35,7 +35,7 @@ macro_rules! flaws {
 
 flaws! {
     /// The planted bugs that `cartwheel museum` shows.
-    ALL {
+    SHOWN {
         /// A coordinator that has lost its copy of a key restarts its counter under the same actor. Peers
         /// then drop the new write as already seen (basho/riak_kv#679).
         AmnesiaReusesActor = "amnesia-reuses-actor",
@@ -92,6 +92,15 @@ flaws! {
         RetryNewCoordinator = "retry-new-coordinator",
         /// An error reply from a home counts towards R (COUCHDB-3271).
         ErrorsAreVotes = "errors-are-votes",
+        /// Nodes admit all work however long their disk queues are, and respond to each slow replica with a
+        /// fallback and a hint. After a short stall, that extra work keeps all replicas slow (Cartwheel
+        /// a55af26b).
+        OverloadFeedsItself = "overload-feeds-itself",
+        /// A link sends each message in one piece, so small ones wait behind a large one (Cartwheel 803ff86f).
+        LargeValueBlocksLink = "large-value-blocks-link",
+        /// A link's queue charges each delta of a large set at the size of the full set, and overflows
+        /// (Cartwheel 803ff86f).
+        DeltasFillQueue = "deltas-fill-queue",
     }
     /// The planted bugs that only tests use. `cartwheel museum` does not show them.
     NOT_SHOWN {
@@ -185,7 +194,7 @@ pub struct UnknownFlaw;
 impl FromStr for Flaw {
     type Err = UnknownFlaw;
     fn from_str(name: &str) -> Result<Self, UnknownFlaw> {
-        Self::ALL
+        Self::SHOWN
             .iter()
             .chain(Self::NOT_SHOWN)
             .copied()

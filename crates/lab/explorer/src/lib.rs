@@ -201,7 +201,7 @@ impl WhatIf {
     pub fn replay_command(&self, path: &str) -> String {
         let flaw = self
             .scenario
-            .bug()
+            .flaw
             .map(|flaw| format!(" --flaw {flaw}"))
             .unwrap_or_default();
         format!("cartwheel sim run {path}{flaw}")

@@ -6,7 +6,6 @@
 use cartwheel_core::flaw::Flaw;
 use cartwheel_sim::ScenarioFile;
 use cartwheel_sim::page::{self, events_json};
-use cartwheel_sim::scenario::PlantedBug;
 use cartwheel_sim::{ScenarioError, swarm};
 use serde::{Deserialize, Serialize};
 use serde_json::json;
@@ -78,7 +77,7 @@ impl Setup {
             _ if scenario.has_leader() => return Err(SetupError::BugWithLeader),
             name => Some(name.parse().map_err(|_| SetupError::UnknownBug(name.into()))?),
         };
-        Ok((scenario.with_bug(bug), seed))
+        Ok((scenario.with_flaw(bug), seed))
     }
 }
 
@@ -190,9 +189,7 @@ fn catalog() -> String {
     let scenarios = cartwheel_scenarios::BUILT_IN
         .iter()
         .map(|scenario| json!({ "name": scenario.name, "folder": scenario.folder, "text": scenario.text }));
-    let flaws = PlantedBug::shown()
-        .map(PlantedBug::name)
-        .chain(Flaw::NOT_SHOWN.iter().map(|flaw| flaw.name()));
+    let flaws = Flaw::SHOWN.iter().chain(Flaw::NOT_SHOWN).map(|flaw| flaw.name());
     let menu = Vec::from_iter(
         cartwheel_scenarios::for_users()
             .iter()

@@ -7,12 +7,13 @@ use std::ops::RangeInclusive;
 use cartwheel_core::PUTS_MIN;
 use cartwheel_core::ReapLimits;
 use cartwheel_core::datatype::{DEFERRED_MAX, REQUESTS_MAX};
+use cartwheel_core::flaw::Flaw;
 use cartwheel_core::id::NodeId;
 use cartwheel_core::ring::{PREFERENCE_LIST_MAX, Ring};
 use cartwheel_core::version::RETRIES_MIN;
 use cartwheel_core::{InvalidRequest, Quorum};
 
-use super::{DiskSpec, PlantedBug, Span};
+use super::{DiskSpec, Span};
 use crate::scenario::faults::Fault;
 use crate::scenario::file::ScenarioFile;
 use crate::scenario::promise::Promise;
@@ -242,9 +243,10 @@ impl ScenarioFile {
 
     fn check_museum(&self) -> Result<(), KeyError> {
         let Some(museum) = &self.museum else { return Ok(()) };
-        if museum.flaw.parse::<PlantedBug>().is_err() {
-            let all = PlantedBug::shown()
-                .map(PlantedBug::name)
+        if museum.flaw.parse::<Flaw>().is_err() {
+            let all = Flaw::SHOWN
+                .iter()
+                .map(|flaw| flaw.name())
                 .collect::<Vec<_>>()
                 .join(", ");
             return invalid("museum.flaw", format!("{}; allowed: {all}", museum.flaw));

@@ -91,6 +91,12 @@ pub struct ScenarioFile {
 }
 
 impl ScenarioFile {
+    /// Enables a planted bug on all nodes, or disables it with `None`. A scenario file cannot enable one.
+    pub fn with_flaw(mut self, flaw: Option<Flaw>) -> Self {
+        self.flaw = flaw;
+        self
+    }
+
     /// Finalizes a modified scenario, such as a shrunk one, by dropping its origin and any additional keys
     /// that refer to nodes or times it no longer has.
     #[must_use]

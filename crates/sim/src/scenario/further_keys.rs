@@ -7,8 +7,8 @@ use cartwheel_core::ReapLimits;
 use serde::{Deserialize, Serialize, de};
 
 use super::{
-    FurtherNetworkKeys, LeaderReads, PlantedBug, Probability, QuorumSpec, RateChange, Replication,
-    RequestFile, Routing, SlowDisk, Span,
+    FurtherNetworkKeys, LeaderReads, Probability, QuorumSpec, RateChange, Replication, RequestFile, Routing,
+    SlowDisk, Span,
 };
 
 /// The additional keys of a scenario file, for which [`ScenarioFile`](crate::ScenarioFile) has no field. Each is
@@ -32,9 +32,6 @@ pub struct FurtherKeys {
     /// The `[experiment]` table.
     #[serde(skip)]
     pub(crate) experiment: toml::Table,
-    /// Set by [`ScenarioFile::with_bug`](crate::ScenarioFile::with_bug) for a bug that is not a `Flaw`.
-    #[serde(skip)]
-    pub(crate) bug: Option<PlantedBug>,
     /// Whether the file has no `settle`.
     #[serde(skip)]
     pub(crate) has_default_settle: bool,

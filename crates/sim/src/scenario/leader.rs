@@ -201,7 +201,7 @@ impl ScenarioFile {
             ("expiry", self.expiry.is_some()),
             ("app_visit", !self.app_visit.is_empty()),
             ("museum", self.museum.is_some()),
-            ("flaw", self.bug().is_some()),
+            ("flaw", self.flaw.is_some()),
             ("custom_read_policy", self.custom_read_policy.is_some()),
         ];
 

@@ -207,7 +207,7 @@ impl Corpus {
         if !lists_visits {
             swarm::vary(&mut stream, &mut mutant);
         }
-        mutant.into_variant().with_bug(fresh.bug())
+        mutant.into_variant().with_flaw(fresh.flaw)
     }
 
     /// Ends a generation by keeping the scenarios whose runs reached something new. The runs must be in seed
@@ -232,7 +232,7 @@ impl Corpus {
                 ..scenario.clone()
             }
             .into_variant()
-            .with_bug(None);
+            .with_flaw(None);
             self.kept.push(KeptScenario {
                 scenario: Arc::new(kept),
                 first_to,

@@ -10,7 +10,6 @@ use serde::{Deserialize, Serialize};
 
 use super::fuzz::{FailurePolicy, fuzz};
 use crate::report::symptom::Symptom;
-use crate::scenario::PlantedBug;
 use crate::scenario::file::ScenarioFile;
 use crate::search::swarm;
 
@@ -48,11 +47,11 @@ impl ScenarioFile {
     /// planted bug.
     pub fn show_planted_bug(&self) -> Option<PlantedBugResult> {
         let museum = self.museum.as_ref()?;
-        let bug: PlantedBug = museum.flaw.parse().ok()?;
+        let bug: Flaw = museum.flaw.parse().ok()?;
         let seed = self.seed.unwrap_or(1);
 
         let without = self.clone().with_flaw(None).run(seed);
-        let with = self.clone().with_bug(Some(bug)).run(seed);
+        let with = self.clone().with_flaw(Some(bug)).run(seed);
         Some(PlantedBugResult {
             flaw: museum.flaw.clone(),
             oracles: museum.oracles.iter().cloned().collect(),
@@ -62,21 +61,16 @@ impl ScenarioFile {
     }
 }
 
-/// Searches for a bug planted in the protocol core. See [`find_bug`].
-pub fn find(flaw: Flaw, seeds_max: u64, threads: usize, progress: impl Fn() + Sync) -> Option<SearchResult> {
-    find_bug(PlantedBug::Core(flaw), seeds_max, threads, progress)
-}
-
 /// Searches for the planted `bug` with the general swarm, using the seeds `0..seeds_max`. A failing seed
 /// counts only if it passes without the bug. The result does not depend on the number of threads.
 pub fn find_bug(
-    bug: PlantedBug,
+    bug: Flaw,
     seeds_max: u64,
     threads: usize,
     progress: impl Fn() + Sync,
 ) -> Option<SearchResult> {
     let simulated_ns = Mutex::new(BTreeMap::new());
-    let run = |seed| Some(swarm::scenario(seed).with_bug(Some(bug)).run(seed));
+    let run = |seed| Some(swarm::scenario(seed).with_flaw(Some(bug)).run(seed));
 
     let mut from = 0;
     loop {

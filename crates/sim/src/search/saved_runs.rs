@@ -60,7 +60,7 @@ impl ScenarioFile {
     pub fn check_copy(&self, text: &str, report: &Report) -> Result<(), String> {
         let mut copy = Self::parse("its text", text)
             .map_err(|error| error.to_string())?
-            .with_bug(self.bug());
+            .with_flaw(self.flaw);
         copy.custom_read_policy = self.custom_read_policy;
         if let Some(requests) = &self.further.workload.requests {
             copy.set_requests(requests.clone())?;

@@ -63,7 +63,7 @@ impl ScenarioFile {
             check: failure.check(&report),
             mechanism: self.chain(&report)?.mechanism,
             key: failing_key(failure, &report),
-            needs_bug: self.bug().is_some() && explicit.is_green_without_bug(seed),
+            needs_bug: self.flaw.is_some() && explicit.is_green_without_bug(seed),
         };
         let mut trial = |candidate: &ScenarioFile, seed| {
             let candidate = candidate.clone().into_variant();
@@ -104,7 +104,7 @@ impl ScenarioFile {
     }
 
     fn is_green_without_bug(&self, seed: u64) -> bool {
-        Symptom::of(&self.clone().with_bug(None).run(seed)).is_none()
+        Symptom::of(&self.clone().with_flaw(None).run(seed)).is_none()
     }
 }
 

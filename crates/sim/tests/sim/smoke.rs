@@ -6,10 +6,11 @@
 
 use std::path::{Path, PathBuf};
 
+use cartwheel_core::flaw::Flaw;
 use cartwheel_sim::Report;
 use cartwheel_sim::ScenarioFile;
 use cartwheel_sim::scenario::Counter;
-use cartwheel_sim::scenario::{PlantedBug, Span};
+use cartwheel_sim::scenario::Span;
 use cartwheel_sim::swarm;
 
 fn scenarios(directory: &str) -> Vec<(PathBuf, ScenarioFile)> {
@@ -68,7 +69,7 @@ fn scenarios_of_planted_bugs_are_red_only_with_the_bug() {
         );
         shown.push(piece.flaw);
     }
-    let mut all: Vec<String> = PlantedBug::shown().map(|bug| bug.to_string()).collect();
+    let mut all: Vec<String> = Flaw::SHOWN.iter().map(|bug| bug.to_string()).collect();
     all.sort();
     assert_eq!(shown, all, "each planted bug has a scenario");
 }

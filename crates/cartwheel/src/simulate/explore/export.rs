@@ -7,12 +7,12 @@ use std::process::ExitCode;
 use anyhow::{Context, Result, anyhow};
 use cartwheel_explorer::playground::{Setup, pin};
 use cartwheel_sim::Report;
-use cartwheel_sim::scenario::PlantedBug;
 
 use crate::common::output::{CommandResult, print_line};
 use crate::simulate::record::write_file;
 use crate::simulate::scenario;
 use crate::simulate::settings::Settings;
+use cartwheel_core::flaw::Flaw;
 
 /// The path of a playground to use instead of the built-in one.
 const VARIABLE: &str = "CARTWHEEL_PLAYGROUND";
@@ -26,12 +26,7 @@ pub struct Export {
 
 impl Export {
     /// Fails early if this build or this scenario cannot be exported.
-    pub fn prepare(
-        scenario: &Path,
-        settings: &Settings,
-        seed: u64,
-        flaw: Option<PlantedBug>,
-    ) -> Result<Self> {
+    pub fn prepare(scenario: &Path, settings: &Settings, seed: u64, flaw: Option<Flaw>) -> Result<Self> {
         let flaw = flaw.map(|flaw| flaw.to_string()).unwrap_or_default();
         let text = scenario::read(scenario)?;
         let text = if settings.set.is_empty() {

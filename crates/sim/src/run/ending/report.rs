@@ -39,7 +39,7 @@ impl Simulator<'_> {
                 .collect(),
             scenario: self.scenario.name.clone(),
             seed,
-            flaw: self.bug.map(|bug| bug.to_string()),
+            flaw: self.scenario.flaw.map(|flaw| flaw.to_string()),
             simulated_ns: self.queue.now(),
             events: self.queue.events(),
             messages_sent: self.network.sent,

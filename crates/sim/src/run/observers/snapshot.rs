@@ -128,7 +128,7 @@ impl StoppedRun<'_> {
         Situation {
             scenario: self.scenario.name.clone(),
             seed: self.seed,
-            flaw: self.scenario.bug().map(|bug| bug.to_string()),
+            flaw: self.scenario.flaw.map(|bug| bug.to_string()),
             at_ns: recording.end_ns,
             is_over: self.is_over,
             faults_strike: recording.peace_ns.is_none(),

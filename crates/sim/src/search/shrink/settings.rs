@@ -117,7 +117,7 @@ fn without(scenario: &ScenarioFile, keys: &[Path]) -> Option<ScenarioFile> {
     } else {
         ScenarioFile::parse_for_application
     };
-    let mut candidate = parse("", &file.to_string()).ok()?.with_bug(scenario.bug());
+    let mut candidate = parse("", &file.to_string()).ok()?.with_flaw(scenario.flaw);
 
     // Restore what the file does not contain.
     candidate.seed = scenario.seed;

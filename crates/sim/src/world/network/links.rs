@@ -4,6 +4,7 @@ use std::collections::{BTreeMap, VecDeque};
 use std::ops::Range;
 
 use bytes::BytesMut;
+use cartwheel_core::flaw::Flaw;
 use cartwheel_core::id::OpId;
 use cartwheel_core::message::Message;
 use cartwheel_core::time::Instant;
@@ -12,7 +13,6 @@ use cartwheel_link::{
 };
 
 use crate::report::Traffic;
-use crate::scenario::PlantedBug;
 use crate::scenario::file::ScenarioFile;
 use crate::util::node_index::NodeIndex;
 use crate::world::network::{RETRANSMISSION_NS, Segment};
@@ -83,12 +83,12 @@ impl Links {
 
         let keys = &scenario.further.network;
         let mut limits = keys.limits();
-        limits.charges_whole_values = scenario.bug() == Some(PlantedBug::DeltasFillQueue);
+        limits.charges_whole_values = scenario.flaw == Some(Flaw::DeltasFillQueue);
 
         // With this bug, the links speak a version without chunks, but are checked as if they had them.
         let promised = keys.connection_version.unwrap_or(*cartwheel_link::VERSIONS.end());
-        let version = match scenario.bug() {
-            Some(PlantedBug::LargeValueBlocksLink) => promised.min(DELTAS_VERSION),
+        let version = match scenario.flaw {
+            Some(Flaw::LargeValueBlocksLink) => promised.min(DELTAS_VERSION),
             _ => promised,
         };
 

@@ -4,6 +4,7 @@ use std::collections::VecDeque;
 use std::time::Duration;
 
 use cartwheel_core::Node;
+use cartwheel_core::flaw::Flaw;
 use cartwheel_core::id::{NodeId, StoreId};
 use cartwheel_core::membership::MemberStatus;
 use cartwheel_core::ring::Ring;
@@ -15,7 +16,7 @@ use cartwheel_core::{Config, RepairMechanisms, Status};
 
 use super::connections::Connections;
 use crate::scenario::file::ScenarioFile;
-use crate::scenario::{ClockSpec, PlantedBug, Span};
+use crate::scenario::{ClockSpec, Span};
 use crate::streams::{Component, Stream, Streams};
 use crate::util::node_index::NodeIndex;
 use crate::world::clock::{Clock, PeerClocks};
@@ -235,7 +236,7 @@ pub(crate) fn config(scenario: &ScenarioFile, ring: Ring) -> Config {
     if let Some(wait) = keys.storage_wait_max {
         config.storage_wait_max = (!wait.is_zero()).then(|| wait.duration());
     }
-    if scenario.further.bug == Some(PlantedBug::OverloadFeedsItself) {
+    if scenario.flaw == Some(Flaw::OverloadFeedsItself) {
         config.storage_wait_max = None;
     }
 
