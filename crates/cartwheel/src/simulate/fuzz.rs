@@ -15,7 +15,6 @@ use std::time::{Duration, Instant};
 use anyhow::Result;
 use cartwheel_sim::ScenarioFile;
 use cartwheel_sim::fuzz::{Campaign, Shard};
-use cartwheel_sim::scenario::PlantedBug;
 use cartwheel_sim::text::row;
 
 use self::findings::{Findings, StopReason};
@@ -28,6 +27,7 @@ use super::why::WhyArgs;
 use crate::common::build::warn_if_slow;
 use crate::common::files;
 use crate::common::output::{CommandResult, print_line, print_progress, shell_path, success_if};
+use cartwheel_core::flaw::Flaw;
 
 const SEEDS_DEFAULT: u64 = 100;
 /// The number of seeds in a campaign that only `--budget` ends.
@@ -71,7 +71,7 @@ pub struct Args {
     /// Most are bugs that other systems have had, and some were Cartwheel's own. `cartwheel sim list museum`
     /// describes them.
     #[arg(long, value_parser = flaws())]
-    flaw: Option<PlantedBug>,
+    flaw: Option<Flaw>,
     /// Directory for failures; the first seed of each group is shrunk to a small scenario file there.
     #[arg(long, default_value = "fuzz-failures")]
     failures: PathBuf,
@@ -236,7 +236,7 @@ impl Args {
         scenario
             .cloned()
             .unwrap_or_else(|| self.swarm.scenario(seed))
-            .with_bug(self.flaw)
+            .with_flaw(self.flaw)
     }
 
     fn replay_command(&self, seed: u64) -> String {

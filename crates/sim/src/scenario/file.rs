@@ -6,7 +6,7 @@ use cartwheel_core::version::Policy;
 use serde::{Deserialize, Serialize};
 
 use super::{
-    AppVisit, ClockSpec, ClusterSpec, DiskSpec, ExpirySpec, ListingSpec, MuseumSpec, NetworkSpec, PlantedBug,
+    AppVisit, ClockSpec, ClusterSpec, DiskSpec, ExpirySpec, ListingSpec, MuseumSpec, NetworkSpec,
     ReadPolicySpec, Span, VisitSpec, WorkloadSpec, ZoneSpec, millis,
 };
 use crate::scenario::expect::ExpectSpec;
@@ -90,9 +90,6 @@ pub struct ScenarioFile {
     /// A custom read policy, which overrides `cluster.read_policy`.
     #[serde(skip)]
     pub custom_read_policy: Option<CustomReadPolicy>,
-    /// The planted bug that [`Self::with_bug`] has enabled, if it is not a `Flaw`.
-    #[serde(skip)]
-    pub bug: Option<PlantedBug>,
     /// The `[experiment]` table.
     #[serde(skip_deserializing, skip_serializing_if = "toml::Table::is_empty")]
     pub experiment: toml::Table,
@@ -108,6 +105,12 @@ pub struct ScenarioFile {
 }
 
 impl ScenarioFile {
+    /// Enables a planted bug on all nodes, or disables it with `None`. A scenario file cannot enable one.
+    pub fn with_flaw(mut self, flaw: Option<Flaw>) -> Self {
+        self.flaw = flaw;
+        self
+    }
+
     /// Finalizes a modified scenario, such as a shrunk one, by dropping its origin and any settings
     /// that refer to nodes or times it no longer has.
     #[must_use]

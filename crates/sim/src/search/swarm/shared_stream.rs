@@ -51,7 +51,6 @@ fn draw_base(stream: &mut Stream) -> ScenarioFile {
         expiry: None,
         flaw: None,
         custom_read_policy: None,
-        bug: None,
         experiment: toml::Table::new(),
         has_default_settle: false,
         limits_unrepaired_keys: false,
