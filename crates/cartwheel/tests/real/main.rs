@@ -76,4 +76,5 @@ mod slips;
 #[cfg(target_os = "linux")]
 mod systemd;
 mod tls;
+mod too_old_peer;
 mod types;

@@ -33,6 +33,8 @@ pub use self::sender::{
     BACKOFF_MAX, BACKOFF_MIN, CONNECT_TIMEOUT, DropCause, Event, HANDSHAKE_TIMEOUT, MessageId, Sender,
 };
 
+/// The version of the peer protocol, which the handshake checks.
+pub const VERSION: u32 = 4;
 /// The protocol versions that this release supports. The handshake negotiates one per connection.
 pub const VERSIONS: RangeInclusive<u32> = 1..=SHARED_IDS_VERSION;
 /// The first version in which a message with large sets or maps can be sent as a

@@ -12,6 +12,7 @@ pub(crate) mod handshake;
 pub(crate) mod inquiry;
 pub(crate) mod listener;
 pub(crate) mod outgoing;
+pub(crate) mod releases;
 mod roster;
 pub(crate) mod saved_cluster;
 mod timeouts;
@@ -203,9 +204,13 @@ impl Peers {
     /// Disconnects from a member that has left or been removed. If that node reconnects, it is told its
     /// status.
     pub fn on_status(&self, node: NodeId, status: MemberStatus) {
-        if status.is_gone()
-            && let Some(link) = self.links.get(&node)
-        {
+        if status.is_gone() {
+            self.disconnect(node);
+        }
+    }
+
+    pub fn disconnect(&self, node: NodeId) {
+        if let Some(link) = self.links.get(&node) {
             link.peer.disconnect();
         }
     }
@@ -323,6 +328,7 @@ mod tests {
             name: name.to_owned(),
             address: "peer=127.0.0.1:9".to_owned(),
             boot: None,
+            release: None,
             intent: Intent::Messages,
             callee: Callee::Intended,
         }

@@ -358,6 +358,7 @@ impl Server {
                 self.input_from(Input::Peer { from, message }, bytes.as_ref());
             }
             PeerInput::Stopping { node } => self.peers.on_stopping(node),
+            PeerInput::TooOld { node } => self.peers.disconnect(node),
             PeerInput::Clock(reading) => self.input(Input::Clock(reading)),
             PeerInput::Contested { node } => {
                 let ping = Message::Liveness(LivenessMessage::Ping);

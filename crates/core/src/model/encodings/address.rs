@@ -78,6 +78,11 @@ impl Contact {
         }
     }
 
+    /// Returns whether the node announces `feature`.
+    pub fn announces(&self, feature: Feature) -> bool {
+        self.capabilities().has(feature)
+    }
+
     pub(crate) fn capabilities(&self) -> Capabilities {
         let mut capabilities = Capabilities {
             features: 0,

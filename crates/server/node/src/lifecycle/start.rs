@@ -35,6 +35,7 @@ use crate::peers::Peers;
 use crate::peers::common_settings::CommonSettings;
 use crate::peers::handshake::Credentials;
 use crate::peers::listener::{self, Inbox};
+use crate::peers::releases::RELEASE;
 use crate::peers::saved_cluster::SavedCluster;
 use crate::runtime;
 use crate::security::{Audience, Gate, Ports, SharedPolicy};
@@ -350,6 +351,7 @@ fn credentials(settings: &Settings, boot: &Boot, tls: Transport) -> Credentials 
             store: boot.store,
             life: boot.life(),
         }),
+        release: Some(RELEASE),
         saved_cluster: SavedCluster::new(boot.cluster.clone()),
         tls,
         ..Credentials::default()

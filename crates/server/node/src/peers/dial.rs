@@ -23,13 +23,12 @@ pub(crate) type Connection = (
     tokio::io::WriteHalf<Stream>,
 );
 
-/// Connects to `peer`, and returns the connection and the protocol version. At each address, the handshake
-/// verifies that the right node answered.
+/// Connects to `peer`. At each address, the handshake verifies that the right node answered.
 pub(crate) async fn connect(
     peer: &Peer,
     credentials: &Credentials,
     intent: Intent,
-) -> Result<(Connection, u32), HandshakeError> {
+) -> Result<Connection, HandshakeError> {
     let attempt = |address| connect_to(address, peer, credentials, intent);
     if intent == Intent::Inquiry
         && peer.is_connected()
@@ -83,7 +82,7 @@ async fn connect_to(
     peer: &Peer,
     credentials: &Credentials,
     intent: Intent,
-) -> Result<(Connection, u32), HandshakeError> {
+) -> Result<Connection, HandshakeError> {
     let stream = with_timeout(CONNECT_TIMEOUT, "connecting", TcpStream::connect(address))
         .await
         .map_err(HandshakeError::Connect)?;
@@ -98,13 +97,13 @@ async fn connect_to(
             .map_err(HandshakeError::Tls)?;
         let (reader, mut writer) = tokio::io::split(stream);
         let mut reader = FrameReader::new(reader, HELLO_BYTES_MAX);
-        let version = credentials
+        credentials
             .call(&peer.name, intent, &mut reader, &mut writer)
             .await?;
         if intent == Intent::Messages {
             peer.addresses.set_last_reached(address);
         }
-        Ok(((reader, writer), version))
+        Ok((reader, writer))
     };
     timeout(HANDSHAKE_TIMEOUT, handshake)
         .await

@@ -1,4 +1,4 @@
-//! The peer handshake, which verifies both nodes' names and cluster, and negotiates a protocol version.
+//! The peer handshake, which verifies both nodes' names, cluster and protocol version.
 //!
 //! The caller sends [`MAGIC`] and a [`Hello`] frame. The callee responds with [`MAGIC`] and an [`Answer`]
 //! frame, and closes the connection if it rejects the caller. After a successful handshake, the connection
@@ -9,13 +9,14 @@ use std::io;
 use bytes::BytesMut;
 use cartwheel_core::id::{ClusterId, NodeId, StoreId};
 use cartwheel_core::membership::{BootConflict, BootId, Callee};
-use cartwheel_link::VERSIONS;
+use cartwheel_link::VERSION;
 use cartwheel_wire::limits::NAME_BYTES_MAX;
 use prost::Message;
 use tokio::io::{AsyncRead, AsyncWrite, AsyncWriteExt};
 
 use crate::peers::callers::CallerTable;
 use crate::peers::frame::{self, FrameError, FrameReader};
+use crate::peers::releases::{OldPeers, RELEASE, TooOld};
 use crate::peers::saved_cluster::SavedCluster;
 use crate::tls::{Proof, TlsError, Transport, is_hang_up};
 use crate::util::connection_limiter::EVICTED;
@@ -46,7 +47,7 @@ pub(crate) struct Hello {
     /// The caller's addresses, which the callee needs in order to reply to a joining node.
     #[prost(string, tag = "7")]
     address: String,
-    /// `store` and `life` make up the boot ID. Older releases send neither.
+    /// `store` and `life` make up the boot ID.
     #[prost(fixed64, optional, tag = "8")]
     store: Option<u64>,
     #[prost(fixed64, optional, tag = "9")]
@@ -56,6 +57,9 @@ pub(crate) struct Hello {
     cluster_id: Option<u64>,
     #[prost(bool, tag = "11")]
     is_inquiry: bool,
+    /// The caller's release. 0.1.5 does not send it.
+    #[prost(string, optional, tag = "12")]
+    release: Option<String>,
 }
 
 /// Why a node is connecting to another.
@@ -80,8 +84,9 @@ pub(crate) struct Caller {
     pub name: String,
     /// The addresses that the caller advertised, as text.
     pub address: String,
-    /// `None` for older releases.
+    /// `None` for an inquiry.
     pub boot: Option<BootId>,
+    pub release: Option<String>,
     pub intent: Intent,
     pub callee: Callee,
 }
@@ -96,9 +101,12 @@ struct Answer {
     /// The boot ID of another process that the callee has already accepted under the caller's name.
     #[prost(message, optional, tag = "3")]
     occupied: Option<ActiveBoot>,
-    /// Whether the callee accepts the inquiry. Older releases assume that every caller sends messages.
+    /// Whether the callee accepts the inquiry. A caller of 0.1.5 checks this.
     #[prost(bool, tag = "4")]
     takes_inquiry: bool,
+    /// The callee's release. 0.1.5 does not send it.
+    #[prost(string, optional, tag = "5")]
+    release: Option<String>,
 }
 
 impl Answer {
@@ -184,8 +192,8 @@ pub(crate) enum HandshakeError {
     Stalled,
     #[error("speaks peer protocol version {0}, which was not offered")]
     Version(u32),
-    #[error("it runs an older release, which does not support inquiries")]
-    NoInquiries,
+    #[error(transparent)]
+    TooOld(TooOld),
 }
 
 /// Why this node rejects a caller. The message is sent to the caller, so it appears in both logs.
@@ -213,8 +221,10 @@ pub(crate) enum Rejection {
     NameInUse { caller: String },
     #[error("a node with {theirs} called one with {ours}")]
     OtherShape { theirs: String, ours: String },
-    #[error("peer protocol {min}..={max} is not within {VERSIONS:?}")]
+    #[error("peer protocol {min}..={max} does not include {VERSION}")]
     Version { min: u32, max: u32 },
+    #[error(transparent)]
+    TooOld(TooOld),
 }
 
 impl HandshakeError {
@@ -244,8 +254,10 @@ pub(crate) struct Credentials {
     pub shape: String,
     pub address: String,
     pub boot: Option<BootId>,
+    pub release: Option<&'static str>,
     pub saved_cluster: SavedCluster,
     pub callers: CallerTable,
+    pub old_peers: OldPeers,
     pub tls: Transport,
 }
 
@@ -255,22 +267,23 @@ impl Credentials {
         Self {
             cluster: cluster.to_owned(),
             node: node.to_owned(),
+            release: Some(RELEASE),
             ..Self::default()
         }
     }
 
-    /// Performs the caller's side of the handshake with the node named `callee`, and returns the protocol
-    /// version.
+    /// Performs the caller's side of the handshake with the node named `callee`.
     pub async fn call(
         &self,
         callee: &str,
         intent: Intent,
         reader: &mut FrameReader<impl AsyncRead + Unpin>,
         writer: &mut (impl AsyncWrite + Unpin),
-    ) -> Result<u32, HandshakeError> {
+    ) -> Result<(), HandshakeError> {
         let hello = Hello {
-            version_min: *VERSIONS.start(),
-            version_max: *VERSIONS.end(),
+            // An old callee then answers with its version, and not with a refusal that names no remedy.
+            version_min: 1,
+            version_max: VERSION,
             cluster: self.cluster.clone(),
             node: self.node.clone(),
             callee: callee.to_owned(),
@@ -280,13 +293,17 @@ impl Credentials {
             life: self.boot.map(|own| own.life),
             cluster_id: self.saved_cluster.id().map(|id| id.0),
             is_inquiry: intent == Intent::Inquiry,
+            release: self.release.map(str::to_owned),
         };
         send(writer, &hello).await?;
 
         let answer: Answer = receive(reader).await?;
+        let is_old = answer.release.is_none() && self.old_peers.contains(NodeId::from_name(callee));
         match (answer.version, answer.occupied) {
-            (Some(_), _) if hello.is_inquiry && !answer.takes_inquiry => Err(HandshakeError::NoInquiries),
-            (Some(version), _) if VERSIONS.contains(&version) => Ok(version),
+            (Some(version), _) if version < VERSION || is_old => {
+                Err(HandshakeError::TooOld(TooOld(hello.callee)))
+            }
+            (Some(VERSION), _) => Ok(()),
             (Some(version), _) => Err(HandshakeError::Version(version)),
             (None, Some(active)) => Err(HandshakeError::OwnNameInUse {
                 occupied: active.conflict(),
@@ -304,16 +321,16 @@ impl Credentials {
         writer: &mut (impl AsyncWrite + Unpin),
     ) -> Result<Caller, HandshakeError> {
         let hello: Hello = receive(reader).await?;
-        let (version, callee) = match self.admit(&hello, proof) {
-            Ok(admitted) => admitted,
+        let callee = match self.admit(&hello, proof) {
+            Ok(callee) => callee,
             Err(rejection) => {
                 send(writer, &Answer::refusing(&rejection, None)).await?;
                 return Err(HandshakeError::Refused(rejection));
             }
         };
 
-        // Reject the caller if another process has already been accepted under the same name. Older releases
-        // send no boot ID, so they are not checked. An inquiry must not affect which process is accepted.
+        // Reject the caller if another process has already been accepted under the same name. An inquiry
+        // must not affect which process is accepted.
         let node = NodeId::from_name(&hello.node);
         let boot = if hello.is_inquiry { None } else { hello.boot() };
         if let Some(boot) = boot
@@ -325,8 +342,9 @@ impl Credentials {
         }
 
         let answer = Answer {
-            version: Some(version),
+            version: Some(VERSION),
             takes_inquiry: hello.is_inquiry,
+            release: self.release.map(str::to_owned),
             ..Answer::default()
         };
         send(writer, &answer).await?;
@@ -340,13 +358,14 @@ impl Credentials {
             name: hello.node,
             address: hello.address,
             boot,
+            release: hello.release,
             intent,
             callee,
         })
     }
 
-    /// Returns the protocol version, and whether the caller has reached the generation it asked for.
-    fn admit(&self, hello: &Hello, proof: &Proof) -> Result<(u32, Callee), Rejection> {
+    /// Returns whether the caller has reached the generation it asked for.
+    fn admit(&self, hello: &Hello, proof: &Proof) -> Result<Callee, Rejection> {
         let Self {
             cluster, node, shape, ..
         } = self;
@@ -387,15 +406,24 @@ impl Credentials {
             });
         }
         self.check_cluster_id(hello)?;
+        self.check_release(hello)?;
+        Ok(callee)
+    }
 
-        let version = hello.version_max.min(*VERSIONS.end());
-        if version < hello.version_min || !VERSIONS.contains(&version) {
+    fn check_release(&self, hello: &Hello) -> Result<(), Rejection> {
+        let caller = NodeId::from_name(&hello.node);
+        self.old_peers.on_call(caller, hello.boot());
+        if hello.version_max < VERSION || self.old_peers.contains(caller) {
+            return Err(Rejection::TooOld(TooOld(hello.node.clone())));
+        }
+
+        if hello.version_min > VERSION {
             return Err(Rejection::Version {
                 min: hello.version_min,
                 max: hello.version_max,
             });
         }
-        Ok((version, callee))
+        Ok(())
     }
 
     /// Rejects a node from a different cluster with the same name.
@@ -468,7 +496,7 @@ mod tests {
         caller: &Credentials,
         name: &str,
         callee: &Credentials,
-    ) -> (Result<u32, HandshakeError>, Result<Caller, HandshakeError>) {
+    ) -> (Result<(), HandshakeError>, Result<Caller, HandshakeError>) {
         handshake_with(&PLAIN, caller, name, callee).await
     }
 
@@ -477,7 +505,7 @@ mod tests {
         caller: &Credentials,
         name: &str,
         callee: &Credentials,
-    ) -> (Result<u32, HandshakeError>, Result<Caller, HandshakeError>) {
+    ) -> (Result<(), HandshakeError>, Result<Caller, HandshakeError>) {
         let (here, there) = tokio::io::duplex(1024);
         let (here_in, mut here_out) = tokio::io::split(here);
         let (there_in, mut there_out) = tokio::io::split(there);
@@ -507,38 +535,65 @@ mod tests {
                 name: "n1".to_owned(),
                 address: "peer=n1".to_owned(),
                 boot,
+                release: Some(RELEASE.to_owned()),
                 intent: Intent::Messages,
                 callee: Callee::Intended,
             };
-            assert_eq!(
-                (here.ok(), there.ok()),
-                (Some(*cartwheel_link::VERSIONS.end()), Some(caller))
-            );
+            assert_eq!((here.ok(), there.ok()), (Some(()), Some(caller)));
         }
     }
 
     #[tokio::test]
-    async fn an_older_release_gets_no_inquiries_and_no_deltas() {
-        let mut answer = Vec::new();
-        send(
-            &mut answer,
-            &Answer {
-                version: Some(1),
-                ..Answer::default()
-            },
-        )
-        .await
-        .expect("the write succeeds");
-        let mut reader = FrameReader::new(&answer[..], HELLO_BYTES_MAX);
-        let result = credentials("shop", "n1")
-            .call("n2", Intent::Inquiry, &mut reader, &mut Vec::new())
-            .await;
-        assert!(matches!(result, Err(HandshakeError::NoInquiries)), "{result:?}");
-        let mut reader = FrameReader::new(&answer[..], HELLO_BYTES_MAX);
-        let version = credentials("shop", "n1")
+    async fn a_peer_with_an_old_protocol_is_refused_as_caller_and_as_callee() {
+        let n1 = credentials("shop", "n1");
+        let why = TooOld("n2".to_owned()).to_string();
+
+        let answer = Answer {
+            version: Some(3),
+            ..Answer::default()
+        };
+        let mut bytes = Vec::new();
+        send(&mut bytes, &answer).await.expect("written");
+        let mut reader = FrameReader::new(&bytes[..], HELLO_BYTES_MAX);
+        let called = n1
             .call("n2", Intent::Messages, &mut reader, &mut Vec::new())
             .await;
-        assert!(version.is_ok_and(|version| version < cartwheel_link::DELTAS_VERSION));
+        assert_eq!(called.expect_err("refused").to_string(), why);
+
+        let hello = Hello {
+            version_min: 1,
+            version_max: 3,
+            cluster: "shop".to_owned(),
+            node: "n2".to_owned(),
+            callee: "n1".to_owned(),
+            shape: n1.shape.clone(),
+            ..Hello::default()
+        };
+        assert_eq!(n1.admit(&hello, &PLAIN).expect_err("refused").to_string(), why);
+    }
+
+    #[tokio::test]
+    async fn an_old_peer_is_not_called_until_it_is_upgraded() {
+        let n1 = credentials("shop", "n1");
+        let n2 = |release, life| Credentials {
+            release,
+            boot: Some(BootId {
+                store: StoreId(7),
+                life,
+            }),
+            ..credentials("shop", "n2")
+        };
+        n1.old_peers.insert(NodeId::from_name("n2"), n2(None, 1).boot);
+        let (called, _) = handshake(&n1, "n2", &n2(None, 1)).await;
+        assert!(matches!(called, Err(HandshakeError::TooOld(_))), "{called:?}");
+
+        let (called, _) = handshake(&n1, "n2", &n2(Some(RELEASE), 2)).await;
+        called.expect("it states its release");
+
+        let (_, answered) = handshake(&n2(None, 2), "n1", &n1).await;
+        answered.expect("it has restarted");
+        let (called, _) = handshake(&n1, "n2", &n2(None, 2)).await;
+        called.expect("it may run 0.1.5 now");
     }
 
     #[tokio::test]

@@ -31,7 +31,7 @@ const QUESTION_BYTES_MAX: usize = 64 << 10;
 pub(crate) const REPLY_BYTES_MAX: usize = 64 << 20;
 
 /// The request of an inquiry. Every reply includes the clock. A question with no field set asks for the
-/// settings that must be the same on all nodes. Earlier releases reply to it without them.
+/// settings that must be the same on all nodes.
 #[derive(Clone, PartialEq, Eq, Message)]
 pub(crate) struct Question {
     #[prost(bool, tag = "1")]
@@ -160,7 +160,7 @@ async fn exchange(
     credentials: &Credentials,
     question: &Question,
 ) -> Result<(Reply, Measurement), HandshakeError> {
-    let ((mut reader, mut writer), _) = dial::connect(peer, credentials, Intent::Inquiry).await?;
+    let (mut reader, mut writer) = dial::connect(peer, credentials, Intent::Inquiry).await?;
     reader.payload_max = REPLY_BYTES_MAX + QUESTION_BYTES_MAX;
 
     // The measurement starts after the handshake, whose round trips would add to its error.

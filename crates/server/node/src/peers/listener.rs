@@ -18,8 +18,9 @@ use tokio::time::timeout;
 use crate::peers::callers::CallerConnection;
 use crate::peers::dial::Connection;
 use crate::peers::frame::{FrameError, FrameReader};
-use crate::peers::handshake::{Caller, Credentials, HELLO_BYTES_MAX, HandshakeError, Intent};
+use crate::peers::handshake::{Caller, Credentials, HELLO_BYTES_MAX, HandshakeError, Intent, Rejection};
 use crate::peers::inquiry::{self, INQUIRY_TIMEOUT, InquiryError, Responder};
+use crate::peers::releases::{TooOld, shows_old_release};
 use crate::peers::roster::{Roster, UNKNOWN_CALLERS_MAX};
 use crate::peers::timeouts::write;
 use crate::runtime::Clock;
@@ -49,6 +50,8 @@ pub(crate) enum PeerInput {
     Contested { node: NodeId },
     /// The peer has announced a clean stop.
     Stopping { node: NodeId },
+    /// The peer has shown that its release is too old, and is refused from now on.
+    TooOld { node: NodeId },
     /// A reading of a peer's clock.
     Clock(ClockReading),
 }
@@ -129,31 +132,28 @@ async fn serve_peer(
         max: UNKNOWN_CALLERS_MAX,
     };
     let unknown_permit = inbox.roster.reserve_for_unknown(from).map_err(too_many)?;
-    tracing::info!(peer, from = %address, "peer connected");
+    tracing::info!(peer, from = %address, release = caller.release, "peer connected");
     let connected = caller
         .boot
         .map(|boot| inbox.credentials.callers.open_connection(from, boot));
 
-    let callee = caller.callee;
-    let ip = address.ip();
-    let ended = match inbox.peer_inputs.send(PeerInput::Caller { caller, ip }).await {
-        Ok(()) => {
-            read_messages(
-                connection,
-                from,
-                connected.as_ref(),
-                callee,
-                inbox,
-                unknown_permit,
-            )
-            .await
-        }
+    let call = PeerInput::Caller {
+        caller: caller.clone(),
+        ip: address.ip(),
+    };
+    let ended = match inbox.peer_inputs.send(call).await {
+        Ok(()) => read_messages(connection, &caller, connected.as_ref(), inbox, unknown_permit).await,
         Err(_) => Ok(End::Stopping),
     };
 
     let reason = match ended {
         Ok(End::Closed) => "closed".to_owned(),
         Ok(End::Stopping) => "this node is stopping".to_owned(),
+        Ok(End::TooOld) => {
+            inbox.credentials.old_peers.insert(from, caller.boot);
+            drop(inbox.peer_inputs.send(PeerInput::TooOld { node: from }).await);
+            return Err(HandshakeError::Refused(Rejection::TooOld(TooOld(peer))));
+        }
         Err(error) => error.to_string(),
     };
     tracing::info!(peer, from = %address, reason, "peer disconnected");
@@ -195,17 +195,26 @@ async fn handshake(stream: TcpStream, inbox: &Inbox) -> Result<(Caller, Connecti
 enum End {
     Closed,
     Stopping,
+    TooOld,
 }
 
 /// Reads messages until the connection ends, and returns why it did.
 async fn read_messages(
     (reader, mut writer): Connection,
-    from: NodeId,
+    caller: &Caller,
     connected: Option<&CallerConnection>,
-    callee: Callee,
     inbox: &Inbox,
     mut unknown_permit: Option<OwnedSemaphorePermit>,
 ) -> Result<End, FrameError> {
+    let from = NodeId::from_name(&caller.name);
+    let callee = caller.callee;
+    let shows_old_release = |input: &PeerInput| match input {
+        PeerInput::Message { message, .. } => {
+            shows_old_release(from, message, &inbox.credentials.saved_cluster)
+        }
+        _ => false,
+    };
+
     let (mut reader, buffer) = reader.into_parts();
     let mut receiver = Receiver::with_buffer(buffer);
     let clock = Clock::start();
@@ -214,6 +223,10 @@ async fn read_messages(
 
     loop {
         decode_messages(&mut receiver, from, callee, &mut inputs)?;
+        if caller.release.is_none() && inputs.iter().any(shows_old_release) {
+            return Ok(End::TooOld);
+        }
+
         let report = receiver.report(clock.monotonic(tokio::time::Instant::now()));
         if let Some(report) = report
             && callee.accepts(&report)

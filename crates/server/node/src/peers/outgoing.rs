@@ -175,8 +175,7 @@ impl Peer {
         }
     }
 
-    /// Drops the connection and all queued messages, because the peer has left the cluster permanently. If it
-    /// reconnects, this node tells it so.
+    /// Drops the connection and all queued messages, because the peer has left the cluster or is too old.
     pub fn disconnect(&self) {
         self.with_sender(Sender::clear);
         self.reconnect();
@@ -282,12 +281,12 @@ pub(crate) async fn run(
         peer.wait_until_connection_is_due().await;
         peer.with_sender(Sender::on_connecting);
         let reason = match dial::connect(&peer, &credentials, Intent::Messages).await {
-            Ok((connection, version)) => {
+            Ok(connection) => {
                 tracing::info!(peer = peer.name, address = %peer.address(), "connected");
                 peer.connects.fetch_add(1, Ordering::Relaxed);
                 *lock(&peer.failure) = None;
                 peer.has_stopped.store(false, Ordering::Relaxed);
-                peer.with_sender(|sender| sender.on_connected(peer.now(), version));
+                peer.with_sender(|sender| sender.on_connected(peer.now(), cartwheel_link::VERSION));
                 peer.report_attempt(&peer_inputs).await;
                 // The peer's clock may have changed while it was away.
                 peer.doubt_clock();

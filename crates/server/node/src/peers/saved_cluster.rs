@@ -19,7 +19,7 @@ impl SavedCluster {
         *self.0.write().unwrap_or_else(PoisonError::into_inner) = Some(cluster);
     }
 
-    fn load(&self) -> Option<Arc<Cluster>> {
+    pub fn load(&self) -> Option<Arc<Cluster>> {
         self.0.read().unwrap_or_else(PoisonError::into_inner).clone()
     }
 
