@@ -8,7 +8,7 @@ from typing import Any, TypeVar
 from urllib.parse import unquote_plus
 
 from . import _errors as errors
-from . import _older_releases
+from . import _riak_errors
 from ._messages import PING, Request, Response
 from ._riak_texts import plain
 
@@ -119,7 +119,7 @@ def _error_of(request: Request, response: Response) -> errors.Error:
     status, body = response.status, response.body.decode(errors="replace").strip()
     is_typed = request.path.startswith("/types/")
     sent = response.headers.get("x-cartwheel-error-code")
-    code = sent or _older_releases.code_of(status, body, is_typed=is_typed)
+    code = sent or _riak_errors.code_of(status, body, is_typed=is_typed)
     kind, details = _ERRORS.get(code), response.headers.get("x-cartwheel-error")
     if kind is None:
         unknown = errors.Error(details) if details else _unexpected(response)

@@ -337,7 +337,11 @@ impl Client {
         if !response.status().is_success() {
             return Err(self.failure(response));
         }
-        let unexpected = |error| anyhow!("{self}: this release cannot decode the response: {error}");
+        let unexpected = |error| {
+            anyhow!(
+                "{self}: this release cannot decode the response: {error}. A node before 0.1.5 must be upgraded through 0.1.5"
+            )
+        };
         parse(response.body()).map_err(unexpected)
     }
 

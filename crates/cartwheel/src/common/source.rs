@@ -25,7 +25,7 @@ pub struct Source {
     pub cluster: Cluster,
     pub riak_defaults: bool,
     pub w: Option<u8>,
-    pub now_ms: Option<u64>,
+    pub now_ms: u64,
     connection: Option<Connection>,
 }
 

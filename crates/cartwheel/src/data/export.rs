@@ -375,7 +375,7 @@ async fn are_ranges_cheaper(client: &Client, scope: &Scope, nodes: &[NodeSurvey]
     let disks = nodes
         .iter()
         .filter_map(|node| node.report.as_ref()?.disk.as_ref());
-    let bytes: u64 = disks.filter_map(|disk| disk.data_bytes).sum();
+    let bytes: u64 = disks.map(|disk| disk.data_bytes).sum();
     let mut buckets = 0;
     let mut pages = Pages::new(client, "buckets", PageRequest::first(bucket_type.clone(), None));
     while let Some(names) = pages.next::<Vec<UserBytes>>().await? {

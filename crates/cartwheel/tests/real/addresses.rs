@@ -29,7 +29,7 @@ struct Proxy {
     repeats: usize,
     /// Whether each request is a turn, rather than each connection.
     balances_requests: bool,
-    /// Whether the nodes seem to ignore `X-Cartwheel-Node`, as those of earlier releases do.
+    /// Whether it drops the header `X-Cartwheel-Node`.
     drops_header: bool,
     /// The address that all members seem to announce.
     announced: Option<SocketAddr>,

@@ -17,54 +17,12 @@ use cartwheel_sim::scenario::Fault;
 use cartwheel_sim::scenario::{ReadPolicySpec, Span};
 
 use crate::node::Node;
-use crate::support::{Ignored, NODES_MAX};
-use crate::{Options, PlayError};
+use crate::support::NODES_MAX;
 
 /// A node's client and peer addresses.
 type Addresses = (SocketAddr, SocketAddr);
 
-type AddSettings = fn(&ScenarioFile, &mut ConfigFile);
-
-/// Settings that earlier releases reject, each with its name in reports and a function that adds it.
-const NEWER_SETTINGS: [(&str, AddSettings); 2] = [
-    ("the first ring", add_first_ring),
-    ("cluster.background_*", add_background_work),
-];
-
-/// Returns the configuration of each node. `addresses` takes a 0-based node number.
-pub fn of(scenario: &ScenarioFile, addresses: impl Fn(u32) -> Addresses) -> Vec<ConfigFile> {
-    let mut files = of_all_releases(scenario, addresses);
-    for (_, add) in NEWER_SETTINGS {
-        for file in &mut files {
-            add(scenario, file);
-        }
-    }
-    files
-}
-
-/// Like [`of`], but omits settings that one of the run's binaries rejects, and adds them to `ignored`.
-pub fn for_binaries(
-    scenario: &ScenarioFile,
-    addresses: impl Fn(u32) -> Addresses,
-    options: &Options,
-    ignored: &mut Ignored,
-) -> Result<Vec<ConfigFile>, PlayError> {
-    let mut files = of_all_releases(scenario, addresses);
-    for (name, add) in NEWER_SETTINGS {
-        let mut trial = files[0].clone();
-        add(scenario, &mut trial);
-        if is_accepted(&trial, options).map_err(PlayError::machine("checking the settings of the nodes"))? {
-            for file in &mut files {
-                add(scenario, file);
-            }
-        } else {
-            ignored.insert(name.to_owned(), "the nodes' binary does not support this setting");
-        }
-    }
-    Ok(files)
-}
-
-/// Writes only the settings that differ from the defaults of this release, because an older one may not know
+/// Writes only the settings that differ from the defaults of this release, because 0.1.5 does not know all of
 /// the others.
 pub fn write(config: &ConfigFile, path: &Path) -> io::Result<()> {
     const ALWAYS: [&str; 6] = ["cluster", "node", "data", "http", "peer", "member"];
@@ -87,28 +45,11 @@ pub fn write(config: &ConfigFile, path: &Path) -> io::Result<()> {
 /// The variable that lets a node serve other namespaces without users and TLS.
 pub const INSECURE: (&str, &str) = ("CARTWHEEL_SET_INSECURE", "true");
 
-/// Returns whether `binary` has the setting [`INSECURE`]. A release without it serves anybody.
+/// Returns whether `binary` has the setting [`INSECURE`]. Release 0.1.5 lacks it, and serves anybody.
 pub fn knows_insecure(binary: &Path, config: &Path) -> bool {
     let mut show = Command::new(binary);
     show.args(["config", "show"]).arg(config).envs([INSECURE]);
     show.output().is_ok_and(|output| output.status.success())
-}
-
-fn is_accepted(config: &ConfigFile, options: &Options) -> io::Result<bool> {
-    let path = options.dir.join("trial.toml");
-    fs::create_dir_all(&options.dir)?;
-    write(config, &path)?;
-
-    // A binary that cannot run at all is reported later, with the name of its node.
-    let is_accepted = options.before.iter().chain([&options.binary]).all(|binary| {
-        Command::new(binary)
-            .args(["config", "show"])
-            .arg(&path)
-            .output()
-            .is_ok_and(|output| output.status.success())
-    });
-    fs::remove_file(path)?;
-    Ok(is_accepted)
 }
 
 pub fn can_members_change(scenario: &ScenarioFile) -> bool {
@@ -145,8 +86,8 @@ fn ms(span: Span) -> u64 {
     span.ns().div_ceil(1_000_000)
 }
 
-/// Returns the configuration of each node, without the [`NEWER_SETTINGS`].
-fn of_all_releases(scenario: &ScenarioFile, addresses: impl Fn(u32) -> Addresses) -> Vec<ConfigFile> {
+/// Returns the configuration of each node. `addresses` takes a 0-based node number.
+pub fn of(scenario: &ScenarioFile, addresses: impl Fn(u32) -> Addresses) -> Vec<ConfigFile> {
     let names = names(scenario);
     let mut founders = Vec::new();
     for (index, Share { weight, zone }) in (0..scenario.cluster.nodes).zip(scenario.shares()) {
@@ -161,7 +102,9 @@ fn of_all_releases(scenario: &ScenarioFile, addresses: impl Fn(u32) -> Addresses
     let mut files = Vec::new();
     for (index, name) in (0..).zip(names) {
         let (http, peer) = addresses(index);
-        let file = ConfigFile::new("real".to_owned(), name, http, peer, founders.clone());
+        let mut file = ConfigFile::new("real".to_owned(), name, http, peer, founders.clone());
+        add_first_ring(scenario, &mut file);
+        add_background_work(scenario, &mut file);
         files.push(with_cluster(scenario, file));
     }
     files
@@ -178,7 +121,6 @@ fn with_cluster(scenario: &ScenarioFile, file: ConfigFile) -> ConfigFile {
         n: cluster.n,
         r: QuorumSetting(cluster.r.0),
         w: QuorumSetting(cluster.w.0),
-        // Earlier releases do not support these two.
         read_policy: is_hedged.then_some(ReadPolicySetting::Hedged),
         hedge_after_ms: is_hedged.then_some(ms(cluster.hedge_after)),
         request_timeout_ms: Some(ms(cluster.request_timeout)),

@@ -47,9 +47,9 @@ impl TestCluster {
         }
 
         let process_group = ProcessGroup::new().map_err(PlayError::machine("starting sh"))?;
-        let mut ignored = support::ignored_keys(scenario);
+        let ignored = support::ignored_keys(scenario);
         let addresses = |number| network.addresses(number);
-        let configs = settings::for_binaries(scenario, addresses, options, &mut ignored)?;
+        let configs = settings::of(scenario, addresses);
         let mut nodes = Vec::new();
         for (number, config) in (0..).zip(configs) {
             let dir = dir.join(format!("n{}", number + 1));

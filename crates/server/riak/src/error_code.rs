@@ -1,7 +1,7 @@
 //! Machine-readable error codes. Riak's APIs only have error messages, so each error response also carries a
 //! code: in the `X-Cartwheel-Error-Code` header or, on request, in the `code` field of [`RpbErrorResp`].
 
-mod older_releases;
+mod riak_texts;
 
 use cartwheel_core::ClientError;
 use cartwheel_core::datatype::Refusal;
@@ -77,7 +77,7 @@ impl ErrorCode {
     pub fn of_response(response: &Response) -> Self {
         match response.headers().get(HEADER) {
             Some(name) => Self::named(name.as_bytes()),
-            None => older_releases::code_of_response(response),
+            None => riak_texts::code_of_response(response),
         }
     }
 
@@ -100,7 +100,7 @@ impl RpbErrorResp {
     pub fn error_code(&self) -> ErrorCode {
         match &self.code {
             Some(name) => ErrorCode::named(name),
-            None => older_releases::code_of_message(&self.text()),
+            None => riak_texts::code_of_message(&self.text()),
         }
     }
 
@@ -113,7 +113,7 @@ impl RpbErrorResp {
     /// may send its next request before it notices.
     pub fn ends_connection(&self) -> bool {
         self.closes
-            .unwrap_or_else(|| older_releases::ends_connection(&self.text()))
+            .unwrap_or_else(|| riak_texts::ends_connection(&self.text()))
     }
 
     pub fn text(&self) -> String {

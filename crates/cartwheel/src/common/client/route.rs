@@ -22,7 +22,7 @@ const ADD_ADDRESS: &str = "if it is running, add its address to --node or CARTWH
 /// What the node at the other end of a connection says about itself.
 pub struct Introduction {
     pub cluster: ClusterReport,
-    /// The ID by which requests can name the node. Nodes before 0.1.4 have none.
+    /// The ID by which requests can name the node. A proxy may drop its header.
     pub id: Option<String>,
     closes_connection: bool,
 }

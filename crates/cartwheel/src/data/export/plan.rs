@@ -44,9 +44,7 @@ impl Plan {
         .await;
         let mut sources = BTreeMap::new();
         for (node, response) in members.keys().zip(responses) {
-            if let Ok(Ok(source)) = response
-                && source.now_ms.is_some()
-            {
+            if let Ok(Ok(source)) = response {
                 sources.insert(*node, source);
             }
         }
@@ -66,7 +64,7 @@ impl Plan {
         }
 
         let defaults = default_props(&cluster, first.riak_defaults);
-        let now_ms = sources.values().filter_map(|source| source.now_ms).min()?;
+        let now_ms = sources.values().map(|source| source.now_ms).min()?;
         let homes = choose_homes(&cluster, &defaults, &sources)?;
         Some(Self {
             sources,

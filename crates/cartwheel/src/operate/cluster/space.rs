@@ -9,10 +9,6 @@ pub const UNKNOWN: &str = "unknown";
 
 /// Returns a table of the sizes, and a line for each node on which the data is not known to fit.
 pub fn of_plan(reports: &[SpaceReport]) -> Vec<String> {
-    if reports.is_empty() {
-        return vec!["whether the data fits is unknown: this node runs an earlier release".to_owned()];
-    }
-
     let mut table = Table::new(["node", "data", "needs", "will hold", "capacity", "free"]);
     for SpaceReport {
         node, disk, estimate, ..

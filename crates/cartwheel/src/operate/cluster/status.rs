@@ -4,10 +4,8 @@ use std::collections::BTreeMap;
 use std::process::ExitCode;
 
 use anyhow::Result;
-use bytes::Bytes;
 use cartwheel_node::backups::LastBackups;
 use cartwheel_node::{ClusterReport, Endpoint, MemberHealth, MemberNotes, MemberReport};
-use http::{Method, StatusCode};
 use serde::Serialize;
 
 use super::show;
@@ -19,28 +17,21 @@ use crate::common::output::print_result;
 pub struct ClusterStatus {
     #[serde(flatten)]
     pub cluster: ClusterReport,
-    /// The health of each active member, by name. Empty if the queried node's release does not report health.
+    /// The health of each active member, by name.
     health: BTreeMap<String, MemberHealth>,
-    /// Empty if the queried node's release does not report it.
     backed_up_at: LastBackups,
 }
 
 pub async fn run(client: &Client, json: bool) -> Result<ExitCode> {
     let cluster = client.cluster().await?;
-    let (response, backups) = tokio::join!(
-        client.send(Method::GET, "/cartwheel/cluster/health", Bytes::new()),
+    let (health, backups) = tokio::join!(
+        client.get("/cartwheel/cluster/health"),
         client.get("/cartwheel/cluster/backups")
     );
-    let response = response?;
-    let health = if response.status() == StatusCode::NOT_FOUND {
-        BTreeMap::new()
-    } else {
-        client.decode(&response)?
-    };
 
     let status = ClusterStatus {
         cluster,
-        health,
+        health: health?,
         backed_up_at: backups.unwrap_or_default(),
     };
     print_result(json, &status, show::status)
@@ -78,8 +69,7 @@ impl ClusterStatus {
     pub fn versions_line(&self) -> Option<String> {
         let mut members_by_version: BTreeMap<_, Vec<&str>> = BTreeMap::new();
         for (name, notes) in self.notes() {
-            let version = notes.version.as_deref().unwrap_or("a release before 0.1.5");
-            members_by_version.entry(version).or_default().push(name);
+            members_by_version.entry(&notes.version).or_default().push(name);
         }
         if members_by_version.len() < 2 {
             return None;
@@ -182,6 +172,7 @@ mod tests {
         let member = serde_json::json!({
             "name": "n1", "node_id": "1", "peer": peer, "status": "member", "weight": 1, "zone": "", "seen": "self",
             "owns": 1, "owns_next": 1, "knows_ring": true, "transfers": { "all": 0, "done": 0 },
+            "recovering": false, "holding": cartwheel_node::capacity::Holding::default(),
         });
         serde_json::from_value(member).expect("a member")
     }

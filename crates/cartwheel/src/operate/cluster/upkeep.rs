@@ -52,16 +52,7 @@ pub async fn compact(client: &Client, json: bool) -> Result<ExitCode> {
         after,
     } = run(client, "/cartwheel/compact", &bar, |disk| disk.compactions).await?;
 
-    let has_failed = match after.last_successful_compaction {
-        Some(successful) => successful < number,
-        // Earlier releases only show that nothing has changed.
-        None => {
-            before.deleted_bytes > 0
-                && after.deleted_bytes >= before.deleted_bytes
-                && after.merges == before.merges
-        }
-    };
-    if has_failed {
+    if after.last_successful_compaction < number {
         bail!(
             "{node} could not compact its store completely, with {} free; its log has the cause. If it lacks \
              space, free some and try again",
@@ -70,8 +61,7 @@ pub async fn compact(client: &Client, json: bool) -> Result<ExitCode> {
     }
 
     // The files also include replaced tables that a reader still holds, and the output of the next merge.
-    let [old_size, new_size] =
-        [before, after].map(|disk| HumanBytes(disk.data_bytes.unwrap_or(disk.store_bytes)));
+    let [old_size, new_size] = [before, after].map(|disk| HumanBytes(disk.data_bytes));
     print_result(json, &after, |_| {
         format!("compacted the store of {node} from {old_size} to {new_size}, without its journal")
     })
@@ -100,7 +90,7 @@ async fn run(
     } = status(&patient).await?;
     let node = known.node.clone();
     let Some(before) = disk else {
-        bail!("{node} reports no disk status: its disk is hung or its release is too old");
+        bail!("{node} reports no disk status: its disk is hung");
     };
 
     let mut heard_at = Instant::now();

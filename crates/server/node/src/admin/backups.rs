@@ -16,12 +16,10 @@ pub struct Header {
     pub store: UserBytes,
     /// The node's setting, which decides whether clients see the siblings of untyped buckets.
     pub riak_defaults: bool,
-    /// The node's default write quorum. Release 0.1.3 does not send it.
-    #[serde(default)]
+    /// The node's default write quorum.
     pub w: Option<u8>,
-    /// The node's clock, which decides what has expired. Not sent before 0.1.5.
-    #[serde(default)]
-    pub now_ms: Option<u64>,
+    /// The node's clock, which decides what has expired.
+    pub now_ms: u64,
 }
 
 /// `POST data/backup-page`, which returns the next records for a [`cartwheel_store::Download`].

@@ -163,12 +163,12 @@ impl SpaceReport {
     /// Records the node's disk report, or the reason it is missing.
     pub fn set_disk(&mut self, report: Result<Option<DiskReport>, impl Display>) {
         self.disk = match &report {
-            Ok(Some(report)) => DiskSpace::of(report),
+            Ok(Some(report)) => Some(DiskSpace::of(report)),
             Ok(None) | Err(_) => None,
         };
         self.unknown = match report {
-            Ok(_) if self.disk.is_some() => None,
-            Ok(_) => Some("it runs an earlier release, or its disk hangs".to_owned()),
+            Ok(Some(_)) => None,
+            Ok(None) => Some("its disk hangs".to_owned()),
             Err(error) => Some(error.to_string()),
         };
     }
@@ -233,16 +233,15 @@ impl SpaceReport {
 }
 
 impl DiskSpace {
-    fn of(report: &DiskReport) -> Option<Self> {
-        let data_bytes = report.data_bytes?;
+    fn of(report: &DiskReport) -> Self {
         // `deleted_bytes` is counted before compression, so it can overstate what compaction will free. Cap
         // it at a quarter, because a store with more deleted values than that is compacted within a minute.
-        let deleted_bytes = report.deleted_bytes.min(data_bytes / 4);
-        Some(Self {
-            data_bytes: data_bytes - deleted_bytes,
-            capacity_bytes: report.capacity_bytes?,
+        let deleted_bytes = report.deleted_bytes.min(report.data_bytes / 4);
+        Self {
+            data_bytes: report.data_bytes - deleted_bytes,
+            capacity_bytes: report.capacity_bytes,
             free_bytes: report.free_bytes,
-        })
+        }
     }
 }
 

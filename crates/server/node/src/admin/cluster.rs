@@ -69,16 +69,13 @@ pub struct PlanReport {
     /// its owner.
     pub copies: usize,
     /// The number of partitions whose homes, or whose complete copies, are all declared dead.
-    #[serde(default)]
     pub abandoned: usize,
     /// The value of N after the commit, if the commit raises it.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub n: Option<u8>,
     /// Whether these changes restart the ring change in progress.
-    #[serde(default)]
     pub restarts: bool,
-    /// The space that the change needs on each node. Empty in reports from earlier releases.
-    #[serde(default)]
+    /// The space that the change needs on each node.
     pub space: Vec<SpaceReport>,
 }
 

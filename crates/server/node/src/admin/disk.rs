@@ -13,12 +13,10 @@ pub struct DiskReport {
     pub needed_bytes: u64,
     /// The size of the tables and the journal.
     pub store_bytes: u64,
-    /// The data size, excluding the journal. Not reported by earlier releases.
-    #[serde(default)]
-    pub data_bytes: Option<u64>,
-    /// The approximate data size at which the node rejects writes. Not reported by earlier releases.
-    #[serde(default)]
-    pub capacity_bytes: Option<u64>,
+    /// The data size, excluding the journal.
+    pub data_bytes: u64,
+    /// The approximate data size at which the node rejects writes.
+    pub capacity_bytes: u64,
     /// The size of the values that were deleted since the last compaction.
     pub deleted_bytes: u64,
     /// The number of flushes whose tables have not been merged yet. Writes slow down above ten.
@@ -33,22 +31,16 @@ pub struct DiskReport {
     /// When the last scrub finished, in seconds since the Unix epoch.
     pub scrubbed_at: Option<u64>,
     pub compactions: Rounds,
-    /// The number of the last compaction to finish without an error. Not reported by earlier releases.
-    #[serde(default)]
-    pub last_successful_compaction: Option<u64>,
+    /// The number of the last compaction to finish without an error.
+    pub last_successful_compaction: u64,
     /// The number of keys with a value; `tombstones` counts those with only tombstones. Both are `None` until
     /// the node has scanned all its partitions after startup.
-    #[serde(default)]
     pub keys: Option<u64>,
-    #[serde(default)]
     pub tombstones: Option<u64>,
-    /// When the last complete backup began, in seconds since the Unix epoch, or 0 if there was none. Not
-    /// reported by earlier releases.
-    #[serde(default)]
-    pub backed_up_at: Option<u64>,
+    /// When the last complete backup began, in seconds since the Unix epoch, or 0 if there was none.
+    pub backed_up_at: u64,
     /// Likewise, for the last backup of the whole cluster that includes this node.
-    #[serde(default)]
-    pub cluster_backed_up_at: Option<u64>,
+    pub cluster_backed_up_at: u64,
 }
 
 /// The sequence numbers of the last scrub or compaction to start and to finish. They restart at 1 whenever
@@ -77,8 +69,8 @@ impl DiskReport {
             free_bytes: usage.free_bytes,
             needed_bytes: usage.needed_bytes,
             store_bytes: usage.store_bytes,
-            data_bytes: Some(usage.data_bytes),
-            capacity_bytes: Some(usage.capacity_bytes),
+            data_bytes: usage.data_bytes,
+            capacity_bytes: usage.capacity_bytes,
             deleted_bytes: usage.deleted_bytes,
             unmerged_flushes: usage.unmerged_flushes,
             merges: usage.merges,
@@ -97,11 +89,11 @@ impl DiskReport {
                 begun: usage.compaction_begun,
                 ended: usage.compaction_ended,
             },
-            last_successful_compaction: Some(usage.compaction_succeeded),
+            last_successful_compaction: usage.compaction_succeeded,
             keys: counts.map(|counts| counts.keys),
             tombstones: counts.map(|counts| counts.tombstones),
-            backed_up_at: None,
-            cluster_backed_up_at: None,
+            backed_up_at: 0,
+            cluster_backed_up_at: 0,
         }
     }
 }

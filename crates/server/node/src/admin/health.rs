@@ -22,10 +22,9 @@ pub struct KnownHealth {
     pub notes: MemberNotes,
 }
 
-#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
-#[serde(default)]
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct MemberNotes {
-    pub version: Option<String>,
+    pub version: String,
     pub needs_restart: Vec<String>,
     pub quarantined: Vec<String>,
 }
@@ -39,15 +38,17 @@ impl MemberHealth {
         }
         #[derive(Deserialize)]
         struct Status {
-            health: Option<HealthReport>,
+            health: HealthReport,
             #[serde(flatten)]
             notes: MemberNotes,
         }
 
         let health = summary.and_then(|json| {
             let Status { health, notes } = serde_json::from_slice::<Summary>(&json)?.status;
-            let report = health.ok_or(InquiryError::NoHealth)?;
-            Ok(KnownHealth { report, notes })
+            Ok(KnownHealth {
+                report: health,
+                notes,
+            })
         });
         match health {
             Ok(known) => Self::Known(known),
@@ -58,21 +59,5 @@ impl MemberHealth {
                 error: error.to_string(),
             },
         }
-    }
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-
-    #[test]
-    fn a_member_of_an_earlier_release_does_not_count_as_healthy() {
-        let health = MemberHealth::of_summary(Ok(r#"{"status": {"serves": true}}"#.into()));
-        assert_eq!(
-            health,
-            MemberHealth::Unknown {
-                error: "its release does not report health".to_owned()
-            }
-        );
     }
 }

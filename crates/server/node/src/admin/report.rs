@@ -22,26 +22,22 @@ use crate::tls::CertificateReport;
 pub struct Report {
     #[serde(flatten)]
     pub about: NodeInfo,
-    /// The node's release. `None` before 0.1.5.
-    #[serde(default)]
-    pub version: Option<String>,
+    /// The node's release.
+    pub version: String,
     pub serves: bool,
     /// Why the node tells load balancers to avoid it for good, if it does.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub draining: Option<String>,
     /// The settings that had changed at the last reload, and that only a restart applies.
-    #[serde(default)]
     pub needs_restart: Vec<String>,
     /// The paths of earlier data directories that the node has set aside.
-    #[serde(default)]
     pub quarantined: Vec<String>,
     /// Why the node is being held back from participating in the cluster, if it is.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub held_back: Option<String>,
     #[serde(skip)]
     pub(crate) is_starting: bool,
-    /// `None` if the node's release does not report it.
-    #[serde(default)]
+    /// `None` until the HTTP API has filled it in.
     pub health: Option<HealthReport>,
     /// The node's status as a member, or `unknown` if the node has not learned it yet.
     pub member: MemberState,
@@ -63,19 +59,15 @@ pub struct Report {
     pub keys_repaired: u64,
     /// The number of exchanges still needed to fetch the node's missing data.
     pub fetches: usize,
-    /// The number of records that those exchanges have stored since startup. Not reported by earlier
-    /// releases.
-    #[serde(default)]
-    pub records_fetched: Option<u64>,
+    /// The number of records that those exchanges have stored since startup.
+    pub records_fetched: u64,
     /// The number of exchanges that the node has yet to lead before the keys that were written under an earlier
     /// `n_val` are known to be on all their homes.
-    #[serde(default)]
     pub n_val_exchanges: usize,
     /// The number of partitions still to be recovered after a disk loss.
     pub recovering: usize,
     /// The number of partitions whose Merkle trees are still being built after startup. Other homes cannot
     /// run exchanges on them yet.
-    #[serde(default)]
     pub trees_missing: usize,
     /// The number of partitions that may contain records for other homes.
     pub handoff_open: usize,
@@ -85,13 +77,10 @@ pub struct Report {
     pub reaped: u64,
     /// `None` if background work is not throttled.
     pub background: Option<BackgroundReport>,
-    /// `None` if the disk hangs, or if the node's release does not report it.
-    #[serde(default)]
+    /// `None` if the disk hangs.
     pub disk: Option<DiskReport>,
     /// `None` on systems other than Linux.
-    #[serde(default)]
     pub memory: Option<MemoryReport>,
-    #[serde(default)]
     pub slow_requests: SlowReport,
     pub counters: Counters,
     /// The counters as of one minute ago, for `GET /stats`.
@@ -101,13 +90,10 @@ pub struct Report {
     pub flight: Option<FlightReport>,
     pub peers: Vec<PeerReport>,
     /// Empty if TLS is not configured.
-    #[serde(default)]
     pub certificates: Vec<CertificateReport>,
     /// When the latest certificate expires with which each user has logged in here, in seconds since the Unix
     /// epoch.
-    #[serde(default)]
     pub user_certificates: BTreeMap<String, i64>,
-    #[serde(default)]
     pub strangers: RejectionReport,
 }
 
@@ -187,11 +173,9 @@ pub struct PeerReport {
     pub dropped: u64,
     /// Drops by message kind: `replica`, `forward`, `liveness`, `swim`, `handoff`, `anti_entropy`, `gossip`,
     /// `reap` or `coverage`. A full queue drops background messages first.
-    #[serde(default)]
     pub dropped_by_kind: BTreeMap<String, u64>,
     pub connects: u64,
     /// `None` if the peer is not connected or has not reported its time.
-    #[serde(default)]
     pub clock: Option<ClockReport>,
 }
 
@@ -267,8 +251,8 @@ pub struct FlightReport {
     pub dropped: u64,
     pub bytes: u64,
     pub failed: Option<String>,
-    /// Whether this boot can be re-executed up to the present. `None` in the reports of older releases.
-    pub replayable: Option<bool>,
+    /// Whether this boot can be re-executed up to the present.
+    pub replayable: bool,
     /// An estimate of how long the boot stays replayable or, if it is not, of how long summaries are kept.
     pub lasts_seconds: Option<u64>,
 }

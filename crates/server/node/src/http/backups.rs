@@ -96,7 +96,7 @@ impl ClientApi {
             store,
             riak_defaults,
             w,
-            now_ms: Some(UNIX_EPOCH.elapsed().unwrap_or_default().as_millis() as u64),
+            now_ms: UNIX_EPOCH.elapsed().unwrap_or_default().as_millis() as u64,
         })
     }
 

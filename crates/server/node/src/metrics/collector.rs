@@ -79,7 +79,7 @@ impl ReportCollector {
             [(build, ConstGauge::new(1.0))],
         )?;
 
-        if let Some(began) = report.disk.as_ref().and_then(|disk| disk.cluster_backed_up_at) {
+        if let Some(began) = report.disk.as_ref().map(|disk| disk.cluster_backed_up_at) {
             out.family(
                 "cluster_backup_timestamp_seconds",
                 "When the last usable backup of the cluster that includes this node began; 0 if there was none",
@@ -376,7 +376,7 @@ fn disk_gauges(report: &DiskReport, out: &mut MetricEncoder<'_>) -> fmt::Result 
         (
             "backup_timestamp_seconds",
             "When the last complete backup of this node began; 0 if there was none",
-            report.backed_up_at.unwrap_or(0),
+            report.backed_up_at,
         ),
     ] {
         out.gauge(name, help, value as f64)?;

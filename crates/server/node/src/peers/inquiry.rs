@@ -98,8 +98,6 @@ pub(crate) enum InquiryError {
     Stopping,
     #[error("it does not know the requesting node")]
     UnknownCaller,
-    #[error("its release does not report health")]
-    NoHealth,
     #[error("its record fails the checksum")]
     CorruptRecord,
     #[error("its store cannot be read")]

@@ -137,7 +137,7 @@ impl Flight {
             dropped: gauges.dropped.load(Ordering::Relaxed),
             bytes: gauges.bytes.load(Ordering::Relaxed),
             failed: gauges.failed.get().cloned(),
-            replayable: Some(recorder.is_replayable()),
+            replayable: recorder.is_replayable(),
             lasts_seconds: match gauges.failed.get() {
                 Some(_) => None,
                 None => recorder.lasts_seconds(),

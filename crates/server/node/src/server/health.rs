@@ -79,11 +79,9 @@ impl Server {
             let Some(peer) = self.peers.get(node) else {
                 continue;
             };
-            let has_received = self.peers.roster.take_heard(node);
             let sample = Sample {
-                has_received,
-                // Releases before 0.1.2 acknowledge nothing.
-                has_delivered: peer.take_acknowledged() || (has_received && peer.is_connected()),
+                has_received: self.peers.roster.take_heard(node),
+                has_delivered: peer.take_acknowledged(),
                 has_stalled: peer.take_stalled(),
                 is_up_but_unreachable: peer.has_failed() && !down.contains(&node),
             };

@@ -22,7 +22,7 @@ impl Server {
 
         Report {
             about: self.about.clone(),
-            version: Some(env!("CARGO_PKG_VERSION").to_owned()),
+            version: env!("CARGO_PKG_VERSION").to_owned(),
             serves: status.serves(),
             is_starting: status.held_back(self.now.monotonic) == Some(NotReadyReason::Starting),
             held_back: status.held_back(self.now.monotonic).map(|why| self.explain(why)),
@@ -39,7 +39,7 @@ impl Server {
             keys_repaired: status.keys_repaired(),
             fetches: status.fetches(),
             n_val_exchanges: status.n_val_exchanges(),
-            records_fetched: Some(status.records_fetched()),
+            records_fetched: status.records_fetched(),
             recovering: status.recovering(),
             trees_missing: self.store.trees_missing(),
             handoff_open: status.handoff_open(),

@@ -114,8 +114,8 @@ impl ClientApi {
         let damaged_files = self.damaged_files.load(Ordering::Relaxed);
         let read = move |inspector: &Inspector| {
             Some(DiskReport {
-                backed_up_at: inspector.last_backup(BackupScope::Node).or(Some(0)),
-                cluster_backed_up_at: inspector.last_backup(BackupScope::Cluster).or(Some(0)),
+                backed_up_at: inspector.last_backup(BackupScope::Node).unwrap_or(0),
+                cluster_backed_up_at: inspector.last_backup(BackupScope::Cluster).unwrap_or(0),
                 ..DiskReport::of(inspector.health()?, inspector.key_counts(), damaged_files)
             })
         };

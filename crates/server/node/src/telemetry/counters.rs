@@ -61,16 +61,12 @@ pub struct Counters {
     pub last_write_wins_buckets: u64,
     /// Writes rejected because they would have added a sibling to a key that already has too many, or whose
     /// siblings have reached `siblings_bytes_max`.
-    #[serde(default)]
     pub siblings_refused: u64,
     /// Keys read from the store, for clients, other nodes and background work.
-    #[serde(default)]
     pub store_reads: u64,
     /// Writes to the store, both from clients and from other nodes.
-    #[serde(default)]
     pub store_writes: u64,
     /// Puts that this node withdrew from its own store because the store had stalled.
-    #[serde(default)]
     pub store_stalls: u64,
 }
 

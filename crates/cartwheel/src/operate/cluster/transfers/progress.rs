@@ -108,8 +108,7 @@ fn bytes_in_open_partitions(space: &SpaceReport) -> Option<u64> {
     )
 }
 
-/// Returns the space that the current ring change needs on each node. Empty if the queried node runs an
-/// earlier release.
+/// Returns the space that the current ring change needs on each node.
 pub fn space(survey: &Survey) -> Vec<SpaceReport> {
     let mut reports: Vec<SpaceReport> = survey
         .nodes
@@ -122,7 +121,7 @@ pub fn space(survey: &Survey) -> Vec<SpaceReport> {
 
 fn space_of(node: &NodeSurvey, survey: &Survey) -> Option<SpaceReport> {
     let member = survey.member(&node.name)?;
-    let mut space = SpaceReport::new(node.name.clone(), member.holding?);
+    let mut space = SpaceReport::new(node.name.clone(), member.holding);
     space.recovering = member.recovering;
 
     let disk = match &node.silent {
@@ -148,14 +147,13 @@ impl Rates {
         let mut records = 0;
         for node in &survey.nodes {
             let report = node.report.as_ref();
-            self.note_count(&node.name, report.and_then(|report| report.records_fetched), now);
+            self.note_count(&node.name, report.map(|report| report.records_fetched), now);
 
             if let Some(disk) = report.and_then(|report| report.disk)
-                && let Some(data_bytes) = disk.data_bytes
                 && let Some(keys) = disk.keys
                 && let Some(tombstones) = disk.tombstones
             {
-                bytes += data_bytes;
+                bytes += disk.data_bytes;
                 records += keys + tombstones;
             }
         }

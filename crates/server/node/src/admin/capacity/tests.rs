@@ -28,8 +28,8 @@ fn cluster(leavers: u64) -> Cluster {
 
 fn disk(data_bytes: u64, capacity_bytes: u64) -> DiskReport {
     DiskReport {
-        data_bytes: Some(data_bytes),
-        capacity_bytes: Some(capacity_bytes),
+        data_bytes,
+        capacity_bytes,
         ..DiskReport::default()
     }
 }

@@ -30,7 +30,7 @@ pub struct ClusterReport {
     /// The progress of partition transfers in the current ring change.
     pub transfers: TransferReport,
     /// The partitions of which no home has a complete copy, until an operator accepts that. `None` if the node
-    /// is not serving, or runs an earlier release.
+    /// is not serving.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub lost_partitions: Option<Vec<u32>>,
 }
@@ -56,9 +56,7 @@ pub struct RingReport {
     pub owners: Vec<String>,
     /// The owners after the current ring change.
     pub next_owners: Option<Vec<String>>,
-    /// The homes that clients read from, for each partition, owner first. Empty in reports from earlier
-    /// releases.
-    #[serde(default)]
+    /// The homes that clients read from, for each partition, owner first.
     pub homes: Vec<Vec<String>>,
 }
 
@@ -85,13 +83,11 @@ pub struct MemberReport {
     /// Whether the member is known to have saved the current ring.
     pub knows_ring: bool,
     /// Whether the member has lost data and has not yet reported that its recovery is complete.
-    #[serde(default)]
     pub recovering: bool,
     /// The progress of transfers to this member in the current ring change.
     pub transfers: TransferReport,
-    /// How many partitions the member holds during the current ring change. Not reported by earlier releases.
-    #[serde(default)]
-    pub holding: Option<Holding>,
+    /// How many partitions the member holds during the current ring change.
+    pub holding: Holding,
 }
 
 /// How many partitions new homes have to fetch, and how many they have fetched.
@@ -262,6 +258,6 @@ fn member_report(
         knows_ring: member.progress.seen == cluster.ring.version(),
         recovering: member.lost.value && member.status.is_active(),
         transfers: transfers.get(&node).copied().unwrap_or_default(),
-        holding: Some(holding),
+        holding,
     }
 }

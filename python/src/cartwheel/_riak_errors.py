@@ -1,4 +1,4 @@
-"""Derives an error code from the error text, for Riak and for nodes before 0.1.1, which send no codes."""
+"""Derives an error code from the error text, for Riak, which sends no codes."""
 
 import re
 

@@ -1,6 +1,5 @@
-//! Derives an error code from the error text, for Riak and for nodes before 0.1.1, which send no codes. No
-//! other Rust code parses these texts. A text can quote keys, patterns and values, so only its start and end
-//! are matched.
+//! Derives an error code from the error text, for Riak, which sends no codes. No other Rust code parses these
+//! texts. A text can quote keys, patterns and values, so only its start and end are matched.
 
 use super::ErrorCode::{self, *};
 use crate::http::Response;
