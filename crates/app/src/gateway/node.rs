@@ -9,12 +9,12 @@ use cartwheel_core::id::RequestId;
 use cartwheel_core::listing::{Entry, Listing, ListingError};
 use cartwheel_core::membership::PlanError;
 use cartwheel_core::{AdminOp, ClientError, Key, Quorum};
+use cartwheel_riak::TermFilter;
 use cartwheel_riak::http::Defaults;
 use cartwheel_riak::limits::{BODY_BYTES_MAX, UNSTREAMED_BYTES_MAX};
 use cartwheel_riak::pb::message::RpbBucketKeyPreflistItem;
 use cartwheel_riak::props::{Owner, OwnerProps};
 use cartwheel_riak::serve::{ChangeError, Failure, Node, Reply, Step, Unavailable};
-use cartwheel_riak::{ContextFormat, TermFilter};
 use cartwheel_sim::application::Ticket;
 use http::StatusCode;
 
@@ -63,10 +63,7 @@ impl SimulatedNode {
         let last_id = Cell::new(1 << 127 | u128::from(ticket) << 32);
         Self {
             number: node + 1,
-            defaults: Defaults {
-                n,
-                context_format: ContextFormat::Packed,
-            },
+            defaults: Defaults { n },
             validity: Cell::default(),
             last_id,
             question: Cell::new(None),

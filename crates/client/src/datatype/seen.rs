@@ -8,7 +8,7 @@ use std::mem;
 
 use bytes::Bytes;
 use cartwheel_core::version::{Context, VersionVector};
-use cartwheel_riak::{ContextFormat, decode_context};
+use cartwheel_riak::{decode_context, encode_context};
 
 use super::Kind;
 
@@ -72,7 +72,7 @@ impl<V> Seen<V> {
         }
 
         joined.join(&self.last_vector().unwrap_or_default());
-        Some(ContextFormat::Plain.encode(&Context(joined)))
+        Some(encode_context(&Context(joined)))
     }
 
     /// Decodes the last context. Riak's are opaque, so there only the last response counts.

@@ -4,7 +4,7 @@ use bytes::Bytes;
 use cartwheel_client::Client;
 use cartwheel_core::id::{NodeId, StoreId};
 use cartwheel_core::version::{Actor, Context, Dot};
-use cartwheel_riak::ContextFormat;
+use cartwheel_riak::encode_context;
 use cartwheel_riak::pb::code;
 use cartwheel_riak::pb::message::{DtFetchResp, DtType, DtUpdateReq, DtUpdateResp};
 use prost::Message;
@@ -23,7 +23,7 @@ fn context(nodes: &[u64]) -> Bytes {
         },
         counter: 1,
     });
-    ContextFormat::Plain.encode(&Context(dots.collect()))
+    encode_context(&Context(dots.collect()))
 }
 
 fn last_context(node: &ScriptedNode) -> Option<Bytes> {

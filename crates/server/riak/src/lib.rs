@@ -29,7 +29,7 @@ pub mod serve;
 mod term_filter;
 mod vtag;
 
-pub use cartwheel_wire::{ContextFormat, decode_context};
+pub use cartwheel_wire::{decode_context, encode_context};
 pub use error_code::ErrorCode;
 pub use pb::message::Fill;
 pub use term_filter::TermFilter;

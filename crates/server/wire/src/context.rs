@@ -15,7 +15,6 @@ mod bits;
 mod packed;
 
 use bytes::Bytes;
-use cartwheel_core::membership::{Cluster, Feature};
 use cartwheel_core::version::{Context, VersionVector};
 use prost::Message as _;
 
@@ -26,37 +25,20 @@ use crate::proto;
 const PLAIN: u8 = 1;
 const PACKED: u8 = 2;
 const HEADER_BYTES: usize = 5;
-/// Contexts with up to this many entries (about 1 KiB) use format 1, which every release can read.
+/// Contexts with up to this many entries (about 1 KiB) use format 1.
 const PLAIN_ENTRIES_MAX: usize = 32;
 
-/// The newest context format that all members can read.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum ContextFormat {
-    Plain,
-    Packed,
-}
-
-impl ContextFormat {
-    /// Returns the format for `cluster`. Takes time proportional to the number of members.
-    pub fn of(cluster: &Cluster) -> Self {
-        if cluster.has_feature(Feature::PackedContexts) {
-            Self::Packed
-        } else {
-            Self::Plain
-        }
-    }
-
-    /// Encodes a context. The same context always has the same encoding.
-    pub fn encode(self, context: &Context) -> Bytes {
-        match self {
-            Self::Packed if context.0.entries().len() > PLAIN_ENTRIES_MAX => encode_packed_context(context),
-            _ => encode_context(context),
-        }
+/// Encodes a context, packed if it is long. The same context always has the same encoding.
+pub fn encode_context(context: &Context) -> Bytes {
+    if context.0.entries().len() > PLAIN_ENTRIES_MAX {
+        encode_packed_context(context)
+    } else {
+        encode_plain_context(context)
     }
 }
 
-/// Encodes a context in format 1, which every release can read.
-pub fn encode_context(Context(vector): &Context) -> Bytes {
+/// Encodes a context of any length in format 1.
+pub fn encode_plain_context(Context(vector): &Context) -> Bytes {
     with_header(PLAIN, &proto::VersionVector::from(vector).encode_to_vec())
 }
 

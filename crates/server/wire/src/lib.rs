@@ -33,7 +33,7 @@ mod record;
 mod split_message;
 
 pub use cluster::{decode_cluster, encode_cluster};
-pub use context::{ContextFormat, decode_context, encode_context, encode_packed_context};
+pub use context::{decode_context, encode_context, encode_packed_context, encode_plain_context};
 pub use convert::common::{decode_quorum, encode_quorum};
 pub use datatype::{decode_data_type, encode_data_type};
 pub use delta::{

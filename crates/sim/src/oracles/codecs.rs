@@ -97,7 +97,7 @@ impl CodecOracle {
     pub fn on_context(&mut self, origin: Origin, context: &Context, findings: &mut Findings) {
         if count_and_sample(&mut self.contexts) {
             for bytes in [
-                wire::encode_context(context),
+                wire::encode_plain_context(context),
                 wire::encode_packed_context(context),
             ] {
                 let decoded = wire::decode_context(&bytes);

@@ -1,7 +1,7 @@
 //! Checks that the size of an empty key is bounded, whatever its history.
 
 use cartwheel_core::Record;
-use cartwheel_wire::{encode_context, encode_record};
+use cartwheel_wire::{encode_plain_context, encode_record};
 
 /// The maximum encoded size of a version vector entry.
 const ENTRY_BYTES: usize = 48;
@@ -21,7 +21,7 @@ pub fn check_empty_key(
     retries_max: usize,
 ) -> Result<(), String> {
     let context_max = ENTRY_BYTES * (ACTORS_PER_START * starts + retries_max);
-    let context_bytes = encode_context(&record.siblings.context()).len();
+    let context_bytes = encode_plain_context(&record.siblings.context()).len();
     if context_bytes > context_max {
         return Err(format!(
             "after {starts} starts, the context has {context_bytes} bytes"

@@ -51,12 +51,8 @@ impl Addresses {
     }
 }
 
-/// The field by which a member advertises that it reads N from the ring.
+/// A node of 0.1.5 refuses to raise N unless all members advertise this.
 const RAISE_FIELD: &str = "n=ring";
-
-pub(crate) fn can_raise_n(contact: &Contact) -> bool {
-    contact.address.split(',').any(|field| field == RAISE_FIELD)
-}
 
 #[cfg(test)]
 mod tests {

@@ -1,29 +1,18 @@
-//! The cluster's current N and context format, shared with client tasks, which validate requests against
-//! them.
+//! The cluster's current N, shared with client tasks, which validate requests against it.
 
 use std::ops::Deref;
 use std::sync::Arc;
-use std::sync::atomic::{AtomicUsize, Ordering};
+use std::sync::atomic::{AtomicU8, Ordering};
 
 use cartwheel_core::Status;
-use cartwheel_core::membership::ClusterDigest;
 use cartwheel_riak::http::Defaults;
-use cartwheel_wire::ContextFormat;
 
-/// [`ALL`] has an entry for each N with plain contexts, followed from this index by one for each N with
-/// packed contexts.
-const PACKED: usize = 256;
-
-/// Every possible value of the defaults, so that an atomic index can share the current one without a lock.
-static ALL: [Defaults; 2 * PACKED] = {
-    let mut all = [Defaults::new(0); 2 * PACKED];
+/// The defaults for every N, so that an atomic index can share the current ones without a lock.
+static ALL: [Defaults; 256] = {
+    let mut all = [Defaults::new(0); 256];
     let mut n = 0;
-    while n < PACKED {
+    while n < all.len() {
         all[n].n = n as u8;
-        all[PACKED + n] = Defaults {
-            n: n as u8,
-            context_format: ContextFormat::Packed,
-        };
         n += 1;
     }
     all
@@ -32,34 +21,19 @@ static ALL: [Defaults; 2 * PACKED] = {
 /// A handle to the defaults, shared by all its clones.
 #[derive(Clone, Debug)]
 pub(crate) struct CurrentDefaults {
-    /// The position of the current defaults in [`ALL`].
-    index: Arc<AtomicUsize>,
-    /// The digest of the cluster state that [`Self::follow`] last saw.
-    followed: Option<ClusterDigest>,
+    n: Arc<AtomicU8>,
 }
 
 impl CurrentDefaults {
     pub fn new(n: u8) -> Self {
         Self {
-            index: Arc::new(usize::from(n).into()),
-            followed: None,
+            n: Arc::new(n.into()),
         }
     }
 
-    /// Updates the defaults from the cluster state. Cheap if that state has not changed.
-    pub fn follow(&mut self, status: Status<'_>) {
-        let digest = status.cluster_digest();
-        if self.followed == Some(digest) {
-            return;
-        }
-        self.followed = Some(digest);
-
-        let first = match ContextFormat::of(status.cluster()) {
-            ContextFormat::Plain => 0,
-            ContextFormat::Packed => PACKED,
-        };
-        let n = usize::from(status.cluster().homes_per_key());
-        self.index.store(first + n, Ordering::Relaxed);
+    /// Updates the defaults from the cluster state.
+    pub fn follow(&self, status: Status<'_>) {
+        self.n.store(status.cluster().homes_per_key(), Ordering::Relaxed);
     }
 }
 
@@ -67,6 +41,6 @@ impl Deref for CurrentDefaults {
     type Target = Defaults;
 
     fn deref(&self) -> &Defaults {
-        &ALL[self.index.load(Ordering::Relaxed)]
+        &ALL[usize::from(self.n.load(Ordering::Relaxed))]
     }
 }

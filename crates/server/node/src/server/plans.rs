@@ -1,4 +1,4 @@
-//! Checks that reject changes that the core considers risky, or that a member's release does not support.
+//! Checks that reject changes that the core considers risky.
 
 use cartwheel_core::id::NodeId;
 use cartwheel_core::membership::{Cluster, NotReadyReason, Plan, RemovalRisks, RollCall};
@@ -7,7 +7,7 @@ use super::Server;
 use crate::admin::cluster::Names;
 use crate::admin::error::{AdminError, AdminErrorKind};
 use crate::config::Member;
-use crate::config::addresses::{Addresses, can_raise_n};
+use crate::config::addresses::Addresses;
 use crate::server::error::RunError;
 use crate::surveys::Standings;
 
@@ -37,7 +37,7 @@ impl Server {
         }
     }
 
-    /// Rejects a plan that a node's release or configuration does not allow. Unless forced, also rejects one
+    /// Rejects a plan that a node's configuration does not allow. Unless forced, also rejects one
     /// that may lose data or split the cluster, or that must wait for an unreachable node.
     pub(super) fn check_commit(
         &self,
@@ -47,10 +47,6 @@ impl Server {
     ) -> Result<(), AdminError> {
         let cluster = self.node.status().cluster();
         let participants = cluster.participants(plan);
-        let [_, next_n] = plan.ring.n_of_sets();
-        if next_n > cluster.n {
-            check_releases(cluster, &participants)?;
-        }
         if participants.iter().any(|node| !cluster.is_active(*node)) {
             check_founders(cluster, &participants, standings)?;
         }
@@ -165,21 +161,4 @@ fn check_founders(cluster: &Cluster, members: &[NodeId], standings: &Standings) 
         }
     }
     Ok(())
-}
-
-/// Checks that all `nodes` support a raised N. An earlier release would keep using the original N, so its
-/// quorums would not overlap with the other nodes'.
-fn check_releases(cluster: &Cluster, nodes: &[NodeId]) -> Result<(), AdminError> {
-    let Some(old) = nodes
-        .iter()
-        .find(|node| !can_raise_n(&cluster.members[node].contact.value))
-    else {
-        return Ok(());
-    };
-
-    let message = format!(
-        "{} runs an earlier release, which only supports the original n; upgrade it first",
-        Names(cluster).of(*old)
-    );
-    Err(AdminError::new(AdminErrorKind::OldRelease, message))
 }

@@ -2,7 +2,6 @@
 
 use cartwheel_core::bucket::Bucket;
 use cartwheel_core::id::RequestId;
-use cartwheel_wire::ContextFormat;
 use http::request::Parts;
 use http::{HeaderMap, HeaderName, Method};
 
@@ -24,16 +23,11 @@ use crate::props::Owner;
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Defaults {
     pub n: u8,
-    pub context_format: ContextFormat,
 }
 
 impl Defaults {
-    /// Returns the defaults for a cluster whose members may run any release.
     pub const fn new(n: u8) -> Self {
-        Self {
-            n,
-            context_format: ContextFormat::Plain,
-        }
+        Self { n }
     }
 }
 

@@ -13,7 +13,7 @@ use cartwheel_core::datatype::{self, Kind, Op, State};
 use cartwheel_core::id::RequestId;
 use cartwheel_core::version::{Context, Policy};
 use cartwheel_core::{Answer, ClientOp, Key, ReadOptions, WriteOptions};
-use cartwheel_wire::ContextFormat;
+use cartwheel_wire::encode_context;
 use http::header::{CONTENT_LENGTH, CONTENT_TYPE, LOCATION};
 use http::{Method, StatusCode};
 
@@ -46,7 +46,6 @@ pub struct DataType {
     preconditions: Preconditions,
     /// The options for the read that checks an update's preconditions.
     precondition_read: Option<ReadOptions>,
-    context_format: ContextFormat,
 }
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -115,7 +114,6 @@ impl DataType {
 
         let timeout = head.query.timeout_unless_zero()?;
         Ok(Self {
-            context_format: head.query.defaults.context_format,
             path,
             key,
             api,
@@ -288,7 +286,7 @@ impl DataType {
                     && matches!(data_type.kind, Kind::Set | Kind::Map)
                     && let Some(dot) = answer.dot =>
             {
-                let context = self.context_format.encode(&answer.context());
+                let context = encode_context(&answer.context());
                 response::json(StatusCode::OK, json::encode_receipt(&context, dot))
             }
             (Verb::Change { .. }, _) => self.empty_response(),
@@ -315,7 +313,7 @@ impl DataType {
             return response::text(StatusCode::OK, counter.value().to_string());
         }
 
-        let context = self.includes_context.then(|| self.context_format.encode(context));
+        let context = self.includes_context.then(|| encode_context(context));
         match json::encode(value, context.as_deref(), self.invalid_bytes) {
             Ok(body) => response::json(StatusCode::OK, body),
             Err(error) => response::not_utf8(error),

@@ -6,7 +6,6 @@ use cartwheel_core::ClientError;
 use cartwheel_core::id::RequestId;
 use cartwheel_core::version::{Context, Value};
 use cartwheel_core::{Answer, ClientOp, Key, ReadOptions, WriteOptions};
-use cartwheel_wire::ContextFormat;
 use http::StatusCode;
 use http::header::CONTENT_TYPE;
 
@@ -29,7 +28,6 @@ pub struct Delete {
     write: WriteOptions,
     pub timeout: Option<Duration>,
     preconditions: Preconditions,
-    context_format: ContextFormat,
 }
 
 impl Delete {
@@ -45,7 +43,6 @@ impl Delete {
         };
 
         Ok(Self {
-            context_format: head.query.defaults.context_format,
             key,
             context,
             attempt,
@@ -85,7 +82,7 @@ impl Delete {
             Ok(answer) if answer.siblings.by_request(request).is_some() => return Ok(context(answer)),
             // Preconditions are ignored for a request that would fail without them.
             Ok(answer) if self.context.is_none() && !answer.siblings.is_found() => {
-                response::not_found(answer, self.context_format)
+                response::not_found(answer)
             }
             Ok(answer) => match self.preconditions.refusal(answer) {
                 Some(failed) => failed,

@@ -5,7 +5,7 @@ use base64::prelude::BASE64_STANDARD;
 use bytes::Bytes;
 use cartwheel_core::Answer;
 use cartwheel_core::version::Context;
-use cartwheel_wire::ContextFormat;
+use cartwheel_wire::encode_context;
 use http::HeaderMap;
 use http::header::{CONTENT_ENCODING, CONTENT_TYPE, LINK};
 
@@ -50,8 +50,8 @@ pub(super) fn context(headers: &HeaderMap, name: &str) -> Result<Option<Context>
         .map_err(|error| Refusal::Context(error.to_string()))
 }
 
-pub(super) fn vclock(answer: &Answer, format: ContextFormat) -> String {
-    BASE64_STANDARD.encode(format.encode(&answer.context()))
+pub(super) fn vclock(answer: &Answer) -> String {
+    BASE64_STANDARD.encode(encode_context(&answer.context()))
 }
 
 /// Returns the media type exactly as the client sent it. The response to the write echoes it.

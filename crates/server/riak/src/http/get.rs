@@ -5,7 +5,6 @@ use std::time::Duration;
 use cartwheel_core::ClientError;
 use cartwheel_core::version::Version;
 use cartwheel_core::{Answer, ClientOp, Key};
-use cartwheel_wire::ContextFormat;
 
 use super::accept::AcceptHeader;
 use super::call::Head;
@@ -31,13 +30,11 @@ pub struct Get {
     encodings: AcceptHeader,
     preconditions: Preconditions,
     form: PathForm,
-    context_format: ContextFormat,
 }
 
 impl Get {
     pub(super) fn parse(path: &BucketPath, key: &[u8], head: &Head) -> Result<Self, Refusal> {
         Ok(Self {
-            context_format: head.query.defaults.context_format,
             key: path.key(key)?,
             op: ClientOp::Get(head.query.read_options()?),
             fill: head.query.fill()?,
@@ -67,7 +64,7 @@ impl Get {
     fn render_found(&self, answer: &Answer) -> Result<Response, ContentError> {
         let siblings = &answer.siblings;
         if !siblings.is_found() {
-            return Ok(response::not_found(answer, self.context_format));
+            return Ok(response::not_found(answer));
         }
 
         match (&self.vtag, siblings.versions()) {
@@ -102,10 +99,7 @@ impl Get {
             return Ok(response);
         }
 
-        Ok(rendered.render(
-            (self.key.bucket(), self.form),
-            &fields::vclock(answer, self.context_format),
-        ))
+        Ok(rendered.render((self.key.bucket(), self.form), &fields::vclock(answer)))
     }
 
     fn render_siblings(&self, answer: &Answer, versions: &[Version]) -> Result<Response, ContentError> {
@@ -125,7 +119,7 @@ impl Get {
         };
 
         let bucket_and_form = (self.key.bucket(), self.form);
-        let vclock = fields::vclock(answer, self.context_format);
+        let vclock = fields::vclock(answer);
         Ok(siblings::render(
             media_type,
             answer,

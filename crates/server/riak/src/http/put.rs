@@ -7,7 +7,6 @@ use cartwheel_core::ClientError;
 use cartwheel_core::id::RequestId;
 use cartwheel_core::version::Context;
 use cartwheel_core::{Answer, ClientOp, Key, ReadOptions, WriteOptions};
-use cartwheel_wire::ContextFormat;
 use http::StatusCode;
 use http::header::{CONTENT_LENGTH, CONTENT_RANGE, CONTENT_TYPE, LOCATION};
 
@@ -39,7 +38,6 @@ pub struct Put {
     accept: AcceptHeader,
     raw_content_type: Bytes,
     preconditions: Preconditions,
-    context_format: ContextFormat,
 }
 
 impl Put {
@@ -54,7 +52,6 @@ impl Put {
         };
         let key = key.map(|key| path.key(&key)).transpose()?;
         let put = Self {
-            context_format: head.query.defaults.context_format,
             path,
             key,
             context: fields::context(head.headers, fields::VCLOCK)?.unwrap_or_default(),
@@ -151,15 +148,14 @@ impl Put {
         let bucket_and_form = (key.bucket(), self.path.form);
         let mut response = match answer.siblings.versions() {
             _ if !self.returns_object => self.empty_response(),
-            [version] => RenderedVersion::new(version)?
-                .render(bucket_and_form, &fields::vclock(answer, self.context_format)),
+            [version] => RenderedVersion::new(version)?.render(bucket_and_form, &fields::vclock(answer)),
             versions => {
                 let versions = versions
                     .iter()
                     .map(RenderedVersion::new)
                     .collect::<Result<Vec<_>, _>>()?;
                 let media_type = siblings::media_type_of_write(&self.accept);
-                let vclock = fields::vclock(answer, self.context_format);
+                let vclock = fields::vclock(answer);
                 siblings::render(
                     media_type,
                     answer,

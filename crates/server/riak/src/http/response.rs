@@ -6,7 +6,6 @@ use bytes::{Bytes, BytesMut};
 use cartwheel_core::ClientError;
 use cartwheel_core::datatype::Refusal as DataTypeRefusal;
 use cartwheel_core::{Answer, InvalidRequest, Key, QuorumKind, UnmetCondition};
-use cartwheel_wire::ContextFormat;
 use http::header::{ALLOW, CONTENT_LENGTH, CONTENT_TYPE, HeaderName, VARY, WWW_AUTHENTICATE};
 use http::{HeaderMap, HeaderValue, StatusCode};
 
@@ -102,10 +101,10 @@ pub(super) fn header_value(value: &[u8]) -> HeaderValue {
 
 /// Creates the response for a key without a value. If the key was deleted, the response contains the context
 /// of the tombstone.
-pub(super) fn not_found(answer: &Answer, format: ContextFormat) -> Response {
+pub(super) fn not_found(answer: &Answer) -> Response {
     let mut response = text(StatusCode::NOT_FOUND, "not found\n");
     if !answer.siblings.is_empty() {
-        let vclock = fields::vclock(answer, format);
+        let vclock = fields::vclock(answer);
         set(
             &mut response,
             HeaderName::from_static(fields::VCLOCK),

@@ -14,7 +14,7 @@ use cartwheel_core::datatype::{Kind, MergedValue, Op};
 use cartwheel_core::id::RequestId;
 use cartwheel_core::version::{Context, Policy};
 use cartwheel_core::{Answer, ClientOp, Key, ReadOptions, WriteOptions};
-use cartwheel_wire::ContextFormat;
+use cartwheel_wire::encode_context;
 
 use self::values::CounterTooLarge;
 use super::get::timeout;
@@ -59,14 +59,12 @@ pub struct DtFetch {
     options: ReadOptions,
     pub timeout: Option<Duration>,
     wants_context: bool,
-    context_format: ContextFormat,
 }
 
 impl DtFetch {
     pub fn new(request: &DtFetchReq, defaults: &Defaults) -> Result<Self, Refusal> {
         let n = defaults.n;
         Ok(Self {
-            context_format: defaults.context_format,
             bucket: bucket_of(Some(&request.bucket_type), &request.bucket),
             key: key_of(Some(&request.bucket_type), &request.bucket, &request.key)?,
             options: ReadOptions {
@@ -92,7 +90,7 @@ impl DtFetch {
         let with_context = value.is_some() && has_context(kind) && self.wants_context;
         let value = value.map(|value| values::value(&value)).transpose();
         Ok(DtFetchResp {
-            context: with_context.then(|| self.context_format.encode(&answer.context())),
+            context: with_context.then(|| encode_context(&answer.context())),
             data_type: values::type_of(kind).into(),
             value: value.map_err(CounterTooLarge::of_read)?,
             homes: None,
@@ -111,7 +109,6 @@ pub struct DtUpdate {
     pub timeout: Option<Duration>,
     pub returns_value: bool,
     wants_context: bool,
-    context_format: ContextFormat,
 }
 
 impl DtUpdate {
@@ -126,7 +123,6 @@ impl DtUpdate {
         )?;
 
         Ok(Self {
-            context_format: defaults.context_format,
             bucket: bucket_of(bucket_type, &request.bucket),
             key: request.key.is_some().then_some(key_or_placeholder),
             context: request.context.as_deref().map(context_of).transpose()?,
@@ -194,7 +190,7 @@ impl DtUpdate {
 
         if self.returns_value {
             if has_context(kind) && self.wants_context {
-                response.context = Some(self.context_format.encode(&answer.context()));
+                response.context = Some(encode_context(&answer.context()));
             }
             if let Some(value) = MergedValue::of(&answer.siblings, kind).value {
                 values::into_update(&value, &mut response).map_err(|error| error.of_change(key))?;

@@ -4,7 +4,7 @@ use std::time::Duration;
 
 use cartwheel_core::version::Context;
 use cartwheel_core::{Answer, ClientOp, Key, ReadOptions};
-use cartwheel_wire::ContextFormat;
+use cartwheel_wire::encode_context;
 
 use super::message::{RpbGetReq, RpbGetResp};
 use super::names::key_of;
@@ -21,7 +21,6 @@ pub struct Get {
     known_context: Option<Context>,
     extent: Extent,
     wants_deleted_vclock: bool,
-    context_format: ContextFormat,
 }
 
 impl Get {
@@ -39,7 +38,6 @@ impl Get {
         };
 
         Ok(Self {
-            context_format: defaults.context_format,
             key,
             options,
             timeout: timeout(request.timeout)?,
@@ -67,7 +65,7 @@ impl Get {
             let mut response = RpbGetResp::default();
             let is_deleted = !answer.siblings.is_empty();
             if is_deleted && self.wants_deleted_vclock {
-                response.vclock = Some(self.context_format.encode(&context));
+                response.vclock = Some(encode_context(&context));
             }
             return Ok(response);
         }
@@ -82,7 +80,7 @@ impl Get {
         let content = versions::contents(answer, self.extent)?;
         Ok(RpbGetResp {
             content,
-            vclock: Some(self.context_format.encode(&context)),
+            vclock: Some(encode_context(&context)),
             ..RpbGetResp::default()
         })
     }

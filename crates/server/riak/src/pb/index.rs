@@ -4,7 +4,7 @@ use bytes::Bytes;
 use cartwheel_core::bucket::Bucket;
 use cartwheel_core::listing::{Entry, Listing};
 use cartwheel_core::{Answer, ClientOp, Key, ReadOptions};
-use cartwheel_wire::ContextFormat;
+use cartwheel_wire::encode_context;
 
 use super::get::timeout;
 use super::message::{IndexQueryType, RpbGetResp, RpbIndexObject, RpbIndexReq, RpbIndexResp};
@@ -113,18 +113,14 @@ impl Index {
     }
 
     /// Returns `None` if the object was deleted after the index query found it.
-    pub fn object(
-        key: &Key,
-        answer: &Answer,
-        format: ContextFormat,
-    ) -> Result<Option<RpbIndexObject>, Refusal> {
+    pub fn object(key: &Key, answer: &Answer) -> Result<Option<RpbIndexObject>, Refusal> {
         if !answer.siblings.is_found() {
             return Ok(None);
         }
 
         let object = RpbGetResp {
             content: versions::contents(answer, Extent::Whole)?,
-            vclock: Some(format.encode(&answer.context())),
+            vclock: Some(encode_context(&answer.context())),
             ..RpbGetResp::default()
         };
         Ok(Some(RpbIndexObject {

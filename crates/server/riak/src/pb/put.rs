@@ -6,7 +6,7 @@ use bytes::Bytes;
 use cartwheel_core::id::RequestId;
 use cartwheel_core::version::Context;
 use cartwheel_core::{Answer, ClientOp, Condition, Key, WriteOptions};
-use cartwheel_wire::ContextFormat;
+use cartwheel_wire::encode_context;
 
 use super::get::timeout;
 use super::message::{RpbPutReq, RpbPutResp};
@@ -29,7 +29,6 @@ pub struct Put {
     pub timeout: Option<Duration>,
     /// How much of the object the response contains, or `None` if it omits the object.
     response_extent: Option<Extent>,
-    context_format: ContextFormat,
 }
 
 impl Put {
@@ -62,7 +61,6 @@ impl Put {
         };
 
         let put = Self {
-            context_format: defaults.context_format,
             bucket: names::bucket_of(bucket_type, &request.bucket),
             key: request.key.is_some().then_some(key_or_placeholder),
             context,
@@ -115,7 +113,7 @@ impl Put {
         };
         if let Some(extent) = self.response_extent {
             response.content = versions::contents(answer, extent)?;
-            response.vclock = Some(self.context_format.encode(&answer.context()));
+            response.vclock = Some(encode_context(&answer.context()));
         }
         Ok(response)
     }

@@ -140,7 +140,7 @@ fn a_packed_context() {
     };
     let vector: VersionVector = (1..=32).map(of_boot).chain([dot(2, 300)]).collect();
     let context = Context(vector.with_latest(WallTime(1_700_000_000_000_000)));
-    let bytes = cartwheel_wire::ContextFormat::Packed.encode(&context);
+    let bytes = encode_context(&context);
     assert_eq!(
         hex(&bytes),
         "0202012f6000401e18240a06000100000000000000bc0a0000000000000401501c0000000080301c0000000000511c000000\

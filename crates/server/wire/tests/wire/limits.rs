@@ -27,8 +27,8 @@ use cartwheel_wire::limits::{
 };
 use cartwheel_wire::{
     DecodeError, EncodeError, decode_cluster, decode_context, decode_input, decode_key, decode_message,
-    decode_record, encode_cluster, encode_context, encode_input, encode_key, encode_message, encode_record,
-    key_fits,
+    decode_record, encode_cluster, encode_input, encode_key, encode_message, encode_plain_context,
+    encode_record, key_fits,
 };
 
 use crate::golden::dot;
@@ -73,7 +73,7 @@ fn values_at_the_limits_are_accepted() {
     let bytes = encode_record(&full).expect("a record at the limit is accepted");
     assert_eq!(decode_record(bytes.into()), Ok(full));
     let longest = Context(vector(20_000));
-    assert_eq!(decode_context(&encode_context(&longest)), Ok(longest));
+    assert_eq!(decode_context(&encode_plain_context(&longest)), Ok(longest));
     let zeros = vec![0; KEY_BYTES_MAX - Key::DEFAULT_TYPE.len()];
     let key = Key::new(b"", &zeros);
     assert!(key_fits(&key));

@@ -3,8 +3,7 @@
 use cartwheel_core::id::{NodeId, StoreId};
 use cartwheel_core::time::WallTime;
 use cartwheel_core::version::{Actor, Context, Dot, VersionVector};
-use cartwheel_wire::ContextFormat::{Packed, Plain};
-use cartwheel_wire::{DecodeError, decode_context};
+use cartwheel_wire::{DecodeError, decode_context, encode_context, encode_plain_context};
 
 fn dot(store: u64, boot: u64, sequence: u64, counter: u64) -> Dot {
     Dot {
@@ -49,8 +48,7 @@ fn with_checksum(body: &[u8]) -> Vec<u8> {
 cartwheel_laws::laws! {
     fn both_formats_keep_the_entries_and_the_time(entries: Entries, latest: u64) -> bool {
         let context = Context(long(entries).0.with_latest(WallTime(latest)));
-        [(Plain, 1), (Packed, 2)].into_iter().all(|(format, first)| {
-            let bytes = format.encode(&context);
+        [(encode_plain_context(&context), 1), (encode_context(&context), 2)].into_iter().all(|(bytes, first)| {
             bytes[0] == first
                 && decode_context(&bytes)
                     .is_ok_and(|decoded| decoded == context && decoded.0.latest().0 == latest)
@@ -59,11 +57,11 @@ cartwheel_laws::laws! {
 
     fn a_short_context_keeps_its_bytes(entries: Entries, count: usize) -> bool {
         let context = Context(long(entries).0.entries()[..count % 33].iter().copied().collect());
-        Packed.encode(&context) == Plain.encode(&context)
+        encode_context(&context) == encode_plain_context(&context)
     }
 
     fn a_truncated_or_changed_context_is_refused(entries: Entries, at: usize, flip: u8) -> bool {
-        let mut bytes = Packed.encode(&long(entries)).to_vec();
+        let mut bytes = encode_context(&long(entries)).to_vec();
         let at = at % bytes.len();
         bytes[at] ^= flip.max(1);
         decode_context(&bytes).is_err() && decode_context(&bytes[..at]).is_err()
@@ -73,7 +71,7 @@ cartwheel_laws::laws! {
         entries: Entries,
         flips: Vec<(usize, u8)>,
     ) -> bool {
-        let body = Packed.encode(&long(entries)).slice(5..);
+        let body = encode_context(&long(entries)).slice(5..);
         flips.into_iter().all(|(at, flip)| {
             let mut changed = body.to_vec();
             changed[at % body.len()] ^= flip;
@@ -88,7 +86,7 @@ fn impossible_numbers_are_refused() {
     let with_counter = |counter| {
         let mut context = long(Vec::new());
         context.0.insert(dot(1, 1, 1, counter));
-        decode_context(&Packed.encode(&context))
+        decode_context(&encode_context(&context))
     };
     assert_eq!(with_counter(0), Err(DecodeError::ZeroCounter));
     assert!(matches!(
@@ -111,7 +109,7 @@ fn the_longest_contexts_leave_400_of_4096_header_bytes() {
                 (0..actors).map(|n| dot(2 + n % stores, 500 + n / stores, random(n) >> 16, writes_per_boot));
             let attempts = (0..32.max((257 - actors) / 2)).map(|n| dot(0, 100_000 + n, random(n), 1 + n % 3));
             let context = Context(VersionVector::from_iter(real.chain(attempts)));
-            let base64 = Packed.encode(&context).len().div_ceil(3) * 4;
+            let base64 = encode_context(&context).len().div_ceil(3) * 4;
             assert!(
                 base64 + 400 <= 4_096,
                 "{base64} bytes for {actors} actors of {stores} stores"

@@ -197,7 +197,7 @@ async fn put_object(
     let get = Step::new(node.new_request_id(), &key, op, None);
     let answer = get.without_sloppy_read().run(node).await?;
 
-    if let Some(object) = Index::object(&key, &answer, node.defaults().context_format)? {
+    if let Some(object) = Index::object(&key, &answer)? {
         let message = RpbIndexBodyResp {
             objects: vec![object],
             ..RpbIndexBodyResp::default()
