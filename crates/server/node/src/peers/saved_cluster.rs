@@ -20,7 +20,7 @@ impl SavedCluster {
         *self.0.write() = Some(cluster);
     }
 
-    fn load(&self) -> Option<Arc<Cluster>> {
+    pub fn load(&self) -> Option<Arc<Cluster>> {
         self.0.read().clone()
     }
 
