@@ -1,6 +1,5 @@
 //! Asks whether the failure depends on what happened to the clients: crashes, pauses and wrong clocks.
 
-
 use super::{Finding, Inquiry};
 use crate::run::Variation;
 use crate::story::{Clocks, Story};

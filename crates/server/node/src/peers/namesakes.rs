@@ -1,12 +1,10 @@
 //! Calls from another cluster of the same name, which has a member with this node's name. They are the only
 //! sign that this cluster was founded on empty disks in place of that one.
 
-
 use std::time::Duration;
 
 use parking_lot::Mutex;
 use tokio::time::Instant;
-
 
 /// Many times the longest pause between a node's attempts to connect.
 const REMEMBERED: Duration = Duration::from_secs(30);
