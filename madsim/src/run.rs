@@ -111,8 +111,8 @@ async fn simulate(plan: Plan, sabotage: Option<PlantedBug>, data: &Path) -> Outc
     }
 
     let judgement = judge(&plan, &shop);
-    for (guarantee, ruling) in judgement.broken() {
-        for example in ruling.examples() {
+    for (guarantee, result) in judgement.broken() {
+        for example in result.examples() {
             trace.add_problem(format_args!("{guarantee}: {example}"));
         }
     }

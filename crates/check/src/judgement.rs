@@ -86,14 +86,14 @@ impl fmt::Display for Service {
 /// Identifies a checker by what it checks. `Display` prints its name.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 #[non_exhaustive]
-pub enum Judge {
+pub enum Checker {
     /// A checker that applies to every run.
     Guarantee(Guarantee),
     /// A checker that applies only to the simulator's built-in workloads.
     Service(Service),
 }
 
-impl Judge {
+impl Checker {
     /// Returns what the checker requires, as a sentence.
     pub fn words(self) -> &'static str {
         match self {
@@ -113,7 +113,7 @@ impl Judge {
     }
 }
 
-impl fmt::Display for Judge {
+impl fmt::Display for Checker {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self {
             Self::Guarantee(guarantee) => guarantee.fmt(f),
@@ -125,7 +125,7 @@ impl fmt::Display for Judge {
 /// The verdict of one check. In JSON, the `outcome` field holds the variant.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(tag = "outcome", rename_all = "snake_case")]
-pub enum Ruling {
+pub enum CheckResult {
     /// The check found no violation.
     Held {
         /// The number of cases checked, at least 1.
@@ -147,7 +147,7 @@ pub enum Ruling {
     },
 }
 
-impl Ruling {
+impl CheckResult {
     /// The maximum number of examples kept. Violations beyond that are only counted.
     pub const EXAMPLES_MAX: usize = 20;
 
@@ -199,7 +199,7 @@ impl Ruling {
     }
 }
 
-impl fmt::Display for Ruling {
+impl fmt::Display for CheckResult {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self {
             Self::Held { cases: 1 } => f.write_str("held (1 case)"),
@@ -291,14 +291,14 @@ excuses! {
 
 impl Exemption {
     /// Returns whether this exemption can excuse a violation of `judge`.
-    fn limits(self, judge: Judge) -> bool {
+    fn limits(self, judge: Checker) -> bool {
         use Guarantee::{AllShown, Kept, Once, StaysDeleted, Writable};
         match self {
-            Self::RepeatedByClient => matches!(judge, Judge::Guarantee(Once | StaysDeleted)),
-            Self::OneValueBucket => matches!(judge, Judge::Guarantee(Kept | AllShown)),
-            Self::PrunedPast | Self::OldDataKept => judge == Judge::Guarantee(StaysDeleted),
+            Self::RepeatedByClient => matches!(judge, Checker::Guarantee(Once | StaysDeleted)),
+            Self::OneValueBucket => matches!(judge, Checker::Guarantee(Kept | AllShown)),
+            Self::PrunedPast | Self::OldDataKept => judge == Checker::Guarantee(StaysDeleted),
             Self::LastCopyDestroyed | Self::RolledBack => {
-                matches!(judge, Judge::Guarantee(Kept | AllShown | StaysDeleted))
+                matches!(judge, Checker::Guarantee(Kept | AllShown | StaysDeleted))
             }
             Self::CoordinatorFailed
             | Self::DetectionTime
@@ -307,7 +307,7 @@ impl Exemption {
             | Self::Overloaded => {
                 matches!(
                     judge,
-                    Judge::Guarantee(Writable) | Judge::Service(Service::Readable)
+                    Checker::Guarantee(Writable) | Checker::Service(Service::Readable)
                 )
             }
             // Only oracles use these.
@@ -322,10 +322,10 @@ impl Exemption {
 #[non_exhaustive]
 pub struct Judgement {
     /// The verdict for each guarantee.
-    pub guarantees: BTreeMap<Guarantee, Ruling>,
+    pub guarantees: BTreeMap<Guarantee, CheckResult>,
     /// The verdict for each service guarantee. Empty unless [`judge_service`](crate::judge_service) was run.
     #[serde(skip_serializing_if = "BTreeMap::is_empty")]
-    pub service: BTreeMap<Service, Ruling>,
+    pub service: BTreeMap<Service, CheckResult>,
     /// How often each exemption was used. Unused ones have no entry.
     pub exemptions: BTreeMap<Exemption, u64>,
     /// How many cases the checks skipped, by reason.
@@ -354,34 +354,34 @@ impl PartialEq for Judgement {
 
 impl Judgement {
     /// Returns the broken guarantees, in README order.
-    pub fn broken(&self) -> impl Iterator<Item = (Guarantee, &Ruling)> {
+    pub fn broken(&self) -> impl Iterator<Item = (Guarantee, &CheckResult)> {
         self.guarantees
             .iter()
-            .filter(|(_, ruling)| ruling.violations() > 0)
-            .map(|(guarantee, ruling)| (*guarantee, ruling))
+            .filter(|(_, result)| result.violations() > 0)
+            .map(|(guarantee, result)| (*guarantee, result))
     }
 
     /// Returns the verdicts for the guarantees, followed by those for the service guarantees.
-    pub fn rulings(&self) -> impl Iterator<Item = (Judge, &Ruling)> {
+    pub fn results(&self) -> impl Iterator<Item = (Checker, &CheckResult)> {
         let guarantees = self
             .guarantees
             .iter()
-            .map(|(guarantee, ruling)| (Judge::Guarantee(*guarantee), ruling));
+            .map(|(guarantee, result)| (Checker::Guarantee(*guarantee), result));
         let service = self
             .service
             .iter()
-            .map(|(service, ruling)| (Judge::Service(*service), ruling));
+            .map(|(service, result)| (Checker::Service(*service), result));
         guarantees.chain(service)
     }
 
-    /// Returns the [verdicts](Self::rulings) that have violations.
-    pub fn convictions(&self) -> impl Iterator<Item = (Judge, &Ruling)> {
-        self.rulings().filter(|(_, ruling)| ruling.violations() > 0)
+    /// Returns the [verdicts](Self::results) that have violations.
+    pub fn failures(&self) -> impl Iterator<Item = (Checker, &CheckResult)> {
+        self.results().filter(|(_, result)| result.violations() > 0)
     }
 
     /// Returns `true` if no checker found a violation. Some may have had no cases to check.
     pub fn is_green(&self) -> bool {
-        self.convictions().next().is_none()
+        self.failures().next().is_none()
     }
 
     /// Counts `uses` more uses of `exemption`.
@@ -400,8 +400,8 @@ impl Judgement {
 
     /// Adds the cases, violations and exemptions of another run.
     pub fn add(&mut self, other: &Self) {
-        add_rulings(&mut self.guarantees, &other.guarantees);
-        add_rulings(&mut self.service, &other.service);
+        add_results(&mut self.guarantees, &other.guarantees);
+        add_results(&mut self.service, &other.service);
 
         for (exemption, uses) in &other.exemptions {
             self.exempt(*exemption, *uses);
@@ -414,10 +414,10 @@ impl Judgement {
         }
     }
 
-    /// Stores `violation`, unless its check already has [`Ruling::EXAMPLES_MAX`] of them. Does not change any
+    /// Stores `violation`, unless its check already has [`CheckResult::EXAMPLES_MAX`] of them. Does not change any
     /// verdict.
     pub fn note(&mut self, violation: Violation) {
-        if self.violations_of(&violation.check).count() < Ruling::EXAMPLES_MAX {
+        if self.violations_of(&violation.check).count() < CheckResult::EXAMPLES_MAX {
             self.violations.push(violation);
         }
     }
@@ -430,23 +430,23 @@ impl Judgement {
     }
 }
 
-fn add_rulings<K: Copy + Ord>(sums: &mut BTreeMap<K, Ruling>, others: &BTreeMap<K, Ruling>) {
-    for (judge, ruling) in others {
+fn add_results<K: Copy + Ord>(sums: &mut BTreeMap<K, CheckResult>, others: &BTreeMap<K, CheckResult>) {
+    for (judge, result) in others {
         sums.entry(*judge)
-            .and_modify(|sum| sum.add(ruling))
-            .or_insert_with(|| ruling.clone());
+            .and_modify(|sum| sum.add(result))
+            .or_insert_with(|| result.clone());
     }
 }
 
 /// Writes one newline-terminated line per checker, and one per exemption or reason to skip that was used.
 impl fmt::Display for Judgement {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        for (judge, ruling) in self.rulings() {
+        for (judge, result) in self.results() {
             write!(f, "{:13} {}: ", judge.to_string(), judge.words())?;
             let is_limited = self.exemptions.keys().any(|exemption| exemption.limits(judge));
-            match ruling {
-                Ruling::Held { .. } if is_limited => writeln!(f, "apart from the exemptions, {ruling}")?,
-                _ => writeln!(f, "{ruling}")?,
+            match result {
+                CheckResult::Held { .. } if is_limited => writeln!(f, "apart from the exemptions, {result}")?,
+                _ => writeln!(f, "{result}")?,
             }
         }
 
@@ -471,7 +471,7 @@ mod tests {
 
     #[test]
     fn a_guarantee_that_held_with_exemptions_says_so() {
-        let held = Ruling::Held { cases: 3 };
+        let held = CheckResult::Held { cases: 3 };
         let judgement = Judgement {
             guarantees: [(Guarantee::Kept, held.clone()), (Guarantee::Writable, held)].into(),
             exemptions: [(Exemption::LastCopyDestroyed, 1)].into(),
@@ -487,26 +487,26 @@ mod tests {
 
     #[test]
     fn a_sum_is_broken_if_one_run_is_and_unchecked_only_if_all_are() {
-        let of = |ruling| Judgement {
-            guarantees: [(Guarantee::Kept, ruling)].into(),
+        let of = |result| Judgement {
+            guarantees: [(Guarantee::Kept, result)].into(),
             exemptions: [(Exemption::SizeLimit, 2)].into(),
             ..Judgement::default()
         };
         let mut sum = Judgement::default();
-        let mut add = |ruling| {
-            sum.add(&of(ruling));
+        let mut add = |result| {
+            sum.add(&of(result));
             (
                 sum.guarantees[&Guarantee::Kept].to_string(),
                 sum.exemptions[&Exemption::SizeLimit],
             )
         };
-        let unchecked = Ruling::NotChecked {
+        let unchecked = CheckResult::NotChecked {
             why: "nobody wrote".into(),
         };
         assert_eq!(add(unchecked.clone()), ("not checked (nobody wrote)".into(), 2));
-        assert_eq!(add(Ruling::Held { cases: 3 }), ("held (3 cases)".into(), 4));
+        assert_eq!(add(CheckResult::Held { cases: 3 }), ("held (3 cases)".into(), 4));
         assert_eq!(add(unchecked).0, "held (3 cases)");
-        let broken = Ruling::Broken {
+        let broken = CheckResult::Broken {
             cases: 2,
             violations: 1,
             examples: Vec::new(),

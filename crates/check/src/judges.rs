@@ -16,14 +16,14 @@ mod writable;
 
 pub use self::service::judge_service;
 use crate::history::Outcome;
-use crate::judgement::{Exemption, Guarantee, Judgement, Ruling};
+use crate::judgement::{CheckResult, Exemption, Guarantee, Judgement};
 use crate::observations::{Change, KeyHistory, KeyKind, Listing, Observations, Write};
 use crate::verdict::seconds;
 use crate::violation::{Violation, ViolationKind};
 
 /// Checks each guarantee, and reports whether it held, was broken, or had no cases in the run.
 pub fn judge_guarantees(observations: &Observations) -> Judgement {
-    let mut checker = Checker {
+    let mut checker = HistoryChecker {
         observations,
         tallies: Default::default(),
         judgement: Judgement::default(),
@@ -48,7 +48,7 @@ pub fn judge_guarantees(observations: &Observations) -> Judgement {
 }
 
 /// Collects the cases and violations of all guarantees.
-struct Checker<'a> {
+struct HistoryChecker<'a> {
     observations: &'a Observations,
     tallies: [Tally; Guarantee::ALL.len()],
     judgement: Judgement,
@@ -66,14 +66,14 @@ impl Tally {
     /// Counts a violation. Only the first few are kept as examples, so `sentence` is built on demand.
     fn report(&mut self, judge: impl std::fmt::Display, facts: Violation, sentence: impl FnOnce() -> String) {
         self.violations += 1;
-        if self.examples.len() < Ruling::EXAMPLES_MAX {
+        if self.examples.len() < CheckResult::EXAMPLES_MAX {
             self.examples.push(facts.found_by(judge, sentence()));
         }
     }
 
     /// Returns the verdict, and moves the violation details into `judgement`. If `why_unchecked` is given and
     /// there are no violations, the verdict is `NotChecked` with that reason.
-    fn ruling(self, why_unchecked: Option<&str>, judgement: &mut Judgement) -> Ruling {
+    fn result(self, why_unchecked: Option<&str>, judgement: &mut Judgement) -> CheckResult {
         let Self {
             cases,
             violations,
@@ -83,20 +83,20 @@ impl Tally {
         judgement.violations.extend(found);
 
         if violations > 0 {
-            Ruling::Broken {
+            CheckResult::Broken {
                 cases: cases.max(violations),
                 violations,
                 examples,
             }
         } else if let Some(why) = why_unchecked {
-            Ruling::NotChecked { why: why.into() }
+            CheckResult::NotChecked { why: why.into() }
         } else {
-            Ruling::Held { cases }
+            CheckResult::Held { cases }
         }
     }
 }
 
-impl Checker<'_> {
+impl HistoryChecker<'_> {
     fn count(&mut self, guarantee: Guarantee, cases: usize) {
         self.tallies[guarantee as usize].cases += cases as u64;
     }
@@ -173,8 +173,8 @@ impl Checker<'_> {
             } else {
                 None
             };
-            let ruling = tally.ruling(why_unchecked, &mut self.judgement);
-            self.judgement.guarantees.insert(guarantee, ruling);
+            let result = tally.result(why_unchecked, &mut self.judgement);
+            self.judgement.guarantees.insert(guarantee, result);
         }
         self.judgement
     }

@@ -57,7 +57,7 @@ pub use convergence::diverged;
 pub use durability::lost;
 pub use history::{Copies, Copy, History, Operation, Outcome, WriteId};
 pub use internals::{FailedGet, Internals, Load, Peaks, ServiceLog};
-pub use judgement::{Exemption, Guarantee, Judge, Judgement, Ruling, Service, Skip};
+pub use judgement::{CheckResult, Checker, Exemption, Guarantee, Judgement, Service, Skip};
 pub use judges::{judge_guarantees, judge_service};
 pub use observations::{
     Attempt, Change, Delays, Failure, KeyHistory, KeyKind, Listing, Observations, Outage, Part, Read,

@@ -18,7 +18,7 @@
 //! config.r = Quorum::All;
 //! config.w = Quorum::All;
 //! let store = StoreId(1);
-//! let boot = Boot { store, number: 1, continuous_since: 1, owed: vec![], cluster: None, seed: [7; 32] };
+//! let boot = Boot { store, number: 1, continuous_since: 1, hint_totals: vec![], cluster: None, seed: [7; 32] };
 //! let now = Now::default();
 //! let mut out = Outbox::new();
 //! let mut node = Node::start(config, boot, now, &mut out);

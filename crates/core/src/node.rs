@@ -176,7 +176,7 @@ impl Node {
             Input::Peer { from, message } => machines.on_peer(cx, from, message),
             Input::Storage(completion) => machines.on_storage(cx, completion),
             Input::Timeout => machines.on_timeout(cx),
-            Input::Coverage(request) => machines.on_listing(cx, request, None),
+            Input::Listing(request) => machines.on_listing(cx, request, None),
             Input::ListingWithPr(request, pr) => machines.on_listing(cx, request, Some(pr)),
             Input::BackgroundLimits(limits) => cx.env.background.set_limits(limits),
             Input::Clock(reading) => {

@@ -52,8 +52,8 @@ fn next_record(before: Option<&Record>) -> Record {
             written_at: WallTime(0),
             expiry: Expiry::NEVER,
         }),
-        made: None,
-        mint: Actor {
+        earlier_dot: None,
+        new_actor: Actor {
             node: NodeId(9),
             store: StoreId(9),
             boot: 1,
@@ -61,7 +61,7 @@ fn next_record(before: Option<&Record>) -> Record {
         },
         continuous_since: 1,
         past_entries_max: 10,
-        owed: None,
+        hint_home: None,
         policy: Policy::KeepSiblings,
         flaw: None,
     };
@@ -228,7 +228,7 @@ impl Pair {
                 store: StoreId(id),
                 number: 1,
                 continuous_since: 1,
-                owed: Vec::new(),
+                hint_totals: Vec::new(),
                 cluster: None,
                 seed: [id as u8; 32],
             };

@@ -50,7 +50,7 @@ pub use report::Report;
 pub use report::operations::{OperationRow, Staleness};
 pub use report::timeline::TimelineEntry;
 pub use run::{NodeStep, Observers, StepCause, application, replay};
-pub use scenario::{Promise, ScenarioError, ScenarioFile, latency};
+pub use scenario::{Invariant, ScenarioError, ScenarioFile, latency};
 pub use search::{fuzz, museum, saved_runs, shrink, swarm, triage};
 pub use util::{parallel, words};
 pub use world::nemesis;

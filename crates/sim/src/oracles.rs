@@ -87,7 +87,7 @@ use self::versions::once_per_request::OncePerRequestOracle;
 use self::versions::reaped_tombstones::ReapedTombstones;
 use self::versions::siblings::SiblingOracle;
 use crate::scenario::file::ScenarioFile;
-use crate::scenario::promise::Promise;
+use crate::scenario::invariant::Invariant;
 use crate::util::node_index::NodeIndex;
 use crate::util::words::{join, seconds};
 use crate::world::cluster_snapshot::ClusterSnapshot;
@@ -266,7 +266,7 @@ impl Oracle {
         let at = seconds(snapshot.at_ns);
         let node = node.id();
         let facts = found(ViolationKind::Other, node, snapshot.at_ns);
-        self.findings.add(Promise::DurableAck, facts, || {
+        self.findings.add(Invariant::DurableAck, facts, || {
             if loss.synced.is_empty() {
                 return format!(
                     "the store of {node} reported at {at} that it had lost synced data, although no fault had \
@@ -287,10 +287,10 @@ impl Oracle {
         node: NodeIndex,
         replay: &Result<(), String>,
     ) {
-        self.findings.count(Promise::JournalTruth, 1);
+        self.findings.count(Invariant::JournalTruth, 1);
         if let Err(problem) = replay {
             let facts = found(ViolationKind::Other, node.id(), snapshot.at_ns);
-            self.findings.add(Promise::JournalTruth, facts, || {
+            self.findings.add(Invariant::JournalTruth, facts, || {
                 format!("at {}, the journal of {node} {problem}", seconds(snapshot.at_ns))
             });
         }

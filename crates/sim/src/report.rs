@@ -24,7 +24,7 @@ use self::timeline::TimelineEntry;
 use crate::scenario::file::ScenarioFile;
 use crate::util::words::{join, plural};
 pub use cartwheel_check::{
-    Exemption, Guarantee, Judge, Judgement, Ruling, Service, Violation, ViolationKind,
+    CheckResult, Checker, Exemption, Guarantee, Judgement, Service, Violation, ViolationKind,
 };
 
 pub use self::expectation::{Amount, Expectation, Limit, Quantity};
@@ -40,7 +40,7 @@ pub use self::experiment::{Statistic, experiment_figures};
 pub use self::states::{ReachedStates, Situation, State};
 pub use self::timeline::FaultPeriod;
 pub use self::unmeasured::why_unmeasured;
-pub use crate::scenario::{Counter, Promise};
+pub use crate::scenario::{Counter, Invariant};
 
 /// The violations of one invariant.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
@@ -63,11 +63,11 @@ impl Violations {
     }
 
     /// Converts the violations to a verdict. `why` is the reason it gives if there were no cases to check.
-    pub(crate) fn ruling(self, cases: u64, why: &str) -> Ruling {
+    pub(crate) fn result(self, cases: u64, why: &str) -> CheckResult {
         match (self.count, cases) {
-            (0, 0) => Ruling::NotChecked { why: why.into() },
-            (0, _) => Ruling::Held { cases },
-            (violations, _) => Ruling::Broken {
+            (0, 0) => CheckResult::NotChecked { why: why.into() },
+            (0, _) => CheckResult::Held { cases },
+            (violations, _) => CheckResult::Broken {
                 cases: cases.max(violations),
                 violations,
                 examples: self.examples,
@@ -102,7 +102,7 @@ pub struct Report {
     #[serde(flatten)]
     pub judgement: Judgement,
     /// The verdict of each oracle, by name. An oracle checks an invariant and can see inside the nodes.
-    pub oracles: BTreeMap<String, Ruling>,
+    pub oracles: BTreeMap<String, CheckResult>,
     /// The build that produced the report.
     pub build: String,
     /// The faults in the scenario that were never injected.
@@ -197,7 +197,7 @@ impl Report {
         };
         self.oracles.insert(
             NO_LOST_ACK.into(),
-            lost.ruling(self.acked_writes, "no plain write was acknowledged"),
+            lost.result(self.acked_writes, "no plain write was acknowledged"),
         );
         self.oracles
             .insert(CONVERGE.into(), self.convergence(scenario, keys));
@@ -226,7 +226,7 @@ impl Report {
     fn conclude(&mut self) {
         let is_green = !self.measurements.is_idle
             && self.judgement.is_green()
-            && self.oracles.values().all(|ruling| ruling.violations() == 0);
+            && self.oracles.values().all(|result| result.violations() == 0);
         self.verdict = if is_green { Verdict::Green } else { Verdict::Red };
         self.expectations_hold = self.expectations.iter().all(Expectation::holds);
     }
@@ -243,7 +243,7 @@ impl Report {
 
     /// Returns the verdict on whether the cluster came to rest: equal replicas, no hints, and no unfinished
     /// work.
-    fn convergence(&self, scenario: &ScenarioFile, keys: u64) -> Ruling {
+    fn convergence(&self, scenario: &ScenarioFile, keys: u64) -> CheckResult {
         let mut violations = Violations::default();
         let mut cases = 0;
         // Replicas may differ if the scenario disables repair.
@@ -262,12 +262,12 @@ impl Report {
         for work in &self.unfinished {
             violations.add(work.clone());
         }
-        violations.ruling(cases, "neither anti-entropy nor read repair is on")
+        violations.result(cases, "neither anti-entropy nor read repair is on")
     }
 
     /// Returns whether the named oracle had at least one case to check in this run.
     pub fn has_checked(&self, oracle: &str) -> bool {
-        self.oracles.get(oracle).is_some_and(|ruling| ruling.cases() > 0)
+        self.oracles.get(oracle).is_some_and(|result| result.cases() > 0)
     }
 
     /// Returns how often the event occurred.
@@ -275,37 +275,38 @@ impl Report {
         self.counters.get(&counter).copied().unwrap_or(0)
     }
 
-    /// Returns the verdict of the oracle for `promise`.
-    pub(crate) fn oracle(&self, promise: Promise) -> Option<&Ruling> {
-        self.oracles.get(&promise.to_string())
+    /// Returns the verdict of the oracle for `invariant`.
+    pub(crate) fn oracle(&self, invariant: Invariant) -> Option<&CheckResult> {
+        self.oracles.get(&invariant.to_string())
     }
 
-    /// Returns whether the run violated `promise`.
-    pub fn breaks(&self, promise: Promise) -> bool {
-        self.oracle(promise).is_some_and(|ruling| ruling.violations() > 0)
+    /// Returns whether the run violated `invariant`.
+    pub fn breaks(&self, invariant: Invariant) -> bool {
+        self.oracle(invariant)
+            .is_some_and(|result| result.violations() > 0)
     }
 
-    /// Returns the verdict on each invariant, in the order of [`Promise::ALL`].
-    pub(crate) fn promise_rulings(&self) -> impl Iterator<Item = (Promise, &Ruling)> {
-        Promise::ALL
+    /// Returns the verdict on each invariant, in the order of [`Invariant::ALL`].
+    pub(crate) fn invariant_results(&self) -> impl Iterator<Item = (Invariant, &CheckResult)> {
+        Invariant::ALL
             .iter()
-            .filter_map(|&promise| Some((promise, self.oracle(promise)?)))
+            .filter_map(|&invariant| Some((invariant, self.oracle(invariant)?)))
     }
 
     /// Describes all problems in the report, in one sentence each.
     pub fn explanations(&self) -> Vec<String> {
         let mut sentences: Vec<String> = self.lost.iter().map(|why| format!("{why}.")).collect();
-        for (guarantee, ruling) in self.judgement.convictions() {
-            for example in ruling.examples() {
+        for (guarantee, result) in self.judgement.failures() {
+            for example in result.examples() {
                 sentences.push(format!("{guarantee}: {example}"));
             }
         }
         for diverged in self.wrongly_diverged() {
             sentences.push(format!("Replicas of {} differ.", diverged.key));
         }
-        for (promise, ruling) in self.promise_rulings() {
-            for example in ruling.examples() {
-                sentences.push(format!("{promise}: {example}"));
+        for (invariant, result) in self.invariant_results() {
+            for example in result.examples() {
+                sentences.push(format!("{invariant}: {example}"));
             }
         }
         for what in &self.unfinished {
@@ -355,38 +356,38 @@ impl Report {
     /// repair.
     pub(crate) fn wrongly_diverged(&self) -> &[DivergedKey] {
         match self.oracles.get(CONVERGE) {
-            Some(ruling) if ruling.cases() == 0 => &[],
+            Some(result) if result.cases() == 0 => &[],
             _ => &self.diverged,
         }
     }
 
-    pub(crate) fn guarantee(&self, guarantee: Guarantee) -> Option<&Ruling> {
+    pub(crate) fn guarantee(&self, guarantee: Guarantee) -> Option<&CheckResult> {
         self.judgement.guarantees.get(&guarantee)
     }
 
     /// Returns the oracles that checked at least one case and found no violation.
-    pub(crate) fn kept_promises(&self) -> Vec<String> {
+    pub(crate) fn held_invariants(&self) -> Vec<String> {
         let kept = self
             .oracles
             .iter()
-            .filter(|(_, ruling)| matches!(ruling, Ruling::Held { .. }));
+            .filter(|(_, result)| matches!(result, CheckResult::Held { .. }));
         kept.map(|(name, _)| name.clone()).collect()
     }
 
     fn check_expectations(&self, scenario: &ScenarioFile) -> Vec<Expectation> {
         let mut found = self.check_data_expectations(scenario);
 
-        for (promise, ruling) in self.promise_rulings().filter(|(_, ruling)| ruling.cases() > 0) {
+        for (invariant, result) in self.invariant_results().filter(|(_, result)| result.cases() > 0) {
             found.extend(at_most(
-                Quantity::OracleViolations(promise),
-                ruling.violations(),
+                Quantity::OracleViolations(invariant),
+                result.violations(),
                 0,
             ));
         }
-        for (guarantee, ruling) in self.judgement.rulings().filter(|(_, ruling)| ruling.cases() > 0) {
+        for (guarantee, result) in self.judgement.results().filter(|(_, result)| result.cases() > 0) {
             found.extend(at_most(
                 Quantity::CheckerViolations(guarantee),
-                ruling.violations(),
+                result.violations(),
                 0,
             ));
         }
@@ -400,11 +401,11 @@ impl Report {
             ));
         }
 
-        if let Some(ruling) = self.oracles.get(Self::LINEARIZABLE)
-            && ruling.cases() > 0
+        if let Some(result) = self.oracles.get(Self::LINEARIZABLE)
+            && result.cases() > 0
         {
             let max = scenario.expect.nonlinearizable_keys_max.unwrap_or(0);
-            found.extend(at_most(Quantity::NonlinearizableKeys, ruling.violations(), max));
+            found.extend(at_most(Quantity::NonlinearizableKeys, result.violations(), max));
         }
         found
     }

@@ -14,6 +14,7 @@ mod expiry;
 pub(crate) mod faults;
 pub(crate) mod file;
 mod first_ring;
+pub(crate) mod invariant;
 mod key_error;
 pub mod latency;
 mod leader;
@@ -25,7 +26,6 @@ pub(crate) mod origin;
 pub(crate) mod parse;
 mod places;
 mod progress;
-pub(crate) mod promise;
 mod read_policy;
 mod request_file;
 mod settling;
@@ -45,8 +45,8 @@ pub use self::counter::Counter;
 pub use self::expect::ExpectSpec;
 pub use self::faults::{DiskDamage, Fault, Stall, Trigger};
 pub use self::file::ScenarioFile;
+pub use self::invariant::Invariant;
 pub use self::nemesis::{FaultKind, NemesisSpec};
-pub use self::promise::Promise;
 pub use self::suggestions::sections_with;
 pub use self::vocabulary::spellings_of;
 
@@ -297,7 +297,7 @@ impl ClusterSpec {
     pub(crate) fn record_limits(&self) -> Limits {
         let mut limits = Limits::default();
         if let Some(max) = self.counter_names_max {
-            limits.names_max = max as usize;
+            limits.request_ids_max = max as usize;
         }
         if let Some(max) = self.retries_remembered_max {
             limits.retries_max = max as usize;

@@ -4,8 +4,8 @@ use std::collections::BTreeMap;
 use std::fmt;
 
 use cartwheel_sim::fuzz::Shard;
-use cartwheel_sim::report::{Judgement, Ruling};
-use cartwheel_sim::scenario::Promise;
+use cartwheel_sim::report::{CheckResult, Judgement};
+use cartwheel_sim::scenario::Invariant;
 use cartwheel_sim::text::row;
 use cartwheel_sim::words::counted;
 use serde::Serialize;
@@ -59,7 +59,7 @@ pub struct Summary {
     #[serde(skip)]
     pub(super) lacks_check: bool,
     #[serde(skip)]
-    cases: BTreeMap<Promise, u64>,
+    cases: BTreeMap<Invariant, u64>,
     #[serde(skip)]
     traffic: BTreeMap<String, Traffic>,
     /// The error from the lowest seed that has one, so that the order of the runs does not matter.
@@ -89,17 +89,17 @@ impl Summary {
         self.idle_seeds += usize::from(outcome.expanded.app_visit.is_empty());
 
         self.judgement.add(&outcome.report.judgement);
-        for ruling in self.judgement.guarantees.values_mut() {
-            if ruling.cases() == 0 {
-                *ruling = Ruling::NotChecked {
+        for result in self.judgement.guarantees.values_mut() {
+            if result.cases() == 0 {
+                *result = CheckResult::NotChecked {
                     why: "it did not apply to any request".into(),
                 };
             }
         }
 
-        for (promise, _) in PROMISES {
-            let ruling = outcome.report.oracles.get(&promise.to_string());
-            *self.cases.entry(promise).or_default() += ruling.map_or(0, Ruling::cases);
+        for (invariant, _) in PROMISES {
+            let result = outcome.report.oracles.get(&invariant.to_string());
+            *self.cases.entry(invariant).or_default() += result.map_or(0, CheckResult::cases);
         }
 
         for (name, tally) in outcome.tallies {
@@ -353,17 +353,17 @@ impl fmt::Display for Summary {
         }
 
         self.write_risks(f)?;
-        for (promise, words) in PROMISES {
-            if let Some(cases @ 1..) = self.cases.get(&promise).copied() {
-                let name = promise.to_string();
-                writeln!(f, "{name:13} {words}: {}", Ruling::Held { cases })?;
+        for (invariant, words) in PROMISES {
+            if let Some(cases @ 1..) = self.cases.get(&invariant).copied() {
+                let name = invariant.to_string();
+                writeln!(f, "{name:13} {words}: {}", CheckResult::Held { cases })?;
             }
         }
 
         // What the store's checks have skipped, or found no case for, says nothing about the application.
         let mut judgement = self.judgement.clone();
         judgement.skipped.clear();
-        judgement.guarantees.retain(|_, ruling| ruling.cases() > 0);
+        judgement.guarantees.retain(|_, result| result.cases() > 0);
         write!(f, "{judgement}")
     }
 }

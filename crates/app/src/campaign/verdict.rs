@@ -1,7 +1,7 @@
 //! How a run failed, and whether the store or the application is at fault.
 
 use cartwheel_sim::report::{Exemption, Guarantee, Report};
-use cartwheel_sim::scenario::Promise;
+use cartwheel_sim::scenario::Invariant;
 use cartwheel_sim::shrink::Symptom;
 
 use crate::program::Definition;
@@ -9,13 +9,13 @@ use crate::run::{Blame, Outcome};
 use crate::story::tokens;
 
 /// The invariants whose oracles support arbitrary requests. The other oracles assume the built-in workloads.
-pub const PROMISES: [(Promise, &str); 3] = [
-    (Promise::Merged, "A data type reflects its updates and removals"),
+pub const PROMISES: [(Invariant, &str); 3] = [
+    (Invariant::Merged, "A data type reflects its updates and removals"),
     (
-        Promise::ListingTruth,
+        Invariant::ListingTruth,
         "A listing or query returns the entries that exist",
     ),
-    (Promise::Expires, "A value expires when its time to live ends"),
+    (Invariant::Expires, "A value expires when its time to live ends"),
 ];
 
 /// The kind of a failure, which shrinking preserves.
@@ -92,9 +92,9 @@ fn symptom(outcome: &Outcome) -> Option<Symptom> {
     if !may_lose_writes(report) {
         symptoms.push(Symptom::LostWrite);
     }
-    symptoms.push(Symptom::Broken(Promise::CodecTruth));
+    symptoms.push(Symptom::Broken(Invariant::CodecTruth));
     symptoms.extend(Guarantee::ALL.map(Symptom::Guarantee));
-    symptoms.extend(PROMISES.map(|(promise, _)| Symptom::Broken(promise)));
+    symptoms.extend(PROMISES.map(|(invariant, _)| Symptom::Broken(invariant)));
     symptoms.extend([Symptom::Diverged, Symptom::HintsLeft, Symptom::Unfinished]);
     // A loss within a known limit comes last, so that it cannot mask a bug in the store.
     if !is_intended {
@@ -131,7 +131,7 @@ pub fn whose_fault(outcome: &Outcome, definition: &Definition) -> String {
     let checked = judgement
         .guarantees
         .iter()
-        .filter(|(_, ruling)| ruling.cases() > 0);
+        .filter(|(_, result)| result.cases() > 0);
     let checked = Vec::from_iter(checked.map(|(guarantee, _)| guarantee.to_string())).join(", ");
 
     match symptom(outcome) {

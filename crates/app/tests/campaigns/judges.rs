@@ -182,10 +182,10 @@ fn objects() -> App<()> {
 #[test]
 #[ignore = "second tier: slow"]
 fn unusual_requests_are_checked_and_pass() {
-    for (app, promise) in [(data_types(), "Merged"), (objects(), "ListingTruth")] {
+    for (app, invariant) in [(data_types(), "Merged"), (objects(), "ListingTruth")] {
         let summary = fuzz(app, FAULTS, 3).unwrap().to_string();
         assert!(
-            summary.contains(promise) && summary.contains("Expires"),
+            summary.contains(invariant) && summary.contains("Expires"),
             "{summary}"
         );
     }
@@ -308,7 +308,7 @@ fn planted_bugs_are_blamed_on_the_store() {
     let lagging_home = "hint_interval = '5s'\n\
         [[fault]]\ncrash = { at = '200ms', lasts = '1s', node = 2 }\n\
         [[fault]]\ncrash = { at = '1700ms', lasts = '2s', node = 1 }";
-    for (app, flaw, faults, promise) in [
+    for (app, flaw, faults, invariant) in [
         (expiring(), Flaw::ListingsIgnoreExpiry, "", "(ListingTruth)"),
         (expiring(), Flaw::ExpiryTakesSiblings, "", "(Expires)"),
         (
@@ -326,10 +326,10 @@ fn planted_bugs_are_blamed_on_the_store() {
         let rest = format!("{faults}\n[[app_visit]]\nat = '300ms'\nclient = 1\nname = 'go'\nid = 1");
         let story = app
             .try_fuzz(four_seconds(&directory, &rest), 0..200)
-            .expect_err(promise)
+            .expect_err(invariant)
             .story;
         assert!(
-            story.contains(promise) && story.contains("The fault is in the store"),
+            story.contains(invariant) && story.contains("The fault is in the store"),
             "{story}"
         );
     }

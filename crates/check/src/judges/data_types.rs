@@ -2,7 +2,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use super::{Checker, describe};
+use super::{HistoryChecker, describe};
 use crate::history::Outcome;
 use crate::judgement::{Exemption, Guarantee};
 use crate::observations::{Change, KeyHistory, Reading, Write};
@@ -27,7 +27,7 @@ struct Increments {
 }
 
 impl Increments {
-    fn of(checker: &Checker<'_>, key: &KeyHistory) -> Self {
+    fn of(checker: &HistoryChecker<'_>, key: &KeyHistory) -> Self {
         let mut increments = Self::default();
         for write in &key.writes {
             let Some(amount) = increment_of(write) else {
@@ -48,7 +48,7 @@ impl Increments {
 
     /// Checks that `sum` consists of all acknowledged increments and any subset of the others. For example,
     /// with an acknowledged 5 and increments of 1 and 3 with unknown outcome, 5, 6, 8 and 9 are correct.
-    fn judge_sum(&self, checker: &Checker<'_>, key: &KeyHistory, sum: i128) -> SumVerdict {
+    fn judge_sum(&self, checker: &HistoryChecker<'_>, key: &KeyHistory, sum: i128) -> SumVerdict {
         let surplus = sum - self.acked.iter().sum::<i128>();
         let optional = [&self.unknown[..], &self.undone].concat();
         if is_subset_sum(surplus, &optional) {
@@ -83,7 +83,7 @@ enum SumVerdict {
 /// Checks that a counter contains each acknowledged increment exactly once, no refused one, and any other at
 /// most once. This also holds for retried increments, unless [`REQUEST_IDS_REMEMBERED`] others came in
 /// between.
-pub(super) fn check_counter(checker: &mut Checker<'_>, key: &KeyHistory) {
+pub(super) fn check_counter(checker: &mut HistoryChecker<'_>, key: &KeyHistory) {
     let increments = Increments::of(checker, key);
     let acked = increments.acked.len();
     let is_concurrent = acked > 1;
@@ -135,7 +135,7 @@ fn increment_of(write: &Write) -> Option<i128> {
 
 /// Returns the amounts that may count twice, because the counter may have forgotten their request IDs before
 /// they were retried. A simulator names these increments; otherwise they are inferred from the history.
-fn late_retries(checker: &Checker<'_>, key: &KeyHistory) -> Vec<i128> {
+fn late_retries(checker: &HistoryChecker<'_>, key: &KeyHistory) -> Vec<i128> {
     match &checker.observations.internals {
         Some(internals) => internals
             .recounted
@@ -223,7 +223,7 @@ fn element_histories(key: &KeyHistory) -> BTreeMap<&str, ElementHistory<'_>> {
 
 /// Checks that a set contains an element if no remove can have seen an acknowledged add of it, and does not
 /// if acknowledged removes saw all its adds.
-pub(super) fn check_set(checker: &mut Checker<'_>, key: &KeyHistory) {
+pub(super) fn check_set(checker: &mut HistoryChecker<'_>, key: &KeyHistory) {
     let elements = element_histories(key);
     let refused = key
         .writes
@@ -261,7 +261,7 @@ pub(super) fn check_set(checker: &mut Checker<'_>, key: &KeyHistory) {
 
 /// Checks that `element` is shown if it has an acknowledged add that no remove can have seen.
 fn check_adds(
-    checker: &mut Checker<'_>,
+    checker: &mut HistoryChecker<'_>,
     key: &KeyHistory,
     history: &ElementHistory<'_>,
     shown: &BTreeSet<String>,
@@ -303,7 +303,7 @@ fn check_adds(
 
 /// Checks that `element` is not shown if an acknowledged remove had seen each of its adds.
 fn check_removes(
-    checker: &mut Checker<'_>,
+    checker: &mut HistoryChecker<'_>,
     key: &KeyHistory,
     history: &ElementHistory<'_>,
     shown: &BTreeSet<String>,

@@ -3,7 +3,7 @@
 use super::Tally;
 use super::availability::{Case, Timetables};
 use crate::internals::{Load, ServiceLog};
-use crate::judgement::{Judgement, Ruling, Service};
+use crate::judgement::{CheckResult, Judgement, Service};
 use crate::observations::Observations;
 use crate::verdict::seconds;
 use crate::violation::{Violation, ViolationKind};
@@ -27,7 +27,7 @@ pub fn judge_service(observations: &Observations, log: &ServiceLog) -> Judgement
 }
 
 /// Checks [`Service::Readable`].
-fn check_gets(observations: &Observations, log: &ServiceLog, judgement: &mut Judgement) -> Ruling {
+fn check_gets(observations: &Observations, log: &ServiceLog, judgement: &mut Judgement) -> CheckResult {
     let timetables = Timetables::of(observations);
     let mut gets = Tally {
         cases: log.gets_succeeded,
@@ -59,26 +59,26 @@ fn check_gets(observations: &Observations, log: &ServiceLog, judgement: &mut Jud
     }
 
     let why = (gets.cases == 0).then_some("no get was sent while enough nodes were reachable");
-    gets.ruling(why, judgement)
+    gets.result(why, judgement)
 }
 
 /// Checks [`Service::Recovers`], by comparing the load after the faults with the load before them.
-fn check_loads(log: &ServiceLog, judgement: &mut Judgement) -> Ruling {
+fn check_loads(log: &ServiceLog, judgement: &mut Judgement) -> CheckResult {
     let mut tally = Tally {
         cases: 1,
         ..Tally::default()
     };
 
     let Some([before, after]) = log.loads else {
-        return tally.ruling(Some("an operator changed the cluster"), judgement);
+        return tally.result(Some("an operator changed the cluster"), judgement);
     };
     if before.attempts.min(after.attempts) < ATTEMPTS_MIN {
         let why = "the run needs fault-free load both before and after the faults";
-        return tally.ruling(Some(why), judgement);
+        return tally.result(Some(why), judgement);
     }
     if fails_more_than(before, FAILED_BEFORE_PERCENT_MAX) {
         let why = "the cluster did not sustain its load before the faults";
-        return tally.ruling(Some(why), judgement);
+        return tally.result(Some(why), judgement);
     }
 
     // Clients retry failures, so a higher attempt rate is no excuse. A higher success rate than before is.
@@ -101,7 +101,7 @@ fn check_loads(log: &ServiceLog, judgement: &mut Judgement) -> Ruling {
             )
         });
     }
-    tally.ruling(None, judgement)
+    tally.result(None, judgement)
 }
 
 fn fails_more_than(load: Load, percent: u64) -> bool {

@@ -73,10 +73,10 @@ fn broken(kind: KeyKind, writes: &[Write], last: Reading) -> Vec<Guarantee> {
 fn a_write_is_kept_by_itself_or_by_one_whose_client_had_seen_it() {
     let writes = [put(1, &[]), write(2, Change::Put, &[1], &[Unknown]), put(3, &[2])];
     let judgement = judge_guarantees(&run(KeyKind::Siblings, &writes, versions(&[3])));
-    assert_eq!(judgement.guarantees[&Kept], Ruling::Held { cases: 2 });
+    assert_eq!(judgement.guarantees[&Kept], CheckResult::Held { cases: 2 });
     assert!(matches!(
         judgement.guarantees[&AllShown],
-        Ruling::NotChecked { .. }
+        CheckResult::NotChecked { .. }
     ));
     let lost = judge_guarantees(&run(KeyKind::Siblings, &writes[..1], versions(&[])));
     assert_eq!(
@@ -92,7 +92,7 @@ fn a_write_is_kept_by_itself_or_by_one_whose_client_had_seen_it() {
 fn concurrent_versions_must_all_be_shown() {
     let writes = [put(1, &[]), put(2, &[1]), put(3, &[1])];
     let judgement = judge_guarantees(&run(KeyKind::Siblings, &writes, versions(&[2, 3])));
-    assert_eq!(judgement.guarantees[&AllShown], Ruling::Held { cases: 2 });
+    assert_eq!(judgement.guarantees[&AllShown], CheckResult::Held { cases: 2 });
     assert_eq!(
         broken(KeyKind::Siblings, &writes, versions(&[3])),
         [Kept, AllShown]
@@ -427,7 +427,7 @@ fn nothing_holds_without_a_case_or_without_final_reads() {
         judge_guarantees(observations)
             .guarantees
             .values()
-            .filter(|ruling| matches!(ruling, Ruling::NotChecked { .. }))
+            .filter(|result| matches!(result, CheckResult::NotChecked { .. }))
             .count()
     };
     assert_eq!(unchecked(&Observations::default()), 5);

@@ -9,7 +9,7 @@
 //! final reads must show them as siblings. A missing one breaks `Kept` and `AllShown`, and a `w1` that is
 //! still there breaks `StaysDeleted`.
 
-use super::{Checker, describe};
+use super::{HistoryChecker, describe};
 use crate::history::{Outcome, WriteId};
 use crate::judgement::{Exemption, Guarantee, Skip};
 use crate::observations::{Change, KeyHistory, KeyKind, Observations, Read, Reading, Write};
@@ -77,7 +77,7 @@ impl Winners {
     }
 }
 
-pub(super) fn check(checker: &mut Checker<'_>, key: &KeyHistory) {
+pub(super) fn check(checker: &mut HistoryChecker<'_>, key: &KeyHistory) {
     let mut lineage = Lineage::new(key);
     for read in key.reads.iter().chain(&key.final_reads) {
         lineage.examine(checker, read);
@@ -106,7 +106,7 @@ fn versions(read: &Read) -> &[(WriteId, u64)] {
 }
 
 /// Returns whether `write` leaves a tombstone, because it is a delete or has expired.
-fn deletes(checker: &Checker<'_>, write: &Write) -> bool {
+fn deletes(checker: &HistoryChecker<'_>, write: &Write) -> bool {
     write.change == Change::Delete || checker.observations.expired.contains(&write.id)
 }
 
@@ -168,7 +168,7 @@ impl<'a> Lineage<'a> {
 
     /// Records what `read` proves even if it is stale: that it has a version that nobody wrote, a write under
     /// a second tag, or a version next to one that superseded it.
-    fn examine(&mut self, checker: &mut Checker<'_>, read: &'a Read) {
+    fn examine(&mut self, checker: &mut HistoryChecker<'_>, read: &'a Read) {
         let mut oldest_candidate = None;
         for &(id, tag) in versions(read) {
             let Some(index) = index_of(self.key, id) else {
@@ -196,7 +196,7 @@ impl<'a> Lineage<'a> {
         }
     }
 
-    fn report_unwritten(&self, checker: &mut Checker<'_>, read: &Read, id: WriteId) {
+    fn report_unwritten(&self, checker: &mut HistoryChecker<'_>, read: &Read, id: WriteId) {
         let node = read.node;
         let name = &self.key.name;
         let when = seconds(read.ended_ns);
@@ -236,7 +236,7 @@ impl<'a> Lineage<'a> {
     }
 
     /// Checks that a write that was sent once has at most one version, and that a refused write has none.
-    fn check_once(&self, checker: &mut Checker<'_>) {
+    fn check_once(&self, checker: &mut HistoryChecker<'_>) {
         for (index, write) in self.key.writes.iter().enumerate() {
             if write.is_repeated() {
                 // A read that shows an earlier attempt in place of its retry is merely stale.
@@ -283,7 +283,7 @@ impl<'a> Lineage<'a> {
     }
 
     /// Returns the exemption under which `write` may reappear after being superseded.
-    fn excuse_return(&self, checker: &Checker<'_>, write: usize) -> Option<Exemption> {
+    fn excuse_return(&self, checker: &HistoryChecker<'_>, write: usize) -> Option<Exemption> {
         // A register's value does not reveal which attempt assigned it.
         let may_be_applied_twice = self.is_applied_twice[write] || self.key.kind == KeyKind::Register;
         if may_be_applied_twice && self.key.writes[write].is_repeated() {
@@ -305,7 +305,7 @@ impl<'a> Lineage<'a> {
 
     /// Returns whether the versions that the client of `write` had seen must disappear. An expired plain
     /// write still deletes them, but an expired assignment to a register counts as having an unknown outcome.
-    fn must_supersede(&self, checker: &Checker<'_>, write: &Write) -> bool {
+    fn must_supersede(&self, checker: &HistoryChecker<'_>, write: &Write) -> bool {
         let outcome = match self.key.kind {
             KeyKind::Register => checker.outcome_after_expiry(write),
             _ => write.outcome(),
@@ -315,7 +315,7 @@ impl<'a> Lineage<'a> {
 
     /// Counts the cases of `StaysDeleted`, and records the versions in the final reads that an acknowledged
     /// write superseded. A version is exempt if all such writes may have been undone.
-    fn note_final_reappearances(&mut self, checker: &mut Checker<'_>) {
+    fn note_final_reappearances(&mut self, checker: &mut HistoryChecker<'_>) {
         let writes = &self.key.writes;
         let acked_successors = self.successors(|index| self.must_supersede(checker, &writes[index]));
         let durable_successors = self.successors(|index| {
@@ -338,7 +338,7 @@ impl<'a> Lineage<'a> {
         }
     }
 
-    fn judge_reappearances(&self, checker: &mut Checker<'_>) {
+    fn judge_reappearances(&self, checker: &mut HistoryChecker<'_>) {
         let writes = &self.key.writes;
         for (index, reappearance) in self.reappearances.iter().enumerate() {
             let Some(reappearance) = *reappearance else {
@@ -357,7 +357,12 @@ impl<'a> Lineage<'a> {
         }
     }
 
-    fn report_reappearance(&self, checker: &mut Checker<'_>, id: WriteId, reappearance: Reappearance<'_>) {
+    fn report_reappearance(
+        &self,
+        checker: &mut HistoryChecker<'_>,
+        id: WriteId,
+        reappearance: Reappearance<'_>,
+    ) {
         let Reappearance { successor, read } = reappearance;
         let node = read.node;
         let facts = self
@@ -376,7 +381,7 @@ impl<'a> Lineage<'a> {
 
     /// Returns which writes are accounted for by `read`: its versions, the deletes that may have been
     /// applied, and everything their clients had seen.
-    fn survivors(&self, checker: &Checker<'_>, read: &Read) -> Vec<bool> {
+    fn survivors(&self, checker: &HistoryChecker<'_>, read: &Read) -> Vec<bool> {
         let count = self.key.writes.len();
         let mut is_shown = vec![false; count];
         for index in self.shown(read) {
@@ -393,7 +398,7 @@ impl<'a> Lineage<'a> {
 
     /// Returns which writes are deletes that may have been applied. A read need not show tombstones, so a
     /// delete in doubt counts, unless the read shows something that it would have deleted.
-    fn applied_deletes(&self, checker: &Checker<'_>, is_shown: &[bool]) -> Vec<bool> {
+    fn applied_deletes(&self, checker: &HistoryChecker<'_>, is_shown: &[bool]) -> Vec<bool> {
         let has_shown_ancestor = self.descendants_of(|index| {
             // A version with an excuse for returning is no evidence against a delete.
             is_shown[index] && self.excuse_return(checker, index).is_none()
@@ -458,7 +463,12 @@ impl<'a> Lineage<'a> {
 
     /// Returns the surviving writes that may have displaced others in a single-value bucket. A delete that
     /// started after a returned value had been applied has lost to that value, and so displaces nothing.
-    fn possible_winners(&self, checker: &Checker<'_>, read: &Read, survives: &[bool]) -> Vec<&'a Write> {
+    fn possible_winners(
+        &self,
+        checker: &HistoryChecker<'_>,
+        read: &Read,
+        survives: &[bool],
+    ) -> Vec<&'a Write> {
         let writes = &self.key.writes;
         let mut winners: Vec<&Write> = writes
             .iter()
@@ -477,7 +487,7 @@ impl<'a> Lineage<'a> {
 
     /// Returns the time by which all values in `read` had been applied. Ignores tombstones, and versions that
     /// have an excuse for returning.
-    fn values_applied_by_ns(&self, checker: &Checker<'_>, read: &Read) -> Option<u64> {
+    fn values_applied_by_ns(&self, checker: &HistoryChecker<'_>, read: &Read) -> Option<u64> {
         self.shown(read)
             .into_iter()
             .filter(|index| self.excuse_return(checker, *index).is_none())
@@ -488,7 +498,7 @@ impl<'a> Lineage<'a> {
     }
 
     /// Checks that the final `read` accounts for every acknowledged value.
-    fn check_kept(&self, checker: &mut Checker<'_>, read: &Read) {
+    fn check_kept(&self, checker: &mut HistoryChecker<'_>, read: &Read) {
         let survives = self.survivors(checker, read);
         let is_concurrent = self.concurrent();
         let winners = Winners::of(&self.possible_winners(checker, read, &survives));
@@ -518,7 +528,13 @@ impl<'a> Lineage<'a> {
         }
     }
 
-    fn fate(&self, checker: &Checker<'_>, index: usize, survives: &[bool], winners: Option<Winners>) -> Fate {
+    fn fate(
+        &self,
+        checker: &HistoryChecker<'_>,
+        index: usize,
+        survives: &[bool],
+        winners: Option<Winners>,
+    ) -> Fate {
         if survives[index] {
             return Fate::Kept;
         }

@@ -2,13 +2,13 @@
 //! reachable during it.
 
 use super::availability::{Case, Timetables};
-use super::{Checker, describe};
+use super::{HistoryChecker, describe};
 use crate::history::Outcome;
 use crate::judgement::Guarantee;
 use crate::observations::{KeyHistory, Write};
 use crate::violation::ViolationKind::FailedRequest;
 
-pub(super) fn check(checker: &mut Checker<'_>) {
+pub(super) fn check(checker: &mut HistoryChecker<'_>) {
     let observations = checker.observations;
     let timetables = Timetables::of(observations);
     for key in &observations.keys {
@@ -18,7 +18,12 @@ pub(super) fn check(checker: &mut Checker<'_>) {
     }
 }
 
-fn check_write(checker: &mut Checker<'_>, timetables: &Timetables<'_>, key: &KeyHistory, write: &Write) {
+fn check_write(
+    checker: &mut HistoryChecker<'_>,
+    timetables: &Timetables<'_>,
+    key: &KeyHistory,
+    write: &Write,
+) {
     for attempt in &write.attempts {
         let case = match Case::of_write(timetables, write, attempt) {
             Ok(case) => case,

@@ -30,7 +30,7 @@ use crate::io::boundary::Answer;
 use crate::io::boundary::event::Event;
 use crate::io::boundary::output::{Outbox, Output};
 use crate::io::boundary::reply::{ClientError, ClientReply, Overload};
-use crate::io::config::{Boot, Config, first_mint};
+use crate::io::config::{Boot, Config, first_actor};
 use crate::io::message::ReplicaMessage;
 use crate::io::message::envelope::Message;
 use crate::io::storage::Ticket;
@@ -97,7 +97,7 @@ pub(crate) struct Env {
     pub background: Background,
     pub retry_budget: RetryBudget,
     next_op: u64,
-    last_mint: u64,
+    last_actor: u64,
 }
 
 impl Env {
@@ -112,11 +112,11 @@ impl Env {
             .clone()
             .unwrap_or_else(|| Arc::new(initial_cluster(&config)));
         let liveness = Liveness::new(config.node, cluster.remaining_nodes());
-        let hint_totals = HintTotals::new(&boot.owed);
-        let may_lack_hints = !boot.owed.is_empty();
+        let hint_totals = HintTotals::new(&boot.hint_totals);
+        let may_lack_hints = !boot.hint_totals.is_empty();
         let background = Background::new(&config);
         let pending_storage = PendingStorage::new(config.storage_wait_max);
-        let last_mint = first_mint(boot.seed);
+        let last_actor = first_actor(boot.seed);
 
         Self {
             read_planner: ReadPlanner::new(&config),
@@ -146,7 +146,7 @@ impl Env {
             background,
             retry_budget: RetryBudget::default(),
             next_op,
-            last_mint,
+            last_actor,
         }
     }
 
@@ -273,7 +273,7 @@ impl Cx<'_> {
     }
 
     /// Returns a new actor, under which no dot has ever been issued.
-    pub fn mint_actor(&mut self) -> Actor {
+    pub fn next_actor(&mut self) -> Actor {
         let node = self.me();
         if self.has(Flaw::AmnesiaReusesActor) {
             return planted_bugs::constant_actor(node);
@@ -282,12 +282,12 @@ impl Cx<'_> {
             return planted_bugs::actor_from_clock(self.env.started_at);
         }
 
-        self.env.last_mint += 1;
+        self.env.last_actor += 1;
         Actor {
             node,
             store: self.env.boot.store,
             boot: self.env.boot.number,
-            sequence: self.env.last_mint,
+            sequence: self.env.last_actor,
         }
     }
 
@@ -441,7 +441,7 @@ impl Cx<'_> {
             op,
             key,
             siblings,
-            owed: hint_home,
+            hint_home,
             fence: self.env.cluster.fence,
         };
         self.send(to, Message::Replica(write));
@@ -530,7 +530,7 @@ impl Cx<'_> {
     pub fn merge(&mut self, key: Key, siblings: Siblings, hint_home: Option<NodeId>, waiter: Waiter) {
         let update = Update::Merge {
             siblings: self.received(siblings),
-            owed: hint_home,
+            hint_home,
             policy: self.policy(&key),
         };
         self.apply(key, update, waiter);
@@ -571,7 +571,7 @@ impl Cx<'_> {
     /// Returns whether this node may store a hint for `home`. If not, `home` has to wait for anti-entropy.
     pub fn may_store_hint(&mut self, home: NodeId, key: &Key) -> bool {
         let config = &self.env.config;
-        if config.healing.hints && self.env.hint_totals.has_room(home, config.hint_bytes_max) {
+        if config.repair.hints && self.env.hint_totals.has_room(home, config.hint_bytes_max) {
             return true;
         }
 

@@ -191,7 +191,7 @@ impl PendingStorage {
         let gives_record_away = matches!(waiter, Waiter::HandoffDrop)
             || matches!(
                 update,
-                Update::Settle {
+                Update::DeleteHint {
                     settled: LastHintAction::DropRecord,
                     ..
                 }
@@ -371,7 +371,7 @@ mod tests {
             let siblings = state(1, data(value_bytes));
             let update = Update::Merge {
                 siblings,
-                owed: None,
+                hint_home: None,
                 policy: Policy::KeepSiblings,
             };
             pending.issue(Waiter::Ignored, Some((&Key::new(b"b", b"k"), &update)))

@@ -93,7 +93,7 @@ impl Reports {
     /// Asks all members for a new report, unless this node has just done so.
     fn renew(cx: &mut Cx) {
         // Without hints, no member knows what another one has missed.
-        if !cx.env.config.healing.hints || !cx.env.cluster.has_feature(Feature::Leases) {
+        if !cx.env.config.repair.hints || !cx.env.cluster.has_feature(Feature::Leases) {
             return;
         }
 
@@ -212,7 +212,7 @@ impl Reports {
     /// Returns whether this node or a majority of the homes has each acknowledged delete of a data type.
     pub fn majority_suffices(cx: &Cx) -> bool {
         cx.env.reports.doubted_at.is_none()
-            && cx.env.config.healing.hints
+            && cx.env.config.repair.hints
             && cx.env.cluster.homes_per_get() == cx.n()
             && Self::all_peers_report(cx, |report| age(cx, report.asked_at) <= age_max(cx))
     }

@@ -144,7 +144,7 @@ impl Startup {
             kept_fork: None,
             kept_after_hearing: BTreeSet::new(),
             unreplicated: UnreplicatedWrites::new(notes),
-            boot: LastBoot::new(number, boot.life()),
+            boot: LastBoot::new(number, boot.nonce()),
             confirmed_by: BTreeSet::new(),
             is_known_to_majority: false,
             mark_at_start: None,

@@ -174,7 +174,7 @@ pub struct Config {
     /// again. A request is forgotten after a minute, unless it is among the last 4,096.
     pub request_memory_max: u32,
     /// The repair mechanisms to use. Real nodes use all of them, and the simulator switches some off.
-    pub healing: RepairMechanisms,
+    pub repair: RepairMechanisms,
     /// How many gets per million repair the stale homes that they find. Only the simulator lowers this.
     pub read_repairs_per_million: u32,
     /// A bug to inject deliberately, to test that it is detected. Only the simulator sets this.
@@ -240,7 +240,7 @@ impl Config {
             storage_inflight_max: 50_000,
             storage_wait_max: Some(REQUEST_TIMEOUT / STORAGE_WAITS_PER_TIMEOUT),
             request_memory_max: 250_000,
-            healing: RepairMechanisms::default(),
+            repair: RepairMechanisms::default(),
             read_repairs_per_million: 1_000_000,
             flaw: None,
         }
@@ -470,7 +470,7 @@ pub struct Boot {
     /// `number`.
     pub continuous_since: u64,
     /// The totals of the hints in the store, per home.
-    pub owed: Vec<(NodeId, HintTotal)>,
+    pub hint_totals: Vec<(NodeId, HintTotal)>,
     /// The last saved cluster state, or `None` if the disk is new.
     pub cluster: Option<Arc<Cluster>>,
     /// The seed for all random numbers in this run.
@@ -480,8 +480,8 @@ pub struct Boot {
 impl Boot {
     /// Returns the boot ID, a random number that identifies this run. A run on a copy of the store may have
     /// the same `number`, but has a different boot ID.
-    pub fn life(&self) -> u64 {
-        first_mint(self.seed)
+    pub fn nonce(&self) -> u64 {
+        first_actor(self.seed)
     }
 }
 
@@ -490,7 +490,7 @@ impl Boot {
 ///
 /// A boot on a stale copy of the store may have the same boot count, so only the random start keeps their
 /// actors apart.
-pub(crate) fn first_mint(mut seed: [u8; 32]) -> u64 {
+pub(crate) fn first_actor(mut seed: [u8; 32]) -> u64 {
     // Do not reuse the numbers that `Env` generates from the same seed.
     seed[31] ^= 1;
     ChaCha8Rng::from_seed(seed).next_u64() >> 16

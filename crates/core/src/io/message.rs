@@ -31,14 +31,14 @@ pub enum ReplicaMessage {
     },
     /// Asks the receiver to durably store the full state after a write. Sending the state rather than just
     /// the write ensures that reordered messages cannot hide an earlier dot. If the receiver is a fallback,
-    /// `owed` is the home that it stands in for, and it also stores a hint for that home. The receiver
+    /// `hint_home` is the home that it stands in for, and it also stores a hint for that home. The receiver
     /// rejects the write if it may have agreed to reap the key under a higher
     /// [fence](crate::model::membership::Cluster::fence) than the sender's.
     Write {
         op: OpId,
         key: Key,
         siblings: Siblings,
-        owed: Option<NodeId>,
+        hint_home: Option<NodeId>,
         fence: u64,
     },
     /// Asks whether the receiver durably holds exactly this state. The reply is `WriteReply` or `Held`.
@@ -77,10 +77,10 @@ impl Hash for ReplicaMessage {
                 op,
                 key,
                 siblings,
-                owed,
+                hint_home,
                 fence,
             } => {
-                (2_isize, op, key, siblings, owed, fence).hash(state);
+                (2_isize, op, key, siblings, hint_home, fence).hash(state);
             }
             Self::Confirm { op, key, digest } => (3_isize, op, key, digest).hash(state),
             Self::WriteReply { op, result } => (4_isize, op, result).hash(state),

@@ -363,7 +363,7 @@ impl HintDelivery {
         delivered: Digest,
         after_last_hint: LastHintAction,
     ) {
-        let update = Update::Settle {
+        let update = Update::DeleteHint {
             home,
             delivered,
             settled: after_last_hint,

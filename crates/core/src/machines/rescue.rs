@@ -138,7 +138,7 @@ impl Rescue {
 
         let mut unacknowledged = BTreeSet::new();
         let mut bytes = 0;
-        let owed = rescued_write::mark(&order.cluster, cx.me());
+        let hint_home = rescued_write::mark(&order.cluster, cx.me());
         for (key, siblings) in records {
             let Some(siblings) = self.versions_to_rescue(cx, order, &key, siblings) else {
                 continue;
@@ -148,7 +148,7 @@ impl Rescue {
             }
 
             bytes += siblings.value_bytes();
-            let op = send_to_receivers(cx, order, &key, &siblings, owed);
+            let op = send_to_receivers(cx, order, &key, &siblings, hint_home);
             unacknowledged.insert(op);
         }
 
@@ -267,7 +267,7 @@ fn send_to_receivers(
     order: &RescueOrder,
     key: &Key,
     siblings: &Siblings,
-    owed: Option<NodeId>,
+    hint_home: Option<NodeId>,
 ) -> OpId {
     let op = cx.next_request(Requester::Rescue);
     let fence = order.cluster.fence;
@@ -276,7 +276,7 @@ fn send_to_receivers(
             op,
             key: key.clone(),
             siblings: siblings.clone(),
-            owed,
+            hint_home,
             fence,
         };
         cx.send(to, Message::Replica(write));

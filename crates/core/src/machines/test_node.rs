@@ -63,7 +63,7 @@ impl TestNode {
             store,
             number,
             continuous_since: 1,
-            owed: Vec::new(),
+            hint_totals: Vec::new(),
             cluster: None,
             seed: [1; 32],
         };
@@ -268,6 +268,6 @@ pub(crate) fn changed(siblings: &Siblings) -> Change {
         siblings: siblings.clone(),
         dot: None,
         stamp: None,
-        newly_owed: Vec::new(),
+        new_hints: Vec::new(),
     }
 }

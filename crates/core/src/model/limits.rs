@@ -8,7 +8,7 @@ use crate::model::datatype::{DEFERRED_MAX, REQUESTS_MAX};
 #[non_exhaustive]
 pub struct Limits {
     /// The number of request IDs that a counter remembers per node.
-    pub names_max: usize,
+    pub request_ids_max: usize,
     /// The maximum number of numbered retries that a key remembers, even if its causal history has room for
     /// more.
     pub retries_max: usize,
@@ -16,7 +16,7 @@ pub struct Limits {
     pub deferred_max: usize,
     /// The request IDs that a count keeps beyond the usual ones, as requested by
     /// [`Update::KeepingNames`](crate::Update::KeepingNames).
-    pub(crate) kept_names: Option<KeptIds>,
+    pub(crate) kept_ids: Option<KeptIds>,
     /// Whether sets and maps keep a log of their requests.
     pub(crate) logs_requests: bool,
 }
@@ -24,22 +24,22 @@ pub struct Limits {
 impl Limits {
     /// The limits of real nodes.
     pub const DEFAULT: Self = Self {
-        names_max: REQUESTS_MAX,
+        request_ids_max: REQUESTS_MAX,
         retries_max: usize::MAX,
         deferred_max: DEFERRED_MAX,
-        kept_names: None,
+        kept_ids: None,
         logs_requests: false,
     };
 
     pub(crate) fn keeping(self, kept: KeptIds) -> Self {
         match kept {
             KeptIds::Logged(limit) => Self {
-                kept_names: limit.map(KeptIds::UpTo),
+                kept_ids: limit.map(KeptIds::UpTo),
                 logs_requests: true,
                 ..self
             },
             KeptIds::Anonymous | KeptIds::UpTo(_) => Self {
-                kept_names: Some(kept),
+                kept_ids: Some(kept),
                 ..self
             },
         }

@@ -1,6 +1,6 @@
 //! Listings: queries for the keys of a bucket, the buckets of a type, or the entries of an index.
 //!
-//! No single node has all the data, so the coordinator ([`Input::Coverage`](crate::Input::Coverage)) selects
+//! No single node has all the data, so the coordinator ([`Input::Listing`](crate::Input::Listing)) selects
 //! a *cover*: a few nodes that between them include a majority of the homes of every partition. Each node
 //! sends its entries in order, page by page, and the coordinator merges them into one sorted list without
 //! duplicates.

@@ -31,7 +31,7 @@ impl Machines {
             }
             CopyStage::Drained => self.hints.is_idle() && self.has_handed_over(cx),
             CopyStage::Compared => {
-                cx.env.config.healing.anti_entropy && self.exchanges.schedule.new_copies.has_compared(round)
+                cx.env.config.repair.anti_entropy && self.exchanges.schedule.new_copies.has_compared(round)
             }
         };
         if is_reached {

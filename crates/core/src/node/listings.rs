@@ -1,5 +1,5 @@
 //! Routes the requests and messages of listings, on both the coordinator and the replicas.
-//! A *listing* (`Coverage` in messages) queries all partitions for keys, buckets or index entries.
+//! A *listing* (`Listing` in messages) queries all partitions for keys, buckets or index entries.
 
 use super::Machines;
 use crate::env::cx::Cx;
@@ -20,7 +20,7 @@ impl Machines {
         match op {
             ListingOp::Begin(listing) => match self.check_listing(cx, &listing.query) {
                 Ok(()) => self.listings.begin(cx, call, *listing, pr),
-                Err(error) => cx.out.push(Output::Coverage(ListingReply {
+                Err(error) => cx.out.push(Output::Listing(ListingReply {
                     call,
                     result: Err(error),
                 })),

@@ -69,7 +69,7 @@ impl Machines {
             Message::Reap(message) if cx.startup.is_serving() => self.on_reap(cx, from, message),
             Message::Report(message) if cx.startup.is_serving() => self.on_report(cx, from, message),
             Message::Reap(_) | Message::Report(_) | Message::Liveness(LivenessMessage::Pong) => {}
-            Message::Coverage(message) => self.on_listing_message(cx, from, message),
+            Message::Listing(message) => self.on_listing_message(cx, from, message),
         }
     }
 

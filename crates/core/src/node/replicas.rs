@@ -37,7 +37,7 @@ impl Machines {
                 op,
                 key,
                 siblings,
-                owed: hint_home,
+                hint_home,
                 fence,
             } => {
                 // The *fence* is a cluster-wide number that rises before tombstones are *reaped* (removed for
@@ -125,7 +125,7 @@ impl Machines {
         if gets_no_hint && !cx.is_home(&key) {
             // No hint will take this write to the homes, so ownership handoff has to.
             self.schedule_handoff(cx, &key);
-        } else if hint_home.is_none() && cx.env.config.healing.read_repair {
+        } else if hint_home.is_none() && cx.env.config.repair.read_repair {
             // This node is a home, and was addressed as one. It has the key repaired if the sender fails.
             self.recent_writes.record(cx, from, &key);
         }

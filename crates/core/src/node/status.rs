@@ -149,7 +149,7 @@ impl<'a> Status<'a> {
     pub fn boot_id(&self) -> BootId {
         BootId {
             store: self.node.env.boot.store,
-            life: self.node.env.boot.life(),
+            nonce: self.node.env.boot.nonce(),
         }
     }
 

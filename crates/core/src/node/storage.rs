@@ -363,7 +363,7 @@ impl Machines {
 fn await_sync(cx: &mut Cx, ticket: Ticket, waiter: Waiter, key: Key, change: &Change) {
     let update = UnsyncedUpdate {
         waiter,
-        homes_added: change.newly_owed.clone(),
+        homes_added: change.new_hints.clone(),
         bytes: change.siblings.value_bytes(),
         key,
     };

@@ -295,7 +295,7 @@ impl TestCluster {
             store: self.store_id(node),
             number: self.now.0,
             continuous_since: self.now.0,
-            owed: store::hint_totals(&self.disks[&node]),
+            hint_totals: store::hint_totals(&self.disks[&node]),
             cluster: self.clusters.get(&node).cloned(),
             seed: [node as u8; 32],
         };
@@ -567,7 +567,7 @@ impl TestCluster {
     }
 
     pub fn continue_listing(&mut self, node: u64, call: CallId, op: ListingOp) {
-        self.handle(node, Input::Coverage(ListingRequest { call, op }));
+        self.handle(node, Input::Listing(ListingRequest { call, op }));
         self.deliver_messages();
     }
 
@@ -778,7 +778,7 @@ impl TestCluster {
                     self.events.push((node, event));
                 }
                 Output::Storage(request) => self.store(node, request),
-                Output::Coverage(reply) => self.parts.entry(reply.call).or_default().push(reply.result),
+                Output::Listing(reply) => self.parts.entry(reply.call).or_default().push(reply.result),
             }
         }
     }

@@ -443,7 +443,7 @@ fn a_listing_times_out_even_if_the_client_takes_no_more_parts() {
     let call = cluster.list(1, listing.clone());
     cluster.advance(LONG);
     assert_eq!(cluster.parts[&call].last(), Some(&Err(ListingError::Timeout)));
-    cluster.is_delayed = |_, _, message| matches!(message, Message::Coverage(_));
+    cluster.is_delayed = |_, _, message| matches!(message, Message::Listing(_));
     let call = cluster.list(1, listing);
     assert_eq!(cluster.collect_listing(1, call), Err(ListingError::Timeout));
     assert_eq!(cluster.listings(1), 0);
@@ -452,7 +452,7 @@ fn a_listing_times_out_even_if_the_client_takes_no_more_parts() {
 #[test]
 fn a_listing_ends_at_its_timeout_even_if_no_other_timer_comes_first() {
     let mut cluster = TestCluster::new(5);
-    cluster.is_delayed = |_, _, message| matches!(message, Message::Coverage(_));
+    cluster.is_delayed = |_, _, message| matches!(message, Message::Listing(_));
     let timeout = Duration::from_micros(1);
     let listing = Listing {
         timeout: Some(timeout),
@@ -487,7 +487,7 @@ fn a_node_refuses_to_scan_partitions_that_it_does_not_hold() {
     cluster.deliver(
         2,
         1,
-        Message::Coverage(ListingMessage::Ask {
+        Message::Listing(ListingMessage::Ask {
             op: OpId(1),
             n: 3,
             scan,

@@ -58,7 +58,7 @@ fn a_printed_node_shows_its_failure_detector_and_its_outstanding_reads() {
         store: StoreId(1),
         number: 1,
         continuous_since: 1,
-        owed: vec![],
+        hint_totals: vec![],
         cluster: None,
         seed: [7; 32],
     };

@@ -241,12 +241,12 @@ fn check_size(report: &Report) -> Result<(), Error> {
 fn broken_checks(report: &Report) -> String {
     let guarantees = report
         .judgement
-        .convictions()
+        .failures()
         .map(|(guarantee, _)| guarantee.to_string());
     let oracles = report
         .oracles
         .iter()
-        .filter(|(_, ruling)| ruling.violations() > 0);
+        .filter(|(_, result)| result.violations() > 0);
     let broken: Vec<String> = guarantees.chain(oracles.map(|(name, _)| name.clone())).collect();
     if broken.is_empty() {
         "none".into()

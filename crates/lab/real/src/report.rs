@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 use std::fmt;
 use std::time::Duration;
 
-use cartwheel_check::{Judgement, Ruling, Verdict};
+use cartwheel_check::{CheckResult, Judgement, Verdict};
 use cartwheel_sim::ScenarioFile;
 use cartwheel_sim::report::{Measurements, Requests, percent};
 use cartwheel_sim::scenario::Counter;
@@ -116,7 +116,7 @@ pub struct Report {
     pub is_available: bool,
     /// The linearizability verdict, if the scenario asks for one.
     #[serde(skip_serializing_if = "Option::is_none")]
-    pub linearizable: Option<Ruling>,
+    pub linearizable: Option<CheckResult>,
     #[serde(skip)]
     nonlinearizable_keys_max: u64,
     #[serde(skip)]
@@ -224,7 +224,7 @@ impl Report {
     fn is_linearizable_enough(&self) -> bool {
         self.linearizable
             .as_ref()
-            .is_none_or(|ruling| ruling.violations() <= self.nonlinearizable_keys_max)
+            .is_none_or(|result| result.violations() <= self.nonlinearizable_keys_max)
     }
 
     /// Summarizes the run, and names every reason for which it is red.
@@ -339,8 +339,8 @@ impl Report {
 
     fn write_findings(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         const SHOWN_MAX: usize = 5;
-        for (guarantee, ruling) in self.judgement.broken() {
-            for example in ruling.examples().iter().take(SHOWN_MAX) {
+        for (guarantee, result) in self.judgement.broken() {
+            for example in result.examples().iter().take(SHOWN_MAX) {
                 writeln!(f, "{:13} {example}", guarantee.to_string())?;
             }
         }
@@ -367,9 +367,9 @@ impl Report {
             }
         }
 
-        if let Some(ruling) = &self.linearizable {
-            writeln!(f, "Linearizable  {ruling}")?;
-            for example in ruling.examples().iter().take(SHOWN_MAX) {
+        if let Some(result) = &self.linearizable {
+            writeln!(f, "Linearizable  {result}")?;
+            for example in result.examples().iter().take(SHOWN_MAX) {
                 writeln!(f, "              {example}")?;
             }
         }

@@ -48,7 +48,7 @@ pub(crate) fn redact_input(input: &Input) -> Input {
         // Keys are not treated as secret, and merging listings needs the index terms, so neither is redacted.
         Input::Timeout
         | Input::Admin(_)
-        | Input::Coverage(_)
+        | Input::Listing(_)
         | Input::ListingWithPr(..)
         | Input::GetForWrite(_)
         | Input::BackgroundLimits(_)
@@ -130,12 +130,12 @@ fn redact_update(update: &mut Update) {
         Update::CoordinateWithin { coordinate, .. } | Update::KeepingNames(coordinate, _) => {
             redact_update(coordinate);
         }
-        Update::Merge { siblings, .. } | Update::Salvage { siblings, .. } => redact_siblings(siblings),
-        Update::Owe { .. }
+        Update::Merge { siblings, .. } | Update::Rebuild { siblings, .. } => redact_siblings(siblings),
+        Update::AddHint { .. }
         | Update::Redirect { .. }
         | Update::Confirm
         | Update::Drop { .. }
-        | Update::Settle { .. }
+        | Update::DeleteHint { .. }
         | Update::Expire { .. }
         | Update::Stamp { .. } => {}
     }

@@ -219,9 +219,9 @@ impl Summarizer {
                 let kind = match update {
                     Update::Confirm
                     | Update::Stamp { .. }
-                    | Update::Owe { .. }
+                    | Update::AddHint { .. }
                     | Update::Redirect { .. }
-                    | Update::Settle { .. } => return,
+                    | Update::DeleteHint { .. } => return,
                     Update::Drop { .. } => SummaryKind::Drop,
                     _ => SummaryKind::Store,
                 };

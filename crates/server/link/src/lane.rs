@@ -38,7 +38,7 @@ impl Priority {
             | Message::Liveness(_)
             | Message::Membership(_)
             | Message::Swim(_)
-            | Message::Coverage(_)
+            | Message::Listing(_)
             | Message::Report(_)
             | Message::Link(_)
             | Message::Dots(_) => Self::Foreground,
@@ -57,7 +57,7 @@ pub fn kind_of(message: &Message) -> &'static str {
         Message::Membership(_) => "gossip",
         Message::Reap(_) => "reap",
         Message::Swim(_) => "swim",
-        Message::Coverage(_) => "coverage",
+        Message::Listing(_) => "coverage",
     }
 }
 
@@ -67,7 +67,7 @@ pub(crate) fn value_bytes(message: &Message) -> u64 {
         Message::Forward(ForwardMessage::Request { value, .. } | ForwardMessage::Offer { value, .. }) => {
             value.value_bytes()
         }
-        Message::Coverage(ListingMessage::Answer { result: Ok(page), .. }) => {
+        Message::Listing(ListingMessage::Answer { result: Ok(page), .. }) => {
             page.entries.iter().map(|entry| entry.bytes() as u64).sum()
         }
         Message::Replica(_) | Message::Forward(_) => {
@@ -78,7 +78,7 @@ pub(crate) fn value_bytes(message: &Message) -> u64 {
         | Message::Membership(_)
         | Message::Reap(_)
         | Message::Swim(_)
-        | Message::Coverage(_)
+        | Message::Listing(_)
         | Message::Report(_)
         | Message::Link(_)
         | Message::Dots(_) => 0,
@@ -100,7 +100,7 @@ pub(crate) fn waiter_of(message: &Message) -> Option<Waiter> {
         Message::Replica(ReplicaMessage::ReadReply { op, .. })
         | Message::Forward(ForwardMessage::Reply { op, .. })
         | Message::AntiEntropy(AntiEntropyMessage::KeysDiffer { op, .. })
-        | Message::Coverage(ListingMessage::Answer { op, .. }) => Some(Waiter::Receiver(*op)),
+        | Message::Listing(ListingMessage::Answer { op, .. }) => Some(Waiter::Receiver(*op)),
         Message::Replica(_)
         | Message::Forward(_)
         | Message::Liveness(_)
@@ -108,7 +108,7 @@ pub(crate) fn waiter_of(message: &Message) -> Option<Waiter> {
         | Message::Membership(_)
         | Message::Reap(_)
         | Message::Swim(_)
-        | Message::Coverage(_)
+        | Message::Listing(_)
         | Message::Report(_)
         | Message::Link(_)
         | Message::Dots(_) => None,

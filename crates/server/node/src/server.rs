@@ -498,7 +498,7 @@ impl Server {
             match output {
                 Output::Reply(reply) => self.on_client_reply(reply, not_applied),
                 Output::AdminReply(reply) => self.on_admin_reply(reply),
-                Output::Coverage(reply) => self.on_listing_part(reply, partial),
+                Output::Listing(reply) => self.on_listing_part(reply, partial),
                 Output::Contact { node, contact } => self.peers.on_contact(node, &contact),
                 Output::Send { to, message } => {
                     self.slow.traces.on_send(to, &message, self.now.monotonic);

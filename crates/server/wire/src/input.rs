@@ -70,7 +70,7 @@ fn put_change(out: &mut SplitMessage, change: &Change) {
     if let Some(dot) = &join_dot_and_stamp(change.dot, change.stamp) {
         message::encode(tags::STATE_CHANGE_DOT, &proto::Dot::from(dot), &mut out.bytes);
     }
-    for home in &change.newly_owed {
+    for home in &change.new_hints {
         fixed64::encode(tags::STATE_CHANGE_NEW_HINTS, &home.0, &mut out.bytes);
     }
 }

@@ -87,7 +87,7 @@ pub const STORES_MAX: usize = 1_024;
 
 /// The maximum number of boot IDs for one store and boot count. There is more than one only if the store was
 /// copied.
-pub const LIVES_MAX: usize = 1_024;
+pub const NONCES_MAX: usize = 1_024;
 
 /// The maximum number of partitions in a list, which is that of the largest ring.
 pub const PARTITIONS_MAX: usize = 1 << 16;

@@ -203,7 +203,7 @@ impl ScenarioFile {
         // With too little time to converge, a variant could fail for that reason alone, unlike the
         // original run.
         let convergence = report.oracles.get(CONVERGE);
-        if convergence.is_some_and(|ruling| ruling.violations() == 0) {
+        if convergence.is_some_and(|result| result.violations() == 0) {
             scenario.settle = scenario.settle.max(SETTLE_MIN);
         }
 

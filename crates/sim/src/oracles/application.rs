@@ -12,7 +12,7 @@ use cartwheel_core::{Answer, Key};
 use super::Oracle;
 use super::updates::coordinator_time;
 use super::versions::change_log::ChangeLog;
-use crate::scenario::promise::Promise;
+use crate::scenario::invariant::Invariant;
 
 impl Oracle {
     pub fn serve_application(&mut self, indexer: Indexer) {
@@ -67,7 +67,7 @@ impl Oracle {
             log.note_expired(state);
             let history = log.history(&self.data_types.settings, state, undone);
             let certain = history.writes().iter().filter(|write| write.is_certain);
-            self.findings.count(Promise::Merged, certain.count());
+            self.findings.count(Invariant::Merged, certain.count());
             self.data_types.recounted.extend(log.recounted(&history));
 
             for problem in log.check(key, &history, state) {
@@ -77,7 +77,7 @@ impl Oracle {
                     self.findings.exempt(Exemption::OneValueBucket);
                 } else {
                     let facts = Violation::of(ViolationKind::Other).key(key);
-                    self.findings.add(Promise::Merged, facts, || problem);
+                    self.findings.add(Invariant::Merged, facts, || problem);
                 }
             }
         }

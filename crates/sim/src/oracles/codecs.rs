@@ -16,7 +16,7 @@ use cartwheel_wire as wire;
 
 use super::Findings;
 use super::findings::found;
-use crate::scenario::promise::Promise;
+use crate::scenario::invariant::Invariant;
 use crate::util::words::{readable, seconds};
 use crate::world::network::message_role::classify;
 
@@ -122,7 +122,7 @@ pub fn check<T: Debug + PartialEq>(
     decoded: Result<T, wire::DecodeError>,
     findings: &mut Findings,
 ) -> Option<T> {
-    findings.count(Promise::CodecTruth, 1);
+    findings.count(Invariant::CodecTruth, 1);
     match decoded {
         Ok(decoded) if decoded == *original => return Some(decoded),
         Ok(decoded) => {
@@ -141,7 +141,7 @@ pub fn on_undecodable(origin: Origin, what: &str, error: &dyn Display, findings:
 fn report(origin: Origin, what: &str, problem: &str, findings: &mut Findings) {
     let Origin { node, at_ns } = origin;
     findings.add(
-        Promise::CodecTruth,
+        Invariant::CodecTruth,
         found(ViolationKind::Other, node, at_ns),
         || format!("{what} of {node} at {} {problem}", seconds(at_ns)),
     );
@@ -178,7 +178,7 @@ mod tests {
         for decoded in [Ok(Some(7)), Ok(None), Err(wire::DecodeError::ContextChecksum)] {
             check(origin, "a number", &Some(7), decoded, &mut findings);
         }
-        let [changed, unreadable] = findings.examples(Promise::CodecTruth) else {
+        let [changed, unreadable] = findings.examples(Invariant::CodecTruth) else {
             panic!("{findings:?}")
         };
         assert_eq!(

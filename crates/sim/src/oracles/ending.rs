@@ -12,7 +12,7 @@ use cartwheel_core::ring::Ring;
 use super::Oracle;
 use super::membership::placement::PlacementOracle;
 use crate::report::{NO_LOST_ACK, Violations};
-use crate::scenario::promise::Promise;
+use crate::scenario::invariant::Invariant;
 use crate::util::node_index::NodeIndex;
 use crate::world::cluster_snapshot::ClusterSnapshot;
 
@@ -25,7 +25,7 @@ impl Oracle {
 
     /// Checks that the nodes have been idle for `rest_ns`.
     pub fn on_rest_over(&mut self, at_ns: u64, rest_ns: u64) {
-        self.findings.count(Promise::AtRest, 1);
+        self.findings.count(Invariant::AtRest, 1);
         if at_ns < self.rest.last_work_ns + rest_ns {
             self.rest.on_timeout(at_ns, &mut self.findings);
         }
@@ -115,12 +115,12 @@ impl Oracle {
         let is_hit = |node| self.known.losses.has_lost(node) || self.in_doubt.contains(node);
         self.inventory.finish(snapshot, is_hit, &mut self.findings);
         PlacementOracle::finish(snapshot, ring, &mut self.findings);
-        self.findings.count(Promise::RingConverge, 1);
-        self.findings.count(Promise::Placement, 1);
+        self.findings.count(Invariant::RingConverge, 1);
+        self.findings.count(Invariant::Placement, 1);
 
         self.data_types.finish(snapshot, ring, &mut self.findings);
-        let names_max = self.data_types.settings.names_remembered;
-        self.ledger.finish(snapshot, names_max, &mut self.findings);
+        let request_ids_max = self.data_types.settings.names_remembered;
+        self.ledger.finish(snapshot, request_ids_max, &mut self.findings);
         for node in NodeIndex::all(snapshot.processes.len()) {
             self.check_trees(snapshot, node, "at the end");
         }
@@ -136,7 +136,7 @@ impl Oracle {
         if !verdict.resurrected.is_empty() {
             let cases = resurrected(&self.without_destroyed(history), copies);
             let kind = ViolationKind::Returned;
-            self.add_superseded(history, Promise::NoResurrect, kind, cases, &verdict.resurrected);
+            self.add_superseded(history, Invariant::NoResurrect, kind, cases, &verdict.resurrected);
         }
 
         if !verdict.false_siblings.is_empty() {
@@ -144,7 +144,7 @@ impl Oracle {
             let kind = ViolationKind::KeptBeside;
             self.add_superseded(
                 history,
-                Promise::SiblingBound,
+                Invariant::SiblingBound,
                 kind,
                 cases,
                 &verdict.false_siblings,
@@ -155,7 +155,7 @@ impl Oracle {
         for (write, sentence) in refused.into_iter().zip(&verdict.refused_but_done) {
             let facts = violation_of_write(history, ViolationKind::Other, write.id);
             self.findings
-                .add(Promise::RefusedNotDone, facts, || sentence.clone());
+                .add(Invariant::RefusedNotDone, facts, || sentence.clone());
         }
     }
 
@@ -163,7 +163,7 @@ impl Oracle {
     fn add_superseded(
         &mut self,
         history: &History,
-        promise: Promise,
+        invariant: Invariant,
         kind: ViolationKind,
         cases: impl IntoIterator<Item = SupersededVersion>,
         sentences: &[String],
@@ -172,7 +172,7 @@ impl Oracle {
         let unexcused = cases.into_iter().filter(|case| !may_return(case.old));
         for (case, sentence) in unexcused.zip(sentences) {
             let facts = violation_of_write(history, kind, case.old).successor(case.successor);
-            self.findings.add(promise, facts, || sentence.clone());
+            self.findings.add(invariant, facts, || sentence.clone());
         }
     }
 
@@ -203,9 +203,9 @@ impl Oracle {
             .filter(|write| write.outcome == Outcome::Refused)
             .count();
 
-        self.findings.count(Promise::NoResurrect, replacing);
-        self.findings.count(Promise::SiblingBound, replacing);
-        self.findings.count(Promise::RefusedNotDone, refused);
+        self.findings.count(Invariant::NoResurrect, replacing);
+        self.findings.count(Invariant::SiblingBound, replacing);
+        self.findings.count(Invariant::RefusedNotDone, refused);
     }
 }
 

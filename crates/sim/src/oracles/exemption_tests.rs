@@ -78,11 +78,11 @@ impl Fixture {
         );
     }
 
-    fn store(&mut self, place: usize, owed: Option<NodeId>) {
+    fn store(&mut self, place: usize, hint_home: Option<NodeId>) {
         let node = NodeIndex::from_id(self.nodes[place]);
         let merge = Update::Merge {
             siblings: siblings(&[version(dot(1, 1), &[], 1)]),
-            owed,
+            hint_home,
             policy: Policy::KeepSiblings,
         };
         let disk = &mut self.processes[node.position()].disk;
@@ -113,7 +113,7 @@ impl Fixture {
         });
         events(&mut self);
         self.at(21, |oracle, now| oracle.on_drained(now, &ring));
-        self.excuse(Promise::HintsSuffice)
+        self.excuse(Invariant::HintsSuffice)
     }
 
     /// Returns the exemption used when a get misses the write, although all homes acknowledged it before
@@ -154,13 +154,13 @@ impl Fixture {
                 );
             },
         );
-        self.excuse(Promise::Overlap)
+        self.excuse(Invariant::Overlap)
     }
 
-    fn excuse(&self, promise: Promise) -> Option<Exemption> {
+    fn excuse(&self, invariant: Invariant) -> Option<Exemption> {
         let excuse = self.oracle.findings.exemptions.keys().next().copied();
         assert_eq!(
-            self.oracle.findings.violations(promise).count,
+            self.oracle.findings.violations(invariant).count,
             u64::from(excuse.is_none())
         );
         excuse
@@ -224,9 +224,9 @@ fn a_stopped_coordinator_excuses_only_the_puts_that_it_had_not_finished() {
 
 #[test]
 fn a_stopped_coordinator_excuses_no_home_for_which_a_fallback_had_the_hint() {
-    let excuse = |owed: usize| {
+    let excuse = |hint_home: usize| {
         Fixture::new().excuse_of_missing_hint_after(|fixture| {
-            fixture.store(3, Some(fixture.nodes[owed]));
+            fixture.store(3, Some(fixture.nodes[hint_home]));
             let coordinator = NodeIndex::from_id(fixture.nodes[0]);
             fixture.processes[coordinator.position()].node = None;
         })
@@ -286,7 +286,7 @@ fn the_last_copy_may_be_dropped_only_if_its_receiver_has_acknowledged_it_and_los
             op,
             key: key(),
             siblings: state.clone(),
-            owed: None,
+            hint_home: None,
             fence: 0,
         };
         let requests = &mut fixture.oracle.known.replica_requests;
@@ -305,7 +305,7 @@ fn the_last_copy_may_be_dropped_only_if_its_receiver_has_acknowledged_it_and_los
             };
             oracle.check_last_copy(now, removal, &[vec![home]]);
         });
-        fixture.oracle.findings.violations(Promise::HandoffSafe).count
+        fixture.oracle.findings.violations(Invariant::HandoffSafe).count
     };
     assert_eq!(
         [violations(19, true), violations(19, false), violations(21, true)],
@@ -331,7 +331,7 @@ fn a_handoff_needs_all_homes_of_the_moment_when_it_was_requested() {
             };
             HandoffOracle::on_handoff(now, &oracle.known.losses, removal, &homes, &mut oracle.findings);
         });
-        fixture.oracle.findings.violations(Promise::HandoffSafe).count
+        fixture.oracle.findings.violations(Invariant::HandoffSafe).count
     };
     assert_eq!([violations(3), violations(2)], [0, 1]);
 }
@@ -355,7 +355,7 @@ fn a_tombstone_must_stay_while_a_member_that_is_no_home_has_the_deleted_value() 
             };
             HandoffOracle::on_reaped(now, removal, |_| false, &[].into(), &mut oracle.findings);
         });
-        fixture.oracle.findings.violations(Promise::HandoffSafe).count
+        fixture.oracle.findings.violations(Invariant::HandoffSafe).count
     };
     assert_eq!([violations(false), violations(true)], [0, 1]);
 }
@@ -382,7 +382,7 @@ fn a_write_without_a_ttl_may_expire_only_as_an_attempt_of_a_retried_request() {
         fixture.at(20, |oracle, now| {
             expiry.on_update(now, node, &key(), &siblings(&[]), &ended, &mut oracle.findings);
         });
-        fixture.oracle.findings.violations(Promise::Expires).count
+        fixture.oracle.findings.violations(Invariant::Expires).count
     };
     assert_eq!(violations(true, WallTime(0)), 0);
     assert_eq!(violations(false, WallTime(0)), 1);
@@ -411,7 +411,7 @@ fn a_node_may_delete_expired_values_only_once_it_has_read_most_clocks() {
         fixture.at(20, |oracle, now| {
             expiry.on_step(now, NodeIndex::from_number(1), &outputs, &mut oracle.findings);
         });
-        fixture.oracle.findings.violations(Promise::Expires).count
+        fixture.oracle.findings.violations(Invariant::Expires).count
     };
     assert_eq!(violations(2, WallTime(1)), 0);
     assert_eq!(violations(1, WallTime(0)), 0);
@@ -453,13 +453,13 @@ fn a_bucket_with_one_value_may_not_drop_a_write_without_a_rival() {
             .one_value
             .on_version(&key(), Some(WriteId(write)), dot(1, write), WallTime(time));
         findings.add_missing(
-            Promise::Regular,
+            Invariant::Regular,
             &key(),
             Missing::Write(WriteId(1)),
             Default::default(),
             String::new,
         );
-        findings.violations(Promise::Regular).count
+        findings.violations(Invariant::Regular).count
     };
     assert_eq!([violations_after(1, 10), violations_after(2, 20)], [1, 1]);
 }
@@ -474,7 +474,7 @@ fn a_write_is_too_large_by_the_limit_of_the_scenario_and_not_by_that_of_its_node
     };
     let merge = Update::Merge {
         siblings: siblings(&[empty]),
-        owed: None,
+        hint_home: None,
         policy: Policy::KeepSiblings,
     };
     disk.apply(Ticket(1 << 40), &key(), &merge).unwrap();
@@ -489,11 +489,11 @@ fn a_write_is_too_large_by_the_limit_of_the_scenario_and_not_by_that_of_its_node
         };
         let coordinate = Box::new(Update::Coordinate {
             write: Arc::new(write),
-            made: None,
-            mint: dot(2, 1).actor,
+            earlier_dot: None,
+            new_actor: dot(2, 1).actor,
             continuous_since: 1,
             past_entries_max: 10,
-            owed: None,
+            hint_home: None,
             policy: Policy::KeepSiblings,
             flaw: None,
         });
@@ -526,7 +526,7 @@ fn a_lost_disk_is_no_first_start_in_a_founded_cluster() {
             recovery.on_empty_reply(now, home, reader, &key(), findings);
         },
     );
-    assert_eq!(fixture.excuse(Promise::QuorumTruth), None);
+    assert_eq!(fixture.excuse(Invariant::QuorumTruth), None);
 }
 
 #[test]
@@ -608,7 +608,7 @@ fn only_a_change_of_its_n_ends_the_check_of_a_pending_get() {
             let reaped = &oracle.known.reaped_tombstones;
             overlap.on_get_response(now, (homes[0], call), Some(&stale), reaped, &mut oracle.findings);
         });
-        fixture.oracle.findings.violations(Promise::Overlap).count
+        fixture.oracle.findings.violations(Invariant::Overlap).count
     };
     assert_eq!([3, 2].map(violations), [1, 0]);
 }

@@ -2,14 +2,14 @@
 
 use std::collections::BTreeMap;
 
-use cartwheel_check::{Exemption, Ruling, Skip, Violation, ViolationKind};
+use cartwheel_check::{CheckResult, Exemption, Skip, Violation, ViolationKind};
 use cartwheel_core::Key;
 use cartwheel_core::id::NodeId;
 use cartwheel_core::version::Policy;
 
 use super::evidence::one_value::{Missing, OneValueBuckets};
 use crate::report::Violations;
-use crate::scenario::promise::Promise;
+use crate::scenario::invariant::Invariant;
 use crate::util::node_index::NodeIndex;
 
 /// Starts building a violation observed at `node` at `at_ns`.
@@ -24,14 +24,14 @@ pub fn number(node: NodeId) -> u32 {
 
 #[derive(Clone, Debug, Default)]
 pub struct Findings {
-    cases: [u64; Promise::ALL.len()],
-    violations: BTreeMap<Promise, Violations>,
+    cases: [u64; Invariant::ALL.len()],
+    violations: BTreeMap<Invariant, Violations>,
     /// The details of each example in `violations`.
     pub facts: Vec<Violation>,
     pub exemptions: BTreeMap<Exemption, u64>,
     pub skipped: BTreeMap<Skip, u64>,
     pub one_value: OneValueBuckets,
-    turned_off: Vec<Promise>,
+    turned_off: Vec<Invariant>,
 }
 
 impl Findings {
@@ -45,28 +45,28 @@ impl Findings {
 
     #[must_use]
     pub fn without(mut self, names: &[String]) -> Self {
-        let all = Promise::ALL.iter().copied();
+        let all = Invariant::ALL.iter().copied();
         self.turned_off = all
-            .filter(|promise| names.contains(&promise.to_string()))
+            .filter(|invariant| names.contains(&invariant.to_string()))
             .collect();
         self
     }
 
     /// Counts cases that an oracle checked, whatever the result.
-    pub fn count(&mut self, promise: Promise, cases: usize) {
-        self.cases[promise as usize] += cases as u64;
+    pub fn count(&mut self, invariant: Invariant, cases: usize) {
+        self.cases[invariant as usize] += cases as u64;
     }
 
     /// Counts a violation. Only the first few of each promise are kept, and described by calling `what`.
-    pub fn add(&mut self, promise: Promise, facts: Violation, what: impl FnOnce() -> String) {
-        if self.turned_off.contains(&promise) {
+    pub fn add(&mut self, invariant: Invariant, facts: Violation, what: impl FnOnce() -> String) {
+        if self.turned_off.contains(&invariant) {
             return;
         }
 
-        let broken = self.violations.entry(promise).or_default();
+        let broken = self.violations.entry(invariant).or_default();
         broken.count += 1;
         if broken.examples.len() < Violations::EXAMPLES_MAX {
-            let violation = self.facts.push_mut(facts.found_by(promise, what()));
+            let violation = self.facts.push_mut(facts.found_by(invariant, what()));
             broken.examples.push(violation.sentence.clone());
         }
     }
@@ -74,7 +74,7 @@ impl Findings {
     /// Adds a violation for a missing write, unless `key`'s single-value bucket may have dropped it.
     pub fn add_missing(
         &mut self,
-        promise: Promise,
+        invariant: Invariant,
         key: &Key,
         missing: Missing<'_>,
         facts: Violation,
@@ -83,7 +83,7 @@ impl Findings {
         if self.one_value.may_have_dropped(key, missing) {
             self.exempt(Exemption::OneValueBucket);
         } else {
-            self.add(promise, facts.key(key), what);
+            self.add(invariant, facts.key(key), what);
         }
     }
 
@@ -97,23 +97,23 @@ impl Findings {
         *self.exemptions.entry(exemption).or_default() += 1;
     }
 
-    pub fn violations(&self, promise: Promise) -> Violations {
-        self.violations.get(&promise).cloned().unwrap_or_default()
+    pub fn violations(&self, invariant: Invariant) -> Violations {
+        self.violations.get(&invariant).cloned().unwrap_or_default()
     }
 
-    pub fn ruling(&self, promise: Promise) -> Ruling {
-        if self.turned_off.contains(&promise) {
+    pub fn result(&self, invariant: Invariant) -> CheckResult {
+        if self.turned_off.contains(&invariant) {
             let why = "the scenario turns it off".into();
-            return Ruling::NotChecked { why };
+            return CheckResult::NotChecked { why };
         }
-        self.violations(promise)
-            .ruling(self.cases[promise as usize], promise.lack_of_cases())
+        self.violations(invariant)
+            .result(self.cases[invariant as usize], invariant.lack_of_cases())
     }
 
     #[cfg(test)]
-    pub fn examples(&self, promise: Promise) -> &[String] {
+    pub fn examples(&self, invariant: Invariant) -> &[String] {
         self.violations
-            .get(&promise)
+            .get(&invariant)
             .map_or(&[], |broken| &broken.examples)
     }
 }

@@ -4,7 +4,7 @@ use cartwheel_core::Key;
 use cartwheel_core::id::RequestId;
 
 use super::Oracle;
-use crate::scenario::promise::Promise;
+use crate::scenario::invariant::Invariant;
 use crate::workload::{Obsolete, Truth};
 
 impl Oracle {
@@ -45,6 +45,6 @@ impl Oracle {
             .forget(&is_old, |request| truth.of_request(request).is_some());
 
         self.data_types.forget(&obsolete.changes);
-        self.findings.count(Promise::Merged, obsolete.changes.len());
+        self.findings.count(Invariant::Merged, obsolete.changes.len());
     }
 }

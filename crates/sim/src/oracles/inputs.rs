@@ -75,7 +75,7 @@ impl Oracle {
                 }
             }
             Input::Storage(StorageCompletion::Found { result: Err(_), .. }) => self.listing.on_refusal(node),
-            Input::Coverage(request) => {
+            Input::Listing(request) => {
                 self.listing
                     .on_request(snapshot, node, request, &self.recovery, &mut self.findings);
             }

@@ -22,7 +22,7 @@ use super::findings::found;
 use super::requests::durable::{self, Claim};
 use super::requests::quorum::needs::QuorumNeeds;
 use super::requests::quorum::{self, PendingPut};
-use crate::scenario::promise::Promise;
+use crate::scenario::invariant::Invariant;
 use crate::util::node_index::NodeIndex;
 use crate::util::words::seconds;
 use crate::world::cluster_snapshot::ClusterSnapshot;
@@ -42,7 +42,7 @@ impl Oracle {
             Output::Send { to, message } => match message {
                 Message::Replica(message) => self.on_replica_message_sent(snapshot, node, *to, message),
                 Message::Forward(message) => self.on_forward_message_sent(snapshot, node, *to, message),
-                Message::Coverage(ListingMessage::Answer { result: Err(_), .. }) => {
+                Message::Listing(ListingMessage::Answer { result: Err(_), .. }) => {
                     self.listing.on_refusal(*to);
                 }
                 _ => {}
@@ -79,7 +79,7 @@ impl Oracle {
                 self.listing
                     .on_partial(snapshot.at_ns, node, *call, &mut self.findings);
             }
-            Output::Coverage(reply) => {
+            Output::Listing(reply) => {
                 self.listing
                     .on_reply(snapshot, node, reply, &self.expiry, &mut self.findings);
             }
@@ -127,7 +127,7 @@ impl Oracle {
             .and_then(|status| status.cluster().members.get(&node));
         if own.is_some_and(|own| own.lost.value) && !self.may_lack_data(node) {
             let facts = found(ViolationKind::NeedlessRecovery, node, snapshot.at_ns);
-            self.findings.add(Promise::RingConverge, facts, || {
+            self.findings.add(Invariant::RingConverge, facts, || {
                 let at = seconds(snapshot.at_ns);
                 let number = partition.0;
                 format!(
@@ -258,7 +258,7 @@ impl Oracle {
             && !self.data_types.is_of_application
         {
             let facts = found(ViolationKind::Other, node, snapshot.at_ns);
-            self.findings.add(Promise::QuorumTruth, facts, || {
+            self.findings.add(Invariant::QuorumTruth, facts, || {
                 let at = seconds(snapshot.at_ns);
                 format!("{node} refused a valid request at {at}: {error}")
             });

@@ -20,7 +20,7 @@ use super::repair::handoff::Removal;
 use super::versions::siblings::pruned_dots;
 use super::versions::version_with;
 use crate::oracles::versions::reaped_tombstones::Merge;
-use crate::scenario::promise::Promise;
+use crate::scenario::invariant::Invariant;
 use crate::util::node_index::NodeIndex;
 use crate::util::words::seconds;
 use crate::workload::Truth;
@@ -73,15 +73,15 @@ impl Oracle {
             Update::CoordinateWithin { .. } | Update::KeepingNames(..) => {
                 unreachable!("the update is unwrapped")
             }
-            Update::Merge { siblings, .. } | Update::Salvage { siblings, .. } => {
+            Update::Merge { siblings, .. } | Update::Rebuild { siblings, .. } => {
                 self.version_drops
                     .record(truth, at_ns, node, before, siblings.versions(), after);
                 self.check_for_reaped(snapshot, node, key, siblings, after);
-                if matches!(update, Update::Salvage { .. }) {
+                if matches!(update, Update::Rebuild { .. }) {
                     self.check_rebuilt_record(snapshot, node.id(), key, after);
                 }
             }
-            Update::Settle {
+            Update::DeleteHint {
                 home,
                 delivered,
                 settled,
@@ -90,7 +90,7 @@ impl Oracle {
                 self.on_hint_delivered(snapshot, removal, *home, *delivered, *settled);
             }
             Update::Drop { .. } => self.on_drop(snapshot, self.removal(snapshot, node, key, before)),
-            Update::Owe { .. } | Update::Redirect { .. } | Update::Confirm => {}
+            Update::AddHint { .. } | Update::Redirect { .. } | Update::Confirm => {}
             Update::Expire { .. } => self.version_drops.record(truth, at_ns, node, before, &[], after),
         }
 
@@ -174,7 +174,7 @@ impl Oracle {
                 .find_earlier_attempt(key, state, &mut self.findings)
         {
             let facts = found(ViolationKind::Other, node.id(), snapshot.at_ns).key(key);
-            self.findings.add(Promise::OncePerRequest, facts, || {
+            self.findings.add(Invariant::OncePerRequest, facts, || {
                 let at = seconds(snapshot.at_ns);
                 format!("{node} holds {earlier} of {key} at {at}, although it has seen its retry {later}")
             });
@@ -217,7 +217,7 @@ impl Oracle {
 
         // If the update removed a record that its receivers have since lost, a fault is to blame for that.
         let receivers = match update {
-            Update::Settle { home, .. } => vec![vec![*home]],
+            Update::DeleteHint { home, .. } => vec![vec![*home]],
             Update::Drop { .. } if before.is_found() => snapshot.homes_by_ring(key),
             _ => Vec::new(),
         };
@@ -251,7 +251,7 @@ fn incoming_writes(truth: &Truth, update: &Update) -> Vec<WriteId> {
             .of_request(truth.own_request_of(write.request, &write.value))
             .into_iter()
             .collect(),
-        Update::Merge { siblings, .. } | Update::Salvage { siblings, .. } => {
+        Update::Merge { siblings, .. } | Update::Rebuild { siblings, .. } => {
             truth.of_siblings(siblings).collect()
         }
         _ => Vec::new(),

@@ -2,12 +2,12 @@
 
 use std::fmt;
 
-use cartwheel_check::Judge;
+use cartwheel_check::Checker;
 use serde::ser::{Serialize, SerializeStruct, Serializer};
 
 use super::{AVAILABILITY, Report, STALE_READS, percent};
 use crate::scenario::counter::Counter;
-use crate::scenario::promise::Promise;
+use crate::scenario::invariant::Invariant;
 
 /// One of the scenario's expectations, compared with the result of the run.
 ///
@@ -42,9 +42,9 @@ pub enum Quantity {
     /// The fraction of requests that succeeded.
     Availability,
     /// The violations that an oracle found.
-    OracleViolations(Promise),
+    OracleViolations(Invariant),
     /// The violations that a checker found.
-    CheckerViolations(Judge),
+    CheckerViolations(Checker),
     /// The keys whose history is not linearizable.
     NonlinearizableKeys,
     /// The occurrences of an event.
@@ -126,7 +126,7 @@ impl fmt::Display for Quantity {
             Self::Unfinished => f.write_str("things unfinished"),
             Self::Requests => f.write_str("requests"),
             Self::Availability => f.write_str(AVAILABILITY),
-            Self::OracleViolations(promise) => write!(f, "{promise} broken"),
+            Self::OracleViolations(invariant) => write!(f, "{invariant} broken"),
             Self::CheckerViolations(judge) => write!(f, "{judge} broken"),
             Self::NonlinearizableKeys => write!(f, "{} broken", Report::LINEARIZABLE),
             Self::Events(counter) => write!(f, "{counter}"),

@@ -3,11 +3,11 @@
 use std::collections::BTreeSet;
 use std::fmt;
 
-use cartwheel_check::{Guarantee, Judge, Ruling, Service};
+use cartwheel_check::{CheckResult, Checker, Guarantee, Service};
 
 use super::failure::Failure;
 use crate::report::{Quantity, Report, describe_copies};
-use crate::scenario::promise::Promise;
+use crate::scenario::invariant::Invariant;
 use crate::util::words::plural;
 
 /// The ways in which a run can fail.
@@ -16,7 +16,7 @@ pub enum Symptom {
     /// An acknowledged write was lost (`NoLostAck`).
     LostWrite,
     /// An oracle found a violation of this invariant.
-    Broken(Promise),
+    Broken(Invariant),
     /// A checker found a violation of this guarantee. `Writable` represents all availability checkers;
     /// [`Symptom::judge`] tells them apart.
     Guarantee(Guarantee),
@@ -32,19 +32,19 @@ pub enum Symptom {
 /// are ordered from what clients see to what only oracles see.
 const LEADING: [Symptom; 15] = [
     Symptom::LostWrite,
-    Symptom::Broken(Promise::CodecTruth),
-    Symptom::Broken(Promise::NoResurrect),
-    Symptom::Broken(Promise::OncePerRequest),
-    Symptom::Broken(Promise::DotUnique),
-    Symptom::Broken(Promise::ClockMonotone),
-    Symptom::Broken(Promise::SiblingBound),
-    Symptom::Broken(Promise::HandoffSafe),
-    Symptom::Broken(Promise::Regular),
-    Symptom::Broken(Promise::QuorumTruth),
-    Symptom::Broken(Promise::HintLive),
-    Symptom::Broken(Promise::Placement),
-    Symptom::Broken(Promise::RingConverge),
-    Symptom::Broken(Promise::Merged),
+    Symptom::Broken(Invariant::CodecTruth),
+    Symptom::Broken(Invariant::NoResurrect),
+    Symptom::Broken(Invariant::OncePerRequest),
+    Symptom::Broken(Invariant::DotUnique),
+    Symptom::Broken(Invariant::ClockMonotone),
+    Symptom::Broken(Invariant::SiblingBound),
+    Symptom::Broken(Invariant::HandoffSafe),
+    Symptom::Broken(Invariant::Regular),
+    Symptom::Broken(Invariant::QuorumTruth),
+    Symptom::Broken(Invariant::HintLive),
+    Symptom::Broken(Invariant::Placement),
+    Symptom::Broken(Invariant::RingConverge),
+    Symptom::Broken(Invariant::Merged),
     Symptom::Diverged,
 ];
 
@@ -53,7 +53,7 @@ impl Symptom {
     pub(crate) fn all_in(report: &Report) -> impl Iterator<Item = Self> {
         // A collapse also delays hints and repairs, but what clients see is the failed requests.
         let recovers = report.judgement.service.get(&Service::Recovers);
-        let has_collapsed = recovers.is_some_and(|ruling| ruling.violations() > 0);
+        let has_collapsed = recovers.is_some_and(|result| result.violations() > 0);
         let collapse = has_collapsed.then_some(Self::Guarantee(Guarantee::Writable));
 
         let [lost, codec, others @ ..] = LEADING;
@@ -62,7 +62,7 @@ impl Symptom {
             .chain(collapse)
             .chain(others)
             .chain(Guarantee::ALL.map(Self::Guarantee))
-            .chain(Promise::ALL.iter().copied().map(Self::Broken))
+            .chain(Invariant::ALL.iter().copied().map(Self::Broken))
             .chain([Self::HintsLeft, Self::Unfinished])
             .filter(|symptom| symptom.is_in(report))
     }
@@ -71,7 +71,7 @@ impl Symptom {
     pub fn oracle(self) -> String {
         match self {
             Self::LostWrite => "NoLostAck".into(),
-            Self::Broken(promise) => promise.to_string(),
+            Self::Broken(invariant) => invariant.to_string(),
             Self::Guarantee(guarantee) => guarantee.to_string(),
             Self::Diverged | Self::HintsLeft | Self::Unfinished => "Converge".into(),
         }
@@ -82,18 +82,18 @@ impl Symptom {
         let oracles = Self::all_in(report).filter(|symptom| !matches!(symptom, Self::Guarantee(_)));
         oracles
             .map(Self::oracle)
-            .chain(report.judgement.convictions().map(|(judge, _)| judge.to_string()))
+            .chain(report.judgement.failures().map(|(judge, _)| judge.to_string()))
             .collect()
     }
 
     /// Returns the first checker that found this symptom in `report`.
-    pub fn judge(self, report: &Report) -> Option<Judge> {
+    pub fn judge(self, report: &Report) -> Option<Checker> {
         self.conviction(report).map(|(judge, _)| judge)
     }
 
-    fn conviction(self, report: &Report) -> Option<(Judge, &Ruling)> {
-        report.judgement.convictions().find(|(judge, _)| match judge {
-            Judge::Guarantee(guarantee) => self == Self::Guarantee(*guarantee),
+    fn conviction(self, report: &Report) -> Option<(Checker, &CheckResult)> {
+        report.judgement.failures().find(|(judge, _)| match judge {
+            Checker::Guarantee(guarantee) => self == Self::Guarantee(*guarantee),
             _ => self == Self::Guarantee(Guarantee::Writable),
         })
     }
@@ -108,7 +108,7 @@ impl Symptom {
     pub fn is_in(self, report: &Report) -> bool {
         match self {
             Self::LostWrite => report.lost_writes > 0 && report.misses(Quantity::LostWrites),
-            Self::Broken(promise) => report.breaks(promise),
+            Self::Broken(invariant) => report.breaks(invariant),
             Self::Guarantee(_) => self.judge(report).is_some(),
             Self::Diverged => report.misses(Quantity::DivergedKeys),
             Self::HintsLeft => report.hints_left > 0,
@@ -142,7 +142,7 @@ impl Symptom {
 
     /// Returns whether the check covers such different rules that only an example can say what happened.
     fn has_many_rules(self) -> bool {
-        use Promise::{CodecTruth, DurableAck, Expires, QuorumTruth, RingConverge};
+        use Invariant::{CodecTruth, DurableAck, Expires, QuorumTruth, RingConverge};
         matches!(
             self,
             Self::Broken(CodecTruth | DurableAck | Expires | QuorumTruth | RingConverge)
@@ -152,13 +152,13 @@ impl Symptom {
     fn examples(self, report: &Report) -> Vec<String> {
         match self {
             Self::LostWrite => report.lost.clone(),
-            Self::Broken(promise) => report
-                .oracle(promise)
-                .map(|ruling| ruling.examples().to_vec())
+            Self::Broken(invariant) => report
+                .oracle(invariant)
+                .map(|result| result.examples().to_vec())
                 .unwrap_or_default(),
             Self::Guarantee(_) => self
                 .conviction(report)
-                .map(|(_, ruling)| ruling.examples().to_vec())
+                .map(|(_, result)| result.examples().to_vec())
                 .unwrap_or_default(),
             Self::Diverged => report
                 .diverged
@@ -173,7 +173,7 @@ impl Symptom {
     fn problem(self) -> &'static str {
         match self {
             Self::LostWrite => "An acknowledged write was lost",
-            Self::Broken(promise) => promise.problem(),
+            Self::Broken(invariant) => invariant.problem(),
             Self::Guarantee(guarantee) => guarantee.problem(),
             Self::Diverged => "The copies of a key still differ after all faults have ended",
             Self::HintsLeft => "Nodes still lack writes that they had missed, although all faults have ended",
@@ -201,12 +201,12 @@ mod tests {
     #[test]
     fn a_check_with_many_rules_says_which_was_broken() {
         let mut report = Report::default();
-        let broken = Ruling::Broken {
+        let broken = CheckResult::Broken {
             cases: 1,
             violations: 1,
             examples: vec!["n1 ignored a fence".into()],
         };
-        report.oracles.insert(Promise::DurableAck.to_string(), broken);
+        report.oracles.insert(Invariant::DurableAck.to_string(), broken);
         assert_eq!(
             Symptom::of(&report).unwrap().cause(&report),
             "n1 ignored a fence (DurableAck)"
@@ -216,12 +216,12 @@ mod tests {
     #[test]
     fn a_judge_of_the_service_is_named_as_itself() {
         let mut report = Report::default();
-        let ruling = Ruling::Broken {
+        let result = CheckResult::Broken {
             cases: 1,
             violations: 1,
             examples: vec!["at n1".into()],
         };
-        report.judgement.service.insert(Service::Readable, ruling);
+        report.judgement.service.insert(Service::Readable, result);
         let cause = Symptom::of(&report).unwrap().cause(&report);
         assert_eq!(
             cause,

@@ -15,7 +15,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::mem;
 
-use cartwheel_check::{Copies, Copy, Judgement, Outcome, Ruling, Violation, ViolationKind, WriteId};
+use cartwheel_check::{CheckResult, Copies, Copy, Judgement, Outcome, Violation, ViolationKind, WriteId};
 use cartwheel_core::Key;
 use cartwheel_core::id::RequestId;
 use cartwheel_core::version::Siblings;
@@ -25,7 +25,7 @@ use crate::oracles::Oracle;
 use crate::report::Violations;
 use crate::run::ending::final_reads::FinalReads;
 use crate::scenario::counter::Counter;
-use crate::scenario::promise::Promise;
+use crate::scenario::invariant::Invariant;
 use crate::util::node_index::NodeIndex;
 use crate::util::words::seconds;
 use crate::workload::{Clients, Obsolete, Truth};
@@ -239,7 +239,7 @@ impl Checkpoints {
                     .write(write)
                     .node(node.number())
                     .at_ns(now_ns);
-                oracle.findings.add(Promise::NoResurrect, facts, || {
+                oracle.findings.add(Invariant::NoResurrect, facts, || {
                     let at = seconds(now_ns);
                     format!("{write} of {key} reached {node} at {at}, long after it had left all disks")
                 });
@@ -254,8 +254,8 @@ impl Checkpoints {
         let is_read = reads.are_complete();
         judgement
             .guarantees
-            .retain(|_, ruling| ruling.violations() > 0 || (is_read && ruling.cases() > 0));
-        judgement.service.retain(|_, ruling| ruling.cases() > 0);
+            .retain(|_, result| result.violations() > 0 || (is_read && result.cases() > 0));
+        judgement.service.retain(|_, result| result.cases() > 0);
         judgement
     }
 
@@ -461,8 +461,8 @@ fn difference(whole: &Judgement, part: &Judgement) -> Judgement {
             count: whole.violations().saturating_sub(part.violations()),
             examples,
         };
-        let ruling: Ruling = violations.ruling(whole.cases().saturating_sub(part.cases()), "");
-        rest.guarantees.insert(*guarantee, ruling);
+        let result: CheckResult = violations.result(whole.cases().saturating_sub(part.cases()), "");
+        rest.guarantees.insert(*guarantee, result);
     }
 
     for (reason, cases) in &whole.skipped {

@@ -385,7 +385,7 @@ impl Simulator<'_> {
         if self.nodes[node].starts == start {
             self.handle(
                 node,
-                Input::Coverage(ListingRequest {
+                Input::Listing(ListingRequest {
                     call,
                     op: ListingOp::Next,
                 }),

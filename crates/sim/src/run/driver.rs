@@ -262,8 +262,8 @@ impl Simulator<'_> {
                     self.on_application_change(reply);
                     self.on_admin_reply(reply);
                 }
-                Output::Coverage(reply) if self.host.is_some() => self.on_application_listing(reply),
-                Output::Coverage(reply) => {
+                Output::Listing(reply) if self.host.is_some() => self.on_application_listing(reply),
+                Output::Listing(reply) => {
                     self.ledger.on_listing(reply);
                     self.calls
                         .listings

@@ -349,8 +349,8 @@ impl Report {
         if scenario.checks_linearizability()
             && let Some(transcript) = clients.transcript()
         {
-            let (ruling, facts) = transcript.judge_linearizability(scenario);
-            self.oracles.insert(Self::LINEARIZABLE.into(), ruling);
+            let (result, facts) = transcript.judge_linearizability(scenario);
+            self.oracles.insert(Self::LINEARIZABLE.into(), result);
             self.judgement.violations.extend(facts);
         }
     }

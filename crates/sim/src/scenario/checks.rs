@@ -17,7 +17,7 @@ use super::key_error::{KeyError, beyond_limit, invalid};
 use super::{DiskSpec, Span};
 use crate::scenario::faults::Fault;
 use crate::scenario::file::ScenarioFile;
-use crate::scenario::promise::Promise;
+use crate::scenario::invariant::Invariant;
 
 const NODES_MAX: u32 = 1_000;
 
@@ -252,7 +252,7 @@ impl ScenarioFile {
             return invalid("museum.flaw", format!("{}; allowed: {all}", museum.flaw));
         }
 
-        let known = Promise::oracles();
+        let known = Invariant::oracles();
         if let Some(unknown) = museum.oracles.iter().find(|name| !known.contains(*name)) {
             let all = Vec::from_iter(known).join(", ");
             return invalid("museum.oracles", format!("{unknown}; allowed: {all}"));

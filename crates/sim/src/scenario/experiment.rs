@@ -5,8 +5,8 @@ use std::collections::{BTreeMap, BTreeSet};
 use experiment::{Kind, Run, Value, declarations};
 
 use super::file::ScenarioFile;
+use super::invariant::Invariant;
 use super::key_error::{KeyError, invalid};
-use super::promise::Promise;
 use crate::util::words::join;
 
 impl ScenarioFile {
@@ -49,7 +49,10 @@ impl ScenarioFile {
         }
 
         for name in self.oracles_off() {
-            if Promise::ALL.iter().any(|promise| promise.to_string() == *name) {
+            if Invariant::ALL
+                .iter()
+                .any(|invariant| invariant.to_string() == *name)
+            {
                 continue;
             }
             let problem = match &**name {
@@ -58,10 +61,10 @@ impl ScenarioFile {
                         .into()
                 }
                 "NoLostAck" => "it checks what clients were told; `lost_writes_max` allows losses".into(),
-                _ if Promise::oracles().contains(name) => {
+                _ if Invariant::oracles().contains(name) => {
                     "it checks what clients were told, and stays on".into()
                 }
-                _ => format!("allowed: {}", join(Promise::ALL, ", ")),
+                _ => format!("allowed: {}", join(Invariant::ALL, ", ")),
             };
             return invalid("expect.oracles_off", format!("{name}; {problem}"));
         }

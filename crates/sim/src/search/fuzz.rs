@@ -229,7 +229,7 @@ impl Campaign {
                 .judgement
                 .guarantees
                 .values()
-                .all(|ruling| ruling.cases() == 0)
+                .all(|result| result.cases() == 0)
     }
 
     /// Returns the total simulated time in hours.
@@ -272,10 +272,10 @@ impl Campaign {
                 *max = (*max).max(Some(requests.latency.p99_us));
             }
         }
-        if let Some(ruling) = report.oracles.get(Report::LINEARIZABLE) {
+        if let Some(result) = report.oracles.get(Report::LINEARIZABLE) {
             let (checked, violated) = &mut self.linearizable;
-            *checked += ruling.cases();
-            *violated += ruling.violations();
+            *checked += result.cases();
+            *violated += result.violations();
         }
 
         if !report.expectations_hold {

@@ -178,15 +178,15 @@ fn action(update: &Update, truth: &Truth) -> String {
         }
         Update::Stamp { .. } => "timestamps the tombstone".into(),
         Update::Merge { siblings: merged, .. } => format!("merges {}", siblings(merged, truth)),
-        Update::Owe { home } => format!("stores a hint for {home}"),
+        Update::AddHint { home } => format!("stores a hint for {home}"),
         Update::Redirect { home, to } => {
             format!("replaces the hint for {home} with hints for [{}]", join(to, " "))
         }
         Update::Expire { .. } => "deletes what has expired".into(),
         Update::Confirm => "confirms".into(),
         Update::Drop { .. } => "drops it".into(),
-        Update::Settle { home, .. } => format!("deletes the hint for {home}"),
-        Update::Salvage { siblings: found, .. } => format!("is rebuilt from {}", siblings(found, truth)),
+        Update::DeleteHint { home, .. } => format!("deletes the hint for {home}"),
+        Update::Rebuild { siblings: found, .. } => format!("is rebuilt from {}", siblings(found, truth)),
     }
 }
 
@@ -197,7 +197,7 @@ pub(crate) fn update(update: &Update, result: &Result<Change, UpdateError>, trut
         Ok(change) => {
             let dot = change.dot.map(|dot| format!(" as {dot}")).unwrap_or_default();
             let hint: String = change
-                .newly_owed
+                .new_hints
                 .iter()
                 .map(|home| format!(", with a hint for {home}"))
                 .collect();
@@ -258,7 +258,7 @@ fn event_in_words(event: &Event) -> String {
 pub(crate) fn input(input: &Input) -> (StepKind, String) {
     match input {
         Input::Admin(request) => (StepKind::Operator, debug(&request.op)),
-        Input::Coverage(request) | Input::ListingWithPr(request, _) => {
+        Input::Listing(request) | Input::ListingWithPr(request, _) => {
             (StepKind::Note, listing_request(&request.op))
         }
         Input::Storage(completion) => {
@@ -283,7 +283,7 @@ pub(crate) fn output(output: &Output) -> Option<(StepKind, Vec<Key>, String)> {
             let text = format!("its disk is stale: peers have seen boot {seen}, and this is boot {number}");
             (StepKind::Note, Vec::new(), text)
         }
-        Output::Coverage(reply) => (StepKind::Note, Vec::new(), listing_response(reply)),
+        Output::Listing(reply) => (StepKind::Note, Vec::new(), listing_response(reply)),
         Output::Reply(_) | Output::Send { .. } | Output::Storage(_) | Output::Contact { .. } => return None,
     })
 }

@@ -141,13 +141,13 @@ pub(crate) fn message(message: &Message, truth: &Truth) -> Fields {
         ) => vec![Error::Replica(*error).into()],
         Message::Replica(ReplicaMessage::Write {
             siblings,
-            owed,
+            hint_home,
             fence,
             ..
         }) => {
             let mut fields = state(siblings, truth);
             fields.push(Field::Fence(*fence));
-            if let Some(home) = owed {
+            if let Some(home) = hint_home {
                 fields.push(Field::HintFor(*home));
             }
             fields
@@ -169,7 +169,7 @@ pub(crate) fn message(message: &Message, truth: &Truth) -> Fields {
         }) => {
             vec![Field::Partition(*partition), Field::Count(leaves.len())]
         }
-        Message::Coverage(ListingMessage::Ask { scan, .. }) => {
+        Message::Listing(ListingMessage::Ask { scan, .. }) => {
             vec![Field::Listed(Arc::clone(&scan.partitions))]
         }
         _ => Fields::new(),
@@ -206,13 +206,13 @@ pub(crate) fn update(update: &Update, result: &Result<Change, UpdateError>, trut
         }
         Update::Stamp { .. } => UpdateKind::Stamp,
         Update::Merge { .. } => UpdateKind::Merge,
-        Update::Owe { .. } => UpdateKind::StoreHint,
+        Update::AddHint { .. } => UpdateKind::StoreHint,
         Update::Redirect { .. } => UpdateKind::RedirectHint,
         Update::Expire { .. } => UpdateKind::Expire,
         Update::Confirm => UpdateKind::Confirm,
         Update::Drop { .. } => UpdateKind::Drop,
-        Update::Settle { .. } => UpdateKind::DeleteHint,
-        Update::Salvage { .. } => UpdateKind::Mend,
+        Update::DeleteHint { .. } => UpdateKind::DeleteHint,
+        Update::Rebuild { .. } => UpdateKind::Mend,
     };
 
     let mut fields = vec![Field::Update(kind)];
@@ -228,8 +228,8 @@ pub(crate) fn update(update: &Update, result: &Result<Change, UpdateError>, trut
             if let Some(dot) = change.dot {
                 fields.push(Field::Dot(Box::new(dot)));
             }
-            if !change.newly_owed.is_empty() {
-                fields.push(Field::NewHints(change.newly_owed.to_vec()));
+            if !change.new_hints.is_empty() {
+                fields.push(Field::NewHints(change.new_hints.to_vec()));
             }
         }
         Err(error) => fields.push(Error::Update(error.clone()).into()),

@@ -189,7 +189,7 @@ impl RecordChange {
     /// Describes an update. The caller must fill in `hints` and `homes`.
     pub fn new(update: &Update, [before, after]: [&Siblings; 2], change: &Change, truth: &Truth) -> Self {
         let incoming = match update {
-            Update::Merge { siblings, .. } | Update::Salvage { siblings, .. } => State::of(siblings, truth),
+            Update::Merge { siblings, .. } | Update::Rebuild { siblings, .. } => State::of(siblings, truth),
             _ => State::default(),
         };
         let mut this = Self {
@@ -291,7 +291,7 @@ impl Issued {
 
 fn policy(update: &Update) -> Policy {
     match update {
-        Update::Coordinate { policy, .. } | Update::Merge { policy, .. } | Update::Salvage { policy, .. } => {
+        Update::Coordinate { policy, .. } | Update::Merge { policy, .. } | Update::Rebuild { policy, .. } => {
             *policy
         }
         Update::CoordinateWithin { coordinate, .. } | Update::KeepingNames(coordinate, _) => {

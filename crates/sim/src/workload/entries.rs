@@ -178,8 +178,8 @@ pub fn foreign_export(kind: Option<Kind>, number: u8, now: WallTime) -> Siblings
 
     let update = Update::Coordinate {
         write: Arc::new(write),
-        made: None,
-        mint: Actor {
+        earlier_dot: None,
+        new_actor: Actor {
             node: NodeId(1),
             store: StoreId(id),
             boot: 1,
@@ -187,7 +187,7 @@ pub fn foreign_export(kind: Option<Kind>, number: u8, now: WallTime) -> Siblings
         },
         continuous_since: 1,
         past_entries_max: 1,
-        owed: None,
+        hint_home: None,
         policy: Policy::KeepSiblings,
         flaw: None,
     };

@@ -118,7 +118,7 @@ impl<'a> Payload<'a> {
             return None;
         };
         match update {
-            Update::Merge { siblings, .. } | Update::Salvage { siblings, .. } => {
+            Update::Merge { siblings, .. } | Update::Rebuild { siblings, .. } => {
                 Some(Self::State(Some(key), siblings))
             }
             _ => update.write().map(|write| Self::Request(write.request)),

@@ -156,7 +156,7 @@ impl Disk {
             store: self.store,
             number,
             continuous_since: self.continuous_since,
-            owed: self.hint_totals(),
+            hint_totals: self.hint_totals(),
             cluster: self.cluster.clone(),
             seed,
         }

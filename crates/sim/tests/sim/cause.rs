@@ -6,7 +6,7 @@ use std::path::Path;
 use cartwheel_sim::Report;
 use cartwheel_sim::ScenarioFile;
 use cartwheel_sim::cause::{Cause, Effort};
-use cartwheel_sim::report::{Exemption, Promise, Ruling, Violation, ViolationKind};
+use cartwheel_sim::report::{CheckResult, Exemption, Invariant, Violation, ViolationKind};
 use cartwheel_sim::shrink::Failure;
 use cartwheel_sim::swarm;
 use cartwheel_sim::trace::{Format, Recording};
@@ -476,13 +476,17 @@ fn a_link_fault_is_named_only_if_it_made_the_write_late() {
 #[test]
 fn the_verdict_the_summary_and_the_cause_concern_the_same_one_of_two_violations() {
     let (green, recording) = planted("amnesia-reuses-actor").with_flaw(None).run_recorded(1);
-    for other in [Promise::NoResurrect, Promise::OncePerRequest, Promise::TreeTruth] {
+    for other in [
+        Invariant::NoResurrect,
+        Invariant::OncePerRequest,
+        Invariant::TreeTruth,
+    ] {
         let mut report = green.clone();
-        for promise in [Promise::DotUnique, other] {
-            let sentence = format!("an example of {promise}");
+        for invariant in [Invariant::DotUnique, other] {
+            let sentence = format!("an example of {invariant}");
             report.oracles.insert(
-                promise.to_string(),
-                Ruling::Broken {
+                invariant.to_string(),
+                CheckResult::Broken {
                     cases: 1,
                     violations: 1,
                     examples: vec![sentence.clone()],
@@ -491,7 +495,7 @@ fn the_verdict_the_summary_and_the_cause_concern_the_same_one_of_two_violations(
             report
                 .judgement
                 .violations
-                .push(Violation::default().found_by(promise, sentence));
+                .push(Violation::default().found_by(invariant, sentence));
         }
         let failure = Failure::of(&report).unwrap();
         let cause = Cause::of_recording(&report, &recording).unwrap();

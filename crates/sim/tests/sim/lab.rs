@@ -231,18 +231,18 @@ fn forgetting_old_writes_changes_no_verdict() {
             "{often}"
         );
         let essence = |report: &Report| {
-            let rulings: Vec<_> = report
+            let results: Vec<_> = report
                 .judgement
                 .guarantees
                 .values()
-                .map(|ruling| ruling.violations())
+                .map(|result| result.violations())
                 .collect();
             let counts = [Counter::StaleReads, Counter::RemovalsUndone].map(|counter| report.count(counter));
             (
                 report.trace_digest.clone(),
                 report.acked_writes,
                 report.lost_writes,
-                rulings,
+                results,
                 counts,
             )
         };

@@ -4,7 +4,7 @@ use std::collections::BTreeSet;
 
 use cartwheel_sim::Observers;
 use cartwheel_sim::ScenarioFile;
-use cartwheel_sim::report::{Guarantee, Ruling};
+use cartwheel_sim::report::{CheckResult, Guarantee};
 use cartwheel_sim::scenario::Counter;
 use cartwheel_sim::scenario::{LeaderReads, Replication};
 use cartwheel_sim::{OperationRow, Report};
@@ -81,7 +81,10 @@ fn blind_puts_take_effect_once_although_they_are_retried() {
             let report = green(&scenario, seed);
             repeated += report.puts.succeeded - report.measurements.puts_first_attempt;
             assert!(
-                matches!(report.judgement.guarantees[&Guarantee::Once], Ruling::Held { .. }),
+                matches!(
+                    report.judgement.guarantees[&Guarantee::Once],
+                    CheckResult::Held { .. }
+                ),
                 "{report}"
             );
         }

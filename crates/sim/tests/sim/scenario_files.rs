@@ -1,4 +1,4 @@
-use cartwheel_sim::report::Ruling;
+use cartwheel_sim::report::CheckResult;
 use std::cell::Cell;
 use std::sync::atomic::{AtomicBool, Ordering};
 
@@ -127,7 +127,7 @@ fn a_copy_with_another_run_or_another_verdict_is_noticed() {
     let slower = scenario.check_copy(&LATE_PUT.replace("50ms", "51ms"), &report);
     assert!(slower.is_err_and(|why| why.contains(&report.trace_digest)));
     assert!(scenario.check_copy("name = 1", &report).is_err());
-    let broken = Ruling::Broken {
+    let broken = CheckResult::Broken {
         cases: 1,
         violations: 1,
         examples: Vec::new(),

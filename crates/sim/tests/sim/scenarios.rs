@@ -4,7 +4,7 @@ use cartwheel_core::flaw::Flaw;
 use cartwheel_sim::Report;
 use cartwheel_sim::ScenarioFile;
 use cartwheel_sim::fuzz::{FailurePolicy, fuzz};
-use cartwheel_sim::scenario::Promise;
+use cartwheel_sim::scenario::Invariant;
 use cartwheel_sim::shrink::Symptom;
 use cartwheel_sim::swarm;
 
@@ -188,7 +188,7 @@ fn a_late_forward_that_undoes_a_later_write_is_found_and_explained() {
     let scenario = load("tests/regressions/late-forward-undoes-a-later-write.toml");
     let report = ScenarioFile { flaw, ..scenario }.run(1);
     assert!(
-        report.breaks(Promise::NoUndo) && report.lost_writes == 1,
+        report.breaks(Invariant::NoUndo) && report.lost_writes == 1,
         "{report}"
     );
     // In seed 3 the same bug shows differently: without the handshake, a forwarded put waits for a
@@ -254,8 +254,8 @@ fn the_general_swarm_is_green() {
     assert_eq!(
         campaign
             .judgement
-            .rulings()
-            .filter(|(_, ruling)| ruling.cases() > 0)
+            .results()
+            .filter(|(_, result)| result.cases() > 0)
             .count(),
         7
     );

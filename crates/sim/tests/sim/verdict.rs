@@ -200,7 +200,7 @@ fn nothing_holds_in_a_run_without_requests() {
             .judgement
             .guarantees
             .values()
-            .all(|ruling| ruling.cases() == 0),
+            .all(|result| result.cases() == 0),
         "{report}"
     );
     assert!(

@@ -102,8 +102,8 @@ fn a_collapse_after_a_load_spike_is_detected() {
             rate_changes = [{{ at = '5s', rate = 900 }}, {{ at = '8s', rate = 300 }}]
             registers = {{ clients = 2000, keys = 2000, read = 0.9, rate = 300, retries = 0 }}"
         );
-        let ruling = &run("14s", &text).judgement.service[&Service::Recovers];
-        (ruling.cases(), ruling.violations())
+        let result = &run("14s", &text).judgement.service[&Service::Recovers];
+        (result.cases(), result.violations())
     };
     assert_eq!([recovers("0s"), recovers("200ms")], [(1, 1), (1, 0)]);
 }

@@ -202,7 +202,7 @@ impl RecordedKey {
     fn deletes_record(&self, update: &Update) -> bool {
         match update {
             Update::Drop { .. } => true,
-            Update::Settle {
+            Update::DeleteHint {
                 home,
                 settled: LastHintAction::DropRecord,
                 ..
@@ -281,7 +281,7 @@ mod tests {
         recorded.on_start(store);
         let update = Update::Merge {
             siblings: one_version(),
-            owed: None,
+            hint_home: None,
             policy: Policy::KeepSiblings,
         };
         recorded.on_output(&request(
@@ -295,7 +295,7 @@ mod tests {
             siblings: one_version(),
             dot: None,
             stamp: None,
-            newly_owed: Vec::new(),
+            new_hints: Vec::new(),
         };
         let applied = StorageCompletion::Applied {
             ticket: Ticket(5),

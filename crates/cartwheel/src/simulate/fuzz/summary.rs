@@ -2,7 +2,7 @@
 
 use cartwheel_sim::fuzz::Campaign;
 use cartwheel_sim::report::ReachedStates;
-use cartwheel_sim::report::{FeaturePairs, Guarantee, Judge, Ruling, percent};
+use cartwheel_sim::report::{CheckResult, Checker, FeaturePairs, Guarantee, percent};
 use cartwheel_sim::scenario::Counter;
 use cartwheel_sim::text::{self, row};
 use cartwheel_sim::words::{milliseconds, plural};
@@ -183,23 +183,23 @@ fn service(campaign: &Campaign) -> Vec<String> {
 fn checks(campaign: &Campaign) -> Vec<String> {
     let judgement = &campaign.judgement;
     let name = |judge| match judge {
-        Judge::Guarantee(Guarantee::Kept) if campaign.lost_writes > 0 => {
+        Checker::Guarantee(Guarantee::Kept) if campaign.lost_writes > 0 => {
             "Kept (apart from the allowed cases)".into()
         }
         _ => judge.to_string(),
     };
     let mut cases = Vec::from_iter(
         judgement
-            .rulings()
-            .map(|(judge, ruling)| (name(judge), ruling.cases())),
+            .results()
+            .map(|(judge, result)| (name(judge), result.cases())),
     );
-    if let Some(ruling) = linearizability(campaign) {
-        let remark = if ruling.violations() > 0 {
+    if let Some(result) = linearizability(campaign) {
+        let remark = if result.violations() > 0 {
             " (apart from the expected violations)"
         } else {
             ""
         };
-        cases.push((format!("{}{remark}", Report::LINEARIZABLE), ruling.cases()));
+        cases.push((format!("{}{remark}", Report::LINEARIZABLE), result.cases()));
     }
 
     let mut rows = Vec::new();
@@ -265,11 +265,11 @@ fn all_checks(campaign: &Campaign) -> Vec<String> {
     rows
 }
 
-fn linearizability(campaign: &Campaign) -> Option<Ruling> {
+fn linearizability(campaign: &Campaign) -> Option<CheckResult> {
     match campaign.linearizable {
         (0, _) => None,
-        (cases, 0) => Some(Ruling::Held { cases }),
-        (cases, violations) => Some(Ruling::Broken {
+        (cases, 0) => Some(CheckResult::Held { cases }),
+        (cases, violations) => Some(CheckResult::Broken {
             cases,
             violations,
             examples: Vec::new(),

@@ -6,10 +6,10 @@ use std::fmt::Debug;
 use cartwheel_sim::report::Statistic;
 use cartwheel_sim::report::experiment_figures;
 use cartwheel_sim::report::{
-    Exemption, Guarantee, NodeLoad, Quantiles, Report, Requests, Ruling, Service, Traffic,
+    CheckResult, Exemption, Guarantee, NodeLoad, Quantiles, Report, Requests, Service, Traffic,
 };
 use cartwheel_sim::scenario::Counter;
-use cartwheel_sim::scenario::Promise;
+use cartwheel_sim::scenario::Invariant;
 
 use crate::simulate::data_file::frame::{Cell, Column, Kind, count};
 
@@ -58,7 +58,7 @@ pub fn measures() -> Vec<Measure> {
     let mut all = basic_measures();
     add_check_measures(&mut all);
     add_measurements(&mut all);
-    add_remaining_promises(&mut all);
+    add_remaining_invariants(&mut all);
     all.extend(
         measured! { throughput_per_s: Float, get_mean_us: Int, put_mean_us: Int, ring_change_us: Int },
     );
@@ -155,16 +155,16 @@ fn basic_measures() -> Vec<Measure> {
 
 fn add_check_measures(all: &mut Vec<Measure>) {
     all.extend(
-        Promise::ALL
+        Invariant::ALL
             .iter()
             .copied()
-            .filter(|promise| promise.is_universal())
-            .map(promise_measure),
+            .filter(|invariant| invariant.is_universal())
+            .map(invariant_measure),
     );
     all.push(Measure::new("trace_digest", Kind::Text, |report| {
         report.trace_digest.as_str().into()
     }));
-    all.extend([Promise::Merged, Promise::NoUndo, Promise::Expires].map(promise_measure));
+    all.extend([Invariant::Merged, Invariant::NoUndo, Invariant::Expires].map(invariant_measure));
     add_judgement_measures(all);
     all.push(Measure::new(MISSED_FAULTS, Kind::Text, |report| {
         match &report.missed_faults[..] {
@@ -179,8 +179,8 @@ fn add_check_measures(all: &mut Vec<Measure>) {
     }));
 }
 
-fn add_remaining_promises(all: &mut Vec<Measure>) {
-    for measure in Promise::ALL.iter().copied().map(promise_measure) {
+fn add_remaining_invariants(all: &mut Vec<Measure>) {
+    for measure in Invariant::ALL.iter().copied().map(invariant_measure) {
         if all.iter().all(|other| other.column.name != measure.column.name) {
             all.push(measure);
         }
@@ -208,7 +208,7 @@ fn add_judgement_measures(all: &mut Vec<Measure>) {
                 .judgement
                 .guarantees
                 .get(&guarantee)
-                .map_or(0, Ruling::cases)
+                .map_or(0, CheckResult::cases)
         }));
         all.push(Measure::new(format!("{name}_broken"), Kind::Int, move |report| {
             violations(report.judgement.guarantees.get(&guarantee))
@@ -329,18 +329,18 @@ fn add_node_measures(all: &mut Vec<Measure>, name: &str, of: fn(&NodeLoad) -> u6
     ));
 }
 
-fn promise_measure(promise: Promise) -> Measure {
-    let name = format!("{}_broken", to_snake_case(&promise));
+fn invariant_measure(invariant: Invariant) -> Measure {
+    let name = format!("{}_broken", to_snake_case(&invariant));
     Measure::new(name, Kind::Int, move |report| {
-        violations(report.oracles.get(&promise.to_string()))
+        violations(report.oracles.get(&invariant.to_string()))
     })
 }
 
 /// Returns the number of violations, or an empty cell if the run did not exercise the check.
-fn violations(ruling: Option<&Ruling>) -> Cell {
-    ruling
-        .filter(|ruling| ruling.cases() > 0)
-        .map_or(Cell::Null, |ruling| count(ruling.violations()))
+fn violations(result: Option<&CheckResult>) -> Cell {
+    result
+        .filter(|result| result.cases() > 0)
+        .map_or(Cell::Null, |result| count(result.violations()))
 }
 
 type Quantile = fn(&Quantiles) -> u64;

@@ -1,6 +1,6 @@
 use super::*;
 use crate::Exemption::{CoordinatorFailed, DetectionTime, Overloaded, ShortTimeout};
-use crate::{Change, Load, Ruling, Service, ServiceLog, WriteId, judge_service};
+use crate::{Change, CheckResult, Load, Service, ServiceLog, WriteId, judge_service};
 
 const MS: u64 = 1_000_000;
 
@@ -225,9 +225,12 @@ fn a_cluster_need_only_recover_to_its_earlier_load() {
         .service[&Service::Recovers]
             .clone()
     };
-    assert_eq!(judge([(1_000, 0), (1_000, 5)]), Ruling::Held { cases: 1 });
+    assert_eq!(judge([(1_000, 0), (1_000, 5)]), CheckResult::Held { cases: 1 });
     assert_eq!(judge([(1_000, 0), (3_000, 2_500)]).violations(), 1);
-    assert_eq!(judge([(1_000, 0), (3_000, 1_500)]), Ruling::Held { cases: 1 });
+    assert_eq!(
+        judge([(1_000, 0), (3_000, 1_500)]),
+        CheckResult::Held { cases: 1 }
+    );
     assert_eq!(judge([(1_000, 100), (1_000, 900)]).cases(), 0);
     assert_eq!(judge([(1_000, 0), (20, 20)]).cases(), 0);
 }

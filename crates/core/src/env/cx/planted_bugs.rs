@@ -32,7 +32,7 @@ pub(super) fn unfenced_write(op: OpId, key: Key, siblings: Siblings) -> Message 
         op,
         key,
         siblings,
-        owed: None,
+        hint_home: None,
         fence: UNFENCED,
     })
 }

@@ -49,14 +49,14 @@ impl Cx<'_> {
 
     fn assert_keeps_copies(&self, key: &Key, update: &Update, waiter: &Waiter) {
         match (update, waiter) {
-            (Update::Merge { owed: None, .. }, Waiter::Write { .. }) => {
+            (Update::Merge { hint_home: None, .. }, Waiter::Write { .. }) => {
                 assert!(
                     self.env.may_lack_hints || self.is_home(key),
                     "a fallback stores a write with neither a hint nor a handoff"
                 );
             }
             (
-                Update::Settle {
+                Update::DeleteHint {
                     settled: LastHintAction::DropRecord,
                     ..
                 },

@@ -98,7 +98,7 @@ impl Cluster {
         let count_min = self.ring.epoch().0.saturating_mul(COUNTS_PER_EPOCH);
         let is_logged = boots
             .iter()
-            .any(|logged| (logged.number, logged.life) == (boot.number, boot.life()));
+            .any(|logged| (logged.number, logged.nonce) == (boot.number, boot.nonce()));
         if is_logged && count >= count_min {
             return;
         }
@@ -106,7 +106,7 @@ impl Cluster {
         if !is_logged {
             boots.push(LoggedBoot {
                 number: boot.number,
-                life: boot.life(),
+                nonce: boot.nonce(),
                 fence: self.fence,
             });
         }
@@ -159,7 +159,7 @@ mod tests {
                 store: STORE,
                 number,
                 continuous_since: number,
-                owed: alloc::vec::Vec::new(),
+                hint_totals: alloc::vec::Vec::new(),
                 cluster: None,
                 seed,
             };

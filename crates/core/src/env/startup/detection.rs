@@ -49,7 +49,7 @@ impl Startup {
         }
 
         self.boot.number = seen.number;
-        self.boot.lives.extend(&seen.lives);
+        self.boot.nonces.extend(&seen.nonces);
         true
     }
 

@@ -352,7 +352,7 @@ impl Startup {
     /// must give way: it is serving, but the other certainly runs and has the lower boot ID.
     pub fn note_rejection(&mut self, env: &Env, now: Instant, from: NodeId, conflict: BootConflict) -> bool {
         self.rejected_by = Some((from, now));
-        let is_displaced = self.is_serving() && conflict.is_proven && conflict.by.life < env.boot.life();
+        let is_displaced = self.is_serving() && conflict.is_proven && conflict.by.nonce < env.boot.nonce();
         self.stale.is_displaced |= is_displaced;
         is_displaced
     }

@@ -27,7 +27,7 @@ pub enum Input {
     /// The time returned by [`Node::next_timeout`](crate::Node::next_timeout) has been reached.
     Timeout,
     Admin(AdminRequest),
-    Coverage(ListingRequest),
+    Listing(ListingRequest),
     /// A get whose result determines a write, such as a precondition check. It is never a [sloppy
     /// read](crate::Config::fallbacks_fill_reads): fallbacks without the key do not count towards its
     /// quorum.
@@ -46,7 +46,7 @@ impl Input {
     pub fn listing(request: ListingRequest, pr: Option<Quorum>) -> Self {
         match pr {
             Some(pr) => Self::ListingWithPr(request, pr),
-            None => Self::Coverage(request),
+            None => Self::Listing(request),
         }
     }
 
@@ -56,7 +56,7 @@ impl Input {
     pub fn traced(&self) -> Option<Cow<'_, Self>> {
         match self {
             Self::GetForWrite(request) => Some(Cow::Owned(Self::Client(request.clone()))),
-            Self::ListingWithPr(request, _) => Some(Cow::Owned(Self::Coverage(request.clone()))),
+            Self::ListingWithPr(request, _) => Some(Cow::Owned(Self::Listing(request.clone()))),
             Self::Clock(_) | Self::BackgroundLimits(_) => None,
             _ => Some(Cow::Borrowed(self)),
         }

@@ -33,7 +33,7 @@ pub enum Output {
     /// is lost, because the other homes hold them, as after the loss of a disk.
     StartOver { seen: u64, number: u64 },
     /// Part of a listing, or an error, for the driver to send to a client.
-    Coverage(ListingReply),
+    Listing(ListingReply),
 }
 
 /// The buffer for a node's outputs. The caller of [`Node::handle`](crate::Node::handle) owns and

@@ -34,7 +34,7 @@ pub enum Message {
     /// Failure detection (SWIM). It has its own encoding, and takes at most 1,400 bytes.
     Swim(Bytes),
     /// Listings: requests for pages of entries, and the pages.
-    Coverage(ListingMessage),
+    Listing(ListingMessage),
     /// The reports that tell a node who is behind.
     Report(ReportMessage),
     /// Reports that a peer is slow rather than dead.

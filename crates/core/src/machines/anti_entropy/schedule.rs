@@ -86,7 +86,7 @@ impl Schedule {
         self.pairs.clear();
         for partition in (0..cluster.ring.partitions()).map(Partition) {
             let homes = cluster.ring.read_homes(partition, n);
-            if cx.env.config.healing.anti_entropy && homes.contains(&me) {
+            if cx.env.config.repair.anti_entropy && homes.contains(&me) {
                 let higher = homes.iter().filter(|&&home| home > me);
                 self.pairs.extend(higher.map(|&home| (partition, home)));
             }

@@ -254,5 +254,5 @@ impl ActiveListing {
 }
 
 fn reply(cx: &mut Cx, call: CallId, result: Result<Part, ListingError>) {
-    cx.out.push(Output::Coverage(ListingReply { call, result }));
+    cx.out.push(Output::Listing(ListingReply { call, result }));
 }

@@ -156,7 +156,7 @@ fn a_pass_goes_page_by_page_and_ends_when_all_hints_are_deleted() {
         assert_eq!(n1.take_scan(), None, "the page is not over");
         assert!(n1.reply(op, Ok(())));
         let delivered = siblings.digest();
-        let deletion = Update::Settle {
+        let deletion = Update::DeleteHint {
             home: HOME,
             delivered,
             settled: LastHintAction::DropRecord,
@@ -254,7 +254,7 @@ fn a_home_keeps_its_record_after_delivering_the_last_hint() {
     n1.begin_pass();
     let ops = n1.send_page(&hinted);
     n1.reply(ops[0], Ok(()));
-    let deletion = Update::Settle {
+    let deletion = Update::DeleteHint {
         home: HOME,
         delivered: hinted[0].1.digest(),
         settled: LastHintAction::KeepRecord,
@@ -272,7 +272,7 @@ fn a_record_that_may_lack_hints_is_kept_for_handoff() {
     n1.begin_pass();
     let ops = n1.send_page(&hinted);
     n1.reply(ops[0], Ok(()));
-    let deletion = Update::Settle {
+    let deletion = Update::DeleteHint {
         home: HOME,
         delivered: hinted[0].1.digest(),
         settled: LastHintAction::KeepRecord,
@@ -476,8 +476,13 @@ fn a_hint_that_could_not_be_deleted_is_delivered_again() {
         n1.node.take_storage_ops();
         match outcome {
             "moved on" => {
-                n1.node
-                    .run(|cx| cx.apply(hinted[0].0.clone(), Update::Owe { home: HOME }, Waiter::Ignored));
+                n1.node.run(|cx| {
+                    cx.apply(
+                        hinted[0].0.clone(),
+                        Update::AddHint { home: HOME },
+                        Waiter::Ignored,
+                    )
+                });
                 n1.finish_update(&hinted[0], Some(&state(7, data(1))));
             }
             "failed" => n1.node.run(|cx| n1.hints.on_update_failed(cx, HOME)),

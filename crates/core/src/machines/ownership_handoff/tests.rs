@@ -162,7 +162,7 @@ fn a_partition_is_checked_again_if_a_write_still_waits_for_the_disk() {
     let (key, siblings) = records[0].clone();
     let merge = Update::Merge {
         siblings,
-        owed: None,
+        hint_home: None,
         policy: Policy::KeepSiblings,
     };
     node.run(|cx| cx.apply(key, merge, Waiter::Ignored));
@@ -190,7 +190,7 @@ fn a_partition_whose_first_write_still_waits_for_the_disk_is_checked_after_a_rin
     let (key, siblings) = records[0].clone();
     let merge = Update::Merge {
         siblings,
-        owed: None,
+        hint_home: None,
         policy: Policy::KeepSiblings,
     };
     node.run(|cx| cx.apply(key, merge, Waiter::Ignored));
@@ -292,7 +292,7 @@ fn a_home_with_a_different_state_gets_the_record_and_must_acknowledge_it() {
             Message::Replica(ReplicaMessage::Write {
                 op,
                 siblings,
-                owed: None,
+                hint_home: None,
                 ..
             }),
         ),

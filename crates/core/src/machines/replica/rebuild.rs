@@ -146,7 +146,7 @@ impl RecordRebuilder {
             return;
         };
         if rebuild.missing.is_empty() {
-            let update = Update::Salvage {
+            let update = Update::Rebuild {
                 siblings: rebuild.merged.clone(),
                 policy: cx.policy(key),
             };

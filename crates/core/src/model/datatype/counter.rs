@@ -136,10 +136,10 @@ impl Counter {
         own.add(amount);
         own.counter = dot.counter;
 
-        let mut max = edit.limits.names_max;
+        let mut max = edit.limits.request_ids_max;
         if let Memory::Log { requests } = memory {
             max = max.saturating_sub(requests);
-        } else if !edit.request.is_anonymous() || edit.limits.kept_names == Some(KeptIds::Anonymous) {
+        } else if !edit.request.is_anonymous() || edit.limits.kept_ids == Some(KeptIds::Anonymous) {
             own.recent.push(RecentRequest { request, amount });
         }
         own.forget(max, edit, |request| is_open(&others, actor, request));
@@ -333,7 +333,7 @@ impl Count {
     fn forget(&mut self, max: usize, edit: &Edit<'_>, is_open: impl Fn(u64) -> bool) {
         let capacity = self.capacity(edit);
 
-        let is_out_of_contact = matches!(edit.limits.kept_names, Some(KeptIds::UpTo(_)));
+        let is_out_of_contact = matches!(edit.limits.kept_ids, Some(KeptIds::UpTo(_)));
         if !is_out_of_contact {
             let is_retry = |request| edit.retries.iter().any(|attempt| attempt.request.0 == request);
             let may_go = |recent: &mut RecentRequest| !is_open(recent.request) && !is_retry(recent.request);
@@ -351,7 +351,7 @@ impl Count {
     /// Returns the most requests that this count may remember after `edit`, including those that it has a
     /// reason to keep.
     fn capacity(&self, edit: &Edit<'_>) -> usize {
-        if let Some(KeptIds::UpTo(limit)) = edit.limits.kept_names {
+        if let Some(KeptIds::UpTo(limit)) = edit.limits.kept_ids {
             // The limit can fall during an outage. The count then keeps the length that it had before `edit`.
             let is_added = self
                 .recent

@@ -53,7 +53,7 @@ impl World {
         context: Context,
     ) -> Option<Dot> {
         self.minted += 1;
-        let mint = Actor {
+        let new_actor = Actor {
             node: NodeId(store as u64 + 1),
             store: StoreId(store as u64),
             boot: 1,
@@ -67,11 +67,11 @@ impl World {
                 written_at: WallTime(0),
                 expiry: Expiry::NEVER,
             }),
-            made: None,
-            mint,
+            earlier_dot: None,
+            new_actor,
             continuous_since: 1,
             past_entries_max: self.past_entries_max,
-            owed: None,
+            hint_home: None,
             policy: Policy::KeepSiblings,
             flaw: None,
         };
@@ -96,7 +96,7 @@ impl World {
         let siblings = self.records[from].siblings.clone();
         let update = Update::Merge {
             siblings,
-            owed: None,
+            hint_home: None,
             policy: Policy::KeepSiblings,
         };
         let (record, _) = update.apply(Some(&self.records[to])).unwrap();

@@ -380,11 +380,11 @@ fn count_within(limits: &Limits, counter: &mut Counter, dot: Dot, request: u128)
 
 #[test]
 fn a_counter_remembers_an_anonymous_request_only_beside_earlier_releases() {
-    for (kept_names, remembered) in [(None, 0), (Some(crate::model::limits::KeptIds::Anonymous), 1)] {
+    for (kept_ids, remembered) in [(None, 0), (Some(crate::model::limits::KeptIds::Anonymous), 1)] {
         let mut counter = Counter::default();
         count_within(
             &Limits {
-                kept_names,
+                kept_ids,
                 ..Limits::DEFAULT
             },
             &mut counter,
@@ -401,7 +401,7 @@ fn a_counter_remembers_an_anonymous_request_only_beside_earlier_releases() {
 #[test]
 fn a_counter_keeps_its_oldest_and_latest_requests_until_it_may_forget() {
     let keeping = Limits {
-        kept_names: Some(crate::model::limits::KeptIds::UpTo(
+        kept_ids: Some(crate::model::limits::KeptIds::UpTo(
             super::counter::KEPT_REQUESTS_MAX,
         )),
         ..Limits::DEFAULT

@@ -288,8 +288,8 @@ impl Cluster {
         let bytes = entry.value.as_ref().map_or(&[][..], |value| &value.0);
         let (boots, _) = bytes.as_chunks::<8>().0.as_chunks::<3>();
         let decode = |words: &[[u8; 8]; 3]| {
-            let [number, life, fence] = words.map(u64::from_be_bytes);
-            LoggedBoot { number, life, fence }
+            let [number, nonce, fence] = words.map(u64::from_be_bytes);
+            LoggedBoot { number, nonce, fence }
         };
 
         BootLog(Register {
@@ -303,7 +303,7 @@ impl Cluster {
         let words = log
             .value
             .iter()
-            .flat_map(|boot| [boot.number, boot.life, boot.fence]);
+            .flat_map(|boot| [boot.number, boot.nonce, boot.fence]);
         let value = Some(MetadataValue(words.flat_map(u64::to_be_bytes).collect()));
 
         self.metadata.insert(

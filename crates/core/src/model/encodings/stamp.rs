@@ -107,7 +107,7 @@ pub fn to_merge(stamp: Stamp, valid_from: u64) -> Update {
     };
     Update::Merge {
         siblings: Siblings::from_versions(vec![carrier]),
-        owed: Some(NO_NODE),
+        hint_home: Some(NO_NODE),
         policy: Policy::KeepSiblings,
     }
 }
@@ -116,7 +116,7 @@ pub fn to_merge(stamp: Stamp, valid_from: u64) -> Update {
 pub fn from_merge(update: &Update) -> Option<Update> {
     let Update::Merge {
         siblings,
-        owed: Some(NO_NODE),
+        hint_home: Some(NO_NODE),
         ..
     } = update
     else {

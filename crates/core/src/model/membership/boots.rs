@@ -74,7 +74,7 @@ pub(crate) struct RescueNotes {
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub(crate) struct LoggedBoot {
     pub number: u64,
-    pub life: u64,
+    pub nonce: u64,
     /// The fence when the boot started to serve.
     pub fence: u64,
 }

@@ -170,36 +170,36 @@ pub struct LastBoot {
     /// known.
     pub number: u64,
     /// The boot IDs of all boots with this number. There is only one, unless the store was copied.
-    pub lives: BTreeSet<u64>,
+    pub nonces: BTreeSet<u64>,
 }
 
 impl LastBoot {
-    pub fn new(number: u64, life: u64) -> Self {
+    pub fn new(number: u64, nonce: u64) -> Self {
         Self {
             number,
-            lives: [life].into(),
+            nonces: [nonce].into(),
         }
     }
 
     /// Returns whether `own` is one of the boots in this entry.
     pub fn includes(&self, own: &Self) -> bool {
-        self.number == own.number && own.lives.is_subset(&self.lives)
+        self.number == own.number && own.nonces.is_subset(&self.nonces)
     }
 
     /// Returns whether there was a boot after `own`, or another with the same number that `own` does not
     /// include.
     pub fn outdates(&self, own: &Self) -> bool {
-        self.number > own.number || (self.number == own.number && !self.lives.is_subset(&own.lives))
+        self.number > own.number || (self.number == own.number && !self.nonces.is_subset(&own.nonces))
     }
 
     fn covers(&self, other: &Self) -> bool {
-        self.number > other.number || (self.number == other.number && other.lives.is_subset(&self.lives))
+        self.number > other.number || (self.number == other.number && other.nonces.is_subset(&self.nonces))
     }
 
     pub fn merge(&mut self, other: &Self) {
         match self.number.cmp(&other.number) {
             Ordering::Less => self.clone_from(other),
-            Ordering::Equal => self.lives.extend(&other.lives),
+            Ordering::Equal => self.nonces.extend(&other.nonces),
             Ordering::Greater => {}
         }
     }

@@ -138,7 +138,7 @@ impl StoreMarks {
 pub struct BootId {
     pub store: StoreId,
     /// A random number that each boot generates.
-    pub life: u64,
+    pub nonce: u64,
 }
 
 /// Why a peer was rejected: the driver has already accepted another boot of the same node.
@@ -288,11 +288,11 @@ mod tests {
     const N1: NodeId = NodeId(1);
     const ORIGINAL: BootId = BootId {
         store: StoreId(7),
-        life: 1,
+        nonce: 1,
     };
     const COPY: BootId = BootId {
         store: StoreId(7),
-        life: 2,
+        nonce: 2,
     };
 
     fn at(ms: u64) -> Instant {

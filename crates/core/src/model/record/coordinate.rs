@@ -16,7 +16,7 @@ use crate::model::version::{
 /// describes them.
 #[derive(Clone, Copy)]
 pub(super) struct Coordination<'a> {
-    pub mint: Actor,
+    pub new_actor: Actor,
     pub continuous_since: u64,
     pub past_entries_max: usize,
     pub policy: Policy,
@@ -26,7 +26,7 @@ pub(super) struct Coordination<'a> {
 impl Coordination<'_> {
     /// Returns whether `actor` belongs to this store, which cannot have forgotten any of its dots.
     fn may_continue(&self, actor: Actor) -> bool {
-        actor.store == self.mint.store && actor.boot >= self.continuous_since
+        actor.store == self.new_actor.store && actor.boot >= self.continuous_since
     }
 }
 
@@ -316,7 +316,7 @@ impl Record {
             return Ok(next);
         }
 
-        let actor = settings.mint.in_lane(lanes.start);
+        let actor = settings.new_actor.in_lane(lanes.start);
         let counter = highest_known(actor);
         Dot { actor, counter }.next().ok_or(UpdateError::Spent)
     }

@@ -143,7 +143,7 @@ impl World {
                     received,
                     &Update::Merge {
                         siblings,
-                        owed: None,
+                        hint_home: None,
                         policy: self.policy,
                     },
                 )
@@ -153,18 +153,18 @@ impl World {
 
     fn coordinate(&mut self, at: usize, write: &Write) -> bool {
         self.mints += 1;
-        let mint = Actor {
+        let new_actor = Actor {
             node: NodeId(at as u64),
             store: StoreId(1),
             boot: 1,
             sequence: self.mints,
         };
         let update = Update::Coordinate {
-            made: None,
-            mint,
+            earlier_dot: None,
+            new_actor,
             continuous_since: 1,
             past_entries_max: 100,
-            owed: None,
+            hint_home: None,
             policy: self.policy,
             flaw: None,
             write: Arc::new(write.clone()),

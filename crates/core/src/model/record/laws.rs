@@ -131,7 +131,7 @@ impl World {
             Step::Merge { from, to } => {
                 let update = Update::Merge {
                     siblings: self.state(from),
-                    owed: None,
+                    hint_home: None,
                     policy: Policy::KeepSiblings,
                 };
                 self.apply(to, &update);
@@ -179,8 +179,8 @@ impl World {
                 written_at: WallTime(0),
                 expiry: Expiry::NEVER,
             }),
-            made: None,
-            mint: Actor {
+            earlier_dot: None,
+            new_actor: Actor {
                 node: NodeId(u64::from(at)),
                 store: StoreId(store.id),
                 boot: store.boot,
@@ -188,7 +188,7 @@ impl World {
             },
             continuous_since: store.continuous_since,
             past_entries_max: self.past_entries_max,
-            owed: None,
+            hint_home: None,
             policy: Policy::KeepSiblings,
             flaw: None,
         };
@@ -323,7 +323,7 @@ cartwheel_laws::laws! {
         let world = World::run(&steps);
         let here = world.state(0);
         let elsewhere = world.state(1);
-        let mint = Actor { node: NodeId(9), store: StoreId(9), boot: 1, sequence: 1 };
+        let new_actor = Actor { node: NodeId(9), store: StoreId(9), boot: 1, sequence: 1 };
         let write = Write {
             request: RequestId(u128::MAX),
             context: Context::EMPTY,
@@ -331,17 +331,17 @@ cartwheel_laws::laws! {
             written_at: WallTime(0),
             expiry: Expiry::NEVER,
         };
-        let made = None;
-        let owed = None;
+        let earlier_dot = None;
+        let hint_home = None;
         let policy = Policy::OneValue;
         let flaw = None;
         let update = Update::Coordinate {
             write: Arc::new(write),
-            made,
-            mint,
+            earlier_dot,
+            new_actor,
             continuous_since: 1,
             past_entries_max: 1_000,
-            owed,
+            hint_home,
             policy,
             flaw,
         };

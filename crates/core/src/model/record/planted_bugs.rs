@@ -15,7 +15,7 @@ impl Record {
     pub(super) fn apply_planted_bugs<'a>(
         &mut self,
         write: &'a Write,
-        mint: Actor,
+        new_actor: Actor,
         past_entries_max: usize,
         policy: Policy,
         flaw: Option<Flaw>,
@@ -53,7 +53,7 @@ impl Record {
         }
 
         if flaw == Some(Flaw::ReceiveKeepsIncarnation) {
-            self.last_dot = self.last_dot.or_else(|| self.last_received_dot(mint));
+            self.last_dot = self.last_dot.or_else(|| self.last_received_dot(new_actor));
         }
 
         if flaw == Some(Flaw::VectorsWithoutDots) {
@@ -63,11 +63,11 @@ impl Record {
         Cow::Borrowed(write)
     }
 
-    /// Returns the last dot from the store of `mint` that the stored state covers. A planted bug continues
+    /// Returns the last dot from the store of `new_actor` that the stored state covers. A planted bug continues
     /// counting from there.
-    fn last_received_dot(&self, mint: Actor) -> Option<Dot> {
+    fn last_received_dot(&self, new_actor: Actor) -> Option<Dot> {
         let seen = self.siblings.context().0;
-        let is_own = |dot: &Dot| dot.actor.node == mint.node && dot.actor.store == mint.store;
+        let is_own = |dot: &Dot| dot.actor.node == new_actor.node && dot.actor.store == new_actor.store;
         seen.entries().iter().copied().filter(is_own).max()
     }
 

@@ -34,8 +34,8 @@ impl Store {
         };
         let coordinate = Update::Coordinate {
             write: Arc::new(write),
-            made: None,
-            mint: Actor {
+            earlier_dot: None,
+            new_actor: Actor {
                 node: NodeId(self.node),
                 store: StoreId(1),
                 boot: 1,
@@ -43,7 +43,7 @@ impl Store {
             },
             continuous_since: 1,
             past_entries_max: 1_000,
-            owed: None,
+            hint_home: None,
             policy: Policy::KeepSiblings,
             flaw: None,
         };
@@ -81,11 +81,11 @@ impl Store {
 
     fn merge(&mut self, siblings: &Siblings) {
         let siblings = siblings.clone();
-        let owed = None;
+        let hint_home = None;
         let policy = Policy::KeepSiblings;
         let merged = Update::Merge {
             siblings,
-            owed,
+            hint_home,
             policy,
         }
         .apply(Some(&self.record));

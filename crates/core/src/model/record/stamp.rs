@@ -243,14 +243,14 @@ mod tests {
         };
         let put = Update::Coordinate {
             write: Arc::new(write),
-            made: None,
-            mint: Actor {
+            earlier_dot: None,
+            new_actor: Actor {
                 node: NodeId(9),
                 ..deleted.dot.actor
             },
             continuous_since: 0,
             past_entries_max: 10,
-            owed: None,
+            hint_home: None,
             policy: Policy::KeepSiblings,
             flaw: None,
         };
@@ -264,7 +264,7 @@ mod tests {
     fn a_stamp_belongs_to_one_state() {
         let merge = Update::Merge {
             siblings: tombstone(2),
-            owed: None,
+            hint_home: None,
             policy: Policy::KeepSiblings,
         };
         let changed = after(&stamped(7, 5), &merge);

@@ -26,7 +26,7 @@ fn a_rebuilt_record_contains_only_the_state_of_the_other_homes() {
         .0
         .unwrap()
         .siblings;
-    let rebuild = |siblings: &Siblings| Update::Salvage {
+    let rebuild = |siblings: &Siblings| Update::Rebuild {
         siblings: siblings.clone(),
         policy: Policy::KeepSiblings,
     };
@@ -52,11 +52,11 @@ fn a_rebuilt_record_contains_only_the_state_of_the_other_homes() {
     );
 }
 
-fn put(request: u128, context: Context, mint: u64) -> Update {
-    put_with_earlier_dot(request, context, mint, None)
+fn put(request: u128, context: Context, new_actor: u64) -> Update {
+    put_with_earlier_dot(request, context, new_actor, None)
 }
 
-fn put_with_earlier_dot(request: u128, context: Context, mint: u64, made: Option<Dot>) -> Update {
+fn put_with_earlier_dot(request: u128, context: Context, new_actor: u64, earlier_dot: Option<Dot>) -> Update {
     let write = Write {
         request: RequestId(request),
         context,
@@ -65,14 +65,14 @@ fn put_with_earlier_dot(request: u128, context: Context, mint: u64, made: Option
         expiry: Expiry::NEVER,
     };
     let policy = Policy::KeepSiblings;
-    let mint = actor(mint);
+    let new_actor = actor(new_actor);
     Update::Coordinate {
         write: Arc::new(write),
-        made,
-        mint,
+        earlier_dot,
+        new_actor,
         continuous_since: 3,
         past_entries_max: 10,
-        owed: None,
+        hint_home: None,
         policy,
         flaw: None,
     }
@@ -102,7 +102,7 @@ fn a_record_that_was_created_by_a_merge_starts_a_new_actor() {
     let (first, _) = apply_update(&put(1, Context::EMPTY, 1), None);
     let merge = Update::Merge {
         siblings: first.siblings,
-        owed: None,
+        hint_home: None,
         policy: Policy::KeepSiblings,
     };
     let (copy, _) = apply_update(&merge, None);
@@ -146,10 +146,10 @@ fn an_actor_does_not_continue_if_the_client_knows_a_later_dot_of_it() {
 /// back, and accepts more writes to the key.
 #[test]
 fn a_forged_context_cannot_make_a_counter_overflow() {
-    let claim = |mint, counter| {
+    let claim = |new_actor, counter| {
         Context(
             [Dot {
-                actor: actor(mint),
+                actor: actor(new_actor),
                 counter,
             }]
             .into_iter()
@@ -193,11 +193,14 @@ fn a_repeated_request_gets_no_second_dot() {
 #[test]
 fn a_repeated_request_that_was_superseded_gets_a_second_dot_only_if_the_record_was_lost() {
     let (first, change) = apply_update(&put(1, Context::EMPTY, 1), None);
-    let made = change.dot;
+    let earlier_dot = change.dot;
     let (second, _) = apply_update(&put(2, first.siblings.context(), 2), Some(&first));
-    let (again, change) = apply_update(&put_with_earlier_dot(1, Context::EMPTY, 3, made), Some(&second));
-    assert_eq!((again, change.dot), (second, made));
-    let (_, change) = apply_update(&put_with_earlier_dot(1, Context::EMPTY, 3, made), None);
+    let (again, change) = apply_update(
+        &put_with_earlier_dot(1, Context::EMPTY, 3, earlier_dot),
+        Some(&second),
+    );
+    assert_eq!((again, change.dot), (second, earlier_dot));
+    let (_, change) = apply_update(&put_with_earlier_dot(1, Context::EMPTY, 3, earlier_dot), None);
     assert_eq!(
         change.dot.unwrap().actor,
         actor(3),
@@ -207,8 +210,8 @@ fn a_repeated_request_that_was_superseded_gets_a_second_dot_only_if_the_record_w
 
 #[test]
 fn a_hint_is_deleted_only_if_the_current_state_was_delivered() {
-    let add_hint = |record: &Record| apply_update(&Update::Owe { home: HOME }, Some(record)).0;
-    let delete_hint = |delivered, settled| Update::Settle {
+    let add_hint = |record: &Record| apply_update(&Update::AddHint { home: HOME }, Some(record)).0;
+    let delete_hint = |delivered, settled| Update::DeleteHint {
         home: HOME,
         delivered,
         settled,
@@ -240,7 +243,7 @@ fn a_hint_is_deleted_only_if_the_current_state_was_delivered() {
 fn a_record_is_dropped_only_if_the_homes_have_its_state_and_it_has_no_hints() {
     let (record, _) = apply_update(&put(1, Context::EMPTY, 1), None);
     let held = record.siblings.digest();
-    let (with_hint, _) = apply_update(&Update::Owe { home: HOME }, Some(&record));
+    let (with_hint, _) = apply_update(&Update::AddHint { home: HOME }, Some(&record));
     assert_eq!(
         Update::Drop { held }.apply(Some(&with_hint)),
         Err(UpdateError::MovedOn)
@@ -256,7 +259,7 @@ fn a_record_is_dropped_only_if_the_homes_have_its_state_and_it_has_no_hints() {
 #[test]
 fn a_hint_follows_the_key_to_its_new_homes() {
     let (record, _) = apply_update(&put(1, Context::EMPTY, 1), None);
-    let (with_hint, _) = apply_update(&Update::Owe { home: HOME }, Some(&record));
+    let (with_hint, _) = apply_update(&Update::AddHint { home: HOME }, Some(&record));
     let redirect = |to: &[u64]| Update::Redirect {
         home: HOME,
         to: to.iter().copied().map(NodeId).collect(),
@@ -267,16 +270,16 @@ fn a_hint_follows_the_key_to_its_new_homes() {
 
     // Each hint is counted once: a home that already has a hint gets no second one, and a deleted hint is not
     // deleted again.
-    let (both, _) = apply_update(&Update::Owe { home: NodeId(8) }, Some(&with_hint));
+    let (both, _) = apply_update(&Update::AddHint { home: NodeId(8) }, Some(&with_hint));
     let (redirected, change) = apply_update(&redirect(&[9, 8]), Some(&both));
     assert_eq!(redirected.hints, vec![NodeId(8), NodeId(9)]);
-    assert_eq!(change.newly_owed, [NodeId(9)]);
+    assert_eq!(change.new_hints, [NodeId(9)]);
     assert_eq!(
         redirect(&[9]).apply(Some(&redirected)),
         Err(UpdateError::NotFound)
     );
     let delivered = redirected.siblings.digest();
-    let deletion = Update::Settle {
+    let deletion = Update::DeleteHint {
         home: HOME,
         delivered,
         settled: LastHintAction::KeepRecord,
@@ -286,7 +289,10 @@ fn a_hint_follows_the_key_to_its_new_homes() {
 
 #[test]
 fn a_missing_record_cannot_get_a_hint() {
-    assert_eq!(Update::Owe { home: HOME }.apply(None), Err(UpdateError::NotFound));
+    assert_eq!(
+        Update::AddHint { home: HOME }.apply(None),
+        Err(UpdateError::NotFound)
+    );
 }
 
 /// The Dynamo paper's truncation. Twelve actors of one store write a key in turn, so the entry of the first
@@ -298,7 +304,7 @@ fn a_pruned_past_can_cause_one_false_sibling() {
     for turn in 1..=12 {
         let merge = Update::Merge {
             siblings: siblings.clone(),
-            owed: None,
+            hint_home: None,
             policy: Policy::KeepSiblings,
         };
         let (copy, _) = apply_update(&merge, None);
@@ -309,16 +315,16 @@ fn a_pruned_past_can_cause_one_false_sibling() {
             written_at: WallTime(0),
             expiry: Expiry::NEVER,
         };
-        let mint = actor(turn as u64);
+        let new_actor = actor(turn as u64);
         let policy = Policy::KeepSiblings;
-        let owed = None;
+        let hint_home = None;
         let put = Update::Coordinate {
             write: Arc::new(write),
-            made: None,
-            mint,
+            earlier_dot: None,
+            new_actor,
             continuous_since: 3,
             past_entries_max: 10,
-            owed,
+            hint_home,
             policy,
             flaw: None,
         };
@@ -361,14 +367,14 @@ fn check_that_elements_stay_deleted_after(last: Value) {
         };
         let put = Update::Coordinate {
             write: Arc::new(write),
-            made: None,
-            mint: Actor {
+            earlier_dot: None,
+            new_actor: Actor {
                 node: NodeId(next as u64),
                 ..actor(1)
             },
             continuous_since: 3,
             past_entries_max: 10,
-            owed: None,
+            hint_home: None,
             policy: Policy::KeepSiblings,
             flaw: None,
         };
@@ -423,14 +429,14 @@ fn pasts_stay_short_under_last_write_wins() {
             expiry: Expiry::NEVER,
         };
         let policy = Policy::LastWriteWins;
-        let owed = None;
+        let hint_home = None;
         let put = Update::Coordinate {
             write: Arc::new(write),
-            made: None,
-            mint: actor(number),
+            earlier_dot: None,
+            new_actor: actor(number),
             continuous_since: u64::MAX,
             past_entries_max: 100,
-            owed,
+            hint_home,
             policy,
             flaw: None,
         };
@@ -438,7 +444,7 @@ fn pasts_stay_short_under_last_write_wins() {
         coordinator = record;
         replica = Update::Merge {
             siblings,
-            owed,
+            hint_home,
             policy,
         }
         .apply(replica.as_ref())

@@ -26,27 +26,27 @@ pub enum Update {
         write: Arc<Write>,
         /// The dot that was issued for an earlier attempt of the request. If the record contains it, even if
         /// only in a causal history, no second dot is issued.
-        made: Option<Dot>,
+        earlier_dot: Option<Dot>,
         /// The actor to use if the record has none that may continue.
-        mint: Actor,
+        new_actor: Actor,
         /// The first boot of this store whose actors may continue. After a crash, or on a copy of the disk,
         /// the store may lack dots of earlier actors that peers or clients have seen.
         continuous_since: u64,
         past_entries_max: u32,
         /// The home to store a hint for, if this node is a fallback.
-        owed: Option<NodeId>,
+        hint_home: Option<NodeId>,
         policy: Policy,
         flaw: Option<Flaw>,
     },
-    /// Merges a state from another node into the record. Adds a hint for the home `owed`, if this node is its
+    /// Merges a state from another node into the record. Adds a hint for the home `hint_home`, if this node is its
     /// fallback.
     Merge {
         siblings: Siblings,
-        owed: Option<NodeId>,
+        hint_home: Option<NodeId>,
         policy: Policy,
     },
     /// Adds a hint for `home` to an existing record.
-    Owe { home: NodeId },
+    AddHint { home: NodeId },
     /// Replaces the hint for `home`, which is no longer a home of the key, with hints for the homes in `to`.
     /// If there are none, the hint is deleted, and this node keeps the key itself.
     Redirect { home: NodeId, to: Vec<NodeId> },
@@ -57,7 +57,7 @@ pub enum Update {
     Drop { held: Digest },
     /// Deletes the hint for `home`, which has durably stored the state `delivered`. The hint stays if the
     /// state of the record has changed since.
-    Settle {
+    DeleteHint {
         home: NodeId,
         delivered: Digest,
         settled: LastHintAction,
@@ -67,7 +67,7 @@ pub enum Update {
     ///
     /// This is the only update that a store applies to a record that fails its checksum, which it then treats
     /// as missing. If the record has become readable again, the state is merged into it.
-    Salvage { siblings: Siblings, policy: Policy },
+    Rebuild { siblings: Siblings, policy: Policy },
     /// Applies an [`Update::Coordinate`], unless the siblings would grow, and exceed `siblings_bytes_max` or
     /// [`SIBLINGS_MAX`](crate::model::version::SIBLINGS_MAX). For a data type operation, `siblings_bytes_max`
     /// limits the size of the resulting value instead.
@@ -93,32 +93,32 @@ impl Hash for Update {
         match self {
             Self::Coordinate {
                 write,
-                made,
-                mint,
+                earlier_dot,
+                new_actor,
                 continuous_since,
                 past_entries_max,
-                owed,
+                hint_home,
                 policy,
                 flaw,
             } => {
-                (0_isize, write, made, mint, continuous_since).hash(state);
-                (past_entries_max, owed, policy, flaw).hash(state);
+                (0_isize, write, earlier_dot, new_actor, continuous_since).hash(state);
+                (past_entries_max, hint_home, policy, flaw).hash(state);
             }
             Self::Merge {
                 siblings,
-                owed,
+                hint_home,
                 policy,
-            } => (1_isize, siblings, owed, policy).hash(state),
-            Self::Owe { home } => (2_isize, home).hash(state),
+            } => (1_isize, siblings, hint_home, policy).hash(state),
+            Self::AddHint { home } => (2_isize, home).hash(state),
             Self::Redirect { home, to } => (3_isize, home, to).hash(state),
             Self::Confirm => 4_isize.hash(state),
             Self::Drop { held } => (5_isize, held).hash(state),
-            Self::Settle {
+            Self::DeleteHint {
                 home,
                 delivered,
                 settled,
             } => (6_isize, home, delivered, settled).hash(state),
-            Self::Salvage { siblings, policy } => (7_isize, siblings, policy).hash(state),
+            Self::Rebuild { siblings, policy } => (7_isize, siblings, policy).hash(state),
             Self::CoordinateWithin {
                 siblings_bytes_max,
                 coordinate,
@@ -151,7 +151,7 @@ pub struct Change {
     /// The retention timestamp that the record has after [`Update::Stamp`].
     pub stamp: Option<Stamp>,
     /// The homes that got a new hint. Only a redirection can add more than one.
-    pub newly_owed: Vec<NodeId>,
+    pub new_hints: Vec<NodeId>,
 }
 
 /// Hashes like the released form, because the digests of traces depend on it.
@@ -161,9 +161,9 @@ impl Hash for Change {
             siblings,
             dot,
             stamp,
-            newly_owed,
+            new_hints,
         } = self;
-        (siblings, join_dot_and_stamp(*dot, *stamp), newly_owed).hash(state);
+        (siblings, join_dot_and_stamp(*dot, *stamp), new_hints).hash(state);
     }
 }
 
@@ -194,12 +194,12 @@ impl Update {
         match self {
             Self::Coordinate { .. } | Self::CoordinateWithin { .. } | Self::KeepingNames(..) => "coordinate",
             Self::Merge { .. } => "merge",
-            Self::Owe { .. } => "store a hint",
+            Self::AddHint { .. } => "store a hint",
             Self::Redirect { .. } => "redirect a hint",
             Self::Confirm => "confirm",
             Self::Drop { .. } => "drop",
-            Self::Settle { .. } => "delete a hint",
-            Self::Salvage { .. } => "rebuild",
+            Self::DeleteHint { .. } => "delete a hint",
+            Self::Rebuild { .. } => "rebuild",
             Self::Expire { .. } => "expire",
             Self::Stamp { .. } => "stamp",
         }
@@ -211,12 +211,12 @@ impl Update {
             Self::CoordinateWithin { coordinate, .. } | Self::KeepingNames(coordinate, _) => {
                 coordinate.value_bytes()
             }
-            Self::Merge { siblings, .. } | Self::Salvage { siblings, .. } => siblings.value_bytes(),
-            Self::Owe { .. }
+            Self::Merge { siblings, .. } | Self::Rebuild { siblings, .. } => siblings.value_bytes(),
+            Self::AddHint { .. }
             | Self::Redirect { .. }
             | Self::Confirm
             | Self::Drop { .. }
-            | Self::Settle { .. }
+            | Self::DeleteHint { .. }
             | Self::Expire { .. }
             | Self::Stamp { .. } => 0,
         }
@@ -244,8 +244,8 @@ impl Update {
         match self {
             Self::Coordinate {
                 write,
-                made,
-                mint,
+                earlier_dot,
+                new_actor,
                 continuous_since,
                 past_entries_max,
                 policy,
@@ -253,24 +253,24 @@ impl Update {
                 ..
             } => {
                 let settings = Coordination {
-                    mint: *mint,
+                    new_actor: *new_actor,
                     continuous_since: *continuous_since,
                     past_entries_max: *past_entries_max as usize,
                     policy: *policy,
                     limits,
                 };
                 let write =
-                    record.apply_planted_bugs(write, *mint, settings.past_entries_max, *policy, *flaw);
-                dot = Some(record.coordinate_once(&write, *made, settings)?);
+                    record.apply_planted_bugs(write, *new_actor, settings.past_entries_max, *policy, *flaw);
+                dot = Some(record.coordinate_once(&write, *earlier_dot, settings)?);
             }
             Self::Stamp { stamp, valid_from } => new_stamp = Some(record.set_stamp(*stamp, *valid_from)?),
-            Self::Merge { siblings, policy, .. } | Self::Salvage { siblings, policy } => {
+            Self::Merge { siblings, policy, .. } | Self::Rebuild { siblings, policy } => {
                 record.merge(siblings, *policy);
             }
             Self::Redirect { home, .. } => record.hints.retain(|hint| hint != home),
-            Self::Settle { home, delivered, .. } => record.delete_hint(*home, *delivered),
+            Self::DeleteHint { home, delivered, .. } => record.delete_hint(*home, *delivered),
             Self::Expire { now, policy } => record.expire(*now, *policy),
-            Self::Owe { .. } | Self::Confirm | Self::Drop { .. } => {}
+            Self::AddHint { .. } | Self::Confirm | Self::Drop { .. } => {}
             Self::KeepingNames(change, kept) => return change.apply_within(stored, &limits.keeping(*kept)),
             Self::CoordinateWithin {
                 siblings_bytes_max,
@@ -280,12 +280,12 @@ impl Update {
             }
         }
 
-        let newly_owed = record.add_hints(self.hinted_homes().iter().copied());
+        let new_hints = record.add_hints(self.hinted_homes().iter().copied());
         let change = Change {
             siblings: record.siblings.clone(),
             dot,
             stamp: new_stamp,
-            newly_owed,
+            new_hints,
         };
 
         let updated = self.keeps_record(stored, &record).then_some(record);
@@ -296,10 +296,10 @@ impl Update {
     /// Checks that the record or hint that this update refers to exists, and that a drop is still safe.
     fn check_preconditions(&self, stored: Option<&Record>) -> Result<(), UpdateError> {
         match self {
-            Self::Owe { .. } | Self::Expire { .. } => {
+            Self::AddHint { .. } | Self::Expire { .. } => {
                 stored.ok_or(UpdateError::NotFound)?;
             }
-            Self::Redirect { home, .. } | Self::Settle { home, .. } => {
+            Self::Redirect { home, .. } | Self::DeleteHint { home, .. } => {
                 let record = stored.ok_or(UpdateError::NotFound)?;
                 if !record.has_hint(*home) {
                     return Err(UpdateError::NotFound);
@@ -321,8 +321,10 @@ impl Update {
         match self {
             Self::Confirm => before.is_some(),
             Self::Drop { .. } => false,
-            Self::Settle { settled, .. } => !after.hints.is_empty() || *settled == LastHintAction::KeepRecord,
-            Self::Salvage { .. } => *after != Record::default(),
+            Self::DeleteHint { settled, .. } => {
+                !after.hints.is_empty() || *settled == LastHintAction::KeepRecord
+            }
+            Self::Rebuild { .. } => *after != Record::default(),
             _ => true,
         }
     }
@@ -337,7 +339,7 @@ impl Update {
 
         let Some(before) = before else { return };
         let (released, is_held_elsewhere) = match self {
-            Self::Settle { home, delivered, .. } if before.siblings.digest() == *delivered => {
+            Self::DeleteHint { home, delivered, .. } if before.siblings.digest() == *delivered => {
                 (Some(home), true)
             }
             Self::Redirect { home, .. } => (Some(home), false),
@@ -377,8 +379,8 @@ impl Update {
     /// Returns the homes for which this update stores a hint.
     pub(crate) fn hinted_homes(&self) -> &[NodeId] {
         match self {
-            Self::Coordinate { owed, .. } | Self::Merge { owed, .. } => owed.as_slice(),
-            Self::Owe { home } => core::slice::from_ref(home),
+            Self::Coordinate { hint_home, .. } | Self::Merge { hint_home, .. } => hint_home.as_slice(),
+            Self::AddHint { home } => core::slice::from_ref(home),
             Self::Redirect { to, .. } => to,
             Self::CoordinateWithin { coordinate, .. } | Self::KeepingNames(coordinate, _) => {
                 coordinate.hinted_homes()

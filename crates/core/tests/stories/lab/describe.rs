@@ -60,8 +60,10 @@ pub fn message(from: u64, to: u64, message: &Message, lost: bool) -> Option<Stri
             Err(error) => format!("{error:?}"),
         },
         Message::Replica(ReplicaMessage::DigestReply { .. }) => "holds the digest".into(),
-        Message::Replica(ReplicaMessage::Write { siblings, owed, .. }) => {
-            let hint = owed.map(|home| format!(" for {home}")).unwrap_or_default();
+        Message::Replica(ReplicaMessage::Write {
+            siblings, hint_home, ..
+        }) => {
+            let hint = hint_home.map(|home| format!(" for {home}")).unwrap_or_default();
             format!("write [{}]{hint}", values(siblings).join(" | "))
         }
         Message::Replica(ReplicaMessage::Held { .. }) => "held".into(),
@@ -87,10 +89,10 @@ pub fn message(from: u64, to: u64, message: &Message, lost: bool) -> Option<Stri
         | Message::Link(_) => {
             return None;
         }
-        Message::Coverage(ListingMessage::Ask { scan, .. }) => {
+        Message::Listing(ListingMessage::Ask { scan, .. }) => {
             format!("what do you hold of {} partitions?", scan.partitions.len())
         }
-        Message::Coverage(ListingMessage::Answer { result, .. }) => match result {
+        Message::Listing(ListingMessage::Answer { result, .. }) => match result {
             Ok(found) => format!("found {}", found.entries.len()),
             Err(refusal) => format!("{refusal:?}"),
         },

@@ -85,7 +85,7 @@ fn a_majority_waits_for_running_homes_as_long_as_a_get_would() {
         fill(&mut cluster, 10);
         // Soon after a connection is made, listings wait longer anyway.
         cluster.advance(Duration::from_secs(30));
-        cluster.is_delayed = |_, to, message| to == 3 && matches!(message, Message::Coverage(_));
+        cluster.is_delayed = |_, to, message| to == 3 && matches!(message, Message::Listing(_));
 
         let call = cluster.list_with_pr(3, keys_of("carts"), Quorum::One);
         cluster.advance(Duration::from_millis(delay_ms));
@@ -237,7 +237,7 @@ fn a_list_of_buckets_is_partial_if_the_first_home_of_an_old_key_falls_silent_bef
 
     // Only the probe asks for keys, so the home has named the bucket by then.
     cluster.is_delayed = |_, _, message| match message {
-        Message::Coverage(ListingMessage::Ask { scan, .. }) => matches!(scan.query, Query::Keys { .. }),
+        Message::Listing(ListingMessage::Ask { scan, .. }) => matches!(scan.query, Query::Keys { .. }),
         _ => matches!(message, Message::AntiEntropy(_)),
     };
     let call = cluster.list_with_pr(coordinator, all_buckets, Quorum::One);

@@ -90,7 +90,7 @@ impl Disk {
             store: StoreId(node),
             number: self.boots,
             continuous_since: self.boots,
-            owed: store::hint_totals(&self.records),
+            hint_totals: store::hint_totals(&self.records),
             cluster: self.cluster.clone(),
             seed: [(16 * node + self.boots) as u8; 32],
         }

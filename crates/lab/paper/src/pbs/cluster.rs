@@ -308,7 +308,7 @@ fn config(node: NodeId, founders: &[NodeId], ring: &Ring) -> Config {
         digest_reply_bytes_min: None,
         background_latency_target: None,
         request_memory_max: 1,
-        healing: RepairMechanisms {
+        repair: RepairMechanisms {
             anti_entropy: false,
             read_repair: false,
             hints: false,
@@ -330,7 +330,7 @@ fn boot(node: NodeId) -> Boot {
         store,
         number: 1,
         continuous_since: 1,
-        owed: Vec::new(),
+        hint_totals: Vec::new(),
         cluster: None,
         seed,
     }

@@ -106,7 +106,7 @@ fn short_histories_of_many_retries_follow_the_specification() {
 fn a_retry_at_a_node_that_has_missed_an_expiry_does_not_bring_the_replaced_value_back() {
     let setup = Setup {
         subject: steps::SUBJECTS[0],
-        names_max: 256,
+        request_ids_max: 256,
         steps_without_logs: 0,
         retries_max: 32,
     };
@@ -173,7 +173,7 @@ fn expired_values_do_not_pile_up_beside_content_that_stays() {
         for long_ttl in [None, Some(100 * TTL)] {
             let mut world = World::new(Setup {
                 subject,
-                names_max: 256,
+                request_ids_max: 256,
                 steps_without_logs: 0,
                 retries_max: 32,
             });

@@ -32,7 +32,7 @@ pub const SUBJECTS: [Subject; 8] = [
 #[derive(Clone, Debug)]
 pub struct Setup {
     pub subject: Subject,
-    pub names_max: usize,
+    pub request_ids_max: usize,
     /// How many steps pass before sets and maps keep request logs, as in a cluster that is being upgraded.
     pub steps_without_logs: u64,
     pub retries_max: usize,
@@ -141,7 +141,7 @@ impl Dice {
         Setup {
             subject,
             steps_without_logs: self.pick(&[0, 0, 0, 8, u64::MAX]),
-            names_max: self.pick(&[2, 4, 256]),
+            request_ids_max: self.pick(&[2, 4, 256]),
             retries_max: self.pick(&[2, 32, 32]),
         }
     }

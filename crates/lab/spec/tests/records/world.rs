@@ -72,7 +72,7 @@ impl World {
         let mut history = History::default();
         history.has_one_value =
             matches!(setup.subject, Subject::Values(policy) if policy != Policy::KeepSiblings);
-        history.names_remembered = setup.names_max;
+        history.names_remembered = setup.request_ids_max;
         history.logs_requests = setup.steps_without_logs == 0;
         history.retries_remembered = setup.retries_max;
         Self {
@@ -171,7 +171,7 @@ impl World {
 
     fn apply(&mut self, at: usize, update: &Update) {
         let mut limits = Limits::default();
-        limits.names_max = self.setup.names_max;
+        limits.request_ids_max = self.setup.request_ids_max;
         limits.retries_max = self.setup.retries_max;
         if let Ok((record, _)) = update.apply_within(self.nodes[at].record.as_ref(), &limits) {
             self.nodes[at].record = record;
@@ -185,7 +185,7 @@ impl World {
                 to,
                 &Update::Merge {
                     siblings,
-                    owed: None,
+                    hint_home: None,
                     policy: self.policy(),
                 },
             );
@@ -260,8 +260,8 @@ impl World {
         let dot_before = last_dot(&self.nodes[at]);
         let mut update = Update::Coordinate {
             write: Arc::new(write),
-            made: None,
-            mint: Actor {
+            earlier_dot: None,
+            new_actor: Actor {
                 node: NodeId(number),
                 store: StoreId(number),
                 boot,
@@ -269,7 +269,7 @@ impl World {
             },
             continuous_since: boot,
             past_entries_max: 256,
-            owed: None,
+            hint_home: None,
             policy: self.policy(),
             flaw: None,
         };

@@ -57,7 +57,7 @@ fn member(g: &mut Gen) -> (NodeId, Member) {
 fn last_boot(g: &mut Gen) -> LastBoot {
     LastBoot {
         number: number(g),
-        lives: list(g, any).into_iter().collect(),
+        nonces: list(g, any).into_iter().collect(),
     }
 }
 

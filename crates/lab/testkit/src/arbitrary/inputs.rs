@@ -141,7 +141,7 @@ fn completion(g: &mut Gen) -> StorageCompletion {
                 siblings: siblings(g),
                 dot,
                 stamp,
-                newly_owed: list(g, node),
+                new_hints: list(g, node),
             })
         }
     };
@@ -204,7 +204,7 @@ fn completion(g: &mut Gen) -> StorageCompletion {
 fn input(g: &mut Gen) -> Input {
     let call = CallId(number(g));
     match below(g, 11) {
-        10 => Input::Coverage(ListingRequest {
+        10 => Input::Listing(ListingRequest {
             call,
             op: listing_op(g),
         }),
@@ -231,7 +231,7 @@ fn input(g: &mut Gen) -> Input {
 pub(super) fn node_input(g: &mut Gen) -> Input {
     match input(g) {
         Input::Client(request) if below(g, 4) == 0 => Input::GetForWrite(request),
-        Input::Coverage(request) if any(g) => Input::ListingWithPr(request, any_quorum(g)),
+        Input::Listing(request) if any(g) => Input::ListingWithPr(request, any_quorum(g)),
         Input::Timeout if below(g, 4) == 0 => Input::BackgroundLimits(BackgroundLimits::of(&config(g))),
         Input::Timeout if any(g) => {
             let asked = Now {
@@ -287,7 +287,7 @@ pub(super) fn config(g: &mut Gen) -> Config {
         siblings_bytes_max: option(g, any),
         data_type_bytes_max: option(g, any),
         digest_reply_bytes_min: option(g, any),
-        healing: RepairMechanisms {
+        repair: RepairMechanisms {
             anti_entropy: any(g),
             read_repair: any(g),
             hints: any(g),
@@ -320,7 +320,7 @@ pub(super) fn boot(g: &mut Gen) -> Boot {
         store: StoreId(any(g)),
         number: any(g),
         continuous_since: any(g),
-        owed: list(g, hint),
+        hint_totals: list(g, hint),
         cluster: option(g, |g| Arc::new(cluster(g))),
         seed: core::array::from_fn(|_| any(g)),
     }

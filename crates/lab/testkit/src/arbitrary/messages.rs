@@ -43,7 +43,7 @@ fn replica(g: &mut Gen) -> ReplicaMessage {
             op,
             key: key(g),
             siblings: siblings(g),
-            owed: option(g, node),
+            hint_home: option(g, node),
             fence: u64::arbitrary(g),
         },
         _ => {
@@ -277,7 +277,7 @@ pub(super) fn message(g: &mut Gen) -> Message {
             lags: [(NodeId(any(g)), Duration::from_nanos(any(g)))].into(),
         }),
         13 => Message::Report(ReportMessage::Grant { op: OpId(any(g)) }),
-        12 => Message::Coverage(listing(g)),
+        12 => Message::Listing(listing(g)),
         11 => Message::Swim(Bytes::from(any::<Vec<u8>>(g))),
         7 | 8 => Message::Membership(membership(g)),
         9 | 10 => Message::Reap(reap(g)),

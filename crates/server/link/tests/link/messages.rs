@@ -43,7 +43,7 @@ fn write_of(op: u64, siblings: Siblings) -> Message {
         op: OpId(op),
         key,
         siblings,
-        owed: None,
+        hint_home: None,
         fence: 0,
     })
 }

@@ -54,7 +54,7 @@ pub(super) fn open(
         store: opened.store,
         number: opened.number,
         continuous_since: opened.continuous_since,
-        owed: opened.hint_totals.clone(),
+        hint_totals: opened.hint_totals.clone(),
         cluster: cluster.map(Arc::new),
         seed: runtime::random(),
     };

@@ -349,7 +349,7 @@ fn credentials(settings: &Settings, boot: &Boot, tls: Transport) -> Credentials 
         address: settings.core.contact.address.clone(),
         boot: Some(BootId {
             store: boot.store,
-            life: boot.life(),
+            nonce: boot.nonce(),
         }),
         release: Some(RELEASE),
         saved_cluster: SavedCluster::new(boot.cluster.clone()),

@@ -92,9 +92,9 @@ mod tests {
     fn closing_the_last_connection_admits_another_boot() {
         let table = CallerTable::default();
         let node = NodeId(1);
-        let [original, copy] = [1, 2].map(|life| BootId {
+        let [original, copy] = [1, 2].map(|nonce| BootId {
             store: StoreId(7),
-            life,
+            nonce,
         });
         assert_eq!(table.admit(node, original), Ok(()));
         let first = table.open_connection(node, original);

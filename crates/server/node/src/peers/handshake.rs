@@ -48,11 +48,11 @@ pub(crate) struct Hello {
     /// The caller's addresses, which the callee needs in order to reply to a joining node.
     #[prost(string, tag = "7")]
     address: String,
-    /// `store` and `life` make up the boot ID.
+    /// `store` and `nonce` make up the boot ID.
     #[prost(fixed64, optional, tag = "8")]
     store: Option<u64>,
     #[prost(fixed64, optional, tag = "9")]
-    life: Option<u64>,
+    nonce: Option<u64>,
     /// The identity of the caller's cluster, once it is settled.
     #[prost(fixed64, optional, tag = "10")]
     cluster_id: Option<u64>,
@@ -72,10 +72,10 @@ pub(crate) enum Intent {
 
 impl Hello {
     fn boot(&self) -> Option<BootId> {
-        let (store, life) = self.store.zip(self.life)?;
+        let (store, nonce) = self.store.zip(self.nonce)?;
         Some(BootId {
             store: StoreId(store),
-            life,
+            nonce,
         })
     }
 }
@@ -125,7 +125,7 @@ struct ActiveBoot {
     #[prost(fixed64, tag = "1")]
     store: u64,
     #[prost(fixed64, tag = "2")]
-    life: u64,
+    nonce: u64,
     #[prost(bool, tag = "3")]
     is_proven: bool,
 }
@@ -134,7 +134,7 @@ impl From<BootConflict> for ActiveBoot {
     fn from(BootConflict { by, is_proven }: BootConflict) -> Self {
         Self {
             store: by.store.0,
-            life: by.life,
+            nonce: by.nonce,
             is_proven,
         }
     }
@@ -145,7 +145,7 @@ impl ActiveBoot {
         BootConflict {
             by: BootId {
                 store: StoreId(self.store),
-                life: self.life,
+                nonce: self.nonce,
             },
             is_proven: self.is_proven,
         }
@@ -292,7 +292,7 @@ impl Credentials {
             shape: self.shape.clone(),
             address: self.address.clone(),
             store: self.boot.map(|own| own.store.0),
-            life: self.boot.map(|own| own.life),
+            nonce: self.boot.map(|own| own.nonce),
             cluster_id: self.saved_cluster.id().map(|id| id.0),
             is_inquiry: intent == Intent::Inquiry,
             release: self.release.map(str::to_owned),
@@ -526,7 +526,7 @@ mod tests {
             None,
             Some(BootId {
                 store: StoreId(7),
-                life: 0,
+                nonce: 0,
             }),
         ] {
             let caller = Credentials {
@@ -578,11 +578,11 @@ mod tests {
     #[tokio::test]
     async fn an_old_peer_is_not_called_until_it_is_upgraded() {
         let n1 = credentials("shop", "n1");
-        let n2 = |release, life| Credentials {
+        let n2 = |release, nonce| Credentials {
             release,
             boot: Some(BootId {
                 store: StoreId(7),
-                life,
+                nonce,
             }),
             ..credentials("shop", "n2")
         };
@@ -658,7 +658,7 @@ mod tests {
             saved_cluster: kept.clone(),
             boot: Some(BootId {
                 store: StoreId(store),
-                life: 1,
+                nonce: 1,
             }),
             ..credentials("shop", name)
         };

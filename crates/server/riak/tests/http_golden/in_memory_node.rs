@@ -320,9 +320,9 @@ fn apply_change(siblings: &Siblings, value: WriteContent, write: u64) -> Result<
             written_at: WallTime(1_780_000_000_000_000),
             expiry: Expiry::NEVER,
         }),
-        made: None,
+        earlier_dot: None,
         // The store id differs from that of plain writes, so the dots of both kinds of writes never collide.
-        mint: Actor {
+        new_actor: Actor {
             node: ME,
             store: StoreId(2),
             boot: 1,
@@ -330,7 +330,7 @@ fn apply_change(siblings: &Siblings, value: WriteContent, write: u64) -> Result<
         },
         continuous_since: 1,
         past_entries_max: 50,
-        owed: None,
+        hint_home: None,
         policy: Policy::KeepSiblings,
         flaw: None,
     };

@@ -142,7 +142,7 @@ impl AllowedUpdates {
     /// Returns the lowest level at which `update` is allowed.
     pub fn needed_by(update: &Update) -> Self {
         match update {
-            Update::Drop { .. } | Update::Settle { .. } | Update::Stamp { .. } | Update::Confirm => {
+            Update::Drop { .. } | Update::DeleteHint { .. } | Update::Stamp { .. } | Update::Confirm => {
                 Self::Removals
             }
             _ if update.value_bytes() == 0 => Self::Deletes,

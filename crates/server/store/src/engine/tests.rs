@@ -380,7 +380,7 @@ fn a_start_looks_for_damage_that_a_commit_has_hit() {
             .for_each(|completion| drop(sender.send(completion)));
     });
     let store = store.expect("threads");
-    let update = Update::Salvage {
+    let update = Update::Rebuild {
         siblings: Siblings::default(),
         policy: Policy::KeepSiblings,
     };

@@ -84,7 +84,7 @@ impl OpenedStore {
             let policy = policy(&key);
             if takes(&key, novelty(&held, &siblings, policy)) {
                 // Unlike a merge, this update also replaces a damaged record.
-                let applied = batch.apply(&key, &Update::Salvage { siblings, policy });
+                let applied = batch.apply(&key, &Update::Rebuild { siblings, policy });
                 if !matches!(applied, Ok(Ok(_))) {
                     unreadable += 1;
                 }

@@ -44,7 +44,7 @@ fn a_corrupt_record_is_reported_and_not_overwritten() {
     let siblings = store.read(&key("bob")).expect("untouched");
     let merge = Update::Merge {
         siblings,
-        owed: None,
+        hint_home: None,
         policy: Policy::KeepSiblings,
     };
     assert_eq!(store.apply(&key("alice"), merge), Err(StorageError::Corrupt));
@@ -71,7 +71,7 @@ fn a_corrupt_record_is_replaced_only_by_the_state_of_the_other_homes() {
             let (_dir, elsewhere) = new_store();
             elsewhere.write(&key("alice"), put(7, value)).siblings
         });
-        let update = Update::Salvage {
+        let update = Update::Rebuild {
             siblings: siblings.unwrap_or_default(),
             policy: Policy::KeepSiblings,
         };

@@ -149,14 +149,14 @@ fn the_siblings_of_many_coordinators_fit_into_one_record() {
     let (dir, store) = new_store();
     for node in 1..=10 {
         let siblings = siblings_of(node);
-        let owed = None;
+        let hint_home = None;
         let policy = Policy::KeepSiblings;
         store
             .apply(
                 &key("alice"),
                 Update::Merge {
                     siblings,
-                    owed,
+                    hint_home,
                     policy,
                 },
             )

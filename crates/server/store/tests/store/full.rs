@@ -103,7 +103,7 @@ fn the_last_write_before_a_start_on_a_full_disk_does_not_count_as_durable() {
     let engine = dir.path().join("engine");
     let merge = Update::Merge {
         siblings: written,
-        owed: None,
+        hint_home: None,
         policy: Policy::KeepSiblings,
     };
     // The journal writes each new segment under this name first.

@@ -13,7 +13,7 @@ const HOME: NodeId = NodeId(0x0aff_ffff_ffff_ffff);
 const OTHER: NodeId = NodeId(0x0b00_0000_0000_0000);
 
 fn delete_hint(home: NodeId, siblings: &Siblings, settled: LastHintAction) -> Update {
-    Update::Settle {
+    Update::DeleteHint {
         home,
         delivered: siblings.digest(),
         settled,
@@ -57,7 +57,7 @@ fn a_record_with_two_hints_stays_until_both_are_deleted() {
     let store = start(dir.path());
     let written = store.write(&cart, put_with_hint(1, "milk", Some(HOME))).siblings;
     store
-        .apply(&cart, Update::Owe { home: OTHER })
+        .apply(&cart, Update::AddHint { home: OTHER })
         .expect("stored")
         .expect("applied");
     store.write(&cart, delete_hint(HOME, &written, LastHintAction::DropRecord));
@@ -78,7 +78,7 @@ fn a_merge_can_add_a_hint() {
     let siblings = store.write(&key("alice"), put(1, "milk")).siblings;
     let merge = Update::Merge {
         siblings,
-        owed: Some(HOME),
+        hint_home: Some(HOME),
         policy: Policy::KeepSiblings,
     };
     store.write(&key("bob"), merge);
@@ -92,7 +92,7 @@ fn a_scan_returns_the_hints_of_one_home_in_key_order() {
     for (n, key) in (1..).zip(&keys) {
         store.write(key, put_with_hint(n, "milk", Some(HOME)));
         store
-            .apply(key, Update::Owe { home: OTHER })
+            .apply(key, Update::AddHint { home: OTHER })
             .expect("stored")
             .expect("applied");
     }
@@ -134,7 +134,7 @@ fn a_missing_record_gets_no_hint() {
     let (_dir, store) = new_store();
     let nothing = store.read(&key("alice")).expect("readable");
     assert_eq!(
-        store.apply(&key("alice"), Update::Owe { home: HOME }),
+        store.apply(&key("alice"), Update::AddHint { home: HOME }),
         Ok(Err(UpdateError::NotFound))
     );
     let deletion = delete_hint(HOME, &nothing, LastHintAction::DropRecord);

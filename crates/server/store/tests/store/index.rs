@@ -346,7 +346,7 @@ fn a_rebuilt_record_has_exactly_its_new_index_entries() {
     assert!(store.read(&key).is_err());
     let elsewhere = TempDir::new().expect("a directory");
     let copy = start(elsewhere.path()).write(&key, put(3, "f=2 f=3")).siblings;
-    let rebuild = Update::Salvage {
+    let rebuild = Update::Rebuild {
         siblings: copy.clone(),
         policy: cartwheel_core::version::Policy::KeepSiblings,
     };

@@ -90,7 +90,7 @@ fn scans_and_tables_have_the_full_set() {
     fill(&store);
     let last = add_later(&store, 0);
     store
-        .apply(&key("set"), Update::Owe { home: HOME })
+        .apply(&key("set"), Update::AddHint { home: HOME })
         .unwrap()
         .unwrap();
     assert!(store.hints_for(HOME, None, 10) == [(key("set"), last)]);

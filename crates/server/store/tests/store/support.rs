@@ -95,8 +95,8 @@ pub fn put_with_hint(request: u64, value: &str, hint_home: Option<NodeId>) -> Up
             written_at: WallTime(request),
             expiry: Expiry::NEVER,
         }),
-        made: None,
-        mint: Actor {
+        earlier_dot: None,
+        new_actor: Actor {
             node: NodeId(1),
             store: StoreId(1),
             boot: 1,
@@ -104,7 +104,7 @@ pub fn put_with_hint(request: u64, value: &str, hint_home: Option<NodeId>) -> Up
         },
         continuous_since: 1,
         past_entries_max: 10,
-        owed: hint_home,
+        hint_home,
         policy: Policy::KeepSiblings,
         flaw: None,
     }

@@ -43,7 +43,7 @@ fn a_tombstone_with_a_hint_is_left_out_until_the_hint_is_settled() {
     write_and_delete(&store, &key("alice"), 1, Some(HOME));
     assert_eq!(store.tombstones(), []);
     let delivered = store.read(&key("alice")).expect("readable").digest();
-    let deletion = Update::Settle {
+    let deletion = Update::DeleteHint {
         home: HOME,
         delivered,
         settled: LastHintAction::KeepRecord,
@@ -51,7 +51,7 @@ fn a_tombstone_with_a_hint_is_left_out_until_the_hint_is_settled() {
     store.write(&key("alice"), deletion);
     assert_eq!(store.tombstones(), [key("alice")]);
     store
-        .apply(&key("alice"), Update::Owe { home: HOME })
+        .apply(&key("alice"), Update::AddHint { home: HOME })
         .unwrap()
         .unwrap();
     assert_eq!(store.tombstones(), []);

@@ -126,7 +126,7 @@ fn a_dropped_record_is_removed_from_its_tree() {
     let change = store.write(&key("alice"), put_with_hint(1, "milk", Some(HOME)));
     assert_ne!(store.roots(), empty);
     let delivered = change.siblings.digest();
-    let deletion = Update::Settle {
+    let deletion = Update::DeleteHint {
         home: HOME,
         delivered,
         settled: LastHintAction::DropRecord,

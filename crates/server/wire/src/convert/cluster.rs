@@ -15,7 +15,7 @@ use super::{
     required, to_code,
 };
 use crate::error::{DecodeError, check_limit};
-use crate::limits::{ADDRESS_BYTES_MAX, LIVES_MAX, NAME_BYTES_MAX, PARTITIONS_MAX};
+use crate::limits::{ADDRESS_BYTES_MAX, NAME_BYTES_MAX, NONCES_MAX, PARTITIONS_MAX};
 use crate::proto::{self, staged_change};
 
 impl From<&Cluster> for proto::Cluster {
@@ -154,18 +154,24 @@ fn decode_member(member: proto::Member) -> Result<(NodeId, Member)> {
     Ok((NodeId(node), member))
 }
 
-fn encode_boot((store, LastBoot { number, lives }): (&StoreId, &LastBoot)) -> proto::LastBoot {
+fn encode_boot((store, LastBoot { number, nonces }): (&StoreId, &LastBoot)) -> proto::LastBoot {
     proto::LastBoot {
         store: store.0,
         number: *number,
-        lives: lives.iter().copied().collect(),
+        nonces: nonces.iter().copied().collect(),
     }
 }
 
-fn decode_boot(proto::LastBoot { store, number, lives }: proto::LastBoot) -> Result<(StoreId, LastBoot)> {
-    check_limit("boots of one number", lives.len(), LIVES_MAX)?;
-    let lives = lives.into_iter().collect();
-    Ok((StoreId(store), LastBoot { number, lives }))
+fn decode_boot(
+    proto::LastBoot {
+        store,
+        number,
+        nonces,
+    }: proto::LastBoot,
+) -> Result<(StoreId, LastBoot)> {
+    check_limit("boots of one number", nonces.len(), NONCES_MAX)?;
+    let nonces = nonces.into_iter().collect();
+    Ok((StoreId(store), LastBoot { number, nonces }))
 }
 
 impl From<&Register<Contact>> for proto::Contact {

@@ -24,7 +24,7 @@ impl From<&Input> for proto::Input {
         let kind = match input {
             Input::Client(request) => Kind::Client(request.into()),
             Input::Admin(request) => Kind::Admin(request.into()),
-            Input::Coverage(request) => Kind::Listing(request.into()),
+            Input::Listing(request) => Kind::Listing(request.into()),
             Input::ListingWithPr(request, pr) => Kind::ListingWithPr(proto::ListingWithPr {
                 request: Some(request.into()),
                 pr: encode_quorum(*pr),
@@ -60,7 +60,7 @@ impl TryFrom<proto::Input> for Input {
         Ok(match choice("input.kind", kind)? {
             Kind::Client(request) => Input::Client(request.try_into()?),
             Kind::Admin(request) => Input::Admin(request.try_into()?),
-            Kind::Listing(request) => Input::Coverage(request.try_into()?),
+            Kind::Listing(request) => Input::Listing(request.try_into()?),
             Kind::ListingWithPr(proto::ListingWithPr { request, pr }) => Input::ListingWithPr(
                 required("listing.request", request)?,
                 decode_quorum("listing.pr", pr)?,

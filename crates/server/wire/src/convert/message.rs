@@ -36,7 +36,7 @@ impl From<&Message> for proto::Envelope {
             Message::AntiEntropy(message) => Conversation::AntiEntropy(message.into()),
             Message::Membership(message) => Conversation::Membership(message.into()),
             Message::Reap(message) => Conversation::Reap(message.into()),
-            Message::Coverage(message) => Conversation::Listing(message.into()),
+            Message::Listing(message) => Conversation::Listing(message.into()),
             Message::Dots(message) => Conversation::Dots(message.into()),
             Message::Report(message) => Conversation::Lease(message.into()),
             Message::Link(message) => Conversation::Link(message.into()),
@@ -58,7 +58,7 @@ impl TryFrom<proto::Envelope> for Message {
             Conversation::AntiEntropy(message) => Self::AntiEntropy(message.try_into()?),
             Conversation::Membership(message) => Self::Membership(message.try_into()?),
             Conversation::Reap(message) => Self::Reap(message.try_into()?),
-            Conversation::Listing(message) => Self::Coverage(message.try_into()?),
+            Conversation::Listing(message) => Self::Listing(message.try_into()?),
             Conversation::Dots(message) => Self::Dots(message.try_into()?),
             Conversation::Lease(message) => Self::Report(message.try_into()?),
             Conversation::Link(message) => Self::Link(message.try_into()?),
@@ -228,7 +228,7 @@ impl From<&ReplicaMessage> for proto::Replica {
                 op,
                 key,
                 siblings,
-                owed: hint,
+                hint_home: hint,
                 fence,
             } => {
                 let write = proto::Write {
@@ -308,7 +308,7 @@ impl TryFrom<proto::Replica> for ReplicaMessage {
                 op,
                 key: required("write.key", key)?,
                 siblings: required("write.siblings", siblings)?,
-                owed: hint.map(NodeId),
+                hint_home: hint.map(NodeId),
                 fence,
             },
             Body::Confirm(named) => {
@@ -586,11 +586,11 @@ impl From<&MembershipMessage> for proto::Membership {
                 })
             }
             &MembershipMessage::Occupied(BootConflict {
-                by: BootId { store, life },
+                by: BootId { store, nonce },
                 is_proven,
             }) => Body::Occupied(proto::BootConflict {
                 store: store.0,
-                life,
+                nonce,
                 is_proven,
             }),
             MembershipMessage::State { cluster, ready } => {
@@ -633,12 +633,12 @@ impl TryFrom<proto::Membership> for MembershipMessage {
             }
             Body::Occupied(proto::BootConflict {
                 store,
-                life,
+                nonce,
                 is_proven,
             }) => Self::Occupied(BootConflict {
                 by: BootId {
                     store: StoreId(store),
-                    life,
+                    nonce,
                 },
                 is_proven,
             }),

@@ -74,7 +74,7 @@ impl From<&Config> for proto::Config {
             compares_clocks: config.compares_clocks,
             keeps_inventory: config.keeps_inventory,
             leave_wait: to_nanos(config.leave_wait),
-            repairs_off: encode_repairs(config.healing),
+            repairs_off: encode_repairs(config.repair),
             hedge_after: encode_read_policy(config.read_policy),
         }
     }
@@ -124,7 +124,7 @@ impl TryFrom<proto::Config> for Config {
             siblings_bytes_max: config.siblings_bytes_max,
             data_type_bytes_max: config.data_type_bytes_max,
             digest_reply_bytes_min: config.digest_reply_bytes_min,
-            healing: decode_repairs(config.repairs_off),
+            repair: decode_repairs(config.repairs_off),
             read_policy: decode_read_policy(config.hedge_after),
             fallbacks_fill_reads: config.fallbacks_fill_reads,
             founding_wait: Duration::from_nanos(config.founding_wait),
@@ -197,7 +197,7 @@ impl From<&Boot> for proto::Boot {
             store,
             number,
             continuous_since,
-            owed: hints,
+            hint_totals: hints,
             cluster,
             seed,
         } = boot;
@@ -231,7 +231,7 @@ impl TryFrom<proto::Boot> for Boot {
             store: StoreId(store),
             number,
             continuous_since,
-            owed: hints.into_iter().map(total).collect(),
+            hint_totals: hints.into_iter().map(total).collect(),
             cluster: optional(cluster)?.map(Arc::new),
             seed: seed
                 .as_ref()

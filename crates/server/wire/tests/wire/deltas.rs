@@ -77,7 +77,7 @@ fn message(record: &Record) -> Message {
         op: OpId(1),
         key,
         siblings,
-        owed: None,
+        hint_home: None,
         fence: 0,
     })
 }
@@ -234,8 +234,8 @@ fn with_increments(record: &Record, request: RequestId, fields: u32) -> Record {
     };
     let coordinate = Update::Coordinate {
         write: Arc::new(write),
-        made: None,
-        mint: Actor {
+        earlier_dot: None,
+        new_actor: Actor {
             node: NodeId(1),
             store: StoreId(1),
             boot: 1,
@@ -243,7 +243,7 @@ fn with_increments(record: &Record, request: RequestId, fields: u32) -> Record {
         },
         continuous_since: 1,
         past_entries_max: u32::MAX,
-        owed: None,
+        hint_home: None,
         policy: Policy::KeepSiblings,
         flaw: None,
     };

@@ -194,7 +194,7 @@ fn replica_messages() {
         op,
         key,
         siblings: Siblings::default(),
-        owed: Some(NodeId(9)),
+        hint_home: Some(NodeId(9)),
         fence: 0,
     };
     assert_message(
@@ -423,7 +423,7 @@ fn listing_messages() {
     let partitions: Vec<Partition> = [0, 1, 300].map(Partition).to_vec();
     let scan = Scan::new(query, partitions.clone().into(), Some(entry()), 10);
     assert_message(
-        Message::Coverage(ListingMessage::Ask {
+        Message::Listing(ListingMessage::Ask {
             op,
             n: 3,
             scan: Box::new(scan),
@@ -435,14 +435,14 @@ fn listing_messages() {
         next: Some(entry()),
     };
     assert_message(
-        Message::Coverage(ListingMessage::Answer {
+        Message::Listing(ListingMessage::Answer {
             op,
             result: Ok(found),
         }),
         "421d0905000000000000001a120a080a060a013712016b12060a013712016b",
     );
     let refused = |refusal| {
-        Message::Coverage(ListingMessage::Answer {
+        Message::Listing(ListingMessage::Answer {
             op,
             result: Err(refusal),
         })

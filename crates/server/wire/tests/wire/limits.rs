@@ -21,8 +21,8 @@ use cartwheel_core::time::WallTime;
 use cartwheel_core::version::{Context, Digest, Dot, Expiry, Siblings, Value, Version, VersionVector};
 use cartwheel_core::{AdminOp, AdminRequest, Key};
 use cartwheel_wire::limits::{
-    ADDRESS_BYTES_MAX, BUCKETS_MAX, CLUSTER_BYTES_MAX, KEY_BYTES_MAX, LIVES_MAX, MEMBERS_MAX,
-    MESSAGE_BYTES_MAX, NAME_BYTES_MAX, NODES_MAX, PARTITIONS_MAX, SIBLINGS_MAX, STORES_MAX, SWIM_BYTES_MAX,
+    ADDRESS_BYTES_MAX, BUCKETS_MAX, CLUSTER_BYTES_MAX, KEY_BYTES_MAX, MEMBERS_MAX, MESSAGE_BYTES_MAX,
+    NAME_BYTES_MAX, NODES_MAX, NONCES_MAX, PARTITIONS_MAX, SIBLINGS_MAX, STORES_MAX, SWIM_BYTES_MAX,
     TERM_BYTES_MAX, VECTOR_ENTRIES_MAX,
 };
 use cartwheel_wire::{
@@ -212,7 +212,7 @@ fn a_listing_page_has_at_most_as_many_entries_as_the_core_requests() {
             entries: (0..count).map(entry).collect(),
             next: None,
         };
-        Message::Coverage(ListingMessage::Answer {
+        Message::Listing(ListingMessage::Answer {
             op: OpId(1),
             result: Ok(found),
         })
@@ -237,7 +237,7 @@ fn a_scan_can_cover_every_partition_of_the_largest_ring() {
             bucket_type: "default".into(),
         };
         let scan = Box::new(Scan::new(query, partitions.into(), None, 1));
-        Message::Coverage(ListingMessage::Ask {
+        Message::Listing(ListingMessage::Ask {
             op: OpId(1),
             n: 3,
             scan,
@@ -438,8 +438,8 @@ fn a_cluster_state_beyond_a_limit_is_neither_encoded_nor_decoded() {
         members: [(NodeId(1), member)].into(),
         ..state()
     };
-    let lives = (0..=LIVES_MAX as u64).collect();
-    let copied = [(StoreId(1), LastBoot { number: 1, lives })].into();
+    let nonces = (0..=NONCES_MAX as u64).collect();
+    let copied = [(StoreId(1), LastBoot { number: 1, nonces })].into();
     let boots = (0..=STORES_MAX as u64)
         .map(|store| (StoreId(store), LastBoot::new(1, store)))
         .collect();
@@ -477,7 +477,7 @@ fn a_cluster_state_beyond_a_limit_is_neither_encoded_nor_decoded() {
                 ..Member::default()
             }),
             "boots of one number",
-            LIVES_MAX,
+            NONCES_MAX,
         ),
         (
             buckets(BUCKETS_MAX + 1, 8),

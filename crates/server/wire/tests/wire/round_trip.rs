@@ -66,7 +66,7 @@ fn the_large_values_of_frequent_inputs_are_not_copied() {
         siblings: siblings.clone(),
         dot: None,
         stamp: None,
-        newly_owed: Vec::new(),
+        new_hints: Vec::new(),
     };
     let op = ClientOp::Put {
         context: Context::EMPTY,
@@ -183,7 +183,7 @@ fn values_are_slices_of_the_message_they_came_in() {
         op: OpId(1),
         key: Key::new(b"carts", b"alice"),
         siblings: golden::siblings(),
-        owed: None,
+        hint_home: None,
         fence: 0,
     };
     let bytes = encode_message(&Message::Replica(write));

@@ -1,6 +1,6 @@
 //! The texts of a report page: the verdict and its caveats.
 
-use cartwheel_check::{DivergedKey, Judge, Ruling};
+use cartwheel_check::{CheckResult, Checker, DivergedKey};
 use serde::Serialize;
 
 use crate::explain::text::faults::missed_fault;
@@ -59,10 +59,10 @@ impl PageHead {
             ),
             verdict: report.verdict.to_string(),
             summary: report.summary(),
-            guarantees: report.judgement.rulings().map(guarantee).collect(),
+            guarantees: report.judgement.results().map(guarantee).collect(),
             notes: notes(report),
             findings: findings(report),
-            kept: report.kept_promises(),
+            kept: report.held_invariants(),
             expectations: report
                 .expectations
                 .iter()
@@ -115,13 +115,13 @@ impl Badge {
 }
 
 /// Returns a row of [`PageHead::guarantees`].
-fn guarantee((guarantee, ruling): (Judge, &Ruling)) -> (String, String, String) {
-    let colour = match ruling {
-        Ruling::Held { .. } => "green",
-        Ruling::Broken { .. } => "red",
-        Ruling::NotChecked { .. } => "",
+fn guarantee((guarantee, result): (Checker, &CheckResult)) -> (String, String, String) {
+    let colour = match result {
+        CheckResult::Held { .. } => "green",
+        CheckResult::Broken { .. } => "red",
+        CheckResult::NotChecked { .. } => "",
     };
-    (guarantee.words().into(), ruling.to_string(), colour.into())
+    (guarantee.words().into(), result.to_string(), colour.into())
 }
 
 fn notes(report: &Report) -> Vec<(String, Vec<String>)> {
@@ -148,17 +148,17 @@ fn notes(report: &Report) -> Vec<(String, Vec<String>)> {
 fn findings(report: &Report) -> Vec<(String, Vec<String>)> {
     let broken = report
         .judgement
-        .convictions()
-        .map(|(judge, ruling)| (judge.problem().to_owned(), ruling.examples().to_vec()));
+        .failures()
+        .map(|(judge, result)| (judge.problem().to_owned(), result.examples().to_vec()));
     let mut found: Vec<(String, Vec<String>)> = broken.collect();
     found.push((
         format!("Acknowledged writes lost: {}", report.lost_writes),
         report.lost.clone(),
     ));
 
-    for (promise, ruling) in report.promise_rulings() {
-        let violations = counted(ruling.violations() as usize, "violation");
-        found.push((format!("{promise}: {violations}"), ruling.examples().to_vec()));
+    for (invariant, result) in report.invariant_results() {
+        let violations = counted(result.violations() as usize, "violation");
+        found.push((format!("{invariant}: {violations}"), result.examples().to_vec()));
     }
 
     let differs = |diverged: &DivergedKey| format!("{}: {}", diverged.key, describe_copies(diverged));

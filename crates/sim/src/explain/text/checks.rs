@@ -2,7 +2,7 @@
 
 use std::collections::BTreeMap;
 
-use cartwheel_check::{Guarantee, Judgement, Ruling};
+use cartwheel_check::{CheckResult, Guarantee, Judgement};
 
 use super::{row, verdict};
 use crate::report::{Report, describe_copies};
@@ -13,20 +13,20 @@ const EXAMPLES_MAX: usize = 3;
 const UNFINISHED_MAX: usize = 8;
 
 /// Returns the name and verdict of each checker and oracle.
-pub(super) fn rulings(report: &Report) -> impl Iterator<Item = (String, &Ruling)> {
+pub(super) fn results(report: &Report) -> impl Iterator<Item = (String, &CheckResult)> {
     let judges = report
         .judgement
-        .rulings()
-        .map(|(judge, ruling)| (judge.to_string(), ruling));
-    judges.chain(report.oracles.iter().map(|(name, ruling)| (name.clone(), ruling)))
+        .results()
+        .map(|(judge, result)| (judge.to_string(), result));
+    judges.chain(report.oracles.iter().map(|(name, result)| (name.clone(), result)))
 }
 
 /// Describes how many cases violated a check, such as `2 of 40 cases`.
-pub(super) fn share(ruling: &Ruling) -> String {
+pub(super) fn share(result: &CheckResult) -> String {
     format!(
         "{} of {}",
-        ruling.violations(),
-        plural(ruling.cases(), "case", "cases")
+        result.violations(),
+        plural(result.cases(), "case", "cases")
     )
 }
 
@@ -35,9 +35,9 @@ pub(super) fn share(ruling: &Ruling) -> String {
 pub fn broken(report: &Report) -> Vec<String> {
     let leading = verdict::leading_check(report);
     let others =
-        rulings(report).filter(|(name, ruling)| ruling.violations() > 0 && leading.as_ref() != Some(name));
+        results(report).filter(|(name, result)| result.violations() > 0 && leading.as_ref() != Some(name));
     let others = join(
-        others.map(|(name, ruling)| format!("{name} ({})", share(ruling))),
+        others.map(|(name, result)| format!("{name} ({})", share(result))),
         ", ",
     );
     if others.is_empty() {
@@ -54,8 +54,8 @@ pub fn broken(report: &Report) -> Vec<String> {
 
 /// Returns a row with one violation, to show when a run has no cause.
 pub fn example(report: &Report) -> Option<String> {
-    rulings(report)
-        .find_map(|(_, ruling)| ruling.examples().first())
+    results(report)
+        .find_map(|(_, result)| result.examples().first())
         .map(|example| row("example", example))
 }
 
@@ -73,8 +73,8 @@ pub fn exemptions(judgement: &Judgement) -> Vec<String> {
 /// Returns a row for each reason why guarantees were not checked.
 fn unchecked_guarantees(judgement: &Judgement) -> Vec<String> {
     let mut by_reason: BTreeMap<&str, Vec<String>> = BTreeMap::new();
-    for (guarantee, ruling) in &judgement.guarantees {
-        if let Ruling::NotChecked { why } = ruling {
+    for (guarantee, result) in &judgement.guarantees {
+        if let CheckResult::NotChecked { why } = result {
             by_reason
                 .entry(why)
                 .or_default()
@@ -97,7 +97,7 @@ pub fn judges(judgement: &Judgement, lost_writes: u64) -> Vec<String> {
     let mut rows = Vec::new();
 
     // `Kept` does not cover all writes, so it can hold even though some were lost.
-    if let Some(&Ruling::Held { cases }) = judgement.guarantees.get(&Guarantee::Kept)
+    if let Some(&CheckResult::Held { cases }) = judgement.guarantees.get(&Guarantee::Kept)
         && lost_writes > 0
     {
         judgement.guarantees.remove(&Guarantee::Kept);
@@ -120,21 +120,21 @@ pub(super) fn brief(report: &Report) -> Vec<String> {
         .judgement
         .service
         .iter()
-        .filter(|(_, ruling)| ruling.violations() > 0);
-    rows.extend(services.map(|(service, ruling)| row(&service.to_string(), ruling)));
+        .filter(|(_, result)| result.violations() > 0);
+    rows.extend(services.map(|(service, result)| row(&service.to_string(), result)));
     rows.extend(exemptions(&report.judgement));
     rows
 }
 
 pub(super) fn details(report: &Report) -> Vec<String> {
     let mut rows = judges(&report.judgement, report.lost_writes);
-    if let Some(ruling) = report.oracles.get(Report::LINEARIZABLE) {
+    if let Some(result) = report.oracles.get(Report::LINEARIZABLE) {
         let words = "The requests of each key take effect one at a time";
-        rows.push(row(Report::LINEARIZABLE, format!("{words}: {ruling}")));
-        rows.extend(example_rows("", ruling.examples()));
+        rows.push(row(Report::LINEARIZABLE, format!("{words}: {result}")));
+        rows.extend(example_rows("", result.examples()));
     }
 
-    let held = report.kept_promises();
+    let held = report.held_invariants();
     if !held.is_empty() {
         let with_cases = held
             .iter()
@@ -156,8 +156,8 @@ pub(super) fn details(report: &Report) -> Vec<String> {
 
 fn examples(report: &Report) -> Vec<String> {
     let mut rows = Vec::new();
-    for (judge, ruling) in report.judgement.convictions() {
-        rows.extend(example_rows(&judge.to_string(), ruling.examples()));
+    for (judge, result) in report.judgement.failures() {
+        rows.extend(example_rows(&judge.to_string(), result.examples()));
     }
 
     for why in report.lost.iter().take(EXAMPLES_MAX) {
@@ -183,8 +183,8 @@ fn examples(report: &Report) -> Vec<String> {
         rows.push(row("unfinished", work));
     }
 
-    for (promise, ruling) in report.promise_rulings() {
-        rows.extend(example_rows(&promise.to_string(), ruling.examples()));
+    for (invariant, result) in report.invariant_results() {
+        rows.extend(example_rows(&invariant.to_string(), result.examples()));
     }
     rows
 }
@@ -200,8 +200,8 @@ impl Report {
     /// Returns a line for each reason why oracles were not checked.
     pub(crate) fn unchecked_oracles(&self) -> Vec<String> {
         let mut by_reason: BTreeMap<&str, Vec<&str>> = BTreeMap::new();
-        for (name, ruling) in &self.oracles {
-            if let Ruling::NotChecked { why } = ruling {
+        for (name, result) in &self.oracles {
+            if let CheckResult::NotChecked { why } = result {
                 by_reason.entry(why).or_default().push(name);
             }
         }

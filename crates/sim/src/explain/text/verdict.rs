@@ -1,6 +1,6 @@
 //! The one-sentence verdict of a run.
 
-use cartwheel_check::{Exemption, Guarantee, Ruling};
+use cartwheel_check::{CheckResult, Exemption, Guarantee};
 
 use super::{checks, row};
 use crate::explain::cause;
@@ -9,7 +9,7 @@ use crate::report::failure::Failure;
 use crate::report::symptom::Symptom;
 use crate::report::{CONVERGE, NO_LOST_ACK, Report};
 use crate::scenario::counter::Counter;
-use crate::scenario::promise::Promise;
+use crate::scenario::invariant::Invariant;
 use crate::util::words::{join, plural};
 
 /// Under these exemptions, an acknowledged write may be gone without counting as lost.
@@ -72,9 +72,9 @@ pub fn headline(report: &Report) -> String {
     };
     let (initial, rest) = problem.split_at(problem.ceil_char_boundary(1));
     let check = Failure::Symptom(symptom).check(report);
-    let ruling = checks::rulings(report).find(|(name, _)| *name == check);
-    let share = ruling
-        .map(|(_, ruling)| format!(", {}", checks::share(ruling)))
+    let result = checks::results(report).find(|(name, _)| *name == check);
+    let share = result
+        .map(|(_, result)| format!(", {}", checks::share(result)))
         .unwrap_or_default();
     format!("{}{rest} ({check}{share})", initial.to_lowercase())
 }
@@ -83,12 +83,12 @@ impl Report {
     /// Returns all findings of the run in one sentence, without the full stop.
     pub fn summary(&self) -> String {
         let mut parts = Vec::from_iter(self.describe_writes().into_iter().chain(self.describe_replicas()));
-        if let Some(keys @ 1..) = self.oracles.get(Self::LINEARIZABLE).map(Ruling::violations) {
+        if let Some(keys @ 1..) = self.oracles.get(Self::LINEARIZABLE).map(CheckResult::violations) {
             let keys = plural(keys, "key", "keys");
             parts.push(format!("the history is not linearizable for {keys}"));
         }
 
-        let guarantees = join(self.judgement.convictions().map(|(judge, _)| judge), " ");
+        let guarantees = join(self.judgement.failures().map(|(judge, _)| judge), " ");
         if !guarantees.is_empty() {
             parts.push(format!("broken guarantees: {guarantees}"));
         }
@@ -100,13 +100,13 @@ impl Report {
             parts.push(plural(self.hints_left, "hint was", "hints were") + " never delivered");
         }
 
-        let promises = self
-            .promise_rulings()
-            .filter(|(_, ruling)| ruling.violations() > 0)
-            .map(|(promise, _)| promise);
-        let promises = join(promises, " ");
-        if !promises.is_empty() {
-            parts.push(format!("broken oracles: {promises}"));
+        let invariants = self
+            .invariant_results()
+            .filter(|(_, result)| result.violations() > 0)
+            .map(|(invariant, _)| invariant);
+        let invariants = join(invariants, " ");
+        if !invariants.is_empty() {
+            parts.push(format!("broken oracles: {invariants}"));
         }
 
         if parts.is_empty() {
@@ -123,9 +123,9 @@ impl Report {
             return Some(self.describe_losses());
         }
 
-        let rulings = [self.guarantee(Guarantee::Kept), self.oracle(Promise::Merged)];
-        let rulings = || rulings.into_iter().flatten();
-        if rulings().any(|ruling| ruling.violations() > 0) {
+        let results = [self.guarantee(Guarantee::Kept), self.oracle(Invariant::Merged)];
+        let results = || results.into_iter().flatten();
+        if results().any(|result| result.violations() > 0) {
             return None;
         }
 
@@ -142,7 +142,7 @@ impl Report {
             (0, 0) => return Some("no write was acknowledged".into()),
             (0, changes) => (
                 plural(changes, "acknowledged change", "acknowledged changes") + " to data types",
-                rulings().any(|ruling| ruling.cases() > 0),
+                results().any(|result| result.cases() > 0),
             ),
             (writes, 0) if writes == self.count(Counter::Deletes) => (
                 plural(writes, "acknowledged delete", "acknowledged deletes"),
@@ -189,8 +189,8 @@ impl Report {
     /// not known to have converged either.
     fn describe_replicas(&self) -> Option<String> {
         if self.diverged_keys == 0 {
-            let has_converged = matches!(self.oracles.get(CONVERGE), Some(Ruling::Held { .. }));
-            let is_merged = !self.breaks(Promise::Merged);
+            let has_converged = matches!(self.oracles.get(CONVERGE), Some(CheckResult::Held { .. }));
+            let is_merged = !self.breaks(Invariant::Merged);
             return (has_converged && is_merged).then(|| "all replicas agree".into());
         }
 

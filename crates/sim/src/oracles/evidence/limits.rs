@@ -84,7 +84,7 @@ impl HintRoom {
     }
 
     pub fn on_update(&mut self, node: NodeIndex, change: &Change) {
-        for home in &change.newly_owed {
+        for home in &change.new_hints {
             *self.0.entry((node, *home)).or_default() += change.siblings.value_bytes().max(1);
         }
     }
@@ -98,7 +98,7 @@ impl HintRoom {
 
     pub fn is_full(&self, config: &Config, home: NodeId) -> bool {
         let bytes = self.0.get(&(NodeIndex::from_id(config.node), home));
-        !config.healing.hints || bytes.is_some_and(|bytes| *bytes >= config.hint_bytes_max)
+        !config.repair.hints || bytes.is_some_and(|bytes| *bytes >= config.hint_bytes_max)
     }
 }
 

@@ -7,7 +7,7 @@ use crate::oracles::Findings;
 use crate::oracles::findings::found;
 use crate::scenario::faults::Fault;
 use crate::scenario::file::ScenarioFile;
-use crate::scenario::promise::Promise;
+use crate::scenario::invariant::Invariant;
 use crate::util::node_index::NodeIndex;
 use crate::util::words::seconds;
 use crate::world::cluster_snapshot::ClusterSnapshot;
@@ -132,7 +132,7 @@ impl NodeOutages {
         let is_member = own.is_some_and(|own| own.status == MemberStatus::Member);
         if is_member && waited > process.config.start_wait + process.config.gossip_interval {
             let facts = found(ViolationKind::Other, node.id(), snapshot.at_ns);
-            findings.add(Promise::RingConverge, facts, || {
+            findings.add(Invariant::RingConverge, facts, || {
                 let [at, up] = [snapshot.at_ns, up_ns].map(seconds);
                 format!("{node} does not serve at {at}, although it has run on an intact disk since {up}")
             });

@@ -196,7 +196,7 @@ mod tests {
             op: OpId(op),
             key: key(),
             siblings: state.clone(),
-            owed: None,
+            hint_home: None,
             fence: 0,
         }
     }

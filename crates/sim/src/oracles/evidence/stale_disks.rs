@@ -156,7 +156,7 @@ mod tests {
                 op: OpId(1),
                 key: key(),
                 siblings: siblings(&[]),
-                owed: None,
+                hint_home: None,
                 fence: 0,
             });
             disks.on_input(

@@ -7,7 +7,7 @@ use cartwheel_core::ring::Ring;
 
 use crate::oracles::Findings;
 use crate::oracles::findings::found;
-use crate::scenario::promise::Promise;
+use crate::scenario::invariant::Invariant;
 use crate::util::words::seconds;
 
 /// Checks the ring `after` with which `node` has cancelled the change of the ring `before`.
@@ -16,7 +16,7 @@ pub fn check(at_ns: u64, node: NodeId, before: &Ring, after: &Ring, findings: &m
     let cancel = after.version();
     if cancel.epoch <= next_step.epoch {
         let facts = found(ViolationKind::Other, node, at_ns);
-        findings.add(Promise::RingConverge, facts, || {
+        findings.add(Invariant::RingConverge, facts, || {
             let at = seconds(at_ns);
             format!("{node} cancelled a change at {at} with {cancel}, which need not win against {next_step}")
         });
@@ -34,7 +34,7 @@ mod tests {
         let violations = |after: &Ring| {
             let mut findings = Findings::default();
             check(0, NodeId(1), &copying, after, &mut findings);
-            findings.violations(Promise::RingConverge).count
+            findings.violations(Invariant::RingConverge).count
         };
 
         assert_eq!(violations(&copying.advanced()), 1);

@@ -10,7 +10,7 @@ use cartwheel_core::ring::Partition;
 
 use crate::oracles::Findings;
 use crate::oracles::findings::found;
-use crate::scenario::promise::Promise;
+use crate::scenario::invariant::Invariant;
 use crate::world::cluster_snapshot::ClusterSnapshot;
 
 #[derive(Debug, Default)]
@@ -60,7 +60,7 @@ impl InventoryOracle {
             let hit = members.filter(|member| is_hit(**member) || !snapshot.process(**member).exists);
             let hit = hit.count();
             if !reported.is_empty() && hit < usize::from(cluster.n) {
-                findings.add(Promise::RingConverge, facts(), || {
+                findings.add(Invariant::RingConverge, facts(), || {
                     format!("{node} reports lost partitions, although only {hit} nodes have lost data")
                 });
             }
@@ -74,7 +74,7 @@ impl InventoryOracle {
                 // No disk may remember the earlier cluster.
                 findings.skip(Skip::DataLost);
             } else {
-                findings.add(Promise::RingConverge, facts().key(key), || {
+                findings.add(Invariant::RingConverge, facts().key(key), || {
                     format!(
                         "{node} does not report partition {number} as lost, although all its homes lost {key}"
                     )

@@ -12,7 +12,7 @@ use cartwheel_core::membership::StoreMark;
 
 use crate::oracles::Findings;
 use crate::oracles::findings::{found, number};
-use crate::scenario::promise::Promise;
+use crate::scenario::invariant::Invariant;
 use crate::util::lookup::Lookup;
 use crate::util::words::seconds;
 
@@ -147,7 +147,7 @@ impl OldCopyOracle {
             }
 
             let facts = found(ViolationKind::Other, *node, at_ns).peer(number(peer));
-            findings.add(Promise::RingConverge, facts, || {
+            findings.add(Invariant::RingConverge, facts, || {
                 let at = seconds(at_ns);
                 format!(
                     "{node} lacks updates that it had acknowledged to {peer}, and did not notice that \
@@ -185,12 +185,12 @@ mod tests {
         let mut findings = Findings::default();
         oracle.inspect(|_| false, |_| false, &mut findings);
         assert_eq!(
-            findings.violations(Promise::RingConverge).count,
+            findings.violations(Invariant::RingConverge).count,
             0,
             "a node that does not serve has time"
         );
         oracle.inspect(|_| false, |_| true, &mut findings);
-        findings.violations(Promise::RingConverge).count > 0
+        findings.violations(Invariant::RingConverge).count > 0
     }
 
     #[test]

@@ -13,7 +13,7 @@ use cartwheel_core::{AdminOp, AdminReply, AdminRequest};
 use crate::oracles::Findings;
 use crate::oracles::evidence::losses::Losses;
 use crate::oracles::findings::found;
-use crate::scenario::promise::Promise;
+use crate::scenario::invariant::Invariant;
 use crate::util::words::seconds;
 use crate::world::cluster_snapshot::ClusterSnapshot;
 
@@ -139,7 +139,7 @@ impl OperatorActOracle {
             let is_acknowledged = !self.calls.contains(&(node, call));
             if is_acknowledged && !is_lost(node) && last.status(member) == Some(MemberStatus::Member) {
                 let facts = found(ViolationKind::Other, node, at_ns);
-                findings.add(Promise::RingConverge, facts, || {
+                findings.add(Invariant::RingConverge, facts, || {
                     format!(
                         "{node} acknowledged the second leave of {member}, but at the end it is still \
                          a member"
@@ -160,10 +160,10 @@ impl OperatorActOracle {
                 continue;
             }
 
-            findings.count(Promise::RingConverge, 1);
+            findings.count(Invariant::RingConverge, 1);
             if let Some(what) = self.find_lost_action(saved, last) {
                 let facts = found(ViolationKind::Other, *node, *at_ns);
-                findings.add(Promise::RingConverge, facts, || {
+                findings.add(Invariant::RingConverge, facts, || {
                     let at = seconds(*at_ns);
                     format!(
                         "{node} acknowledged {what} to an operator at {at}, but at the end it has no effect"
@@ -289,7 +289,7 @@ mod tests {
                 oracle.on_saved_state_lost(lost_ns, NodeId(node));
                 let mut findings = Findings::default();
                 oracle.finish(snapshot, &Losses::default(), &mut findings);
-                assert_eq!(findings.violations(Promise::RingConverge).count, violations);
+                assert_eq!(findings.violations(Invariant::RingConverge).count, violations);
             }
         });
     }

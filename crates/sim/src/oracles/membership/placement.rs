@@ -25,7 +25,7 @@ use cartwheel_core::ring::{Partition, Phase, Ring, RingEpoch, RingVersion};
 
 use crate::oracles::Findings;
 use crate::oracles::findings::found;
-use crate::scenario::promise::Promise;
+use crate::scenario::invariant::Invariant;
 use crate::util::node_index::NodeIndex;
 use crate::util::words::seconds;
 use crate::world::cluster_snapshot::ClusterSnapshot;
@@ -62,7 +62,7 @@ impl PlacementOracle {
         if let Some(problem) = self.find_problem(cluster, snapshot.n) {
             let at = seconds(snapshot.at_ns);
             let facts = found(ViolationKind::WrongRing, node, snapshot.at_ns).detail(&problem);
-            findings.add(Promise::Placement, facts, || {
+            findings.add(Invariant::Placement, facts, || {
                 format!("{node} uses the ring of {version} since {at}, in which {problem}")
             });
         }
@@ -114,7 +114,7 @@ impl PlacementOracle {
             let stray = |key: &&Key| !ring.is_home(node, key.token(), snapshot.n);
             if let Some(key) = process.disk.keys().find(stray) {
                 let facts = found(ViolationKind::Other, node, snapshot.at_ns).key(key);
-                findings.add(Promise::Placement, facts, || {
+                findings.add(Invariant::Placement, facts, || {
                     format!("at the end {node} holds {key} but is not one of its homes")
                 });
             }

@@ -20,7 +20,7 @@ use cartwheel_core::membership::{Cluster, MemberStatus, Members};
 
 use crate::oracles::Findings;
 use crate::oracles::findings::{found, number};
-use crate::scenario::promise::Promise;
+use crate::scenario::invariant::Invariant;
 use crate::util::node_index::NodeIndex;
 use crate::util::words::seconds;
 use crate::world::cluster_snapshot::ClusterSnapshot;
@@ -107,7 +107,7 @@ impl RingConvergeOracle {
         let is_of_unknown_age = may_predate_reaping(disk.cluster.is_some(), fences.max().unwrap_or(0));
         if !has_lost && !has_newer_copy && !is_of_unknown_age {
             let facts = found(ViolationKind::StorePutAside, node, snapshot.at_ns);
-            findings.add(Promise::RingConverge, facts, || {
+            findings.add(Invariant::RingConverge, facts, || {
                 let at = seconds(snapshot.at_ns);
                 let boots = disk.boots;
                 format!(
@@ -127,7 +127,7 @@ impl RingConvergeOracle {
         let before = self.views.insert(node, now.clone());
         if let Some(what) = before.and_then(|before| now.find_regression(&before)) {
             let facts = found(ViolationKind::Other, node, snapshot.at_ns);
-            findings.add(Promise::RingConverge, facts, || {
+            findings.add(Invariant::RingConverge, facts, || {
                 format!("at {}, in the view of {node}, {what}", seconds(snapshot.at_ns))
             });
         }
@@ -158,8 +158,9 @@ impl RingConvergeOracle {
             }
         }
 
-        let mut add =
-            |facts, what: String| findings.add(Promise::RingConverge, facts, || format!("at the end {what}"));
+        let mut add = |facts, what: String| {
+            findings.add(Invariant::RingConverge, facts, || format!("at the end {what}"))
+        };
 
         for pair in views.windows(2) {
             let [(one, view), (other, other_view)] = pair else {

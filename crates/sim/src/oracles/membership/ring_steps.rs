@@ -19,7 +19,7 @@ use crate::oracles::evidence::one_value::Missing;
 use crate::oracles::findings::{found, number};
 use crate::oracles::requests::durable::{Claim, covers};
 use crate::oracles::versions::ledger::LedgerOracle;
-use crate::scenario::promise::Promise;
+use crate::scenario::invariant::Invariant;
 use crate::util::words::{join, seconds};
 use crate::workload::Truth;
 use crate::world::cluster_snapshot::ClusterSnapshot;
@@ -158,7 +158,7 @@ impl RingChange {
                 continue;
             }
 
-            findings.count(Promise::NewHomesWhole, 1);
+            findings.count(Invariant::NewHomesWhole, 1);
             let lacks = |new: &NodeId| {
                 let claim = Claim {
                     node: *new,
@@ -170,14 +170,20 @@ impl RingChange {
             };
             if let Some(new) = self.new_homes(snapshot, *old, key).into_iter().find(lacks) {
                 let facts = found(ViolationKind::Other, node, snapshot.at_ns).peer(number(new));
-                findings.add_missing(Promise::NewHomesWhole, key, Missing::State(state), facts, || {
-                    let writes = join(snapshot.truth.of_siblings(state), "+");
-                    let at = seconds(snapshot.at_ns);
-                    format!(
-                        "{node} switched to the new homes at {at}, but {new} lacks {writes} of {key}, \
+                findings.add_missing(
+                    Invariant::NewHomesWhole,
+                    key,
+                    Missing::State(state),
+                    facts,
+                    || {
+                        let writes = join(snapshot.truth.of_siblings(state), "+");
+                        let at = seconds(snapshot.at_ns);
+                        format!(
+                            "{node} switched to the new homes at {at}, but {new} lacks {writes} of {key}, \
                          which the old home {old} had"
-                    )
-                });
+                        )
+                    },
+                );
             }
         }
     }

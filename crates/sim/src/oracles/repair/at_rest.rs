@@ -12,7 +12,7 @@ use cartwheel_core::message::{MembershipMessage, ReplicaMessage};
 use cartwheel_core::storage::StorageOp;
 
 use crate::oracles::Findings;
-use crate::scenario::promise::Promise;
+use crate::scenario::invariant::Invariant;
 use crate::util::words::seconds;
 
 /// Counts the work that nodes do after the cluster has converged.
@@ -45,7 +45,7 @@ impl RestOracle {
     pub fn on_timeout(&self, at_ns: u64, findings: &mut Findings) {
         let converged_ns = self.converged_ns.unwrap_or(at_ns);
         let facts = Violation::of(ViolationKind::Other).at_ns(at_ns);
-        findings.add(Promise::AtRest, facts, || {
+        findings.add(Invariant::AtRest, facts, || {
             let began = seconds(converged_ns);
             let now = seconds(at_ns);
             format!(
@@ -113,7 +113,7 @@ mod tests {
         assert_eq!(oracle.last_work_ns, 4_000_000);
         oracle.on_timeout(9_000_000, &mut findings);
         assert_eq!(
-            findings.examples(Promise::AtRest),
+            findings.examples(Invariant::AtRest),
             [
                 "the cluster had converged at 0.002 s, and until 0.009 s nodes took 1 more actions; the \
               last one: n1 repairs b/k at n2 after a read at 0.004 s"

@@ -27,7 +27,7 @@ use crate::oracles::evidence::losses::Losses;
 use crate::oracles::evidence::one_value::Missing;
 use crate::oracles::findings::found;
 use crate::oracles::requests::durable::Claim;
-use crate::scenario::promise::Promise;
+use crate::scenario::invariant::Invariant;
 use crate::util::lookup::Lookup;
 use crate::util::words::{join, seconds};
 use crate::workload::{Truth, WriteSet};
@@ -127,7 +127,7 @@ impl HandoffOracle {
         receivers: &[Vec<NodeId>],
         findings: &mut Findings,
     ) {
-        findings.count(Promise::HandoffSafe, 1);
+        findings.count(Invariant::HandoffSafe, 1);
         let holds = |home| home != removal.node && holds_record(snapshot, losses, removal, home);
         if let Some(home) = find_missing_home(receivers, holds) {
             let problem = format!("the home {home} does not hold it durably");
@@ -142,7 +142,7 @@ impl HandoffOracle {
         home: NodeId,
         findings: &mut Findings,
     ) {
-        findings.count(Promise::HandoffSafe, 1);
+        findings.count(Invariant::HandoffSafe, 1);
         if !holds_record(snapshot, losses, removal, home) {
             let problem = format!("{home}, for which it had a hint, does not hold it durably");
             removal.report(snapshot, Missing::State(removal.state), &problem, findings);
@@ -157,7 +157,7 @@ impl HandoffOracle {
         stale_disks: &BTreeSet<NodeId>,
         findings: &mut Findings,
     ) {
-        findings.count(Promise::HandoffSafe, 1);
+        findings.count(Invariant::HandoffSafe, 1);
         let superseded = snapshot.superseded_by(removal.state);
 
         for (holder, held) in snapshot.copies(removal.key) {
@@ -180,7 +180,7 @@ impl HandoffOracle {
 
                 let problem = format!("{holder} still holds {older}, which it superseded");
                 let facts = removal.facts(snapshot, &problem).write(older);
-                findings.add(Promise::HandoffSafe, facts, || {
+                findings.add(Invariant::HandoffSafe, facts, || {
                     removal.describe(snapshot, &problem)
                 });
                 return;
@@ -276,7 +276,7 @@ impl Removal<'_> {
         findings: &mut Findings,
     ) {
         let facts = self.facts(snapshot, problem);
-        findings.add_missing(Promise::HandoffSafe, self.key, missing, facts, || {
+        findings.add_missing(Invariant::HandoffSafe, self.key, missing, facts, || {
             self.describe(snapshot, problem)
         });
     }

@@ -14,7 +14,7 @@ use cartwheel_core::version::{Digest, Siblings};
 use crate::oracles::Findings;
 use crate::oracles::findings::{found, number};
 use crate::scenario::file::ScenarioFile;
-use crate::scenario::promise::Promise;
+use crate::scenario::invariant::Invariant;
 use crate::util::node_index::NodeIndex;
 use crate::util::words::seconds;
 use crate::world::cluster_snapshot::ClusterSnapshot;
@@ -226,7 +226,7 @@ impl HintOracle {
 impl PendingHint {
     /// Reports the hint, once, if it is overdue. Nothing has prevented its delivery since `deliverable_ns`.
     fn check(&mut self, id: &HintId, deliverable_ns: u64, now_ns: u64, findings: &mut Findings) {
-        findings.count(Promise::HintLive, 1);
+        findings.count(Invariant::HintLive, 1);
         let since_ns = deliverable_ns.max(self.since_ns);
         if self.is_reported || now_ns <= since_ns + self.limit_ns {
             return;
@@ -237,7 +237,7 @@ impl PendingHint {
         let facts = found(ViolationKind::HintLeft, *holder, now_ns)
             .peer(number(*home))
             .key(key);
-        findings.add(Promise::HintLive, facts, || {
+        findings.add(Invariant::HintLive, facts, || {
             let [now, since, limit] = [now_ns, since_ns, self.limit_ns].map(seconds);
             format!(
                 "{holder} still has a hint with {key} for {home} at {now}, and could have delivered \
@@ -298,7 +298,7 @@ mod tests {
         let mut oracle = HintOracle::new(LIMIT);
         let mut findings = Findings::new(Policy::KeepSiblings);
         (0..10).for_each(|second| oracle.check(second * 1_000_000_000, at(second), &mut findings));
-        findings.examples(Promise::HintLive).to_vec()
+        findings.examples(Invariant::HintLive).to_vec()
     }
 
     #[test]

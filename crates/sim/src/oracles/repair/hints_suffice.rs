@@ -20,7 +20,7 @@ use crate::oracles::evidence::NodeKnowledge;
 use crate::oracles::evidence::one_value::Missing;
 use crate::oracles::findings::found;
 use crate::scenario::file::ScenarioFile;
-use crate::scenario::promise::Promise;
+use crate::scenario::invariant::Invariant;
 use crate::util::words::seconds;
 use crate::world::cluster_snapshot::ClusterSnapshot;
 use crate::world::nodes::process::Process;
@@ -202,7 +202,7 @@ impl HintsSufficeOracle {
         findings: &mut Findings,
     ) {
         self.finish_puts(snapshot);
-        findings.count(Promise::HintsSuffice, self.finished.len());
+        findings.count(Invariant::HintsSuffice, self.finished.len());
 
         for finished in &self.finished {
             let Some(home) = finished.lacking_home(snapshot, ring, known) else {
@@ -225,14 +225,20 @@ impl HintsSufficeOracle {
                 findings.exempt(Exemption::CopyLost);
             } else {
                 let facts = found(ViolationKind::Diverged, home, snapshot.at_ns).write(*write);
-                findings.add_missing(Promise::HintsSuffice, key, Missing::Write(*write), facts, || {
-                    let at = seconds(snapshot.at_ns);
-                    let since = seconds(*acknowledged_ns);
-                    format!(
-                        "at {at} no hint is left, and {home} lacks {write} of {key}, which \
+                findings.add_missing(
+                    Invariant::HintsSuffice,
+                    key,
+                    Missing::Write(*write),
+                    facts,
+                    || {
+                        let at = seconds(snapshot.at_ns);
+                        let since = seconds(*acknowledged_ns);
+                        format!(
+                            "at {at} no hint is left, and {home} lacks {write} of {key}, which \
                          {coordinator} had acknowledged at {since}, and anything that has seen it"
-                    )
-                });
+                        )
+                    },
+                );
             }
         }
     }

@@ -13,7 +13,7 @@ use super::handoff::Removal;
 use crate::oracles::Findings;
 use crate::scenario::Span;
 use crate::scenario::file::ScenarioFile;
-use crate::scenario::promise::Promise;
+use crate::scenario::invariant::Invariant;
 use crate::util::words::seconds;
 use crate::world::cluster_snapshot::ClusterSnapshot;
 
@@ -72,7 +72,7 @@ impl RetentionOracle {
             let retention = seconds(self.retention_ns);
             let problem = format!("the tombstone was {age} old, and its retention is {retention}");
             let facts = removal.facts(snapshot, &problem);
-            findings.add(Promise::HandoffSafe, facts, || {
+            findings.add(Invariant::HandoffSafe, facts, || {
                 removal.describe(snapshot, &problem)
             });
         }
@@ -100,7 +100,7 @@ mod tests {
             let mut simulator = Simulator::new(&actual, 1, Observers::default());
             simulator.inform(|oracle, _| oracle.retention = RetentionOracle::new(&scenario(promised)));
             simulator.run();
-            let violations = simulator.inform(|oracle, _| oracle.findings.violations(Promise::HandoffSafe));
+            let violations = simulator.inform(|oracle, _| oracle.findings.violations(Invariant::HandoffSafe));
             assert_eq!(violations.count > 0, is_found);
         }
     }

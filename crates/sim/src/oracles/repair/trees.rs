@@ -4,17 +4,17 @@ use cartwheel_check::ViolationKind;
 
 use crate::oracles::Findings;
 use crate::oracles::findings::found;
-use crate::scenario::promise::Promise;
+use crate::scenario::invariant::Invariant;
 use crate::util::node_index::NodeIndex;
 use crate::util::words::seconds;
 use crate::world::disk::Disk;
 
 /// Checks all Merkle trees of `node`. `what` describes the occasion, such as `after a crash`.
 pub fn check(at_ns: u64, node: NodeIndex, what: &str, disk: &Disk, findings: &mut Findings) {
-    findings.count(Promise::TreeTruth, 1);
+    findings.count(Invariant::TreeTruth, 1);
     for partition in disk.wrong_trees() {
         let facts = found(ViolationKind::Other, node.id(), at_ns);
-        findings.add(Promise::TreeTruth, facts, || {
+        findings.add(Invariant::TreeTruth, facts, || {
             let at = seconds(at_ns);
             let partition = partition.0;
             format!("the tree of partition {partition} at {node} differs from its records at {at}, {what}")
@@ -39,7 +39,7 @@ mod tests {
             let siblings = siblings(&[version(dot(1, counter), &[], 1)]);
             Update::Merge {
                 siblings,
-                owed: None,
+                hint_home: None,
                 policy,
             }
         };
@@ -53,7 +53,7 @@ mod tests {
             &disk,
             &mut findings,
         );
-        assert_eq!(findings.examples(Promise::TreeTruth), [] as [&str; 0]);
+        assert_eq!(findings.examples(Invariant::TreeTruth), [] as [&str; 0]);
         disk.forget_in_trees(&key());
         check(
             1_000_000,
@@ -66,6 +66,6 @@ mod tests {
         let expected = format!(
             "the tree of partition {partition} at n3 differs from its records at 0.001 s, after a crash"
         );
-        assert_eq!(findings.examples(Promise::TreeTruth), [expected]);
+        assert_eq!(findings.examples(Invariant::TreeTruth), [expected]);
     }
 }

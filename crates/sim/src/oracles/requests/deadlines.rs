@@ -13,7 +13,7 @@ use cartwheel_core::time::Instant;
 
 use crate::oracles::Findings;
 use crate::oracles::findings::found;
-use crate::scenario::promise::Promise;
+use crate::scenario::invariant::Invariant;
 use crate::util::lookup::Lookup;
 use crate::util::words::seconds;
 use crate::world::cluster_snapshot::ClusterSnapshot;
@@ -88,7 +88,7 @@ impl DeadlineOracle {
         let Some(deadline) = self.deadlines.get(&(node, request)) else {
             return;
         };
-        findings.count(Promise::Deadline, 1);
+        findings.count(Invariant::Deadline, 1);
 
         let late = (snapshot.monotonic_time(node) + time_given).since(deadline.on_node);
         if late.is_zero() {
@@ -102,7 +102,7 @@ impl DeadlineOracle {
         }
 
         let facts = found(ViolationKind::Other, node, snapshot.at_ns).key(key);
-        findings.add(Promise::Deadline, facts, || {
+        findings.add(Invariant::Deadline, facts, || {
             let at = seconds(snapshot.at_ns);
             let late = seconds(late.as_nanos() as u64);
             if time_given.is_zero() {
@@ -141,7 +141,7 @@ mod tests {
                 let mut findings = Findings::default();
                 let given = Duration::from_millis(given_ms);
                 oracle.on_begun(&at(ms), NodeId(1), RequestId(1), &key(), given, &mut findings);
-                findings.violations(Promise::Deadline).count > 0
+                findings.violations(Invariant::Deadline).count > 0
             };
             assert!(!is_late(900, 0) && !is_late(400, 500));
             assert!(is_late(901, 0) && is_late(400, 501));
@@ -173,7 +173,7 @@ mod tests {
                     Duration::ZERO,
                     &mut findings,
                 );
-                assert_eq!(findings.violations(Promise::Deadline).count, violations);
+                assert_eq!(findings.violations(Invariant::Deadline).count, violations);
             }
         });
     }

@@ -13,7 +13,7 @@ use crate::oracles::evidence::NodeKnowledge;
 use crate::oracles::evidence::losses::Losses;
 use crate::oracles::evidence::one_value::Missing;
 use crate::oracles::findings::found;
-use crate::scenario::promise::Promise;
+use crate::scenario::invariant::Invariant;
 use crate::util::words::{join, seconds};
 use crate::workload::Truth;
 use crate::workload::changes::has_seen;
@@ -93,7 +93,7 @@ pub fn check_mark(snapshot: &ClusterSnapshot<'_>, node: NodeId, commits: u64, fi
     let synced = snapshot.disk(node).log.known_synced();
     if commits < synced {
         let facts = found(ViolationKind::Other, node, snapshot.at_ns);
-        findings.add(Promise::DurableAck, facts, || {
+        findings.add(Invariant::DurableAck, facts, || {
             let at = seconds(snapshot.at_ns);
             format!("{node} reported {commits} of its {synced} commits at {at}")
         });
@@ -101,7 +101,7 @@ pub fn check_mark(snapshot: &ClusterSnapshot<'_>, node: NodeId, commits: u64, fi
 }
 
 pub fn check_acknowledgement(at_ns: u64, to: NodeId, claim: Claim<'_>, holds: bool, findings: &mut Findings) {
-    findings.count(Promise::DurableAck, 1);
+    findings.count(Invariant::DurableAck, 1);
     if holds {
         return;
     }
@@ -113,7 +113,7 @@ pub fn check_acknowledgement(at_ns: u64, to: NodeId, claim: Claim<'_>, holds: bo
         since_ns,
     } = claim;
     let facts = found(ViolationKind::Other, node, at_ns);
-    findings.add_missing(Promise::DurableAck, key, Missing::State(state), facts, || {
+    findings.add_missing(Invariant::DurableAck, key, Missing::State(state), facts, || {
         let dots = join(state.versions().iter().map(|version| version.dot), " ");
         let at = seconds(at_ns);
         let sent = seconds(since_ns);
@@ -161,7 +161,7 @@ mod tests {
         let mut disk = Disk::new(StoreId(1), 8);
         let merge = Update::Merge {
             siblings: state.clone(),
-            owed: None,
+            hint_home: None,
             policy: Policy::KeepSiblings,
         };
         disk.apply(Ticket(1), &key(), &merge).unwrap();
@@ -176,7 +176,7 @@ mod tests {
         let holds = |disk: &Disk| covers(&Truth::default(), disk.durable(&key), &state);
         check_acknowledgement(2_000_000, NodeId(1), claim, holds(&disk), &mut findings);
         assert_eq!(
-            findings.examples(Promise::DurableAck),
+            findings.examples(Invariant::DurableAck),
             [
                 "n2 acknowledged [n1.1.1:1] of b/k to n1 at 0.002 s (sent at 0.001 s), but did not \
                  hold it durably"

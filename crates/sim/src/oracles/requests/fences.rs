@@ -10,7 +10,7 @@ use cartwheel_core::id::{NodeId, OpId};
 
 use crate::oracles::Findings;
 use crate::oracles::findings::found;
-use crate::scenario::promise::Promise;
+use crate::scenario::invariant::Invariant;
 use crate::util::lookup::Lookup;
 use crate::util::words::seconds;
 
@@ -78,7 +78,7 @@ impl FenceOracle {
         }
 
         let facts = found(ViolationKind::Other, node, at_ns).key(key);
-        findings.add(Promise::DurableAck, facts, || {
+        findings.add(Invariant::DurableAck, facts, || {
             let at = seconds(at_ns);
             format!(
                 "{node} stored a write of {key} with fence {fence} at {at}, after it had agreed to \
@@ -107,7 +107,7 @@ mod tests {
             let mut findings = Findings::default();
             oracle.on_write(NodeId(node), &key(), fence);
             oracle.on_merge(0, NodeId(node), &key(), || false, &mut findings);
-            findings.violations(Promise::DurableAck).count > 0
+            findings.violations(Invariant::DurableAck).count > 0
         };
         assert!(is_reported(1, 4));
         assert!(!is_reported(1, 5) && !is_reported(2, 4));

@@ -15,7 +15,7 @@ use cartwheel_wire::{DeltaWriter, encode_message};
 
 use crate::oracles::Findings;
 use crate::oracles::findings::found;
-use crate::scenario::promise::Promise;
+use crate::scenario::invariant::Invariant;
 use crate::util::node_index::NodeIndex;
 use crate::util::words::seconds;
 use crate::world::network::links::{LinkOracle, Turn};
@@ -106,13 +106,13 @@ impl LinkOracle {
             return;
         }
 
-        findings.count(Promise::LinksFlow, 1);
+        findings.count(Invariant::LinksFlow, 1);
         let allowed_ns =
             OVERSHOOT * (2 * self.longest_delay_ns + DELAY_NS + self.time_ns(self.limits.small_bytes_max));
         if leaves_ns > turn.due_ns + allowed_ns {
             let (from, to) = self.ends;
             let facts = found(ViolationKind::Other, from.id(), turn.queued_ns).peer(to.number());
-            findings.add(Promise::LinksFlow, facts, || {
+            findings.add(Invariant::LinksFlow, facts, || {
                 let [queued, left, allowed] = [turn.queued_ns, leaves_ns, allowed_ns].map(seconds);
                 format!(
                     "a small message from {from} to {to} waited behind large ones from {queued} to \
@@ -129,7 +129,7 @@ impl LinkOracle {
         queued: impl Iterator<Item = &'a Message>,
         findings: &mut Findings,
     ) {
-        findings.count(Promise::LinksFlow, 1);
+        findings.count(Invariant::LinksFlow, 1);
 
         let mut values = QueuedValues::by_memory();
         let mut largest = 0;
@@ -147,7 +147,7 @@ impl LinkOracle {
         if 2 * bytes < limit {
             let (from, to) = self.ends;
             let facts = found(ViolationKind::Other, from.id(), now_ns).peer(to.number());
-            findings.add(Promise::LinksFlow, facts, || {
+            findings.add(Invariant::LinksFlow, facts, || {
                 let now = seconds(now_ns);
                 format!(
                     "{from} dropped a message for {to} at {now}, although its queue held {bytes} of \

@@ -38,7 +38,7 @@ use crate::oracles::Findings;
 use crate::oracles::findings::found;
 use crate::oracles::versions::expiry::ExpiryOracle;
 use crate::scenario::file::ScenarioFile;
-use crate::scenario::promise::Promise;
+use crate::scenario::invariant::Invariant;
 use crate::util::node_index::NodeIndex;
 use crate::util::words::{readable, seconds};
 use crate::world::cluster_snapshot::ClusterSnapshot;
@@ -264,7 +264,7 @@ impl ListingOracle {
         running.allow_for_expiry(snapshot, expiry, findings);
         running.allow_for_unasked_homes(snapshot, self.patience_ns, findings);
 
-        findings.count(Promise::ListingTruth, 1);
+        findings.count(Invariant::ListingTruth, 1);
         let terms = running.terms(self.application_indexer.unwrap_or(indexer), expiry, findings);
         running.check(&terms, |key, problem| {
             running.report(snapshot.at_ns, node, key, problem, findings);
@@ -596,7 +596,7 @@ impl ActiveListing {
     fn report(&self, at_ns: u64, node: NodeId, key: Option<&Key>, problem: &str, findings: &mut Findings) {
         let mut facts = found(ViolationKind::WrongListing, node, at_ns).detail(problem);
         facts.key = key.map(Key::to_string);
-        findings.add(Promise::ListingTruth, facts, || {
+        findings.add(Invariant::ListingTruth, facts, || {
             let [from, to] = [self.began_ns, at_ns].map(seconds);
             let query = readable(&self.query);
             format!("{node} ran a listing from {from} to {to} ({query}), and the result {problem}")

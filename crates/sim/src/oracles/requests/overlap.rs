@@ -30,7 +30,7 @@ use crate::oracles::Findings;
 use crate::oracles::evidence::one_value::Missing;
 use crate::oracles::findings::found;
 use crate::oracles::versions::reaped_tombstones::ReapedTombstones;
-use crate::scenario::promise::Promise;
+use crate::scenario::invariant::Invariant;
 use crate::util::lookup::Lookup;
 use crate::util::words::{join, seconds};
 use crate::workload::{Truth, WriteSet};
@@ -165,13 +165,13 @@ impl OverlapOracle {
         let count = |ring: &Ring| count_homes(ring.read_homes(partition, get.acked.n), &answer.by);
         let home_count = count(&get.ring).min(count(current_ring));
         let shown = reaped_tombstones.shown_by(snapshot.truth, &get.key, &answer.siblings);
-        findings.count(Promise::Overlap, 1);
+        findings.count(Invariant::Overlap, 1);
         let Some(write) = self.find_unexcused(snapshot.truth, &get, shown, home_count, findings) else {
             return;
         };
 
         let facts = found(ViolationKind::StaleRead, node, snapshot.at_ns).write(write);
-        findings.add_missing(Promise::Overlap, &get.key, Missing::Write(write), facts, || {
+        findings.add_missing(Invariant::Overlap, &get.key, Missing::Write(write), facts, || {
             let began = seconds(get.at_ns);
             let at = seconds(snapshot.at_ns);
             let by = join(&answer.by, "+");

@@ -3,7 +3,7 @@
 //! A fault, overload, a short timeout or a size limit can each excuse a request. If they excuse all, the run has
 //! shown nothing, and must not be green. A delete moves no value, so its success makes up only for failed deletes.
 
-use cartwheel_check::{Guarantee, Judgement, Ruling, Service, Violation, ViolationKind};
+use cartwheel_check::{CheckResult, Guarantee, Judgement, Service, Violation, ViolationKind};
 
 use crate::report::Requests;
 use crate::scenario::file::ScenarioFile;
@@ -58,8 +58,8 @@ impl ProgressOracle {
     }
 }
 
-fn broken(sentence: &str) -> Ruling {
-    Ruling::Broken {
+fn broken(sentence: &str) -> CheckResult {
+    CheckResult::Broken {
         cases: 1,
         violations: 1,
         examples: vec![sentence.into()],

@@ -32,7 +32,7 @@ use crate::oracles::evidence::losses::Losses;
 use crate::oracles::evidence::one_value::Missing;
 use crate::oracles::findings::found;
 use crate::oracles::versions::expiry::ExpiryOracle;
-use crate::scenario::promise::Promise;
+use crate::scenario::invariant::Invariant;
 use crate::util::lookup::Lookup;
 use crate::util::words::{join, seconds};
 use crate::workload::Truth;
@@ -223,7 +223,7 @@ impl QuorumOracle {
         if let Some(first_ns) = self.first_received.get(&put.request) {
             put.at_ns = *first_ns;
         }
-        findings.count(Promise::QuorumTruth, 1);
+        findings.count(Invariant::QuorumTruth, 1);
 
         let key = &put.key;
         let facts = |problem: &str| {
@@ -236,7 +236,7 @@ impl QuorumOracle {
 
         let homes = snapshot.first_homes(key, put.needs.n);
         if let Some(problem) = find_quorum_problem(put.needs, &homes, &answer.by) {
-            findings.add(Promise::QuorumTruth, facts(&problem), || sentence(problem));
+            findings.add(Invariant::QuorumTruth, facts(&problem), || sentence(problem));
             return Some(put);
         }
 
@@ -249,7 +249,7 @@ impl QuorumOracle {
             } else {
                 Missing::Dot(dot)
             };
-            findings.add_missing(Promise::QuorumTruth, key, missing, facts(&problem), || {
+            findings.add_missing(Invariant::QuorumTruth, key, missing, facts(&problem), || {
                 sentence(problem)
             });
         }
@@ -304,7 +304,7 @@ impl QuorumOracle {
             return;
         }
         let Ok(answer) = result else { return };
-        findings.count(Promise::QuorumTruth, 1);
+        findings.count(Invariant::QuorumTruth, 1);
 
         let early = if get.notfound_ok || !answer.siblings.is_empty() {
             patience::find_early_response(snapshot, facts, node, &get)
@@ -325,7 +325,7 @@ impl QuorumOracle {
             let facts = found(ViolationKind::ShortReadQuorum, node, snapshot.at_ns)
                 .key(&get.key)
                 .detail(&problem);
-            findings.add(Promise::QuorumTruth, facts, || {
+            findings.add(Invariant::QuorumTruth, facts, || {
                 describe(snapshot.at_ns, node, &get.key, None, answer, &problem)
             });
         }
@@ -460,7 +460,7 @@ pub fn check_n_in_force(
     let copies = answer.by.len();
     if cluster.props.is_empty() && w.resolve(Quorum::Majority, n).is_ok_and(|w| copies < w.into()) {
         let facts = found(ViolationKind::Other, node, snapshot.at_ns).key(key);
-        findings.add(Promise::QuorumTruth, facts, || {
+        findings.add(Invariant::QuorumTruth, facts, || {
             let at = seconds(snapshot.at_ns);
             format!("{node} acknowledged a put of {key} with {copies} copies at {at}, when N was {n}")
         });
@@ -484,7 +484,7 @@ pub fn check_homes(snapshot: &ClusterSnapshot<'_>, node: NodeId, key: &Key, find
     let n = status.effective_props_of_key(key).n;
     if n != expected {
         let facts = found(ViolationKind::Other, node, snapshot.at_ns).key(key);
-        findings.add(Promise::QuorumTruth, facts, || {
+        findings.add(Invariant::QuorumTruth, facts, || {
             let at = seconds(snapshot.at_ns);
             format!("{node} gives {key} {n} homes at {at}, instead of {expected}")
         });

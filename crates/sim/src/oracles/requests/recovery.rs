@@ -11,7 +11,7 @@ use cartwheel_core::ring::Partition;
 
 use crate::oracles::Findings;
 use crate::oracles::findings::{found, number};
-use crate::scenario::promise::Promise;
+use crate::scenario::invariant::Invariant;
 use crate::util::words::seconds;
 use crate::world::cluster_snapshot::ClusterSnapshot;
 
@@ -117,7 +117,7 @@ impl RecoveryOracle {
 
         if let Some(other) = members.find(|other| *other != node && is_missing(*other)) {
             let facts = found(ViolationKind::Other, node, snapshot.at_ns);
-            findings.add(Promise::QuorumTruth, facts, || {
+            findings.add(Invariant::QuorumTruth, facts, || {
                 let at = seconds(snapshot.at_ns);
                 format!("{node} was allowed to stop at {at}, although {other} was down or lacked data")
             });
@@ -136,7 +136,7 @@ impl RecoveryOracle {
             let facts = found(ViolationKind::EmptyAfterLoss, node, snapshot.at_ns)
                 .key(key)
                 .peer(number(to));
-            findings.add(Promise::QuorumTruth, facts, || {
+            findings.add(Invariant::QuorumTruth, facts, || {
                 let at = seconds(snapshot.at_ns);
                 format!(
                     "{node} told {to} at {at} that {key} does not exist, but its disk was lost and \

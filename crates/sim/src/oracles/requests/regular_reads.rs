@@ -21,7 +21,7 @@ use crate::oracles::Findings;
 use crate::oracles::evidence::one_value::Missing;
 use crate::oracles::findings::found;
 use crate::oracles::versions::reaped_tombstones::ReapedTombstones;
-use crate::scenario::promise::Promise;
+use crate::scenario::invariant::Invariant;
 use crate::util::lookup::Lookup;
 use crate::util::words::{join, seconds};
 use crate::workload::WriteSet;
@@ -106,7 +106,7 @@ impl RegularOracle {
             return;
         }
 
-        findings.count(Promise::Regular, 1);
+        findings.count(Invariant::Regular, 1);
         let missing = get
             .acked
             .iter()
@@ -118,7 +118,7 @@ impl RegularOracle {
         let Some((write, home)) = missing else { return };
 
         let facts = found(ViolationKind::StaleRead, node, snapshot.at_ns).write(write);
-        findings.add_missing(Promise::Regular, &get.key, Missing::Write(write), facts, || {
+        findings.add_missing(Invariant::Regular, &get.key, Missing::Write(write), facts, || {
             let began = seconds(get.at_ns);
             let at = seconds(snapshot.at_ns);
             let by = join(&answer.by, "+");
@@ -205,7 +205,7 @@ mod tests {
             &ReapedTombstones::default(),
             &mut findings,
         );
-        findings.examples(Promise::Regular).to_vec()
+        findings.examples(Invariant::Regular).to_vec()
     }
 
     #[test]

@@ -16,7 +16,7 @@ use cartwheel_core::ring::RingVersion;
 
 use crate::oracles::Findings;
 use crate::oracles::findings::found;
-use crate::scenario::promise::Promise;
+use crate::scenario::invariant::Invariant;
 use crate::util::words::seconds;
 use crate::world::cluster_snapshot::ClusterSnapshot;
 
@@ -57,7 +57,7 @@ impl SavedStateOracle {
         let Some(claim) = claim else { return };
 
         let facts = found(ViolationKind::Other, node, snapshot.at_ns);
-        findings.add(Promise::DurableAck, facts, || {
+        findings.add(Invariant::DurableAck, facts, || {
             let at = seconds(snapshot.at_ns);
             format!("{node} {claim} to {to} at {at}, before it had saved that")
         });

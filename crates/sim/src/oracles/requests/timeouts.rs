@@ -9,7 +9,7 @@ use cartwheel_core::time::Instant;
 
 use crate::oracles::Findings;
 use crate::oracles::findings::found;
-use crate::scenario::promise::Promise;
+use crate::scenario::invariant::Invariant;
 use crate::util::words::seconds;
 
 /// The error of a timer on a drifting clock.
@@ -39,11 +39,11 @@ impl TimeoutOracle {
             return;
         };
 
-        findings.count(Promise::Deadline, 1);
+        findings.count(Invariant::Deadline, 1);
         let late = now.since(deadline).min(running);
         if late > ROUNDING {
             findings.add(
-                Promise::Deadline,
+                Invariant::Deadline,
                 found(ViolationKind::Other, node, at_ns),
                 || {
                     let [at, late] = [at_ns, late.as_nanos() as u64].map(seconds);
@@ -76,7 +76,7 @@ mod tests {
                 Duration::from_millis(running_ms),
                 &mut findings,
             );
-            findings.violations(Promise::Deadline).count
+            findings.violations(Invariant::Deadline).count
         };
 
         assert_eq!([violations(0, 9), violations(9, 0), violations(9, 9)], [0, 0, 1]);

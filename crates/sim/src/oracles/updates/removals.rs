@@ -49,9 +49,15 @@ impl Oracle {
         state: &Siblings,
     ) {
         match update {
-            Update::Coordinate { owed: Some(home), .. }
-            | Update::Merge { owed: Some(home), .. }
-            | Update::Owe { home } => {
+            Update::Coordinate {
+                hint_home: Some(home),
+                ..
+            }
+            | Update::Merge {
+                hint_home: Some(home),
+                ..
+            }
+            | Update::AddHint { home } => {
                 self.handoff.on_hint_stored(node.id(), *home, key, state);
             }
             Update::Redirect { home, to } => {
@@ -67,7 +73,7 @@ impl Oracle {
                     HandoffOracle::on_hint_deleted(snapshot, losses, removal, *home, &mut self.findings);
                 }
             }
-            Update::Settle { home, delivered, .. } if state.digest() == *delivered => {
+            Update::DeleteHint { home, delivered, .. } if state.digest() == *delivered => {
                 self.handoff.take_hint(node.id(), *home, key);
             }
             _ => {}

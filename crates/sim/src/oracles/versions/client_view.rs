@@ -12,7 +12,7 @@ use cartwheel_core::{Answer, Key};
 
 use crate::oracles::Findings;
 use crate::oracles::findings::found;
-use crate::scenario::promise::Promise;
+use crate::scenario::invariant::Invariant;
 use crate::util::words::seconds;
 
 pub fn check(at_ns: u64, node: NodeId, key: &Key, answer: &Answer, findings: &mut Findings) {
@@ -22,13 +22,13 @@ pub fn check(at_ns: u64, node: NodeId, key: &Key, answer: &Answer, findings: &mu
 
     let shown = answer.clone().shown_to_client(RequestId(0));
     if let Some(problem) = find_problem(answer, &shown) {
-        let promise = if data_type_of(answer).is_some() {
-            Promise::Merged
+        let invariant = if data_type_of(answer).is_some() {
+            Invariant::Merged
         } else {
-            Promise::ContextTruth
+            Invariant::ContextTruth
         };
         let facts = found(ViolationKind::Other, node, at_ns).key(key);
-        findings.add(promise, facts, || {
+        findings.add(invariant, facts, || {
             let at = seconds(at_ns);
             format!("{node} answered a request for {key} at {at}, and {problem}")
         });

@@ -18,7 +18,7 @@ use cartwheel_core::{Answer, Key};
 use super::client_view;
 use crate::oracles::Findings;
 use crate::oracles::findings::found;
-use crate::scenario::promise::Promise;
+use crate::scenario::invariant::Invariant;
 use crate::util::lookup::Lookup;
 use crate::util::words::seconds;
 use crate::workload::{Truth, WriteSet};
@@ -153,12 +153,12 @@ impl ContextOracle {
             return;
         }
 
-        findings.count(Promise::ContextTruth, 1);
+        findings.count(Invariant::ContextTruth, 1);
         if let Some((dot, write)) = self.find_unknown_write(snapshot.truth, &key, answer) {
             let facts = found(ViolationKind::Other, node, snapshot.at_ns)
                 .key(&key)
                 .write(write);
-            findings.add(Promise::ContextTruth, facts, || {
+            findings.add(Invariant::ContextTruth, facts, || {
                 let at = seconds(snapshot.at_ns);
                 format!(
                     "{node} answered a request for {key} at {at} with a context that covers {write} \
@@ -225,7 +225,7 @@ mod tests {
             Some(&answer),
             &mut findings,
         );
-        findings.examples(Promise::ContextTruth).to_vec()
+        findings.examples(Invariant::ContextTruth).to_vec()
     }
 
     #[test]

@@ -28,7 +28,7 @@ use self::lineage::Lineage;
 use super::merged;
 use crate::oracles::Findings;
 use crate::scenario::file::ScenarioFile;
-use crate::scenario::promise::Promise;
+use crate::scenario::invariant::Invariant;
 use crate::workload::changes::{Change, Effect, effect, has_seen};
 use crate::workload::log::text;
 use crate::world::cluster_snapshot::ClusterSnapshot;
@@ -61,7 +61,7 @@ impl DataTypeOracle {
         let lineage = scenario.expiry.as_ref().map(|_| Lineage::default());
         let limits = scenario.cluster.record_limits();
         let mut settings = History::default();
-        settings.names_remembered = limits.names_max;
+        settings.names_remembered = limits.request_ids_max;
         settings.retries_remembered = limits.retries_max.min(RETRIES_MIN);
 
         Self {
@@ -184,7 +184,7 @@ impl DataTypeOracle {
             snapshot.truth.changes()
         };
         let keys: BTreeMap<usize, &Key> = changes.iter().map(|(change, key)| (change.key, key)).collect();
-        findings.count(Promise::Merged, changes.len());
+        findings.count(Invariant::Merged, changes.len());
 
         let states: Vec<Siblings> = keys
             .values()
@@ -199,7 +199,7 @@ impl DataTypeOracle {
                 .collect();
             if self.converges && values.windows(2).any(|pair| pair[0] != pair[1]) {
                 let facts = Violation::of(ViolationKind::Diverged).key(key);
-                findings.add(Promise::Merged, facts, || {
+                findings.add(Invariant::Merged, facts, || {
                     format!("at the end the homes of {key} hold different values")
                 });
             }
@@ -248,7 +248,7 @@ impl DataTypeOracle {
                 // Any update could be the missing remove.
                 _ => self.facts(state, executions.iter().map(|(change, _)| *change)),
             };
-            findings.add(Promise::Merged, facts.key(key), || {
+            findings.add(Invariant::Merged, facts.key(key), || {
                 paths::describe(key, &mismatch)
             });
         }

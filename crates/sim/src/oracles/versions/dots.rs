@@ -17,7 +17,7 @@ use cartwheel_core::version::{Actor, Dot};
 use crate::oracles::Findings;
 use crate::oracles::findings::found;
 use crate::scenario::file::ScenarioFile;
-use crate::scenario::promise::Promise;
+use crate::scenario::invariant::Invariant;
 use crate::util::lookup::Lookup;
 use crate::util::node_index::NodeIndex;
 use crate::util::words::seconds;
@@ -86,8 +86,8 @@ impl DotOracle {
 
     /// Checks a new dot. `may_skip` is set if its counter is the time of an assignment.
     pub fn on_dot_issued(&mut self, issued: IssuedDot<'_>, may_skip: bool, findings: &mut Findings) {
-        findings.count(Promise::DotUnique, 1);
-        findings.count(Promise::ClockMonotone, 1);
+        findings.count(Invariant::DotUnique, 1);
+        findings.count(Invariant::ClockMonotone, 1);
         self.check_unique(issued, findings);
         self.check_counter(issued, may_skip, findings);
         self.check_owner(issued, findings);
@@ -107,7 +107,7 @@ impl DotOracle {
             .get_or_insert_with((key.clone(), dot), || (request, at_ns));
         if first != request {
             let facts = found(ViolationKind::DotReused, node.id(), at_ns).key(key);
-            findings.add(Promise::DotUnique, facts, || {
+            findings.add(Invariant::DotUnique, facts, || {
                 let first = seconds(first_ns);
                 let second = seconds(at_ns);
                 format!(
@@ -134,7 +134,7 @@ impl DotOracle {
             let facts = found(ViolationKind::Miscounted, node.id(), at_ns)
                 .key(key)
                 .detail(format!("that actor's counter was at {before}"));
-            findings.add(Promise::ClockMonotone, facts, || {
+            findings.add(Invariant::ClockMonotone, facts, || {
                 let at = seconds(at_ns);
                 format!("{node} issued {dot} for {key} at {at}, but that actor's counter was at {before}")
             });
@@ -154,7 +154,7 @@ impl DotOracle {
         let is_own = dot.actor.node == node.id() && start.is_some_and(|start| start.owns(dot.actor));
         if !is_own && !self.ignores_owners {
             let facts = found(ViolationKind::Other, node.id(), at_ns).key(key);
-            findings.add(Promise::ClockMonotone, facts, || {
+            findings.add(Invariant::ClockMonotone, facts, || {
                 let at = seconds(at_ns);
                 let why = start.map(NodeStart::describe).unwrap_or_default();
                 format!("{node} issued {dot:?} for {key} at {at}, but may not use that actor{why}")
@@ -203,9 +203,9 @@ mod tests {
     fn counting_by_one_is_allowed() {
         let findings = check_dots(START, &[(dot(1, 1), 1), (dot(1, 2), 2), (dot(1, 3), 3)]);
         assert!(
-            [Promise::DotUnique, Promise::ClockMonotone]
+            [Invariant::DotUnique, Invariant::ClockMonotone]
                 .iter()
-                .all(|promise| findings.examples(*promise).is_empty())
+                .all(|invariant| findings.examples(*invariant).is_empty())
         );
     }
 
@@ -213,11 +213,11 @@ mod tests {
     fn a_repeated_dot_violates_both_invariants() {
         let findings = check_dots(START, &[(dot(1, 1), 1), (dot(1, 1), 2)]);
         assert_eq!(
-            findings.examples(Promise::DotUnique),
+            findings.examples(Invariant::DotUnique),
             ["n1 issued n1.1.1:1 for b/k at 0.005 s, but it had identified another write since 0.005 s"]
         );
         assert_eq!(
-            findings.examples(Promise::ClockMonotone),
+            findings.examples(Invariant::ClockMonotone),
             ["n1 issued n1.1.1:1 for b/k at 0.005 s, but that actor's counter was at 1"]
         );
     }
@@ -225,14 +225,14 @@ mod tests {
     #[test]
     fn gaps_in_the_count_are_reported() {
         let findings = check_dots(START, &[(dot(1, 1), 1), (dot(1, 3), 2)]);
-        assert_eq!(findings.examples(Promise::ClockMonotone).len(), 1);
+        assert_eq!(findings.examples(Invariant::ClockMonotone).len(), 1);
     }
 
     #[test]
     fn an_assignment_may_raise_the_count_to_its_time_but_not_lower_it() {
         let violations = |counters: [u64; 2]| {
             let findings = check_dots(START, &[(dot(1, counters[0]), 1), (dot(1, counters[1]), 2)]);
-            findings.examples(Promise::ClockMonotone).len()
+            findings.examples(Invariant::ClockMonotone).len()
         };
         assert_eq!([violations([1, TIME]), violations([TIME + 1, TIME])], [0, 1]);
     }
@@ -241,7 +241,7 @@ mod tests {
     fn actors_of_other_nodes_other_disks_and_boots_before_an_unclean_stop_are_reported() {
         assert_eq!(
             check_dots(START, &[(dot(2, 1), 1)])
-                .examples(Promise::ClockMonotone)
+                .examples(Invariant::ClockMonotone)
                 .len(),
             1
         );
@@ -251,7 +251,7 @@ mod tests {
         };
         assert_eq!(
             check_dots(wiped, &[(dot(1, 1), 1)])
-                .examples(Promise::ClockMonotone)
+                .examples(Invariant::ClockMonotone)
                 .len(),
             1
         );
@@ -261,7 +261,7 @@ mod tests {
             ..START
         };
         assert_eq!(
-            check_dots(crashed, &[(dot(1, 1), 1)]).examples(Promise::ClockMonotone),
+            check_dots(crashed, &[(dot(1, 1), 1)]).examples(Invariant::ClockMonotone),
             [
                 "n1 issued n1.1.1.1:1 for b/k at 0.005 s, but may not use that actor: its store is 1, its \
               boots since the last unclean stop are 2 to 2"
@@ -274,7 +274,7 @@ mod tests {
         };
         assert_eq!(
             check_dots(stopped, &[(dot(1, 1), 1)])
-                .examples(Promise::ClockMonotone)
+                .examples(Invariant::ClockMonotone)
                 .len(),
             0
         );

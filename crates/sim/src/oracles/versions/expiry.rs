@@ -31,7 +31,7 @@ use self::requested_ttls::RequestedTtls;
 use crate::oracles::Findings;
 use crate::oracles::findings::found;
 use crate::scenario::file::ScenarioFile;
-use crate::scenario::promise::Promise;
+use crate::scenario::invariant::Invariant;
 use crate::util::lookup::Lookup;
 use crate::util::node_index::NodeIndex;
 use crate::util::words::seconds;
@@ -270,7 +270,7 @@ impl ExpiryOracle {
             self.note_time(at_ns, errors.of_reads);
         } else if outputs.iter().any(deletes_expired) {
             let facts = found(ViolationKind::WrongExpiry, status.node(), at_ns);
-            findings.add(Promise::Expires, facts, || {
+            findings.add(Invariant::Expires, facts, || {
                 let at = seconds(at_ns);
                 format!(
                     "{node} began to delete expired values at {at}, without having read most members' clocks"
@@ -328,7 +328,7 @@ impl ExpiryOracle {
         };
         if let Some(dot) = revived_change(before, version, passed) {
             let facts = found(ViolationKind::Other, node, snapshot.at_ns).key(key);
-            findings.add(Promise::Expires, facts, || {
+            findings.add(Invariant::Expires, facts, || {
                 let at = seconds(snapshot.at_ns);
                 format!(
                     "{key} had expired when {node} changed it at {at}, but the new value still contains {dot}"
@@ -420,7 +420,7 @@ impl ExpiryOracle {
     pub fn on_change(&self, key: &Key, before: &Siblings, now: WallTime, findings: &mut Findings) {
         if before.next_expiry().is_due(now) && !before.next_expiry().is_due(self.latest_wall) {
             findings.add(
-                Promise::Expires,
+                Invariant::Expires,
                 Violation::of(ViolationKind::Other).key(key),
                 || format!("a change emptied {key} before it had expired"),
             );
@@ -453,7 +453,7 @@ impl ExpiryOracle {
 
         if lifetime.must_expire && write.expiry == Expiry::NEVER {
             let facts = Violation::of(ViolationKind::Other).key(key).at_ns(at_ns);
-            findings.add(Promise::Expires, facts, || {
+            findings.add(Invariant::Expires, facts, || {
                 format!("{id} was stored at {} without its expiry", seconds(at_ns))
             });
         }
@@ -484,7 +484,7 @@ impl ExpiryOracle {
                 self.check_expired(snapshot, node, version, early_ns, findings);
             } else if had_expired(version) {
                 let facts = found(ViolationKind::Other, node, snapshot.at_ns).key(key);
-                findings.add(Promise::Expires, facts, || {
+                findings.add(Invariant::Expires, facts, || {
                     let dot = version.dot;
                     let at = seconds(snapshot.at_ns);
                     format!("{dot} of {key} had expired on {node}, and has its value again at {at}")
@@ -533,7 +533,7 @@ impl ExpiryOracle {
         let late_ns = gap_ns(self.of_responses, self.of_writes);
         if snapshot.at_ns > lifetime.stored_ns + lifetime.longest_ttl_ns + late_ns {
             let facts = found(ViolationKind::WrongExpiry, node, snapshot.at_ns).write(write.put());
-            findings.add(Promise::Expires, facts, || {
+            findings.add(Invariant::Expires, facts, || {
                 let at = seconds(snapshot.at_ns);
                 let why = lifetime.describe(late_ns);
                 format!("{node} still returns {write} at {at}: {why}")
@@ -568,7 +568,7 @@ impl ExpiryOracle {
         };
         if is_new {
             self.expired_count += 1;
-            findings.count(Promise::Expires, 1);
+            findings.count(Invariant::Expires, 1);
         }
 
         let at = seconds(snapshot.at_ns);
@@ -578,13 +578,13 @@ impl ExpiryOracle {
             .filter(|lifetime| lifetime.shortest_ttl_ns > 0)
         {
             None => findings.add(
-                Promise::Expires,
+                Invariant::Expires,
                 found(ViolationKind::Other, node, snapshot.at_ns).write(write.put()),
                 || format!("{write} expired on {node} at {at}, but had no time to live"),
             ),
             Some(lifetime) if snapshot.at_ns + early_ns < lifetime.began_ns + lifetime.shortest_ttl_ns => {
                 let facts = found(ViolationKind::WrongExpiry, node, snapshot.at_ns).write(write.put());
-                findings.add(Promise::Expires, facts, || {
+                findings.add(Invariant::Expires, facts, || {
                     let why = lifetime.describe(early_ns);
                     format!("{write} expired early on {node} at {at}: {why}")
                 });

@@ -18,7 +18,7 @@ use super::version_with;
 use crate::oracles::Findings;
 use crate::oracles::findings::found;
 use crate::scenario::file::ScenarioFile;
-use crate::scenario::promise::Promise;
+use crate::scenario::invariant::Invariant;
 use crate::util::lookup::Lookup;
 use crate::util::node_index::NodeIndex;
 use crate::util::words::seconds;
@@ -64,7 +64,7 @@ impl GrowthOracle {
         (before, change): (&Siblings, &Change),
         findings: &mut Findings,
     ) {
-        if before.is_empty() || matches!(update, Update::Salvage { .. }) {
+        if before.is_empty() || matches!(update, Update::Rebuild { .. }) {
             self.on_record_lost(node, key);
         }
 
@@ -73,10 +73,10 @@ impl GrowthOracle {
             return;
         }
 
-        findings.count(Promise::Bounded, 1);
+        findings.count(Invariant::Bounded, 1);
         let mut report = |what: String| {
             let facts = found(ViolationKind::Other, node.id(), at_ns).key(key);
-            findings.add(Promise::Bounded, facts, || {
+            findings.add(Invariant::Bounded, facts, || {
                 format!("{node} wrote {key} at {} {what}", seconds(at_ns))
             });
         };
@@ -155,15 +155,15 @@ mod tests {
             };
             let update = Update::Coordinate {
                 write: Arc::new(write),
-                made: None,
-                mint: Actor {
+                earlier_dot: None,
+                new_actor: Actor {
                     boot,
                     sequence,
                     ..dot(1, 1).actor
                 },
                 continuous_since: boot,
                 past_entries_max: 256,
-                owed: None,
+                hint_home: None,
                 policy: Policy::KeepSiblings,
                 flaw: None,
             };
@@ -177,7 +177,7 @@ mod tests {
             );
             record = after.unwrap();
         }
-        findings.examples(Promise::Bounded).len()
+        findings.examples(Invariant::Bounded).len()
     }
 
     #[test]

@@ -26,7 +26,7 @@ use self::missed_deletes::SentUpdate;
 use super::merged;
 use crate::oracles::Findings;
 use crate::scenario::file::ScenarioFile;
-use crate::scenario::promise::Promise;
+use crate::scenario::invariant::Invariant;
 use crate::workload::entries::{self, DOUBLED, Entries};
 use crate::world::cluster_snapshot::ClusterSnapshot;
 use crate::world::disk::Disk;
@@ -316,13 +316,13 @@ impl LedgerOracle {
         }
     }
 
-    /// Checks the final state, given that counters remember `names_max` request IDs.
-    pub fn finish(&self, snapshot: &ClusterSnapshot<'_>, names_max: usize, findings: &mut Findings) {
+    /// Checks the final state, given that counters remember `request_ids_max` request IDs.
+    pub fn finish(&self, snapshot: &ClusterSnapshot<'_>, request_ids_max: usize, findings: &mut Findings) {
         for (key, account) in self.0.iter().filter(|(_, account)| !account.is_shared) {
             let held = entries::of(&held_by_members(snapshot, key));
             account.check_present(key, held, findings);
             account.check_absent(key, held, findings);
-            account.check_counted_once(key, held, names_max, findings);
+            account.check_counted_once(key, held, request_ids_max, findings);
         }
     }
 }
@@ -356,7 +356,7 @@ impl Account {
         } else {
             self.claims.present
         };
-        findings.count(Promise::DurableAck, present.count_ones() as usize);
+        findings.count(Invariant::DurableAck, present.count_ones() as usize);
 
         // An entry that was counted twice has its higher bit set instead.
         let lost = present & !(held | held >> 1);
@@ -364,7 +364,7 @@ impl Account {
         report_first(
             key,
             lost,
-            Promise::DurableAck,
+            Invariant::DurableAck,
             ViolationKind::Lost,
             what,
             findings,
@@ -372,7 +372,7 @@ impl Account {
     }
 
     fn check_absent(&self, key: &Key, held: Entries, findings: &mut Findings) {
-        findings.count(Promise::NoResurrect, self.claims.absent.count_ones() as usize);
+        findings.count(Invariant::NoResurrect, self.claims.absent.count_ones() as usize);
         if self.claims.absent & held & self.pruned != 0 {
             findings.exempt(Exemption::PrunedPast);
         }
@@ -382,18 +382,21 @@ impl Account {
         report_first(
             key,
             returned,
-            Promise::NoResurrect,
+            Invariant::NoResurrect,
             ViolationKind::Returned,
             what,
             findings,
         );
     }
 
-    fn check_counted_once(&self, key: &Key, held: Entries, names_max: usize, findings: &mut Findings) {
+    fn check_counted_once(&self, key: &Key, held: Entries, request_ids_max: usize, findings: &mut Findings) {
         let mut doubled = held & DOUBLED;
         for (excused, exemption) in [
             (self.revived_beside_undelete(), Exemption::OldDataKept),
-            (self.forgotten_retries(names_max), Exemption::RepeatedByClient),
+            (
+                self.forgotten_retries(request_ids_max),
+                Exemption::RepeatedByClient,
+            ),
         ] {
             if doubled & excused != 0 {
                 findings.exempt(exemption);
@@ -404,7 +407,7 @@ impl Account {
         report_first(
             key,
             doubled,
-            Promise::OncePerRequest,
+            Invariant::OncePerRequest,
             ViolationKind::DoneTwice,
             "is counted twice",
             findings,
@@ -419,11 +422,11 @@ impl Account {
 
     /// Returns the bits of [`DOUBLED`] for the retried entries whose request IDs a counter may have forgotten
     /// before the attempts met.
-    fn forgotten_retries(&self, names_max: usize) -> Entries {
+    fn forgotten_retries(&self, request_ids_max: usize) -> Entries {
         let newest_first = (0..entries::ENTRIES_MAX).rev().map(entries::entry);
         let displaced: Entries = newest_first
             .filter(|entry| self.applied & entry != 0)
-            .skip(names_max)
+            .skip(request_ids_max)
             .sum();
         (displaced & self.repeated & self.applied_apart) << 1
     }
@@ -574,7 +577,7 @@ impl Account {
 fn report_first(
     key: &Key,
     wrong: Entries,
-    promise: Promise,
+    invariant: Invariant,
     kind: ViolationKind,
     what: &str,
     findings: &mut Findings,
@@ -583,7 +586,7 @@ fn report_first(
         // Each entry takes two bits, so that a counter can show that it was counted twice.
         let entry = (wrong.trailing_zeros() / 2) as u8;
         let facts = Violation::of(kind).key(key).entry(entry).detail(what);
-        findings.add(promise, facts, || {
+        findings.add(invariant, facts, || {
             format!("at the end, entry {entry} of {key} {what}")
         });
     }

@@ -14,7 +14,7 @@ use crate::oracles::Findings;
 use crate::oracles::findings::found;
 use crate::scenario::faults::Fault;
 use crate::scenario::file::ScenarioFile;
-use crate::scenario::promise::Promise;
+use crate::scenario::invariant::Invariant;
 use crate::util::node_index::NodeIndex;
 use crate::util::words::seconds;
 use crate::world::cluster_snapshot::ClusterSnapshot;
@@ -58,7 +58,7 @@ impl UndoOracle {
             return;
         }
 
-        findings.count(Promise::NoUndo, 1);
+        findings.count(Invariant::NoUndo, 1);
         for write in writes {
             let knew = if truth.has_seen(write, winner) {
                 "had seen it"
@@ -72,7 +72,7 @@ impl UndoOracle {
                 .key(key)
                 .write(winner)
                 .successor(write);
-            findings.add(Promise::NoUndo, facts, || {
+            findings.add(Invariant::NoUndo, facts, || {
                 let at = seconds(snapshot.at_ns);
                 format!(
                     "{winner} of {key} is shown at {node} since {at}, and undoes {write}, whose writer {knew}"
@@ -120,7 +120,7 @@ mod tests {
             &after,
             &mut findings,
         );
-        findings.examples(Promise::NoUndo).to_vec()
+        findings.examples(Invariant::NoUndo).to_vec()
     }
 
     #[test]

@@ -23,7 +23,7 @@ use super::dots::IssuedDot;
 use crate::oracles::Findings;
 use crate::oracles::findings::found;
 use crate::scenario::file::ScenarioFile;
-use crate::scenario::promise::Promise;
+use crate::scenario::invariant::Invariant;
 use crate::util::lookup::Lookup;
 use crate::util::node_index::NodeIndex;
 use crate::util::words::seconds;
@@ -182,7 +182,7 @@ impl OncePerRequestOracle {
             dot,
         };
 
-        findings.count(Promise::OncePerRequest, 1);
+        findings.count(Invariant::OncePerRequest, 1);
         let remembered = self.find_remembered(request, &record, is_forgotten, findings);
         let problem = if let Some(earlier) = remembered {
             Some(Problem::IssuedBefore(earlier))
@@ -194,7 +194,7 @@ impl OncePerRequestOracle {
 
         if let Some(problem) = problem {
             let facts = found(problem.kind(), node.id(), at_ns).key(key);
-            findings.add(Promise::OncePerRequest, facts, || {
+            findings.add(Invariant::OncePerRequest, facts, || {
                 let at = seconds(at_ns);
                 format!("{node} issued {dot} for {key} at {at}, {}", problem.describe())
             });
@@ -427,12 +427,12 @@ mod tests {
         oracle.on_forward(names[0], names[1], request);
         made(&mut oracle, &mut findings, 2);
         made(&mut oracle, &mut findings, 1);
-        assert_eq!(findings.examples(Promise::OncePerRequest), [] as [&str; 0]);
+        assert_eq!(findings.examples(Invariant::OncePerRequest), [] as [&str; 0]);
         oracle.on_forward(names[0], names[2], request);
         made(&mut oracle, &mut findings, 3);
         let third = "n3 issued n3.1.1:1 for b/k at 0.003 s, although n2 had issued n2.1.1:1 for the same \
              request itself";
-        assert_eq!(findings.examples(Promise::OncePerRequest), [third]);
+        assert_eq!(findings.examples(Invariant::OncePerRequest), [third]);
     }
 
     #[test]
@@ -457,7 +457,7 @@ mod tests {
                 oracle.on_put_applied(NodeId(1));
             }
             issue(&mut oracle, &mut findings, 1, 2, None);
-            findings.examples(Promise::OncePerRequest).len()
+            findings.examples(Invariant::OncePerRequest).len()
         };
         assert_eq!([violations(4), violations(5)], [1, 0]);
     }
@@ -471,11 +471,11 @@ mod tests {
         issue(&mut oracle, &mut findings, 2, 1, None);
         oracle.on_start(NodeIndex::FIRST);
         issue(&mut oracle, &mut findings, 1, 2, None);
-        assert_eq!(findings.examples(Promise::OncePerRequest), [] as [&str; 0]);
+        assert_eq!(findings.examples(Invariant::OncePerRequest), [] as [&str; 0]);
         assert_eq!(oracle.applied_twice_count(), 1);
         issue(&mut oracle, &mut findings, 1, 3, None);
         assert_eq!(
-            findings.examples(Promise::OncePerRequest),
+            findings.examples(Invariant::OncePerRequest),
             [
                 "n1 issued n1.1.1:3 for b/k at 0.003 s, although it had issued n1.1.1:2 for the same \
                  request at 0.002 s"
@@ -489,7 +489,7 @@ mod tests {
         let mut findings = Findings::new(Policy::KeepSiblings);
         issue(&mut oracle, &mut findings, 1, 1, Some(dot(2, 7)));
         assert_eq!(
-            findings.examples(Promise::OncePerRequest),
+            findings.examples(Invariant::OncePerRequest),
             ["n1 issued n1.1.1:1 for b/k at 0.001 s, although it held n2.1.1:7 of the same request"]
         );
     }

@@ -15,7 +15,7 @@ use cartwheel_core::version::Siblings;
 
 use crate::oracles::Findings;
 use crate::oracles::findings::found;
-use crate::scenario::promise::Promise;
+use crate::scenario::invariant::Invariant;
 use crate::util::words::seconds;
 use crate::workload::{Truth, WriteSet};
 use crate::world::cluster_snapshot::ClusterSnapshot;
@@ -159,7 +159,7 @@ impl ReapedTombstones {
             let facts = found(ViolationKind::Returned, node, snapshot.at_ns)
                 .key(key)
                 .write(write);
-            findings.add(Promise::NoResurrect, facts, || {
+            findings.add(Invariant::NoResurrect, facts, || {
                 let at = seconds(snapshot.at_ns);
                 format!(
                     "{write} of {key} reached {node} at {at}: it had been deleted, and all nodes had \
@@ -210,7 +210,7 @@ mod tests {
             stale_fence,
         };
         oracle.on_merge(&snapshot, NodeId(3), &key(), &merge, |_| false, &mut findings);
-        findings.examples(Promise::NoResurrect).to_vec()
+        findings.examples(Invariant::NoResurrect).to_vec()
     }
 
     #[test]

@@ -15,7 +15,7 @@ use super::contexts::ContextOracle;
 use super::version_with;
 use crate::oracles::Findings;
 use crate::oracles::findings::found;
-use crate::scenario::promise::Promise;
+use crate::scenario::invariant::Invariant;
 use crate::util::node_index::NodeIndex;
 use crate::util::words::seconds;
 use crate::workload::Truth;
@@ -138,7 +138,7 @@ impl SiblingOracle {
                 .key(key)
                 .write(old_id)
                 .successor(newer_id);
-            findings.add(Promise::SiblingBound, facts, || {
+            findings.add(Invariant::SiblingBound, facts, || {
                 let at = seconds(snapshot.at_ns);
                 let old = old.dot;
                 let newer = newer.dot;
@@ -197,7 +197,7 @@ mod tests {
             |_| twice,
             &mut findings,
         );
-        findings.examples(Promise::SiblingBound).to_vec()
+        findings.examples(Invariant::SiblingBound).to_vec()
     }
 
     #[test]

@@ -30,7 +30,7 @@ impl Simulator<'_> {
             let Change { siblings, dot, .. } = self.load_record(first, key, &self.first_write(first, &put));
             let merge = Update::Merge {
                 siblings: siblings.clone(),
-                owed: None,
+                hint_home: None,
                 policy,
             };
             for home in &homes[1..] {
@@ -63,7 +63,7 @@ impl Simulator<'_> {
 
         // As on a real node, no two keys share an actor.
         let disk = &self.nodes[node].disk;
-        let mint = Actor {
+        let new_actor = Actor {
             node: node.id(),
             store: disk.store,
             boot: disk.boots,
@@ -71,11 +71,11 @@ impl Simulator<'_> {
         };
         Update::Coordinate {
             write: Arc::new(write),
-            made: None,
-            mint,
+            earlier_dot: None,
+            new_actor,
             continuous_since: disk.continuous_since,
             past_entries_max: self.scenario.cluster.past_entries_max,
-            owed: None,
+            hint_home: None,
             policy: self.scenario.policy(),
             flaw: None,
         }

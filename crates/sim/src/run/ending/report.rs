@@ -6,7 +6,7 @@ use crate::report::experiment::figures_of;
 use crate::report::{Measurements, Report};
 use crate::run::Simulator;
 use crate::scenario::KindSpec;
-use crate::scenario::promise::Promise;
+use crate::scenario::invariant::Invariant;
 use crate::util::words::counted;
 
 impl Simulator<'_> {
@@ -33,9 +33,9 @@ impl Simulator<'_> {
             judgement,
             build: crate::BUILD.into(),
             missed_faults: self.faults.log.missed_faults(),
-            oracles: Promise::ALL
+            oracles: Invariant::ALL
                 .iter()
-                .map(|promise| (promise.to_string(), findings.ruling(*promise)))
+                .map(|invariant| (invariant.to_string(), findings.result(*invariant)))
                 .collect(),
             scenario: self.scenario.name.clone(),
             seed,

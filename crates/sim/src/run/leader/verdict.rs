@@ -10,10 +10,11 @@ use super::clients::answer;
 use super::store::Store;
 use crate::oracles::ProgressOracle;
 use crate::report::{
-    Guarantee, Judgement, Measurements, NO_LOST_ACK, NodeLoad, Report, Ruling, Service, Traffic, Violations,
+    CheckResult, Guarantee, Judgement, Measurements, NO_LOST_ACK, NodeLoad, Report, Service, Traffic,
+    Violations,
 };
 use crate::scenario::counter::Counter;
-use crate::scenario::promise::Promise;
+use crate::scenario::invariant::Invariant;
 use crate::util::node_index::NodeIndex;
 use crate::util::words::and;
 use crate::workload::transcript::Transcript;
@@ -40,9 +41,9 @@ impl Run<'_> {
 
         let mut report = Report {
             judgement,
-            oracles: Promise::ALL
+            oracles: Invariant::ALL
                 .iter()
-                .map(|promise| (promise.to_string(), not_checked(OTHER_DESIGN)))
+                .map(|invariant| (invariant.to_string(), not_checked(OTHER_DESIGN)))
                 .collect(),
             build: crate::BUILD.into(),
             missed_faults: self.faults.log.missed_faults(),
@@ -188,11 +189,11 @@ impl Run<'_> {
 
         judgement.guarantees.insert(
             Guarantee::Kept,
-            lost.clone().ruling(acked, "no write was acknowledged"),
+            lost.clone().result(acked, "no write was acknowledged"),
         );
         judgement
             .guarantees
-            .insert(Guarantee::Once, surplus.ruling(writes, "no client wrote"));
+            .insert(Guarantee::Once, surplus.result(writes, "no client wrote"));
         (lost, judgement)
     }
 
@@ -261,6 +262,6 @@ impl Run<'_> {
     }
 }
 
-fn not_checked(why: &str) -> Ruling {
-    Ruling::NotChecked { why: why.into() }
+fn not_checked(why: &str) -> CheckResult {
+    CheckResult::NotChecked { why: why.into() }
 }

@@ -163,7 +163,7 @@ impl Meter {
 
     pub fn on_output(&mut self, now_ns: u64, node: NodeIndex, output: &Output) {
         // Any other output that matters comes back as an input.
-        if let Output::Reply(_) | Output::Coverage(_) | Output::AdminReply(_) = output {
+        if let Output::Reply(_) | Output::Listing(_) | Output::AdminReply(_) = output {
             self.digest.push(now_ns, node.index(), output);
         }
     }
@@ -290,7 +290,7 @@ impl Meter {
             Message::AntiEntropy(_) => return Traffic::MerkleTrees,
             Message::Membership(_) => return Traffic::Gossip,
             Message::Reap(_) => return Traffic::Reaping,
-            Message::Coverage(_) => return Traffic::Listings,
+            Message::Listing(_) => return Traffic::Listings,
         };
 
         // Background work uses the same replica messages as clients do. Only the sender of a request knows

@@ -118,7 +118,7 @@ pub(crate) fn state_of(output: &Output, status: Status<'_>) -> Option<(State, Op
             Ok(_) | Err(_) => return None,
         },
         Output::StartOver { .. } => State::StorePutAside,
-        Output::AdminReply(_) | Output::Contact { .. } | Output::Coverage(_) => return None,
+        Output::AdminReply(_) | Output::Contact { .. } | Output::Listing(_) => return None,
     };
     Some((state, None))
 }
@@ -144,8 +144,8 @@ fn of_message(message: &Message, status: Status<'_>) -> Option<State> {
         Message::Dots(DotsMessage::Ask { .. }) => State::ReadBeforeWrite,
         Message::Reap(ReapMessage::Ask { .. }) => State::ReapingProposed,
         Message::Reap(ReapMessage::Agree { keys, .. }) if !keys.is_empty() => State::ReapingAgreed,
-        Message::Coverage(ListingMessage::Answer { result: Ok(_), .. }) => State::ListingAnswered,
-        Message::Coverage(ListingMessage::Answer { result: Err(_), .. }) => State::ListingRefused,
+        Message::Listing(ListingMessage::Answer { result: Ok(_), .. }) => State::ListingAnswered,
+        Message::Listing(ListingMessage::Answer { result: Err(_), .. }) => State::ListingRefused,
         Message::Report(ReportMessage::Ask { .. }) => State::LeaseRequested,
         _ => return None,
     })
@@ -186,7 +186,7 @@ fn of_storage(op: &StorageOp) -> Option<State> {
             Update::KeepingNames(_, KeptIds::Logged(None)) => State::WriteCoordinated,
             Update::KeepingNames(..) => State::CounterKeptNames,
             Update::Coordinate { .. } | Update::CoordinateWithin { .. } => State::WriteCoordinated,
-            Update::Salvage { .. } => State::RecordRebuilt,
+            Update::Rebuild { .. } => State::RecordRebuilt,
             Update::Stamp { .. } => State::TombstoneStamped,
             Update::Expire { .. } => State::ValueExpired,
             _ => return None,

@@ -105,7 +105,7 @@ impl Summary {
 
 fn purpose(message: &Message) -> MessagePurpose {
     match message {
-        Message::Replica(_) | Message::Dots(_) | Message::Coverage(_) => MessagePurpose::Replica,
+        Message::Replica(_) | Message::Dots(_) | Message::Listing(_) => MessagePurpose::Replica,
         Message::Forward(_) => MessagePurpose::Forward,
         Message::AntiEntropy(AntiEntropyMessage::Compare { .. } | AntiEntropyMessage::Differ { .. }) => {
             MessagePurpose::Trees
@@ -129,7 +129,7 @@ fn summary(message: &Message, truth: &Truth) -> Summary {
         Message::Dots(message) => dots(message),
         Message::Report(message) => report(message),
         Message::Membership(message) => gossip(message),
-        Message::Coverage(message) => listing(message),
+        Message::Listing(message) => listing(message),
         Message::Link(_) => Summary::new(MessageKind::LinkReport, "I am slow, not dead"),
         Message::Liveness(LivenessMessage::Ping) => Summary::new(MessageKind::Ping, ""),
         Message::Liveness(LivenessMessage::Pong) => Summary::new(MessageKind::Pong, ""),
@@ -153,12 +153,12 @@ fn replica(message: &ReplicaMessage, truth: &Truth) -> Summary {
         ReplicaMessage::Write {
             key,
             siblings: state,
-            owed,
+            hint_home,
             fence,
             ..
         } => {
             let state = siblings(state, truth);
-            let text = match owed {
+            let text = match hint_home {
                 Some(home) => format!("{state}, with a hint for {home}, behind fence {fence}"),
                 None => format!("{state}, behind fence {fence}"),
             };

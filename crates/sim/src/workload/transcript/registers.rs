@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 
 use cartwheel_check::linearizability::{self, Access, Anomaly};
-use cartwheel_check::{Outcome, Ruling, Violation, ViolationKind};
+use cartwheel_check::{CheckResult, Outcome, Violation, ViolationKind};
 
 use super::{Entry, Operation, Transcript};
 use crate::report::{Report, Violations};
@@ -14,7 +14,7 @@ use crate::workload::client::Edit;
 
 impl Transcript {
     /// Returns the verdict, in which each key is one case, and the details of its example violations.
-    pub fn judge_linearizability(&self, scenario: &ScenarioFile) -> (Ruling, Vec<Violation>) {
+    pub fn judge_linearizability(&self, scenario: &ScenarioFile) -> (CheckResult, Vec<Violation>) {
         let mut keys = BTreeMap::<usize, Vec<&Entry>>::new();
         for entry in self.entries.iter().filter(|entry| entry.access().is_some()) {
             keys.entry(entry.key).or_default().push(entry);
@@ -39,8 +39,8 @@ impl Transcript {
             }
         }
 
-        let ruling = violations.ruling(keys.len() as u64, "no request succeeded");
-        (ruling, facts)
+        let result = violations.result(keys.len() as u64, "no request succeeded");
+        (result, facts)
     }
 }
 

@@ -130,8 +130,8 @@ fn put_as(request: u64, key: Key, value: Value, hint_for: Option<NodeId>) -> Sto
     };
     let update = Update::Coordinate {
         write: Arc::new(write),
-        made: None,
-        mint: Actor {
+        earlier_dot: None,
+        new_actor: Actor {
             node: NodeId(1),
             store: StoreId(1),
             boot: 1,
@@ -139,7 +139,7 @@ fn put_as(request: u64, key: Key, value: Value, hint_for: Option<NodeId>) -> Sto
         },
         continuous_since: 1,
         past_entries_max: 10,
-        owed: hint_for,
+        hint_home: hint_for,
         policy: Policy::KeepSiblings,
         flaw: None,
     };

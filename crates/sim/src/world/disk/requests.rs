@@ -205,7 +205,7 @@ impl Disk {
         key: &Key,
         update: &Update,
     ) -> Result<Result<Change, UpdateError>, StorageError> {
-        if self.is_damaged(key) && !matches!(update, Update::Salvage { .. }) {
+        if self.is_damaged(key) && !matches!(update, Update::Rebuild { .. }) {
             return Err(StorageError::Corrupt);
         }
 

@@ -291,7 +291,7 @@ fn base_config(scenario: &ScenarioFile, ring: Ring) -> Config {
         background_rate_min: cluster.background_rate_min,
         background_rate_max: cluster.background_rate_max,
         background_pause_factor: cluster.background_pause_factor,
-        healing: RepairMechanisms {
+        repair: RepairMechanisms {
             anti_entropy: cluster.anti_entropy,
             read_repair: cluster.read_repair,
             hints: cluster.hints,

@@ -38,7 +38,7 @@ impl Get {
         let versions_before = self.merged.versions().len();
         self.merged = core::mem::take(&mut self.merged).without_values_behind_tombstone(self.policy);
 
-        let may_repair = cx.env.config.healing.read_repair && cx.storage_has_room_for_values();
+        let may_repair = cx.env.config.repair.read_repair && cx.storage_has_room_for_values();
         if self.merged.is_empty() || !may_repair {
             return;
         }
@@ -103,7 +103,7 @@ impl Get {
             let siblings = cx.received(siblings);
             let update = Update::Merge {
                 siblings,
-                owed: None,
+                hint_home: None,
                 policy: self.policy,
             };
             cx.apply(key, update, Waiter::Ignored);

@@ -47,7 +47,7 @@ impl LocalScan {
     pub(super) fn reply(&self, cx: &mut Cx, result: Result<EntryPage, Refusal>) {
         cx.send(
             self.from,
-            Message::Coverage(ListingMessage::Answer { op: self.op, result }),
+            Message::Listing(ListingMessage::Answer { op: self.op, result }),
         );
     }
 

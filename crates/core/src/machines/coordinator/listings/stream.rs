@@ -128,7 +128,7 @@ impl PendingPage {
         // Without readings of the peers' clocks, this node cannot tell which values have expired.
         self.is_refused = node == cx.me() && cx.env.awaits_clocks(cx.now);
         if node != cx.me() {
-            cx.send(node, Message::Coverage(ListingMessage::Ask { op, n, scan }));
+            cx.send(node, Message::Listing(ListingMessage::Ask { op, n, scan }));
         } else if !self.is_refused {
             let partitions = Arc::clone(&scan.partitions);
             LocalScan {

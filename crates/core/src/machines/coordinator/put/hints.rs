@@ -70,11 +70,11 @@ impl Put {
             Some(NewState { siblings, .. }) if self.local_write.ticket.is_none() || home == me => {
                 Update::Merge {
                     siblings: siblings.clone(),
-                    owed: (home != me).then_some(home),
+                    hint_home: (home != me).then_some(home),
                     policy: cx.policy(&self.request.key),
                 }
             }
-            _ => Update::Owe { home },
+            _ => Update::AddHint { home },
         }
     }
 
@@ -162,7 +162,7 @@ impl Puts {
 
         let merge = Update::Merge {
             siblings: siblings.clone(),
-            owed: Some(home),
+            hint_home: Some(home),
             policy: cx.policy(&put.request.key),
         };
         cx.apply(put.request.key.clone(), merge, Waiter::PutHint { op, home });

@@ -223,13 +223,13 @@ impl PutRequest {
         };
         let coordinate = Update::Coordinate {
             write,
-            made: earlier_dot,
+            earlier_dot,
             // A dot is an *actor* and its counter. The store takes this new actor if it cannot continue the
             // record's own, such as one from before the boot (run of the store) `continuous_since`.
-            mint: cx.mint_actor(),
+            new_actor: cx.next_actor(),
             continuous_since: cx.continuous_since(),
             past_entries_max: past_entries_max(cx, &self.key, &self.write.value),
-            owed: hint_home,
+            hint_home,
             policy,
             flaw: cx.env.config.flaw,
         };

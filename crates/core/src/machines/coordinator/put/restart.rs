@@ -77,7 +77,7 @@ impl Puts {
 
         let update = Update::Merge {
             siblings: state.siblings.clone(),
-            owed: hint_home,
+            hint_home,
             policy: put.policy,
         };
         cx.apply(put.request.key.clone(), update, Waiter::Put(op));

@@ -33,12 +33,12 @@ impl DataType {
         if self.log.is_empty() {
             return;
         }
-        let limit_in_outage = match edit.limits.kept_names {
+        let limit_in_outage = match edit.limits.kept_ids {
             Some(KeptIds::UpTo(limit)) => Some(limit),
             _ => None,
         };
         let pinned = self.pinned_dots(edit);
-        let latest = edit.limits.names_max;
+        let latest = edit.limits.request_ids_max;
 
         let (counted, others): (Vec<_>, Vec<_>) = self
             .own_entries(edit)
@@ -89,7 +89,7 @@ impl DataType {
     /// Returns the entries that stay however old they are: the attempts of numbered retries, and the
     /// increments that are still counted twice.
     fn pinned_dots(&self, edit: &Edit<'_>) -> BTreeSet<Dot> {
-        let is_out_of_contact = matches!(edit.limits.kept_names, Some(KeptIds::UpTo(_)));
+        let is_out_of_contact = matches!(edit.limits.kept_ids, Some(KeptIds::UpTo(_)));
         let retried: BTreeSet<u64> = edit.retries.iter().map(|attempt| attempt.request.0).collect();
 
         let mut pinned = BTreeSet::new();

@@ -50,8 +50,8 @@ impl Replica {
         };
         let coordinate = Update::Coordinate {
             write: Arc::new(write),
-            made: None,
-            mint: Actor {
+            earlier_dot: None,
+            new_actor: Actor {
                 node: NodeId(self.node),
                 store: StoreId(1),
                 boot: 1,
@@ -59,7 +59,7 @@ impl Replica {
             },
             continuous_since: 1,
             past_entries_max: u32::MAX,
-            owed: None,
+            hint_home: None,
             policy: Policy::KeepSiblings,
             flaw: None,
         };

@@ -21,7 +21,7 @@ fn coordinate(record: &mut Record, node: u64, request: usize, context: Context, 
         written_at,
         expiry: Expiry::NEVER,
     });
-    let mint = Actor {
+    let new_actor = Actor {
         node: NodeId(node),
         store: StoreId(node),
         boot: 1,
@@ -29,11 +29,11 @@ fn coordinate(record: &mut Record, node: u64, request: usize, context: Context, 
     };
     let update = Update::Coordinate {
         write,
-        made: None,
-        mint,
+        earlier_dot: None,
+        new_actor,
         continuous_since: 1,
         past_entries_max: 256,
-        owed: None,
+        hint_home: None,
         policy,
         flaw: None,
     };

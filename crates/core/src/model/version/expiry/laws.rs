@@ -40,7 +40,7 @@ impl History {
                 0 => Update::Expire { now, policy },
                 1 | 2 => Update::Merge {
                     siblings: other,
-                    owed: None,
+                    hint_home: None,
                     policy,
                 },
                 kind => {
@@ -112,7 +112,7 @@ impl History {
 }
 
 fn coordinate(write: Write, node: u64, policy: Policy) -> Update {
-    let mint = Actor {
+    let new_actor = Actor {
         node: NodeId(node + 1),
         store: StoreId(node),
         boot: 1,
@@ -123,11 +123,11 @@ fn coordinate(write: Write, node: u64, policy: Policy) -> Update {
     let past_entries_max = u32::MAX;
     Update::Coordinate {
         write,
-        made: None,
-        mint,
+        earlier_dot: None,
+        new_actor,
         continuous_since,
         past_entries_max,
-        owed: None,
+        hint_home: None,
         policy,
         flaw: None,
     }

@@ -129,7 +129,7 @@ impl World<'_> {
                     }
                 }
                 Output::StartOver { .. } => panic!("n{node} considers its disk stale"),
-                Output::Event(_) | Output::AdminReply(_) | Output::Contact { .. } | Output::Coverage(_) => {}
+                Output::Event(_) | Output::AdminReply(_) | Output::Contact { .. } | Output::Listing(_) => {}
             }
         }
         for ticket in cancelled {

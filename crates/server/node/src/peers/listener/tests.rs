@@ -116,14 +116,14 @@ async fn a_call_for_another_generation_delivers_only_permitted_messages() {
 /// Calls as a process of n1 that states no release, and gossips a state in which it announces `own_address`.
 async fn gossip_without_release(
     address: SocketAddr,
-    life: u64,
+    nonce: u64,
     own_address: &str,
 ) -> Result<Connection, HandshakeError> {
     let n1 = Credentials {
         release: None,
         boot: Some(BootId {
             store: StoreId(7),
-            life,
+            nonce,
         }),
         ..credentials("n1")
     };

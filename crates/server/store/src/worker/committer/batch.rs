@@ -38,7 +38,7 @@ impl<'a> Batch<'a> {
 
     /// Applies an update on top of the earlier updates in this batch.
     ///
-    /// A damaged record is left unchanged unless the update is an [`Update::Salvage`]. So is a record that
+    /// A damaged record is left unchanged unless the update is an [`Update::Rebuild`]. So is a record that
     /// the update would make too large to read back.
     ///
     /// The outer error is a failure of the store. The inner one means that the update itself was refused.
@@ -49,7 +49,7 @@ impl<'a> Batch<'a> {
             Entry::Vacant(entry) => {
                 let stored = self.engine.read_for_update(key, &disk_key);
                 let is_damaged =
-                    stored == Err(StorageError::Corrupt) && matches!(update, Update::Salvage { .. });
+                    stored == Err(StorageError::Corrupt) && matches!(update, Update::Rebuild { .. });
                 let before = if is_damaged { None } else { stored? };
                 let now = before.clone();
                 let record = RecordChange {

@@ -29,8 +29,8 @@ fn put(n: u64, value: &[u8]) -> Update {
             written_at: WallTime(n),
             expiry: Expiry::NEVER,
         }),
-        made: None,
-        mint: Actor {
+        earlier_dot: None,
+        new_actor: Actor {
             node: NodeId(1),
             store: StoreId(1),
             boot: 1,
@@ -38,7 +38,7 @@ fn put(n: u64, value: &[u8]) -> Update {
         },
         continuous_since: 1,
         past_entries_max: 10,
-        owed: None,
+        hint_home: None,
         policy: Policy::KeepSiblings,
         flaw: None,
     }
@@ -87,7 +87,7 @@ fn updates_of_one_key_in_one_batch_see_each_other() {
     let (_dir, opened) = new_store(directory());
     let cart = key("alice");
     let home = NodeId(9);
-    let updates = [put(1, b"milk"), put(2, b"bread"), Update::Owe { home }];
+    let updates = [put(1, b"milk"), put(2, b"bread"), Update::AddHint { home }];
     let done = run_committer(&opened, updates.map(|update| (cart.clone(), update)).into());
     let counts: Vec<usize> = done
         .iter()
@@ -202,7 +202,7 @@ fn a_merge_that_changes_nothing_is_durable_without_another_commit() {
         .siblings;
     let merge = Update::Merge {
         siblings,
-        owed: None,
+        hint_home: None,
         policy: Policy::KeepSiblings,
     };
     assert_eq!(
@@ -215,7 +215,10 @@ fn a_merge_that_changes_nothing_is_durable_without_another_commit() {
 #[test]
 fn a_refused_update_awaits_no_sync() {
     let (_dir, opened) = new_store(directory());
-    let done = run_committer(&opened, vec![(key("nobody"), Update::Owe { home: NodeId(2) })]);
+    let done = run_committer(
+        &opened,
+        vec![(key("nobody"), Update::AddHint { home: NodeId(2) })],
+    );
     let refused = Ok(Err(cartwheel_core::replica::UpdateError::NotFound));
     assert_eq!(
         done,

@@ -272,7 +272,7 @@ impl From<&Change> for proto::StateChange {
             siblings,
             dot,
             stamp,
-            newly_owed: new_hints,
+            new_hints,
         } = change;
 
         Self {
@@ -298,7 +298,7 @@ impl TryFrom<proto::StateChange> for Change {
             siblings,
             dot,
             stamp,
-            newly_owed: new_hints.into_iter().map(NodeId).collect(),
+            new_hints: new_hints.into_iter().map(NodeId).collect(),
         })
     }
 }

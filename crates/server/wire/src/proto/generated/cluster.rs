@@ -164,7 +164,7 @@ pub struct Progress {
     #[prost(uint32, repeated, tag = "2")]
     pub received: ::prost::alloc::vec::Vec<u32>,
 }
-/// The latest boot of a store. It has several boot IDs (`lives`) only if the store was copied.
+/// The latest boot of a store. It has several boot IDs (`nonces`) only if the store was copied.
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct LastBoot {
     #[prost(fixed64, tag = "1")]
@@ -172,7 +172,7 @@ pub struct LastBoot {
     #[prost(uint64, tag = "2")]
     pub number: u64,
     #[prost(fixed64, repeated, tag = "3")]
-    pub lives: ::prost::alloc::vec::Vec<u64>,
+    pub nonces: ::prost::alloc::vec::Vec<u64>,
 }
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct Ring {

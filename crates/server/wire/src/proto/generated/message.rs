@@ -344,7 +344,7 @@ pub struct BootConflict {
     #[prost(fixed64, tag = "1")]
     pub store: u64,
     #[prost(fixed64, tag = "2")]
-    pub life: u64,
+    pub nonce: u64,
     #[prost(bool, tag = "3")]
     pub is_proven: bool,
 }

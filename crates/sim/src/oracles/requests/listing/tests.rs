@@ -107,7 +107,7 @@ fn an_expired_sibling_excuses_a_missing_key_only_if_a_disk_has_deleted_the_other
         simulator.run();
         let merge = Update::Merge {
             siblings: siblings(&[version(dot(3, 1), deleted, 3)]),
-            owed: None,
+            hint_home: None,
             policy: Policy::KeepSiblings,
         };
         let disk = &mut simulator.nodes[NodeIndex::FIRST].disk;

@@ -15,7 +15,7 @@ use super::AckedWrites;
 use crate::oracles::Oracle;
 use crate::oracles::evidence::one_value::Missing;
 use crate::oracles::findings::found;
-use crate::scenario::promise::Promise;
+use crate::scenario::invariant::Invariant;
 use crate::util::words::seconds;
 use crate::workload::WriteSet;
 use crate::world::cluster_snapshot::ClusterSnapshot;
@@ -90,11 +90,11 @@ impl Oracle {
         let missing = surviving
             .iter()
             .find(|place| acked.precedes_loss(node, **place) && !shown.contains(**place));
-        self.findings.count(Promise::Overlap, 1);
+        self.findings.count(Invariant::Overlap, 1);
         if let Some(write) = missing.and_then(|place| snapshot.truth.write_at(acked.example?, *place)) {
             let facts = found(ViolationKind::Other, node, snapshot.at_ns).write(write);
             self.findings
-                .add_missing(Promise::Overlap, key, Missing::Write(write), facts, || {
+                .add_missing(Invariant::Overlap, key, Missing::Write(write), facts, || {
                     let at = seconds(snapshot.at_ns);
                     format!(
                         "{node} had fetched its lost copy of {key} at {at}, but lacks {write}, which \

@@ -9,7 +9,7 @@ use cartwheel_core::ring::{Partition, Ring, RingVersion};
 
 use super::OverlapOracle;
 use crate::oracles::Findings;
-use crate::scenario::promise::Promise;
+use crate::scenario::invariant::Invariant;
 use crate::util::words::seconds;
 use crate::world::cluster_snapshot::ClusterSnapshot;
 
@@ -62,7 +62,7 @@ impl OverlapOracle {
         let Some(written) = self.rings.get(&writer) else {
             return;
         };
-        findings.count(Promise::Overlap, 1);
+        findings.count(Invariant::Overlap, 1);
 
         // A bucket may have fewer than N homes, and each count gives different sets, so check all of them.
         let Some(partition) = (1..=snapshot.n).find_map(|n| find_gap(read, written, n)) else {
@@ -74,7 +74,7 @@ impl OverlapOracle {
             return;
         }
         let facts = Violation::of(ViolationKind::Other).at_ns(snapshot.at_ns);
-        findings.add(Promise::Overlap, facts, || {
+        findings.add(Invariant::Overlap, facts, || {
             let at = seconds(snapshot.at_ns);
             let partition = partition.0;
             format!(

@@ -19,7 +19,7 @@ use cartwheel_core::{Answer, Condition};
 use super::gets::PendingGet;
 use crate::oracles::Findings;
 use crate::oracles::findings::found;
-use crate::scenario::promise::Promise;
+use crate::scenario::invariant::Invariant;
 use crate::util::words::seconds;
 use crate::world::cluster_snapshot::ClusterSnapshot;
 
@@ -49,7 +49,7 @@ pub(super) fn check(
         return;
     }
 
-    findings.count(Promise::QuorumTruth, 1);
+    findings.count(Invariant::QuorumTruth, 1);
     get.needs
         .relax_for(snapshot.replicas_of_get(node, &get.key), findings);
     if is_justified(&get, condition, times, unmet) {
@@ -57,7 +57,7 @@ pub(super) fn check(
     }
 
     let facts = found(ViolationKind::Other, node, snapshot.at_ns).key(&get.key);
-    findings.add(Promise::QuorumTruth, facts, || {
+    findings.add(Invariant::QuorumTruth, facts, || {
         let at = seconds(snapshot.at_ns);
         let outcome = unmet.map_or("accepted".into(), |unmet| format!("rejected ({unmet:?})"));
         format!(

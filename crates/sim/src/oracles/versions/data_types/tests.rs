@@ -116,7 +116,7 @@ fn a_stale_disk_may_bring_back_only_its_own_elements_of_a_value_that_had_a_ttl()
         let mut findings = Findings::new(Policy::KeepSiblings);
         let changes = set.changes.iter().map(|(change, _)| change);
         set.oracle.check_key(&key(), &milk, changes, &mut findings);
-        let examples = findings.examples(Promise::Merged).iter();
+        let examples = findings.examples(Invariant::Merged).iter();
         examples.filter(|example| example.contains("milk")).count()
     };
 

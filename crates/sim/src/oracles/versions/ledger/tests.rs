@@ -41,11 +41,11 @@ fn a_deleted_entry_may_be_written_again_only_by_a_retried_request() {
         };
         let update = Update::Coordinate {
             write: write.into(),
-            made: None,
-            mint: dot(1, 1).actor,
+            earlier_dot: None,
+            new_actor: dot(1, 1).actor,
             continuous_since: 1,
             past_entries_max: 10,
-            owed: None,
+            hint_home: None,
             policy: Policy::KeepSiblings,
             flaw: None,
         };
@@ -153,7 +153,7 @@ fn a_deleted_count_may_return_only_if_too_few_homes_had_the_delete_or_they_were_
     let own = entries::foreign_export(Some(Kind::Counter), 0, WallTime(1));
     let delete = Update::Merge {
         siblings: siblings(&[version(dot(2, 1), &[own.versions()[0].dot], 2)]),
-        owed: None,
+        hint_home: None,
         policy: Policy::KeepSiblings,
     };
 
@@ -219,7 +219,7 @@ fn pruning_excuses_only_the_entries_of_the_pruned_actor() {
     let violations = |number| {
         let mut findings = Findings::default();
         oracle.0[&key()].check_absent(&key(), entries::entry(number), &mut findings);
-        findings.violations(Promise::NoResurrect).count
+        findings.violations(Invariant::NoResurrect).count
     };
     assert_eq!([violations(1), violations(2)], [0, 1]);
 }
@@ -257,7 +257,7 @@ fn entries_that_vanish_without_a_fault_are_found() {
             .for_each(|process| process.disk = process.new_disk());
         let mut findings = Findings::default();
         simulator.inform(|oracle, snapshot| oracle.ledger.finish(snapshot, usize::MAX, &mut findings));
-        assert_eq!(findings.examples(Promise::DurableAck).is_empty(), !is_wiped);
+        assert_eq!(findings.examples(Invariant::DurableAck).is_empty(), !is_wiped);
     }
 }
 

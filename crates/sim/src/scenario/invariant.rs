@@ -7,13 +7,13 @@ use cartwheel_core::version::Policy;
 use serde::{Deserialize, Serialize};
 use strum::{Display, VariantArray};
 
-/// An invariant that an oracle checks. See `docs/lab/promises.md` for the definitions.
+/// An invariant that an oracle checks. See `docs/lab/invariants.md` for the definitions.
 ///
 /// Verdicts for newer invariants are in [`Report::oracles`](crate::Report::oracles).
 #[derive(
     VariantArray, Display, Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize,
 )]
-pub enum Promise {
+pub enum Invariant {
     /// No dot is issued twice.
     DotUnique,
     /// An actor's counter only increases, and only the actor's own node uses it.
@@ -72,7 +72,7 @@ pub enum Promise {
     CodecTruth,
 }
 
-impl Promise {
+impl Invariant {
     /// All invariants, in definition order.
     pub const ALL: &'static [Self] = Self::VARIANTS;
 
