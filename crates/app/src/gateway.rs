@@ -16,12 +16,10 @@ use std::pin::Pin;
 use std::rc::Rc;
 use std::task::{Context, Poll, Waker};
 
-use cartwheel_core::encodings::fixed_expiry::insert_fixed_expiry;
-use cartwheel_core::encodings::fixed_expiry::take_fixed_expiry;
 use cartwheel_core::id::CallId;
 use cartwheel_core::listing::{Entry, Listing};
-use cartwheel_core::version::{Expiry, Policy, Siblings, Version};
-use cartwheel_core::{Answer, ClientError, ClientOp, Key, Quorum};
+use cartwheel_core::version::{Policy, Siblings, Version};
+use cartwheel_core::{Answer, ClientError, ClientOp, Key};
 use cartwheel_riak::pb::preference_list;
 use cartwheel_riak::props::OwnerProps;
 use cartwheel_riak::serve::{self, Step};
@@ -136,18 +134,13 @@ fn is_answer(input: &AppInput) -> bool {
     }
 }
 
-/// Gives a put its fixed expiry back, and applies an experiment's change to it.
-fn complete_put(op: &mut ClientOp, mut fixed_expiry: Option<Expiry>, change: Option<&Change>) {
-    let ClientOp::Put { value, context, .. } = op else {
-        return;
-    };
-
-    if let Some(Change::Put(other, expiry)) = change {
+/// Applies an experiment's change to a put.
+fn change_put(op: &mut ClientOp, change: Option<&Change>) {
+    if let ClientOp::Put { value, options, .. } = op
+        && let Some(Change::Put(other, expiry)) = change
+    {
         *value = other.clone();
-        fixed_expiry = expiry.or(fixed_expiry);
-    }
-    if let Some(expiry) = fixed_expiry {
-        insert_fixed_expiry(context, expiry);
+        options.expires_at = expiry.or(options.expires_at);
     }
 }
 
@@ -432,18 +425,12 @@ impl<'a> Gateway<'a> {
             key,
             mut op,
             timeout,
-            is_get_for_write,
         } = step;
         let Some(served) = self.requests.get_mut(&ticket) else {
             return;
         };
         let Served { client, node, .. } = *served;
 
-        // A fixed expiry travels in the context, but is no version that the client has read.
-        let fixed_expiry = match &mut op {
-            ClientOp::Put { context, .. } => take_fixed_expiry(context),
-            _ => None,
-        };
         let position = self
             .positions
             .entry(client)
@@ -457,7 +444,7 @@ impl<'a> Gateway<'a> {
         }
 
         let change = self.variation.change_at(position);
-        complete_put(&mut op, fixed_expiry, change);
+        change_put(&mut op, change);
         match change {
             Some(Change::Fail { error, after_ns }) => {
                 let result = Err(error.clone().into());
@@ -487,18 +474,7 @@ impl<'a> Gateway<'a> {
             served.expected = self.acknowledged.of(&key);
         }
 
-        let execute = if is_get_for_write {
-            Cluster::get_for_write
-        } else {
-            Cluster::execute
-        };
-        let call = execute(
-            cluster,
-            ticket,
-            (client, node),
-            (request, key.clone(), op),
-            timeout,
-        );
+        let call = cluster.execute(ticket, (client, node), (request, key.clone(), op), timeout);
         served.call = Some((call, key));
         served.has_returned = true;
     }
@@ -509,7 +485,7 @@ impl<'a> Gateway<'a> {
         cluster: &mut Cluster<'_, '_>,
         story: &mut Story,
         route: Route,
-        (listing, pr): (Listing, Option<Quorum>),
+        listing: Listing,
     ) -> Option<()> {
         let Route { ticket, client, node } = route;
         self.try_round_trip(cluster, ticket)?;
@@ -526,7 +502,7 @@ impl<'a> Gateway<'a> {
             served.make_up(cluster, ticket, Answered::Listed(listed), SUCCESS_NS);
         } else {
             served.listing = Some((listing.clone(), cluster.now_ns()));
-            cluster.list_with_pr(ticket, node, listing, pr);
+            cluster.list(ticket, node, listing);
         }
         Some(())
     }
@@ -570,8 +546,8 @@ impl<'a> Gateway<'a> {
                 }
                 // The node is down, so the client gets a connection error or no reply.
                 Question::Props(_) | Question::PreferenceList(_) => _ = self.try_round_trip(cluster, ticket),
-                Question::List(listing, pr) => {
-                    self.list(cluster, story, Route { ticket, client, node }, (listing, pr))?;
+                Question::List(listing) => {
+                    self.list(cluster, story, Route { ticket, client, node }, listing)?;
                 }
                 Question::Change(op) => {
                     self.try_round_trip(cluster, ticket)?;

@@ -1,4 +1,4 @@
-use std::time::{Duration, SystemTime};
+use std::time::Duration;
 
 use bytes::Bytes;
 use cartwheel_riak::pb::message::{RpbPutReq, RpbPutResp};
@@ -9,9 +9,8 @@ use crate::client::{decode, written_key};
 use crate::content::Content;
 use crate::error::{Error, Fate, UnmetCondition};
 use crate::object::{Context, Object};
-use crate::options::{awaited, setters, to_seconds};
+use crate::options::{awaited, setters};
 use crate::request_id::RequestId;
-use crate::simulation;
 
 /// A request to write a key; `await` it to send it. Options that are not set come from the bucket's
 /// properties.
@@ -139,11 +138,6 @@ impl Put {
     fn keep_expiry(&mut self) {
         if let Some(time_us) = self.expires_at_us {
             self.message.expires_at = Some(time_us);
-
-            // Nodes before 0.1.4 ignore `expires_at`. Zero would mean no expiry.
-            let expires = SystemTime::UNIX_EPOCH + Duration::from_micros(time_us);
-            let left = expires.duration_since(simulation::now()).unwrap_or_default();
-            self.message.ttl = Some(to_seconds(left).max(1));
         } else if self.is_copy && self.message.vclock.is_some() {
             self.message.ttl = Some(0);
         }

@@ -5,7 +5,6 @@ use std::io;
 use std::pin::Pin;
 use std::rc::Rc;
 use std::sync::{Arc, Weak};
-use std::time::SystemTime;
 
 use cartwheel_riak::props::from_message;
 use serde_json::{Map, Value};
@@ -35,11 +34,6 @@ pub trait World {
 
     /// Called when a request fails after all retries.
     fn on_error(&self, _error: &Error) {}
-
-    /// Returns the time on the nodes' clocks.
-    fn now(&self) -> SystemTime {
-        SystemTime::now()
-    }
 }
 
 /// A simulated client, and the application's client for which it sends requests.
@@ -108,10 +102,6 @@ pub(crate) fn note_error(error: &Error) {
             world.on_error(error);
         }
     });
-}
-
-pub(crate) fn now() -> SystemTime {
-    WORLD.with_borrow(|world| world.as_ref().map_or_else(SystemTime::now, |world| world.now()))
 }
 
 pub(crate) fn connect(address: &str) -> Option<Connecting> {

@@ -36,7 +36,7 @@ use crate::io::config::{Boot, Config};
 use crate::io::read_policy::ReplicaLoad;
 use crate::machines::anti_entropy::Exchanges;
 use crate::machines::coordinator::copy_checks::CopyChecks;
-use crate::machines::coordinator::{ForwardedPuts, Gets, Listings, Offers, Puts, SloppyReads};
+use crate::machines::coordinator::{ForwardedPuts, Gets, Listings, Offers, Puts};
 use crate::machines::expire::Sweeper;
 use crate::machines::failure_detector::FailureDetector;
 use crate::machines::gossip::Gossip;
@@ -170,14 +170,12 @@ impl Node {
         Machines::watch_clocks(cx);
 
         match input {
-            Input::Client(request) => machines.on_client(cx, request, SloppyReads::Allowed),
-            Input::GetForWrite(request) => machines.on_client(cx, request, SloppyReads::Forbidden),
+            Input::Client(request) => machines.on_client(cx, request),
             Input::Admin(request) => machines.on_admin(cx, request),
             Input::Peer { from, message } => machines.on_peer(cx, from, message),
             Input::Storage(completion) => machines.on_storage(cx, completion),
             Input::Timeout => machines.on_timeout(cx),
-            Input::Listing(request) => machines.on_listing(cx, request, None),
-            Input::ListingWithPr(request, pr) => machines.on_listing(cx, request, Some(pr)),
+            Input::Listing(request) => machines.on_listing(cx, request),
             Input::BackgroundLimits(limits) => cx.env.background.set_limits(limits),
             Input::Clock(reading) => {
                 // Drivers rely on a reading having no outputs, so the follow-up is skipped.

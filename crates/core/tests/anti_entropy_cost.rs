@@ -51,6 +51,8 @@ fn next_record(before: Option<&Record>) -> Record {
             value,
             written_at: WallTime(0),
             expiry: Expiry::NEVER,
+            was_forwarded: false,
+            expiry_cutoff: None,
         }),
         earlier_dot: None,
         new_actor: Actor {
@@ -64,6 +66,8 @@ fn next_record(before: Option<&Record>) -> Record {
         hint_home: None,
         policy: Policy::KeepSiblings,
         flaw: None,
+        bytes_max: None,
+        kept_ids: None,
     };
     update
         .apply(before)

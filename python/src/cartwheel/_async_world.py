@@ -18,7 +18,6 @@ class RealAsyncWorld:
     def __init__(self, world: RealWorld) -> None:
         self._world = world
         self.ping, self.now, self.random_bits = world.ping, world.now, world.random_bits
-        self.wall_time = world.wall_time
         self._slots: dict[asyncio.AbstractEventLoop, dict[int, asyncio.Semaphore]] = {}
 
     def __reduce__(self) -> tuple[Any, ...]:

@@ -1,6 +1,5 @@
 """Sans-IO implementations of the calls for objects, listings and properties. Each is a method of both clients."""
 
-import math
 from collections.abc import Awaitable, Callable, Mapping, Sequence
 from dataclasses import replace
 from datetime import UTC, timedelta
@@ -124,7 +123,7 @@ async def put(
     if if_none_match or (if_not_modified and not context):
         headers["If-None-Match"] = "*"
     path = f"{bucket_path(bucket_type, bucket)}/keys" if key is None else key_path(bucket_type, bucket, key)
-    query = _write_query(call, options, content, is_rewrite=content._is_read and bool(context))
+    query = _write_query(options, content, is_rewrite=content._is_read and bool(context))
     request = Request("POST" if key is None else "PUT", path + query, headers, content.value)
     kind = name_object_write(call, request, request_id)
     if key is None:
@@ -333,13 +332,13 @@ async def _update(
     inherits = keep_metadata is not False and found.is_found
     if inherits:
         content = inherit(content, format_of(value, is_decoded=is_json), found.contents)
-    query = _write_query(call, for_write, content, is_rewrite=inherits or (content._is_read and bool(found.context)))
+    query = _write_query(for_write, content, is_rewrite=inherits or (content._is_read and bool(found.context)))
     request = Request("PUT", path + query, headers_of(content, found.context), content.value)
     await call.send(request, name_object_write(call, request, None), written)
     return value
 
 
-def _write_query(call: Call, options: Options, content: Content, *, is_rewrite: bool) -> str:
+def _write_query(options: Options, content: Content, *, is_rewrite: bool) -> str:
     """Builds the query of a put. If it rewrites a value without an expiry, the bucket's `ttl` must not give it one."""
     if options.get("ttl") is not None:
         return query_of(options, WRITE_OPTIONS)
@@ -348,6 +347,4 @@ def _write_query(call: Call, options: Options, content: Content, *, is_rewrite: 
 
     expires = content.expires.astimezone(UTC)
     time_us = max((expires - EPOCH) // timedelta(microseconds=1), EXPIRES_MIN_US)
-    # Nodes before 0.1.4 ignore `expires_at`.
-    ttl = max(math.ceil(expires.timestamp() - call.world.wall_time()), 1)
-    return query_of(options, WRITE_OPTIONS, more=f"expires_at={time_us}&ttl={ttl}")
+    return query_of(options, WRITE_OPTIONS, more=f"expires_at={time_us}")

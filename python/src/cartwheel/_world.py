@@ -45,8 +45,6 @@ class World(Protocol):
 
     def random_bits(self, count: int) -> int: ...
 
-    def wall_time(self) -> float: ...
-
 
 class AsyncWorld(Protocol):
     """Like `World`, but async. A task can be cancelled in `send` and in `sleep`."""
@@ -60,8 +58,6 @@ class AsyncWorld(Protocol):
     async def sleep(self, seconds: float) -> None: ...
 
     def random_bits(self, count: int) -> int: ...
-
-    def wall_time(self) -> float: ...
 
 
 @dataclass(eq=False)
@@ -115,9 +111,6 @@ class RealWorld:
 
     def random_bits(self, count: int) -> int:
         return secrets.randbits(count)
-
-    def wall_time(self) -> float:
-        return time.time()
 
     def close(self) -> None:
         for pool in self.pools:

@@ -85,7 +85,7 @@ async fn list(
     call: Result<ListingCall, Box<Response>>,
 ) -> Result<Response, Box<Response>> {
     let mut call = call?;
-    let listed = node.list(call.listing.clone(), call.filter.take(), call.pr).await;
+    let listed = node.list(call.listing.clone(), call.filter.take()).await;
     call.is_partial = listed.is_partial;
     let entries = listed.entries.map_err(|error| call.failed(&error))?;
 

@@ -8,7 +8,7 @@ use std::task::Poll;
 use cartwheel_core::id::RequestId;
 use cartwheel_core::listing::{Entry, Listing, ListingError};
 use cartwheel_core::membership::PlanError;
-use cartwheel_core::{AdminOp, ClientError, Key, Quorum};
+use cartwheel_core::{AdminOp, ClientError, Key};
 use cartwheel_riak::TermFilter;
 use cartwheel_riak::http::Defaults;
 use cartwheel_riak::limits::{BODY_BYTES_MAX, UNSTREAMED_BYTES_MAX};
@@ -27,7 +27,7 @@ pub enum Question {
     Execute(Step),
     Props(Owner),
     PreferenceList(Key),
-    List(Listing, Option<Quorum>),
+    List(Listing),
     Change(AdminOp),
 }
 
@@ -101,12 +101,7 @@ impl SimulatedNode {
     }
 
     /// Returns the entries that match `filter`.
-    pub async fn list(
-        &self,
-        listing: Listing,
-        filter: Option<TermFilter>,
-        pr: Option<Quorum>,
-    ) -> ListingResult {
+    pub async fn list(&self, listing: Listing, filter: Option<TermFilter>) -> ListingResult {
         // The limit counts matching entries, so with a filter it can only be applied afterwards.
         let entries_max = listing.limit.map_or(usize::MAX, |limit| limit as usize);
         let listing = Listing {
@@ -115,7 +110,7 @@ impl SimulatedNode {
         };
 
         let bucket_type = listing.query.bucket_type().to_vec();
-        let Answered::Listed(mut result) = self.ask(Question::List(listing, pr)).await else {
+        let Answered::Listed(mut result) = self.ask(Question::List(listing)).await else {
             unreachable!("{WRONG_ANSWER}")
         };
         self.validity.set(if result.entries == Err(ListingError::NoType) {

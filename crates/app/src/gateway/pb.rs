@@ -74,7 +74,7 @@ async fn respond(node: &SimulatedNode, request: Bytes, out: &mut BytesMut) -> Re
 }
 
 async fn list(node: &SimulatedNode, call: &mut ListingCall, out: &mut BytesMut) -> Result<(), Refusal> {
-    let listed = node.list(call.listing.clone(), call.filter.take(), call.pr).await;
+    let listed = node.list(call.listing.clone(), call.filter.take()).await;
     call.is_partial = listed.is_partial;
     let entries = listed.entries.map_err(|error| call.failed(&error))?;
     if !call.is_streamed() {

@@ -6,18 +6,16 @@ use std::io::{self, ErrorKind};
 use std::pin::Pin;
 use std::sync::Arc;
 use std::task::{Context, Poll, ready};
-use std::time::{Duration, SystemTime};
 
 use bytes::{Bytes, BytesMut};
 use cartwheel_client::simulation::{Connecting, Transport, World};
 use cartwheel_client::{Error, Fate};
-use cartwheel_sim::application::{EPOCH_NS, Ticket};
+use cartwheel_sim::application::Ticket;
 use cartwheel_sim::streams::Draws;
 use futures_util::FutureExt;
 use parking_lot::{Mutex, MutexGuard};
 use tokio::io::{AsyncRead, AsyncWrite, ReadBuf};
 use tokio::sync::oneshot;
-use tokio::time::Instant;
 
 use super::place;
 use crate::met::Met;
@@ -144,7 +142,6 @@ pub struct SimulatedWorld {
     addresses: Vec<Vec<String>>,
     outbox: Outbox,
     random: RefCell<Draws>,
-    began: Instant,
 }
 
 #[derive(Clone, Copy)]
@@ -174,7 +171,6 @@ impl SimulatedWorld {
             addresses: nodes.iter().enumerate().map(known).collect(),
             outbox,
             random: Draws::from(seed).into(),
-            began: Instant::now(),
         }
     }
 }
@@ -239,10 +235,6 @@ impl World for SimulatedWorld {
                 met: Met::UnknownOutcome,
             });
         }
-    }
-
-    fn now(&self) -> SystemTime {
-        SystemTime::UNIX_EPOCH + Duration::from_nanos(EPOCH_NS) + self.began.elapsed()
     }
 
     fn random_bits(&self) -> u64 {

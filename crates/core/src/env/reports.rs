@@ -2,7 +2,7 @@
 //!
 //! Only the coordinator of a write, or the node with its hint, knows who has missed it. So a node that
 //! changes data types asks all members. Each reports its *lags*: for how long it has had writes that another
-//! node lacks. Only the listings of release 0.1.3 use the durations.
+//! node lacks.
 //!
 //! A data type must not be changed on a copy that has missed a delete. A read of a majority of the homes
 //! finds every delete that a majority has stored. Any other delete is acknowledged only after a
@@ -27,7 +27,6 @@ use crate::env::cx::Cx;
 use crate::env::deadlines::Timer;
 use crate::io::message::envelope::{Lags, Message, ReportMessage};
 use crate::model::id::{NodeId, OpId};
-use crate::model::membership::Feature;
 use crate::model::time::{Instant, Now};
 
 /// For how many request timeouts after its last change of a data type a node keeps asking for reports.
@@ -93,7 +92,7 @@ impl Reports {
     /// Asks all members for a new report, unless this node has just done so.
     fn renew(cx: &mut Cx) {
         // Without hints, no member knows what another one has missed.
-        if !cx.env.config.repair.hints || !cx.env.cluster.has_feature(Feature::Leases) {
+        if !cx.env.config.repair.hints {
             return;
         }
 
@@ -109,9 +108,6 @@ impl Reports {
     /// Renews the reports now and for some minutes, so that occasional changes find them current too.
     pub fn keep_current(cx: &mut Cx) {
         Self::renew(cx);
-        if !cx.env.cluster.has_feature(Feature::LagReports) {
-            return;
-        }
 
         if cx.env.reports.polls_until.is_none() {
             cx.arm(cx.time() + interval(cx), Timer::Reports);
@@ -151,16 +147,14 @@ impl Reports {
     }
 
     pub fn on_ask(cx: &mut Cx, from: NodeId, op: OpId, has_open_delete: bool, lags: Lags) {
-        if cx.env.cluster.has_feature(Feature::LagReports) {
-            let report = ReportMessage::Report {
-                op,
-                has_open_delete,
-                lags,
-                put_time: cx.put_time_at(cx.me()),
-            };
-            cx.send(from, Message::Report(report));
-            cx.measure_in_return(from);
-        }
+        let report = ReportMessage::Report {
+            op,
+            has_open_delete,
+            lags,
+            put_time: cx.put_time_at(cx.me()),
+        };
+        cx.send(from, Message::Report(report));
+        cx.measure_in_return(from);
     }
 
     pub fn on_report(

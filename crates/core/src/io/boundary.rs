@@ -6,7 +6,6 @@ pub(crate) mod output;
 pub(crate) mod reply;
 
 use alloc::vec::Vec;
-use core::hash::{Hash, Hasher};
 use core::time::Duration;
 
 pub use crate::model::bucket::quorum::InvalidRequest;
@@ -17,7 +16,7 @@ use crate::model::id::{CallId, NodeId, RequestId};
 use crate::model::key::Key;
 use crate::model::membership::{Change, MetadataValue, Plan, PlanError};
 use crate::model::time::WallTime;
-use crate::model::version::{Context, Dot, Policy, Siblings, Value};
+use crate::model::version::{Context, Dot, Expiry, Policy, Siblings, Value};
 
 /// A client's request to read or write one key.
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
@@ -179,6 +178,9 @@ pub struct ReadOptions {
     pub sloppy: bool,
     /// The number of homes of the key, or `None` for the bucket's setting, which is also the maximum.
     pub n: Option<u8>,
+    /// Whether the result determines a write, as in a precondition check. Such a get is never a [sloppy
+    /// read](crate::Config::fallbacks_fill_reads): fallbacks without the key do not count towards its quorum.
+    pub is_for_write: bool,
 }
 
 impl Default for ReadOptions {
@@ -191,12 +193,13 @@ impl Default for ReadOptions {
             basic_quorum: None,
             sloppy: true,
             n: None,
+            is_for_write: false,
         }
     }
 }
 
 /// The conditions for a put to succeed, named as in Riak.
-#[derive(Clone, Debug, PartialEq, Eq)]
+#[derive(Clone, Debug, PartialEq, Eq, Hash)]
 pub struct WriteOptions {
     /// The number of replicas that must store the write.
     pub w: Quorum,
@@ -220,26 +223,8 @@ pub struct WriteOptions {
     pub condition: Option<Condition>,
     /// The time to live in seconds (0 for no expiry), or `None` for the bucket's setting. Ignored by deletes.
     pub ttl: Option<u32>,
-}
-
-/// Hashes `ttl` only if it is set, so that traces without expiry have the same digests in all releases.
-impl Hash for WriteOptions {
-    fn hash<H: Hasher>(&self, state: &mut H) {
-        let Self {
-            w,
-            pw,
-            dw,
-            node_confirms,
-            sloppy,
-            n,
-            condition,
-            ttl,
-        } = self;
-        (w, pw, dw, node_confirms, sloppy, n, condition).hash(state);
-        if let Some(ttl) = ttl {
-            ttl.hash(state);
-        }
-    }
+    /// The time at which the value of a [`ClientOp::Put`] expires. Overrides the time to live.
+    pub expires_at: Option<Expiry>,
 }
 
 impl Default for WriteOptions {
@@ -253,6 +238,7 @@ impl Default for WriteOptions {
             n: None,
             condition: None,
             ttl: None,
+            expires_at: None,
         }
     }
 }

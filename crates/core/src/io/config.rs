@@ -109,8 +109,6 @@ pub struct Config {
     /// How long a leaving member goes on serving clients once it is no longer a home, so that load balancers
     /// can drop it first.
     pub leave_wait: Duration,
-    /// Whether the node announces all optional protocol features to its peers. The driver must support them.
-    pub announces_features: bool,
     /// Whether the node lists its complete copies of partitions in the cluster state, which reveals when all
     /// copies of one are lost.
     pub keeps_inventory: bool,
@@ -219,7 +217,6 @@ impl Config {
             // Longer than the six seconds in which HAProxy's default checks drop a server, and the second
             // that the node takes to fail them.
             leave_wait: Duration::from_secs(10),
-            announces_features: true,
             keeps_inventory: true,
             handoff_interval: Duration::from_secs(1),
             handoff_batch_max: 64,

@@ -9,7 +9,6 @@ pub use self::forward::ForwardMessage;
 
 use alloc::sync::Arc;
 use alloc::vec::Vec;
-use core::hash::{Hash, Hasher};
 
 use crate::io::storage::StorageError;
 use crate::model::id::{NodeId, OpId};
@@ -20,7 +19,7 @@ use crate::model::ring::Partition;
 use crate::model::version::{Digest, Siblings};
 
 /// A message between a coordinator and a replica. The replica echoes the coordinator's `op` in its reply.
-#[derive(Clone, Debug, PartialEq, Eq)]
+#[derive(Clone, Debug, PartialEq, Eq, Hash)]
 pub enum ReplicaMessage {
     /// Requests the replica's versions of a key.
     Read { op: OpId, key: Key },
@@ -63,31 +62,6 @@ pub enum ReplicaMessage {
     /// The digest of the sender's versions, of which there is at least one. Sent only in reply to
     /// `ReadDigest`.
     DigestReply { op: OpId, digest: Digest },
-}
-
-/// Recordings and simulator runs are compared by the hashes of their messages. `ReadDigest` hashes like
-/// `Read`, so a run's hashes change only if a node replies with a digest. All other variants hash as `derive`
-/// would.
-impl Hash for ReplicaMessage {
-    fn hash<H: Hasher>(&self, state: &mut H) {
-        match self {
-            Self::Read { op, key } | Self::ReadDigest { op, key, .. } => (0_isize, op, key).hash(state),
-            Self::ReadReply { op, result } => (1_isize, op, result).hash(state),
-            Self::Write {
-                op,
-                key,
-                siblings,
-                hint_home,
-                fence,
-            } => {
-                (2_isize, op, key, siblings, hint_home, fence).hash(state);
-            }
-            Self::Confirm { op, key, digest } => (3_isize, op, key, digest).hash(state),
-            Self::WriteReply { op, result } => (4_isize, op, result).hash(state),
-            Self::Held { op, mark } => (5_isize, op, mark).hash(state),
-            Self::DigestReply { op, digest } => (6_isize, op, digest).hash(state),
-        }
-    }
 }
 
 impl ReplicaMessage {

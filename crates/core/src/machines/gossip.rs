@@ -27,7 +27,6 @@ use crate::io::boundary::output::Output;
 use crate::io::message::MembershipMessage;
 use crate::io::message::envelope::Message;
 use crate::io::storage::request::StorageOp;
-use crate::model::encodings::address::Capabilities;
 use crate::model::flaw::Flaw;
 use crate::model::id::{CallId, NodeId};
 use crate::model::membership::boots::RescueNotes;
@@ -175,13 +174,7 @@ impl Gossip {
     /// Updates this node's entry in the cluster state: its contact, and the current boot of its store.
     fn update_own_entry(&mut self, cx: &mut Cx) {
         let me = cx.me();
-        let config = &cx.env.config;
-        let capabilities = if config.announces_features {
-            Capabilities::ALL
-        } else {
-            Capabilities::WITHOUT_FEATURES
-        };
-        let contact = config.contact.announcing(capabilities);
+        let contact = cx.env.config.contact.with_features();
         if cx.env.cluster.is_gone(me) {
             return;
         }
@@ -206,7 +199,7 @@ impl Gossip {
     }
 
     fn adopt(&mut self, cx: &mut Cx, mut changed: Cluster) {
-        if cx.startup.is_serving() && cx.env.config.announces_features {
+        if cx.startup.is_serving() {
             changed.log_boot(cx.me(), &cx.env.boot);
         }
         if changed == *cx.env.cluster {

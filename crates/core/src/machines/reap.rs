@@ -49,7 +49,6 @@ use crate::model::flaw::Flaw;
 use crate::model::id::{NodeId, OpId};
 use crate::model::key::Key;
 use crate::model::limits::{ROUNDS_MAX, ReapLimits};
-use crate::model::membership::Feature;
 use crate::model::record::{Stamp, Update};
 use crate::model::ring::RingVersion;
 use crate::model::time::{Instant, WallTime};
@@ -266,8 +265,7 @@ impl Reaper {
 
         let batch_max = cx.env.config.reap_limits.batch_max as usize;
         let is_full = self.candidates.get(batch_max - 1).is_some_and(is_due);
-        // Earlier releases keep only one question of each reaper.
-        is_full && self.rounds.len() < ROUNDS_MAX && cx.env.cluster.has_feature(Feature::LagReports)
+        is_full && self.rounds.len() < ROUNDS_MAX
     }
 
     /// Returns whether the background budget allows a round or a page now. If not, the reaper continues
@@ -480,7 +478,7 @@ impl Reaper {
             "tombstones are reaped while partitions move"
         );
 
-        let retention = retention::in_force(cx);
+        let retention = cx.env.config.tombstone_retention;
         let agreements_needed = if retention.is_some() {
             retention::AGREEMENTS
         } else {

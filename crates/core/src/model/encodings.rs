@@ -1,26 +1,19 @@
 //! Encodings that nodes of earlier releases carry along.
 //!
-//! Older nodes drop fields that they do not know. So some
-//! facts are encoded in a field that was made for something else. Each fact has its own type, and only the
-//! module listed here knows its encoding:
+//! Older nodes drop fields that they do not know. So some facts are encoded in a field that was made for
+//! something else. Each fact has its own type, and only the module listed here knows its encoding:
 //!
 //! | fact | encoded as | module |
 //! |---|---|---|
 //! | the retry of a request | a dot of a node that does not exist | [`attempt`] |
 //! | what a member's release supports | a suffix of its address | [`address`] |
-//! | the time of a forwarded write, or of an expiry | the time of a context | [`context_time`] |
-//! | the expiry that a client has fixed | a dot in its put's context | [`fixed_expiry`] |
 //! | cluster-wide protocol state | entries among the drivers' metadata | [`metadata`] |
 //! | a member's complete copies | such an entry | [`inventory`] |
 //! | what a node must rescue from a stale disk | such entries | `rescue_notes` |
 //! | a rescued write of a former member | a hint for its sender | `io/message/rescued_write.rs` |
-//! | the retention timestamp of a tombstone | a dot, or a merge | [`stamp`] |
 
 pub mod address;
 pub mod attempt;
-pub mod context_time;
-pub mod fixed_expiry;
 pub(crate) mod inventory;
 pub mod metadata;
 mod rescue_notes;
-pub mod stamp;

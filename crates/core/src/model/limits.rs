@@ -15,7 +15,7 @@ pub struct Limits {
     /// The maximum number of deferred removes in one value.
     pub deferred_max: usize,
     /// The request IDs that a count keeps beyond the usual ones, as requested by
-    /// [`Update::KeepingNames`](crate::Update::KeepingNames).
+    /// [`Update::Coordinate`](crate::Update::Coordinate).
     pub(crate) kept_ids: Option<KeptIds>,
     /// Whether sets and maps keep a log of their requests.
     pub(crate) logs_requests: bool,
@@ -38,7 +38,7 @@ impl Limits {
                 logs_requests: true,
                 ..self
             },
-            KeptIds::Anonymous | KeptIds::UpTo(_) => Self {
+            KeptIds::UpTo(_) => Self {
                 kept_ids: Some(kept),
                 ..self
             },
@@ -53,10 +53,8 @@ impl Default for Limits {
 }
 
 /// The request IDs that a data type must remember, although it usually would not.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
 pub enum KeptIds {
-    /// That of an anonymous request.
-    Anonymous,
     /// The oldest ones, until a count has this many.
     UpTo(usize),
     /// Those of all updates of a set or map, in its log. The limit, if any, is that of [`UpTo`](Self::UpTo).

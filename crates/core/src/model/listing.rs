@@ -26,7 +26,6 @@ use alloc::boxed::Box;
 use alloc::sync::Arc;
 use alloc::vec::Vec;
 use core::cmp::Ordering;
-use core::hash::{Hash, Hasher};
 use core::time::Duration;
 
 use bytes::Bytes;
@@ -34,6 +33,7 @@ use bytes::Bytes;
 pub use self::one_value::OneValueBuckets;
 pub use self::reference::{Indexer, index_entries};
 use crate::model::bucket::Bucket;
+use crate::model::bucket::quorum::Quorum;
 use crate::model::id::{CallId, OpId};
 use crate::model::order::compare_bytes;
 use crate::model::ring::Partition;
@@ -117,7 +117,7 @@ impl Entry {
 }
 
 /// A query for one page, which a node sends to its store.
-#[derive(Clone, Debug, PartialEq, Eq)]
+#[derive(Clone, Debug, PartialEq, Eq, Hash)]
 pub struct Scan {
     pub query: Query,
     /// The partitions whose keys are included, in order.
@@ -130,22 +130,6 @@ pub struct Scan {
     pub one_value: OneValueBuckets,
     /// Values that have expired by this time are ignored. Also set by the scanning node, from its own clock.
     pub now: WallTime,
-}
-
-/// Omits `now`, so that traces have the same digests in all releases. A trace records the time of each input
-/// anyway.
-impl Hash for Scan {
-    fn hash<H: Hasher>(&self, state: &mut H) {
-        let Self {
-            query,
-            partitions,
-            after,
-            limit,
-            one_value,
-            now: _,
-        } = self;
-        (query, partitions, after, limit, one_value).hash(state);
-    }
 }
 
 impl Scan {
@@ -200,6 +184,9 @@ pub struct Listing {
     pub limit: Option<u32>,
     /// The time limit for the entire listing, or `None` for [`TIMEOUT`].
     pub timeout: Option<Duration>,
+    /// How many homes of each partition the listing must read, or `None` for a majority. With fewer, its
+    /// result may be partial.
+    pub pr: Option<Quorum>,
 }
 
 /// A part of a listing, or an error. The listing ends with its last part, or with an error.

@@ -19,7 +19,6 @@ mod update;
 
 use alloc::sync::Arc;
 use alloc::vec::Vec;
-use core::hash::{Hash, Hasher};
 
 use xxhash_rust::xxh3::xxh3_128;
 
@@ -59,9 +58,19 @@ pub struct Write {
     pub written_at: WallTime,
     /// When the value expires, as determined by the node that received the request. A delete has no expiry.
     pub expiry: Expiry,
+    /// Whether the write has been offered to another node, so that later writes may have overtaken it.
+    pub was_forwarded: bool,
+    /// For a data type operation, the time up to which stored values expire before it is applied. The
+    /// coordinator sets it if nodes compare clocks. Otherwise `written_at` applies.
+    pub expiry_cutoff: Option<WallTime>,
 }
 
 impl Write {
+    /// Returns `stored` as this data type operation finds it, without the values that have expired.
+    fn without_expired(&self, stored: &Siblings) -> Siblings {
+        stored.expired(self.expiry_cutoff.unwrap_or(self.written_at))
+    }
+
     /// Returns an ID that is the same for all attempts of this write.
     pub(crate) fn identity(&self) -> RequestId {
         match &self.value {
@@ -163,7 +172,7 @@ pub(crate) fn identity(request: RequestId, value: Option<&Value>) -> RequestId {
 }
 
 /// What a [`Write`] stores.
-#[derive(Clone, Debug, PartialEq, Eq)]
+#[derive(Clone, Debug, PartialEq, Eq, Hash)]
 pub enum WriteContent {
     /// A new value, or a tombstone.
     Value(Value),
@@ -189,22 +198,6 @@ impl WriteContent {
 impl From<Value> for WriteContent {
     fn from(value: Value) -> Self {
         Self::Value(value)
-    }
-}
-
-/// Hashes [`WriteContent::Value`] exactly like the bare value, so that traces have the same digests in all
-/// releases.
-impl Hash for WriteContent {
-    fn hash<H: Hasher>(&self, state: &mut H) {
-        // `Value` uses the discriminants 0 to 2.
-        const CHANGED: isize = 3;
-        match self {
-            Self::Value(value) => value.hash(state),
-            Self::Changed(mutation) => {
-                state.write_isize(CHANGED);
-                mutation.hash(state);
-            }
-        }
     }
 }
 

@@ -7,7 +7,7 @@ use crate::env::overload::Work;
 use crate::env::startup::Stage;
 use crate::io::boundary::ClientRequest;
 use crate::io::boundary::reply::{ClientError, Overload};
-use crate::machines::coordinator::{PutRequest, SloppyReads};
+use crate::machines::coordinator::PutRequest;
 use crate::model::membership::Cluster;
 use crate::model::time::Instant;
 
@@ -15,7 +15,6 @@ use crate::model::time::Instant;
 #[derive(Debug)]
 pub(super) struct ClientCall {
     pub request: ClientRequest,
-    pub sloppy_reads: SloppyReads,
     pub expires_at: Instant,
 }
 

@@ -11,15 +11,13 @@ use crate::io::quorum::{GetNeeds, Needs};
 use crate::machines::coordinator::{ConditionalPut, GetCaller, PutRequest, ReadPurpose, SloppyReads};
 use crate::model::bucket::quorum::InvalidRequest;
 use crate::model::datatype::{Mutation, Op};
-use crate::model::encodings::fixed_expiry::take_fixed_expiry;
 use crate::model::id::RequestId;
-use crate::model::membership::Feature;
 use crate::model::record::{Write, WriteContent};
 use crate::model::version::{Context, Expiry, Policy, Value};
 
 impl Machines {
     /// Admits a client's request, and starts or queues it.
-    pub(super) fn on_client(&mut self, cx: &mut Cx, request: ClientRequest, sloppy_reads: SloppyReads) {
+    pub(super) fn on_client(&mut self, cx: &mut Cx, request: ClientRequest) {
         // Background work is throttled in favor of clients.
         cx.foreground_request();
 
@@ -33,11 +31,7 @@ impl Machines {
             return;
         }
 
-        let client = ClientCall {
-            request,
-            sloppy_reads,
-            expires_at,
-        };
+        let client = ClientCall { request, expires_at };
         self.serve_or_queue(cx, client);
     }
 
@@ -77,7 +71,12 @@ impl Machines {
             ClientOp::Get(options) => {
                 let needs = GetNeeds::of(&options, &cx.props_of_get(&key)).map_err(ClientError::Invalid)?;
                 self.gets.admit(cx, &key, needs.needs)?;
-                let caller = GetCaller::Client(call, client.sloppy_reads);
+                let sloppy_reads = if options.is_for_write {
+                    SloppyReads::Forbidden
+                } else {
+                    SloppyReads::Allowed
+                };
+                let caller = GetCaller::Client(call, sloppy_reads);
                 self.gets.start(cx, caller, key, needs, expires_at);
                 return Ok(());
             }
@@ -86,17 +85,9 @@ impl Machines {
                 value,
                 options,
             } => {
-                // A retry's attempt number becomes an entry in the causal history, so it is kept only if all
-                // members can prune such entries. They announce this with `NumberedAttempts` for plain
-                // values, and with `Leases` (one flag for several capabilities) for data types.
-                let feature = if props.datatype.is_some() {
-                    Feature::Leases
-                } else {
-                    Feature::NumberedAttempts
-                };
-                let context = without_unsupported_attempt(cx, context, request, feature);
                 let ttl = options.ttl.unwrap_or(props.ttl);
-                (write_of_value(cx, request, context, value, ttl), options)
+                let write = write_of_value(cx, request, context, value, ttl, options.expires_at);
+                (write, options)
             }
             ClientOp::Update { op, context, options } => {
                 let ttl = options.ttl.unwrap_or(props.ttl);
@@ -141,9 +132,16 @@ impl Machines {
     }
 }
 
-fn write_of_value(cx: &Cx, request: RequestId, mut context: Context, value: Value, ttl: u32) -> Write {
+fn write_of_value(
+    cx: &Cx,
+    request: RequestId,
+    context: Context,
+    value: Value,
+    ttl: u32,
+    expires_at: Option<Expiry>,
+) -> Write {
     let written_at = context.write_time(cx.now.wall);
-    let expiry = match take_fixed_expiry(&mut context) {
+    let expiry = match expires_at {
         _ if matches!(value, Value::Tombstone) => Expiry::NEVER,
         // Stored and printed expiries must stay within the range of a time to live.
         Some(fixed) => fixed
@@ -157,36 +155,25 @@ fn write_of_value(cx: &Cx, request: RequestId, mut context: Context, value: Valu
         value: value.into(),
         written_at,
         expiry,
+        was_forwarded: false,
+        expiry_cutoff: None,
     }
 }
 
 fn write_of_change(cx: &Cx, request: RequestId, context: Option<Context>, op: Op, ttl: u32) -> Write {
     let (context, attempt) = Context::split_attempt(context, request);
-    // The feature flag of leases also says that all members can prune attempt numbers from causal histories.
-    let attempt = match attempt {
-        Some(attempt) if cx.env.cluster.has_feature(Feature::Leases) => attempt,
-        _ => Context::default(),
-    };
     let value = WriteContent::Changed(Arc::new(Mutation { op, context }));
 
-    // If the put is forwarded to an earlier release, that node uses `written_at` to decide whether the stored
-    // value has expired. So this must be the cluster's time, not this node's.
+    // The cluster's time, not this node's, because that is the one by which values expire.
     let written_at = cx.cluster_time().for_reads;
     Write {
         request,
-        context: attempt,
+        context: attempt.unwrap_or_default(),
         value,
         written_at,
         expiry: cx.expiry_after(ttl),
-    }
-}
-
-/// Removes the attempt number from `context`, unless all members support `feature`.
-fn without_unsupported_attempt(cx: &Cx, context: Context, request: RequestId, feature: Feature) -> Context {
-    if context.0.attempt_of(request) > 0 && !cx.env.cluster.has_feature(feature) {
-        context.without_attempt(request)
-    } else {
-        context
+        was_forwarded: false,
+        expiry_cutoff: None,
     }
 }
 

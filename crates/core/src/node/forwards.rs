@@ -2,8 +2,6 @@
 //! The forwarder *offers* a put, a ready node returns a single-use *ticket*, and the forwarder sends one
 //! ticket back with `Proceed`. So only one node executes the put, however late the messages are.
 
-mod planted_bugs;
-
 use alloc::sync::Arc;
 
 use super::Machines;
@@ -14,10 +12,9 @@ use crate::io::message::envelope::Message;
 use crate::io::message::forward::ForwardMessage;
 use crate::machines::coordinator::{PutRequest, answer_caller};
 use crate::model::flaw::Flaw;
-use crate::model::id::{NodeId, OpId, RequestId};
+use crate::model::id::{NodeId, OpId};
 use crate::model::key::Key;
-use crate::model::record::{Write, WriteContent};
-use crate::model::version::{Context, Expiry};
+use crate::model::record::Write;
 
 impl Machines {
     pub(super) fn on_forward(&mut self, cx: &mut Cx, from: NodeId, message: ForwardMessage) {
@@ -28,6 +25,7 @@ impl Machines {
                 request,
                 key,
                 context,
+                written_at,
                 value,
                 needs,
                 time_left,
@@ -38,12 +36,22 @@ impl Machines {
                 request,
                 key,
                 context,
+                written_at,
                 value,
                 needs,
                 time_left,
                 expiry,
             } => {
-                let write = Arc::new(forwarded_write(cx, request, context, value, expiry));
+                let keeps_time = !cx.has(Flaw::LateForwardIsNew);
+                let write = Arc::new(Write {
+                    request,
+                    context,
+                    value,
+                    written_at: if keeps_time { written_at } else { cx.now.wall },
+                    expiry,
+                    was_forwarded: keeps_time,
+                    expiry_cutoff: None,
+                });
                 let mut put = PutRequest::new(key, write, needs, cx.deadline_after(time_left));
                 put.offered_until = Some(put.expires_at);
                 if is_offer {
@@ -78,7 +86,7 @@ impl Machines {
         }
     }
 
-    /// Coordinates a put that an earlier release has forwarded without an offer.
+    /// Coordinates a put that was forwarded without an offer.
     fn on_forward_request(&mut self, cx: &mut Cx, from: NodeId, op: OpId, put: PutRequest) {
         let caller = Caller::Peer { node: from, op };
         if let Err(error) = self.check_forwarded_put(cx, &put) {
@@ -133,28 +141,5 @@ impl Machines {
         }
         put.needs.validate_for(cx.n()).map_err(ClientError::Invalid)?;
         check_data_type(cx, put).map_err(ClientError::Invalid)
-    }
-}
-
-/// Returns the write of a forwarded put, with the timestamp that it got on the forwarding node.
-fn forwarded_write(
-    cx: &Cx,
-    request: RequestId,
-    context: Context,
-    value: WriteContent,
-    expiry: Expiry,
-) -> Write {
-    let context = if cx.has(Flaw::LateForwardIsNew) {
-        planted_bugs::without_time(context)
-    } else {
-        context
-    };
-    let written_at = context.forwarded_time().map_or(cx.now.wall, |time| time.0);
-    Write {
-        request,
-        context,
-        value,
-        written_at,
-        expiry,
     }
 }

@@ -6,20 +6,14 @@ use crate::env::cx::Cx;
 use crate::env::pending_storage::LocalScan;
 use crate::io::boundary::output::Output;
 use crate::machines::coordinator::GetCaller;
-use crate::model::bucket::quorum::Quorum;
 use crate::model::id::NodeId;
 use crate::model::listing::{ListingError, ListingMessage, ListingOp, ListingReply, ListingRequest, Query};
 
 impl Machines {
-    pub(super) fn on_listing(
-        &mut self,
-        cx: &mut Cx,
-        ListingRequest { call, op }: ListingRequest,
-        pr: Option<Quorum>,
-    ) {
+    pub(super) fn on_listing(&mut self, cx: &mut Cx, ListingRequest { call, op }: ListingRequest) {
         match op {
             ListingOp::Begin(listing) => match self.check_listing(cx, &listing.query) {
-                Ok(()) => self.listings.begin(cx, call, *listing, pr),
+                Ok(()) => self.listings.begin(cx, call, *listing),
                 Err(error) => cx.out.push(Output::Listing(ListingReply {
                     call,
                     result: Err(error),

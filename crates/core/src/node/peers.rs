@@ -1,7 +1,6 @@
 //! Routes each message from a peer to its state machine.
 
 use alloc::sync::Arc;
-use core::time::Duration;
 
 use super::Machines;
 use crate::env::cx::Cx;
@@ -102,12 +101,6 @@ impl Machines {
         match message {
             ReportMessage::Ask { op } => {
                 Reports::on_ask(cx, from, op, self.puts.has_open_delete(from), self.lags(cx));
-            }
-            // Only release 0.1.2 sends this. It does not delay its deletes for long enough, so this node must
-            // assume that it has missed one.
-            ReportMessage::Grant { op } => {
-                let has_open_delete = true;
-                Reports::on_report(cx, from, op, has_open_delete, Lags::new(), Duration::ZERO);
             }
             ReportMessage::Report {
                 op,

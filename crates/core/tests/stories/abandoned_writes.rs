@@ -27,24 +27,6 @@ fn only_a_numbered_retry_keeps_a_first_attempt_from_returning_after_a_delete() {
 }
 
 #[test]
-fn attempts_are_numbered_only_when_all_members_know_the_rule() {
-    let mut cluster = TestCluster::new(3);
-    for (request, announces) in [(77, false), (78, true)] {
-        cluster.announces_features = announces;
-        cluster.restart(3);
-        cluster.advance(LONG);
-        let put = cluster.put_as(
-            1,
-            request,
-            "milk",
-            Context::EMPTY.with_attempt(RequestId(request), 1),
-        );
-        let context = cluster.reply(put).unwrap().as_ref().unwrap().context();
-        assert_eq!(context.0.attempt_of(RequestId(request)), u64::from(announces));
-    }
-}
-
-#[test]
 fn a_busy_node_still_recognizes_a_retry() {
     let mut cluster = TestCluster::new(3);
     let first = cluster.put_as(1, 1 << 64, "milk", Context::EMPTY);

@@ -162,6 +162,7 @@ fn a_listing_right_after_a_start_with_a_clock_that_is_ahead_finds_the_value() {
                 after: None,
                 limit: None,
                 timeout: None,
+                pr: None,
             },
         );
         cluster.read_clocks(1);

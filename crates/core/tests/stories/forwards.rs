@@ -123,7 +123,7 @@ fn a_coordinator_that_waits_for_replicas_is_not_abandoned() {
 }
 
 #[test]
-fn a_coordinator_of_an_earlier_release_executes_the_offer_and_is_believed() {
+fn a_coordinator_that_starts_without_the_handshake_is_believed() {
     let mut cluster = TestCluster::new(5);
     cluster.is_delayed = |_, _, message| matches!(message, Message::Forward(ForwardMessage::Offer { .. }));
     cluster.unsynced = (1..=5).map(|node| (node, Vec::new())).collect();
@@ -135,6 +135,7 @@ fn a_coordinator_of_an_earlier_release_executes_the_offer_and_is_believed() {
             op,
             key,
             context,
+            written_at,
             value,
             needs,
             time_left,
@@ -149,6 +150,7 @@ fn a_coordinator_of_an_earlier_release_executes_the_offer_and_is_believed() {
         request: RequestId(77),
         key,
         context,
+        written_at,
         value,
         needs,
         time_left,

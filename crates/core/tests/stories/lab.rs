@@ -75,9 +75,8 @@ pub struct TestCluster {
     pub address: &'static str,
     /// Nodes started with `None` behave like older releases, which do not support digests.
     pub digest_reply_bytes_min: Option<u64>,
-    /// This and the next setting apply to nodes started from now on.
+    /// This setting applies to nodes started from now on.
     pub fallbacks_fill_reads: bool,
-    pub announces_features: bool,
     /// Nodes started with `false` behave like older releases, which do not list their complete copies.
     pub keeps_inventory: bool,
     pub leave_wait: Duration,
@@ -198,7 +197,6 @@ impl TestCluster {
             address: "",
             digest_reply_bytes_min: Some(1_000),
             fallbacks_fill_reads: true,
-            announces_features: true,
             keeps_inventory: true,
             leave_wait: Duration::ZERO,
             expiry_interval: None,
@@ -306,7 +304,6 @@ impl TestCluster {
         }
         config.fallbacks_fill_reads = self.fallbacks_fill_reads;
         config.tombstone_retention = self.tombstone_retention;
-        config.announces_features = self.announces_features;
         config.keeps_inventory = self.keeps_inventory;
         config.leave_wait = self.leave_wait;
         let started = Node::start(config, boot, self.clock(node), &mut outbox);
@@ -554,12 +551,13 @@ impl TestCluster {
     }
 
     pub fn list_with_pr(&mut self, node: u64, listing: Listing, pr: Quorum) -> CallId {
-        self.calls += 1;
-        let call = CallId(self.calls);
-        let op = ListingOp::Begin(Box::new(listing));
-        self.handle(node, Input::ListingWithPr(ListingRequest { call, op }, pr));
-        self.deliver_messages();
-        call
+        self.list(
+            node,
+            Listing {
+                pr: Some(pr),
+                ..listing
+            },
+        )
     }
 
     pub fn is_partial(&self, listing: CallId) -> bool {

@@ -29,6 +29,7 @@ fn unlimited_listing(query: Query) -> Listing {
         after: None,
         limit: None,
         timeout: None,
+        pr: None,
     }
 }
 
@@ -418,6 +419,7 @@ fn pages_of_an_index_have_no_gaps_and_no_duplicates() {
             after,
             limit: Some(4),
             timeout: None,
+            pr: None,
         };
         let call = cluster.list(3, listing);
         let page = cluster.collect_listing(3, call).unwrap();

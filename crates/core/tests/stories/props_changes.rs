@@ -72,6 +72,7 @@ fn is_listed(cluster: &mut TestCluster, node: u64) -> bool {
                 after: None,
                 limit: None,
                 timeout: None,
+                pr: None,
             },
         );
         !cluster.collect_listing(node, call).unwrap().is_empty()

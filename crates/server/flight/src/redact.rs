@@ -49,8 +49,6 @@ pub(crate) fn redact_input(input: &Input) -> Input {
         Input::Timeout
         | Input::Admin(_)
         | Input::Listing(_)
-        | Input::ListingWithPr(..)
-        | Input::GetForWrite(_)
         | Input::BackgroundLimits(_)
         | Input::Clock(_) => {}
     }
@@ -126,9 +124,6 @@ fn redact_update(update: &mut Update) {
             let mut redacted = Write::clone(write);
             redact_content(&mut redacted.value);
             *write = Arc::new(redacted);
-        }
-        Update::CoordinateWithin { coordinate, .. } | Update::KeepingNames(coordinate, _) => {
-            redact_update(coordinate);
         }
         Update::Merge { siblings, .. } | Update::Rebuild { siblings, .. } => redact_siblings(siblings),
         Update::AddHint { .. }

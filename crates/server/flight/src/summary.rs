@@ -169,7 +169,7 @@ pub(crate) struct Summarizer {
 impl Summarizer {
     pub fn on_input(&mut self, now: Instant, input: &Input) {
         match input {
-            Input::Client(request) | Input::GetForWrite(request) => {
+            Input::Client(request) => {
                 let kind = match request.op {
                     ClientOp::Get(_) => SummaryKind::Get,
                     ClientOp::Put {

@@ -19,7 +19,7 @@ pub const OVERHEAD_BYTES: usize = LENGTH_BYTES + HEADER_BYTES;
 /// kind.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Kind {
-    /// A complete message, or a step of a handshake or an inquiry. The only kind in versions 1 and 2.
+    /// A complete message, or a step of a handshake or an inquiry.
     Whole = 1,
     /// Part of a message: its lane as a `u8`, the number of bytes remaining after this chunk as a `u32`, and
     /// the chunk's data.

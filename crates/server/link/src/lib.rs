@@ -21,7 +21,6 @@ mod lane;
 mod receiver;
 mod sender;
 
-use std::ops::RangeInclusive;
 use std::time::Duration;
 
 use cartwheel_wire::{BASES_BYTES_MAX, DecodeError};
@@ -35,16 +34,6 @@ pub use self::sender::{
 
 /// The version of the peer protocol, which the handshake checks.
 pub const VERSION: u32 = 4;
-/// The protocol versions that this release supports. The handshake negotiates one per connection.
-pub const VERSIONS: RangeInclusive<u32> = 1..=SHARED_IDS_VERSION;
-/// The first version in which a message with large sets or maps can be sent as a
-/// [delta](cartwheel_wire::DeltaWriter).
-pub const DELTAS_VERSION: u32 = 2;
-/// The first version with chunks, acknowledgements and reports.
-pub const CHUNKS_VERSION: u32 = 3;
-
-/// The first version in which the request IDs of a counter are sent as a delta.
-pub const SHARED_IDS_VERSION: u32 = 4;
 
 /// The unsent bytes at which the socket must block the driver, because small messages cannot overtake them.
 pub const UNSENT_BYTES_MAX: u32 = 16 << 10;
@@ -68,6 +57,8 @@ pub struct Limits {
     /// A planted bug: counts the versions of a large set or map as if they shared no memory.
     #[doc(hidden)]
     pub charges_whole_values: bool,
+    /// A planted bug: sends a large message as one chunk, which no small message can overtake.
+    pub sends_whole_messages: bool,
 }
 
 impl Default for Limits {
@@ -78,6 +69,7 @@ impl Default for Limits {
             small_bytes_max: 16 << 10,
             bases_bytes_max: BASES_BYTES_MAX,
             charges_whole_values: false,
+            sends_whole_messages: false,
         }
     }
 }

@@ -115,7 +115,7 @@ impl Receiver {
     /// Returns a report for the core if a frame is slow to arrive. Call this after each read, once all
     /// messages have been taken.
     ///
-    /// A sender on an older protocol version cannot interrupt a large frame to signal that it is alive.
+    /// The sender cannot interrupt a frame to signal that it is alive, and on a slow path even a chunk takes long.
     pub fn report(&mut self, now: Instant) -> Option<Message> {
         if self.buffer.is_empty() {
             return None;

@@ -76,14 +76,12 @@ pub enum DropCause {
     },
     /// An identical message is already queued.
     Repetition,
-    /// The message is a report, which the peer's protocol version does not support.
-    Needless,
 }
 
 impl DropCause {
     /// Returns `true` if the peer misses information because of the drop.
     pub fn is_loss(self) -> bool {
-        !matches!(self, Self::Repetition | Self::Needless)
+        self != Self::Repetition
     }
 }
 
@@ -192,9 +190,9 @@ impl Sender {
         matches!(self.connection, Connection::Open { .. })
     }
 
-    /// Records that the handshake has agreed on `version`.
-    pub fn on_connected(&mut self, now: Instant, version: u32) {
-        let stream = Box::new(Stream::new(version, &self.queue.limits));
+    /// Records that the handshake has succeeded.
+    pub fn on_connected(&mut self, now: Instant) {
+        let stream = Box::new(Stream::new(&self.queue.limits));
         self.connection = Connection::Open {
             stream,
             heard_at: now,
@@ -294,11 +292,7 @@ impl Sender {
         let Connection::Open { stream, heard_at } = &mut self.connection else {
             return Ok(());
         };
-        let in_flight = stream
-            .in_flight
-            .as_mut()
-            .ok_or(FrameError::Kind(Kind::Ack as u8))?;
-        let round_trip = in_flight.on_ack(now, count)?;
+        let round_trip = stream.in_flight.on_ack(now, count)?;
         *heard_at = now;
 
         self.note_round_trip(now, round_trip);
@@ -320,7 +314,7 @@ impl Sender {
         let Connection::Open { stream, heard_at } = &self.connection else {
             return None;
         };
-        let since = stream.in_flight.as_ref()?.oldest_unacknowledged()?.max(*heard_at);
+        let since = stream.in_flight.oldest_unacknowledged()?.max(*heard_at);
         Some(since + self.silence_max(since))
     }
 
@@ -343,18 +337,6 @@ impl Sender {
         // doubles it for the next connection, up to `SILENCE_MAX`.
         self.note_round_trip(now, self.silence_max(now) / 2);
         true
-    }
-
-    /// Returns whether the driver must close the connection when the core suspects the peer. On a version
-    /// without acknowledgements, suspicion is the only sign of a stall, unless a large message is in transit.
-    pub fn is_stalled_if_suspected(&self, now: Instant) -> bool {
-        let Connection::Open { stream, .. } = &self.connection else {
-            return false;
-        };
-        stream.in_flight.is_none()
-            && stream
-                .unreported_since
-                .is_none_or(|start| now.since(start) >= SILENCE_MIN)
     }
 
     /// Returns the peak round-trip time, halved for each [`HALF_LIFE`] since it was measured.

@@ -12,7 +12,7 @@ use cartwheel_core::message::Message;
 use cartwheel_core::ring::Ring;
 use cartwheel_core::time::Instant;
 use cartwheel_link::frame::Kind;
-use cartwheel_link::{CHUNKS_VERSION, Limits, Priority, Receiver, Sender};
+use cartwheel_link::{Limits, Priority, Receiver, Sender};
 use cartwheel_riak::http::{Call, Defaults, PropsVerb, request_id};
 use cartwheel_riak::pb::{self, Request};
 use http::request::Parts;
@@ -46,7 +46,7 @@ pub fn peer_frames(bytes: &[u8]) {
     }
 
     let mut sender = Sender::new(Limits::default());
-    sender.on_connected(Instant(0), CHUNKS_VERSION);
+    sender.on_connected(Instant(0));
     sender.push(Message::Swim(vec![0; 100_000].into()), Priority::Foreground);
     let mut out = BytesMut::new();
     sender.transmit(Instant(0), &mut out, drop);

@@ -228,12 +228,6 @@ impl Peers {
         }
     }
 
-    pub fn on_suspected(&self, node: NodeId) {
-        if let Some(link) = self.links.get(&node) {
-            link.peer.on_suspected();
-        }
-    }
-
     pub fn on_stopping(&self, node: NodeId) {
         if let Some(Link { peer, .. }) = self.links.get(&node) {
             peer.has_stopped.store(true, Ordering::Relaxed);

@@ -35,7 +35,7 @@ use cartwheel_core::Node;
 use cartwheel_core::Outbox;
 use cartwheel_core::Output;
 use cartwheel_core::Overload;
-use cartwheel_core::id::{CallId, NodeId};
+use cartwheel_core::id::CallId;
 use cartwheel_core::import::Target;
 use cartwheel_core::membership::Metadata;
 use cartwheel_core::message::LivenessMessage;
@@ -434,7 +434,6 @@ impl Server {
             key,
             op,
             timeout,
-            is_get_for_write,
         } = step;
         let call = self.next_call();
         self.calls.insert(call, (key.clone(), answer));
@@ -456,11 +455,7 @@ impl Server {
             op,
             timeout,
         };
-        if is_get_for_write {
-            self.input(Input::GetForWrite(request));
-        } else {
-            self.input(Input::Client(request));
-        }
+        self.input(Input::Client(request));
     }
 
     fn input(&mut self, input: Input) {
@@ -478,7 +473,7 @@ impl Server {
 
     fn handle(&mut self, input: Input, bytes: Option<&Bytes>) {
         self.flight.record_input(self.now, &input, bytes);
-        if let Some(input) = input.traced() {
+        if input.is_traced() {
             self.slow.traces.on_input(&input, self.now.monotonic);
         }
 
@@ -566,7 +561,7 @@ impl Server {
         self.counters.count_event(event, self.now.monotonic);
 
         match event {
-            Event::Suspected { node } => self.on_suspected(*node),
+            Event::Suspected { .. } => self.on_suspected(),
             Event::Alive { node } => self.peers.retry_now(*node),
             Event::MemberChanged { node, status } => {
                 self.peers.on_status(*node, *status);
@@ -584,8 +579,7 @@ impl Server {
         }
     }
 
-    fn on_suspected(&mut self, node: NodeId) {
-        self.peers.on_suspected(node);
+    fn on_suspected(&mut self) {
         if self.planted_bug == Some(PlantedBug::CallsRenumbered)
             && let Some(oldest) = self.calls.keys().next()
         {

@@ -12,7 +12,6 @@ use ::http::StatusCode;
 use cartwheel_core::ClientError;
 use cartwheel_core::bucket::Bucket;
 use cartwheel_core::datatype::{DEPTH_MAX, Refusal};
-use cartwheel_core::encodings::fixed_expiry::insert_fixed_expiry;
 use cartwheel_core::id::RequestId;
 use cartwheel_core::membership::PlanError;
 use cartwheel_core::time::WallTime;
@@ -62,9 +61,6 @@ pub struct Step {
     pub key: Key,
     pub op: ClientOp,
     pub timeout: Option<Duration>,
-    /// Whether the core receives the step as
-    /// [`Input::GetForWrite`](cartwheel_core::Input::GetForWrite).
-    pub is_get_for_write: bool,
 }
 
 impl Step {
@@ -74,18 +70,17 @@ impl Step {
             key: key.clone(),
             op,
             timeout,
-            is_get_for_write: false,
         }
     }
 
     /// Forbids a sloppy read: if this is a get, fallbacks that do not have the key do not count towards the
     /// quorum.
     #[must_use]
-    pub fn without_sloppy_read(self) -> Self {
-        Self {
-            is_get_for_write: matches!(self.op, ClientOp::Get(_)),
-            ..self
+    pub fn without_sloppy_read(mut self) -> Self {
+        if let ClientOp::Get(options) = &mut self.op {
+            options.is_for_write = true;
         }
+        self
     }
 
     fn after_attempts(self, earlier: u32) -> Self {
@@ -97,8 +92,8 @@ impl Step {
 
     /// Fixes the expiry of a put, in microseconds since 1970.
     fn expiring_at(mut self, time_us: Option<u64>) -> Self {
-        if let (ClientOp::Put { context, .. }, Some(time_us)) = (&mut self.op, time_us) {
-            insert_fixed_expiry(context, Expiry(WallTime(time_us)));
+        if let ClientOp::Put { options, .. } = &mut self.op {
+            options.expires_at = time_us.map(|time_us| Expiry(WallTime(time_us)));
         }
         self
     }

@@ -5,6 +5,7 @@
 
 mod cluster;
 pub mod common;
+mod context_time;
 mod datatype;
 mod delta;
 mod forward;
@@ -12,6 +13,7 @@ mod input;
 mod listing;
 mod message;
 mod record;
+pub mod stamp;
 mod startup;
 
 use core::time::Duration;

@@ -5,7 +5,6 @@
 use bytes::Bytes;
 use cartwheel_core::Change;
 use cartwheel_core::Input;
-use cartwheel_core::encodings::stamp::join_dot_and_stamp;
 use cartwheel_core::message::ForwardMessage;
 use cartwheel_core::message::Message;
 use cartwheel_core::message::ReplicaMessage;
@@ -16,6 +15,7 @@ use cartwheel_core::{Boot, Config};
 use prost::Message as _;
 use prost::encoding::{fixed64, message, uint64};
 
+use crate::convert::stamp::join_dot_and_stamp;
 use crate::error::DecodeError;
 use crate::proto::{self, ClientRequest, client_request, input, put, tags, version};
 use crate::split_message::SplitMessage;

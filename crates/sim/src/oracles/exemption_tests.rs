@@ -486,8 +486,10 @@ fn a_write_is_too_large_by_the_limit_of_the_scenario_and_not_by_that_of_its_node
             value,
             written_at: WallTime(1),
             expiry: Expiry::NEVER,
+            was_forwarded: false,
+            expiry_cutoff: None,
         };
-        let coordinate = Box::new(Update::Coordinate {
+        let coordinate = Update::Coordinate {
             write: Arc::new(write),
             earlier_dot: None,
             new_actor: dot(2, 1).actor,
@@ -496,16 +498,10 @@ fn a_write_is_too_large_by_the_limit_of_the_scenario_and_not_by_that_of_its_node
             hint_home: None,
             policy: Policy::KeepSiblings,
             flaw: None,
-        });
-        is_too_large(
-            &fixture.scenario.cluster,
-            disk,
-            &key(),
-            &Update::CoordinateWithin {
-                siblings_bytes_max: 1,
-                coordinate,
-            },
-        )
+            bytes_max: Some(1),
+            kept_ids: None,
+        };
+        is_too_large(&fixture.scenario.cluster, disk, &key(), &coordinate)
     };
     assert_eq!([is_excused(100), is_excused(101)], [false, true]);
 }

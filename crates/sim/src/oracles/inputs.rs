@@ -1,12 +1,12 @@
 //! Dispatches node inputs to the oracles.
 
 use cartwheel_core::Input;
-use cartwheel_core::id::{CallId, NodeId, OpId};
+use cartwheel_core::id::{NodeId, OpId};
 use cartwheel_core::message::ForwardMessage;
 use cartwheel_core::message::Message;
 use cartwheel_core::message::{ReplicaError, ReplicaMessage};
 use cartwheel_core::storage::StorageCompletion;
-use cartwheel_core::{AdminOp, ClientOp, ClientRequest, Quorum};
+use cartwheel_core::{AdminOp, ClientOp, ClientRequest};
 
 use super::Oracle;
 use super::evidence::facts::KeyFact;
@@ -15,17 +15,6 @@ use crate::util::node_index::NodeIndex;
 use crate::world::cluster_snapshot::ClusterSnapshot;
 
 impl Oracle {
-    /// Notes the PR of a listing that has just begun, which the traced form of its input lacks.
-    pub fn on_listing_pr(
-        &mut self,
-        snapshot: &ClusterSnapshot<'_>,
-        node: NodeIndex,
-        call: CallId,
-        pr: Quorum,
-    ) {
-        self.listing.on_pr(snapshot, node.id(), call, pr);
-    }
-
     pub fn on_input(&mut self, snapshot: &ClusterSnapshot<'_>, node: NodeIndex, input: &Input) {
         self.node_outages.on_input(snapshot, node);
         self.facts.on_input(snapshot, node, input);
@@ -44,11 +33,8 @@ impl Oracle {
             .on_input(node, snapshot.process(node).starts, self.settled_ring.n(), input);
 
         match input {
-            Input::GetForWrite(_)
-            | Input::ListingWithPr(..)
-            | Input::Clock(_)
-            | Input::BackgroundLimits(_) => {
-                unreachable!("oracles get the traced form of inputs")
+            Input::Clock(_) | Input::BackgroundLimits(_) => {
+                unreachable!("oracles get only traced inputs")
             }
             Input::Client(request) if self.ledger.owns(&request.key) => {
                 self.findings.one_value.on_use(snapshot, node, &request.key);

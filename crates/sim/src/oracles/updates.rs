@@ -7,7 +7,6 @@ use cartwheel_check::{ViolationKind, WriteId};
 use cartwheel_core::Change;
 use cartwheel_core::Key;
 use cartwheel_core::Update;
-use cartwheel_core::encodings::context_time;
 use cartwheel_core::replica::Write;
 use cartwheel_core::time::WallTime;
 use cartwheel_core::version::{Siblings, Version};
@@ -37,11 +36,6 @@ impl Oracle {
         before: &Siblings,
         change: &Change,
     ) {
-        if let Update::CoordinateWithin { coordinate, .. } | Update::KeepingNames(coordinate, _) = update {
-            self.on_update(snapshot, node, key, coordinate, before, change);
-            return;
-        }
-
         let ClusterSnapshot { at_ns, truth, .. } = *snapshot;
         if update.write().is_some() {
             self.once_per_request.on_put_applied(node.id());
@@ -69,9 +63,6 @@ impl Oracle {
             }
             Update::Coordinate { write, .. } => {
                 self.on_coordinated(snapshot, node, key, write, before, change);
-            }
-            Update::CoordinateWithin { .. } | Update::KeepingNames(..) => {
-                unreachable!("the update is unwrapped")
             }
             Update::Merge { siblings, .. } | Update::Rebuild { siblings, .. } => {
                 self.version_drops
@@ -261,5 +252,5 @@ fn incoming_writes(truth: &Truth, update: &Update) -> Vec<WriteId> {
 /// Returns the time at which the coordinator applied a data type update. If nodes do not compare clocks, the
 /// update has no such time, and the result precedes every expiry.
 pub(super) fn coordinator_time(write: &Write) -> WallTime {
-    context_time::decode(&write.context).unwrap_or(WallTime(1))
+    write.expiry_cutoff.unwrap_or(WallTime(1))
 }

@@ -169,22 +169,7 @@ impl Simulator<'_> {
             self.nodes[node].client_requests += 1;
         }
 
-        if self.take_get_for_write(&request) {
-            self.handle(node, Input::GetForWrite(request));
-        } else {
-            self.handle(node, Input::Client(request));
-        }
-    }
-
-    /// Returns whether `request` is a get on which a write depends, and clears an application's mark on it.
-    fn take_get_for_write(&mut self, request: &ClientRequest) -> bool {
-        if matches!(request.op, ClientOp::Get(_)) && self.ledger.awaits(request.call) {
-            return true;
-        }
-        match &mut self.host {
-            Some(host) => host.gets_for_write.remove(&request.call),
-            None => false,
-        }
+        self.handle(node, Input::Client(request));
     }
 
     /// Sends the response to `call`. `None` breaks the connection instead, which also takes time to reach the
@@ -414,9 +399,9 @@ impl Simulator<'_> {
     }
 
     pub fn begin_listing(&mut self, call: CallId, node: NodeIndex, query: Query, pr: Option<Quorum>) {
-        if let Some(request) = self.calls.listings.begin(&self.nodes, call, node, query) {
+        if let Some(request) = self.calls.listings.begin(&self.nodes, call, node, query, pr) {
             self.meter.features.note(Feature::Listing);
-            self.handle(node, Input::listing(request, pr));
+            self.handle(node, Input::Listing(request));
         }
     }
 }

@@ -194,16 +194,13 @@ impl Simulator<'_> {
 
     /// Passes an input to a node, and executes the resulting outputs. A node that is down receives nothing.
     pub fn handle(&mut self, node: NodeIndex, input: Input) {
-        if let Some(input) = &input.traced() {
-            self.record(|recorder, snapshot| recorder.record_input(snapshot, node, input));
+        if input.is_traced() {
+            self.record(|recorder, snapshot| recorder.record_input(snapshot, node, &input));
             if self.nodes[node].node.is_none() {
                 return;
             }
-            self.meter.on_input(self.queue.now(), node, input);
-            self.inform(|oracle, snapshot| oracle.on_input(snapshot, node, input));
-        }
-        if let Input::ListingWithPr(request, pr) = &input {
-            self.inform(|oracle, snapshot| oracle.on_listing_pr(snapshot, node, request.call, *pr));
+            self.meter.on_input(self.queue.now(), node, &input);
+            self.inform(|oracle, snapshot| oracle.on_input(snapshot, node, &input));
         }
 
         let process = &mut self.nodes.processes[node.position()];
@@ -432,7 +429,6 @@ impl Simulator<'_> {
             CoreEvent::Suspected { node: suspect } => {
                 self.meter.on_suspicion(self.queue.now(), *suspect, &self.nodes);
                 self.note_suspicion(node, NodeIndex::from_id(*suspect));
-                self.notify_link_of_suspicion((node, NodeIndex::from_id(*suspect)));
             }
             CoreEvent::Alive { node: peer } => {
                 self.notify_link_of_return((node, NodeIndex::from_id(*peer)));

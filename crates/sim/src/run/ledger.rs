@@ -439,7 +439,11 @@ impl Simulator<'_> {
             Task::BucketDelete | Task::Export => Homes::Majority.read_options(),
             Task::Import(_, homes) => homes.read_options(),
         };
-        self.send_ledger_request(index, node, Step::Reading(task), None, ClientOp::Get(options));
+        let get = ClientOp::Get(ReadOptions {
+            is_for_write: true,
+            ..options
+        });
+        self.send_ledger_request(index, node, Step::Reading(task), None, get);
     }
 
     fn finish_ledger_task(&mut self, index: usize, node: NodeIndex, task: Task, read: &Answer) {

@@ -72,16 +72,6 @@ impl Simulator<'_> {
         });
     }
 
-    /// Tells a link that the core of `ends.0` has started suspecting `ends.1`.
-    pub(crate) fn notify_link_of_suspicion(&mut self, ends: Ends) {
-        let now = Instant(self.queue.now());
-        self.with_link(ends, |simulator, link| {
-            if link.sender.is_stalled_if_suspected(now) {
-                simulator.close(link);
-            }
-        });
-    }
-
     /// Tells a link that `ends.1` is reachable again, which cancels its backoff.
     pub(crate) fn notify_link_of_return(&mut self, ends: Ends) {
         self.with_link(ends, |_, link| link.sender.on_peer_returned());
@@ -136,11 +126,7 @@ impl Simulator<'_> {
         let start = process.node.is_some().then_some(process.starts);
         let links = self.nodes.links.as_mut()?;
         let limits = links.limits;
-        let bandwidth_kib = if links.has_chunks {
-            self.scenario.network.bandwidth_kib
-        } else {
-            0
-        };
+        let bandwidth_kib = self.scenario.network.bandwidth_kib;
 
         match links.by_ends.remove(&ends) {
             Some(link) if Some(link.start) == start => return Some(link),
@@ -333,10 +319,7 @@ impl Simulator<'_> {
             self.network.outages.on_disruption(link.ends, period);
         }
         link.failed_ns = None;
-        link.sender.on_connected(
-            Instant(now_ns),
-            self.nodes.links.as_ref().expect("the run has links").version,
-        );
+        link.sender.on_connected(Instant(now_ns));
         link.connection = Some(Connection {
             start: self.nodes[to].starts,
             ..Connection::default()

@@ -1,6 +1,6 @@
 //! The `[network]` keys that route messages through the same link layer as real nodes.
 
-use cartwheel_link::{Limits, VERSIONS};
+use cartwheel_link::Limits;
 
 use super::NetworkSpec;
 use super::checks::check_range;
@@ -37,7 +37,6 @@ impl ScenarioFile {
         let keys = &self.network;
         let real = Limits::default();
         let numbers = [
-            ("network.connection_version", keys.connection_version, VERSIONS),
             ("network.peer_queue_max", keys.peer_queue_max, 1..=1 << 24),
             (
                 "network.peer_queue_bytes_max",

@@ -42,8 +42,6 @@ pub struct NetworkSpec {
     /// Whether messages on a link arrive in order. Applies with or without a leader, and does not require
     /// `connections`.
     pub ordered: Option<bool>,
-    /// The peer protocol version. Defaults to the latest.
-    pub connection_version: Option<u32>,
     /// The probability that a write breaks its connection.
     pub reset: Option<Probability>,
     /// The maximum number of messages queued for one peer. Defaults to that of a real node.
@@ -78,7 +76,6 @@ impl Default for NetworkSpec {
             bandwidth_kib: 0,
             connections: None,
             ordered: None,
-            connection_version: None,
             reset: None,
             peer_queue_max: None,
             peer_queue_bytes_max: None,

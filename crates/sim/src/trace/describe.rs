@@ -173,9 +173,6 @@ fn action(update: &Update, truth: &Truth) -> String {
             WriteContent::Value(Value::DataType(value)) => format!("coordinates {}", datatype::value(value)),
             WriteContent::Changed(mutation) => format!("coordinates {}", datatype::change(&mutation.op)),
         },
-        Update::CoordinateWithin { coordinate, .. } | Update::KeepingNames(coordinate, _) => {
-            action(coordinate, truth)
-        }
         Update::Stamp { .. } => "timestamps the tombstone".into(),
         Update::Merge { siblings: merged, .. } => format!("merges {}", siblings(merged, truth)),
         Update::AddHint { home } => format!("stores a hint for {home}"),
@@ -258,9 +255,7 @@ fn event_in_words(event: &Event) -> String {
 pub(crate) fn input(input: &Input) -> (StepKind, String) {
     match input {
         Input::Admin(request) => (StepKind::Operator, debug(&request.op)),
-        Input::Listing(request) | Input::ListingWithPr(request, _) => {
-            (StepKind::Note, listing_request(&request.op))
-        }
+        Input::Listing(request) => (StepKind::Note, listing_request(&request.op)),
         Input::Storage(completion) => {
             let text = debug(completion);
             let variant = text.split([' ', '{']).next().unwrap_or_default();

@@ -201,9 +201,7 @@ pub(crate) fn response(result: &Result<Answer, ClientError>, truth: &Truth) -> F
 
 pub(crate) fn update(update: &Update, result: &Result<Change, UpdateError>, truth: &Truth) -> Fields {
     let kind = match update {
-        Update::Coordinate { .. } | Update::CoordinateWithin { .. } | Update::KeepingNames(..) => {
-            UpdateKind::Coordinate
-        }
+        Update::Coordinate { .. } => UpdateKind::Coordinate,
         Update::Stamp { .. } => UpdateKind::Stamp,
         Update::Merge { .. } => UpdateKind::Merge,
         Update::AddHint { .. } => UpdateKind::StoreHint,

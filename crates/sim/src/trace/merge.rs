@@ -204,9 +204,9 @@ impl TraceMerger {
                 }
             }
             Input::Clock(_) | Input::BackgroundLimits(_) => {}
-            Input::Client(request) | Input::GetForWrite(request) => self.add_request(at_ns, node, request),
+            Input::Client(request) => self.add_request(at_ns, node, request),
             Input::Storage(completion) => self.add_completion(at_ns, node, completion),
-            Input::Admin(_) | Input::Listing(_) | Input::ListingWithPr(..) | Input::Timeout => {
+            Input::Admin(_) | Input::Listing(_) | Input::Timeout => {
                 if self.is_shown(at_ns, &[]) {
                     let (what, text) = describe::input(input);
                     self.add_step(at_ns, node, what, Vec::new(), text);

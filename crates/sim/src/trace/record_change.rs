@@ -294,9 +294,6 @@ fn policy(update: &Update) -> Policy {
         Update::Coordinate { policy, .. } | Update::Merge { policy, .. } | Update::Rebuild { policy, .. } => {
             *policy
         }
-        Update::CoordinateWithin { coordinate, .. } | Update::KeepingNames(coordinate, _) => {
-            policy(coordinate)
-        }
         _ => Policy::KeepSiblings,
     }
 }

@@ -174,6 +174,8 @@ pub fn foreign_export(kind: Option<Kind>, number: u8, now: WallTime) -> Siblings
         value,
         written_at: now,
         expiry: Expiry::NEVER,
+        was_forwarded: false,
+        expiry_cutoff: None,
     };
 
     let update = Update::Coordinate {
@@ -190,6 +192,8 @@ pub fn foreign_export(kind: Option<Kind>, number: u8, now: WallTime) -> Siblings
         hint_home: None,
         policy: Policy::KeepSiblings,
         flaw: None,
+        bytes_max: None,
+        kept_ids: None,
     };
     let (_, change) = update.apply(None).expect("an empty record accepts any entry");
     change.siblings

@@ -159,14 +159,6 @@ impl Network {
 
         // A request must tolerate messages that are late by a twentieth of its timeout.
         network.outages.late_ns = scenario.cluster.request_timeout.ns() / 20;
-        // The links of earlier releases cannot keep large messages from delaying small ones. They count as
-        // congested for the whole run, so that the checkers excuse those delays.
-        if keys
-            .connection_version
-            .is_some_and(|version| version < cartwheel_link::CHUNKS_VERSION)
-        {
-            network.strained_until_ns = Some(u64::MAX);
-        }
         network.request_timeout_ns = scenario.cluster.request_timeout.ns();
         network.drain_ns = 3 * network.request_timeout_ns;
 

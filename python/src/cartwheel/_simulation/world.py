@@ -27,9 +27,6 @@ class _Nodes:
     def random_bits(self, count: int) -> int:
         return self._run.random.getrandbits(count)
 
-    def wall_time(self) -> float:
-        return (self._run.epoch_ns + self._scheduler.now_ns) / 1e9
-
     def _send(
         self, visit: VisitState, node: int, request: Request, timeout: float, on_reply: Callable[[Line], object]
     ) -> int:

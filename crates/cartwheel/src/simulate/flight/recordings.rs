@@ -104,19 +104,19 @@ impl PlacedBoot {
             // If the node is not re-executed, there are no outputs to show how a client request ended. Its
             // summary has the result, so show that in place of the request's input.
             let shows_summaries = has_summaries && step.node.is_none();
-            let input = step.input.and_then(Input::traced);
+            let input = step.input.filter(|input| input.is_traced());
             let input = input.filter(|input| !(shows_summaries && matches!(**input, Input::Client(_))));
             for key in &mut *recorded_keys {
-                update_key(key, &step, input.as_deref());
+                update_key(key, &step, input);
             }
-            if let Some(input) = &input {
+            if let Some(input) = input {
                 add_names(names, input);
             }
 
             if let Some(merger) = merger.as_deref_mut()
                 && merger.may_show(at_ns, MARGIN_NS)
             {
-                trace_step(merger, at_ns, node, &step, input.as_deref());
+                trace_step(merger, at_ns, node, &step, input);
                 if shows_summaries {
                     trace_summaries(merger, at_ns, node, step.summaries);
                 }

@@ -9,7 +9,6 @@ use core::time::Duration;
 use super::{Reports, interval};
 use crate::env::cx::Cx;
 use crate::model::id::NodeId;
-use crate::model::membership::Feature;
 
 /// The shortest delay that is worth avoiding.
 pub(crate) const NOTABLE_DELAY: Duration = Duration::from_millis(10);
@@ -19,10 +18,7 @@ const QUESTIONS_PER_FORWARD: u32 = 4;
 impl Cx<'_> {
     /// Measures `node` if a reply that `took` this long, or an earlier measurement, shows that it is slow.
     pub fn watch(&mut self, node: NodeId, took: Duration) {
-        if node != self.me()
-            && took.max(self.put_time_at(node)) >= NOTABLE_DELAY
-            && self.env.cluster.has_feature(Feature::LagReports)
-        {
+        if node != self.me() && took.max(self.put_time_at(node)) >= NOTABLE_DELAY {
             Reports::ask(self, node, interval(self));
         }
     }

@@ -1,20 +1,15 @@
 //! Everything that a driver passes to a node.
 
-use alloc::borrow::Cow;
-
 use super::{AdminRequest, ClientRequest};
 use crate::io::config::BackgroundLimits;
 use crate::io::message::envelope::Message;
 use crate::io::storage::completion::StorageCompletion;
-use crate::model::bucket::quorum::Quorum;
 use crate::model::id::NodeId;
 use crate::model::listing::ListingRequest;
 use crate::model::time::{Now, WallTime};
 
 /// An input to a node. The sequence of `(now, input)` pairs is the node's trace, and replaying it gives
 /// bit-identical outputs.
-///
-/// Trace digests depend on the order of the variants, so new ones go last.
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
 pub enum Input {
     Client(ClientRequest),
@@ -28,38 +23,16 @@ pub enum Input {
     Timeout,
     Admin(AdminRequest),
     Listing(ListingRequest),
-    /// A get whose result determines a write, such as a precondition check. It is never a [sloppy
-    /// read](crate::Config::fallbacks_fill_reads): fallbacks without the key do not count towards its
-    /// quorum.
-    GetForWrite(ClientRequest),
     /// A reading of a peer's clock. Produces no outputs, but can change the next timeout.
     Clock(ClockReading),
-    /// The start of a listing that fails unless it reads this many homes of each partition. With less than a
-    /// majority, its result may be partial.
-    ListingWithPr(ListingRequest, Quorum),
     /// New limits, which must be valid in a [`Config`](crate::Config).
     BackgroundLimits(BackgroundLimits),
 }
 
 impl Input {
-    /// Returns the input for `request`. Without `pr`, a listing needs a majority.
-    pub fn listing(request: ListingRequest, pr: Option<Quorum>) -> Self {
-        match pr {
-            Some(pr) => Self::ListingWithPr(request, pr),
-            None => Self::Listing(request),
-        }
-    }
-
-    /// Returns the input as it appears in traces, where every get is a client request and clock readings and
-    /// limits are omitted.
-    #[inline]
-    pub fn traced(&self) -> Option<Cow<'_, Self>> {
-        match self {
-            Self::GetForWrite(request) => Some(Cow::Owned(Self::Client(request.clone()))),
-            Self::ListingWithPr(request, _) => Some(Cow::Owned(Self::Listing(request.clone()))),
-            Self::Clock(_) | Self::BackgroundLimits(_) => None,
-            _ => Some(Cow::Borrowed(self)),
-        }
+    /// Returns whether the input appears in traces, which omit clock readings and limits.
+    pub fn is_traced(&self) -> bool {
+        !matches!(self, Self::Clock(_) | Self::BackgroundLimits(_))
     }
 }
 

@@ -1,7 +1,6 @@
 //! The response to a client's request, and the ways in which it can fail.
 
 use core::fmt;
-use core::hash::{Hash, Hasher};
 
 use super::{Answer, InvalidRequest, QuorumKind, UnmetCondition};
 use crate::model::datatype::Refusal;
@@ -71,7 +70,7 @@ pub enum ClientError {
 }
 
 /// What an overloaded node has run out of. Each cause has another remedy.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
 pub enum Overload {
     /// The node is serving `requests_max` requests.
     Requests,
@@ -85,11 +84,6 @@ pub enum Overload {
     Waited,
     /// The error has passed through a protocol that carries no cause.
     Unknown,
-}
-
-/// Hashes nothing, so that the recordings of earlier releases replay with the digests that they contain.
-impl Hash for Overload {
-    fn hash<H: Hasher>(&self, _: &mut H) {}
 }
 
 impl fmt::Display for ClientError {

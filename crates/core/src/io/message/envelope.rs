@@ -15,8 +15,6 @@ use crate::model::membership::Callee;
 use crate::model::version::VersionVector;
 
 /// A message between nodes. It may be lost, duplicated, delayed or reordered.
-///
-/// Trace digests depend on the order of the variants, so new ones go last.
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
 pub enum Message {
     /// Reads and writes between a coordinator and a replica.
@@ -43,14 +41,10 @@ pub enum Message {
     Dots(DotsMessage),
 }
 
-/// The question who is behind, and its answers.
+/// The question who is behind, and its answer.
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
 pub enum ReportMessage {
     Ask {
-        op: OpId,
-    },
-    /// The answer of release 0.1.2, which it sends only if it has no writes for the asking node.
-    Grant {
         op: OpId,
     },
     Report {

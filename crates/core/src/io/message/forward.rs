@@ -8,21 +8,23 @@ use crate::io::quorum::Needs;
 use crate::model::id::{OpId, RequestId};
 use crate::model::key::Key;
 use crate::model::record::WriteContent;
+use crate::model::time::WallTime;
 use crate::model::version::{Context, Dot, Expiry};
 
 /// A message between the node that received a client's put and the coordinator that it chose. The coordinator
 /// echoes the forwarder's `op` in its replies.
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
 pub enum ForwardMessage {
-    /// Asks the receiver to coordinate a put immediately. Only older releases send this.
+    /// Asks the receiver to coordinate a put immediately. Only planted bugs send this.
     Request {
         op: OpId,
         /// The client's request ID, which stays the same however often the put is forwarded.
         request: RequestId,
         key: Key,
-        /// The versions that the client had seen. Also carries the write's timestamp: the latest time in the
-        /// context is one microsecond before it.
+        /// The versions that the client had seen.
         context: Context,
+        /// The timestamp from the forwarder. The write keeps it, so that a delay does not make it look newer.
+        written_at: WallTime,
         value: WriteContent,
         needs: Needs,
         time_left: Duration,
@@ -35,13 +37,13 @@ pub enum ForwardMessage {
         op: OpId,
         result: Result<Answer, ClientError>,
     },
-    /// Asks whether the receiver is ready to coordinate a put. It has the same fields as `Request`, and older
-    /// releases decode it as one.
+    /// Asks whether the receiver is ready to coordinate a put. It has the same fields as `Request`.
     Offer {
         op: OpId,
         request: RequestId,
         key: Key,
         context: Context,
+        written_at: WallTime,
         value: WriteContent,
         needs: Needs,
         time_left: Duration,

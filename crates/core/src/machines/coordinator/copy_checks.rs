@@ -16,7 +16,6 @@ use crate::io::storage::request::StorageOp;
 use crate::model::deque_map::DequeMap;
 use crate::model::id::{NodeId, OpId};
 use crate::model::key::Key;
-use crate::model::membership::Feature;
 use crate::model::record::Update;
 use crate::model::time::Instant;
 use crate::model::version::{Siblings, VersionVector};
@@ -56,11 +55,8 @@ fn can_read(cx: &Cx, key: &Key) -> bool {
 }
 
 fn is_supported(cx: &Cx, put: &PutRequest) -> bool {
-    let cluster = &cx.env.cluster;
-    // The drivers of earlier releases announce every feature, but drop the messages that they do not know.
-    let are_peers_able = cluster.has_feature(Feature::LagReports) && cx.env.reports.has_reports();
-    let has_usual_homes = put.needs.n == cx.n() && cluster.homes_per_get() == cx.n();
-    are_peers_able && has_usual_homes
+    let has_usual_homes = put.needs.n == cx.n() && cx.env.cluster.homes_per_get() == cx.n();
+    has_usual_homes && cx.env.reports.has_reports()
 }
 
 impl CopyChecks {

@@ -14,8 +14,6 @@
 //! the dot that it finds there. If no home has the write, the outcome is unknown, and the client gets a
 //! timeout.
 //!
-//! A node on an earlier release applies an offered put immediately.
-//!
 //! A node also declines an offer if it has not yet heard of its own join, or of the put's higher N. If no
 //! other candidate is left, the forwarder sends it the cluster state, and offers the put once more.
 
@@ -41,7 +39,6 @@ use crate::io::message::forward::ForwardMessage;
 use crate::io::message::{LivenessMessage, ReplicaMessage};
 use crate::machines::gossip::send_state;
 use crate::model::deque_map::DequeMap;
-use crate::model::encodings::context_time::ForwardedTime;
 use crate::model::flaw::Flaw;
 use crate::model::id::{NodeId, OpId};
 use crate::model::key::Key;
@@ -77,7 +74,7 @@ struct ForwardedPut {
 #[derive(Debug)]
 struct Coordinator {
     node: NodeId,
-    /// `None` if the node runs an earlier release, and started without waiting for permission.
+    /// `None` if a planted bug has made the node start without permission.
     ticket: Option<OpId>,
     /// When the node was last known to be working on the put.
     working_at: Instant,
@@ -312,7 +309,7 @@ impl ForwardedPuts {
                 forward.lagging.push(from);
                 self.on_declined(cx, from, op, error)
             }
-            // A node on an earlier release declines with an ordinary reply.
+            // Without the handshake, a node declines with an ordinary reply.
             Err(error) => self.on_declined(cx, from, op, error),
         }
     }
@@ -364,10 +361,7 @@ impl ForwardedPuts {
 
     pub fn on_timer(&mut self, cx: &mut Cx, op: OpId) -> ReturnedPut {
         let forward = self.running.get_mut(&op)?;
-        forward.put.may_be_applied |= forward
-            .undecided
-            .iter()
-            .any(|node| may_apply_offer_at_once(cx, *node));
+        forward.put.may_be_applied |= planted_bugs::skips_handshake(cx) && !forward.undecided.is_empty();
 
         if forward.has_timed_out(cx) {
             forward.put.may_be_applied |= forward.coordinator.is_some();
@@ -442,8 +436,7 @@ impl ForwardedPuts {
         let mut put = forward.put;
         if put.may_be_applied || !forward.undecided.is_empty() {
             // The put has waited, and later ones may have overtaken it, so the write keeps its timestamp.
-            let write = Arc::make_mut(&mut put.write);
-            write.context = write.context.with_forwarded_time(ForwardedTime(write.written_at));
+            Arc::make_mut(&mut put.write).was_forwarded = true;
         }
         put.silent_candidates.extend(forward.undecided);
         Some((forward.caller, put))
@@ -523,7 +516,8 @@ impl ForwardedPut {
             op,
             request: write.request,
             key: key.clone(),
-            context: write.context.with_forwarded_time(ForwardedTime(write.written_at)),
+            context: write.context.clone(),
+            written_at: write.written_at,
             value: write.value.clone(),
             needs: self.put.needs,
             time_left: self.put.expires_at.since(cx.time()),
@@ -593,7 +587,7 @@ impl ForwardedPut {
         };
 
         if !coordinator.has_ended {
-            // A node on an earlier release does not report what it is working on.
+            // Without the handshake, a node does not report what it is working on.
             let heard_at = cx.env.liveness.last_heard(coordinator.node);
             if coordinator.ticket.is_none() {
                 coordinator.working_at = coordinator.working_at.max(heard_at);
@@ -650,13 +644,6 @@ impl ForwardedPut {
         self.timer_at = self.put.expires_at.min(cx.time() + cx.env.config.forward_timeout);
         cx.arm(self.timer_at, Timer::Forward(op));
     }
-}
-
-/// Returns whether `node` may apply an offered put without waiting for permission, as earlier releases do.
-fn may_apply_offer_at_once(cx: &Cx, node: NodeId) -> bool {
-    let member = cx.env.cluster.members.get(&node);
-    let accepts_offers = member.is_some_and(|member| member.contact.value.capabilities().accepts_offers);
-    !accepts_offers || planted_bugs::skips_handshake(cx)
 }
 
 /// Returns whether `error` means that one node could not start the put, although another might.

@@ -32,7 +32,6 @@ use crate::io::boundary::Answer;
 use crate::io::boundary::event::Event;
 use crate::io::boundary::output::Output;
 use crate::io::storage::StorageError;
-use crate::model::bucket::quorum::Quorum;
 use crate::model::id::{CallId, NodeId, OpId};
 use crate::model::listing::{
     ENTRIES_PER_PAGE_MAX, Entry, EntryPage, LISTINGS_MAX, Listing, ListingError, ListingReply,
@@ -63,12 +62,12 @@ impl Listings {
         self.running.len()
     }
 
-    pub fn begin(&mut self, cx: &mut Cx, call: CallId, request: Listing, pr: Option<Quorum>) {
+    pub fn begin(&mut self, cx: &mut Cx, call: CallId, request: Listing) {
         if self.running.len() >= LISTINGS_MAX as usize {
             reply(cx, call, Err(ListingError::Overloaded { limit: LISTINGS_MAX }));
             return;
         }
-        let homes = Homes::of(cx, &request.query, pr);
+        let homes = Homes::of(cx, &request.query, request.pr);
         let cover = match Cover::new(cx, request.query, homes, request.after) {
             Ok(cover) => cover,
             Err(error) => return reply(cx, call, Err(error)),

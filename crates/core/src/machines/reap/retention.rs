@@ -12,7 +12,6 @@ use super::{QueuedUpdate, Reaper, is_old};
 use crate::env::cx::Cx;
 use crate::env::pending_storage::Waiter;
 use crate::model::key::Key;
-use crate::model::membership::Feature;
 use crate::model::record::{Change, Stamp, Update};
 use crate::model::ring::RingVersion;
 use crate::model::version::Siblings;
@@ -21,13 +20,6 @@ use crate::model::version::Siblings;
 /// second round has an older version of the key. In the third, all members save such a fence, so every copy
 /// of a disk that is made during the retention has one.
 pub(super) const AGREEMENTS: u8 = 3;
-
-/// Returns the retention period, or `None` if tombstones are not retained.
-pub(super) fn in_force(cx: &Cx) -> Option<Duration> {
-    let retention = cx.env.config.tombstone_retention?;
-    let is_supported = cx.env.cluster.has_feature(Feature::RetainedTombstones);
-    is_supported.then_some(retention)
-}
 
 /// Lower than every valid fence, so its timestamp hides a tombstone but never allows its deletion.
 const VOID_FENCE: u64 = 0;
@@ -67,7 +59,7 @@ impl Reaper {
         if records.is_empty() {
             return;
         }
-        let Some(retention) = in_force(cx) else {
+        let Some(retention) = cx.env.config.tombstone_retention else {
             return;
         };
         // A short retention would cost two updates to save one scan.

@@ -139,7 +139,7 @@ impl Counter {
         let mut max = edit.limits.request_ids_max;
         if let Memory::Log { requests } = memory {
             max = max.saturating_sub(requests);
-        } else if !edit.request.is_anonymous() || edit.limits.kept_ids == Some(KeptIds::Anonymous) {
+        } else if !edit.request.is_anonymous() {
             own.recent.push(RecentRequest { request, amount });
         }
         own.forget(max, edit, |request| is_open(&others, actor, request));

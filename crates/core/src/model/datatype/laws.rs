@@ -66,6 +66,8 @@ impl World {
                 value,
                 written_at: WallTime(0),
                 expiry: Expiry::NEVER,
+                was_forwarded: false,
+                expiry_cutoff: None,
             }),
             earlier_dot: None,
             new_actor,
@@ -74,6 +76,8 @@ impl World {
             hint_home: None,
             policy: Policy::KeepSiblings,
             flaw: None,
+            bytes_max: None,
+            kept_ids: None,
         };
         let (record, change) = update.apply(Some(&self.records[store])).ok()?;
         self.records[store] = record.unwrap();

@@ -379,23 +379,18 @@ fn count_within(limits: &Limits, counter: &mut Counter, dot: Dot, request: u128)
 }
 
 #[test]
-fn a_counter_remembers_an_anonymous_request_only_beside_earlier_releases() {
-    for (kept_ids, remembered) in [(None, 0), (Some(crate::model::limits::KeptIds::Anonymous), 1)] {
-        let mut counter = Counter::default();
-        count_within(
-            &Limits {
-                kept_ids,
-                ..Limits::DEFAULT
-            },
-            &mut counter,
-            dot(1, 1),
-            RequestId::anonymous(7).0,
-        );
-        assert_eq!(
-            (counter.value(), counter.0[&dot(1, 1).actor].recent.len()),
-            (1, remembered)
-        );
-    }
+fn a_counter_does_not_remember_an_anonymous_request() {
+    let mut counter = Counter::default();
+    count_within(
+        &Limits::DEFAULT,
+        &mut counter,
+        dot(1, 1),
+        RequestId::anonymous(7).0,
+    );
+    assert_eq!(
+        (counter.value(), counter.0[&dot(1, 1).actor].recent.len()),
+        (1, 0)
+    );
 }
 
 #[test]

@@ -6,7 +6,6 @@
 use alloc::vec::Vec;
 
 use super::cluster::Cluster;
-use super::feature::Feature;
 use super::member::MemberStatus;
 use super::plan::PlanError;
 use crate::model::id::NodeId;
@@ -27,9 +26,7 @@ impl Cluster {
         }
 
         let departing = self.departing_homes();
-        // An earlier release would not know that a member stays, and would move its partitions away again.
-        let can_stay = |node: NodeId| self.is_active(node) && self.has_feature(Feature::CancelledLeaves);
-        if let Some(node) = departing.iter().find(|node| !can_stay(**node)) {
+        if let Some(node) = departing.iter().find(|node| !self.is_active(**node)) {
             return Err(PlanError::Departs(*node));
         }
 
@@ -60,19 +57,12 @@ impl Cluster {
         Ok(())
     }
 
-    /// Returns the old homes that are gone, followed by those that are leaving.
+    /// Returns the old homes that are gone or leaving.
     fn departing_homes(&self) -> Vec<NodeId> {
         let departs = |node: &NodeId| {
             self.status(*node) != Some(MemberStatus::Member) && self.ring.homes().contains(node)
         };
-        let mut homes: Vec<NodeId> = self.ring.members().iter().copied().filter(departs).collect();
-        homes.sort_by_key(|node| self.is_active(*node));
-        homes
-    }
-
-    /// Returns whether some node is a member only because its leave was cancelled.
-    pub(super) fn has_staying_member(&self) -> bool {
-        self.members.roster().leaving.iter().any(|node| self.stays(*node))
+        self.ring.members().iter().copied().filter(departs).collect()
     }
 
     /// Lets `node` leave, although an earlier leave was cancelled.
@@ -88,7 +78,6 @@ mod tests {
     use alloc::collections::BTreeMap;
 
     use super::*;
-    use crate::model::encodings::address::Capabilities;
     use crate::model::membership::{Change, Contact, Share};
     use crate::model::ring::{Partition, Ring};
 
@@ -103,10 +92,7 @@ mod tests {
             &BTreeMap::new(),
         );
         for node in (1..=u64::from(n + joins)).map(NodeId) {
-            cluster.set_contact(
-                node,
-                &Contact::default().announcing(Capabilities::WITHOUT_FEATURES),
-            );
+            cluster.set_contact(node, &Contact::default().with_features());
             _ = cluster.stage(NodeId(1), node, Change::Join(Share::default()));
         }
         cluster.stage_n(NodeId(1), n + joins).unwrap();

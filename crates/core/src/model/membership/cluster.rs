@@ -354,9 +354,7 @@ impl Cluster {
         }
 
         let claimants = self.claimants().count();
-        let may_move =
-            claimants > 0 && (claimants >= usize::from(self.homes_per_key()) || self.has_gone_home());
-        may_move && self.member_with_old_release().is_none()
+        claimants > 0 && (claimants >= usize::from(self.homes_per_key()) || self.has_gone_home())
     }
 
     fn has_gone_home(&self) -> bool {
@@ -364,11 +362,6 @@ impl Cluster {
     }
 
     /// Returns whether every node has fetched what it needs before gets can depend on it.
-    ///
-    /// Releases up to 3bf0cfc neither fetch nor wait if a home only moves up in the order of homes. A member
-    /// on such a release may therefore take this step early for all others, because a step always produces
-    /// the same next ring, and [`merge`](Self::merge) adopts the later of two. So a newer node's "not found"
-    /// does not count until it has fetched everything.
     fn all_have_received(&self) -> bool {
         let counts = self.replica_counts();
         // Nodes fetch their partitions in order, so a missing one is found sooner from the end.
@@ -380,18 +373,6 @@ impl Cluster {
             }
         }
         true
-    }
-
-    /// Returns a member that cannot read rings that list all homes of each partition. Until it is upgraded,
-    /// only its own release can change the ring, so that it stays readable.
-    ///
-    /// Once such a ring exists, no member runs an old release, and none can join.
-    pub(super) fn member_with_old_release(&self) -> Option<NodeId> {
-        if self.n == 1 || !self.ring.lists_only_owners() {
-            return None;
-        }
-        self.active()
-            .find(|node| !self.members[node].contact.value.capabilities().reads_homes)
     }
 
     /// Returns the homes of all partitions according to the members' current shares, changing little in

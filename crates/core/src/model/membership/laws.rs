@@ -10,7 +10,6 @@ use super::cluster::Cluster;
 use super::member::{Contact, MemberStatus, Progress, Share};
 use super::plan::{Change, Departure, PlanError};
 use crate::model::bucket::{Bucket, Props};
-use crate::model::encodings::address::Capabilities;
 use crate::model::id::NodeId;
 use crate::model::key::Key;
 use crate::model::ring::{Partition, Phase, Ring, RingEpoch, RingVersion};
@@ -31,9 +30,6 @@ enum Step {
     Gossip { from: u8, to: u8 },
     /// A node saves the ring that it knows, and fetches the partitions that it has to fetch.
     CatchUp { at: u8 },
-    /// A node restarts on this release. This only has an effect in a cluster that an earlier release
-    /// bootstrapped.
-    Upgrade { at: u8 },
 }
 
 impl Arbitrary for Step {
@@ -41,9 +37,8 @@ impl Arbitrary for Step {
         let mut node = || u8::arbitrary(g) % NODES as u8;
         let at = node();
         let other = node();
-        match u8::arbitrary(g) % 13 {
-            12 => Self::Cancel { at },
-            11 => Self::Upgrade { at },
+        match u8::arbitrary(g) % 12 {
+            11 => Self::Cancel { at },
             10 => Self::SetReplicas { at },
             0..=2 => Self::Commit {
                 at,
@@ -68,12 +63,12 @@ impl World {
         let ring = Ring::new(&founders, 8, N).unwrap();
         let mut founded = Cluster::founded(&founders, ring, N, &BTreeMap::new());
         for node in 1..=NODES {
-            founded.set_contact(NodeId(node), &Contact::default().announcing(Capabilities::ALL));
+            founded.set_contact(NodeId(node), &Contact::default().with_features());
         }
         Self((0..NODES).map(|_| founded.clone()).collect())
     }
 
-    /// Returns a cluster that an earlier release bootstrapped, and in which no node has been upgraded.
+    /// Returns a cluster that an earlier release bootstrapped, with its ring and contacts.
     fn of_earlier_release() -> Self {
         let mut world = Self::new();
         let owners = (0..8).map(|index| NodeId(index % FOUNDERS + 1)).collect();
@@ -130,10 +125,6 @@ impl World {
                 self.0[usize::from(to)].merge(&state);
             }
             Step::CatchUp { at } => self.catch_up(at),
-            Step::Upgrade { at } => {
-                self.0[usize::from(at)]
-                    .set_contact(node_id(at), &Contact::default().announcing(Capabilities::ALL));
-            }
         }
     }
 
@@ -263,27 +254,14 @@ cartwheel_laws::laws! {
         })
     }
 
-    /// Operators may commit changes during a rolling upgrade. No member may get a ring that it cannot read.
-    /// Once all are upgraded, the partitions of former members must move to others.
-    fn a_ring_lists_all_homes_only_when_all_members_can_read_it(steps: Vec<Step>) -> bool {
+    /// The partitions of former members must move to others.
+    fn a_ring_of_owners_follows_changes_of_the_members(steps: Vec<Step>) -> bool {
         let mut world = World::of_earlier_release();
-        let can_be_read = steps.iter().all(|step| {
-            world.step(step);
-            let can_read = |at: u8| {
-                world.0[usize::from(at)].members[&node_id(at)].contact.value.capabilities().reads_homes
-            };
-            let is_member =
-                |cluster: &Cluster, at| cluster.status(node_id(at)).is_some_and(MemberStatus::is_active);
-            let readers =
-                |cluster: &Cluster| (0..NODES as u8).all(|at| can_read(at) || !is_member(cluster, at));
-            world.0.iter().all(|cluster| cluster.ring.lists_only_owners() || readers(cluster))
-        });
-        (0..NODES as u8).for_each(|at| world.step(&Step::Upgrade { at }));
+        steps.iter().for_each(|step| world.step(step));
         let has_ended = world.gossip();
         let first = &world.0[0];
         let is_kept = |home: &NodeId| !first.status(*home).is_some_and(MemberStatus::is_gone);
-        can_be_read
-            && has_ended
+        has_ended
             && first.ring.phase().is_none()
             && (first.claimants().next().is_none() || first.ring.members().iter().all(is_kept))
     }
@@ -402,39 +380,6 @@ fn a_node_that_joins_while_a_leaving_member_is_removed_gets_partitions() {
     assert_eq!(world.0[0].ring.members(), [1, 2, 4].map(NodeId));
 }
 
-/// A member on an earlier release freezes the ring, but dead members can always be removed.
-#[test]
-fn members_do_not_change_until_all_are_upgraded() {
-    let mut world = World::of_earlier_release();
-    (0..NODES as u8)
-        .filter(|at| *at != 1)
-        .for_each(|at| world.step(&Step::Upgrade { at }));
-    world.gossip();
-    let cluster = &mut world.0[0];
-    let join = |cluster: &mut Cluster| cluster.stage(node_id(0), node_id(3), Change::Join(Share::default()));
-    join(cluster).unwrap();
-    assert_eq!(cluster.plan(), Err(PlanError::OldRelease(node_id(1))));
-    let mut with_dead_member = cluster.clone();
-    with_dead_member
-        .stage(node_id(0), node_id(2), Change::Remove)
-        .unwrap();
-    let plan = with_dead_member.commit(node_id(0), None, None).unwrap();
-    assert_eq!(
-        (plan.changes.len(), &with_dead_member.ring),
-        (2, &cluster.ring),
-        "only the members change"
-    );
-    world.step(&Step::Upgrade { at: 1 });
-    world.gossip();
-    let cluster = &mut world.0[0];
-    assert!(cluster.commit(node_id(0), None, None).is_ok() && !cluster.ring.lists_only_owners());
-    cluster.members.update(node_id(4), |node| {
-        node.contact.set(node_id(4), Contact::default());
-    });
-    let old = cluster.stage(node_id(0), node_id(4), Change::Join(Share::default()));
-    assert_eq!(old, Err(PlanError::OldRelease(node_id(4))));
-}
-
 /// A commit applies exactly the plan that the operator has reviewed, or nothing.
 #[test]
 fn a_commit_fails_if_the_plan_has_changed() {
@@ -475,27 +420,6 @@ fn a_member_whose_leave_was_cancelled_stays_until_it_is_to_leave_again() {
     world.commit(0, &[(2, Change::Leave)]);
     assert!(world.gossip());
     assert_eq!(world.0[0].ring.members(), [1, 2].map(NodeId));
-}
-
-#[test]
-fn no_member_stays_in_a_cluster_with_a_release_that_would_let_it_leave() {
-    let mut world = World::new();
-    world.commit(0, &[(2, Change::Leave)]);
-    let cluster = &mut world.0[0];
-    let mut mixed = cluster.clone();
-    mixed.set_contact(
-        node_id(1),
-        &Contact::default().announcing(Capabilities::WITHOUT_FEATURES),
-    );
-    assert_eq!(mixed.cancel(&[]), Err(PlanError::Departs(node_id(2))));
-
-    cluster.cancel(&[]).unwrap();
-    cluster.set_contact(
-        node_id(3),
-        &Contact::default().announcing(Capabilities::WITHOUT_FEATURES),
-    );
-    let joined = cluster.stage(node_id(0), node_id(3), Change::Join(Share::default()));
-    assert_eq!(joined, Err(PlanError::OldRelease(node_id(3))));
 }
 
 #[test]

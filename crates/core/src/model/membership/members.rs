@@ -11,10 +11,8 @@ use core::hash::{Hash, Hasher};
 use core::ops::Index;
 
 pub(crate) use self::roster::Roster;
-use super::feature::Feature;
 use super::member::Member;
 use crate::model::canonical;
-use crate::model::encodings::address::Capabilities;
 use crate::model::id::NodeId;
 
 /// All nodes that are or have been members, and those that want to join, in ID order.
@@ -34,7 +32,6 @@ pub struct Members {
 #[derive(Clone, Debug)]
 struct Entry {
     digest: u128,
-    capabilities: Capabilities,
     member: Arc<Member>,
 }
 
@@ -42,7 +39,6 @@ impl Entry {
     fn new(node: NodeId, member: Arc<Member>) -> Self {
         Self {
             digest: canonical::digest(&(node, &member)),
-            capabilities: member.contact.value.capabilities(),
             member,
         }
     }
@@ -97,11 +93,6 @@ impl Members {
 
     pub(crate) fn roster(&self) -> &Arc<Roster> {
         &self.roster
-    }
-
-    pub(super) fn all_active_announce(&self, feature: Feature) -> bool {
-        let mut all = self.roster.statuses.entries().iter().zip(self.entries.iter());
-        all.all(|((_, status), entry)| !status.is_active() || entry.capabilities.has(feature))
     }
 
     /// Changes the entry of `node`, creating it if there is none.

@@ -9,7 +9,6 @@ use alloc::vec::Vec;
 use core::fmt;
 
 use super::cluster::Cluster;
-use super::feature::Feature;
 use super::member::{MemberStatus, Share};
 use super::metadata::MetadataError;
 use crate::model::bucket::{PropsError, TypeError};
@@ -91,9 +90,6 @@ pub enum PlanError {
     /// An ownership change is in progress. Until it finishes, only dead members can be removed or replaced.
     /// While it is copying data, nodes can also be added.
     Moving,
-    /// This node's release is too old for the ring that the change would create. Dead members can still be
-    /// removed, or replaced by a node on a later release.
-    OldRelease(NodeId),
     /// The staged changes differ from the plan that the operator has reviewed.
     Changed,
     /// A bucket's properties were not set.
@@ -111,8 +107,7 @@ pub enum PlanError {
     N { asked: u8, now: u8, n_max: u8 },
     /// Only a change whose new homes are still fetching their data can be cancelled.
     NotCopying,
-    /// The change cannot be cancelled, because this home is gone, or is leaving while a member runs an
-    /// earlier release.
+    /// The change cannot be cancelled, because this home is gone.
     Departs(NodeId),
 }
 
@@ -124,9 +119,7 @@ impl Cluster {
         changes.insert(node, change);
         check_replacements(&changes)?;
         self.staged.set(by, changes);
-        if self.has_feature(Feature::PendingChanges) {
-            self.set_pending(node, true);
-        }
+        self.set_pending(node, true);
         Ok(())
     }
 
@@ -186,17 +179,7 @@ impl Cluster {
     }
 
     fn check_new_node(&self, node: NodeId) -> Result<(), PlanError> {
-        self.check_status(node, |status| status == MemberStatus::Joining, "joining")?;
-
-        let contact = &self.members[&node].contact.value;
-        let reads_homes = self.n == 1 || contact.capabilities().reads_homes;
-        let knows_members =
-            !self.has_staying_member() || contact.capabilities().has(Feature::CancelledLeaves);
-        if reads_homes && knows_members {
-            Ok(())
-        } else {
-            Err(PlanError::OldRelease(node))
-        }
+        self.check_status(node, |status| status == MemberStatus::Joining, "joining")
     }
 
     fn check_status(
@@ -214,30 +197,23 @@ impl Cluster {
 
     /// Returns this state with the staged changes applied, and the plan of these changes.
     ///
-    /// Partitions cannot start to move while another ownership change is in progress, or while a member runs
-    /// an old release. In that case only forced changes are applied, together with joins, because too few
-    /// members might remain otherwise. Only the list of members changes, and the partitions move later (see
-    /// `next_ring`). They also move later if the changes [restart](Self::is_restarted_by) the one in
-    /// progress.
+    /// Partitions cannot start to move while another ownership change is in progress. In that case only
+    /// forced changes are applied, together with joins, because too few members might remain otherwise. Only
+    /// the list of members changes, and the partitions move later (see `next_ring`). They also move later if
+    /// the changes [restart](Self::is_restarted_by) the one in progress.
     fn apply_staged(&self, flaw: Option<Flaw>) -> Result<(Self, Plan), PlanError> {
         let mut changes = self.staged.value.clone();
         let is_restart = self.is_restarted_by(&changes);
-        let obstacle = if self.ring.phase().is_some() && !is_restart {
-            Some(PlanError::Moving)
-        } else {
-            self.with_changes(&changes)?
-                .member_with_old_release()
-                .map(PlanError::OldRelease)
-        };
-        if let Some(obstacle) = &obstacle {
+        let is_moving = self.ring.phase().is_some() && !is_restart;
+        if is_moving {
             if !changes.values().any(Change::is_forced) {
-                return Err(obstacle.clone());
+                return Err(PlanError::Moving);
             }
             changes.retain(|_, change| change.is_forced() || matches!(change, Change::Join(_)));
         }
 
         let mut changed = self.with_changes(&changes)?;
-        let raised = if obstacle.is_none() { self.staged_n() } else { None };
+        let raised = if is_moving { None } else { self.staged_n() };
 
         // A node that replaces another one takes over exactly its partitions. That works even if concurrent
         // leaves have left too few members for a new claim.
@@ -266,7 +242,7 @@ impl Cluster {
             return Err(PlanError::NothingToDo);
         }
 
-        if obstacle.is_none() {
+        if !is_moving {
             changed.ring = self.ring.moving_to(homes);
         }
         Ok((changed, Plan::new(changes, ring)))
@@ -438,13 +414,9 @@ impl Plan {
 
 impl PlanError {
     /// The text of [`PlanError::Departs`] after the name of the node.
-    pub const DEPARTS: &'static str = "is gone, or is leaving while a member runs an earlier release, and that cannot be undone; start \
+    pub const DEPARTS: &'static str = "is gone, and that cannot be undone; start \
          the nodes that the change is waiting for, remove them (which loses any writes that only they have), \
          or join another node if space is short";
-
-    /// The text of [`PlanError::OldRelease`] after the name of the node.
-    pub const OLD_RELEASE: &'static str = "runs an earlier release, which cannot read this release's ring; upgrade it first; until then \
-         you can only remove or replace dead members";
 }
 
 impl fmt::Display for PlanError {
@@ -464,7 +436,6 @@ impl fmt::Display for PlanError {
                      replace dead members or, while it is copying data, cancel it or add a node"
                 )
             }
-            Self::OldRelease(node) => write!(f, "{node} {}", Self::OLD_RELEASE),
             Self::Changed => {
                 write!(
                     f,
@@ -507,7 +478,6 @@ impl From<PropsError> for PlanError {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::model::encodings::address::Capabilities;
     use crate::model::membership::{Contact, Departure};
 
     #[test]
@@ -515,10 +485,7 @@ mod tests {
         let founders = [1, 2, 3, 4].map(NodeId);
         let new = NodeId(5);
         let mut cluster = Cluster::founded(&founders, Ring::new(&founders, 8, 3).unwrap(), 3, &[].into());
-        let contact = Contact::default().announcing(Capabilities::WITHOUT_FEATURES);
-        for node in 1..=5 {
-            cluster.set_contact(NodeId(node), &contact);
-        }
+        cluster.set_contact(new, &Contact::default().with_features());
         let replace = Change::Replace {
             with: new,
             departure: Departure::Dead,

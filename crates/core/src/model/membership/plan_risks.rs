@@ -128,7 +128,6 @@ impl Plan {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::model::encodings::address::Capabilities;
     use crate::model::membership::{Contact, Share};
     use crate::model::ring::Ring;
 
@@ -138,10 +137,7 @@ mod tests {
     fn staged() -> Cluster {
         let mut cluster = Cluster::founded(&[FOUNDER], Ring::new(&[FOUNDER], 8, 1).unwrap(), 1, &[].into());
         (0..4).for_each(|node| {
-            cluster.set_contact(
-                NodeId(node),
-                &Contact::default().announcing(Capabilities::WITHOUT_FEATURES),
-            );
+            cluster.set_contact(NodeId(node), &Contact::default().with_features());
         });
         (1..3).for_each(|node| {
             cluster

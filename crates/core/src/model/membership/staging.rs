@@ -5,7 +5,7 @@
 
 use alloc::collections::BTreeMap;
 
-use super::{Change, Cluster, Feature, PlanError, Register};
+use super::{Change, Cluster, PlanError, Register};
 use crate::model::id::NodeId;
 
 type Changes = BTreeMap<NodeId, Change>;
@@ -62,11 +62,7 @@ impl Cluster {
             return false;
         }
 
-        // Earlier releases leave the records as they are, so those count only once all members keep them.
-        match self.is_pending(node) {
-            Some(is_pending) if self.has_feature(Feature::PendingChanges) => is_pending,
-            _ => is_likely,
-        }
+        self.is_pending(node).unwrap_or(is_likely)
     }
 }
 
@@ -77,7 +73,6 @@ mod tests {
     use alloc::vec::Vec;
 
     use super::*;
-    use crate::model::encodings::address::Capabilities;
     use crate::model::membership::{Contact, Share};
     use crate::model::ring::Ring;
 
@@ -85,29 +80,21 @@ mod tests {
     const FIRST_JOINER: u64 = 4;
     const LAST_JOINER: u64 = 40;
 
-    /// The states of three members. If releases are mixed, the last one never stages a change again.
+    /// The states of three members.
     struct Members {
         states: Vec<Cluster>,
-        is_mixed: bool,
         next_joiner: u64,
     }
 
     impl Members {
-        fn new(is_mixed: bool) -> Self {
+        fn new() -> Self {
             let founders = [1, 2, 3].map(NodeId);
             let mut cluster = Cluster::founded(&founders, Ring::new(&founders, 8, 3).unwrap(), 3, &[].into());
             for node in 1..=LAST_JOINER {
-                let is_old = is_mixed && node == MEMBERS as u64;
-                let capabilities = if is_old {
-                    Capabilities::WITHOUT_FEATURES
-                } else {
-                    Capabilities::ALL
-                };
-                cluster.set_contact(NodeId(node), &Contact::default().announcing(capabilities));
+                cluster.set_contact(NodeId(node), &Contact::default().with_features());
             }
             Self {
                 states: vec![cluster; MEMBERS],
-                is_mixed,
                 next_joiner: FIRST_JOINER,
             }
         }
@@ -123,11 +110,7 @@ mod tests {
         }
 
         fn receive(&mut self, at: usize, state: &Cluster) {
-            if self.is_mixed && at == MEMBERS - 1 {
-                self.states[at].merge(state);
-            } else {
-                self.states[at].merge_with_staged(state);
-            }
+            self.states[at].merge_with_staged(state);
         }
 
         /// Stages a join for each step whose members are the same, and gossips otherwise. Returns the joiners,
@@ -165,16 +148,14 @@ mod tests {
     }
 
     cartwheel_laws::laws! {
-        fn every_accepted_change_is_staged_on_all_members(steps: Vec<(u8, u8)>, is_mixed: bool) -> bool {
-            let mut members = Members::new(is_mixed);
-            let (joiners, history) = members.run(&steps);
-            // A member of an earlier release forgets its change, but has pushed it to its peers before.
-            let pushed = if is_mixed { &history[..] } else { &[] };
-            members.settle(pushed) == joiners
+        fn every_accepted_change_is_staged_on_all_members(steps: Vec<(u8, u8)>) -> bool {
+            let mut members = Members::new();
+            let (joiners, _) = members.run(&steps);
+            members.settle(&[]) == joiners
         }
 
-        fn no_late_message_undoes_a_clear(before: Vec<(u8, u8)>, after: Vec<(u8, u8)>, is_mixed: bool) -> bool {
-            let mut members = Members::new(is_mixed);
+        fn no_late_message_undoes_a_clear(before: Vec<(u8, u8)>, after: Vec<(u8, u8)>) -> bool {
+            let mut members = Members::new();
             let (_, mut history) = members.run(&before);
             members.settle(&history);
             members.states[0].clear(NodeId(1));
@@ -189,7 +170,7 @@ mod tests {
     #[test]
     fn a_clear_and_a_change_that_did_not_know_each_other_both_take_effect() {
         for (clears, stages) in [(0, 1), (1, 0)] {
-            let mut members = Members::new(false);
+            let mut members = Members::new();
             members.stage_join(2);
             members.settle(&[]);
 
@@ -201,7 +182,7 @@ mod tests {
 
     #[test]
     fn a_change_survives_a_commit_of_others_that_did_not_know_it() {
-        let mut members = Members::new(false);
+        let mut members = Members::new();
         let unknown = members.stage_join(0);
         let committed = members.stage_join(1);
         let before_commit = members.states[1].clone();

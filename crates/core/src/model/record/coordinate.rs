@@ -52,7 +52,7 @@ impl Record {
             WriteContent::Value(value) => self.version_of_value(write, value, settings)?,
             WriteContent::Changed(mutation) => {
                 // The operation must not revive a value that has expired, but is still stored.
-                self.siblings = self.siblings.expired(write.expiry_cutoff().0);
+                self.siblings = write.without_expired(&self.siblings);
                 self.version_of_change(write, mutation, settings)?
             }
         };
@@ -270,7 +270,7 @@ impl Record {
     /// version may already have read `write`, as applied by another coordinator. A write that comes directly
     /// from its client is always new.
     fn may_be_outdated(&self, write: &Write) -> bool {
-        write.was_forwarded() && self.siblings.latest_time() >= Some(write.written_at)
+        write.was_forwarded && self.siblings.latest_time() >= Some(write.written_at)
     }
 
     /// Returns the timestamp of the version that `write` creates.

@@ -12,7 +12,6 @@ use quickcheck::{Arbitrary, Gen};
 
 use super::{Record, Update, Write};
 use crate::io::boundary::Answer;
-use crate::model::encodings::context_time::ForwardedTime;
 use crate::model::id::{NodeId, RequestId, StoreId};
 use crate::model::time::WallTime;
 use crate::model::version::{Actor, Context, Expiry, Policy, Siblings, Value};
@@ -111,17 +110,14 @@ impl World {
                 let request = RequestId(self.known.len() as u128);
                 self.known.insert(request, known);
                 let written_at = context.write_time(WallTime(clock.into()));
-                let context = if is_forwarded {
-                    context.with_forwarded_time(ForwardedTime(written_at))
-                } else {
-                    context
-                };
                 let write = Write {
                     request,
                     context,
                     value: Value::Tombstone.into(),
                     written_at,
                     expiry: Expiry::NEVER,
+                    was_forwarded: is_forwarded,
+                    expiry_cutoff: None,
                 };
                 if is_forwarded {
                     self.forwarded.push(write.clone());
@@ -168,6 +164,8 @@ impl World {
             policy: self.policy,
             flaw: None,
             write: Arc::new(write.clone()),
+            bytes_max: None,
+            kept_ids: None,
         };
         self.apply(at, [write.request].into(), &update)
     }

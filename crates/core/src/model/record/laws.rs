@@ -178,6 +178,8 @@ impl World {
                 value: Value::Tombstone.into(),
                 written_at: WallTime(0),
                 expiry: Expiry::NEVER,
+                was_forwarded: false,
+                expiry_cutoff: None,
             }),
             earlier_dot: None,
             new_actor: Actor {
@@ -191,6 +193,8 @@ impl World {
             hint_home: None,
             policy: Policy::KeepSiblings,
             flaw: None,
+            bytes_max: None,
+            kept_ids: None,
         };
         self.known_by_client
             .insert(request, self.known_by_reader[usize::from(context)].clone());
@@ -330,7 +334,9 @@ cartwheel_laws::laws! {
             value: Value::Tombstone.into(),
             written_at: WallTime(0),
             expiry: Expiry::NEVER,
-        };
+was_forwarded: false,
+expiry_cutoff: None,
+};
         let earlier_dot = None;
         let hint_home = None;
         let policy = Policy::OneValue;
@@ -344,7 +350,9 @@ cartwheel_laws::laws! {
             hint_home,
             policy,
             flaw,
-        };
+bytes_max: None,
+kept_ids: None,
+};
         let before = Record { siblings: here.clone(), ..Record::default() };
         let (_, change) = update.apply(Some(&before)).expect("the update is valid");
         let merged = merge(&change.siblings, &elsewhere);

@@ -23,7 +23,7 @@ pub(super) fn check_growth(
     bytes_max: u64,
 ) -> Result<(), UpdateError> {
     if let WriteContent::Changed(mutation) = &write.value {
-        let before = &before.expired(write.expiry_cutoff().0);
+        let before = &write.without_expired(before);
         return check_data_type(mutation.op.kind(), before, after, bytes_max).map_err(UpdateError::Mutation);
     }
 

@@ -22,7 +22,7 @@ impl Record {
     ) -> Cow<'a, Write> {
         if flaw == Some(Flaw::PruneNewestActor) {
             let past = pruned_by_counter(&write.context.0, &actors(&self.siblings), past_entries_max);
-            let context = Context(past.with_latest(write.context.0.latest()));
+            let context = Context(past);
             return Cow::Owned(Write {
                 context,
                 ..write.clone()

@@ -1,6 +1,5 @@
-//! Tests of the limits that [`Update::CoordinateWithin`] sets on the size and number of siblings.
+//! Tests of the limits that [`Update::Coordinate`] sets on the size and number of siblings.
 
-use alloc::boxed::Box;
 use alloc::sync::Arc;
 use alloc::vec;
 use alloc::vec::Vec;
@@ -31,9 +30,11 @@ impl Store {
             value: Value::Data(vec![0; bytes.into()].into()).into(),
             written_at: WallTime(0),
             expiry: Expiry::NEVER,
+            was_forwarded: false,
+            expiry_cutoff: None,
         };
-        let coordinate = Update::Coordinate {
-            write: Arc::new(write),
+        let coordinate = |bytes_max| Update::Coordinate {
+            write: Arc::new(write.clone()),
             earlier_dot: None,
             new_actor: Actor {
                 node: NodeId(self.node),
@@ -46,12 +47,10 @@ impl Store {
             hint_home: None,
             policy: Policy::KeepSiblings,
             flaw: None,
+            bytes_max,
+            kept_ids: None,
         };
-        let within = Update::CoordinateWithin {
-            siblings_bytes_max: LIMIT,
-            coordinate: Box::new(coordinate.clone()),
-        };
-        (coordinate, within)
+        (coordinate(None), coordinate(Some(LIMIT)))
     }
 
     /// Writes a value with this context, and checks the result against the limit. Returns whether the write

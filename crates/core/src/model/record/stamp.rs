@@ -11,7 +11,7 @@ use crate::model::version::Digest;
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
 pub struct Stamp {
     /// The low half of the digest of the tombstones. The stamp is void once the state of the record changes.
-    pub(crate) state: u64,
+    pub state: u64,
     /// No disk with a higher fence has an older version of the key. 0 if the members have not agreed on that.
     pub fence: u64,
     /// When the retention started. `None` if the stamp was written by release 803ff86f, which does not record
@@ -240,6 +240,8 @@ mod tests {
             value: Value::Data("milk".into()).into(),
             written_at: WallTime(3),
             expiry: Expiry::NEVER,
+            was_forwarded: false,
+            expiry_cutoff: None,
         };
         let put = Update::Coordinate {
             write: Arc::new(write),
@@ -253,6 +255,8 @@ mod tests {
             hint_home: None,
             policy: Policy::KeepSiblings,
             flaw: None,
+            bytes_max: None,
+            kept_ids: None,
         };
         let written = after(&record, &put).siblings;
 

@@ -63,6 +63,8 @@ fn put_with_earlier_dot(request: u128, context: Context, new_actor: u64, earlier
         value: Value::Tombstone.into(),
         written_at: WallTime(0),
         expiry: Expiry::NEVER,
+        was_forwarded: false,
+        expiry_cutoff: None,
     };
     let policy = Policy::KeepSiblings;
     let new_actor = actor(new_actor);
@@ -75,6 +77,8 @@ fn put_with_earlier_dot(request: u128, context: Context, new_actor: u64, earlier
         hint_home: None,
         policy,
         flaw: None,
+        bytes_max: None,
+        kept_ids: None,
     }
 }
 
@@ -314,6 +318,8 @@ fn a_pruned_past_can_cause_one_false_sibling() {
             value: Value::Data("milk".into()).into(),
             written_at: WallTime(0),
             expiry: Expiry::NEVER,
+            was_forwarded: false,
+            expiry_cutoff: None,
         };
         let new_actor = actor(turn as u64);
         let policy = Policy::KeepSiblings;
@@ -327,6 +333,8 @@ fn a_pruned_past_can_cause_one_false_sibling() {
             hint_home,
             policy,
             flaw: None,
+            bytes_max: None,
+            kept_ids: None,
         };
         siblings = apply_update(&put, Some(&copy)).1.siblings;
         assert_eq!(siblings.versions().len(), 1);
@@ -364,6 +372,8 @@ fn check_that_elements_stay_deleted_after(last: Value) {
             value,
             written_at: WallTime(0),
             expiry: Expiry::NEVER,
+            was_forwarded: false,
+            expiry_cutoff: None,
         };
         let put = Update::Coordinate {
             write: Arc::new(write),
@@ -377,6 +387,8 @@ fn check_that_elements_stay_deleted_after(last: Value) {
             hint_home: None,
             policy: Policy::KeepSiblings,
             flaw: None,
+            bytes_max: None,
+            kept_ids: None,
         };
         apply_update(&put, Some(&copy)).0
     };
@@ -427,6 +439,8 @@ fn pasts_stay_short_under_last_write_wins() {
             value: Value::Tombstone.into(),
             written_at,
             expiry: Expiry::NEVER,
+            was_forwarded: false,
+            expiry_cutoff: None,
         };
         let policy = Policy::LastWriteWins;
         let hint_home = None;
@@ -439,6 +453,8 @@ fn pasts_stay_short_under_last_write_wins() {
             hint_home,
             policy,
             flaw: None,
+            bytes_max: None,
+            kept_ids: None,
         };
         let (record, Change { siblings, .. }) = put.apply(coordinator.as_ref()).unwrap();
         coordinator = record;

@@ -1,15 +1,12 @@
 //! The updates that the core sends to a store, and the pure function that applies them to a record.
 
-use alloc::boxed::Box;
 use alloc::sync::Arc;
 use alloc::vec::Vec;
-use core::hash::{Hash, Hasher};
 
 use super::coordinate::Coordination;
 use super::limits::check_growth;
 use super::{Record, Stamp, Write};
 use crate::model::datatype::Refusal;
-use crate::model::encodings::stamp::{join_dot_and_stamp, to_merge};
 use crate::model::flaw::Flaw;
 use crate::model::id::NodeId;
 use crate::model::limits::{KeptIds, Limits};
@@ -18,7 +15,7 @@ use crate::model::version::{Actor, Digest, Dot, Policy, Siblings, Value};
 
 /// A change to one record. Every update is idempotent, except that `Coordinate` issues a dot, once for each
 /// request.
-#[derive(Clone, Debug, PartialEq, Eq)]
+#[derive(Clone, Debug, PartialEq, Eq, Hash)]
 pub enum Update {
     /// Issues a dot for a client's write, and adds the new version to the record.
     Coordinate {
@@ -37,6 +34,13 @@ pub enum Update {
         hint_home: Option<NodeId>,
         policy: Policy,
         flaw: Option<Flaw>,
+        /// If set, the write is rejected if the siblings would grow, and exceed this size or
+        /// [`SIBLINGS_MAX`](crate::model::version::SIBLINGS_MAX). For a data type operation, it limits the
+        /// size of the resulting value instead.
+        bytes_max: Option<u64>,
+        /// The request IDs that a data type keeps beyond the usual ones, because an unreachable node may have
+        /// applied the same requests.
+        kept_ids: Option<KeptIds>,
     },
     /// Merges a state from another node into the record. Adds a hint for the home `hint_home`, if this node is its
     /// fallback.
@@ -68,68 +72,12 @@ pub enum Update {
     /// This is the only update that a store applies to a record that fails its checksum, which it then treats
     /// as missing. If the record has become readable again, the state is merged into it.
     Rebuild { siblings: Siblings, policy: Policy },
-    /// Applies an [`Update::Coordinate`], unless the siblings would grow, and exceed `siblings_bytes_max` or
-    /// [`SIBLINGS_MAX`](crate::model::version::SIBLINGS_MAX). For a data type operation, `siblings_bytes_max`
-    /// limits the size of the resulting value instead.
-    CoordinateWithin {
-        siblings_bytes_max: u64,
-        coordinate: Box<Update>,
-    },
     /// Replaces the values of an existing record that have expired at `now` with tombstones. Also makes
     /// retained tombstones reapable again.
     Expire { now: WallTime, policy: Policy },
     /// Sets the retention timestamp of the record's tombstones. An existing one with a fence of at least
     /// `valid_from` stays, and only adopts the new retention period.
     Stamp { stamp: Stamp, valid_from: u64 },
-    /// Applies a data type operation whose value keeps more request IDs than usual, because an
-    /// unreachable node may have applied the same requests.
-    KeepingNames(Box<Update>, KeptIds),
-}
-
-/// Recordings contain hashes of outputs, so `Stamp` hashes like its released form, and the other released
-/// variants as `derive` would hash them.
-impl Hash for Update {
-    fn hash<H: Hasher>(&self, state: &mut H) {
-        match self {
-            Self::Coordinate {
-                write,
-                earlier_dot,
-                new_actor,
-                continuous_since,
-                past_entries_max,
-                hint_home,
-                policy,
-                flaw,
-            } => {
-                (0_isize, write, earlier_dot, new_actor, continuous_since).hash(state);
-                (past_entries_max, hint_home, policy, flaw).hash(state);
-            }
-            Self::Merge {
-                siblings,
-                hint_home,
-                policy,
-            } => (1_isize, siblings, hint_home, policy).hash(state),
-            Self::AddHint { home } => (2_isize, home).hash(state),
-            Self::Redirect { home, to } => (3_isize, home, to).hash(state),
-            Self::Confirm => 4_isize.hash(state),
-            Self::Drop { held } => (5_isize, held).hash(state),
-            Self::DeleteHint {
-                home,
-                delivered,
-                settled,
-            } => (6_isize, home, delivered, settled).hash(state),
-            Self::Rebuild { siblings, policy } => (7_isize, siblings, policy).hash(state),
-            Self::CoordinateWithin {
-                siblings_bytes_max,
-                coordinate,
-            } => {
-                (8_isize, siblings_bytes_max, coordinate).hash(state);
-            }
-            Self::Expire { now, policy } => (9_isize, now, policy).hash(state),
-            Self::Stamp { stamp, valid_from } => to_merge(*stamp, *valid_from).hash(state),
-            Self::KeepingNames(change, _) => (20_isize, change).hash(state),
-        }
-    }
 }
 
 /// What happens to a record when its last hint has been delivered.
@@ -142,7 +90,7 @@ pub enum LastHintAction {
 }
 
 /// The result of an [`Update`], which the store reports to the core.
-#[derive(Clone, Debug, PartialEq, Eq)]
+#[derive(Clone, Debug, PartialEq, Eq, Hash)]
 pub struct Change {
     /// The state of the key after the update.
     pub siblings: Siblings,
@@ -152,19 +100,6 @@ pub struct Change {
     pub stamp: Option<Stamp>,
     /// The homes that got a new hint. Only a redirection can add more than one.
     pub new_hints: Vec<NodeId>,
-}
-
-/// Hashes like the released form, because the digests of traces depend on it.
-impl Hash for Change {
-    fn hash<H: Hasher>(&self, state: &mut H) {
-        let Self {
-            siblings,
-            dot,
-            stamp,
-            new_hints,
-        } = self;
-        (siblings, join_dot_and_stamp(*dot, *stamp), new_hints).hash(state);
-    }
 }
 
 /// Why an update was rejected. The record is left unchanged.
@@ -192,7 +127,7 @@ impl Update {
     /// Returns the verb that reports use for this update.
     pub fn verb(&self) -> &'static str {
         match self {
-            Self::Coordinate { .. } | Self::CoordinateWithin { .. } | Self::KeepingNames(..) => "coordinate",
+            Self::Coordinate { .. } => "coordinate",
             Self::Merge { .. } => "merge",
             Self::AddHint { .. } => "store a hint",
             Self::Redirect { .. } => "redirect a hint",
@@ -208,9 +143,6 @@ impl Update {
     pub fn value_bytes(&self) -> u64 {
         match self {
             Self::Coordinate { write, .. } => write.value.value_bytes(),
-            Self::CoordinateWithin { coordinate, .. } | Self::KeepingNames(coordinate, _) => {
-                coordinate.value_bytes()
-            }
             Self::Merge { siblings, .. } | Self::Rebuild { siblings, .. } => siblings.value_bytes(),
             Self::AddHint { .. }
             | Self::Redirect { .. }
@@ -250,6 +182,8 @@ impl Update {
                 past_entries_max,
                 policy,
                 flaw,
+                bytes_max,
+                kept_ids,
                 ..
             } => {
                 let settings = Coordination {
@@ -257,11 +191,16 @@ impl Update {
                     continuous_since: *continuous_since,
                     past_entries_max: *past_entries_max as usize,
                     policy: *policy,
-                    limits,
+                    limits: &kept_ids.map_or(*limits, |kept| limits.keeping(kept)),
                 };
                 let write =
                     record.apply_planted_bugs(write, *new_actor, settings.past_entries_max, *policy, *flaw);
                 dot = Some(record.coordinate_once(&write, *earlier_dot, settings)?);
+                if let Some(bytes_max) = *bytes_max {
+                    let empty = Siblings::default();
+                    let before = stored.map_or(&empty, |record| &record.siblings);
+                    check_growth(&write, before, &record.siblings, bytes_max)?;
+                }
             }
             Self::Stamp { stamp, valid_from } => new_stamp = Some(record.set_stamp(*stamp, *valid_from)?),
             Self::Merge { siblings, policy, .. } | Self::Rebuild { siblings, policy } => {
@@ -271,13 +210,6 @@ impl Update {
             Self::DeleteHint { home, delivered, .. } => record.delete_hint(*home, *delivered),
             Self::Expire { now, policy } => record.expire(*now, *policy),
             Self::AddHint { .. } | Self::Confirm | Self::Drop { .. } => {}
-            Self::KeepingNames(change, kept) => return change.apply_within(stored, &limits.keeping(*kept)),
-            Self::CoordinateWithin {
-                siblings_bytes_max,
-                coordinate,
-            } => {
-                return coordinate.apply_up_to(*siblings_bytes_max, stored, limits);
-            }
         }
 
         let new_hints = record.add_hints(self.hinted_homes().iter().copied());
@@ -360,31 +292,12 @@ impl Update {
         );
     }
 
-    /// Applies this update, unless its write grows the key beyond `siblings_bytes_max` or another limit.
-    fn apply_up_to(
-        &self,
-        siblings_bytes_max: u64,
-        stored: Option<&Record>,
-        limits: &Limits,
-    ) -> Result<(Option<Record>, Change), UpdateError> {
-        let (updated, change) = self.apply_within(stored, limits)?;
-        if let Some(write) = self.write() {
-            let empty = Siblings::default();
-            let before = stored.map_or(&empty, |record| &record.siblings);
-            check_growth(write, before, &change.siblings, siblings_bytes_max)?;
-        }
-        Ok((updated, change))
-    }
-
     /// Returns the homes for which this update stores a hint.
     pub(crate) fn hinted_homes(&self) -> &[NodeId] {
         match self {
             Self::Coordinate { hint_home, .. } | Self::Merge { hint_home, .. } => hint_home.as_slice(),
             Self::AddHint { home } => core::slice::from_ref(home),
             Self::Redirect { to, .. } => to,
-            Self::CoordinateWithin { coordinate, .. } | Self::KeepingNames(coordinate, _) => {
-                coordinate.hinted_homes()
-            }
             _ => &[],
         }
     }
@@ -402,9 +315,6 @@ impl Update {
     pub fn write(&self) -> Option<&Arc<Write>> {
         match self {
             Self::Coordinate { write, .. } => Some(write),
-            Self::CoordinateWithin { coordinate, .. } | Self::KeepingNames(coordinate, _) => {
-                coordinate.write()
-            }
             _ => None,
         }
     }

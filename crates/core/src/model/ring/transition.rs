@@ -208,12 +208,6 @@ impl Ring {
         all
     }
 
-    /// Returns whether older releases can read this ring. If not, all members run a newer one.
-    pub(crate) fn lists_only_owners(&self) -> bool {
-        let len = self.owners().len();
-        self.homes().len() == len && self.next_homes().is_none_or(|next| next.len() == len)
-    }
-
     /// Returns the successor of a settled ring, in which the partitions start moving to `homes`, given in the
     /// form of [`Ring::homes`].
     #[must_use]

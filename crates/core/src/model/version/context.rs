@@ -34,7 +34,7 @@ impl Context {
             return now;
         }
 
-        // A gap of one microsecond is reserved: see `encodings::context_time`.
+        // Every release adds two, so that the order of writes does not depend on which node received them.
         let after_context = self.0.latest().0.saturating_add(2);
         let limited = after_context.min(now.0.saturating_add(AHEAD_MAX_US));
         now.max(WallTime(limited))
@@ -44,7 +44,6 @@ impl Context {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::model::encodings::context_time::ForwardedTime;
 
     fn context_at(latest: u64) -> Context {
         Context(VersionVector::EMPTY.with_latest(WallTime(latest)))
@@ -56,14 +55,6 @@ mod tests {
             time.0 >= now.into() && (latest == 0 || time.0 > latest.into())
         }
 
-        fn a_forwarded_write_keeps_its_time(latest: u64, now: u64) -> bool {
-            let context = context_at(latest);
-            let time = context.write_time(WallTime(now));
-            let forwarded = context.with_forwarded_time(ForwardedTime(time));
-            // Times 0 and 1 cannot be encoded: they look like a context without a time.
-            time.0 < 2 || forwarded.forwarded_time() == Some(ForwardedTime(time)) && forwarded == context
-        }
-
         fn a_write_can_always_be_replaced_whatever_time_its_context_claims(claimed: u64, now: u32) -> bool {
             let time = context_at(claimed).write_time(WallTime(now.into()));
             context_at(time.0).write_time(WallTime(u64::from(now) + 1)) > time
@@ -73,6 +64,5 @@ mod tests {
     #[test]
     fn a_write_without_a_context_has_the_time_of_the_clock() {
         assert_eq!(Context::EMPTY.write_time(WallTime(0)), WallTime(0));
-        assert_eq!(Context::EMPTY.forwarded_time(), None);
     }
 }

@@ -253,12 +253,15 @@ impl World {
             value: request.content.clone(),
             written_at: WallTime(self.now),
             expiry: expires.map_or(Expiry::NEVER, |time| Expiry(WallTime(time))),
+            was_forwarded: false,
+            expiry_cutoff: None,
         };
         let number = at as u64 + 1;
         let boot = self.nodes[at].boot + 1;
         let last_dot = |node: &Node| node.record.as_ref().and_then(|record| record.last_dot);
         let dot_before = last_dot(&self.nodes[at]);
-        let mut update = Update::Coordinate {
+        let has_logs = (self.now - START) / TICK >= self.setup.steps_without_logs;
+        let update = Update::Coordinate {
             write: Arc::new(write),
             earlier_dot: None,
             new_actor: Actor {
@@ -272,10 +275,9 @@ impl World {
             hint_home: None,
             policy: self.policy(),
             flaw: None,
+            bytes_max: None,
+            kept_ids: has_logs.then_some(KeptIds::Logged(None)),
         };
-        if (self.now - START) / TICK >= self.setup.steps_without_logs {
-            update = Update::KeepingNames(Box::new(update), KeptIds::Logged(None));
-        }
         self.apply(at, &update);
         if last_dot(&self.nodes[at]) == dot_before {
             return;

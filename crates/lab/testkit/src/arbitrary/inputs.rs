@@ -4,7 +4,7 @@ use cartwheel_core::BackgroundLimits;
 
 use super::*;
 
-fn any_quorum(g: &mut Gen) -> Quorum {
+pub(super) fn any_quorum(g: &mut Gen) -> Quorum {
     *g.choose(&[
         Quorum::Default,
         Quorum::One,
@@ -25,6 +25,7 @@ fn client_op(g: &mut Gen) -> ClientOp {
             basic_quorum: option(g, any),
             sloppy: any(g),
             n: option(g, any),
+            is_for_write: any(g),
         });
     }
     let condition = |g: &mut Gen| {
@@ -43,6 +44,7 @@ fn client_op(g: &mut Gen) -> ClientOp {
         n: option(g, any),
         condition: option(g, condition),
         ttl: option(g, any),
+        expires_at: None,
     };
     if any(g) {
         let Mutation { op, context } = mutation(g);
@@ -57,7 +59,10 @@ fn client_op(g: &mut Gen) -> ClientOp {
     ClientOp::Put {
         context: context(g),
         value: value(g),
-        options,
+        options: WriteOptions {
+            expires_at: option(g, |g| Expiry(WallTime(any(g)))),
+            ..options
+        },
     }
 }
 
@@ -230,8 +235,6 @@ fn input(g: &mut Gen) -> Input {
 
 pub(super) fn node_input(g: &mut Gen) -> Input {
     match input(g) {
-        Input::Client(request) if below(g, 4) == 0 => Input::GetForWrite(request),
-        Input::Listing(request) if any(g) => Input::ListingWithPr(request, any_quorum(g)),
         Input::Timeout if below(g, 4) == 0 => Input::BackgroundLimits(BackgroundLimits::of(&config(g))),
         Input::Timeout if any(g) => {
             let asked = Now {
@@ -299,7 +302,6 @@ pub(super) fn config(g: &mut Gen) -> Config {
         leave_wait: span(g),
         storage_wait_max: option(g, span),
         tombstone_retention: option(g, span),
-        announces_features: any(g),
         keeps_inventory: any(g),
         compares_clocks: any(g),
         ..Config::new(node(g), ring(g))

@@ -149,6 +149,7 @@ fn forward(g: &mut Gen) -> ForwardMessage {
             },
             time_left: Duration::from_nanos(any(g)),
             expiry: expiry(g),
+            written_at: forwarded_time(g),
         },
         0 => ForwardMessage::Request {
             op,
@@ -168,6 +169,7 @@ fn forward(g: &mut Gen) -> ForwardMessage {
             },
             time_left: Duration::from_nanos(any(g)),
             expiry: expiry(g),
+            written_at: forwarded_time(g),
         },
         1 => ForwardMessage::Accepted { op },
         _ => {
@@ -270,13 +272,12 @@ pub(super) fn message(g: &mut Gen) -> Message {
         13 if any(g) => Message::Link(LinkMessage::Connected(any(g))),
         13 if any(g) => Message::Link(LinkMessage::Refused),
         13 if any(g) => Message::Link(LinkMessage::RoundTrip(Duration::from_nanos(any(g)))),
-        13 if any(g) => Message::Report(ReportMessage::Report {
+        13 => Message::Report(ReportMessage::Report {
             op: OpId(any(g)),
             put_time: Duration::ZERO,
             has_open_delete: any(g),
             lags: [(NodeId(any(g)), Duration::from_nanos(any(g)))].into(),
         }),
-        13 => Message::Report(ReportMessage::Grant { op: OpId(any(g)) }),
         12 => Message::Listing(listing(g)),
         11 => Message::Swim(Bytes::from(any::<Vec<u8>>(g))),
         7 | 8 => Message::Membership(membership(g)),
@@ -353,6 +354,11 @@ fn listing(g: &mut Gen) -> ListingMessage {
     ListingMessage::Answer { op, result }
 }
 
+/// The wire has no encoding for the time 1.
+fn forwarded_time(g: &mut Gen) -> WallTime {
+    WallTime(any::<u64>(g).max(2))
+}
+
 pub(super) fn listing_op(g: &mut Gen) -> ListingOp {
     match below(g, 3) {
         0 => ListingOp::Next,
@@ -362,6 +368,7 @@ pub(super) fn listing_op(g: &mut Gen) -> ListingOp {
             after: option(g, entry),
             limit: option(g, any),
             timeout: option(g, |g| Duration::from_nanos(any(g))),
+            pr: option(g, super::inputs::any_quorum),
         })),
     }
 }

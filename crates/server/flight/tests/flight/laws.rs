@@ -151,7 +151,7 @@ fn a_recording_of_hashes_contains_no_values() {
             if let Some(Input::Storage(StorageCompletion::Applied {
                 result: Ok(Ok(change)),
                 ..
-            })) = moment.input.and_then(Input::traced).as_deref()
+            })) = moment.input
             {
                 check(&change.siblings);
             }
@@ -207,8 +207,7 @@ fn a_changed_input_is_found_and_named() {
             ..boot.clone()
         };
         re_execute(&reading, None, &mut |moment| {
-            if matches!(moment.input.and_then(Input::traced).as_deref(), Some(Input::Client(request)) if request.call == changed)
-            {
+            if matches!(moment.input, Some(Input::Client(request)) if request.call == changed) {
                 index = Some(number);
             }
             number += 1;

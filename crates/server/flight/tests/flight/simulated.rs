@@ -78,7 +78,7 @@ pub fn record_simulation(
         }
         StepCause::Input(input) => {
             let recorder = recorders.get_mut(&node).expect("the node has a recorder");
-            let replacement = input.traced().and_then(|input| replace(inputs, &input));
+            let replacement = input.is_traced().then(|| replace(inputs, input)).flatten();
             let input = replacement.as_ref().unwrap_or(input);
             // A real node also passes the bytes of its peers' messages.
             let bytes = match input {

@@ -4,9 +4,6 @@
 //! therefore starts with the small messages, and then adds only a few chunks of the *bulk*: the large and the
 //! background messages, whose lanes take turns. For example, a ping that is queued in the middle of a 50 MB
 //! put goes out before the next chunk of that put.
-//!
-//! Protocol versions before [`CHUNKS_VERSION`] have no chunks. A large frame is still written in parts, but
-//! nothing else can be sent until it ends.
 
 use std::time::Duration;
 
@@ -22,7 +19,7 @@ use super::queue::{Queue, Transfer};
 use super::{DropCause, Event, MessageId};
 use crate::frame::{self, Kind};
 use crate::lane::{Lane, Priority, Waiter, waiter_of};
-use crate::{CHUNKS_VERSION, DELTAS_VERSION, Limits, REPORT_INTERVAL, SHARED_IDS_VERSION};
+use crate::{Limits, REPORT_INTERVAL};
 
 /// Each write stops adding small messages once they have reached this size.
 const BATCH_BYTES: usize = 128 << 10;
@@ -34,17 +31,14 @@ const TURNS: u64 = 8;
 /// The sender's state for one connection.
 #[derive(Debug)]
 pub(super) struct Stream {
-    deltas: Option<DeltaWriter>,
-    /// `None` if the protocol version has neither chunks nor acknowledgements.
-    pub in_flight: Option<InFlight>,
-    /// Without chunks, the lane whose frame is partly written.
-    open_frame: Option<Lane>,
+    deltas: DeltaWriter,
+    pub in_flight: InFlight,
     turn: u64,
     /// The foreground lane and the background lane that were served last.
     last_lanes: [Lane; 2],
     probe_at: Instant,
     /// Since when large messages have been in transit without a report.
-    pub unreported_since: Option<Instant>,
+    unreported_since: Option<Instant>,
     /// The number of acknowledged frames at the last report.
     reported_frames: u64,
 }
@@ -58,16 +52,10 @@ struct Encoded {
 }
 
 impl Stream {
-    pub fn new(version: u32, limits: &Limits) -> Self {
-        let deltas = DeltaWriter::with_limit(limits.bases_bytes_max);
+    pub fn new(limits: &Limits) -> Self {
         Self {
-            deltas: match version {
-                SHARED_IDS_VERSION.. => Some(deltas.sharing_request_ids()),
-                DELTAS_VERSION.. => Some(deltas),
-                _ => None,
-            },
-            in_flight: (version >= CHUNKS_VERSION).then(|| InFlight::new(limits.small_bytes_max.div_ceil(4))),
-            open_frame: None,
+            deltas: DeltaWriter::with_limit(limits.bases_bytes_max).sharing_request_ids(),
+            in_flight: InFlight::new(limits.small_bytes_max.div_ceil(4)),
             turn: 0,
             last_lanes: [Lane::SMALL; 2],
             probe_at: Instant::default(),
@@ -85,10 +73,7 @@ impl Stream {
         on_sent: &mut impl FnMut(MessageId),
     ) {
         let start = out.len();
-        while self.open_frame.is_none()
-            && out.len() - start < BATCH_BYTES
-            && !queue.lane(Lane::SMALL).is_empty()
-        {
+        while out.len() - start < BATCH_BYTES && !queue.lane(Lane::SMALL).is_empty() {
             if self.encode_first(queue, Lane::SMALL, out).is_some() {
                 on_sent(queue.finish_first(Lane::SMALL));
             }
@@ -105,12 +90,9 @@ impl Stream {
         }
 
         // Small messages are not acknowledged, so without probes their stall would go unnoticed.
-        if let Some(in_flight) = &mut self.in_flight
-            && out.len() > start
-            && now >= self.probe_at
-        {
+        if out.len() > start && now >= self.probe_at {
             frame::put(out, Kind::Probe, |_| {});
-            in_flight.on_sent(now, 0);
+            self.in_flight.on_sent(now, 0);
             self.probe_at = now + PROBE_INTERVAL;
         }
     }
@@ -125,22 +107,14 @@ impl Stream {
         on_sent: &mut impl FnMut(MessageId),
     ) {
         // Small messages alone can fill a link, and must not starve the others.
-        let chunk_bytes = self.in_flight.as_ref().map_or(BATCH_BYTES, InFlight::chunk_bytes);
-        let bulk_bytes = chunk_bytes.max(small_bytes / TURNS as usize);
+        let bulk_bytes = self.in_flight.chunk_bytes().max(small_bytes / TURNS as usize);
 
         let start = out.len();
         while queue.has_bulk() && out.len() - start < bulk_bytes {
-            let lane = match self.open_frame {
-                Some(lane) => lane,
-                None => self.next_lane(queue),
-            };
+            let lane = self.next_lane(queue);
             let is_finished = self.put_chunk(now, queue, lane, out);
             if is_finished {
                 on_sent(queue.finish_first(lane));
-                // Without chunks, small messages can only be sent between frames.
-                if self.in_flight.is_none() {
-                    break;
-                }
             }
         }
     }
@@ -190,20 +164,20 @@ impl Stream {
             });
         }
 
+        let chunk_bytes_max = if queue.limits.sends_whole_messages {
+            usize::MAX
+        } else {
+            self.in_flight.chunk_bytes()
+        };
         let transfer = queue.first_mut(lane).and_then(|entry| entry.transfer.as_mut());
         let rest = &mut transfer.expect("the transfer has started").rest;
-        if let Some(in_flight) = &mut self.in_flight {
-            let chunk_bytes = in_flight.chunk_bytes().min(rest.remaining());
-            let bytes = frame::put(out, Kind::Chunk, |out| {
-                out.put_u8(lane.number());
-                out.put_u32((rest.remaining() - chunk_bytes) as u32);
-                out.put(rest.take(chunk_bytes));
-            });
-            in_flight.on_sent(now, bytes as u64);
-        } else {
-            out.put(rest.take(BATCH_BYTES));
-            self.open_frame = rest.has_remaining().then_some(lane);
-        }
+        let chunk_bytes = chunk_bytes_max.min(rest.remaining());
+        let bytes = frame::put(out, Kind::Chunk, |out| {
+            out.put_u8(lane.number());
+            out.put_u32((rest.remaining() - chunk_bytes) as u32);
+            out.put(rest.take(chunk_bytes));
+        });
+        self.in_flight.on_sent(now, bytes as u64);
         !rest.has_remaining()
     }
 
@@ -212,11 +186,8 @@ impl Stream {
     /// after encoding.
     fn encode_first(&mut self, queue: &mut Queue, lane: Lane, out: &mut BytesMut) -> Option<Encoded> {
         let entry = &queue.lane(lane)[0];
-        let mut deltas = self
-            .deltas
-            .as_mut()
-            .filter(|deltas| deltas.writes_delta(&entry.message));
-        let is_delta = deltas.is_some();
+        let is_delta = self.deltas.writes_delta(&entry.message);
+        let mut deltas = is_delta.then_some(&mut self.deltas);
         let lane_for = |bytes| Lane::new(entry.priority, is_delta, bytes, queue.limits.small_bytes_max);
 
         // Encoding a delta changes the writer's bases, so its lane is chosen beforehand, from an estimate.
@@ -234,14 +205,8 @@ impl Stream {
             }
         }
 
-        // The versions without chunks have no reports either.
-        if self.in_flight.is_none() && matches!(entry.message, Message::Link(_)) {
-            queue.drop_first(lane, DropCause::Needless);
-            return None;
-        }
-
         let start = out.len();
-        let is_chunked = lane != Lane::SMALL && self.in_flight.is_some();
+        let is_chunked = lane != Lane::SMALL;
         let mut encoded = Encoded::default();
         let mut encode = |out: &mut BytesMut| match &mut deltas {
             Some(writer) => {
@@ -302,21 +267,16 @@ impl Stream {
         }
 
         // The local core takes a report as a message from the peer. The socket accepts bytes even if the peer
-        // is dead, so require a new acknowledgement, if the protocol version has them.
-        let mut has_progress = true;
-        if let Some(in_flight) = &self.in_flight {
-            has_progress = self.reported_frames < in_flight.acknowledged;
-            self.reported_frames = in_flight.acknowledged;
-        }
+        // is dead, so require a new acknowledgement.
+        let has_progress = self.reported_frames < self.in_flight.acknowledged;
+        self.reported_frames = self.in_flight.acknowledged;
         if !is_first && has_progress {
             queue
                 .events
                 .push_back(Event::Report(LinkMessage::InTransit { ops: own }));
         }
 
-        if self.in_flight.is_some() {
-            let report = Message::Link(LinkMessage::InTransit { ops: theirs });
-            frame::put(out, Kind::Whole, |out| put_message(out, &report));
-        }
+        let report = Message::Link(LinkMessage::InTransit { ops: theirs });
+        frame::put(out, Kind::Whole, |out| put_message(out, &report));
     }
 }

@@ -5,13 +5,13 @@ use cartwheel_core::message::LinkMessage;
 use cartwheel_core::time::Instant;
 use cartwheel_link::Priority::Foreground;
 use cartwheel_link::frame::{self, Kind};
-use cartwheel_link::{BACKOFF_MAX, BACKOFF_MIN, CHUNKS_VERSION, DropCause, Limits, Receiver, Sender};
+use cartwheel_link::{BACKOFF_MAX, BACKOFF_MIN, DropCause, Limits, Receiver, Sender};
 
 use crate::messages::{PING, Set, write};
 use crate::path::{Path, ms};
 
 fn path() -> Path {
-    Path::new(Limits::default(), CHUNKS_VERSION)
+    Path::new(Limits::default())
 }
 
 /// Sends a ping that never arrives, and returns how long the sender takes to declare the connection stalled.
@@ -66,12 +66,12 @@ fn a_very_slow_connection_is_kept_and_a_silent_one_gets_more_time_with_each_stal
     path.sender.push(write(1, 100_000), Foreground);
     while path.arrived.is_empty() {
         path.run(ms(10));
-        assert!(!path.sender.is_stalled(path.now) && !path.sender.is_stalled_if_suspected(path.now));
+        assert!(!path.sender.is_stalled(path.now));
     }
     let mut path = self::path();
     let seconds = [(); 4].map(|()| {
         let time = time_until_stalled(&mut path);
-        path.reconnect(CHUNKS_VERSION);
+        path.reconnect();
         time.as_secs()
     });
     assert_eq!(seconds, [2, 4, 8, 8]);
@@ -123,7 +123,7 @@ fn an_interrupted_message_gets_one_more_chance_and_its_successors_need_no_lost_b
     path.sender.push(next.clone(), Foreground);
     for dropped in [vec![], vec![DropCause::NoConnection]] {
         path.run(ms(100));
-        path.reconnect(CHUNKS_VERSION);
+        path.reconnect();
         path.run(ms(1));
         assert_eq!(path.dropped, dropped);
     }

@@ -35,9 +35,9 @@ pub struct Path {
 
 impl Path {
     /// Returns a connected path of 20 Mbit/s, with a round trip of 40 ms.
-    pub fn new(limits: Limits, version: u32) -> Self {
+    pub fn new(limits: Limits) -> Self {
         let mut sender = Sender::new(limits);
-        sender.on_connected(Instant(0), version);
+        sender.on_connected(Instant(0));
         Self {
             sender,
             receiver: Receiver::default(),
@@ -57,9 +57,9 @@ impl Path {
     }
 
     /// Breaks the connection, and opens another one.
-    pub fn reconnect(&mut self, version: u32) {
+    pub fn reconnect(&mut self) {
         self.sender.on_failed(self.now, 0);
-        self.sender.on_connected(self.now, version);
+        self.sender.on_connected(self.now);
         self.receiver = Receiver::default();
         self.bottleneck.clear();
         self.forward.clear();

@@ -1,6 +1,6 @@
 use cartwheel_core::message::Message;
 use cartwheel_link::Priority::{Background, Foreground};
-use cartwheel_link::{CHUNKS_VERSION, DropCause, Limits, VERSIONS};
+use cartwheel_link::{DropCause, Limits};
 use cartwheel_wire::{decode_message, encode_message};
 
 use crate::messages::{PING, Set, read, write};
@@ -9,7 +9,7 @@ use crate::path::{Path, ms};
 fn path(change: impl FnOnce(&mut Limits)) -> Path {
     let mut limits = Limits::default();
     change(&mut limits);
-    let mut path = Path::new(limits, CHUNKS_VERSION);
+    let mut path = Path::new(limits);
     path.bytes_per_ms = 1_000_000;
     path
 }
@@ -90,11 +90,11 @@ fn a_large_message_is_not_queued_twice() {
 }
 
 cartwheel_laws::laws! {
-    fn each_message_arrives_once_and_unchanged(steps: Vec<(u8, u8, bool)>, version: u8) -> bool {
+    fn each_message_arrives_once_and_unchanged(steps: Vec<(u8, u8, bool)>) -> bool {
         let mut limits = Limits::default();
         limits.small_bytes_max = 1_024;
         limits.bases_bytes_max = 400_000;
-        let mut path = Path::new(limits, u32::from(version) % VERSIONS.end() + 1);
+        let mut path = Path::new(limits);
         path.bytes_per_ms = 50_000;
         path.latency = ms(1);
         let mut sets = [1, 2, 3].map(Set::new);

@@ -1,13 +1,13 @@
 use cartwheel_core::id::OpId;
 use cartwheel_core::message::LinkMessage;
+use cartwheel_link::Limits;
 use cartwheel_link::Priority::{Background, Foreground};
-use cartwheel_link::{CHUNKS_VERSION, DELTAS_VERSION, Limits};
 
 use crate::messages::{PING, Set, read, read_reply, write};
 use crate::path::{Path, ms};
 
 fn path() -> Path {
-    Path::new(Limits::default(), CHUNKS_VERSION)
+    Path::new(Limits::default())
 }
 
 #[test]
@@ -105,12 +105,12 @@ fn a_peer_that_has_never_acknowledged_anything_is_not_reported_as_alive() {
 }
 
 #[test]
-fn an_earlier_release_is_slow_and_not_dead_while_a_large_frame_moves() {
-    let mut path = Path::new(Limits::default(), DELTAS_VERSION);
-    assert!(path.sender.is_stalled_if_suspected(path.now));
-    path.sender.push(write(1, 10_000_000), Foreground);
-    path.run(ms(2_200));
-    assert!(!path.sender.is_stalled_if_suspected(path.now));
-    assert!(path.own_reports.len() >= 10 && path.peer_reports.len() >= 10);
-    path.wait_for(&write(1, 10_000_000));
+fn with_the_planted_bug_a_small_message_waits_for_a_large_one() {
+    let mut limits = Limits::default();
+    limits.sends_whole_messages = true;
+    let mut path = Path::new(limits);
+    path.sender.push(write(1, 2_500_000), Foreground);
+    path.run(ms(10));
+    path.sender.push(PING, Foreground);
+    assert!(path.wait_for(&PING) > ms(900));
 }

@@ -310,7 +310,6 @@ pub(crate) fn refusal(cluster: &Cluster, error: &PlanError, requested: Option<&C
         PlanError::TooFewMembers { .. } => AdminErrorKind::TooFewMembers,
         PlanError::NothingToDo => AdminErrorKind::NothingToDo,
         PlanError::Moving => AdminErrorKind::Moving,
-        PlanError::OldRelease(_) => AdminErrorKind::OldRelease,
         PlanError::Changed => AdminErrorKind::Changed,
         PlanError::Props(_) | PlanError::Type(_) | PlanError::Metadata(_) => AdminErrorKind::Invalid,
         PlanError::NotKept => AdminErrorKind::NotKept,
@@ -341,7 +340,6 @@ pub(crate) fn refusal(cluster: &Cluster, error: &PlanError, requested: Option<&C
             };
             format!("{} is {status}; it must be {needed}{advice}", names.of(*node))
         }
-        PlanError::OldRelease(node) => format!("{} {}", names.of(*node), PlanError::OLD_RELEASE),
         PlanError::Departs(node) => format!("{} {}", names.of(*node), PlanError::DEPARTS),
         PlanError::TooFewMembers { .. } => {
             format!("{error}; `join` another node too, or `replace` the member instead")

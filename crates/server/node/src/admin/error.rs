@@ -84,8 +84,6 @@ pub enum AdminErrorKind {
     StorageFailed,
     /// A ring change is in progress.
     Moving,
-    /// A node has to be upgraded first.
-    OldRelease,
     /// The node may lack some of its data.
     Incomplete,
     /// The node is not serving.

@@ -1,6 +1,5 @@
 //! A listing as a stream of parts, which are fetched on demand. Dropping the stream cancels the listing.
 
-use cartwheel_core::Quorum;
 use cartwheel_core::id::CallId;
 use cartwheel_core::listing::{Entry, Listing, ListingError};
 use cartwheel_riak::TermFilter;
@@ -36,7 +35,6 @@ impl ListingParts {
         reauthorization: Reauthorization,
         mut listing: Listing,
         filter: Option<TermFilter>,
-        pr: Option<Quorum>,
     ) -> Result<Self, ListingError> {
         let metrics = api.metrics.listing();
         let entries_left = listing.limit.map_or(usize::MAX, |limit| limit as usize);
@@ -48,7 +46,7 @@ impl ListingParts {
         let node_requests = api.node_requests.clone();
         let (sender, part_receiver) = mpsc::channel(1);
         let (id_sender, id_receiver) = oneshot::channel();
-        let request = ListingCall::Begin(Box::new(listing), pr, id_sender, sender);
+        let request = ListingCall::Begin(Box::new(listing), id_sender, sender);
         node_requests
             .send(NodeRequest::List(request))
             .await

@@ -317,7 +317,6 @@ pub(super) fn status_of(refused: &AdminError) -> StatusCode {
         Kind::LastCopy
         | Kind::NoMajority
         | Kind::Moving
-        | Kind::OldRelease
         | Kind::Incomplete
         | Kind::NotAMember
         | Kind::Overloaded

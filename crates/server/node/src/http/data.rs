@@ -189,7 +189,7 @@ impl ClientConnection {
         check_name_lengths(request)?;
 
         let prefix = request.prefix.clone().map_or_else(Vec::new, |prefix| prefix.0);
-        let listing = page_listing(request, &prefix, limit);
+        let listing = page_listing(request, &prefix, limit, pr);
 
         let failed = |error| -> RequestFailure {
             match error {
@@ -204,7 +204,7 @@ impl ClientConnection {
                 }
             }
         };
-        let mut parts = ListingParts::begin(&self.api, reauthorization, listing, None, pr)
+        let mut parts = ListingParts::begin(&self.api, reauthorization, listing, None)
             .await
             .map_err(failed)?;
         let mut found: Vec<UserBytes> = Vec::new();
@@ -381,7 +381,7 @@ fn report_expired_as_deleted(outcomes: &mut [ImportOutcome]) {
     }
 }
 
-fn page_listing(request: &PageRequest, prefix: &[u8], limit: usize) -> Listing {
+fn page_listing(request: &PageRequest, prefix: &[u8], limit: usize, pr: Option<Quorum>) -> Listing {
     let query = match bucket_of(request) {
         Some(bucket) => Query::Keys {
             bucket,
@@ -403,6 +403,7 @@ fn page_listing(request: &PageRequest, prefix: &[u8], limit: usize) -> Listing {
         after,
         limit: Some(limit as u32),
         timeout: None,
+        pr,
     }
 }
 

@@ -17,13 +17,7 @@ impl ClientApi {
         mut call: ListingCall,
         reauthorization: Reauthorization,
     ) -> Result<ApiResponse, RequestFailure> {
-        let parts = ListingParts::begin(
-            self,
-            reauthorization,
-            call.listing.clone(),
-            call.filter.take(),
-            call.pr,
-        );
+        let parts = ListingParts::begin(self, reauthorization, call.listing.clone(), call.filter.take());
         let failed = |error: ListingError| RequestFailure::from(call.failed(&error));
         let mut parts = parts.await.map_err(failed)?;
         if !call.is_streamed() {

@@ -55,7 +55,6 @@ async fn list(
         reauthorization,
         call.listing.clone(),
         call.filter.take(),
-        call.pr,
     );
     let mut parts = parts.await.map_err(|error| call.failed(&error))?;
     if !call.is_streamed() {

@@ -139,13 +139,6 @@ impl Peer {
         self.reconnect_requested.notify_waiters();
     }
 
-    /// Records that the core suspects the peer.
-    pub fn on_suspected(&self) {
-        if self.with_sender(|sender| sender.is_stalled_if_suspected(self.now())) {
-            self.reconnect();
-        }
-    }
-
     /// Records that the peer has connected from `ip`, and retries immediately, since it is reachable again.
     pub fn on_call(&self, ip: IpAddr) {
         self.addresses.on_call(ip);
@@ -286,7 +279,7 @@ pub(crate) async fn run(
                 peer.connects.fetch_add(1, Ordering::Relaxed);
                 *peer.failure.lock() = None;
                 peer.has_stopped.store(false, Ordering::Relaxed);
-                peer.with_sender(|sender| sender.on_connected(peer.now(), cartwheel_link::VERSION));
+                peer.with_sender(|sender| sender.on_connected(peer.now()));
                 peer.report_attempt(&peer_inputs).await;
                 // The peer's clock may have changed while it was away.
                 peer.doubt_clock();

@@ -1,7 +1,6 @@
 //! Relays listings between the core and the tasks that serve their clients.
 
 use cartwheel_core::Input;
-use cartwheel_core::Quorum;
 use cartwheel_core::id::CallId;
 use cartwheel_core::listing::{
     Entry, Listing, ListingError, ListingOp, ListingReply, ListingRequest, Part, Query,
@@ -12,8 +11,8 @@ use super::Server;
 
 #[derive(Debug)]
 pub(crate) enum ListingCall {
-    /// Starts a listing with this PR. The server first sends its ID, then its parts.
-    Begin(Box<Listing>, Option<Quorum>, oneshot::Sender<CallId>, PartSender),
+    /// Starts a listing. The server first sends its ID, then its parts.
+    Begin(Box<Listing>, oneshot::Sender<CallId>, PartSender),
     /// Requests the next part, once the caller has consumed the previous one.
     Next(CallId),
     Cancel(CallId),
@@ -38,22 +37,22 @@ pub(crate) struct RunningListing {
 
 impl Server {
     pub(super) fn on_listing_request(&mut self, request: ListingCall) {
-        let (call, op, pr) = match request {
-            ListingCall::Begin(_, _, id_sender, _) if id_sender.is_closed() => return,
-            ListingCall::Begin(listing, pr, id_sender, parts) => {
+        let (call, op) = match request {
+            ListingCall::Begin(_, id_sender, _) if id_sender.is_closed() => return,
+            ListingCall::Begin(listing, id_sender, parts) => {
                 let call = self.next_call();
                 let query = listing.query.clone();
                 self.listings.insert(call, RunningListing { query, parts });
                 _ = id_sender.send(call);
-                (call, ListingOp::Begin(listing), pr)
+                (call, ListingOp::Begin(listing))
             }
-            ListingCall::Next(call) => (call, ListingOp::Next, None),
+            ListingCall::Next(call) => (call, ListingOp::Next),
             ListingCall::Cancel(call) => {
                 self.listings.remove(&call);
-                (call, ListingOp::Cancel, None)
+                (call, ListingOp::Cancel)
             }
         };
-        self.input(Input::listing(ListingRequest { call, op }, pr));
+        self.input(Input::Listing(ListingRequest { call, op }));
     }
 
     /// `partial` is a listing that the core has just marked as such.

@@ -73,7 +73,7 @@ impl PauseDetector {
             step.timeout = Some(timeout.saturating_sub(waited));
         }
 
-        let is_harmless = matches!(step.op, ClientOp::Get(_)) && !step.is_get_for_write;
+        let is_harmless = matches!(&step.op, ClientOp::Get(options) if !options.is_for_write);
         if !is_harmless && self.is_abandoned(socket) {
             return None;
         }

@@ -163,12 +163,7 @@ impl CounterHistory {
         match op {
             StorageOp::Read { .. } => self.total.store_reads += 1,
             StorageOp::Apply {
-                update:
-                    Update::Coordinate { .. }
-                    | Update::CoordinateWithin { .. }
-                    | Update::KeepingNames(..)
-                    | Update::Merge { .. }
-                    | Update::Stamp { .. },
+                update: Update::Coordinate { .. } | Update::Merge { .. } | Update::Stamp { .. },
                 ..
             } => self.total.store_writes += 1,
             _ => {}

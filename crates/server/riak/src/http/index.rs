@@ -1,7 +1,6 @@
 //! Secondary index queries: `/buckets/B/index/FIELD/V1[/V2]`.
 
 use bytes::Bytes;
-use cartwheel_core::Quorum;
 use cartwheel_core::bucket::Bucket;
 use cartwheel_core::listing::{Entry, Listing, ListingError};
 use http::header::CONTENT_TYPE;
@@ -24,7 +23,6 @@ pub struct Index {
     pub is_streamed: bool,
     pub is_head: bool,
     pub listing: Listing,
-    pub pr: Option<Quorum>,
     term_regex: Option<Vec<u8>>,
     invalid_bytes: InvalidBytes,
 }
@@ -68,6 +66,7 @@ impl Index {
                 .transpose()
                 .map_err(to_refusal)?,
             timeout: head.query.timeout_unless_zero()?,
+            pr: head.query.optional_quorum("pr")?,
         };
 
         // This parameter has no effect, but an invalid value is rejected.
@@ -81,7 +80,6 @@ impl Index {
             is_streamed,
             is_head,
             listing,
-            pr: head.query.optional_quorum("pr")?,
             term_regex,
             invalid_bytes: head.query.invalid_bytes(),
         })

@@ -48,7 +48,7 @@ pub enum ResponseForm {
 pub struct ListRequest {
     pub target: ListTarget,
     pub form: ResponseForm,
-    pub pr: Option<Quorum>,
+    pr: Option<Quorum>,
     timeout: Option<Duration>,
     invalid_bytes: InvalidBytes,
     /// Riak's Python client raises the error in a stream's body. After an error status, it never releases
@@ -109,6 +109,7 @@ impl ListRequest {
             after: None,
             limit: None,
             timeout: self.timeout,
+            pr: self.pr,
         }
     }
 

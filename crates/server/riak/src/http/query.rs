@@ -93,6 +93,7 @@ impl<'a> Query<'a> {
             basic_quorum: self.switch("basic_quorum")?,
             sloppy: self.switch("sloppy_quorum")?.unwrap_or(true),
             n: self.n()?,
+            is_for_write: false,
         })
     }
 
@@ -108,6 +109,7 @@ impl<'a> Query<'a> {
             n: self.n()?,
             condition: None,
             ttl: self.ttl()?,
+            expires_at: None,
         })
     }
 
@@ -291,6 +293,7 @@ mod tests {
             basic_quorum: Some(true),
             sloppy: false,
             n: Some(2),
+            is_for_write: false,
         };
         assert_eq!(asks.read_options(), Ok(options));
         let asks = query("w=1&pw=one&dw=all&node_confirms=2").write_options();

@@ -35,6 +35,7 @@ impl Get {
             basic_quorum: request.basic_quorum,
             sloppy: request.sloppy_quorum.unwrap_or(true),
             n: quorum::homes(request.n_val, n)?,
+            is_for_write: false,
         };
 
         Ok(Self {

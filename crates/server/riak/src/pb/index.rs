@@ -60,6 +60,7 @@ impl Index {
                 .map_err(invalid)?,
             limit: request.max_results,
             timeout: timeout(request.timeout.filter(|millis| *millis > 0))?,
+            pr: None,
         };
 
         Ok(Self {

@@ -25,6 +25,7 @@ pub fn list_keys(request: &RpbListKeysReq) -> Result<Listing, Refusal> {
         after: None,
         limit: None,
         timeout: timeout(request.timeout)?,
+        pr: None,
     })
 }
 
@@ -39,6 +40,7 @@ pub fn list_buckets(request: &RpbListBucketsReq) -> Result<Listing, Refusal> {
         after: None,
         limit: None,
         timeout: timeout(request.timeout)?,
+        pr: None,
     })
 }
 

@@ -58,6 +58,7 @@ impl Put {
             n: quorum::homes(request.n_val, n)?,
             condition: condition(&request, &context),
             ttl: request.ttl,
+            expires_at: None,
         };
 
         let put = Self {

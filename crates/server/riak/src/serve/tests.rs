@@ -118,7 +118,8 @@ impl FixedNode {
         else {
             panic!("no write")
         };
-        assert!(steps.iter().all(|get| get.is_get_for_write), "{steps:?}");
+        let is_for_write = |step: &Step| matches!(&step.op, ClientOp::Get(options) if options.is_for_write);
+        assert!(steps.iter().all(is_for_write), "{steps:?}");
         context.0.attempt_of(ID)
     }
 }

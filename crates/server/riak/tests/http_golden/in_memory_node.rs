@@ -319,6 +319,8 @@ fn apply_change(siblings: &Siblings, value: WriteContent, write: u64) -> Result<
             value,
             written_at: WallTime(1_780_000_000_000_000),
             expiry: Expiry::NEVER,
+            was_forwarded: false,
+            expiry_cutoff: None,
         }),
         earlier_dot: None,
         // The store id differs from that of plain writes, so the dots of both kinds of writes never collide.
@@ -333,6 +335,8 @@ fn apply_change(siblings: &Siblings, value: WriteContent, write: u64) -> Result<
         hint_home: None,
         policy: Policy::KeepSiblings,
         flaw: None,
+        bytes_max: None,
+        kept_ids: None,
     };
     match update.apply(Some(&record)) {
         Ok((_, change)) => Ok(change),

@@ -94,6 +94,8 @@ pub fn put_with_hint(request: u64, value: &str, hint_home: Option<NodeId>) -> Up
             value: Value::Data(value.as_bytes().to_vec().into()).into(),
             written_at: WallTime(request),
             expiry: Expiry::NEVER,
+            was_forwarded: false,
+            expiry_cutoff: None,
         }),
         earlier_dot: None,
         new_actor: Actor {
@@ -107,6 +109,8 @@ pub fn put_with_hint(request: u64, value: &str, hint_home: Option<NodeId>) -> Up
         hint_home,
         policy: Policy::KeepSiblings,
         flaw: None,
+        bytes_max: None,
+        kept_ids: None,
     }
 }
 

@@ -11,8 +11,8 @@ use cartwheel_core::{Answer, InvalidRequest, Needs, QuorumKind, UnmetCondition};
 
 use super::record::{decode_expiry, encode_expiry};
 use super::{
-    Codes, Result, choice, codes, decode_nodes, encode_nodes, from_code, from_halves, narrow, optional,
-    required, to_code, to_halves, to_nanos,
+    Codes, Result, choice, codes, context_time, decode_nodes, encode_nodes, from_code, from_halves, narrow,
+    optional, present, required, to_code, to_halves, to_nanos,
 };
 use crate::error::DecodeError;
 use crate::proto::client_error::Kind;
@@ -35,6 +35,7 @@ impl From<&ForwardMessage> for proto::Forward {
                 request,
                 key,
                 context,
+                written_at,
                 value,
                 needs,
                 time_left,
@@ -45,6 +46,7 @@ impl From<&ForwardMessage> for proto::Forward {
                 request,
                 key,
                 context,
+                written_at,
                 value,
                 needs,
                 time_left,
@@ -61,7 +63,7 @@ impl From<&ForwardMessage> for proto::Forward {
                     request_high,
                     request_low,
                     key: Some(key.into()),
-                    context: Some(context.into()),
+                    context: Some(context_time::encode(context, *written_at)),
                     value: Some(value.into()),
                     n: n.into(),
                     w: total.into(),
@@ -161,7 +163,7 @@ fn decode_put(op: OpId, put: proto::ForwardedPut) -> Result<ForwardMessage> {
 
     let request = RequestId(from_halves(request_high, request_low));
     let key = required("request.key", key)?;
-    let context = required("request.context", context)?;
+    let (context, written_at) = context_time::decode(present("request.context", context)?)?;
     let value = choice("request.value", value)?.try_into()?;
     let needs = Needs {
         n: narrow("request.n", n)?,
@@ -178,6 +180,7 @@ fn decode_put(op: OpId, put: proto::ForwardedPut) -> Result<ForwardMessage> {
             request,
             key,
             context,
+            written_at,
             value,
             needs,
             time_left,
@@ -189,6 +192,7 @@ fn decode_put(op: OpId, put: proto::ForwardedPut) -> Result<ForwardMessage> {
             request,
             key,
             context,
+            written_at,
             value,
             needs,
             time_left,

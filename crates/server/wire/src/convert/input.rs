@@ -1,4 +1,5 @@
 mod admin;
+mod fixed_expiry;
 mod storage;
 
 use std::sync::Arc;
@@ -8,10 +9,12 @@ use cartwheel_core::BackgroundLimits;
 use cartwheel_core::Input;
 use cartwheel_core::datatype::Mutation;
 use cartwheel_core::id::{CallId, NodeId, RequestId};
+use cartwheel_core::listing::{ListingOp, ListingRequest};
 use cartwheel_core::time::{Instant, Now, WallTime};
 use cartwheel_core::version::Value;
 use cartwheel_core::{ClientOp, ClientRequest, ClockReading, Condition, ReadOptions, WriteOptions};
 
+use self::fixed_expiry::{take_fixed_expiry, with_fixed_expiry};
 use super::common::{decode_quorum, encode_quorum, optional_quorum};
 use super::{Result, choice, from_halves, narrow_optional, optional, required, to_halves, to_nanos};
 use crate::error::DecodeError;
@@ -22,20 +25,26 @@ use crate::proto::{self, condition, put};
 impl From<&Input> for proto::Input {
     fn from(input: &Input) -> Self {
         let kind = match input {
-            Input::Client(request) => Kind::Client(request.into()),
+            Input::Client(request) => match &request.op {
+                ClientOp::Get(options) if options.is_for_write => Kind::GetForWrite(request.into()),
+                _ => Kind::Client(request.into()),
+            },
             Input::Admin(request) => Kind::Admin(request.into()),
-            Input::Listing(request) => Kind::Listing(request.into()),
-            Input::ListingWithPr(request, pr) => Kind::ListingWithPr(proto::ListingWithPr {
-                request: Some(request.into()),
-                pr: encode_quorum(*pr),
-            }),
+            Input::Listing(request) => match &request.op {
+                ListingOp::Begin(listing) if let Some(pr) = listing.pr => {
+                    Kind::ListingWithPr(proto::ListingWithPr {
+                        request: Some(request.into()),
+                        pr: encode_quorum(pr),
+                    })
+                }
+                _ => Kind::Listing(request.into()),
+            },
             Input::Peer { from, message } => Kind::Peer(proto::Peer {
                 from: from.0,
                 message: Some(message.into()),
             }),
             Input::Storage(completion) => Kind::Storage(completion.into()),
             Input::Timeout => Kind::Timeout(()),
-            Input::GetForWrite(request) => Kind::GetForWrite(request.into()),
             Input::BackgroundLimits(limits) => Kind::BackgroundLimits(proto::BackgroundLimits {
                 latency_target_ns: limits.latency_target.map(to_nanos),
                 window_ns: to_nanos(limits.window),
@@ -61,17 +70,26 @@ impl TryFrom<proto::Input> for Input {
             Kind::Client(request) => Input::Client(request.try_into()?),
             Kind::Admin(request) => Input::Admin(request.try_into()?),
             Kind::Listing(request) => Input::Listing(request.try_into()?),
-            Kind::ListingWithPr(proto::ListingWithPr { request, pr }) => Input::ListingWithPr(
-                required("listing.request", request)?,
-                decode_quorum("listing.pr", pr)?,
-            ),
+            Kind::ListingWithPr(proto::ListingWithPr { request, pr }) => {
+                let mut request: ListingRequest = required("listing.request", request)?;
+                if let ListingOp::Begin(listing) = &mut request.op {
+                    listing.pr = Some(decode_quorum("listing.pr", pr)?);
+                }
+                Input::Listing(request)
+            }
             Kind::Peer(proto::Peer { from, message }) => Input::Peer {
                 from: NodeId(from),
                 message: required("peer.message", message)?,
             },
             Kind::Storage(completion) => Input::Storage(completion.try_into()?),
             Kind::Timeout(()) => Input::Timeout,
-            Kind::GetForWrite(request) => Input::GetForWrite(request.try_into()?),
+            Kind::GetForWrite(request) => {
+                let mut request = ClientRequest::try_from(request)?;
+                if let ClientOp::Get(options) = &mut request.op {
+                    options.is_for_write = true;
+                }
+                Input::Client(request)
+            }
             Kind::BackgroundLimits(limits) => Input::BackgroundLimits(BackgroundLimits {
                 latency_target: limits.latency_target_ns.map(Duration::from_nanos),
                 window: Duration::from_nanos(limits.window_ns),
@@ -156,7 +174,7 @@ impl From<&ClientOp> for Op {
                     Value::DataType(value) => put::Value::DataType(value.as_ref().into()),
                 };
                 Self::Put(proto::Put {
-                    context: Some(context.into()),
+                    context: Some((&with_fixed_expiry(context, options.expires_at)).into()),
                     value: Some(value),
                     ..options.into()
                 })
@@ -185,7 +203,8 @@ impl TryFrom<Op> for ClientOp {
         Ok(match op {
             Op::Get(options) => Self::Get(options.try_into()?),
             Op::Put(mut put) => {
-                let context = required("put.context", put.context.take())?;
+                let mut context = required("put.context", put.context.take())?;
+                let expires_at = take_fixed_expiry(&mut context);
                 let value = match choice("put.value", put.value.take())? {
                     put::Value::Data(data) => Value::Data(data),
                     put::Value::Tombstone(()) => Value::Tombstone,
@@ -198,7 +217,10 @@ impl TryFrom<Op> for ClientOp {
                 Self::Put {
                     context,
                     value,
-                    options: put.try_into()?,
+                    options: WriteOptions {
+                        expires_at,
+                        ..put.try_into()?
+                    },
                 }
             }
             Op::Update(proto::Update { mutation, options }) => {
@@ -224,6 +246,8 @@ impl From<&ReadOptions> for proto::ReadOptions {
             basic_quorum,
             sloppy,
             n,
+            // The kind of the input records this.
+            is_for_write: _,
         } = *options;
 
         Self {
@@ -259,6 +283,7 @@ impl TryFrom<proto::ReadOptions> for ReadOptions {
             basic_quorum,
             sloppy: !strict,
             n: narrow_optional("get.n", n)?,
+            is_for_write: false,
         })
     }
 }
@@ -274,6 +299,8 @@ impl From<&WriteOptions> for proto::Put {
             n,
             condition,
             ttl,
+            // The context of the put records this.
+            expires_at: _,
         } = options;
 
         Self {
@@ -316,6 +343,7 @@ impl TryFrom<proto::Put> for WriteOptions {
             sloppy: !strict,
             condition: optional(condition)?,
             ttl,
+            expires_at: None,
         })
     }
 }

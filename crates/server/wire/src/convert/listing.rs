@@ -238,6 +238,8 @@ impl From<&ListingRequest> for proto::ListingRequest {
                     after,
                     limit,
                     timeout,
+                    // The kind of the input records this.
+                    pr: _,
                 } = listing.as_ref();
                 Op::Begin(proto::ListingStart {
                     query: Some(query.into()),
@@ -271,6 +273,7 @@ impl TryFrom<proto::ListingRequest> for ListingRequest {
                 after: optional(after)?,
                 limit,
                 timeout: timeout_ns.map(Duration::from_nanos),
+                pr: None,
             })),
             Op::Next(()) => ListingOp::Next,
             Op::Cancel(()) => ListingOp::Cancel,

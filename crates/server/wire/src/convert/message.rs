@@ -147,7 +147,6 @@ impl From<&ReportMessage> for proto::Lease {
 
         let (op, body) = match *message {
             ReportMessage::Ask { op } => (op, Body::Ask(())),
-            ReportMessage::Grant { op } => (op, Body::Grant(())),
             ReportMessage::Report {
                 op,
                 has_open_delete,
@@ -178,7 +177,13 @@ impl TryFrom<proto::Lease> for ReportMessage {
     fn try_from(proto::Lease { op, body }: proto::Lease) -> Result<Self> {
         Ok(match choice("lease.body", body)? {
             proto::lease::Body::Ask(()) => Self::Ask { op: OpId(op) },
-            proto::lease::Body::Grant(()) => Self::Grant { op: OpId(op) },
+            // Recordings contain this answer of release 0.1.2, which does not rule out a missed delete.
+            proto::lease::Body::Grant(()) => Self::Report {
+                op: OpId(op),
+                has_open_delete: true,
+                lags: [].into(),
+                put_time: Duration::ZERO,
+            },
             proto::lease::Body::Report(proto::LagReport {
                 has_open_delete,
                 nodes,

@@ -1,12 +1,11 @@
 use std::sync::Arc;
 
 use cartwheel_core::Record;
-use cartwheel_core::encodings::stamp::join_dot_and_stamp;
-use cartwheel_core::encodings::stamp::split_dot_and_stamp;
 use cartwheel_core::id::RequestId;
 use cartwheel_core::time::WallTime;
 use cartwheel_core::version::{Expiry, Siblings, Value, Version, VersionVector};
 
+use super::stamp::{join_dot_and_stamp, split_dot_and_stamp};
 use super::{
     Result, choice, decode_list, decode_nodes, encode_all, encode_nodes, from_halves, optional, required,
     to_halves,

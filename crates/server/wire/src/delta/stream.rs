@@ -118,7 +118,7 @@ impl DeltaWriter {
         }
     }
 
-    /// Also encodes the request IDs of counters as deltas, which releases before 0.1.3 cannot read.
+    /// Also encodes the request IDs of counters as deltas, as links do and recordings do not.
     #[must_use]
     pub fn sharing_request_ids(self) -> Self {
         Self {

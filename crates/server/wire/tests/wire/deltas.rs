@@ -231,8 +231,10 @@ fn with_increments(record: &Record, request: RequestId, fields: u32) -> Record {
         value: WriteContent::Changed(Arc::new(Mutation { op, context: None })),
         written_at: WallTime(1),
         expiry: Expiry::NEVER,
+        was_forwarded: false,
+        expiry_cutoff: None,
     };
-    let coordinate = Update::Coordinate {
+    let update = Update::Coordinate {
         write: Arc::new(write),
         earlier_dot: None,
         new_actor: Actor {
@@ -246,8 +248,9 @@ fn with_increments(record: &Record, request: RequestId, fields: u32) -> Record {
         hint_home: None,
         policy: Policy::KeepSiblings,
         flaw: None,
+        bytes_max: None,
+        kept_ids: Some(KeptIds::Logged(None)),
     };
-    let update = Update::KeepingNames(Box::new(coordinate), KeptIds::Logged(None));
     update.apply(Some(record)).expect("accepted").0.expect("a record")
 }
 

@@ -264,6 +264,7 @@ fn handshake_of_a_forward() {
         },
         time_left: Duration::from_millis(250),
         expiry: Expiry::NEVER,
+        written_at: WallTime(0),
     };
     for (message, bytes) in [
         (
@@ -319,6 +320,7 @@ fn forward_messages() {
         },
         time_left: Duration::from_millis(250),
         expiry: Expiry::NEVER,
+        written_at: WallTime(0),
     };
     assert_message(
         Message::Forward(request),
@@ -788,9 +790,15 @@ fn leases() {
         Message::Report(ReportMessage::Ask { op }),
         "4a0b0905000000000000001200",
     );
-    assert_message(
-        Message::Report(ReportMessage::Grant { op }),
-        "4a0b0905000000000000001a00",
+    let recorded_grant = b"\x4a\x0b\x09\x05\0\0\0\0\0\0\0\x1a\0";
+    assert_eq!(
+        decode_message(recorded_grant.to_vec().into()),
+        Ok(Message::Report(ReportMessage::Report {
+            op,
+            put_time: Duration::ZERO,
+            has_open_delete: true,
+            lags: [].into(),
+        }))
     );
     let lags = [(NodeId(2), Duration::from_nanos(3))].into();
     assert_message(

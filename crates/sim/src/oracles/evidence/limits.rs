@@ -60,13 +60,11 @@ fn count_values(state: &Siblings) -> usize {
 }
 
 fn without_size_limit(update: &Update) -> Update {
-    match update {
-        Update::CoordinateWithin { coordinate, .. } => without_size_limit(coordinate),
-        Update::KeepingNames(change, count) => {
-            Update::KeepingNames(Box::new(without_size_limit(change)), *count)
-        }
-        other => other.clone(),
+    let mut update = update.clone();
+    if let Update::Coordinate { bytes_max, .. } = &mut update {
+        *bytes_max = None;
     }
+    update
 }
 
 /// For each disk and home, the total size of the hints that the disk has accepted since it last had none for

@@ -199,6 +199,12 @@ impl ListingOracle {
             .filter(|key| snapshot.copies(key).any(|(_, held)| is_hidden(held)));
         let needs_states = self.has_expiry || matches!(listing.query, Query::Index { .. });
 
+        let asks_for_less = snapshot.status(node).is_some_and(|status| match listing.pr {
+            Some(Quorum::One) => true,
+            Some(Quorum::Count(count)) => count <= status.cluster().homes_per_key() / 2,
+            None | Some(Quorum::Default | Quorum::Majority | Quorum::All) => false,
+        });
+
         ActiveListing {
             query: listing.query.clone(),
             after: listing.after.clone(),
@@ -217,7 +223,7 @@ impl ListingOracle {
             hidden: hidden.cloned().collect(),
             states: needs_states.then(|| states_of(snapshot, &permitted)),
             permitted,
-            asks_for_less: false,
+            asks_for_less,
             is_partial: false,
             is_replanned: false,
             returned: Vec::new(),
@@ -270,18 +276,6 @@ impl ListingOracle {
             running.report(snapshot.at_ns, node, key, problem, findings);
         });
         self.running.remove(&(node, reply.call));
-    }
-
-    pub fn on_pr(&mut self, snapshot: &ClusterSnapshot<'_>, node: NodeId, call: CallId, pr: Quorum) {
-        if let Some(running) = self.running.get_mut(&(node, call))
-            && let Some(status) = snapshot.status(node)
-        {
-            running.asks_for_less = match pr {
-                Quorum::One => true,
-                Quorum::Count(count) => count <= status.cluster().homes_per_key() / 2,
-                Quorum::Default | Quorum::Majority | Quorum::All => false,
-            };
-        }
     }
 
     pub fn on_partial(&mut self, at_ns: u64, node: NodeId, call: CallId, findings: &mut Findings) {

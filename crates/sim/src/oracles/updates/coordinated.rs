@@ -231,6 +231,8 @@ mod tests {
             value: WriteContent::Value(Value::Tombstone),
             written_at: WallTime(0),
             expiry: Expiry::NEVER,
+            was_forwarded: false,
+            expiry_cutoff: None,
         };
 
         assert!(renews_logged_attempt(&retry(logged, 2), &state));

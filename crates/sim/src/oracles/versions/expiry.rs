@@ -17,7 +17,6 @@ use std::fmt;
 use cartwheel_check::{Violation, ViolationKind, WriteId};
 use cartwheel_core::Output;
 use cartwheel_core::Update;
-use cartwheel_core::encodings::fixed_expiry::take_fixed_expiry;
 use cartwheel_core::id::{NodeId, RequestId};
 use cartwheel_core::message::Message;
 use cartwheel_core::replica::{Write, WriteContent};
@@ -361,11 +360,7 @@ impl ExpiryOracle {
             (None, Some(bucket_ttl)) => options.ttl.or(Some(bucket_ttl)),
             (None, None) => return,
         };
-        let fixed_expiry = match &request.op {
-            ClientOp::Put { context, .. } => take_fixed_expiry(&mut context.clone()),
-            _ => None,
-        };
-        if (ttl > Some(0) || fixed_expiry.is_some()) && self.bucket_ttl.is_none() {
+        if (ttl > Some(0) || options.expires_at.is_some()) && self.bucket_ttl.is_none() {
             self.bucket_ttl = Some(0);
         }
 
@@ -389,7 +384,7 @@ impl ExpiryOracle {
             must_expire: true,
             ..Lifetime::default()
         });
-        if let Some(expiry) = fixed_expiry {
+        if let Some(expiry) = options.expires_at {
             let arrival = self
                 .of_writes
                 .map_or(now.wall, |leads| wall_time(began_ns, leads.least));

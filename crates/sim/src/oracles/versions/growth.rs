@@ -152,6 +152,8 @@ mod tests {
                 value: Value::Tombstone.into(),
                 written_at: WallTime(0),
                 expiry: Expiry::NEVER,
+                was_forwarded: false,
+                expiry_cutoff: None,
             };
             let update = Update::Coordinate {
                 write: Arc::new(write),
@@ -166,6 +168,8 @@ mod tests {
                 hint_home: None,
                 policy: Policy::KeepSiblings,
                 flaw: None,
+                bytes_max: None,
+                kept_ids: None,
             };
             let (after, change) = update.apply(Some(&record)).unwrap();
             oracle.on_update(

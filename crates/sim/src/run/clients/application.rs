@@ -11,7 +11,7 @@ use cartwheel_core::id::{CallId, RequestId};
 use cartwheel_core::listing::{Entry, Indexer, Listing, ListingOp, ListingReply, ListingRequest};
 use cartwheel_core::time::WallTime;
 use cartwheel_core::version::{Policy, Siblings};
-use cartwheel_core::{AdminOp, AdminReply, AdminRequest, Answer, ClientError, ClientOp, Key, Quorum, Status};
+use cartwheel_core::{AdminOp, AdminReply, AdminRequest, Answer, ClientError, ClientOp, Key, Status};
 
 use super::calls::Call;
 use crate::report::Report;
@@ -105,8 +105,6 @@ pub(crate) struct Host<'a> {
     /// The visits that have begun, for the explicit scenario.
     visits: Vec<AppVisit>,
     attempts: BTreeMap<CallId, (Ticket, AppAttempt)>,
-    /// The in-flight calls that their node receives as `Input::GetForWrite`.
-    pub gets_for_write: BTreeSet<CallId>,
     /// The failed attempts that their node has reported as having had no effect.
     not_applied: BTreeSet<Ticket>,
     /// The finished listings that their node has marked as partial.
@@ -150,7 +148,6 @@ impl<'a> Host<'a> {
             listed,
             visits: Vec::new(),
             attempts: BTreeMap::new(),
-            gets_for_write: BTreeSet::new(),
             partial: BTreeSet::new(),
             calls: BTreeMap::new(),
             not_applied: BTreeSet::new(),
@@ -320,20 +317,6 @@ impl Cluster<'_, '_> {
         call
     }
 
-    /// Like [`execute`](Self::execute), for a [get on which a write
-    /// depends](cartwheel_core::Input::GetForWrite).
-    pub fn get_for_write(
-        &mut self,
-        ticket: Ticket,
-        ends: (usize, u32),
-        get: (RequestId, Key, ClientOp),
-        timeout: Option<Duration>,
-    ) -> CallId {
-        let call = self.execute(ticket, ends, get, timeout);
-        self.0.host().gets_for_write.insert(call);
-        call
-    }
-
     /// Returns whether the node has said that the failed attempt with this ticket had no effect. A second
     /// call with the same ticket returns `false`.
     pub fn take_not_applied(&mut self, ticket: Ticket) -> bool {
@@ -347,20 +330,15 @@ impl Cluster<'_, '_> {
 
     /// Starts a listing. No result arrives if the node stops in the meantime.
     pub fn list(&mut self, ticket: Ticket, node: u32, listing: Listing) {
-        self.list_with_pr(ticket, node, listing, None);
+        let node = NodeIndex::new(node);
+        let call = self.begin_call(ticket, node);
+        let op = ListingOp::Begin(Box::new(listing));
+        self.0.handle(node, Input::Listing(ListingRequest { call, op }));
     }
 
     /// Returns whether the listing that has just ended was marked as partial, and forgets that.
     pub fn take_partial(&mut self, ticket: Ticket) -> bool {
         self.0.host().partial.remove(&ticket)
-    }
-
-    pub fn list_with_pr(&mut self, ticket: Ticket, node: u32, listing: Listing, pr: Option<Quorum>) {
-        let node = NodeIndex::new(node);
-        let call = self.begin_call(ticket, node);
-        let op = ListingOp::Begin(Box::new(listing));
-        self.0
-            .handle(node, Input::listing(ListingRequest { call, op }, pr));
     }
 
     /// Sends an admin request. No result arrives if the node stops in the meantime.

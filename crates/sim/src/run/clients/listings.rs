@@ -5,9 +5,9 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use bytes::Bytes;
-use cartwheel_core::Key;
 use cartwheel_core::id::CallId;
 use cartwheel_core::listing::{Entry, Listing, ListingOp, ListingReply, ListingRequest, Part, Query, Span};
+use cartwheel_core::{Key, Quorum};
 
 use crate::run::ending::final_reads::FinalReads;
 use crate::run::observers::meter::Meter;
@@ -88,6 +88,7 @@ impl Listings {
         call: CallId,
         node: NodeIndex,
         query: Query,
+        pr: Option<Quorum>,
     ) -> Option<ListingRequest> {
         self.begun += 1;
         nodes[node].node.as_ref()?;
@@ -98,6 +99,7 @@ impl Listings {
             after: None,
             limit: None,
             timeout: None,
+            pr,
         };
         // Two listings in five ask for a page. The final ones are compared with all keys.
         if self.final_round.is_none() && self.begun % 5 >= 3 {

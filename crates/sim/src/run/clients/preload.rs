@@ -59,6 +59,8 @@ impl Simulator<'_> {
             value: value.into(),
             written_at: LOADED_AT,
             expiry: Expiry::NEVER,
+            was_forwarded: false,
+            expiry_cutoff: None,
         };
 
         // As on a real node, no two keys share an actor.
@@ -78,6 +80,8 @@ impl Simulator<'_> {
             hint_home: None,
             policy: self.scenario.policy(),
             flaw: None,
+            bytes_max: None,
+            kept_ids: None,
         }
     }
 

@@ -183,9 +183,11 @@ fn of_storage(op: &StorageOp) -> Option<State> {
         StorageOp::LeafKeys { .. } => State::LeavesFetched,
         StorageOp::ScanPartition { .. } => State::PartitionScanned,
         StorageOp::Apply { update, .. } => match update {
-            Update::KeepingNames(_, KeptIds::Logged(None)) => State::WriteCoordinated,
-            Update::KeepingNames(..) => State::CounterKeptNames,
-            Update::Coordinate { .. } | Update::CoordinateWithin { .. } => State::WriteCoordinated,
+            Update::Coordinate {
+                kept_ids: None | Some(KeptIds::Logged(None)),
+                ..
+            } => State::WriteCoordinated,
+            Update::Coordinate { .. } => State::CounterKeptNames,
             Update::Rebuild { .. } => State::RecordRebuilt,
             Update::Stamp { .. } => State::TombstoneStamped,
             Update::Expire { .. } => State::ValueExpired,

@@ -24,7 +24,6 @@ pub(super) fn draw(stream: &mut Stream, scenario: &mut ScenarioFile) {
     use_streams(&mut scenario.network);
     let keys = &mut scenario.network;
     keys.connections = Some(true);
-    keys.connection_version = pick(stream, &[None, None, None, None, None, None, Some(2), Some(1)]);
     keys.reset = Probability::new(pick(stream, &[0.0, 0.0, 0.001])).filter(|chance| chance.value() > 0.0);
     keys.small_message_bytes_max = pick(stream, &[None, Some(256), Some(2_048)]);
     keys.peer_queue_max = pick(stream, &[None, None, Some(32), Some(256)]);
@@ -47,10 +46,7 @@ fn draw_padding(stream: &mut Stream, scenario: &mut ScenarioFile) {
         _ if has_no_size_limits(scenario) => {
             let median = pick(stream, &[100, 500]);
             scenario.workload.value_bytes = Some(median);
-
-            // The links of earlier releases cannot carry a value whose transfer takes longer than a request.
-            let is_current = scenario.network.connection_version.is_none();
-            scenario.workload.value_bytes_sigma = Some(if is_current { 2.5 } else { 1.5 });
+            scenario.workload.value_bytes_sigma = Some(2.5);
 
             // Siblings of such values would overflow a reduced queue, whereas a real queue holds many pages
             // of hints.

@@ -197,7 +197,6 @@ pub(super) fn write_busily(scenario: &mut ScenarioFile, duration: Span, keys: u3
             value: Span::from_us(300),
         },
         connections: scenario.network.connections,
-        connection_version: scenario.network.connection_version,
         reset: scenario.network.reset,
         peer_queue_max: scenario.network.peer_queue_max,
         peer_queue_bytes_max: scenario.network.peer_queue_bytes_max,

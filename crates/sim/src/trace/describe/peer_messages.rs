@@ -273,7 +273,6 @@ fn report(message: &ReportMessage) -> Summary {
             let nodes = join(lags.keys(), ", ");
             Summary::new(MessageKind::LeaseGrant, format!("behind: [{nodes}]"))
         }
-        ReportMessage::Grant { .. } => Summary::new(MessageKind::LeaseGrant, "you have missed none"),
     }
 }
 

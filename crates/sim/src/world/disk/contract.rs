@@ -127,6 +127,8 @@ fn put_as(request: u64, key: Key, value: Value, hint_for: Option<NodeId>) -> Sto
         value: value.into(),
         written_at: WallTime(1),
         expiry: Expiry::NEVER,
+        was_forwarded: false,
+        expiry_cutoff: None,
     };
     let update = Update::Coordinate {
         write: Arc::new(write),
@@ -142,6 +144,8 @@ fn put_as(request: u64, key: Key, value: Value, hint_for: Option<NodeId>) -> Sto
         hint_home: hint_for,
         policy: Policy::KeepSiblings,
         flaw: None,
+        bytes_max: None,
+        kept_ids: None,
     };
     StorageOp::Apply { key, update }
 }

@@ -8,9 +8,7 @@ use cartwheel_core::flaw::Flaw;
 use cartwheel_core::id::OpId;
 use cartwheel_core::message::Message;
 use cartwheel_core::time::Instant;
-use cartwheel_link::{
-    BACKOFF_MAX, CHUNKS_VERSION, DELTAS_VERSION, HANDSHAKE_TIMEOUT, Limits, MessageId, Receiver, Sender,
-};
+use cartwheel_link::{BACKOFF_MAX, HANDSHAKE_TIMEOUT, Limits, MessageId, Receiver, Sender};
 
 use crate::report::Traffic;
 use crate::scenario::file::ScenarioFile;
@@ -24,9 +22,6 @@ pub(crate) type Ends = (NodeIndex, NodeIndex);
 #[derive(Debug)]
 pub(crate) struct Links {
     pub limits: Limits,
-    pub version: u32,
-    /// Whether the links guarantee that small messages overtake large ones.
-    pub has_chunks: bool,
     /// Boxed, because each event takes its link out of the map.
     pub by_ends: BTreeMap<Ends, Box<Link>>,
 }
@@ -84,18 +79,10 @@ impl Links {
         let keys = &scenario.network;
         let mut limits = keys.link_limits();
         limits.charges_whole_values = scenario.flaw == Some(Flaw::DeltasFillQueue);
-
-        // With this bug, the links speak a version without chunks, but are checked as if they had them.
-        let promised = keys.connection_version.unwrap_or(*cartwheel_link::VERSIONS.end());
-        let version = match scenario.flaw {
-            Some(Flaw::LargeValueBlocksLink) => promised.min(DELTAS_VERSION),
-            _ => promised,
-        };
+        limits.sends_whole_messages = scenario.flaw == Some(Flaw::LargeValueBlocksLink);
 
         Some(Self {
             limits,
-            version,
-            has_chunks: promised >= CHUNKS_VERSION,
             by_ends: BTreeMap::new(),
         })
     }

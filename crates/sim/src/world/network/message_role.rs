@@ -53,7 +53,7 @@ pub fn classify(message: &Message) -> (u8, Role) {
         Message::Listing(ListingMessage::Ask { op, .. }) => (80, Role::Request(*op, Subject::NONE)),
         Message::Listing(ListingMessage::Answer { op, .. }) => (81, Role::FinalReply(*op)),
         Message::Report(ReportMessage::Ask { .. }) => (90, Role::OneWay),
-        Message::Report(ReportMessage::Grant { .. } | ReportMessage::Report { .. }) => (91, Role::OneWay),
+        Message::Report(ReportMessage::Report { .. }) => (91, Role::OneWay),
         Message::Link(_) => (100, Role::OneWay),
         Message::Dots(DotsMessage::Ask { op, .. }) => (110, Role::Request(*op, Subject::NONE)),
         Message::Dots(DotsMessage::Reply { op, .. }) => (111, Role::FinalReply(*op)),

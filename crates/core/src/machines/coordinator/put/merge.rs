@@ -24,6 +24,8 @@ impl PutRequest {
             value: Value::Tombstone.into(),
             written_at: cx.now.wall,
             expiry: Expiry::NEVER,
+            was_forwarded: false,
+            expiry_cutoff: None,
         };
         Self::new(key, Arc::new(write), needs, expires_at)
     }

@@ -52,6 +52,7 @@ impl Put {
             request: write.request,
             key: key.clone(),
             context: Context(version.past.clone()),
+            written_at: cx.now.wall,
             value: version.value.clone().into(),
             needs: self.tally.needs(),
             time_left: expires_at.since(cx.time()),

@@ -1,6 +1,5 @@
 //! A client's put, and the storage update that it turns into.
 
-use alloc::boxed::Box;
 use alloc::sync::Arc;
 use alloc::vec::Vec;
 
@@ -11,12 +10,10 @@ use crate::io::quorum::Needs;
 use crate::machines::coordinator::answer_caller;
 use crate::model::datatype::Kind;
 use crate::model::datatype::counter::{KEPT_REQUESTS_MAX, REQUESTS_MAX};
-use crate::model::encodings::context_time::ExpiryCutoff;
 use crate::model::flaw::Flaw;
 use crate::model::id::NodeId;
 use crate::model::key::Key;
 use crate::model::limits::KeptIds;
-use crate::model::membership::Feature;
 use crate::model::record::{Update, Write, WriteContent};
 use crate::model::time::Instant;
 use crate::model::version::{Dot, Policy};
@@ -33,8 +30,7 @@ pub(crate) struct PutRequest {
     /// The end of the time that a forwarder has offered. A slow transfer extends `expires_at` but not this,
     /// because only the forwarder knows whether its client still waits.
     pub offered_until: Option<Instant>,
-    /// Whether the put may have been applied: by an earlier attempt, by its coordinator, or by a node on an
-    /// earlier release that did not answer an offer (a request to coordinate it).
+    /// Whether the put may have been applied: by an earlier attempt, or by its coordinator.
     pub may_be_applied: bool,
     /// Whether this node has read the key from the other homes for this data type operation, or has started
     /// to.
@@ -215,13 +211,19 @@ impl PutRequest {
         policy: Policy,
     ) -> Update {
         let write = match self.write.value {
-            WriteContent::Changed(_) if cx.env.config.compares_clocks => Arc::new(
-                self.write
-                    .with_expiry_cutoff(ExpiryCutoff(cx.cluster_time().for_deletes())),
-            ),
+            WriteContent::Changed(_) if cx.env.config.compares_clocks => Arc::new(Write {
+                expiry_cutoff: Some(cx.cluster_time().for_deletes()),
+                ..Write::clone(&self.write)
+            }),
             _ => Arc::clone(&self.write),
         };
-        let coordinate = Update::Coordinate {
+        let bytes_max = match self.write.value {
+            WriteContent::Value(_) => cx.env.config.siblings_bytes_max,
+            WriteContent::Changed(_) if cx.has(Flaw::DataTypeWithoutLimit) => None,
+            WriteContent::Changed(_) => cx.env.config.data_type_bytes_max,
+        };
+
+        Update::Coordinate {
             write,
             earlier_dot,
             // A dot is an *actor* and its counter. The store takes this new actor if it cannot continue the
@@ -232,25 +234,9 @@ impl PutRequest {
             hint_home,
             policy,
             flaw: cx.env.config.flaw,
-        };
-
-        let bytes_max = match self.write.value {
-            WriteContent::Value(_) => cx.env.config.siblings_bytes_max,
-            WriteContent::Changed(_) if cx.has(Flaw::DataTypeWithoutLimit) => None,
-            WriteContent::Changed(_) => cx.env.config.data_type_bytes_max,
-        };
-        let limited = match bytes_max {
-            Some(max) => Update::CoordinateWithin {
-                siblings_bytes_max: max,
-                coordinate: Box::new(coordinate),
-            },
-            None => coordinate,
-        };
-
-        if let Some(kept) = request_ids_to_keep(cx, &self.write, hint_home) {
-            return Update::KeepingNames(Box::new(limited), kept);
+            bytes_max,
+            kept_ids: request_ids_to_keep(cx, &self.write, hint_home),
         }
-        limited
     }
 }
 
@@ -261,14 +247,8 @@ fn request_ids_to_keep(cx: &Cx, write: &Write, hint_home: Option<NodeId>) -> Opt
         return None;
     };
 
-    // Earlier releases cannot read more IDs than usual, and can apply one forwarded put on two nodes.
-    if !cx.env.cluster.has_feature(Feature::Leases) {
-        return write.request.is_anonymous().then_some(KeptIds::Anonymous);
-    }
-
     let limit = request_ids_in_outage(cx, hint_home);
-    if matches!(mutation.op.kind(), Kind::Set | Kind::Map) && cx.env.cluster.has_feature(Feature::RequestLogs)
-    {
+    if matches!(mutation.op.kind(), Kind::Set | Kind::Map) {
         return Some(KeptIds::Logged(limit));
     }
     limit.map(KeptIds::UpTo)

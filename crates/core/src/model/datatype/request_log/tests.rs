@@ -1,8 +1,8 @@
 use alloc::format;
 use alloc::string::String;
 use alloc::sync::Arc;
+use alloc::vec;
 use alloc::vec::Vec;
-use alloc::{boxed::Box, vec};
 
 use crate::model::datatype::{
     DataType, Field, FieldKind, FieldOp, FieldValue, MapOp, MergedValue, Mutation, Op, REQUESTS_MAX, SetOp,
@@ -47,8 +47,10 @@ impl Replica {
             value,
             written_at: WallTime(self.second * 1_000_000),
             expiry: Expiry::NEVER,
+            was_forwarded: false,
+            expiry_cutoff: None,
         };
-        let coordinate = Update::Coordinate {
+        let update = Update::Coordinate {
             write: Arc::new(write),
             earlier_dot: None,
             new_actor: Actor {
@@ -62,8 +64,9 @@ impl Replica {
             hint_home: None,
             policy: Policy::KeepSiblings,
             flaw: None,
+            bytes_max: None,
+            kept_ids: Some(self.kept),
         };
-        let update = Update::KeepingNames(Box::new(coordinate), self.kept);
         self.record = update.apply(Some(&self.record)).unwrap().0.unwrap();
     }
 
@@ -270,8 +273,8 @@ fn an_increment_counts_once_whether_its_ids_are_in_the_log_or_in_the_counts() {
     let logged = KeptIds::Logged(None);
     for formats in [
         [logged, logged],
-        [KeptIds::Anonymous, logged],
-        [logged, KeptIds::Anonymous],
+        [KeptIds::UpTo(REQUESTS_MAX), logged],
+        [logged, KeptIds::UpTo(REQUESTS_MAX)],
     ] {
         let [mut a, mut b] = replicas();
         [a.kept, b.kept] = formats;

@@ -20,6 +20,8 @@ fn coordinate(record: &mut Record, node: u64, request: usize, context: Context, 
         value,
         written_at,
         expiry: Expiry::NEVER,
+        was_forwarded: false,
+        expiry_cutoff: None,
     });
     let new_actor = Actor {
         node: NodeId(node),
@@ -36,6 +38,8 @@ fn coordinate(record: &mut Record, node: u64, request: usize, context: Context, 
         hint_home: None,
         policy,
         flaw: None,
+        bytes_max: None,
+        kept_ids: None,
     };
     *record = update
         .apply(Some(record))

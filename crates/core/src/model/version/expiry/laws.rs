@@ -57,6 +57,8 @@ impl History {
                         value,
                         written_at: now,
                         expiry,
+                        was_forwarded: false,
+                        expiry_cutoff: None,
                     };
                     coordinate(write, at as u64, policy)
                 }
@@ -130,6 +132,8 @@ fn coordinate(write: Write, node: u64, policy: Policy) -> Update {
         hint_home: None,
         policy,
         flaw: None,
+        bytes_max: None,
+        kept_ids: None,
     }
 }
 
@@ -275,6 +279,8 @@ fn a_remove_waits_for_expired_changes_only_if_its_client_has_read_them() {
             })),
             written_at: history.now,
             expiry: Expiry::NEVER,
+            was_forwarded: false,
+            expiry_cutoff: None,
         };
         coordinate(write, 0, Policy::KeepSiblings)
             .apply(Some(record))

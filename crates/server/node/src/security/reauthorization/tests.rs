@@ -48,7 +48,7 @@ async fn list(node: &mut Node, after: &Policy) {
     let mut part_sender: Option<mpsc::Sender<_>> = None;
     loop {
         match node.node_requests.recv().await.expect("the test sends a request") {
-            NodeRequest::List(ListingCall::Begin(_, _, id_sender, parts)) => {
+            NodeRequest::List(ListingCall::Begin(_, id_sender, parts)) => {
                 id_sender.send(CallId(1)).expect("the receiver is still waiting");
                 parts
                     .send(Ok(part("first", false)))

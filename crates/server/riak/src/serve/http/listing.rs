@@ -1,7 +1,6 @@
 //! The response to a listing or an index query over HTTP, either in one piece or as a stream of chunks.
 
 use bytes::Bytes;
-use cartwheel_core::Quorum;
 use cartwheel_core::listing::{Entry, Listing, ListingError};
 use http::HeaderValue;
 use http::header::CONTENT_LENGTH;
@@ -19,7 +18,6 @@ use crate::serve::Node;
 pub struct ListingCall {
     pub listing: Listing,
     pub filter: Option<TermFilter>,
-    pub pr: Option<Quorum>,
     /// Whether the entries so far lack a majority of some partition's homes. The caller sets this.
     pub is_partial: bool,
     kind: Kind,
@@ -70,14 +68,9 @@ impl ListingCall {
     }
 
     fn new(listing: Listing, filter: Option<TermFilter>, kind: Kind) -> Self {
-        let pr = match &kind {
-            Kind::Names(list, _) => list.pr,
-            Kind::Index { index, .. } => index.pr,
-        };
         Self {
             listing,
             filter,
-            pr,
             is_partial: false,
             kind,
             streamed: 0,

@@ -16,7 +16,6 @@ use crate::serve::{Node, Step};
 pub struct ListingCall {
     pub listing: Listing,
     pub filter: Option<TermFilter>,
-    pub pr: Option<Quorum>,
     /// Whether the entries so far lack a majority of some partition's homes. The caller sets this.
     pub is_partial: bool,
     returns_partial: bool,
@@ -33,37 +32,37 @@ enum Kind {
 
 impl ListingCall {
     pub(super) fn of_keys(node: &impl Node, request: &RpbListKeysReq) -> Result<Box<Self>, Refusal> {
+        let pr = within_n(request.pr, node.defaults().n)?;
         Ok(Box::new(Self {
-            pr: within_n(request.pr, node.defaults().n)?,
             returns_partial: request.return_partial(),
-            ..Self::new(list_keys(request)?, Kind::Keys)
+            ..Self::new(list_keys(request)?, pr, Kind::Keys)
         }))
     }
 
     pub(super) fn of_buckets(node: &impl Node, request: &RpbListBucketsReq) -> Result<Box<Self>, Refusal> {
         let is_streamed = request.stream();
+        let pr = within_n(request.pr, node.defaults().n)?;
         Ok(Box::new(Self {
-            pr: within_n(request.pr, node.defaults().n)?,
             returns_partial: request.return_partial(),
-            ..Self::new(list_buckets(request)?, Kind::Buckets { is_streamed })
+            ..Self::new(list_buckets(request)?, pr, Kind::Buckets { is_streamed })
         }))
     }
 
     pub(super) fn of_index(node: &impl Node, request: &RpbIndexReq) -> Result<Box<Self>, Refusal> {
         let index = Box::new(Index::new(request)?);
+        let filter = index.term_filter()?;
+        let pr = within_n(request.pr, node.defaults().n)?;
         Ok(Box::new(Self {
-            filter: index.term_filter()?,
-            pr: within_n(request.pr, node.defaults().n)?,
+            filter,
             returns_partial: request.return_partial(),
-            ..Self::new(index.listing.clone(), Kind::Index(index))
+            ..Self::new(index.listing.clone(), pr, Kind::Index(index))
         }))
     }
 
-    fn new(listing: Listing, kind: Kind) -> Self {
+    fn new(listing: Listing, pr: Option<Quorum>, kind: Kind) -> Self {
         Self {
-            listing,
+            listing: Listing { pr, ..listing },
             filter: None,
-            pr: None,
             is_partial: false,
             returns_partial: false,
             kind,

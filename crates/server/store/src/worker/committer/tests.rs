@@ -28,6 +28,8 @@ fn put(n: u64, value: &[u8]) -> Update {
             value: Value::Data(value.to_vec().into()).into(),
             written_at: WallTime(n),
             expiry: Expiry::NEVER,
+            was_forwarded: false,
+            expiry_cutoff: None,
         }),
         earlier_dot: None,
         new_actor: Actor {
@@ -41,6 +43,8 @@ fn put(n: u64, value: &[u8]) -> Update {
         hint_home: None,
         policy: Policy::KeepSiblings,
         flaw: None,
+        bytes_max: None,
+        kept_ids: None,
     }
 }
 

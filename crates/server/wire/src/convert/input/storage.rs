@@ -1,8 +1,6 @@
 use cartwheel_core::Change;
 use cartwheel_core::Key;
 use cartwheel_core::anti_entropy::TreeHash;
-use cartwheel_core::encodings::stamp::join_dot_and_stamp;
-use cartwheel_core::encodings::stamp::split_dot_and_stamp;
 use cartwheel_core::id::NodeId;
 use cartwheel_core::replica::UpdateError;
 use cartwheel_core::ring::Partition;
@@ -10,6 +8,7 @@ use cartwheel_core::storage::StorageCompletion as Completion;
 use cartwheel_core::storage::{Page, RecordSummary, StorageError, Ticket};
 use cartwheel_core::version::{Digest, Siblings};
 
+use crate::convert::stamp::{join_dot_and_stamp, split_dot_and_stamp};
 use crate::convert::{
     Result, choice, codes, decode_all, encode_all, encode_nodes, from_code, from_halves, optional,
     out_of_range, required, to_code, to_halves, unknown_code,

@@ -90,8 +90,6 @@ pub struct Config {
     pub fallbacks_fill_reads: bool,
     #[prost(uint64, optional, tag = "47")]
     pub storage_wait_max: ::core::option::Option<u64>,
-    #[prost(bool, tag = "48")]
-    pub announces_features: bool,
     #[prost(bool, tag = "49")]
     pub compares_clocks: bool,
     #[prost(uint64, optional, tag = "50")]

@@ -77,6 +77,8 @@ impl Forger {
             value,
             written_at,
             expiry,
+            was_forwarded: false,
+            expiry_cutoff: None,
         };
         self.log.on_version(0, &write, &self.state, version);
     }

@@ -3,7 +3,6 @@
 use std::collections::BTreeMap;
 
 use cartwheel_core::datatype::Op;
-use cartwheel_core::encodings::context_time;
 use cartwheel_core::id::RequestId;
 use cartwheel_core::replica::Write;
 use cartwheel_core::version::{Actor, Context, Dot, Expiry, Siblings, Value, Version, VersionVector};
@@ -32,9 +31,9 @@ pub struct Execution {
 impl Execution {
     /// Describes the execution in which a coordinator holding `before` created `version` for `write`.
     pub fn new(number: usize, write: &Write, before: &Siblings, version: &Version) -> Self {
-        // If clocks are compared, an update's context carries its coordinator's time.
+        // If clocks are compared, an update carries its coordinator's time.
         let written_at = write.written_at.0;
-        let applied_at = context_time::decode(&write.context).map_or(written_at, |time| time.0);
+        let applied_at = write.expiry_cutoff.map_or(written_at, |time| time.0);
 
         // An assignment is ordered after its coordinator's earlier ones, and another node's clock may have
         // expired a value.

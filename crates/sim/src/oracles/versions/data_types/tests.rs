@@ -58,6 +58,8 @@ impl Set {
             value: WriteContent::Changed(mutation.into()),
             written_at: now,
             expiry,
+            was_forwarded: false,
+            expiry_cutoff: None,
         };
         self.oracle.on_dot_issued(request, &write, before, &created);
         let lineage = self.oracle.lineage.as_mut().unwrap();

@@ -38,6 +38,8 @@ fn a_deleted_entry_may_be_written_again_only_by_a_retried_request() {
             value: value.into(),
             written_at: WallTime(1),
             expiry: Expiry::NEVER,
+            was_forwarded: false,
+            expiry_cutoff: None,
         };
         let update = Update::Coordinate {
             write: write.into(),
@@ -48,6 +50,8 @@ fn a_deleted_entry_may_be_written_again_only_by_a_retried_request() {
             hint_home: None,
             policy: Policy::KeepSiblings,
             flaw: None,
+            bytes_max: None,
+            kept_ids: None,
         };
         let history = TestHistory::new(3);
         oracle.on_update(

@@ -1,13 +1,16 @@
-//! Encodes the expiry that a client has fixed for its put in the put's context, because `WriteOptions` has
-//! only whole seconds from now. The node that receives the put takes it out, so no peer or disk sees it.
+//! A recording stores [`WriteOptions::expires_at`](cartwheel_core::WriteOptions::expires_at) as a dot in the
+//! context of its put.
 
-use crate::model::id::{NodeId, StoreId};
-use crate::model::time::WallTime;
-use crate::model::version::{Actor, Context, Dot, Expiry, VersionVector};
+use cartwheel_core::id::{NodeId, StoreId};
+use cartwheel_core::time::WallTime;
+use cartwheel_core::version::{Actor, Context, Dot, Expiry, VersionVector};
 
-/// Adds `expiry` to the context of a put, where it overrides the time to live.
-pub fn insert_fixed_expiry(context: &mut Context, expiry: Expiry) {
-    context.0.insert(to_dot(expiry));
+pub fn with_fixed_expiry(context: &Context, expiry: Option<Expiry>) -> Context {
+    let mut context = context.clone();
+    if let Some(expiry) = expiry {
+        context.0.insert(to_dot(expiry));
+    }
+    context
 }
 
 /// Removes the fixed expiry from the context of a put, and returns it.
