@@ -57,7 +57,7 @@ pub struct Limits {
     /// A planted bug: counts the versions of a large set or map as if they shared no memory.
     #[doc(hidden)]
     pub charges_whole_values: bool,
-    /// A planted bug: sends a large message as one chunk, which no small message can overtake.
+    /// A planted bug: sends neither chunks nor probes, so no small message can overtake a large one.
     pub sends_whole_messages: bool,
 }
 

@@ -90,7 +90,7 @@ impl Stream {
         }
 
         // Small messages are not acknowledged, so without probes their stall would go unnoticed.
-        if out.len() > start && now >= self.probe_at {
+        if out.len() > start && now >= self.probe_at && !queue.limits.sends_whole_messages {
             frame::put(out, Kind::Probe, |_| {});
             self.in_flight.on_sent(now, 0);
             self.probe_at = now + PROBE_INTERVAL;
@@ -164,14 +164,15 @@ impl Stream {
             });
         }
 
-        let chunk_bytes_max = if queue.limits.sends_whole_messages {
-            usize::MAX
-        } else {
-            self.in_flight.chunk_bytes()
-        };
+        let is_unchunked = queue.limits.sends_whole_messages;
         let transfer = queue.first_mut(lane).and_then(|entry| entry.transfer.as_mut());
         let rest = &mut transfer.expect("the transfer has started").rest;
-        let chunk_bytes = chunk_bytes_max.min(rest.remaining());
+        if is_unchunked {
+            frame::put(out, Kind::Whole, |out| out.put(rest));
+            return true;
+        }
+
+        let chunk_bytes = self.in_flight.chunk_bytes().min(rest.remaining());
         let bytes = frame::put(out, Kind::Chunk, |out| {
             out.put_u8(lane.number());
             out.put_u32((rest.remaining() - chunk_bytes) as u32);
