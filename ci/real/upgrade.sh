@@ -7,16 +7,16 @@
 set -euo pipefail
 cd "$(dirname "$0")/../.."
 
-# Prints the path of a build of the commit $1.
+# Prints the path of a build of the commit $1. An unoptimized node would fall behind under the load.
 build_release() {
   local sources
   sources=$(realpath -m "${CARGO_TARGET_DIR:-target}")/release-$1
-  if [ ! -x "$sources/target/debug/cartwheel" ]; then
+  if [ ! -x "$sources/target/optimized/cartwheel" ]; then
     mkdir -p "$sources"
     git archive "$1" | tar -x -C "$sources"
-    cargo build --locked --manifest-path "$sources/Cargo.toml" --target-dir "$sources/target"
+    cargo build --profile optimized --locked --manifest-path "$sources/Cargo.toml" --target-dir "$sources/target"
   fi
-  echo "$sources/target/debug/cartwheel"
+  echo "$sources/target/optimized/cartwheel"
 }
 
 OLD_BINARY=$(realpath -e "${OLD_BINARY:-$(build_release e35d2f2a)}")         # 0.1.5

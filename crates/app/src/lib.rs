@@ -40,8 +40,6 @@ mod clocks;
 mod command;
 mod gateway;
 mod hostile;
-#[doc(hidden)]
-pub mod internal;
 mod met;
 #[doc(hidden)]
 pub mod process;
@@ -50,6 +48,8 @@ mod run;
 #[cfg(feature = "rust")]
 mod rust;
 mod story;
+#[doc(hidden)]
+pub mod tools;
 
 pub use campaign::{Failure, Summary};
 #[cfg(feature = "rust")]

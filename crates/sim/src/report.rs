@@ -156,7 +156,6 @@ pub struct Report {
     /// a violation if the scenario disables repair.
     pub diverged_keys: u64,
     /// Whether clients changed data types. Stale reads and false conflicts are not measured in such a run.
-    #[serde(default)]
     pub has_data_types: bool,
     /// Whether some bucket kept a single value instead of siblings.
     #[serde(default)]
@@ -486,7 +485,7 @@ pub fn percent(part: f64) -> String {
 }
 
 /// Lists the versions that each replica of a diverged key has.
-pub fn describe_copies(diverged: &DivergedKey) -> String {
+pub(crate) fn describe_copies(diverged: &DivergedKey) -> String {
     let copies = diverged
         .copies
         .iter()

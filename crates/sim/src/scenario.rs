@@ -290,7 +290,7 @@ impl ClusterSpec {
 
     /// Returns whether all homes of a key eventually reach the same state, which requires anti-entropy or
     /// read repair.
-    pub fn converges(&self) -> bool {
+    pub(crate) fn converges(&self) -> bool {
         self.anti_entropy || self.read_repair
     }
 

@@ -230,7 +230,7 @@ impl Chance {
 
     /// Converts `probability`, rounding down to a multiple of 2^-53. Returns `None` if it is not between 0
     /// and 1.
-    pub fn from_probability(probability: f64) -> Option<Self> {
+    pub(crate) fn from_probability(probability: f64) -> Option<Self> {
         if !(0.0..=1.0).contains(&probability) {
             return None;
         }

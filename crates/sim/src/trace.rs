@@ -41,7 +41,7 @@ const HASHED_BYTES_MIN: usize = 4_096;
 /// The inputs' `Hash` implementations write to a buffer of little-endian words, so the digest does not depend
 /// on the platform or on any hasher's key.
 #[derive(Debug, Default)]
-pub struct TraceDigest {
+pub(crate) struct TraceDigest {
     /// The digest of the earlier inputs, followed by the bytes of the inputs not yet hashed.
     bytes: CanonicalBytes,
 }

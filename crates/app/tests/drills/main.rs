@@ -12,7 +12,7 @@ use std::sync::{Arc, Mutex};
 
 use cartwheel_allocator as _;
 use cartwheel_app::App;
-use cartwheel_app::internal::run_once;
+use cartwheel_app::tools::run_once;
 use cartwheel_client::Props;
 use cartwheel_sim::Report;
 use cartwheel_sim::ScenarioFile;

@@ -5,7 +5,6 @@ use alloc::boxed::Box;
 use alloc::collections::BTreeMap;
 use alloc::vec::Vec;
 use core::fmt;
-use core::panic::AssertUnwindSafe;
 use core::time::Duration;
 
 use xxhash_rust::xxh3::xxh3_64;
@@ -31,8 +30,7 @@ pub(crate) struct ReadPlanner {
 
 /// This node's instance of a stateful policy.
 struct Instance {
-    /// `Node` is unwind safe in the released API, whatever its policy.
-    policy: AssertUnwindSafe<Box<dyn StatefulReadPolicy>>,
+    policy: Box<dyn StatefulReadPolicy>,
     /// The reads whose outcome has not been reported to the policy, and when they were sent.
     outstanding: BTreeMap<(OpId, NodeId), Instant>,
     loads: BTreeMap<NodeId, ReplicaLoad>,
@@ -79,7 +77,7 @@ impl ReadPlanner {
     pub fn new(config: &Config) -> Self {
         let instance = match config.read_policy {
             ReadPolicy::Stateful(named) => Some(Box::new(Instance {
-                policy: AssertUnwindSafe((named.new)()),
+                policy: (named.new)(),
                 outstanding: BTreeMap::new(),
                 loads: BTreeMap::new(),
             })),

@@ -90,7 +90,7 @@ pub struct Config {
     /// that would grow a value beyond it, but accepts everything that other nodes send.
     pub data_type_bytes_max: Option<u64>,
     /// The minimum size of a key's values at which a home may answer this node's gets with a digest instead.
-    /// With `None`, this node neither requests nor sends digests, like older releases.
+    /// With `None`, this node neither requests nor sends digests.
     pub digest_reply_bytes_min: Option<u64>,
     /// The interval at which this node compares one partition with another home of that partition.
     pub anti_entropy_interval: Duration,

@@ -7,10 +7,7 @@ mod types;
 mod unknown_props;
 
 pub use self::effective_props::EffectiveProps;
-pub use self::props::{
-    Bucket, HLL_PRECISION_DEFAULT, HLL_PRECISIONS, PROPS_BUCKETS_MAX, PROPS_NAME_BYTES_MAX, Props, PropsError,
-};
+pub(crate) use self::props::HLL_PRECISION_DEFAULT;
+pub use self::props::{Bucket, PROPS_BUCKETS_MAX, PROPS_NAME_BYTES_MAX, Props, PropsError};
 pub use self::types::{BucketType, Datatype, TYPES_MAX, TypeError};
-pub use self::unknown_props::{
-    OTHER_NAME_BYTES_MAX, OTHERS_BYTES_MAX, OTHERS_BYTES_OF_ALL_MAX, OTHERS_MAX, UnknownProps,
-};
+pub use self::unknown_props::{OTHERS_BYTES_OF_ALL_MAX, OTHERS_MAX, UnknownProps};

@@ -45,7 +45,7 @@ pub const ENTRIES_PER_PAGE_MAX: usize = 1_000;
 /// A page is full once its terms and keys reach this size.
 pub const PAGE_BYTES_MAX: usize = 64 << 10;
 
-pub const LISTINGS_MAX: u32 = 128;
+pub(crate) const LISTINGS_MAX: u32 = 128;
 
 /// The time limit of a listing if the client sets none. Same as Riak's default.
 pub const TIMEOUT: Duration = Duration::from_secs(60);

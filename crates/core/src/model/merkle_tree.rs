@@ -9,7 +9,6 @@
 //! the leaves on demand.
 
 use alloc::collections::BTreeMap;
-use alloc::vec::Vec;
 use core::hash::Hash;
 
 use xxhash_rust::xxh3::xxh3_128;
@@ -127,7 +126,8 @@ impl MerkleTree {
         )
     }
 
-    pub fn child_hashes(&self, node: TreeNode) -> Vec<TreeHash> {
+    #[cfg(test)]
+    fn child_hashes(&self, node: TreeNode) -> alloc::vec::Vec<TreeHash> {
         node.children().map(|child| self.hash(child)).collect()
     }
 }
@@ -162,6 +162,8 @@ impl KeyHash {
 
 #[cfg(test)]
 mod tests {
+    use alloc::vec::Vec;
+
     use super::*;
     use crate::model::id::{NodeId, RequestId, StoreId};
     use crate::model::time::WallTime;

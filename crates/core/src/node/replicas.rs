@@ -27,8 +27,6 @@ impl Machines {
                 key,
                 digest_reply_bytes_min,
             } => {
-                // Earlier releases lack this setting and treat the message as a `Read`. Their recordings must
-                // replay with the same outputs.
                 let sends_digests = cx.env.config.digest_reply_bytes_min.is_some();
                 let bytes_min = sends_digests.then_some(digest_reply_bytes_min);
                 ReplicaServer::on_read(cx, from, op, key, bytes_min);

@@ -83,7 +83,6 @@ pub struct Page<'a> {
     pub recording: &'a Recording,
 }
 
-/// [`Page`] is released, so it cannot get more fields.
 #[derive(Serialize)]
 struct PageData<'a> {
     #[serde(flatten)]

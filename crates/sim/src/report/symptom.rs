@@ -78,7 +78,7 @@ impl Symptom {
     }
 
     /// Returns the names of the oracles and checkers that found a problem in `report`.
-    pub fn seen_by(report: &Report) -> BTreeSet<String> {
+    pub(crate) fn seen_by(report: &Report) -> BTreeSet<String> {
         let oracles = Self::all_in(report).filter(|symptom| !matches!(symptom, Self::Guarantee(_)));
         oracles
             .map(Self::oracle)

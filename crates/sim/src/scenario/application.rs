@@ -124,7 +124,7 @@ impl ScenarioFile {
     /// Drops the listed visits, the unusual requests, the listings, the museum entry, the checkpoints, and
     /// all expectations except those about lost writes and diverged keys. A YCSB or data type workload
     /// becomes a cart workload with the same clients and pacing.
-    pub fn for_application(mut self) -> Self {
+    pub(crate) fn for_application(mut self) -> Self {
         // These kinds affect more than the visits: YCSB has a load phase, and data types are judged
         // differently.
         let never = Probability::default();

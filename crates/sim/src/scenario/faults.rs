@@ -395,7 +395,7 @@ impl Fault {
     }
 
     /// Returns the fault's duration, or `None` if it has none, like a clock jump or `join`.
-    pub fn lasts_mut(&mut self) -> Option<&mut Span> {
+    pub(crate) fn lasts_mut(&mut self) -> Option<&mut Span> {
         self.times().1
     }
 
@@ -507,7 +507,7 @@ impl Fault {
 
     /// Returns the start and end of the period in which the fault keeps its node down or paused. Returns
     /// `None` for faults that stop several nodes at once or wait for an event.
-    pub fn downtime(&self) -> Option<(Span, Span)> {
+    pub(crate) fn downtime(&self) -> Option<(Span, Span)> {
         match self {
             Self::CopyStopped { nodes, .. } | Self::RollBack { nodes, .. } if nodes.len() != 1 => None,
             // The length of a rolling restart depends on the number of members, so this assumes the worst
@@ -527,7 +527,7 @@ impl Fault {
 
     /// Renumbers the fault's nodes, dropping those for which `rename` returns `None`. Returns whether the
     /// fault still has an effect.
-    pub fn retain_nodes(&mut self, rename: impl Fn(u32) -> Option<u32>) -> bool {
+    pub(crate) fn retain_nodes(&mut self, rename: impl Fn(u32) -> Option<u32>) -> bool {
         self.rename_nodes(&rename)
     }
 

@@ -168,12 +168,12 @@ impl ScenarioFile {
 
     /// Returns the listed faults, with each `after` fault replaced by the faults in its `then`. For those,
     /// `at` is a delay.
-    pub fn all_faults(&self) -> impl Iterator<Item = &Fault> {
+    pub(crate) fn all_faults(&self) -> impl Iterator<Item = &Fault> {
         self.fault.iter().flat_map(Fault::parts)
     }
 
     /// Returns whether any listed or random fault may need an earlier snapshot of a running node's disk.
-    pub fn may_restore_disks(&self) -> bool {
+    pub(crate) fn may_restore_disks(&self) -> bool {
         let generates_copies = |nemesis: NemesisSpec| {
             nemesis.restore_disk + nemesis.start_copy + nemesis.copy_beside + nemesis.damage_disk > 0
         };

@@ -3,13 +3,10 @@
 use std::collections::BTreeSet;
 
 use cartwheel_check::{Guarantee, Service};
-use cartwheel_core::version::Policy;
 use serde::{Deserialize, Serialize};
 use strum::{Display, VariantArray};
 
-/// An invariant that an oracle checks. See `docs/lab/invariants.md` for the definitions.
-///
-/// Verdicts for newer invariants are in [`Report::oracles`](crate::Report::oracles).
+/// An invariant that an oracle checks. See `docs/lab/promises.md` for the definitions.
 #[derive(
     VariantArray, Display, Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize,
 )]
@@ -91,26 +88,6 @@ impl Invariant {
                 | Self::JournalTruth
                 | Self::CodecTruth
         )
-    }
-
-    /// Returns whether the invariant applies to all keys of a bucket with `policy`. If not, the writes that
-    /// such a bucket drops are exempt.
-    pub fn applies_under(self, policy: Policy) -> bool {
-        let needs_siblings = matches!(
-            self,
-            Self::OncePerRequest
-                | Self::DurableAck
-                | Self::QuorumTruth
-                | Self::Regular
-                | Self::Overlap
-                | Self::HandoffSafe
-                | Self::SiblingBound
-                | Self::NoResurrect
-                | Self::ContextTruth
-                | Self::HintsSuffice
-                | Self::NewHomesWhole
-        );
-        policy == Policy::KeepSiblings || !needs_siblings
     }
 
     /// Returns the reason to report if a run has no cases for the invariant.

@@ -94,14 +94,14 @@ pub struct CrashSpec {
 
 impl RequestSpec {
     /// Returns the node of the first attempt and, if the client crashes, the node of the retry.
-    pub fn nodes_mut(&mut self) -> impl Iterator<Item = &mut u32> {
+    pub(crate) fn nodes_mut(&mut self) -> impl Iterator<Item = &mut u32> {
         std::iter::once(&mut self.node).chain(self.crash.as_mut().map(|crash| &mut crash.node))
     }
 }
 
 impl VisitSpec {
     /// Returns the read and then the write, if the visit lists them.
-    pub fn requests_mut(&mut self) -> impl Iterator<Item = &mut RequestSpec> {
+    pub(crate) fn requests_mut(&mut self) -> impl Iterator<Item = &mut RequestSpec> {
         self.read.iter_mut().chain(self.write.iter_mut())
     }
 

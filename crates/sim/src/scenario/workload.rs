@@ -229,7 +229,7 @@ impl KindSpec {
     }
 
     /// Returns the word for keys in scenario files.
-    pub fn keys_name(&self) -> &'static str {
+    pub(crate) fn keys_name(&self) -> &'static str {
         if let Self::Cart { .. } = self {
             "carts"
         } else {

@@ -151,7 +151,7 @@ pub struct PendingRequest {
 /// What a request does. It converts to its name in the rows of `--operations`.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, strum::IntoStaticStr)]
 #[strum(serialize_all = "snake_case")]
-pub enum OperationKind {
+pub(crate) enum OperationKind {
     Get,
     Put,
     Delete,

@@ -39,7 +39,7 @@ impl AttemptFailure {
     }
 
     /// Returns whether a write may have been applied despite this failure.
-    pub fn is_maybe_done(&self) -> bool {
+    pub(crate) fn is_maybe_done(&self) -> bool {
         match self {
             Self::Error(error) => {
                 matches!(

@@ -79,7 +79,7 @@ impl Truth {
     }
 
     /// Returns the write whose ID is in `value`.
-    pub fn of_value(&self, value: &Bytes) -> Option<WriteId> {
+    pub(crate) fn of_value(&self, value: &Bytes) -> Option<WriteId> {
         if self.is_unknown { None } else { write_id(value) }
     }
 
@@ -123,7 +123,7 @@ impl Truth {
     }
 
     /// Records the client of `write`. Call this when the write starts, which [`Self::follows`] relies on.
-    pub fn set_client(&mut self, write: WriteId, client: usize) {
+    pub(crate) fn set_client(&mut self, write: WriteId, client: usize) {
         if let Some(record) = self.writes.get_mut(&write) {
             record.client = client;
             record.earlier_acknowledgements = self
@@ -133,7 +133,7 @@ impl Truth {
         }
     }
 
-    pub fn mark_acknowledged(&mut self, write: WriteId) {
+    pub(crate) fn mark_acknowledged(&mut self, write: WriteId) {
         if let Some(record) = self.writes.get_mut(&write) {
             let of_key = self.writes_by_key.entry(record.key).or_default();
             record.acknowledged = Some(of_key.acknowledgements);
@@ -157,7 +157,7 @@ impl Truth {
                 .is_some_and(|number| number < by.earlier_acknowledgements)
     }
 
-    pub fn mark_repeated(&mut self, request: RequestId) {
+    pub(crate) fn mark_repeated(&mut self, request: RequestId) {
         self.repeated.insert(request);
     }
 
@@ -166,7 +166,7 @@ impl Truth {
     }
 
     /// Records that all attempts of `request` carry the write `id`.
-    pub fn set_request(&mut self, id: WriteId, request: RequestId) {
+    pub(crate) fn set_request(&mut self, id: WriteId, request: RequestId) {
         self.by_request.insert(request, id);
         if let Some(record) = self.writes.get_mut(&id) {
             record.request = Some(request);
@@ -197,7 +197,7 @@ impl Truth {
         }
     }
 
-    pub fn of_request(&self, request: RequestId) -> Option<WriteId> {
+    pub(crate) fn of_request(&self, request: RequestId) -> Option<WriteId> {
         self.by_request.get(&request).copied()
     }
 
@@ -250,7 +250,7 @@ impl Truth {
     }
 
     /// Returns the write at index `place` among the writes to the key of `other`.
-    pub fn write_at(&self, other: WriteId, place: usize) -> Option<WriteId> {
+    pub(crate) fn write_at(&self, other: WriteId, place: usize) -> Option<WriteId> {
         self.writes_by_key.get(&self.get(other)?.key)?.at(place)
     }
 

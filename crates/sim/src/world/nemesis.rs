@@ -46,7 +46,7 @@ const NO_LINK: &str = "the chosen nodes had no link between them";
 
 /// A generator of random faults within a [`Budget`]. The caller injects them.
 #[derive(Debug)]
-pub struct Nemesis {
+pub(crate) struct Nemesis {
     spec: NemesisSpec,
     stream: Stream,
     nodes: u32,
@@ -106,15 +106,10 @@ impl Nemesis {
         exponential(&mut self.stream, self.spec.every)
     }
 
-    /// Generates a fault that starts now, or returns `None` if the budget does not allow it.
+    /// Generates a fault that starts now. Returns its kind, and the fault or the reason why none can be injected.
     ///
     /// `up` lists the running nodes, numbered from 1. `down` is the number of nodes that are down but will
     /// come back.
-    pub fn strike(&mut self, up: &[u32], down: usize) -> Option<Fault> {
-        self.draw(up, down).1.ok()
-    }
-
-    /// Like [`Self::strike`], but also returns the kind, and the reason if no such fault can be injected.
     pub(crate) fn draw(&mut self, up: &[u32], down: usize) -> (FaultKind, Draw) {
         if let Some((kind, fault)) = self.next_fault.take() {
             return (kind, Ok(fault));

@@ -5,7 +5,7 @@ use std::path::{Path, PathBuf};
 use std::time::{Duration, Instant};
 
 use anyhow::{Error, Result};
-use cartwheel_app::internal::{DEFAULT_SCENARIO, Options, Owner, Settings, fuzz_command};
+use cartwheel_app::tools::{DEFAULT_SCENARIO, Options, Owner, Settings, fuzz_command};
 use serde_json::json;
 
 use super::{Args, github, junit};

@@ -80,6 +80,7 @@ impl Baseline {
             let said = String::from_utf8_lossy(&output.stderr);
             bail!("seed {seed} has ended with {}: {}", output.status, said.trim());
         }
-        serde_json::from_slice(&output.stdout).context("it has printed no report; name a `cartwheel` binary")
+        serde_json::from_slice(&output.stdout)
+            .context("it has printed no report of this release; name a `cartwheel` binary of 0.2.0 or later")
     }
 }

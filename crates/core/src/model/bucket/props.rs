@@ -110,8 +110,8 @@ pub struct Props {
     pub others: UnknownProps,
 }
 
-pub const HLL_PRECISION_DEFAULT: u8 = 14;
-pub const HLL_PRECISIONS: RangeInclusive<u8> = 4..=16;
+pub(crate) const HLL_PRECISION_DEFAULT: u8 = 14;
+pub(crate) const HLL_PRECISIONS: RangeInclusive<u8> = 4..=16;
 
 /// Nodes compare digests to detect whether they have the same state, and older releases do not know all
 /// properties. The newer properties are therefore hashed only if at least one of them is set.

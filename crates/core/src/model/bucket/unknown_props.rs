@@ -7,10 +7,10 @@ use alloc::vec::Vec;
 
 /// The maximum number of uninterpreted properties for one bucket or bucket type.
 pub const OTHERS_MAX: usize = 64;
-pub const OTHER_NAME_BYTES_MAX: usize = 128;
+pub(crate) const OTHER_NAME_BYTES_MAX: usize = 128;
 /// The maximum total size of the names and values for one bucket or bucket type. Every node keeps them in
 /// memory and gossips them.
-pub const OTHERS_BYTES_MAX: usize = 2_048;
+pub(crate) const OTHERS_BYTES_MAX: usize = 2_048;
 /// The maximum total size of the names and values across all buckets and bucket types of a cluster.
 pub const OTHERS_BYTES_OF_ALL_MAX: usize = 256 << 10;
 

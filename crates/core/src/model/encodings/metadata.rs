@@ -28,7 +28,7 @@ pub(super) const ANY_NODE: NodeId = NodeId(0);
 /// A number that only increases. It is encoded as the count of its entry, because a merge keeps the higher
 /// count.
 #[derive(Clone, Copy, Debug)]
-pub enum Watermark {
+pub(crate) enum Watermark {
     /// The highest fence under which tombstones were reaped.
     Reaping,
     /// The highest fence under which tombstones got retention timestamps.
@@ -64,7 +64,7 @@ impl Watermark {
 
 /// A value of N that operators have asked for.
 #[derive(Clone, Copy, Debug)]
-pub enum RequestedN {
+pub(crate) enum RequestedN {
     Staged,
     Committed,
 }
@@ -79,7 +79,7 @@ impl RequestedN {
 }
 
 /// Returns whether the entry `name` is protocol state that does not count towards the limits of the metadata.
-pub fn is_exempt_from_limits(name: &[u8]) -> bool {
+pub(crate) fn is_exempt_from_limits(name: &[u8]) -> bool {
     let names = [RequestedN::Staged.name(), RequestedN::Committed.name()];
     let prefixes = [
         COMPETING_HOMES_PREFIX,

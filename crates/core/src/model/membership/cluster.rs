@@ -203,7 +203,7 @@ impl Cluster {
 
     /// Returns whether `home` is gone, but is still a home after the current ring change. Some partitions
     /// then have fewer live homes until the next change replaces it.
-    pub fn awaits_replacement(&self, home: NodeId) -> bool {
+    pub(crate) fn awaits_replacement(&self, home: NodeId) -> bool {
         let homes = self.ring.next_homes().unwrap_or(self.ring.homes());
         self.is_gone(home) && homes.contains(&home)
     }
@@ -237,7 +237,7 @@ impl Cluster {
 
     /// Returns whether every active member has saved this `version` of the ring or a later one, and has
     /// finished all requests that used earlier versions.
-    pub fn all_have_seen(&self, version: RingVersion) -> bool {
+    pub(crate) fn all_have_seen(&self, version: RingVersion) -> bool {
         let mut active = self.members.values().filter(|member| member.status.is_active());
         active.all(|member| member.progress.seen >= version)
     }
@@ -273,7 +273,7 @@ impl Cluster {
     ///
     /// If no bucket or bucket type has ever had properties, that is only the cluster's N. Otherwise it is
     /// every number up to N, because the earlier properties are not recorded.
-    pub fn replica_counts(&self) -> RangeInclusive<u8> {
+    pub(crate) fn replica_counts(&self) -> RangeInclusive<u8> {
         self.counts_up_to(self.homes_per_key())
     }
 

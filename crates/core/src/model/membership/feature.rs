@@ -14,7 +14,7 @@ pub enum Feature {
 
 impl Cluster {
     /// Returns whether all active members have announced `feature`. This reads all their addresses.
-    pub fn has_feature(&self, feature: Feature) -> bool {
+    pub(crate) fn has_feature(&self, feature: Feature) -> bool {
         let announces = |node| self.members[&node].contact.value.announces(feature);
         self.active().next().is_some() && self.active().all(announces)
     }

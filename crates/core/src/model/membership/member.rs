@@ -188,7 +188,7 @@ impl LastBoot {
 
     /// Returns whether there was a boot after `own`, or another with the same number that `own` does not
     /// include.
-    pub fn outdates(&self, own: &Self) -> bool {
+    pub(crate) fn outdates(&self, own: &Self) -> bool {
         self.number > own.number || (self.number == own.number && !self.nonces.is_subset(&own.nonces))
     }
 

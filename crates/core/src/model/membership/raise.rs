@@ -36,7 +36,7 @@ impl Cluster {
         self.requested_n(RequestedN::Committed).unwrap_or(0).max(next)
     }
 
-    pub fn stage_n(&mut self, by: NodeId, n: u8) -> Result<(), PlanError> {
+    pub(crate) fn stage_n(&mut self, by: NodeId, n: u8) -> Result<(), PlanError> {
         let n_max = PREFERENCE_LIST_MAX.min(HOMES_MAX / self.ring.partitions() as usize) as u8;
         if !(self.wanted_n().saturating_add(1)..=n_max).contains(&n) {
             return Err(PlanError::N {

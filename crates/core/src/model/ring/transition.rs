@@ -185,7 +185,7 @@ impl Ring {
     }
 
     /// Returns the owners after the current ring change, or the current owners if there is none.
-    pub fn base_owners(&self) -> &[NodeId] {
+    pub(crate) fn base_owners(&self) -> &[NodeId] {
         self.next_owners().unwrap_or(self.owners())
     }
 

@@ -29,7 +29,7 @@ impl Context {
 
     /// Returns the timestamp of a write with this context that reaches the first node at `now`. It is later
     /// than every version in the context, even if the clock is behind.
-    pub fn write_time(&self, now: WallTime) -> WallTime {
+    pub(crate) fn write_time(&self, now: WallTime) -> WallTime {
         if self.0.latest() == WallTime(0) {
             return now;
         }

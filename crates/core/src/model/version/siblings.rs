@@ -275,7 +275,7 @@ impl Siblings {
     /// the earlier size of the key.
     ///
     /// A single value is allowed whatever its size, so that a write can always reduce the key to one version.
-    pub fn outgrows(&self, before: u64, bytes_max: u64) -> bool {
+    pub(crate) fn outgrows(&self, before: u64, bytes_max: u64) -> bool {
         self.value_count() > 1 && self.value_bytes() > before.max(bytes_max)
     }
 

@@ -127,14 +127,48 @@ pub(super) fn variant(value: &impl std::fmt::Debug) -> String {
 
 #[cfg(test)]
 mod tests {
+    use cartwheel_core::ClientError;
     use cartwheel_core::id::CallId;
+    use cartwheel_core::membership::MemberStatus;
+    use cartwheel_core::message::ReplicaError;
+    use cartwheel_core::replica::UpdateError;
+    use cartwheel_core::ring::Phase;
 
     use super::*;
 
-    /// The released API fixes the names of all errors, statuses and phases, and of the events in
-    /// `cartwheel_core::Event`. Every other event belongs here, so that renaming it cannot change a trace.
+    /// Fails to compile if an enum lacks one of these variants, or has another.
+    macro_rules! pin {
+        ($name:ident: $($variant:ident)*) => {
+            _ = |value: $name| match value { $($name::$variant { .. })|* => {} };
+        };
+    }
+
+    /// Traces print these names, so a renamed variant must get its former name in [`variant`].
     #[test]
-    fn unreleased_events_keep_their_names() {
+    fn variants_keep_their_names() {
         assert_eq!(variant(&Event::NotApplied { call: CallId(1) }), "not_applied");
+        pin! { Event:
+            SloppyWrite HintStored HintRefused HintDelivered HintRedirected SiblingsRead SiblingsLarge
+            SiblingRefused ReadRepair AntiEntropyRepair Forwarded RequestRepeated Suspected Alive
+            BackgroundThrottled BackgroundRecovered StorageFailed OldCopy MemberChanged RingChanged
+            RingSuperseded PartitionReceived HandedOver PartitionRecovered Foreign LastWriteWins Reaped
+            RecordDamaged RecordMended MetadataChanged StoreStalled OldDataKept NotApplied ListingPartial
+        }
+        pin! { ClientError:
+            Invalid Overloaded Timeout QuorumUnmet Unfit NotAMember StorageFailed NoType Refused
+            SiblingsTooLarge
+        }
+        pin! { ReplicaError:
+            Overloaded Recovering Differs Fenced Storage
+        }
+        pin! { UpdateError:
+            NotFound MovedOn Mutation Spent SiblingsTooLarge
+        }
+        pin! { MemberStatus:
+            Joining Member Leaving Left Removed
+        }
+        pin! { Phase:
+            Copying Switching
+        }
     }
 }

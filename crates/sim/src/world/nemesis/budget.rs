@@ -83,7 +83,7 @@ impl Budget {
     }
 
     /// Returns whether `node` may lose data. If so, charges it to the budget.
-    pub fn may_lose_data(&mut self, node: u32) -> bool {
+    pub(crate) fn may_lose_data(&mut self, node: u32) -> bool {
         let is_counted = self.lossy_nodes.contains(&node);
         let is_allowed = self.lossy_nodes.len() + usize::from(!is_counted) <= self.lossy_nodes_max;
         if is_allowed {
@@ -116,7 +116,7 @@ impl Budget {
     }
 
     /// Returns whether one more node may go down while `down` nodes already are.
-    pub fn may_go_down(&self, down: usize) -> bool {
+    pub(crate) fn may_go_down(&self, down: usize) -> bool {
         down < self.down_max
     }
 
@@ -185,7 +185,7 @@ impl ScenarioFile {
     }
 
     /// Returns whether the cluster must survive the listed faults.
-    pub fn is_within_budget(&self) -> bool {
+    pub(crate) fn is_within_budget(&self) -> bool {
         Budget::of(self).covers(self)
     }
 }
