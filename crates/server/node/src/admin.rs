@@ -9,5 +9,6 @@ pub(crate) mod error;
 pub(crate) mod health;
 pub(crate) mod replicas;
 pub(crate) mod report;
+pub(crate) mod standings;
 pub(crate) mod status_page;
 pub(crate) mod types;

@@ -13,7 +13,6 @@ use futures_util::future::join_all;
 use serde_json::{Value, json};
 use tokio::time::timeout;
 
-pub(crate) use self::standings::Standings;
 use crate::admin::backups::LastBackups;
 use crate::admin::error::AdminError;
 use crate::admin::health::MemberHealth;

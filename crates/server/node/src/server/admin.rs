@@ -10,8 +10,8 @@ use crate::admin::cluster::{
     AdminAnswer, CancelRequest, ChangeReport, CommitRequest, fingerprint, lost_partitions, refusal,
 };
 use crate::admin::error::{AdminError, AdminErrorKind};
+use crate::admin::standings::Standings;
 use crate::security::{Safeguards, SecurityChange};
-use crate::surveys::Standings;
 
 /// The maximum number of pending admin calls. A commit waits for the disk, but operators rarely run more than
 /// one at a time.

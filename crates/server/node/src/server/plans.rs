@@ -6,10 +6,10 @@ use cartwheel_core::membership::{Cluster, NotReadyReason, Plan, RemovalRisks, Ro
 use super::Server;
 use crate::admin::cluster::Names;
 use crate::admin::error::{AdminError, AdminErrorKind};
+use crate::admin::standings::Standings;
 use crate::config::Member;
 use crate::config::addresses::Addresses;
 use crate::server::error::RunError;
-use crate::surveys::Standings;
 
 impl Server {
     /// Stops the server if this node is gone from the cluster and may rejoin under a new name.

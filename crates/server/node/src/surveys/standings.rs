@@ -1,22 +1,14 @@
 //! Asks all nodes, just before a membership change, for what decides whether it is safe.
 
-use std::collections::BTreeMap;
-
 use cartwheel_core::id::NodeId;
-use cartwheel_core::membership::RollCall;
 use serde::{Deserialize, Serialize};
 
 use crate::admin::error::AdminError;
+use crate::admin::standings::Standings;
 use crate::clients::api::ClientApi;
 use crate::config::founders::Founders;
 use crate::peers::inquiry::{Content, InquiryError, Question};
 use crate::server::NodeRequest;
-
-#[derive(Debug, Default)]
-pub(crate) struct Standings {
-    pub roll: RollCall,
-    pub founders: BTreeMap<NodeId, Founders>,
-}
 
 /// One node's reply. That of 0.1.5 has neither field.
 #[derive(Default, Serialize, Deserialize)]
