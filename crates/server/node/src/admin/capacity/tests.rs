@@ -78,7 +78,7 @@ fn the_three_nodes_that_remain_need_space_for_all_partitions() {
 #[test]
 fn a_node_that_does_not_report_its_sizes_has_an_unknown_fit() {
     let mut reports = measured(2, u64::MAX);
-    reports[0].set_disk(answered(Some(DiskReport::default())));
+    reports[0].set_disk(answered(None));
     reports[1].set_disk(Err(InquiryError::Stopping));
     estimate(&mut reports);
     assert_eq!(fits(&reports)[..3], [Fit::Unknown, Fit::Unknown, Fit::Fits]);
