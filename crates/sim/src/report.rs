@@ -89,9 +89,9 @@ impl Violations {
 /// # "#).unwrap();
 /// let report = scenario.run(1);
 /// assert!(report.expectations_hold, "{report}");
-/// for (guarantee, ruling) in report.judgement.rulings() {
+/// for (guarantee, result) in report.judgement.results() {
 ///     // A verdict with no cases has checked nothing.
-///     println!("{guarantee}: {} violations in {} cases", ruling.violations(), ruling.cases());
+///     println!("{guarantee}: {} violations in {} cases", result.violations(), result.cases());
 /// }
 /// ```
 #[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]

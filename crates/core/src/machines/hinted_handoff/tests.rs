@@ -481,7 +481,7 @@ fn a_hint_that_could_not_be_deleted_is_delivered_again() {
                         hinted[0].0.clone(),
                         Update::AddHint { home: HOME },
                         Waiter::Ignored,
-                    )
+                    );
                 });
                 n1.finish_update(&hinted[0], Some(&state(7, data(1))));
             }

@@ -159,7 +159,7 @@ impl RingConvergeOracle {
         }
 
         let mut add = |facts, what: String| {
-            findings.add(Invariant::RingConverge, facts, || format!("at the end {what}"))
+            findings.add(Invariant::RingConverge, facts, || format!("at the end {what}"));
         };
 
         for pair in views.windows(2) {

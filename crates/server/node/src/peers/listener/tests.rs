@@ -133,7 +133,7 @@ async fn gossip_without_release(
     let mut bytes = BytesMut::new();
     let message = state(cluster(own_address), true);
     frame::put(&mut bytes, Kind::Whole, |out| {
-        cartwheel_wire::put_message(out, &message)
+        cartwheel_wire::put_message(out, &message);
     });
     write(&mut writer, &bytes).await.expect("written");
     Ok((reader, writer))

@@ -20,8 +20,8 @@ impl TestCluster {
         Self(Cluster::founded(&[NodeId(1)], config.ring, 1, &BTreeMap::new()))
     }
 
-    fn run(&mut self, request: SecurityRequest) -> Result<(), CommandError> {
-        let changes = changes(&self.0.metadata, &request)?;
+    fn run(&mut self, request: &SecurityRequest) -> Result<(), CommandError> {
+        let changes = changes(&self.0.metadata, request)?;
         self.0
             .set_metadata(NodeId(1), changes)
             .expect("the metadata fits");
@@ -90,7 +90,7 @@ fn shop() -> TestCluster {
         SecurityRequest::Grant(grant(&["riak_kv.delete"], &["maps"], &["alice"])),
         SecurityRequest::Grant(grant(&["riak_kv.list_keys"], &[], &["all"])),
     ] {
-        assert_eq!(shop.run(request.clone()), Ok(()), "{request:?}");
+        assert_eq!(shop.run(&request.clone()), Ok(()), "{request:?}");
     }
     shop
 }
@@ -126,9 +126,9 @@ fn commands_change_the_policy() {
     assert!(!policy.allows("alice", Permission::Put, &bucket("default", "cards")));
     assert!(policy.allows("alice", Permission::Delete, &bucket("maps", "any")));
     assert!(policy.allows("alice", Permission::ListKeys, &bucket("default", "cards")));
-    assert_eq!(shop.run(SecurityRequest::Enable {}), Ok(()));
+    assert_eq!(shop.run(&SecurityRequest::Enable {}), Ok(()));
     assert_eq!(shop.policy().enabled, Some(true));
-    assert_eq!(shop.run(SecurityRequest::Disable {}), Ok(()));
+    assert_eq!(shop.run(&SecurityRequest::Disable {}), Ok(()));
     assert_eq!(shop.policy().enabled, Some(false));
 }
 
@@ -137,7 +137,7 @@ fn revoking_removes_only_the_named_permissions() {
     let mut shop = shop();
     let carts = bucket("default", "carts");
     let revoked = grant(&["riak_kv.put"], &["default", "carts"], &["staff"]);
-    assert_eq!(shop.run(SecurityRequest::Revoke(revoked)), Ok(()));
+    assert_eq!(shop.run(&SecurityRequest::Revoke(revoked)), Ok(()));
     assert!(!shop.policy().allows("alice", Permission::Put, &carts));
     assert!(shop.policy().allows("alice", Permission::Get, &carts));
 }
@@ -145,12 +145,12 @@ fn revoking_removes_only_the_named_permissions() {
 #[test]
 fn deleting_a_user_or_a_group_deletes_its_grants() {
     let mut shop = shop();
-    assert_eq!(shop.run(SecurityRequest::DelGroup(named("staff"))), Ok(()));
+    assert_eq!(shop.run(&SecurityRequest::DelGroup(named("staff"))), Ok(()));
     let policy = shop.policy();
     assert!(policy.groups["shoppers"].is_empty() && !policy.groups.contains_key("staff"));
     assert!(!policy.allows("alice", Permission::Get, &bucket("default", "carts")));
-    assert_eq!(shop.run(SecurityRequest::DelUser(named("alice"))), Ok(()));
-    assert_eq!(shop.run(SecurityRequest::AddUser(role("alice", &[]))), Ok(()));
+    assert_eq!(shop.run(&SecurityRequest::DelUser(named("alice"))), Ok(()));
+    assert_eq!(shop.run(&SecurityRequest::AddUser(role("alice", &[]))), Ok(()));
     let policy = shop.policy();
     assert!(
         !policy.allows("alice", Permission::Delete, &bucket("maps", "any")),
@@ -168,10 +168,10 @@ fn altering_a_user_keeps_the_values_that_are_not_named() {
         password_hash: Some(hash_password("bread").to_string()),
         ..role("alice", &[])
     };
-    assert_eq!(shop.run(SecurityRequest::AlterUser(other)), Ok(()));
+    assert_eq!(shop.run(&SecurityRequest::AlterUser(other)), Ok(()));
     let alice = shop.policy().users["alice"].clone();
     assert!(alice.password.expect("set").matches("bread") && alice.groups.contains("shoppers"));
-    assert_eq!(shop.run(SecurityRequest::AlterUser(role("alice", &[]))), Ok(()));
+    assert_eq!(shop.run(&SecurityRequest::AlterUser(role("alice", &[]))), Ok(()));
     let alice = shop.policy().users["alice"].clone();
     assert!(alice.password.expect("set").matches("bread") && alice.groups.is_empty());
 }
@@ -230,7 +230,7 @@ fn errors_use_riaks_messages() {
             "Name(s) not recognized: bob",
         ),
     ] {
-        let error = shop.run(request.clone()).expect_err(why).to_string();
+        let error = shop.run(&request.clone()).expect_err(why).to_string();
         assert!(error.starts_with(why), "{request:?}: {error}");
     }
     assert_eq!(shop.0, before);
@@ -239,7 +239,7 @@ fn errors_use_riaks_messages() {
 #[test]
 fn the_file_has_priority_and_grants_add_up() {
     let mut shop = shop();
-    shop.run(SecurityRequest::Enable {})
+    shop.run(&SecurityRequest::Enable {})
         .expect("the request succeeds");
     let mut file = Policy {
         enabled: Some(false),
@@ -333,14 +333,14 @@ fn a_grant_without_effect_is_refused_with_advice() {
         ("all", &["any", "carts"], "on TYPE carts"),
     ] {
         let before = shop.0.clone();
-        let why = shop.run(SecurityRequest::Grant(grant(&[permission], place, &["alice"])));
+        let why = shop.run(&SecurityRequest::Grant(grant(&[permission], place, &["alice"])));
         let why = why.expect_err(instead).to_string();
         assert!(why.contains("allows nothing") && why.contains(instead), "{why}");
         assert_eq!(shop.0, before);
     }
     let all = grant(&["all"], &["default", "carts"], &["alice"]);
     assert_eq!(
-        shop.run(SecurityRequest::Grant(all)),
+        shop.run(&SecurityRequest::Grant(all)),
         Ok(()),
         "`all` grants the permissions that apply to this scope"
     );
@@ -380,7 +380,7 @@ fn stored_grants_on_the_type_any_have_no_wider_effect_and_are_reported() {
     assert_eq!(mistakes(&shop).len(), 2, "{:?}", mistakes(&shop));
     for place in [&["any"][..], &["any", "carts"]] {
         let revoked = grant(&["riak_kv.index"], place, &["alice"]);
-        assert_eq!(shop.run(SecurityRequest::Revoke(revoked)), Ok(()));
+        assert_eq!(shop.run(&SecurityRequest::Revoke(revoked)), Ok(()));
     }
     assert!(mistakes(&shop).is_empty());
 }
