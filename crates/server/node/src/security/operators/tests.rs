@@ -90,7 +90,7 @@ fn shop() -> TestCluster {
         SecurityRequest::Grant(grant(&["riak_kv.delete"], &["maps"], &["alice"])),
         SecurityRequest::Grant(grant(&["riak_kv.list_keys"], &[], &["all"])),
     ] {
-        assert_eq!(shop.run(&request.clone()), Ok(()), "{request:?}");
+        assert_eq!(shop.run(&request), Ok(()), "{request:?}");
     }
     shop
 }
@@ -230,7 +230,7 @@ fn errors_use_riaks_messages() {
             "Name(s) not recognized: bob",
         ),
     ] {
-        let error = shop.run(&request.clone()).expect_err(why).to_string();
+        let error = shop.run(&request).expect_err(why).to_string();
         assert!(error.starts_with(why), "{request:?}: {error}");
     }
     assert_eq!(shop.0, before);
