@@ -89,7 +89,7 @@ PB = [
 
 
 def ask_http(port, line, body="", *headers):
-    head = [f"{line} HTTP/1.1", "Host: node", "Connection: close", f"Content-Length: {len(body)}", *headers]
+    head = [f"{line} HTTP/1.1", "Host: localhost", "Connection: close", f"Content-Length: {len(body)}", *headers]
     with socket.create_connection(("127.0.0.1", port), timeout=60) as link:
         link.sendall("\r\n".join([*head, "", body]).encode())
         response = link.makefile("rb").read().decode()
