@@ -6,10 +6,7 @@ use std::sync::Arc;
 
 use cartwheel_check::{Copies, Copy, WriteId};
 use cartwheel_core::Key;
-use cartwheel_core::storage::StorageCompletion;
-use cartwheel_core::storage::StorageOp;
-use cartwheel_core::storage::StorageRequest;
-use cartwheel_core::storage::Ticket;
+use cartwheel_core::storage::{StorageCompletion, StorageOp, StorageRequest, Ticket};
 use cartwheel_core::version::{Siblings, Value};
 use cartwheel_riak::content::Content;
 use cartwheel_store::{Identity, Step, Store};

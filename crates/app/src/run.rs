@@ -14,11 +14,9 @@ use cartwheel_core::bucket::{Props, TypeError};
 use cartwheel_core::listing::{Entry, Indexer};
 use cartwheel_core::membership::PlanError;
 use cartwheel_core::{AdminOp, Status};
-use cartwheel_sim::Observers;
-use cartwheel_sim::Report;
-use cartwheel_sim::ScenarioFile;
 use cartwheel_sim::application::{self, AppInput, Application, Cluster, Ticket};
 use cartwheel_sim::scenario::AppVisit;
+use cartwheel_sim::{Observers, Report, ScenarioFile};
 
 use crate::clocks::Clock;
 use crate::gateway::{Change, Changes, Gateway, InvalidRequest, Pause, Position, Traffic};

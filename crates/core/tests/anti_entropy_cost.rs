@@ -11,25 +11,15 @@ use std::collections::{BTreeMap, HashMap, VecDeque};
 use std::sync::Arc;
 use std::time::Duration;
 
-use cartwheel_core::Input;
-use cartwheel_core::Node;
-use cartwheel_core::Outbox;
-use cartwheel_core::Output;
-use cartwheel_core::Record;
-use cartwheel_core::Update;
 use cartwheel_core::anti_entropy::{Leaf, MerkleTree};
 use cartwheel_core::id::{NodeId, RequestId, StoreId};
-use cartwheel_core::message::Message;
-use cartwheel_core::message::{AntiEntropyMessage, ReplicaMessage};
+use cartwheel_core::message::{AntiEntropyMessage, Message, ReplicaMessage};
 use cartwheel_core::replica::Write;
 use cartwheel_core::ring::{Partition, Ring};
-use cartwheel_core::storage::Page;
-use cartwheel_core::storage::StorageCompletion;
-use cartwheel_core::storage::StorageOp;
-use cartwheel_core::storage::StorageRequest;
+use cartwheel_core::storage::{Page, StorageCompletion, StorageOp, StorageRequest};
 use cartwheel_core::time::{Instant, Now, WallTime};
 use cartwheel_core::version::{Actor, Context, Expiry, Policy, Siblings, Value};
-use cartwheel_core::{Boot, Config, Key};
+use cartwheel_core::{Boot, Config, Input, Key, Node, Outbox, Output, Record, Update};
 
 const PARTITIONS: u32 = 8;
 const KEYS: u32 = 1_000_000;

@@ -37,8 +37,7 @@ pub(crate) mod vocabulary;
 mod workload;
 mod write;
 
-use cartwheel_core::Limits;
-use cartwheel_core::ReapLimits;
+use cartwheel_core::{Limits, ReapLimits};
 use serde::{Deserialize, Serialize};
 
 pub use self::counter::Counter;
@@ -66,8 +65,7 @@ pub use parse::ScenarioError;
 pub use places::{Sites, ZoneSpec};
 pub use read_policy::{ReadPolicySpec, register_read_policy};
 pub use request_file::{ListedRequest, RequestFile, RequestKind};
-pub use units::Span;
-pub use units::{Probability, QuorumSpec, TargetSpec};
+pub use units::{Probability, QuorumSpec, Span, TargetSpec};
 pub use visits::{CrashSpec, RequestSpec, VisitAction, VisitSpec};
 pub use workload::{
     ArrivalSpec, ContextSpec, KindSpec, Mix, PopularitySpec, RequestMix, TypeSpec, UnusualVisit, WorkloadSpec,

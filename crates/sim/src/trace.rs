@@ -19,10 +19,8 @@ use std::hash::Hash;
 use cartwheel_core::canonical::CanonicalBytes;
 use xxhash_rust::xxh3::xxh3_128;
 
-pub use self::datatype::operation as operation_in_words;
-pub use self::datatype::value as data_type_in_words;
-pub use self::describe::fault as fault_in_words;
-pub use self::describe::text_of;
+pub use self::datatype::{operation as operation_in_words, value as data_type_in_words};
+pub use self::describe::{fault as fault_in_words, text_of};
 pub(crate) use self::describe::{
     request_name, siblings as siblings_in_words, value as value_in_words, version as version_in_words,
 };

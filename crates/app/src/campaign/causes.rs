@@ -1,8 +1,7 @@
 //! Finds out what a failure depends on, by repeating its run with changes.
 
-use cartwheel_sim::Observers;
-use cartwheel_sim::ScenarioFile;
 use cartwheel_sim::cause::{Cause, Effort, Suspects};
+use cartwheel_sim::{Observers, ScenarioFile};
 
 use super::repeats::{RERUNS, Recurrence};
 use super::verdict::Kind;

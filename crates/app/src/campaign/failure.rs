@@ -2,11 +2,9 @@
 
 use std::path::{Path, PathBuf};
 
-use cartwheel_sim::Observers;
-use cartwheel_sim::ScenarioFile;
-use cartwheel_sim::saved_runs;
 use cartwheel_sim::text::row;
 use cartwheel_sim::words::counted;
+use cartwheel_sim::{Observers, ScenarioFile, saved_runs};
 
 use super::repeats::Recurrence;
 use super::verdict::{Kind, cause, whose_fault};

@@ -2,11 +2,10 @@
 
 use std::path::Path;
 
-use cartwheel_sim::Observers;
-use cartwheel_sim::ScenarioFile;
 use cartwheel_sim::cause::Cause;
 use cartwheel_sim::page::{Page, PageHead};
 use cartwheel_sim::trace::Recording;
+use cartwheel_sim::{Observers, ScenarioFile};
 
 use super::repeats::RERUNS;
 use super::{Campaign, saved, verdict};

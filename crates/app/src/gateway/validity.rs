@@ -3,10 +3,9 @@
 
 use std::collections::BTreeMap;
 
-use cartwheel_core::ClientError;
 use cartwheel_core::datatype::Refusal;
 use cartwheel_core::version::{Actor, Context, Value};
-use cartwheel_core::{Answer, ClientOp, Key};
+use cartwheel_core::{Answer, ClientError, ClientOp, Key};
 
 #[derive(Debug, Default)]
 pub enum Validity {

@@ -1,9 +1,7 @@
 //! Single runs of an application, for the drills.
 
-use cartwheel_sim::Observers;
-use cartwheel_sim::Report;
-use cartwheel_sim::ScenarioFile;
 use cartwheel_sim::trace::Recording;
+use cartwheel_sim::{Observers, Report, ScenarioFile};
 
 use crate::App;
 use crate::campaign::{check, verdict};

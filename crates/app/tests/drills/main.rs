@@ -14,9 +14,8 @@ use cartwheel_allocator as _;
 use cartwheel_app::App;
 use cartwheel_app::tools::run_once;
 use cartwheel_client::Props;
-use cartwheel_sim::Report;
-use cartwheel_sim::ScenarioFile;
 use cartwheel_sim::trace::{Format, Recording, TraceWriter};
+use cartwheel_sim::{Report, ScenarioFile};
 use cartwheel_testkit::traffic::{DATA_TYPES, Worker};
 use tokio::time::Instant;
 

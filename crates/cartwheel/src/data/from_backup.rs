@@ -5,14 +5,13 @@ use std::path::{Path, PathBuf};
 
 use anyhow::{Context, Error, Result, anyhow, bail};
 use bytes::Bytes;
-use cartwheel_core::Record;
 use cartwheel_core::bucket::EffectiveProps;
 use cartwheel_core::id::NodeId;
 use cartwheel_core::membership::Cluster;
 use cartwheel_core::ring::Partition;
 use cartwheel_core::time::WallTime;
 use cartwheel_core::version::{Policy, Siblings};
-use cartwheel_core::{Config, Key};
+use cartwheel_core::{Config, Key, Record};
 use cartwheel_node::data::{PropsLine, own_props};
 use cartwheel_store::{EngineError, Store};
 use tempfile::TempDir;

@@ -5,9 +5,8 @@ use std::ops::Range;
 
 use anyhow::{Result, bail};
 use cartwheel_core::flaw::Flaw;
-use cartwheel_sim::ScenarioFile;
 use cartwheel_sim::fuzz::{Shard, parse_seeds, parse_shard};
-use cartwheel_sim::swarm;
+use cartwheel_sim::{ScenarioFile, swarm};
 use clap::builder::{PossibleValue, PossibleValuesParser, TypedValueParser};
 
 #[derive(clap::Args)]

@@ -9,9 +9,8 @@ use std::path::PathBuf;
 
 use anyhow::{Result, bail};
 use cartwheel_explorer::Explorer;
-use cartwheel_sim::Observers;
-use cartwheel_sim::ScenarioFile;
 use cartwheel_sim::page::Badge;
+use cartwheel_sim::{Observers, ScenarioFile};
 
 use self::export::Export;
 use self::runs::{Run, Runs};

@@ -13,9 +13,8 @@ use std::path::PathBuf;
 use std::process::ExitCode;
 
 use anyhow::{Result, anyhow, bail};
-use cartwheel_core::Key;
-use cartwheel_core::Node;
 use cartwheel_core::id::NodeId;
+use cartwheel_core::{Key, Node};
 use cartwheel_flight::find;
 use cartwheel_sim::page::write_with_head;
 use cartwheel_sim::trace::TraceMerger;

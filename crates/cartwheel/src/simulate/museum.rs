@@ -5,10 +5,8 @@ use std::path::{Path, PathBuf};
 use std::time::{Duration, Instant};
 
 use anyhow::{Error, Result, bail};
-use cartwheel_sim::Observers;
-use cartwheel_sim::OperationRow;
-use cartwheel_sim::ScenarioFile;
 use cartwheel_sim::museum::{PlantedBugResult, SearchResult, find_bug};
+use cartwheel_sim::{Observers, OperationRow, ScenarioFile};
 use serde::Serialize;
 
 use super::arguments::{flaws, threads};

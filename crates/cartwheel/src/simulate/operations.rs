@@ -3,8 +3,7 @@
 use std::path::{Path, PathBuf};
 
 use anyhow::Result;
-use cartwheel_sim::OperationRow;
-use cartwheel_sim::ScenarioFile;
+use cartwheel_sim::{OperationRow, ScenarioFile};
 
 use super::data_file::TableFile;
 use super::data_file::frame::{Cell, Column, Kind, count};

@@ -7,9 +7,8 @@ use std::sync::Arc;
 
 use anyhow::{Result, anyhow, bail};
 use cartwheel_real::{NetworkKind, Options, PlayError, Report, check, play};
-use cartwheel_sim::OperationRow;
-use cartwheel_sim::ScenarioFile;
 use cartwheel_sim::scenario::Span;
+use cartwheel_sim::{OperationRow, ScenarioFile};
 use parking_lot::Mutex;
 use tempfile::TempDir;
 

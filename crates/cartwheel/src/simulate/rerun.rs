@@ -3,9 +3,7 @@
 use std::path::Path;
 
 use anyhow::Result;
-use cartwheel_sim::Report;
-use cartwheel_sim::ScenarioFile;
-use cartwheel_sim::saved_runs;
+use cartwheel_sim::{Report, ScenarioFile, saved_runs};
 
 use super::watch;
 use crate::common::files;

@@ -7,10 +7,8 @@ use std::sync::Once;
 use std::time::{Duration, Instant};
 
 use anyhow::Result;
-use cartwheel_sim::ScenarioFile;
-use cartwheel_sim::saved_runs;
 use cartwheel_sim::shrink::{Failure, ShrunkRun};
-use cartwheel_sim::text;
+use cartwheel_sim::{ScenarioFile, saved_runs, text};
 use serde::Serialize;
 
 use super::arguments::{SwarmArgs, flaw_option, flaws, refuse_leader};

@@ -5,17 +5,11 @@ use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::Duration;
 
 use anyhow::{Result, bail};
-use cartwheel_sim::Observers;
-use cartwheel_sim::ScenarioFile;
 use cartwheel_sim::cause::{Cause, Sentence};
-use cartwheel_sim::page;
-use cartwheel_sim::parallel;
-use cartwheel_sim::saved_runs;
 use cartwheel_sim::scenario::Origin;
-use cartwheel_sim::text;
 use cartwheel_sim::trace::Recording;
 use cartwheel_sim::workload::Transcript;
-use cartwheel_sim::{OperationRow, Report};
+use cartwheel_sim::{Observers, OperationRow, Report, ScenarioFile, page, parallel, saved_runs, text};
 
 use super::arguments::{SwarmArgs, flaw_option, flaws, refuse_leader};
 use super::operations::OperationsFile;

@@ -5,8 +5,7 @@ use std::path::Path;
 
 use anyhow::Result;
 use cartwheel_plot::{Figure, Panel, Scale, Series, Style};
-use cartwheel_sim::report::FaultPeriod;
-use cartwheel_sim::report::Statistic;
+use cartwheel_sim::report::{FaultPeriod, Statistic};
 use cartwheel_sim::scenario::Span;
 use cartwheel_sim::{OperationRow, Report};
 

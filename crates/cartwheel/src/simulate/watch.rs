@@ -6,10 +6,7 @@ use std::sync::atomic::{AtomicBool, AtomicU64, AtomicUsize, Ordering};
 use std::sync::{Arc, LazyLock};
 use std::time::{Duration, Instant};
 
-use cartwheel_sim::Observers;
-use cartwheel_sim::ScenarioFile;
-use cartwheel_sim::parallel;
-use cartwheel_sim::{OperationRow, Report};
+use cartwheel_sim::{Observers, OperationRow, Report, ScenarioFile, parallel};
 use indicatif::ProgressBar;
 use parking_lot::{Mutex, MutexGuard};
 use signal_hook::consts::{SIGINT, SIGTERM};

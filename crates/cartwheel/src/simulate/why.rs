@@ -2,9 +2,8 @@
 
 use std::time::{Duration, Instant};
 
-use cartwheel_sim::Report;
-use cartwheel_sim::ScenarioFile;
 use cartwheel_sim::cause::{Cause, Effort};
+use cartwheel_sim::{Report, ScenarioFile};
 
 use super::arguments::threads;
 use super::watch;

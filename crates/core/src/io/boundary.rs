@@ -8,8 +8,7 @@ pub(crate) mod reply;
 use alloc::vec::Vec;
 use core::time::Duration;
 
-pub use crate::model::bucket::quorum::InvalidRequest;
-pub use crate::model::bucket::quorum::Quorum;
+pub use crate::model::bucket::quorum::{InvalidRequest, Quorum};
 use crate::model::bucket::{Bucket, Props};
 use crate::model::datatype::Op;
 use crate::model::id::{CallId, NodeId, RequestId};

@@ -1,9 +1,8 @@
 //! Writes that reach the disk or the other homes after their client has timed out.
 
-use cartwheel_core::Event;
 use cartwheel_core::id::RequestId;
 use cartwheel_core::version::Context;
-use cartwheel_core::{Key, Quorum};
+use cartwheel_core::{Event, Key, Quorum};
 
 use crate::lab::{TestCluster, key};
 use crate::{LONG, SHORT};

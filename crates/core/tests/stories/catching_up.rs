@@ -1,12 +1,10 @@
 //! Operations on data types at nodes that have missed a delete, or another node's attempt at an increment.
 
-use cartwheel_core::ClientError;
 use cartwheel_core::datatype::{MergedValue, Op, REQUESTS_MAX, State};
 use cartwheel_core::id::CallId;
-use cartwheel_core::message::Message;
-use cartwheel_core::message::ReplicaMessage;
+use cartwheel_core::message::{Message, ReplicaMessage};
 use cartwheel_core::version::Value;
-use cartwheel_core::{ClientOp, Quorum, WriteOptions};
+use cartwheel_core::{ClientError, ClientOp, Quorum, WriteOptions};
 
 use crate::lab::{TestCluster, key};
 use crate::{LONG, SHORT};

@@ -2,13 +2,12 @@
 
 use std::time::Duration;
 
-use cartwheel_core::ClientError;
 use cartwheel_core::bucket::Bucket;
 use cartwheel_core::datatype::{MergedValue, Op, State};
 use cartwheel_core::id::RequestId;
 use cartwheel_core::listing::{Listing, Query, Span};
 use cartwheel_core::version::{Context, Value};
-use cartwheel_core::{ClientOp, Condition, Quorum, WriteOptions};
+use cartwheel_core::{ClientError, ClientOp, Condition, Quorum, WriteOptions};
 
 use crate::lab::{TestCluster, key};
 use crate::{LONG, SHORT};

@@ -3,11 +3,9 @@
 
 use std::time::Duration;
 
-use cartwheel_core::ClientError;
-use cartwheel_core::Event;
 use cartwheel_core::id::CallId;
 use cartwheel_core::version::Context;
-use cartwheel_core::{Quorum, QuorumKind};
+use cartwheel_core::{ClientError, Event, Quorum, QuorumKind};
 
 use crate::LONG;
 use crate::lab::TestCluster;

@@ -2,12 +2,10 @@
 
 use std::time::Duration;
 
-use cartwheel_core::ClientError;
 use cartwheel_core::datatype::{Op, SetOp};
-use cartwheel_core::message::Message;
-use cartwheel_core::message::ReplicaMessage;
+use cartwheel_core::message::{Message, ReplicaMessage};
 use cartwheel_core::version::Context;
-use cartwheel_core::{ClientOp, Condition, Quorum, ReadOptions, WriteOptions};
+use cartwheel_core::{ClientError, ClientOp, Condition, Quorum, ReadOptions, WriteOptions};
 
 use crate::LONG;
 use crate::lab::TestCluster;

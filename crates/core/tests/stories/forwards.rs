@@ -1,12 +1,9 @@
 //! A forwarded put must take effect once, whatever happens to its messages and its coordinator.
 
-use cartwheel_core::ClientError;
 use cartwheel_core::id::RequestId;
-use cartwheel_core::message::ForwardMessage;
-use cartwheel_core::message::Message;
-use cartwheel_core::message::ReplicaMessage;
+use cartwheel_core::message::{ForwardMessage, Message, ReplicaMessage};
 use cartwheel_core::version::{Context, Expiry};
-use cartwheel_core::{AdminOp, Quorum};
+use cartwheel_core::{AdminOp, ClientError, Quorum};
 
 use crate::lab::{TestCluster, key};
 use crate::{LONG, SHORT};

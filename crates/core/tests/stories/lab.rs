@@ -6,27 +6,18 @@ use std::ops::RangeInclusive;
 use std::sync::Arc;
 use std::time::Duration;
 
-use cartwheel_core::ClientError;
-use cartwheel_core::ClientReply;
-use cartwheel_core::Event;
-use cartwheel_core::Input;
-use cartwheel_core::Node;
-use cartwheel_core::Outbox;
-use cartwheel_core::Output;
-use cartwheel_core::Record;
 use cartwheel_core::bucket::{Bucket, Props};
 use cartwheel_core::id::{CallId, NodeId, RequestId, StoreId};
 use cartwheel_core::listing::{Entry, Listing, ListingError, ListingOp, ListingRequest, Part};
 use cartwheel_core::membership::{Cluster, Contact, LastBoot};
 use cartwheel_core::message::Message;
 use cartwheel_core::ring::{Partition, Ring, RingEpoch};
-use cartwheel_core::storage::StorageCompletion;
-use cartwheel_core::storage::{StorageError, Ticket};
+use cartwheel_core::storage::{StorageCompletion, StorageError, Ticket};
 use cartwheel_core::time::{Instant, Now, WallTime};
 use cartwheel_core::version::{Context, Siblings, Value};
 use cartwheel_core::{
-    AdminOp, AdminRequest, Answer, Boot, ClientOp, ClientRequest, ClockReading, Config, Key, Quorum,
-    ReadOptions, Status, WriteOptions,
+    AdminOp, AdminRequest, Answer, Boot, ClientError, ClientOp, ClientReply, ClientRequest, ClockReading,
+    Config, Event, Input, Key, Node, Outbox, Output, Quorum, ReadOptions, Record, Status, WriteOptions,
 };
 
 const PARTITIONS: u32 = 64;

@@ -1,10 +1,9 @@
 use std::time::Duration;
 
-use cartwheel_core::ClientError;
 use cartwheel_core::id::NodeId;
 use cartwheel_core::membership::{Change, MemberStatus};
 use cartwheel_core::version::Context;
-use cartwheel_core::{AdminOp, Quorum};
+use cartwheel_core::{AdminOp, ClientError, Quorum};
 
 use crate::lab::TestCluster;
 

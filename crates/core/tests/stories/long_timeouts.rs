@@ -1,12 +1,10 @@
 //! Requests whose timeouts are far longer than the nodes' background work takes.
 
-use cartwheel_core::ClientError;
 use cartwheel_core::id::NodeId;
 use cartwheel_core::membership::{Change, Share};
-use cartwheel_core::message::Message;
-use cartwheel_core::message::ReplicaMessage;
+use cartwheel_core::message::{Message, ReplicaMessage};
 use cartwheel_core::version::{Context, Value};
-use cartwheel_core::{AdminOp, ClientOp, Quorum, WriteOptions};
+use cartwheel_core::{AdminOp, ClientError, ClientOp, Quorum, WriteOptions};
 
 use crate::lab::TestCluster;
 use crate::{LONG, SHORT};

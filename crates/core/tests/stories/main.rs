@@ -30,14 +30,10 @@ mod slow_peers;
 mod starts;
 mod types;
 
-use cartwheel_core::ClientError;
-use cartwheel_core::Event;
 use cartwheel_core::datatype::{Op, SetOp};
-use cartwheel_core::message::ForwardMessage;
-use cartwheel_core::message::Message;
-use cartwheel_core::message::ReplicaMessage;
+use cartwheel_core::message::{ForwardMessage, Message, ReplicaMessage};
 use cartwheel_core::version::{Actor, Context, Dot, Value};
-use cartwheel_core::{ClientOp, Condition, Quorum, UnmetCondition, WriteOptions};
+use cartwheel_core::{ClientError, ClientOp, Condition, Event, Quorum, UnmetCondition, WriteOptions};
 use std::time::Duration;
 
 use lab::TestCluster;

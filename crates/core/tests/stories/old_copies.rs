@@ -3,14 +3,12 @@
 use std::sync::Arc;
 use std::time::Duration;
 
-use cartwheel_core::Event;
 use cartwheel_core::bucket::{Bucket, Props};
 use cartwheel_core::id::{NodeId, OpId};
-use cartwheel_core::message::Message;
-use cartwheel_core::message::ReapMessage;
+use cartwheel_core::message::{Message, ReapMessage};
 use cartwheel_core::ring::Partition;
 use cartwheel_core::version::{Context, Value};
-use cartwheel_core::{AdminOp, Quorum, WriteOptions};
+use cartwheel_core::{AdminOp, Event, Quorum, WriteOptions};
 
 use crate::LONG;
 use crate::lab::{TestCluster, key, key_in};

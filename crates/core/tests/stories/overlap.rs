@@ -4,8 +4,7 @@ use std::time::Duration;
 
 use cartwheel_core::id::{CallId, NodeId};
 use cartwheel_core::membership::{Change, Departure, Share};
-use cartwheel_core::message::Message;
-use cartwheel_core::message::{LivenessMessage, ReplicaMessage};
+use cartwheel_core::message::{LivenessMessage, Message, ReplicaMessage};
 use cartwheel_core::ring::Phase;
 use cartwheel_core::version::{Context, Value};
 use cartwheel_core::{AdminOp, Key, Quorum, WriteOptions};

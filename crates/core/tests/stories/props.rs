@@ -1,8 +1,8 @@
-use cartwheel_core::ClientError;
-use cartwheel_core::Event;
 use cartwheel_core::bucket::{Bucket, Props};
 use cartwheel_core::version::{Context, Value};
-use cartwheel_core::{AdminOp, InvalidRequest, Key, Quorum, QuorumKind, ReadOptions, WriteOptions};
+use cartwheel_core::{
+    AdminOp, ClientError, Event, InvalidRequest, Key, Quorum, QuorumKind, ReadOptions, WriteOptions,
+};
 
 use crate::lab::{TestCluster, key};
 use crate::{LONG, SHORT};

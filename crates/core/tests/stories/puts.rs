@@ -1,9 +1,7 @@
 //! Puts must succeed while homes, coordinators or disks fail.
 
-use cartwheel_core::ClientError;
-use cartwheel_core::Event;
 use cartwheel_core::version::{Context, Value};
-use cartwheel_core::{Quorum, WriteOptions};
+use cartwheel_core::{ClientError, Event, Quorum, WriteOptions};
 
 use crate::lab::{TestCluster, key};
 use crate::{GRACE, LONG, SHORT};

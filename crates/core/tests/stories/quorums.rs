@@ -1,6 +1,5 @@
-use cartwheel_core::ClientError;
 use cartwheel_core::version::Context;
-use cartwheel_core::{Quorum, QuorumKind, ReadOptions, WriteOptions};
+use cartwheel_core::{ClientError, Quorum, QuorumKind, ReadOptions, WriteOptions};
 
 use crate::lab::TestCluster;
 use crate::{LONG, SHORT};

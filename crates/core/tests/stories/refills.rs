@@ -2,11 +2,10 @@
 
 use std::sync::Arc;
 
-use cartwheel_core::ClientError;
 use cartwheel_core::datatype::{DataType, FieldOp, FieldValue, FlagOp, MapOp, MergedValue, Op, SetOp, State};
 use cartwheel_core::message::Message;
 use cartwheel_core::version::Context;
-use cartwheel_core::{Answer, ClientOp, Quorum, WriteOptions};
+use cartwheel_core::{Answer, ClientError, ClientOp, Quorum, WriteOptions};
 
 use crate::LONG;
 use crate::lab::{TestCluster, key};

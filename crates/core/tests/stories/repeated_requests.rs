@@ -1,13 +1,10 @@
 //! A request that is retried under the same ID must be executed only once.
 
-use cartwheel_core::ClientError;
-use cartwheel_core::Event;
 use cartwheel_core::datatype::Op;
 use cartwheel_core::id::{CallId, RequestId};
-use cartwheel_core::message::ForwardMessage;
-use cartwheel_core::message::Message;
+use cartwheel_core::message::{ForwardMessage, Message};
 use cartwheel_core::version::{Context, Value};
-use cartwheel_core::{ClientOp, Key, Quorum, WriteOptions};
+use cartwheel_core::{ClientError, ClientOp, Event, Key, Quorum, WriteOptions};
 
 use crate::LONG;
 use crate::lab::{self, TestCluster};

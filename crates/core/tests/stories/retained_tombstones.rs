@@ -2,10 +2,9 @@
 
 use std::time::Duration;
 
-use cartwheel_core::Event;
-use cartwheel_core::Quorum;
 use cartwheel_core::message::Message;
 use cartwheel_core::version::Context;
+use cartwheel_core::{Event, Quorum};
 
 use crate::LONG;
 use crate::lab::{DiskCopy, TestCluster, key};

@@ -1,10 +1,8 @@
 //! The size limits for a key's siblings and for data types.
 
-use cartwheel_core::ClientError;
-use cartwheel_core::Event;
 use cartwheel_core::datatype::{Op, Refusal, SetOp};
 use cartwheel_core::version::Context;
-use cartwheel_core::{ClientOp, Quorum, WriteOptions};
+use cartwheel_core::{ClientError, ClientOp, Event, Quorum, WriteOptions};
 
 use crate::lab::{TestCluster, key};
 use crate::{LONG, SHORT};

@@ -3,15 +3,12 @@
 use std::sync::Arc;
 use std::time::Duration;
 
-use cartwheel_core::ClientError;
 use cartwheel_core::datatype::Op;
 use cartwheel_core::id::{CallId, NodeId};
 use cartwheel_core::membership::{Change, Share};
-use cartwheel_core::message::LinkMessage;
-use cartwheel_core::message::Message;
-use cartwheel_core::message::{MembershipMessage, ReplicaMessage};
+use cartwheel_core::message::{LinkMessage, MembershipMessage, Message, ReplicaMessage};
 use cartwheel_core::version::Context;
-use cartwheel_core::{AdminOp, ClientOp, Quorum, QuorumKind, WriteOptions};
+use cartwheel_core::{AdminOp, ClientError, ClientOp, Quorum, QuorumKind, WriteOptions};
 
 use crate::LONG;
 use crate::lab::TestCluster;

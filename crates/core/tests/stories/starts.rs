@@ -1,12 +1,10 @@
 //! Nodes that start on a new, stale or damaged disk.
 
-use cartwheel_core::Event;
 use cartwheel_core::id::NodeId;
 use cartwheel_core::membership::MemberStatus;
-use cartwheel_core::message::MembershipMessage;
-use cartwheel_core::message::Message;
+use cartwheel_core::message::{MembershipMessage, Message};
 use cartwheel_core::version::{Context, Value};
-use cartwheel_core::{Key, Quorum, WriteOptions};
+use cartwheel_core::{Event, Key, Quorum, WriteOptions};
 use std::time::Duration;
 
 use crate::LONG;

@@ -1,13 +1,11 @@
 //! Bucket types, and the metadata that drivers store in the cluster state.
 
-use cartwheel_core::ClientError;
-use cartwheel_core::Event;
 use cartwheel_core::bucket::{Datatype, Props};
 use cartwheel_core::datatype::{Op, Refusal, SetOp};
 use cartwheel_core::id::CallId;
 use cartwheel_core::membership::MetadataValue;
 use cartwheel_core::version::Value;
-use cartwheel_core::{AdminOp, ClientOp, Key, Quorum, ReadOptions, WriteOptions};
+use cartwheel_core::{AdminOp, ClientError, ClientOp, Event, Key, Quorum, ReadOptions, WriteOptions};
 
 use crate::lab::{TestCluster, key_in};
 use crate::{LONG, SHORT};

@@ -2,8 +2,7 @@
 
 use cartwheel_core::Quorum;
 use cartwheel_sim::ScenarioFile;
-use cartwheel_sim::scenario::Fault;
-use cartwheel_sim::scenario::{QuorumSpec, RequestSpec, Span, VisitAction, VisitSpec};
+use cartwheel_sim::scenario::{Fault, QuorumSpec, RequestSpec, Span, VisitAction, VisitSpec};
 use cartwheel_sim::streams::Streams;
 use cartwheel_sim::trace::fault_name;
 use cartwheel_sim::workload::Clients;

@@ -8,17 +8,12 @@ pub mod playground;
 
 use std::sync::OnceLock;
 
-use cartwheel_sim::Observers;
-use cartwheel_sim::ScenarioFile;
 use cartwheel_sim::cause::{Cause, Effort};
 use cartwheel_sim::page::{Badge, Page, PageHead, events_json};
 use cartwheel_sim::report::percent;
-use cartwheel_sim::saved_runs;
-use cartwheel_sim::scenario::Counter;
-use cartwheel_sim::scenario::{Probability, Span};
-use cartwheel_sim::trace::Recording;
-use cartwheel_sim::trace::fault_name;
-use cartwheel_sim::{Report, ScenarioError};
+use cartwheel_sim::scenario::{Counter, Probability, Span};
+use cartwheel_sim::trace::{Recording, fault_name};
+use cartwheel_sim::{Observers, Report, ScenarioError, ScenarioFile, saved_runs};
 use serde::Deserialize;
 use serde_json::{Value, json};
 

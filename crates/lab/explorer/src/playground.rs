@@ -4,9 +4,8 @@
 //! replays that run and compares its digest.
 
 use cartwheel_core::flaw::Flaw;
-use cartwheel_sim::ScenarioFile;
 use cartwheel_sim::page::{self, events_json};
-use cartwheel_sim::{ScenarioError, swarm};
+use cartwheel_sim::{ScenarioError, ScenarioFile, swarm};
 use serde::{Deserialize, Serialize};
 use serde_json::json;
 

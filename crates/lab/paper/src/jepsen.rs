@@ -6,8 +6,7 @@ use std::ops::RangeInclusive;
 
 use cartwheel_plot::{Figure, Panel, Scale, Series, Style};
 use cartwheel_sim::ScenarioFile;
-use cartwheel_sim::scenario::Fault;
-use cartwheel_sim::scenario::{RequestSpec, Span, VisitAction};
+use cartwheel_sim::scenario::{Fault, RequestSpec, Span, VisitAction};
 use serde_json::json;
 
 use crate::scripts::{request, run, scenario, visit};

@@ -1,9 +1,7 @@
 //! Helpers for scenarios with explicitly scripted visits.
 
-use cartwheel_sim::Observers;
-use cartwheel_sim::OperationRow;
-use cartwheel_sim::ScenarioFile;
 use cartwheel_sim::scenario::{RequestSpec, Span, VisitAction, VisitSpec};
+use cartwheel_sim::{Observers, OperationRow, ScenarioFile};
 
 /// Builds a scenario from the TOML `tables` that follow the top-level keys.
 pub fn scenario(name: &str, duration: Span, tables: &str) -> ScenarioFile {

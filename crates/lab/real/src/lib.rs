@@ -38,9 +38,8 @@ use std::io;
 use std::path::PathBuf;
 use std::sync::Arc;
 
-use cartwheel_sim::OperationRow;
-use cartwheel_sim::ScenarioFile;
 use cartwheel_sim::streams::{Component, Streams};
+use cartwheel_sim::{OperationRow, ScenarioFile};
 use tokio::signal::unix::{SignalKind, signal};
 
 pub use network::NetworkKind;

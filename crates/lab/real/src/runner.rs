@@ -6,8 +6,7 @@ use std::time::Duration;
 use cartwheel_node::MemberState;
 use cartwheel_sim::ScenarioFile;
 use cartwheel_sim::latency::Latency;
-use cartwheel_sim::scenario::Fault;
-use cartwheel_sim::scenario::Span;
+use cartwheel_sim::scenario::{Fault, Span};
 use cartwheel_sim::streams::{Component, Streams};
 
 use crate::PlayError;

@@ -13,8 +13,7 @@ use cartwheel_core::id::NodeId;
 use cartwheel_core::membership::Share;
 use cartwheel_node::{ConfigFile, FlightValues, Member, QuorumSetting, ReadPolicySetting};
 use cartwheel_sim::ScenarioFile;
-use cartwheel_sim::scenario::Fault;
-use cartwheel_sim::scenario::{ReadPolicySpec, Span};
+use cartwheel_sim::scenario::{Fault, ReadPolicySpec, Span};
 
 use crate::node::Node;
 use crate::support::NODES_MAX;

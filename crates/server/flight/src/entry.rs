@@ -1,10 +1,9 @@
 //! Encoding and decoding of frame contents.
 
 use bytes::{Buf, Bytes};
-use cartwheel_core::Input;
 use cartwheel_core::id::{NodeId, StoreId};
 use cartwheel_core::time::{Instant, Now, WallTime};
-use cartwheel_core::{Boot, Config};
+use cartwheel_core::{Boot, Config, Input};
 use cartwheel_wire::{
     DecodeError, DeltaReader, LengthSlot, SplitMessage, decode_boot, decode_config, encode_boot,
     encode_config, put_input, write_padded_varint,

@@ -17,9 +17,8 @@ use std::thread::JoinHandle;
 use std::time::Duration;
 
 use bytes::Bytes;
-use cartwheel_core::Input;
-use cartwheel_core::Output;
 use cartwheel_core::time::{Instant, Now};
+use cartwheel_core::{Input, Output};
 use cartwheel_wire::DeltaWriter;
 
 use crate::digest::OutputDigest;

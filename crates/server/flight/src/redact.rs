@@ -9,20 +9,12 @@
 use std::sync::Arc;
 
 use bytes::Bytes;
-use cartwheel_core::ClientReply;
-use cartwheel_core::Input;
-use cartwheel_core::Output;
-use cartwheel_core::Update;
 use cartwheel_core::datatype::Mutation;
-use cartwheel_core::message::ForwardMessage;
-use cartwheel_core::message::Message;
-use cartwheel_core::message::ReplicaMessage;
+use cartwheel_core::message::{ForwardMessage, Message, ReplicaMessage};
 use cartwheel_core::replica::{Write, WriteContent};
-use cartwheel_core::storage::StorageCompletion;
-use cartwheel_core::storage::StorageOp;
-use cartwheel_core::storage::StorageRequest;
+use cartwheel_core::storage::{StorageCompletion, StorageOp, StorageRequest};
 use cartwheel_core::version::{Siblings, Value, Version};
-use cartwheel_core::{ClientOp, Key};
+use cartwheel_core::{ClientOp, ClientReply, Input, Key, Output, Update};
 use xxhash_rust::xxh3::xxh3_128;
 
 /// Returns the xxh3-128 of the value, repeated up to the length of the value.

@@ -6,11 +6,8 @@ use std::panic::{self, AssertUnwindSafe, catch_unwind};
 use std::path::Path;
 use std::sync::Once;
 
-use cartwheel_core::Input;
-use cartwheel_core::Node;
-use cartwheel_core::Outbox;
-use cartwheel_core::Output;
 use cartwheel_core::time::{Instant, Now};
+use cartwheel_core::{Input, Node, Outbox, Output};
 
 use crate::digest::OutputDigest;
 use crate::entry::{RecordedInput, Values};

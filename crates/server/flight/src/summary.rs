@@ -8,20 +8,11 @@ use std::fmt;
 use std::time::Duration;
 
 use bytes::Bytes;
-use cartwheel_core::ClientError;
-use cartwheel_core::ClientReply;
-use cartwheel_core::Event;
-use cartwheel_core::Input;
-use cartwheel_core::Output;
-use cartwheel_core::Update;
 use cartwheel_core::id::{CallId, NodeId, StoreId};
-use cartwheel_core::storage::StorageCompletion;
-use cartwheel_core::storage::StorageOp;
-use cartwheel_core::storage::StorageRequest;
-use cartwheel_core::storage::Ticket;
+use cartwheel_core::storage::{StorageCompletion, StorageOp, StorageRequest, Ticket};
 use cartwheel_core::time::Instant;
 use cartwheel_core::version::{Actor, Dot, Value, Version};
-use cartwheel_core::{ClientOp, Key};
+use cartwheel_core::{ClientError, ClientOp, ClientReply, Event, Input, Key, Output, Update};
 use cartwheel_wire::DecodeError;
 use prost::encoding::{decode_varint, encode_varint};
 

@@ -5,9 +5,7 @@
 use cartwheel_core::Purpose;
 use cartwheel_core::id::OpId;
 use cartwheel_core::listing::ListingMessage;
-use cartwheel_core::message::ForwardMessage;
-use cartwheel_core::message::Message;
-use cartwheel_core::message::{AntiEntropyMessage, ReplicaMessage};
+use cartwheel_core::message::{AntiEntropyMessage, ForwardMessage, Message, ReplicaMessage};
 use cartwheel_wire::DeltaWriter;
 
 /// Whether a client may be waiting for a message.

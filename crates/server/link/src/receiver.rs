@@ -1,8 +1,7 @@
 //! Decoding of a connection's bytes into messages.
 
 use bytes::{Buf, BufMut, Bytes, BytesMut};
-use cartwheel_core::message::LinkMessage;
-use cartwheel_core::message::Message;
+use cartwheel_core::message::{LinkMessage, Message};
 use cartwheel_core::time::Instant;
 use cartwheel_wire::limits::MESSAGE_BYTES_MAX;
 use cartwheel_wire::{DecodeError, DeltaReader, is_delta};

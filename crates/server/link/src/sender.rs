@@ -9,9 +9,7 @@ use std::time::Duration;
 
 use bytes::{Buf, BytesMut};
 use cartwheel_core::id::OpId;
-use cartwheel_core::message::LinkMessage;
-use cartwheel_core::message::Message;
-use cartwheel_core::message::ReplicaMessage;
+use cartwheel_core::message::{LinkMessage, Message, ReplicaMessage};
 use cartwheel_core::time::Instant;
 
 use self::queue::Queue;

@@ -9,9 +9,8 @@ mod riak;
 use std::sync::OnceLock;
 use std::time::Duration;
 
-use cartwheel_core::ClientError;
 use cartwheel_core::listing::ListingError;
-use cartwheel_core::{Answer, QuorumKind};
+use cartwheel_core::{Answer, ClientError, QuorumKind};
 use http::HeaderValue;
 use parking_lot::{Mutex, MutexGuard};
 use prometheus_client::encoding::text::{encode, encode_registry};

@@ -26,25 +26,16 @@ use std::time::Duration;
 
 pub(crate) use admin::{AdminCall, AdminSender, OperatorOp};
 use bytes::Bytes;
-use cartwheel_core::BackgroundLimits;
-use cartwheel_core::ClientError;
-use cartwheel_core::ClientReply;
-use cartwheel_core::Event;
-use cartwheel_core::Input;
-use cartwheel_core::Node;
-use cartwheel_core::Outbox;
-use cartwheel_core::Output;
-use cartwheel_core::Overload;
 use cartwheel_core::id::CallId;
 use cartwheel_core::import::Target;
 use cartwheel_core::membership::Metadata;
-use cartwheel_core::message::LivenessMessage;
-use cartwheel_core::message::Message;
-use cartwheel_core::storage::StorageCompletion;
-use cartwheel_core::storage::StorageOp;
-use cartwheel_core::storage::StorageRequest;
+use cartwheel_core::message::{LivenessMessage, Message};
+use cartwheel_core::storage::{StorageCompletion, StorageOp, StorageRequest};
 use cartwheel_core::time::{Instant, Now};
-use cartwheel_core::{ClientRequest, Key};
+use cartwheel_core::{
+    BackgroundLimits, ClientError, ClientReply, ClientRequest, Event, Input, Key, Node, Outbox, Output,
+    Overload,
+};
 use cartwheel_link::Priority;
 use cartwheel_riak::pb::message::RpbBucketKeyPreflistItem;
 use cartwheel_riak::props::{Owner, OwnerProps};

@@ -3,11 +3,10 @@
 
 mod riak_texts;
 
-use cartwheel_core::ClientError;
 use cartwheel_core::datatype::Refusal;
 use cartwheel_core::listing::ListingError;
 use cartwheel_core::membership::PlanError;
-use cartwheel_core::{InvalidRequest, UnmetCondition};
+use cartwheel_core::{ClientError, InvalidRequest, UnmetCondition};
 use http::{HeaderName, HeaderValue};
 
 use crate::http::Response;

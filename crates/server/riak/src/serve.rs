@@ -9,14 +9,13 @@ mod tests;
 use std::time::Duration;
 
 use ::http::StatusCode;
-use cartwheel_core::ClientError;
 use cartwheel_core::bucket::Bucket;
 use cartwheel_core::datatype::{DEPTH_MAX, Refusal};
 use cartwheel_core::id::RequestId;
 use cartwheel_core::membership::PlanError;
 use cartwheel_core::time::WallTime;
 use cartwheel_core::version::{Context, Expiry, Policy};
-use cartwheel_core::{AdminOp, Answer, ClientOp, Key, Quorum, ReadOptions};
+use cartwheel_core::{AdminOp, Answer, ClientError, ClientOp, Key, Quorum, ReadOptions};
 
 use crate::http::Defaults;
 use crate::props::{Owner, OwnerProps};

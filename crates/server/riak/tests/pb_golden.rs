@@ -11,9 +11,8 @@ mod in_memory_node;
 mod props;
 
 use bytes::{Bytes, BytesMut};
-use cartwheel_core::ClientError;
 use cartwheel_core::id::RequestId;
-use cartwheel_core::{Answer, ClientOp, InvalidRequest, Key, Quorum};
+use cartwheel_core::{Answer, ClientError, ClientOp, InvalidRequest, Key, Quorum};
 use cartwheel_riak::http::Defaults;
 use cartwheel_riak::pb::frame::{self, Frame};
 use cartwheel_riak::pb::message::{

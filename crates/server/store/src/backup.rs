@@ -19,9 +19,8 @@ pub mod pages;
 pub mod restore;
 pub mod verify;
 
-use std::fs;
-use std::io;
 use std::path::{Path, PathBuf};
+use std::{fs, io};
 
 use thiserror::Error;
 

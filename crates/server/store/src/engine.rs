@@ -31,22 +31,20 @@ pub mod trees;
 mod visibility;
 
 use std::collections::BTreeMap;
-use std::fs;
-use std::io;
 use std::ops::Bound;
 use std::path::{Path, PathBuf};
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 use std::sync::{Arc, OnceLock};
+use std::{fs, io};
 
 use bytes::Bytes;
-use cartwheel_core::Key;
-use cartwheel_core::Record;
 use cartwheel_core::anti_entropy::{Leaf, TreeHash, TreeNode};
 use cartwheel_core::id::{NodeId, StoreId};
 use cartwheel_core::membership::Cluster;
 use cartwheel_core::ring::{Partition, Token};
 use cartwheel_core::storage::StorageError;
 use cartwheel_core::version::Siblings;
+use cartwheel_core::{Key, Record};
 use cartwheel_wire::{decode_key, is_delta};
 use indexmap::IndexMap;
 use parking_lot::Mutex;

@@ -10,10 +10,7 @@ use std::sync::mpsc::{self, SendError, Sender};
 use std::thread::JoinHandle;
 
 use cartwheel_core::ring::{Partition, Token};
-use cartwheel_core::storage::StorageCompletion;
-use cartwheel_core::storage::StorageOp;
-use cartwheel_core::storage::StorageRequest;
-use cartwheel_core::storage::Ticket;
+use cartwheel_core::storage::{StorageCompletion, StorageOp, StorageRequest, Ticket};
 
 use crate::database::Gaps;
 use crate::directory::boot::BootFile;

@@ -3,15 +3,11 @@
 //! list lengths are not limited.
 
 use bytes::Bytes;
-use cartwheel_core::Change;
-use cartwheel_core::Input;
-use cartwheel_core::message::ForwardMessage;
-use cartwheel_core::message::Message;
-use cartwheel_core::message::ReplicaMessage;
+use cartwheel_core::message::{ForwardMessage, Message, ReplicaMessage};
 use cartwheel_core::replica::WriteContent;
 use cartwheel_core::storage::StorageCompletion;
 use cartwheel_core::version::{Siblings, Value};
-use cartwheel_core::{Boot, Config};
+use cartwheel_core::{Boot, Change, Config, Input};
 use prost::Message as _;
 use prost::encoding::{fixed64, message, uint64};
 

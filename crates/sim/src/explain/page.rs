@@ -18,8 +18,7 @@ use crate::scenario::file::ScenarioFile;
 use crate::trace::Recording;
 
 pub use self::data::json as events_json;
-pub use self::head::Badge;
-pub use self::head::PageHead;
+pub use self::head::{Badge, PageHead};
 
 const PAGE: &str = include_str!("web/index.html");
 const STYLE: &str = concat!(

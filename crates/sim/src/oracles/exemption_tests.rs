@@ -3,18 +3,14 @@
 use std::sync::Arc;
 
 use cartwheel_check::{Exemption, WriteId};
-use cartwheel_core::Answer;
-use cartwheel_core::Output;
-use cartwheel_core::Update;
 use cartwheel_core::id::RequestId;
 use cartwheel_core::message::ReplicaMessage;
 use cartwheel_core::replica::Write;
 use cartwheel_core::ring::Ring;
-use cartwheel_core::storage::StorageOp;
-use cartwheel_core::storage::StorageRequest;
-use cartwheel_core::storage::Ticket;
+use cartwheel_core::storage::{StorageOp, StorageRequest, Ticket};
 use cartwheel_core::time::WallTime;
 use cartwheel_core::version::{Context, Expiry, Policy, Value, Version};
+use cartwheel_core::{Answer, Output, Update};
 
 use super::evidence::one_value::Missing;
 use super::requests::durable::Claim;

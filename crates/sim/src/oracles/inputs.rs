@@ -1,12 +1,9 @@
 //! Dispatches node inputs to the oracles.
 
-use cartwheel_core::Input;
 use cartwheel_core::id::{NodeId, OpId};
-use cartwheel_core::message::ForwardMessage;
-use cartwheel_core::message::Message;
-use cartwheel_core::message::{ReplicaError, ReplicaMessage};
+use cartwheel_core::message::{ForwardMessage, Message, ReplicaError, ReplicaMessage};
 use cartwheel_core::storage::StorageCompletion;
-use cartwheel_core::{AdminOp, ClientOp, ClientRequest};
+use cartwheel_core::{AdminOp, ClientOp, ClientRequest, Input};
 
 use super::Oracle;
 use super::evidence::facts::KeyFact;

@@ -3,18 +3,12 @@
 use std::borrow::Cow;
 
 use cartwheel_check::ViolationKind;
-use cartwheel_core::ClientError;
-use cartwheel_core::ClientReply;
-use cartwheel_core::Event;
-use cartwheel_core::Output;
 use cartwheel_core::id::{NodeId, RequestId};
 use cartwheel_core::listing::ListingMessage;
-use cartwheel_core::message::ForwardMessage;
-use cartwheel_core::message::Message;
-use cartwheel_core::message::ReplicaMessage;
+use cartwheel_core::message::{ForwardMessage, Message, ReplicaMessage};
 use cartwheel_core::ring::Partition;
 use cartwheel_core::storage::StorageOp;
-use cartwheel_core::{Answer, InvalidRequest, Key};
+use cartwheel_core::{Answer, ClientError, ClientReply, Event, InvalidRequest, Key, Output};
 
 use super::Oracle;
 use super::evidence::facts::KeyFact;

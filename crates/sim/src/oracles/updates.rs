@@ -4,12 +4,10 @@ mod coordinated;
 mod removals;
 
 use cartwheel_check::{ViolationKind, WriteId};
-use cartwheel_core::Change;
-use cartwheel_core::Key;
-use cartwheel_core::Update;
 use cartwheel_core::replica::Write;
 use cartwheel_core::time::WallTime;
 use cartwheel_core::version::{Siblings, Version};
+use cartwheel_core::{Change, Key, Update};
 
 use super::Oracle;
 use super::codecs::Origin;

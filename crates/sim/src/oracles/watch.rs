@@ -3,19 +3,13 @@
 
 use std::time::Duration;
 
-use cartwheel_core::Event;
-use cartwheel_core::Input;
-use cartwheel_core::Output;
-use cartwheel_core::Update;
 use cartwheel_core::id::NodeId;
 use cartwheel_core::membership::MemberStatus;
-use cartwheel_core::message::DotsMessage;
-use cartwheel_core::message::ForwardMessage;
-use cartwheel_core::message::LinkMessage;
-use cartwheel_core::message::Message;
-use cartwheel_core::message::{MembershipMessage, ReapMessage, ReplicaMessage};
+use cartwheel_core::message::{
+    DotsMessage, ForwardMessage, LinkMessage, MembershipMessage, Message, ReapMessage, ReplicaMessage,
+};
 use cartwheel_core::storage::StorageOp;
-use cartwheel_core::{ClientOp, ClientRequest};
+use cartwheel_core::{ClientOp, ClientRequest, Event, Input, Output, Update};
 
 use super::Oracle;
 use super::codecs::Origin;

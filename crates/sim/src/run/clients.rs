@@ -6,13 +6,10 @@ mod failures;
 pub(super) mod listings;
 mod preload;
 
-use cartwheel_core::ClientError;
-use cartwheel_core::Input;
-use cartwheel_core::Quorum;
 use cartwheel_core::id::CallId;
 use cartwheel_core::listing::{ListingOp, ListingRequest, Query};
 use cartwheel_core::version::Value;
-use cartwheel_core::{Answer, ClientOp, ClientRequest};
+use cartwheel_core::{Answer, ClientError, ClientOp, ClientRequest, Input, Quorum};
 
 use self::application::CallEnd;
 use self::calls::{Call, call_expires_ns};

@@ -3,8 +3,7 @@
 //! A reading needs a running peer and working links in both directions. Individual messages are never lost,
 //! because TCP would retransmit them.
 
-use cartwheel_core::ClockReading;
-use cartwheel_core::Input;
+use cartwheel_core::{ClockReading, Input};
 
 use crate::run::Simulator;
 use crate::util::node_index::NodeIndex;

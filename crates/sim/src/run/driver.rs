@@ -3,19 +3,10 @@
 use std::mem;
 use std::num::NonZeroU32;
 
-use cartwheel_core::Boot;
-use cartwheel_core::ClientError;
-use cartwheel_core::Event as CoreEvent;
-use cartwheel_core::Input;
-use cartwheel_core::Node;
-use cartwheel_core::Outbox;
-use cartwheel_core::Output;
 use cartwheel_core::id::{NodeId, StoreId};
-use cartwheel_core::message::Message;
-use cartwheel_core::message::{LivenessMessage, ReplicaMessage};
-use cartwheel_core::storage::StorageCompletion;
-use cartwheel_core::storage::StorageOp;
-use cartwheel_core::storage::StorageRequest;
+use cartwheel_core::message::{LivenessMessage, Message, ReplicaMessage};
+use cartwheel_core::storage::{StorageCompletion, StorageOp, StorageRequest};
+use cartwheel_core::{Boot, ClientError, Event as CoreEvent, Input, Node, Outbox, Output};
 use cartwheel_wire::DeltaWriter;
 
 use crate::oracles::NodeStart;

@@ -12,10 +12,9 @@ mod report;
 
 use std::time::Duration;
 
-use cartwheel_core::Input;
 use cartwheel_core::id::{CallId, RequestId};
 use cartwheel_core::read_policy::ReadPolicy;
-use cartwheel_core::{ClientOp, ClientRequest, Quorum, ReadOptions};
+use cartwheel_core::{ClientOp, ClientRequest, Input, Quorum, ReadOptions};
 
 use self::final_reads::FinalReads;
 use self::pace::Pace;

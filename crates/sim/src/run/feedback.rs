@@ -4,8 +4,7 @@
 use std::time::Duration;
 
 use cartwheel_core::id::OpId;
-use cartwheel_core::message::Message;
-use cartwheel_core::message::ReplicaMessage;
+use cartwheel_core::message::{Message, ReplicaMessage};
 use cartwheel_core::read_policy::ReadPolicy;
 
 use crate::run::Simulator;

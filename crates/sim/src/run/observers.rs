@@ -9,10 +9,8 @@ pub(crate) mod states;
 use std::borrow::Borrow;
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 
-use cartwheel_core::Input;
-use cartwheel_core::Output;
 use cartwheel_core::time::{Instant, Now};
-use cartwheel_core::{Boot, Config};
+use cartwheel_core::{Boot, Config, Input, Output};
 
 use self::recorder::Recorder;
 use self::recorder::parts::PendingParts;

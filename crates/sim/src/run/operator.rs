@@ -7,11 +7,10 @@ mod stops;
 
 use std::collections::BTreeSet;
 
-use cartwheel_core::Input;
 use cartwheel_core::bucket::Props;
 use cartwheel_core::id::NodeId;
 use cartwheel_core::membership::{Change, Departure};
-use cartwheel_core::{AdminOp, AdminReply, AdminRequest};
+use cartwheel_core::{AdminOp, AdminReply, AdminRequest, Input};
 
 use self::membership::MembershipTask;
 use self::plans::PlanTask;

@@ -1,15 +1,9 @@
 //! Execution of the nodes' storage requests on their disks, with latencies, errors and syncs.
 
-use cartwheel_core::Change;
-use cartwheel_core::Input;
-use cartwheel_core::Key;
-use cartwheel_core::Update;
 use cartwheel_core::replica::UpdateError;
-use cartwheel_core::storage::StorageCompletion;
-use cartwheel_core::storage::StorageOp;
-use cartwheel_core::storage::StorageRequest;
-use cartwheel_core::storage::{StorageError, Ticket};
+use cartwheel_core::storage::{StorageCompletion, StorageError, StorageOp, StorageRequest, Ticket};
 use cartwheel_core::time::WallTime;
+use cartwheel_core::{Change, Input, Key, Update};
 
 use crate::oracles::evidence::facts::KeyFact;
 use crate::oracles::evidence::limits::is_too_large;

@@ -4,14 +4,12 @@
 use std::collections::BTreeSet;
 use std::ops::RangeInclusive;
 
-use cartwheel_core::PUTS_MIN;
-use cartwheel_core::ReapLimits;
 use cartwheel_core::datatype::{DEFERRED_MAX, REQUESTS_MAX};
 use cartwheel_core::flaw::Flaw;
 use cartwheel_core::id::NodeId;
 use cartwheel_core::ring::{PREFERENCE_LIST_MAX, Ring};
 use cartwheel_core::version::RETRIES_MIN;
-use cartwheel_core::{InvalidRequest, Quorum};
+use cartwheel_core::{InvalidRequest, PUTS_MIN, Quorum, ReapLimits};
 
 use super::key_error::{KeyError, beyond_limit, invalid};
 use super::{DiskSpec, Span};

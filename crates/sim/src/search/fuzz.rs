@@ -9,10 +9,9 @@ use std::sync::{Mutex, MutexGuard};
 use cartwheel_check::Judgement;
 
 use crate::explain::text::faults::missed_fault;
-use crate::report::Report;
-use crate::report::Verdict;
 use crate::report::pairs::FeaturePairs;
 use crate::report::states::ReachedStates;
+use crate::report::{Report, Verdict};
 use crate::scenario::counter::Counter;
 use crate::util::parallel;
 

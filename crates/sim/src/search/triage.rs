@@ -1,9 +1,8 @@
 //! Classification of failures, using the shrinker's definition of failing in the same way.
 
 use crate::explain::cause::Mechanism;
-use crate::report::Quantity;
-use crate::report::Report;
 use crate::report::failure::Failure;
+use crate::report::{Quantity, Report};
 use crate::scenario::file::ScenarioFile;
 
 /// The check that a run fails, and the kind of its cause. Runs of the same kind may differ in their nodes,

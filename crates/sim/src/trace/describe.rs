@@ -4,18 +4,14 @@ mod options;
 mod peer_messages;
 
 use bytes::Bytes;
-use cartwheel_core::Change;
-use cartwheel_core::ClientError;
-use cartwheel_core::Event;
-use cartwheel_core::Input;
-use cartwheel_core::Output;
-use cartwheel_core::Update;
 use cartwheel_core::id::RequestId;
 use cartwheel_core::listing::{ListingOp, ListingReply, Part, Query};
 use cartwheel_core::replica::{UpdateError, WriteContent};
 use cartwheel_core::ring::Phase;
 use cartwheel_core::version::{Siblings, Value, Version};
-use cartwheel_core::{Answer, ClientOp, ClientRequest, Key};
+use cartwheel_core::{
+    Answer, Change, ClientError, ClientOp, ClientRequest, Event, Input, Key, Output, Update,
+};
 use serde_json::Value as Json;
 
 pub(crate) use self::peer_messages::Operations;

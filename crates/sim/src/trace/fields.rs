@@ -7,22 +7,14 @@ use std::fmt;
 use std::sync::Arc;
 
 use cartwheel_check::WriteId;
-use cartwheel_core::Change;
-use cartwheel_core::ClientError;
-use cartwheel_core::Event;
-use cartwheel_core::Input;
-use cartwheel_core::Output;
-use cartwheel_core::Update;
 use cartwheel_core::id::{NodeId, OpId};
 use cartwheel_core::listing::ListingMessage;
 use cartwheel_core::membership::PlanError;
-use cartwheel_core::message::ForwardMessage;
-use cartwheel_core::message::Message;
-use cartwheel_core::message::{AntiEntropyMessage, ReplicaError, ReplicaMessage};
+use cartwheel_core::message::{AntiEntropyMessage, ForwardMessage, Message, ReplicaError, ReplicaMessage};
 use cartwheel_core::replica::UpdateError;
 use cartwheel_core::ring::Partition;
 use cartwheel_core::version::{Dot, Siblings};
-use cartwheel_core::{AdminOp, Answer, ClientRequest};
+use cartwheel_core::{AdminOp, Answer, Change, ClientError, ClientRequest, Event, Input, Output, Update};
 use strum::IntoStaticStr;
 
 use crate::report::Traffic;

@@ -8,16 +8,9 @@ mod matching;
 use std::collections::{BTreeMap, BTreeSet};
 use std::ops::Range;
 
-use cartwheel_core::ClientReply;
-use cartwheel_core::Input;
-use cartwheel_core::Output;
-use cartwheel_core::Update;
 use cartwheel_core::id::{CallId, NodeId, RequestId};
-use cartwheel_core::storage::StorageCompletion;
-use cartwheel_core::storage::StorageOp;
-use cartwheel_core::storage::StorageRequest;
-use cartwheel_core::storage::Ticket;
-use cartwheel_core::{ClientRequest, Key};
+use cartwheel_core::storage::{StorageCompletion, StorageOp, StorageRequest, Ticket};
+use cartwheel_core::{ClientReply, ClientRequest, Input, Key, Output, Update};
 
 use self::matching::{ClockOffsets, Observed};
 use super::describe::{self, Operations};
@@ -549,12 +542,10 @@ fn name_nodes(recording: &mut Recording, names: &BTreeMap<NodeId, String>) {
 
 #[cfg(test)]
 mod tests {
-    use cartwheel_core::ClientError;
     use cartwheel_core::id::OpId;
-    use cartwheel_core::message::Message;
-    use cartwheel_core::message::{LivenessMessage, ReplicaMessage};
+    use cartwheel_core::message::{LivenessMessage, Message, ReplicaMessage};
     use cartwheel_core::version::Siblings;
-    use cartwheel_core::{Answer, ClientOp, ReadOptions};
+    use cartwheel_core::{Answer, ClientError, ClientOp, ReadOptions};
 
     use super::*;
     use crate::trace::Format;

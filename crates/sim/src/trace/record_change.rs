@@ -1,12 +1,10 @@
 //! The exact effect of an update on a record, which lets a failure be traced back to its cause.
 
 use cartwheel_check::WriteId;
-use cartwheel_core::Change;
-use cartwheel_core::Key;
-use cartwheel_core::Update;
 use cartwheel_core::id::NodeId;
 use cartwheel_core::time::WallTime;
 use cartwheel_core::version::{Dot, Policy, Siblings, Value, Version, VersionVector};
+use cartwheel_core::{Change, Key, Update};
 
 use crate::util::words::join;
 use crate::workload::changes::has_seen;

@@ -7,7 +7,6 @@
 use std::sync::Arc;
 
 use bytes::Bytes;
-use cartwheel_core::Update;
 use cartwheel_core::datatype::{
     Field, FieldKind, FieldOp, FieldValue, FlagOp, Kind, Map, MapOp, MergedValue, Mutation, Op, SetOp, State,
 };
@@ -15,7 +14,7 @@ use cartwheel_core::id::{NodeId, RequestId, StoreId};
 use cartwheel_core::replica::{Write, WriteContent};
 use cartwheel_core::time::WallTime;
 use cartwheel_core::version::{Actor, Context, Expiry, Policy, Siblings, Value};
-use cartwheel_core::{ClientOp, Key, WriteOptions};
+use cartwheel_core::{ClientOp, Key, Update, WriteOptions};
 use xxhash_rust::xxh3::xxh3_64;
 
 use crate::scenario::faults::Fault;

@@ -2,15 +2,11 @@
 
 use std::collections::BTreeSet;
 
-use cartwheel_core::Key;
-use cartwheel_core::Update;
 use cartwheel_core::id::{NodeId, RequestId};
-use cartwheel_core::message::ForwardMessage;
-use cartwheel_core::message::Message;
-use cartwheel_core::message::ReplicaMessage;
-use cartwheel_core::storage::StorageOp;
-use cartwheel_core::storage::StorageRequest;
+use cartwheel_core::message::{ForwardMessage, Message, ReplicaMessage};
+use cartwheel_core::storage::{StorageOp, StorageRequest};
 use cartwheel_core::version::Siblings;
+use cartwheel_core::{Key, Update};
 
 use super::cluster_snapshot::ClusterSnapshot;
 use crate::util::node_index::NodeIndex;

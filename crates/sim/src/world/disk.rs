@@ -20,7 +20,6 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::sync::{Arc, LazyLock};
 
 use bytes::Bytes;
-use cartwheel_core::Record;
 use cartwheel_core::anti_entropy::MerkleTree;
 use cartwheel_core::id::{NodeId, StoreId};
 use cartwheel_core::membership::Cluster;
@@ -28,7 +27,7 @@ use cartwheel_core::replica::HintTotal;
 use cartwheel_core::ring::Partition;
 use cartwheel_core::storage::{StorageError, Ticket};
 use cartwheel_core::version::Siblings;
-use cartwheel_core::{Boot, Key};
+use cartwheel_core::{Boot, Key, Record};
 use cartwheel_journal::FileError;
 use cartwheel_journal::simulated_disk::Directory;
 

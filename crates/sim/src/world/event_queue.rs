@@ -3,12 +3,10 @@
 pub(crate) mod event_seeds;
 pub(crate) mod queue;
 
-use cartwheel_core::ClientError;
 use cartwheel_core::id::CallId;
 use cartwheel_core::message::Message;
-use cartwheel_core::storage::StorageRequest;
-use cartwheel_core::storage::Ticket;
-use cartwheel_core::{Answer, ClientRequest};
+use cartwheel_core::storage::{StorageRequest, Ticket};
+use cartwheel_core::{Answer, ClientError, ClientRequest};
 
 use self::event_seeds::{DiskWork, EventPlace, EventSeed, EventSeeds, Subject};
 use super::clock::ClockEvent;

@@ -10,8 +10,7 @@ mod segments;
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use cartwheel_core::message::Message;
-use cartwheel_core::message::ReplicaMessage;
+use cartwheel_core::message::{Message, ReplicaMessage};
 
 pub(crate) use self::link_faults::{LinkFailure, NO_LINK};
 use self::message_role::{Role, message_size};

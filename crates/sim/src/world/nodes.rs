@@ -6,14 +6,12 @@ pub(crate) mod process;
 
 use std::ops::{Index, IndexMut};
 
-use cartwheel_core::Key;
-use cartwheel_core::Node;
-use cartwheel_core::Outbox;
 use cartwheel_core::id::NodeId;
 use cartwheel_core::membership::MemberStatus;
 use cartwheel_core::ring::Ring;
 use cartwheel_core::storage::StorageOp;
 use cartwheel_core::version::Siblings;
+use cartwheel_core::{Key, Node, Outbox};
 
 use self::names::Names;
 use self::process::Process;

@@ -3,13 +3,11 @@
 
 use std::path::Path;
 
-use cartwheel_sim::Report;
-use cartwheel_sim::ScenarioFile;
 use cartwheel_sim::cause::{Cause, Effort};
 use cartwheel_sim::report::{CheckResult, Exemption, Invariant, Violation, ViolationKind};
 use cartwheel_sim::shrink::Failure;
-use cartwheel_sim::swarm;
 use cartwheel_sim::trace::{Format, Recording};
+use cartwheel_sim::{Report, ScenarioFile, swarm};
 use serde_json::Value;
 
 const EFFORT: Effort<'static> = Effort {

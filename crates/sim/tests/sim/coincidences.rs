@@ -1,8 +1,6 @@
 use cartwheel_sim::ScenarioFile;
-use cartwheel_sim::report::Situation;
-use cartwheel_sim::report::State;
-use cartwheel_sim::scenario::Counter;
-use cartwheel_sim::scenario::Fault;
+use cartwheel_sim::report::{Situation, State};
+use cartwheel_sim::scenario::{Counter, Fault};
 
 /// Returns a scenario in which the first node restarts on a stale disk at 3.1 s. No other fault has a time or
 /// a weight.

@@ -1,8 +1,7 @@
 //! The same seed must give the same digest, on every machine and with any number of threads.
 
-use cartwheel_sim::ScenarioFile;
 use cartwheel_sim::fuzz::{FailurePolicy, fuzz};
-use cartwheel_sim::swarm;
+use cartwheel_sim::{ScenarioFile, swarm};
 
 /// The expected digests of swarm seeds. Any change to the core's behaviour changes them, intended or not; run
 /// `just digests` to accept an intended one. Different digests on another platform or build profile are a

@@ -1,10 +1,9 @@
 //! Tests that faults are counted only if they were injected, and that the fault budget takes healing into
 //! account.
 
-use cartwheel_sim::Report;
-use cartwheel_sim::ScenarioFile;
 use cartwheel_sim::nemesis::Budget;
 use cartwheel_sim::scenario::Counter;
+use cartwheel_sim::{Report, ScenarioFile};
 
 /// `rest` continues the `[cluster]` section.
 fn scenario(rest: &str) -> ScenarioFile {

@@ -1,10 +1,8 @@
 //! Tests that a report gets client requests, latencies and lost writes right.
 
-use cartwheel_sim::Report;
-use cartwheel_sim::ScenarioFile;
 use cartwheel_sim::replay::Question;
-use cartwheel_sim::scenario::Counter;
-use cartwheel_sim::scenario::Span;
+use cartwheel_sim::scenario::{Counter, Span};
+use cartwheel_sim::{Report, ScenarioFile};
 
 fn scenario(seconds: u32, tables: &str) -> ScenarioFile {
     let text = format!(

@@ -2,13 +2,11 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use cartwheel_sim::Observers;
-use cartwheel_sim::Report;
-use cartwheel_sim::ScenarioFile;
 use cartwheel_sim::cause::Effort;
 use cartwheel_sim::scenario::Counter;
 use cartwheel_sim::shrink::Failure;
 use cartwheel_sim::workload::Transcript;
+use cartwheel_sim::{Observers, Report, ScenarioFile};
 use regex::Regex;
 
 fn scenario(rest: &str) -> ScenarioFile {

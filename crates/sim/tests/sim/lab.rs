@@ -4,14 +4,10 @@ use std::collections::BTreeSet;
 use std::time::Duration;
 
 use cartwheel_core::read_policy::{CustomReadPolicy, PlannedRead, ReadChoice};
-use cartwheel_sim::Observers;
-use cartwheel_sim::ScenarioFile;
 use cartwheel_sim::report::Traffic;
-use cartwheel_sim::scenario::Counter;
-use cartwheel_sim::scenario::Span;
-use cartwheel_sim::swarm;
+use cartwheel_sim::scenario::{Counter, Span};
 use cartwheel_sim::trace::{Format, Recording, TraceWriter};
-use cartwheel_sim::{OperationRow, Report};
+use cartwheel_sim::{Observers, OperationRow, Report, ScenarioFile, swarm};
 
 /// `rest` continues the `[cluster]` section.
 fn scenario(seconds: u32, rest: &str) -> ScenarioFile {

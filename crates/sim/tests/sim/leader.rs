@@ -2,12 +2,9 @@
 
 use std::collections::BTreeSet;
 
-use cartwheel_sim::Observers;
-use cartwheel_sim::ScenarioFile;
 use cartwheel_sim::report::{CheckResult, Guarantee};
-use cartwheel_sim::scenario::Counter;
-use cartwheel_sim::scenario::{LeaderReads, Replication};
-use cartwheel_sim::{OperationRow, Report};
+use cartwheel_sim::scenario::{Counter, LeaderReads, Replication};
+use cartwheel_sim::{Observers, OperationRow, Report, ScenarioFile};
 
 const CARTS: &str = "[workload.cart]\nclients = 6\ncarts = 2\nthink = { exponential = { mean = '20ms' } }\n";
 

@@ -1,11 +1,8 @@
 //! Tests the metrics that clients experience, and the scenario keys that shape the load.
 
-use cartwheel_sim::Observers;
-use cartwheel_sim::ScenarioFile;
 use cartwheel_sim::report::Traffic;
-use cartwheel_sim::scenario::Counter;
-use cartwheel_sim::scenario::{ListedRequest, RequestFile, RequestKind, Span};
-use cartwheel_sim::{OperationRow, Report};
+use cartwheel_sim::scenario::{Counter, ListedRequest, RequestFile, RequestKind, Span};
+use cartwheel_sim::{Observers, OperationRow, Report, ScenarioFile};
 
 fn scenario(seconds: u32, tables: &str) -> ScenarioFile {
     let text = format!(

@@ -1,8 +1,6 @@
 //! Checks that the load generator measures the store: against theory, and under settings that must not matter.
 
-use cartwheel_sim::Observers;
-use cartwheel_sim::Report;
-use cartwheel_sim::ScenarioFile;
+use cartwheel_sim::{Observers, Report, ScenarioFile};
 
 fn run(text: &str) -> Report {
     let report = text.parse::<ScenarioFile>().unwrap().run(1);

@@ -1,7 +1,6 @@
-use cartwheel_sim::ScenarioFile;
 use cartwheel_sim::cause::Cause;
 use cartwheel_sim::page::write_run;
-use cartwheel_sim::swarm;
+use cartwheel_sim::{ScenarioFile, swarm};
 
 /// Text from a scenario must not be able to open or close an HTML element.
 #[test]

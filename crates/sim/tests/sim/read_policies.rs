@@ -9,8 +9,7 @@ use cartwheel_core::read_policy::{
     PlannedRead, ReadChoice, ReadOutcome, RepairChoice, ReplicaReply, StatefulReadPolicy,
 };
 use cartwheel_sim::ScenarioFile;
-use cartwheel_sim::scenario::Counter;
-use cartwheel_sim::scenario::register_read_policy;
+use cartwheel_sim::scenario::{Counter, register_read_policy};
 
 fn all_homes(get: &ReadChoice<'_>) -> Vec<PlannedRead> {
     get.homes

@@ -3,10 +3,9 @@
 use std::path::Path;
 
 use cartwheel_core::flaw::Flaw;
-use cartwheel_sim::ScenarioFile;
 use cartwheel_sim::replay::{NodeState, Question, ReplayError, Situation};
 use cartwheel_sim::scenario::{KindSpec, Span};
-use cartwheel_sim::swarm;
+use cartwheel_sim::{ScenarioFile, swarm};
 
 fn amnesia() -> ScenarioFile {
     let file = Path::new(env!("CARGO_MANIFEST_DIR"))

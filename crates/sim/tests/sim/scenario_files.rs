@@ -2,12 +2,8 @@ use cartwheel_sim::report::CheckResult;
 use std::cell::Cell;
 use std::sync::atomic::{AtomicBool, Ordering};
 
-use cartwheel_sim::Report;
-use cartwheel_sim::ScenarioFile;
-use cartwheel_sim::saved_runs;
-use cartwheel_sim::scenario::Counter;
-use cartwheel_sim::scenario::{ListingSpec, Span};
-use cartwheel_sim::swarm;
+use cartwheel_sim::scenario::{Counter, ListingSpec, Span};
+use cartwheel_sim::{Report, ScenarioFile, saved_runs, swarm};
 
 #[test]
 #[ignore = "second tier: slow"]

@@ -1,12 +1,10 @@
 use std::path::{Path, PathBuf};
 
 use cartwheel_core::flaw::Flaw;
-use cartwheel_sim::Report;
-use cartwheel_sim::ScenarioFile;
 use cartwheel_sim::fuzz::{FailurePolicy, fuzz};
 use cartwheel_sim::scenario::Invariant;
 use cartwheel_sim::shrink::Symptom;
-use cartwheel_sim::swarm;
+use cartwheel_sim::{Report, ScenarioFile, swarm};
 
 fn directory() -> PathBuf {
     Path::new(env!("CARGO_MANIFEST_DIR")).join("../../sim-scenarios")

@@ -1,10 +1,9 @@
 use std::cell::Cell;
 
 use cartwheel_core::flaw::Flaw;
-use cartwheel_sim::ScenarioFile;
 use cartwheel_sim::cause::Effort;
 use cartwheel_sim::shrink::Symptom;
-use cartwheel_sim::swarm;
+use cartwheel_sim::{ScenarioFile, swarm};
 
 use crate::cause::failing;
 

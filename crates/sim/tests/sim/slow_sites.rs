@@ -1,7 +1,6 @@
 //! What a slow node without clients costs the other node of its site.
 
-use cartwheel_sim::Report;
-use cartwheel_sim::ScenarioFile;
+use cartwheel_sim::{Report, ScenarioFile};
 
 /// Runs six nodes in three sites, with n2 slower by `factor`, and measures the last three seconds.
 fn run_with_slow_node(factor: u32, carts: u32) -> Report {

@@ -7,11 +7,8 @@
 use std::path::{Path, PathBuf};
 
 use cartwheel_core::flaw::Flaw;
-use cartwheel_sim::Report;
-use cartwheel_sim::ScenarioFile;
-use cartwheel_sim::scenario::Counter;
-use cartwheel_sim::scenario::Span;
-use cartwheel_sim::swarm;
+use cartwheel_sim::scenario::{Counter, Span};
+use cartwheel_sim::{Report, ScenarioFile, swarm};
 
 fn scenarios(directory: &str) -> Vec<(PathBuf, ScenarioFile)> {
     let directory = Path::new(env!("CARGO_MANIFEST_DIR"))

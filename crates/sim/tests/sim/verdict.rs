@@ -1,12 +1,11 @@
 //! Tests the verdicts of small runs, in which at most one thing goes wrong.
 
 use cartwheel_core::flaw::Flaw;
-use cartwheel_sim::Report;
-use cartwheel_sim::ScenarioFile;
 use cartwheel_sim::replay::Question;
 use cartwheel_sim::report::Exemption;
 use cartwheel_sim::scenario::Span;
 use cartwheel_sim::shrink::Failure;
+use cartwheel_sim::{Report, ScenarioFile};
 
 use crate::scenarios::load;
 

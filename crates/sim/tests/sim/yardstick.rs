@@ -1,9 +1,8 @@
 //! Tests that each metric means what the manual says, and means the same in both designs.
 
-use cartwheel_sim::Report;
-use cartwheel_sim::ScenarioFile;
 use cartwheel_sim::report::Service;
 use cartwheel_sim::scenario::Counter;
+use cartwheel_sim::{Report, ScenarioFile};
 
 fn run(duration: &str, rest: &str) -> Report {
     format!("name = 'a'\nabout = ''\nduration = '{duration}'\nsettle = '60s'\n{rest}")

@@ -1,10 +1,9 @@
 //! Drills that only measure figures, with more keys or requests than the exact model can afford.
 
-use cartwheel_sim::Report;
-use cartwheel_sim::ScenarioFile;
 use cartwheel_sim::report::Traffic;
 use cartwheel_sim::scenario::Counter;
 use cartwheel_sim::streams::{Draws, mix};
+use cartwheel_sim::{Report, ScenarioFile};
 use cartwheel_testkit::traffic::problem::Symptom;
 
 use super::findings::{Failure, Findings};

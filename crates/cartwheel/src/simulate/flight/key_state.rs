@@ -3,18 +3,11 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use cartwheel_core::Event;
-use cartwheel_core::Input;
-use cartwheel_core::Key;
-use cartwheel_core::Output;
-use cartwheel_core::Update;
 use cartwheel_core::id::{NodeId, StoreId};
 use cartwheel_core::replica::LastHintAction;
-use cartwheel_core::storage::StorageCompletion;
-use cartwheel_core::storage::StorageOp;
-use cartwheel_core::storage::StorageRequest;
-use cartwheel_core::storage::Ticket;
+use cartwheel_core::storage::{StorageCompletion, StorageOp, StorageRequest, Ticket};
 use cartwheel_core::version::{Dot, Siblings};
+use cartwheel_core::{Event, Input, Key, Output, Update};
 
 pub struct RecordedKey {
     key: Key,

@@ -4,13 +4,10 @@ use std::collections::BTreeMap;
 use std::ops::ControlFlow;
 use std::path::PathBuf;
 
-use cartwheel_core::Input;
-use cartwheel_core::Key;
-use cartwheel_core::Node;
 use cartwheel_core::id::NodeId;
-use cartwheel_core::message::MembershipMessage;
-use cartwheel_core::message::Message;
+use cartwheel_core::message::{MembershipMessage, Message};
 use cartwheel_core::time::{Instant, Now};
+use cartwheel_core::{Input, Key, Node};
 use cartwheel_flight::{
     BootRecording, Item, Outcome, RecordingSet, ReplayStep, Segment, Summary, re_execute,
 };

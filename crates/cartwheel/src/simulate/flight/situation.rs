@@ -5,10 +5,9 @@ use std::collections::BTreeMap;
 use std::fmt;
 
 use anyhow::{Result, bail};
-use cartwheel_core::Key;
-use cartwheel_core::Node;
 use cartwheel_core::id::NodeId;
 use cartwheel_core::version::{Value, Version};
+use cartwheel_core::{Key, Node};
 use cartwheel_sim::replay::{HomeHints, KeyPlace, NodeState, RecordState, VersionState, View};
 use cartwheel_sim::trace::{data_type_in_words, text_of};
 use serde::Serialize;

@@ -3,12 +3,11 @@
 use std::sync::Mutex;
 use std::time::{Duration, Instant};
 
-use cartwheel_sim::Report;
-use cartwheel_sim::ScenarioFile;
 use cartwheel_sim::fuzz::{Campaign, FailurePolicy, Fuzzer, Shard};
 use cartwheel_sim::scenario::Counter;
 use cartwheel_sim::text::row;
 use cartwheel_sim::triage::FailureKind;
+use cartwheel_sim::{Report, ScenarioFile};
 use indicatif::ProgressBar;
 
 use super::Args;

@@ -1,8 +1,7 @@
 //! The human-readable summary of a campaign: the result, then each group of failures, then the totals.
 
 use cartwheel_sim::fuzz::Campaign;
-use cartwheel_sim::report::ReachedStates;
-use cartwheel_sim::report::{CheckResult, Checker, FeaturePairs, Guarantee, percent};
+use cartwheel_sim::report::{CheckResult, Checker, FeaturePairs, Guarantee, ReachedStates, percent};
 use cartwheel_sim::scenario::Counter;
 use cartwheel_sim::text::{self, row};
 use cartwheel_sim::words::{milliseconds, plural};

@@ -8,12 +8,10 @@ use std::panic::{AssertUnwindSafe, catch_unwind};
 use std::time::{Duration, Instant};
 
 use anyhow::Result;
-use cartwheel_sim::Report;
-use cartwheel_sim::ScenarioFile;
 use cartwheel_sim::cause::Cause;
 use cartwheel_sim::fuzz::Campaign;
-use cartwheel_sim::parallel;
 use cartwheel_sim::triage::FailureKind;
+use cartwheel_sim::{Report, ScenarioFile, parallel};
 
 use super::Args;
 use super::findings::{Failure, Group, Recurrence, Retest};

@@ -7,8 +7,7 @@ use std::process::{Command, Stdio};
 use std::sync::OnceLock;
 
 use anyhow::{Context, Result, anyhow, bail};
-use cartwheel_sim::Report;
-use cartwheel_sim::ScenarioFile;
+use cartwheel_sim::{Report, ScenarioFile};
 use parking_lot::Mutex;
 
 use super::measure::Measure;

@@ -3,13 +3,11 @@
 
 use std::fmt::Debug;
 
-use cartwheel_sim::report::Statistic;
-use cartwheel_sim::report::experiment_figures;
 use cartwheel_sim::report::{
-    CheckResult, Exemption, Guarantee, NodeLoad, Quantiles, Report, Requests, Service, Traffic,
+    CheckResult, Exemption, Guarantee, NodeLoad, Quantiles, Report, Requests, Service, Statistic, Traffic,
+    experiment_figures,
 };
-use cartwheel_sim::scenario::Counter;
-use cartwheel_sim::scenario::Invariant;
+use cartwheel_sim::scenario::{Counter, Invariant};
 
 use crate::simulate::data_file::frame::{Cell, Column, Kind, count};
 

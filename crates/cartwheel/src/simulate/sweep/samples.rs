@@ -2,9 +2,8 @@
 
 use std::collections::BTreeMap;
 
-use cartwheel_sim::ScenarioFile;
 use cartwheel_sim::scenario::Span;
-use cartwheel_sim::{OperationRow, Report};
+use cartwheel_sim::{OperationRow, Report, ScenarioFile};
 use hdrhistogram::Histogram;
 use parking_lot::{Mutex, MutexGuard};
 

@@ -4,8 +4,7 @@ use std::fmt;
 use std::str::FromStr;
 
 use anyhow::{Context, Result};
-use cartwheel_sim::scenario::sections_with;
-use cartwheel_sim::scenario::spellings_of;
+use cartwheel_sim::scenario::{sections_with, spellings_of};
 use toml::{Table, Value};
 
 use crate::common::output::quoted;

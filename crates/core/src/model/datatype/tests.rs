@@ -1,8 +1,7 @@
 //! Example-based tests. Property tests are in `laws.rs`.
 
-use alloc::format;
-use alloc::vec;
 use alloc::vec::Vec;
+use alloc::{format, vec};
 
 use bytes::Bytes;
 

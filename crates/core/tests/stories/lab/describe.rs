@@ -3,8 +3,7 @@
 use super::{ClientReply, Event, Message, values};
 use cartwheel_core::listing::ListingMessage;
 use cartwheel_core::membership::{Cluster, MemberStatus};
-use cartwheel_core::message::ForwardMessage;
-use cartwheel_core::message::{ReapMessage, ReplicaMessage};
+use cartwheel_core::message::{ForwardMessage, ReapMessage, ReplicaMessage};
 
 /// Returns `None` for received and recovered partitions, because there are dozens of them. The script command
 /// `cluster` shows the result.

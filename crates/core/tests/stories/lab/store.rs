@@ -2,21 +2,16 @@
 
 use std::collections::BTreeMap;
 
-use cartwheel_core::Change;
-use cartwheel_core::Input;
-use cartwheel_core::Key;
-use cartwheel_core::Record;
-use cartwheel_core::Update;
 use cartwheel_core::anti_entropy::{Leaf, MerkleTree};
 use cartwheel_core::id::NodeId;
 use cartwheel_core::listing::{EntryPage, Indexer, Scan};
 use cartwheel_core::replica::{HintTotal, UpdateError};
 use cartwheel_core::ring::Partition;
-use cartwheel_core::storage::StorageCompletion;
-use cartwheel_core::storage::StorageOp;
-use cartwheel_core::storage::StorageRequest;
-use cartwheel_core::storage::{Page, RecordSummary, StorageError};
+use cartwheel_core::storage::{
+    Page, RecordSummary, StorageCompletion, StorageError, StorageOp, StorageRequest,
+};
 use cartwheel_core::version::Siblings;
+use cartwheel_core::{Change, Input, Key, Record, Update};
 
 use super::{PARTITIONS, TestCluster};
 

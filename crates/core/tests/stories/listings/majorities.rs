@@ -5,9 +5,7 @@ use std::time::Duration;
 use cartwheel_core::bucket::Props;
 use cartwheel_core::id::CallId;
 use cartwheel_core::listing::{Listing, ListingError, ListingMessage, Query};
-use cartwheel_core::message::LinkMessage;
-use cartwheel_core::message::LivenessMessage;
-use cartwheel_core::message::Message;
+use cartwheel_core::message::{LinkMessage, LivenessMessage, Message};
 use cartwheel_core::version::{Context, Value};
 use cartwheel_core::{AdminOp, Key, Quorum};
 

@@ -2,13 +2,12 @@
 
 use std::time::Duration;
 
-use cartwheel_core::ClientError;
 use cartwheel_core::datatype::{Op, SetOp, State};
 use cartwheel_core::id::{CallId, RequestId};
 use cartwheel_core::retry::{ATTEMPT_TIMEOUT, ATTEMPTS, FailureKind, NextAttempt, RetryPolicy};
 use cartwheel_core::time::Instant;
 use cartwheel_core::version::{Context, Siblings, Value};
-use cartwheel_core::{Answer, ClientOp, ReadOptions, WriteOptions};
+use cartwheel_core::{Answer, ClientError, ClientOp, ReadOptions, WriteOptions};
 
 use super::story::{Action, INCREMENTS, Story};
 

@@ -1,9 +1,7 @@
 //! How and where a run can deviate from the default order of its steps.
 
-use cartwheel_core::message::Message;
-use cartwheel_core::message::ReplicaMessage;
-use cartwheel_core::storage::StorageOp;
-use cartwheel_core::storage::StorageRequest;
+use cartwheel_core::message::{Message, ReplicaMessage};
+use cartwheel_core::storage::{StorageOp, StorageRequest};
 
 use super::world::Step;
 

@@ -3,16 +3,11 @@
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
-use cartwheel_core::Node;
-use cartwheel_core::Record;
 use cartwheel_core::id::StoreId;
 use cartwheel_core::membership::Cluster;
-use cartwheel_core::storage::StorageCompletion;
-use cartwheel_core::storage::StorageOp;
-use cartwheel_core::storage::StorageRequest;
-use cartwheel_core::storage::Ticket;
+use cartwheel_core::storage::{StorageCompletion, StorageOp, StorageRequest, Ticket};
 use cartwheel_core::time::{Instant, Now, WallTime};
-use cartwheel_core::{Boot, Key};
+use cartwheel_core::{Boot, Key, Node, Record};
 
 use super::world::Step;
 use crate::lab::store;

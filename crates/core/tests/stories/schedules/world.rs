@@ -9,15 +9,13 @@ use std::collections::VecDeque;
 use std::sync::Arc;
 use std::time::Duration;
 
-use cartwheel_core::Input;
-use cartwheel_core::Outbox;
 use cartwheel_core::bucket::Props;
 use cartwheel_core::id::{CallId, NodeId, RequestId};
 use cartwheel_core::replica::Write;
 use cartwheel_core::ring::{Ring, RingEpoch};
 use cartwheel_core::time::Instant;
 use cartwheel_core::version::Dot;
-use cartwheel_core::{AdminOp, AdminRequest, Key};
+use cartwheel_core::{AdminOp, AdminRequest, Input, Key, Outbox};
 
 pub use self::steps::Step;
 use super::client::Client;

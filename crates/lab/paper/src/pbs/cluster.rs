@@ -12,22 +12,15 @@ use std::collections::{BinaryHeap, VecDeque};
 use std::time::Duration;
 
 use bytes::Bytes;
-use cartwheel_core::Input;
-use cartwheel_core::Node;
-use cartwheel_core::Outbox;
-use cartwheel_core::Output;
-use cartwheel_core::Record;
 use cartwheel_core::id::{CallId, NodeId, RequestId, StoreId};
-use cartwheel_core::message::Message;
-use cartwheel_core::message::ReplicaMessage;
+use cartwheel_core::message::{Message, ReplicaMessage};
 use cartwheel_core::ring::{Ring, RingEpoch};
-use cartwheel_core::storage::StorageCompletion;
-use cartwheel_core::storage::StorageOp;
-use cartwheel_core::storage::StorageRequest;
+use cartwheel_core::storage::{StorageCompletion, StorageOp, StorageRequest};
 use cartwheel_core::time::{Instant, Now, WallTime};
 use cartwheel_core::version::{Context, Value};
 use cartwheel_core::{
-    Answer, Boot, ClientOp, ClientRequest, Config, Key, Quorum, ReadOptions, RepairMechanisms, WriteOptions,
+    Answer, Boot, ClientOp, ClientRequest, Config, Input, Key, Node, Outbox, Output, Quorum, ReadOptions,
+    Record, RepairMechanisms, WriteOptions,
 };
 
 use super::Model;

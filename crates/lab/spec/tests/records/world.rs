@@ -3,16 +3,12 @@
 use std::sync::Arc;
 use std::time::Duration;
 
-use cartwheel_core::KeptIds;
-use cartwheel_core::Limits;
-use cartwheel_core::Record;
-use cartwheel_core::Stamp;
-use cartwheel_core::Update;
 use cartwheel_core::datatype::Mutation;
 use cartwheel_core::id::{NodeId, RequestId, StoreId};
 use cartwheel_core::replica::{Write, WriteContent};
 use cartwheel_core::time::WallTime;
 use cartwheel_core::version::{Actor, Context, Expiry, Policy, Siblings, Value};
+use cartwheel_core::{KeptIds, Limits, Record, Stamp, Update};
 use cartwheel_spec::{Action, History, Seen};
 
 use crate::steps::{CLIENTS, Ending, FALLBACK, HOMES, Setup, Source, Step, Subject, What};

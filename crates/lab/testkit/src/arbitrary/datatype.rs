@@ -3,14 +3,10 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use bytes::Bytes;
-use cartwheel_core::datatype::CounterPaths;
-use cartwheel_core::datatype::LoggedRequest;
-use cartwheel_core::datatype::RequestEffect;
-use cartwheel_core::datatype::RequestLog;
 use cartwheel_core::datatype::{
-    Count, Counter, DataType, DeferredRemovals, DotSet, Entry, Field, FieldKind, FieldOp, FieldValue, Flag,
-    FlagOp, Hll, Map, MapOp, Mutation, Op, RecentRequest, Refusal, Register, Removal, RemovalTarget, Set,
-    SetOp, State,
+    Count, Counter, CounterPaths, DataType, DeferredRemovals, DotSet, Entry, Field, FieldKind, FieldOp,
+    FieldValue, Flag, FlagOp, Hll, LoggedRequest, Map, MapOp, Mutation, Op, RecentRequest, Refusal, Register,
+    Removal, RemovalTarget, RequestEffect, RequestLog, Set, SetOp, State,
 };
 use cartwheel_core::version::{Dot, VersionVector};
 use quickcheck::Gen;

@@ -2,11 +2,9 @@
 
 use std::ops::ControlFlow;
 
-use cartwheel_core::Input;
-use cartwheel_core::storage::StorageCompletion;
-use cartwheel_core::storage::Ticket;
+use cartwheel_core::storage::{StorageCompletion, Ticket};
 use cartwheel_core::version::{Siblings, Value};
-use cartwheel_core::{ClientOp, ReadOptions};
+use cartwheel_core::{ClientOp, Input, ReadOptions};
 use cartwheel_flight::{BootRecording, Item, Limits, Outcome, Segment, Values, find, re_execute, redact};
 use cartwheel_sim::swarm;
 

@@ -7,10 +7,7 @@ use std::sync::atomic::Ordering;
 use cartwheel_core::Input;
 use cartwheel_core::id::{NodeId, StoreId};
 use cartwheel_flight::{BootStart, Limits, Origin, RecordOutcome, Recorder, Values};
-use cartwheel_sim::NodeStep;
-use cartwheel_sim::Observers;
-use cartwheel_sim::ScenarioFile;
-use cartwheel_sim::StepCause;
+use cartwheel_sim::{NodeStep, Observers, ScenarioFile, StepCause};
 use tempfile::TempDir;
 
 pub const UNLIMITED: Limits = Limits {

@@ -5,9 +5,8 @@ use std::collections::VecDeque;
 
 use bytes::Bytes;
 use bytes::buf::Chain;
-use cartwheel_core::Charge;
-use cartwheel_core::QueuedValues;
 use cartwheel_core::message::Message;
+use cartwheel_core::{Charge, QueuedValues};
 use cartwheel_wire::DeltaWriter;
 
 use super::{DropCause, Event, MessageId};

@@ -8,8 +8,7 @@
 use std::time::Duration;
 
 use bytes::{Buf, BufMut, Bytes, BytesMut};
-use cartwheel_core::message::LinkMessage;
-use cartwheel_core::message::Message;
+use cartwheel_core::message::{LinkMessage, Message};
 use cartwheel_core::time::Instant;
 use cartwheel_wire::limits::{MESSAGE_BYTES_MAX, OPS_IN_TRANSIT_MAX};
 use cartwheel_wire::{DeltaWriter, put_message, put_message_head};

@@ -5,8 +5,7 @@ use bytes::Bytes;
 use cartwheel_core::Key;
 use cartwheel_core::datatype::{DataType, Kind, Mutation, Op, SetOp};
 use cartwheel_core::id::{NodeId, OpId, RequestId, StoreId};
-use cartwheel_core::message::Message;
-use cartwheel_core::message::{LivenessMessage, ReplicaMessage};
+use cartwheel_core::message::{LivenessMessage, Message, ReplicaMessage};
 use cartwheel_core::time::WallTime;
 use cartwheel_core::version::{Actor, Dot, Expiry, Siblings, Value, Version, VersionVector};
 

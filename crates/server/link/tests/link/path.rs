@@ -2,8 +2,7 @@ use std::collections::VecDeque;
 use std::time::Duration;
 
 use bytes::BytesMut;
-use cartwheel_core::message::LinkMessage;
-use cartwheel_core::message::Message;
+use cartwheel_core::message::{LinkMessage, Message};
 use cartwheel_core::time::Instant;
 use cartwheel_link::{DropCause, Event, Limits, Receiver, Sender};
 

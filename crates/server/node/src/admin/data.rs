@@ -8,10 +8,9 @@ use std::fmt::{self, Write};
 
 use base64::Engine;
 use base64::prelude::BASE64_STANDARD;
-use cartwheel_core::Key;
-use cartwheel_core::Record;
 use cartwheel_core::bucket::Bucket;
 use cartwheel_core::version::{Siblings, Value};
+use cartwheel_core::{Key, Record};
 use cartwheel_riak::content::{Content, ContentError};
 use cartwheel_riak::index::find_too_long;
 use cartwheel_wire::limits::{KEY_BYTES_MAX, MESSAGE_BYTES_MAX};

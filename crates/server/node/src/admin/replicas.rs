@@ -6,10 +6,9 @@
 use std::collections::BTreeMap;
 use std::time::{Duration, SystemTime};
 
-use cartwheel_core::Key;
-use cartwheel_core::Record;
 use cartwheel_core::id::NodeId;
 use cartwheel_core::version::{Dot, Policy, Siblings, Value, Version, VersionVector};
+use cartwheel_core::{Key, Record};
 use cartwheel_riak::content::Content;
 use cartwheel_wire::limits::KEY_BYTES_MAX;
 use percent_encoding::percent_decode_str;

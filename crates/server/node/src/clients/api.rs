@@ -7,11 +7,9 @@ use std::sync::Arc;
 use std::sync::atomic::AtomicU64;
 use std::time::Duration;
 
-use cartwheel_core::ClientError;
-use cartwheel_core::Overload;
 use cartwheel_core::id::RequestId;
 use cartwheel_core::version::Value;
-use cartwheel_core::{AdminOp, ClientOp};
+use cartwheel_core::{AdminOp, ClientError, ClientOp, Overload};
 use cartwheel_riak::http::Defaults;
 use cartwheel_riak::props::{Owner, OwnerProps};
 use cartwheel_riak::serve::{self, Reply, Step, Unavailable};

@@ -5,8 +5,7 @@ use std::path::PathBuf;
 use std::sync::Arc;
 use std::time::Duration;
 
-use cartwheel_core::BackgroundLimits;
-use cartwheel_core::Config;
+use cartwheel_core::{BackgroundLimits, Config};
 use cartwheel_store::ScrubSettings;
 use parking_lot::Mutex;
 use serde::{Deserialize, Serialize};

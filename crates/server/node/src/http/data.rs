@@ -7,13 +7,12 @@ mod replace;
 use std::collections::VecDeque;
 use std::time::Duration;
 
-use cartwheel_core::ClientError;
 use cartwheel_core::bucket::Bucket;
 use cartwheel_core::id::RequestId;
 use cartwheel_core::import::Homes;
 use cartwheel_core::listing::{Entry, Listing, ListingError, Query, Span};
 use cartwheel_core::version::Value;
-use cartwheel_core::{Answer, ClientOp, Key, Quorum, ReadOptions, WriteOptions};
+use cartwheel_core::{Answer, ClientError, ClientOp, Key, Quorum, ReadOptions, WriteOptions};
 use cartwheel_riak::ErrorCode;
 use cartwheel_riak::content::Content;
 use cartwheel_riak::serve::{Failure, Step};

@@ -3,11 +3,10 @@
 use std::fs;
 use std::process::Command;
 
-use cartwheel_core::Answer;
-use cartwheel_core::ClientError;
 use cartwheel_core::id::{NodeId, RequestId, StoreId};
 use cartwheel_core::time::WallTime;
 use cartwheel_core::version::{Actor, Dot, Expiry, Policy, Siblings, Version, VersionVector};
+use cartwheel_core::{Answer, ClientError};
 use cartwheel_riak::content::{Content, Pair};
 use cartwheel_riak::serve::Reply;
 use tokio::io::{AsyncReadExt, AsyncWriteExt};

@@ -8,11 +8,8 @@ use std::sync::Arc;
 use std::sync::atomic::Ordering;
 use std::time::Duration;
 
-use cartwheel_core::BackgroundLimits;
-use cartwheel_core::Boot;
-use cartwheel_core::Node;
-use cartwheel_core::Outbox;
 use cartwheel_core::membership::{BootId, MemberStatus, base_name};
+use cartwheel_core::{BackgroundLimits, Boot, Node, Outbox};
 use cartwheel_store::StoreHandle;
 use tokio::net::TcpListener;
 use tokio::sync::{Semaphore, mpsc, watch};

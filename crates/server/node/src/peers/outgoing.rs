@@ -11,8 +11,7 @@ use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 
 use bytes::BytesMut;
 use cartwheel_core::id::NodeId;
-use cartwheel_core::message::MembershipMessage;
-use cartwheel_core::message::Message;
+use cartwheel_core::message::{MembershipMessage, Message};
 use cartwheel_core::time::Instant;
 use cartwheel_link::{DropCause, Event, Limits, Priority, Sender};
 use cartwheel_wire::limits::MESSAGE_BYTES_MAX;

@@ -8,8 +8,7 @@ use std::collections::BTreeMap;
 
 use cartwheel_core::id::NodeId;
 use cartwheel_core::membership::{BootId, Cluster, Feature};
-use cartwheel_core::message::MembershipMessage;
-use cartwheel_core::message::Message;
+use cartwheel_core::message::{MembershipMessage, Message};
 use parking_lot::Mutex;
 
 use crate::peers::saved_cluster::SavedCluster;

@@ -1,8 +1,7 @@
 //! Operators' changes: their validation and conversion for the core, and the responses to them.
 
-use cartwheel_core::Input;
 use cartwheel_core::membership::{Cluster, PlanError};
-use cartwheel_core::{AdminOp, AdminReply, AdminRequest};
+use cartwheel_core::{AdminOp, AdminReply, AdminRequest, Input};
 use tokio::sync::oneshot;
 
 use super::Server;

@@ -3,13 +3,12 @@
 use std::collections::BTreeSet;
 use std::time::Duration;
 
-use cartwheel_core::Event;
-use cartwheel_core::Key;
 use cartwheel_core::id::NodeId;
 use cartwheel_core::listing::{ListingError, Query};
 use cartwheel_core::membership::MemberStatus;
 use cartwheel_core::ring::Token;
 use cartwheel_core::version::SIBLINGS_MAX;
+use cartwheel_core::{Event, Key};
 use tokio::time::Instant;
 
 use crate::error::REJOIN_ADVICE;

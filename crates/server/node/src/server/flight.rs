@@ -5,10 +5,8 @@ use std::sync::atomic::Ordering;
 use std::time::Duration;
 
 use bytes::Bytes;
-use cartwheel_core::Boot;
-use cartwheel_core::Input;
-use cartwheel_core::Output;
 use cartwheel_core::time::{Instant, Now};
+use cartwheel_core::{Boot, Input, Output};
 use cartwheel_flight::{BootStart, Limits, Origin, RecordOutcome, Recorder, Values, default_bytes_max};
 
 use crate::admin::report::FlightReport;

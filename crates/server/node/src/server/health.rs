@@ -3,8 +3,7 @@
 use std::collections::BTreeMap;
 
 use cartwheel_core::id::NodeId;
-use cartwheel_core::message::LivenessMessage;
-use cartwheel_core::message::Message;
+use cartwheel_core::message::{LivenessMessage, Message};
 use cartwheel_core::{Key, Quorum};
 use cartwheel_link::Priority;
 

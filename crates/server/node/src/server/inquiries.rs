@@ -1,7 +1,6 @@
 //! The information that inquiries need from the server task: which nodes to ask, and where a key belongs.
 
-use cartwheel_core::ClientError;
-use cartwheel_core::Key;
+use cartwheel_core::{ClientError, Key};
 
 use super::Server;
 use crate::admin::error::{AdminError, AdminErrorKind};

@@ -1,7 +1,6 @@
 //! Reports on bucket types and effective bucket properties.
 
-use cartwheel_core::ClientError;
-use cartwheel_core::Key;
+use cartwheel_core::{ClientError, Key};
 use cartwheel_riak::props::{Owner, OwnerProps, render};
 
 use super::Server;

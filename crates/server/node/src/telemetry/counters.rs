@@ -5,10 +5,9 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::Duration;
 
-use cartwheel_core::Event;
-use cartwheel_core::Update;
 use cartwheel_core::storage::StorageOp;
 use cartwheel_core::time::Instant;
+use cartwheel_core::{Event, Update};
 use serde::{Deserialize, Serialize};
 
 /// The number of events of each kind since the node started.

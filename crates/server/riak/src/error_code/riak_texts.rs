@@ -162,10 +162,8 @@ pub(super) fn code_of_message(text: &str) -> ErrorCode {
 
 #[cfg(test)]
 mod tests {
-    use cartwheel_core::ClientError;
-    use cartwheel_core::Overload;
     use cartwheel_core::listing::{ListingError, Query};
-    use cartwheel_core::{InvalidRequest, Key, QuorumKind, UnmetCondition, datatype};
+    use cartwheel_core::{ClientError, InvalidRequest, Key, Overload, QuorumKind, UnmetCondition, datatype};
 
     use super::*;
     use crate::pb::frame::FrameError;

@@ -7,12 +7,11 @@
 use std::time::Duration;
 
 use bytes::Bytes;
-use cartwheel_core::ClientError;
 use cartwheel_core::bucket::{Bucket, EffectiveProps};
 use cartwheel_core::datatype::{self, Kind, Op, State};
 use cartwheel_core::id::RequestId;
 use cartwheel_core::version::{Context, Policy};
-use cartwheel_core::{Answer, ClientOp, Key, ReadOptions, WriteOptions};
+use cartwheel_core::{Answer, ClientError, ClientOp, Key, ReadOptions, WriteOptions};
 use cartwheel_wire::encode_context;
 use http::header::{CONTENT_LENGTH, CONTENT_TYPE, LOCATION};
 use http::{Method, StatusCode};

@@ -2,10 +2,9 @@
 
 use std::time::Duration;
 
-use cartwheel_core::ClientError;
 use cartwheel_core::id::RequestId;
 use cartwheel_core::version::{Context, Value};
-use cartwheel_core::{Answer, ClientOp, Key, ReadOptions, WriteOptions};
+use cartwheel_core::{Answer, ClientError, ClientOp, Key, ReadOptions, WriteOptions};
 use http::StatusCode;
 use http::header::CONTENT_TYPE;
 

@@ -2,9 +2,8 @@
 
 use std::time::Duration;
 
-use cartwheel_core::ClientError;
 use cartwheel_core::version::Version;
-use cartwheel_core::{Answer, ClientOp, Key};
+use cartwheel_core::{Answer, ClientError, ClientOp, Key};
 
 use super::accept::AcceptHeader;
 use super::call::Head;

@@ -3,9 +3,8 @@
 use std::fmt::{Display, Write};
 
 use bytes::{Bytes, BytesMut};
-use cartwheel_core::ClientError;
 use cartwheel_core::datatype::Refusal as DataTypeRefusal;
-use cartwheel_core::{Answer, InvalidRequest, Key, QuorumKind, UnmetCondition};
+use cartwheel_core::{Answer, ClientError, InvalidRequest, Key, QuorumKind, UnmetCondition};
 use http::header::{ALLOW, CONTENT_LENGTH, CONTENT_TYPE, HeaderName, VARY, WWW_AUTHENTICATE};
 use http::{HeaderMap, HeaderValue, StatusCode};
 

@@ -1,8 +1,7 @@
 //! Reasons for rejecting a protocol buffers request. The messages are Riak's, because clients match on them.
 
 use bytes::Bytes;
-use cartwheel_core::ClientError;
-use cartwheel_core::{InvalidRequest, QuorumKind, UnmetCondition};
+use cartwheel_core::{ClientError, InvalidRequest, QuorumKind, UnmetCondition};
 
 use super::erlang::binary;
 use super::frame::FrameError;

@@ -3,12 +3,11 @@
 mod listing;
 
 use bytes::Bytes;
-use cartwheel_core::ClientError;
 use cartwheel_core::bucket::Props;
 use cartwheel_core::id::RequestId;
 use cartwheel_core::membership::PlanError;
 use cartwheel_core::version::Context;
-use cartwheel_core::{AdminOp, Answer, ClientOp};
+use cartwheel_core::{AdminOp, Answer, ClientError, ClientOp};
 use http::HeaderName;
 
 pub use self::listing::ListingCall;

@@ -2,8 +2,7 @@
 
 use std::sync::Arc;
 
-use cartwheel_core::storage::StorageCompletion;
-use cartwheel_core::storage::{StorageError, Ticket};
+use cartwheel_core::storage::{StorageCompletion, StorageError, Ticket};
 
 /// The node's callback for completions. Any of the store's threads may call it.
 pub type Completions = Arc<dyn Fn(Vec<StorageCompletion>) + Send + Sync>;

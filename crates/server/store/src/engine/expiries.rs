@@ -6,10 +6,9 @@
 use std::ops::Bound;
 
 use bytes::Bytes;
-use cartwheel_core::Key;
-use cartwheel_core::Record;
 use cartwheel_core::storage::{Page, StorageError};
 use cartwheel_core::time::WallTime;
+use cartwheel_core::{Key, Record};
 use cartwheel_wire::{decode_key, encode_key};
 
 use super::{Engine, decode_key_or_log, decode_stored};

@@ -16,12 +16,11 @@
 use std::ops::Bound;
 
 use bytes::Bytes;
-use cartwheel_core::Key;
-use cartwheel_core::Record;
 use cartwheel_core::bucket::Bucket;
 use cartwheel_core::listing::{Entry, EntryPage, Indexer, PAGE_BYTES_MAX, Query, Scan, Span};
 use cartwheel_core::storage::StorageError;
 use cartwheel_core::version::{Policy, Value};
+use cartwheel_core::{Key, Record};
 use cartwheel_wire::{decode_index_key, encode_index_key, encode_key, index_key_fits, index_prefix};
 
 use super::expiries::{self, expiry_entry, record_of_entry};

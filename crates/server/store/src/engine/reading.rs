@@ -1,10 +1,9 @@
 //! Reads of single records.
 
 use bytes::Bytes;
-use cartwheel_core::Key;
-use cartwheel_core::Record;
 use cartwheel_core::storage::StorageError;
 use cartwheel_core::version::Siblings;
+use cartwheel_core::{Key, Record};
 use cartwheel_wire::{encode_key, key_fits};
 
 use super::{Engine, copy_encoded, decode_or_log, log_damage};

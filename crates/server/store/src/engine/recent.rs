@@ -6,9 +6,8 @@
 //! their tokens, and remembers the last commit that changed each stripe.
 
 use bytes::Bytes;
-use cartwheel_core::Key;
-use cartwheel_core::Record;
 use cartwheel_core::version::{Siblings, Value, Version};
+use cartwheel_core::{Key, Record};
 use cartwheel_wire::{LargeCache, bytes_after_siblings, has_large_value};
 use parking_lot::Mutex;
 use quick_cache::Weighter;

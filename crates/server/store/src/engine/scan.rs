@@ -3,13 +3,12 @@
 use std::iter::Peekable;
 use std::ops::Bound;
 
-use cartwheel_core::Key;
-use cartwheel_core::Record;
 use cartwheel_core::anti_entropy::{Leaf, TreeHash, TreeNode};
 use cartwheel_core::id::NodeId;
 use cartwheel_core::ring::{Partition, Token};
 use cartwheel_core::storage::{HINT_PAGE_BYTES_MAX, Page, RecordSummary, StorageError};
 use cartwheel_core::version::{Digest, Siblings};
+use cartwheel_core::{Key, Record};
 use cartwheel_wire::limits::KEYS_PER_STEP_MAX;
 use cartwheel_wire::{decode_key, encode_key};
 

@@ -10,11 +10,10 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use cartwheel_core::Key;
-use cartwheel_core::Record;
 use cartwheel_core::anti_entropy::{MerkleTree, TreeHash, TreeNode};
 use cartwheel_core::ring::Partition;
 use cartwheel_core::version::Siblings;
+use cartwheel_core::{Key, Record};
 use parking_lot::Mutex;
 
 use crate::engine::RecordChange;

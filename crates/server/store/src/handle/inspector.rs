@@ -3,9 +3,8 @@ use std::path::Path;
 use std::sync::{Arc, Weak};
 use std::time::SystemTime;
 
-use cartwheel_core::Key;
-use cartwheel_core::Record;
 use cartwheel_core::storage::StorageError;
+use cartwheel_core::{Key, Record};
 
 use crate::backup::catalog::{self, BackupScope, StoredBackup};
 use crate::backup::{Backup, BackupError};

@@ -5,11 +5,10 @@
 use std::path::{Path, PathBuf};
 
 use bytes::Bytes;
-use cartwheel_core::Key;
-use cartwheel_core::Update;
 use cartwheel_core::membership::Cluster;
 use cartwheel_core::storage::StorageError;
 use cartwheel_core::version::{Policy, Siblings};
+use cartwheel_core::{Key, Update};
 use cartwheel_wire::decode_key;
 use thiserror::Error;
 

@@ -11,11 +11,9 @@ use std::sync::Arc;
 use std::sync::mpsc::Receiver;
 use std::time::Instant;
 
-use cartwheel_core::Key;
-use cartwheel_core::Update;
 use cartwheel_core::datatype::SMALL_BYTES_MAX;
-use cartwheel_core::storage::StorageCompletion;
-use cartwheel_core::storage::Ticket;
+use cartwheel_core::storage::{StorageCompletion, Ticket};
+use cartwheel_core::{Key, Update};
 
 pub use self::batch::Batch;
 use crate::database::disk_space::AllowedUpdates;

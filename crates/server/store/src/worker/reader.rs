@@ -1,9 +1,7 @@
 //! Execution of all requests other than updates. Each request sees all earlier commits. The committer
 //! completes an update only after committing it, so a read submitted after that completion sees the update.
 
-use cartwheel_core::storage::StorageCompletion;
-use cartwheel_core::storage::StorageOp;
-use cartwheel_core::storage::StorageRequest;
+use cartwheel_core::storage::{StorageCompletion, StorageOp, StorageRequest};
 
 use crate::engine::Engine;
 use crate::engine::completions::{Completions, failed_update};

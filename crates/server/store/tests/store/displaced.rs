@@ -3,9 +3,7 @@
 use std::fs;
 use std::path::Path;
 
-use cartwheel_core::storage::StorageCompletion;
-use cartwheel_core::storage::StorageError;
-use cartwheel_core::storage::StorageOp;
+use cartwheel_core::storage::{StorageCompletion, StorageError, StorageOp};
 
 use crate::kept::{cluster, save};
 use crate::support::{TestStore, copy, files, key, open, put, start, temporary_directory};

@@ -2,9 +2,7 @@
 
 use cartwheel_core::Update;
 use cartwheel_core::id::{NodeId, RequestId, StoreId};
-use cartwheel_core::storage::StorageCompletion;
-use cartwheel_core::storage::StorageOp;
-use cartwheel_core::storage::Ticket;
+use cartwheel_core::storage::{StorageCompletion, StorageOp, Ticket};
 use cartwheel_core::time::WallTime;
 use cartwheel_core::version::{
     Actor, Dot, Expiry, Policy, SIBLINGS_MAX, Siblings, Value, Version, VersionVector,

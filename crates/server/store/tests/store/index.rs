@@ -7,16 +7,13 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use bytes::Bytes;
-use cartwheel_core::Key;
-use cartwheel_core::Stamp;
-use cartwheel_core::Update;
 use cartwheel_core::bucket::Bucket;
 use cartwheel_core::listing::{Entry, EntryPage, OneValueBuckets, Query, Scan, Span};
 use cartwheel_core::ring::Partition;
-use cartwheel_core::storage::StorageCompletion;
-use cartwheel_core::storage::StorageOp;
+use cartwheel_core::storage::{StorageCompletion, StorageOp};
 use cartwheel_core::time::WallTime;
 use cartwheel_core::version::{Expiry, Policy, Siblings};
+use cartwheel_core::{Key, Stamp, Update};
 use cartwheel_store::{Indexing, OpenedStore, Store};
 use tempfile::TempDir;
 

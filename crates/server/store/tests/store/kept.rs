@@ -7,9 +7,7 @@ use std::sync::Arc;
 use cartwheel_core::id::NodeId;
 use cartwheel_core::membership::Cluster;
 use cartwheel_core::ring::Ring;
-use cartwheel_core::storage::StorageCompletion;
-use cartwheel_core::storage::StorageError;
-use cartwheel_core::storage::StorageOp;
+use cartwheel_core::storage::{StorageCompletion, StorageError, StorageOp};
 use cartwheel_store::{OpenError, Store};
 use tempfile::TempDir;
 

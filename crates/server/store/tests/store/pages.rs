@@ -1,11 +1,8 @@
 //! Tests of partition scans, which a node uses to find records that belong to other nodes.
 
-use cartwheel_core::Key;
-use cartwheel_core::Update;
 use cartwheel_core::ring::Partition;
-use cartwheel_core::storage::StorageCompletion;
-use cartwheel_core::storage::StorageOp;
-use cartwheel_core::storage::{RecordSummary, StorageError};
+use cartwheel_core::storage::{RecordSummary, StorageCompletion, StorageError, StorageOp};
+use cartwheel_core::{Key, Update};
 use cartwheel_store::PartitionStats;
 use tempfile::TempDir;
 

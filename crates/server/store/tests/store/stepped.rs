@@ -1,10 +1,7 @@
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::sync::{Arc, Mutex};
 
-use cartwheel_core::storage::StorageCompletion;
-use cartwheel_core::storage::StorageOp;
-use cartwheel_core::storage::StorageRequest;
-use cartwheel_core::storage::Ticket;
+use cartwheel_core::storage::{StorageCompletion, StorageOp, StorageRequest, Ticket};
 use cartwheel_store::{Step, StoreHandle, Worker};
 use tempfile::TempDir;
 

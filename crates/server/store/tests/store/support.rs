@@ -8,18 +8,13 @@ use std::sync::Arc;
 use std::sync::mpsc::{self, Receiver};
 use std::time::Duration;
 
-use cartwheel_core::Change;
-use cartwheel_core::Key;
-use cartwheel_core::Update;
 use cartwheel_core::datatype::{MergedValue, Mutation, Op, SetOp, State};
 use cartwheel_core::id::{NodeId, RequestId, StoreId};
 use cartwheel_core::replica::{UpdateError, Write, WriteContent};
-use cartwheel_core::storage::StorageCompletion;
-use cartwheel_core::storage::StorageOp;
-use cartwheel_core::storage::StorageRequest;
-use cartwheel_core::storage::{Page, StorageError, Ticket};
+use cartwheel_core::storage::{Page, StorageCompletion, StorageError, StorageOp, StorageRequest, Ticket};
 use cartwheel_core::time::WallTime;
 use cartwheel_core::version::{Actor, Context, Expiry, Policy, Siblings, Value};
+use cartwheel_core::{Change, Key, Update};
 use cartwheel_store::{Identity, OpenedStore, Store, StoreHandle};
 use tempfile::TempDir;
 

@@ -1,9 +1,8 @@
 //! The tombstone index must contain exactly the records that have only tombstones and no hints.
 
-use cartwheel_core::Key;
-use cartwheel_core::Update;
 use cartwheel_core::id::NodeId;
 use cartwheel_core::replica::LastHintAction;
+use cartwheel_core::{Key, Update};
 
 use crate::support::{HOME, TestStore, delete, key, new_store, open, put, start};
 

@@ -1,14 +1,11 @@
 //! The Merkle trees must always match the stored records.
 
-use cartwheel_core::Key;
-use cartwheel_core::Update;
 use cartwheel_core::anti_entropy::{Leaf, MerkleTree, TreeHash, TreeNode};
 use cartwheel_core::replica::LastHintAction;
 use cartwheel_core::ring::Partition;
-use cartwheel_core::storage::StorageCompletion;
-use cartwheel_core::storage::StorageError;
-use cartwheel_core::storage::StorageOp;
+use cartwheel_core::storage::{StorageCompletion, StorageError, StorageOp};
 use cartwheel_core::version::{Digest, Siblings};
+use cartwheel_core::{Key, Update};
 use tempfile::TempDir;
 
 use crate::support::{HOME, PARTITIONS, TestStore, key, new_store, put, put_with_hint, start};

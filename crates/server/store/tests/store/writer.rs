@@ -14,8 +14,7 @@ use std::process::Command;
 use cartwheel_core::Key;
 use cartwheel_core::datatype::SMALL_BYTES_MAX;
 use cartwheel_core::membership::Cluster;
-use cartwheel_core::storage::StorageCompletion;
-use cartwheel_core::storage::StorageOp;
+use cartwheel_core::storage::{StorageCompletion, StorageOp};
 use cartwheel_core::version::Siblings;
 use cartwheel_store::{OpenedStore, Store};
 

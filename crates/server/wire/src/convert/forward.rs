@@ -1,13 +1,11 @@
 use std::sync::Arc;
 use std::time::Duration;
 
-use cartwheel_core::ClientError;
-use cartwheel_core::Overload;
 use cartwheel_core::id::{OpId, RequestId};
 use cartwheel_core::message::ForwardMessage;
 use cartwheel_core::replica::WriteContent;
 use cartwheel_core::version::Value;
-use cartwheel_core::{Answer, InvalidRequest, Needs, QuorumKind, UnmetCondition};
+use cartwheel_core::{Answer, ClientError, InvalidRequest, Needs, Overload, QuorumKind, UnmetCondition};
 
 use super::record::{decode_expiry, encode_expiry};
 use super::{

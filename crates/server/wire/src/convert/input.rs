@@ -5,14 +5,14 @@ mod storage;
 use std::sync::Arc;
 use std::time::Duration;
 
-use cartwheel_core::BackgroundLimits;
-use cartwheel_core::Input;
 use cartwheel_core::datatype::Mutation;
 use cartwheel_core::id::{CallId, NodeId, RequestId};
 use cartwheel_core::listing::{ListingOp, ListingRequest};
 use cartwheel_core::time::{Instant, Now, WallTime};
 use cartwheel_core::version::Value;
-use cartwheel_core::{ClientOp, ClientRequest, ClockReading, Condition, ReadOptions, WriteOptions};
+use cartwheel_core::{
+    BackgroundLimits, ClientOp, ClientRequest, ClockReading, Condition, Input, ReadOptions, WriteOptions,
+};
 
 use self::fixed_expiry::{take_fixed_expiry, with_fixed_expiry};
 use super::common::{decode_quorum, encode_quorum, optional_quorum};

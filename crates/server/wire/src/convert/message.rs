@@ -5,12 +5,9 @@ use cartwheel_core::Key;
 use cartwheel_core::anti_entropy::{LEAVES_PER_STEP, Leaf, TreeHash, TreeNode};
 use cartwheel_core::id::{NodeId, OpId, StoreId};
 use cartwheel_core::membership::{BootConflict, BootId, ClusterDigest, StoreMark};
-use cartwheel_core::message::DotsMessage;
-use cartwheel_core::message::LinkMessage;
-use cartwheel_core::message::Message;
-use cartwheel_core::message::ReportMessage;
 use cartwheel_core::message::{
-    AntiEntropyMessage, LivenessMessage, MembershipMessage, ReapMessage, ReplicaError, ReplicaMessage,
+    AntiEntropyMessage, DotsMessage, LinkMessage, LivenessMessage, MembershipMessage, Message, ReapMessage,
+    ReplicaError, ReplicaMessage, ReportMessage,
 };
 use cartwheel_core::ring::Partition;
 use cartwheel_core::storage::StorageError;

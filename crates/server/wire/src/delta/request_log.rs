@@ -7,8 +7,7 @@
 use std::borrow::Cow;
 use std::sync::Arc;
 
-use cartwheel_core::datatype::DataType;
-use cartwheel_core::datatype::RequestLog;
+use cartwheel_core::datatype::{DataType, RequestLog};
 
 use crate::error::DecodeError;
 use crate::proto;

@@ -13,9 +13,7 @@ use std::sync::Arc;
 use bytes::{Bytes, BytesMut};
 use cartwheel_core::Input;
 use cartwheel_core::datatype::DataType;
-use cartwheel_core::message::ForwardMessage;
-use cartwheel_core::message::Message;
-use cartwheel_core::message::ReplicaMessage;
+use cartwheel_core::message::{ForwardMessage, Message, ReplicaMessage};
 use cartwheel_core::storage::StorageCompletion;
 use cartwheel_core::version::{Actor, Dot, Siblings};
 

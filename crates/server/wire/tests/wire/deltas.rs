@@ -3,17 +3,13 @@
 use std::sync::Arc;
 
 use bytes::{Bytes, BytesMut};
-use cartwheel_core::KeptIds;
-use cartwheel_core::Key;
-use cartwheel_core::Record;
-use cartwheel_core::Update;
 use cartwheel_core::datatype::{DataType, FieldOp, MapOp, MergedValue, Mutation, Op, SetOp};
 use cartwheel_core::id::{NodeId, OpId, RequestId, StoreId};
-use cartwheel_core::message::Message;
-use cartwheel_core::message::ReplicaMessage;
+use cartwheel_core::message::{Message, ReplicaMessage};
 use cartwheel_core::replica::{Write, WriteContent};
 use cartwheel_core::time::WallTime;
 use cartwheel_core::version::{Actor, Context, Dot, Expiry, Policy, Value, Version};
+use cartwheel_core::{KeptIds, Key, Record, Update};
 use cartwheel_wire::{
     DecodeError, DeltaReader, DeltaWriter, decode_message, decode_record, decode_record_with_delta,
     encode_record, encode_record_delta,

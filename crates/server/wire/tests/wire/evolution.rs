@@ -3,9 +3,7 @@
 use bytes::Bytes;
 use cartwheel_core::Key;
 use cartwheel_core::id::OpId;
-use cartwheel_core::message::ForwardMessage;
-use cartwheel_core::message::Message;
-use cartwheel_core::message::ReplicaMessage;
+use cartwheel_core::message::{ForwardMessage, Message, ReplicaMessage};
 use cartwheel_core::time::WallTime;
 use cartwheel_core::version::Context;
 use cartwheel_wire::{

@@ -6,8 +6,6 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use bytes::Bytes;
-use cartwheel_core::ClientError;
-use cartwheel_core::Record;
 use cartwheel_core::anti_entropy::{Leaf, TreeHash, TreeNode};
 use cartwheel_core::bucket::{Bucket, BucketType, Datatype, Props};
 use cartwheel_core::datatype::{Count, Counter, DataType, DeferredRemovals, RecentRequest, Set, State};
@@ -17,19 +15,15 @@ use cartwheel_core::membership::{
     Change, Cluster, ClusterDigest, Contact, Departure, LastBoot, Member, MemberStatus, MetadataValue,
     Progress, Register, Share,
 };
-use cartwheel_core::message::DotsMessage;
-use cartwheel_core::message::ForwardMessage;
-use cartwheel_core::message::LinkMessage;
-use cartwheel_core::message::Message;
-use cartwheel_core::message::ReportMessage;
 use cartwheel_core::message::{
-    AntiEntropyMessage, LivenessMessage, MembershipMessage, ReapMessage, ReplicaError, ReplicaMessage,
+    AntiEntropyMessage, DotsMessage, ForwardMessage, LinkMessage, LivenessMessage, MembershipMessage,
+    Message, ReapMessage, ReplicaError, ReplicaMessage, ReportMessage,
 };
 use cartwheel_core::ring::{Partition, Phase, Ring, RingEpoch, RingVersion};
 use cartwheel_core::storage::StorageError;
 use cartwheel_core::time::WallTime;
 use cartwheel_core::version::{Actor, Context, Digest, Dot, Expiry, Siblings, Value, Version, VersionVector};
-use cartwheel_core::{Answer, Key, Needs, Quorum, QuorumKind};
+use cartwheel_core::{Answer, ClientError, Key, Needs, Quorum, QuorumKind, Record};
 use cartwheel_wire::{
     decode_cluster, decode_context, decode_data_type, decode_key, decode_message, decode_record,
     encode_cluster, encode_context, encode_data_type, encode_key, encode_message, encode_record,

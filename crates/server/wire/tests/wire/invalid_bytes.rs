@@ -2,12 +2,10 @@
 //! client.
 
 use bytes::Bytes;
-use cartwheel_core::Key;
-use cartwheel_core::Record;
 use cartwheel_core::id::OpId;
-use cartwheel_core::message::Message;
-use cartwheel_core::message::ReplicaMessage;
+use cartwheel_core::message::{Message, ReplicaMessage};
 use cartwheel_core::version::{Context, Dot, VersionVector};
+use cartwheel_core::{Key, Record};
 use cartwheel_testkit::arbitrary::{AnyCluster, AnyContext, AnyKey, AnyMessage, AnyRecord};
 use cartwheel_wire::{
     DecodeError, decode_cluster, decode_context, decode_key, decode_message, decode_record, encode_cluster,

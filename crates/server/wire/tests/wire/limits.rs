@@ -1,8 +1,6 @@
 //! Tests that nothing beyond a limit is decoded, and that nothing is encoded that could not be decoded.
 
 use bytes::Bytes;
-use cartwheel_core::Input;
-use cartwheel_core::Record;
 use cartwheel_core::anti_entropy::{LEAVES_PER_STEP, Leaf};
 use cartwheel_core::bucket::{
     Bucket, BucketType, OTHERS_BYTES_OF_ALL_MAX, PROPS_BUCKETS_MAX, PROPS_NAME_BYTES_MAX, Props, TYPES_MAX,
@@ -13,13 +11,12 @@ use cartwheel_core::membership::{
     Change, Cluster, Contact, LastBoot, METADATA_BYTES_MAX, METADATA_ENTRIES_MAX, METADATA_NAME_BYTES_MAX,
     Member, Register,
 };
-use cartwheel_core::message::Message;
-use cartwheel_core::message::{AntiEntropyMessage, ReapMessage, ReplicaMessage};
+use cartwheel_core::message::{AntiEntropyMessage, Message, ReapMessage, ReplicaMessage};
 use cartwheel_core::replica::REAP_BATCH_MAX;
 use cartwheel_core::ring::{Partition, Ring, RingEpoch};
 use cartwheel_core::time::WallTime;
 use cartwheel_core::version::{Context, Digest, Dot, Expiry, Siblings, Value, Version, VersionVector};
-use cartwheel_core::{AdminOp, AdminRequest, Key};
+use cartwheel_core::{AdminOp, AdminRequest, Input, Key, Record};
 use cartwheel_wire::limits::{
     ADDRESS_BYTES_MAX, BUCKETS_MAX, CLUSTER_BYTES_MAX, KEY_BYTES_MAX, MEMBERS_MAX, MESSAGE_BYTES_MAX,
     NAME_BYTES_MAX, NODES_MAX, NONCES_MAX, PARTITIONS_MAX, SIBLINGS_MAX, STORES_MAX, SWIM_BYTES_MAX,

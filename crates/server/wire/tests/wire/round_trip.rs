@@ -1,16 +1,12 @@
 //! Decoding must return exactly what was encoded.
 
 use bytes::{Bytes, BytesMut};
-use cartwheel_core::Change;
-use cartwheel_core::Input;
 use cartwheel_core::id::{CallId, NodeId, OpId, RequestId, StoreId};
-use cartwheel_core::message::Message;
-use cartwheel_core::message::ReplicaMessage;
-use cartwheel_core::storage::StorageCompletion;
-use cartwheel_core::storage::Ticket;
+use cartwheel_core::message::{Message, ReplicaMessage};
+use cartwheel_core::storage::{StorageCompletion, Ticket};
 use cartwheel_core::time::WallTime;
 use cartwheel_core::version::{Actor, Context, Dot, Expiry, Siblings, Value, Version, VersionVector};
-use cartwheel_core::{ClientOp, ClientRequest, Key, WriteOptions};
+use cartwheel_core::{Change, ClientOp, ClientRequest, Input, Key, WriteOptions};
 use cartwheel_testkit::arbitrary::{
     AnyBoot, AnyCluster, AnyConfig, AnyContext, AnyInput, AnyKey, AnyMessage, AnyRecord,
 };

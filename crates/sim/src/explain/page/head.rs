@@ -5,8 +5,7 @@ use serde::Serialize;
 
 use crate::explain::text::faults::missed_fault;
 use crate::explain::text::verdict;
-use crate::report::Verdict;
-use crate::report::{Report, describe_copies};
+use crate::report::{Report, Verdict, describe_copies};
 use crate::scenario::file::ScenarioFile;
 use crate::util::words::{counted, plural, seconds};
 

@@ -4,10 +4,9 @@ use cartwheel_check::{CheckResult, Exemption, Guarantee};
 
 use super::{checks, row};
 use crate::explain::cause;
-use crate::report::Verdict;
 use crate::report::failure::Failure;
 use crate::report::symptom::Symptom;
-use crate::report::{CONVERGE, NO_LOST_ACK, Report};
+use crate::report::{CONVERGE, NO_LOST_ACK, Report, Verdict};
 use crate::scenario::counter::Counter;
 use crate::scenario::invariant::Invariant;
 use crate::util::words::{join, plural};

@@ -4,15 +4,10 @@
 use std::ops::Range;
 
 use cartwheel_check::{Internals, Outage, Part};
-use cartwheel_core::Event;
-use cartwheel_core::Input;
-use cartwheel_core::Key;
-use cartwheel_core::Output;
 use cartwheel_core::id::RequestId;
-use cartwheel_core::message::ForwardMessage;
-use cartwheel_core::message::Message;
-use cartwheel_core::message::{MembershipMessage, ReplicaMessage};
+use cartwheel_core::message::{ForwardMessage, MembershipMessage, Message, ReplicaMessage};
 use cartwheel_core::storage::StorageOp;
+use cartwheel_core::{Event, Input, Key, Output};
 
 use super::disk_queues::{Access, DiskQueues};
 use super::limits::HintRoom;

@@ -2,13 +2,11 @@
 
 use std::collections::BTreeMap;
 
-use cartwheel_core::Change;
-use cartwheel_core::Update;
 use cartwheel_core::datatype::DataType;
 use cartwheel_core::id::NodeId;
 use cartwheel_core::replica::WriteContent;
 use cartwheel_core::version::{SIBLINGS_MAX, Siblings, Value};
-use cartwheel_core::{Config, Key};
+use cartwheel_core::{Change, Config, Key, Update};
 
 use crate::scenario::ClusterSpec;
 use crate::util::node_index::NodeIndex;

@@ -1,13 +1,10 @@
 //! Remembers the reads that a node makes from its own disk for its clients, because a completion contains
 //! only their ticket.
 
-use cartwheel_core::Input;
-use cartwheel_core::Key;
 use cartwheel_core::id::NodeId;
-use cartwheel_core::message::DotsMessage;
-use cartwheel_core::message::Message;
-use cartwheel_core::message::ReplicaMessage;
+use cartwheel_core::message::{DotsMessage, Message, ReplicaMessage};
 use cartwheel_core::storage::Ticket;
+use cartwheel_core::{Input, Key};
 
 use crate::util::lookup::Lookup;
 

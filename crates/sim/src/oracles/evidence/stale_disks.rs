@@ -3,12 +3,10 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use cartwheel_check::WriteId;
-use cartwheel_core::ClientOp;
-use cartwheel_core::Input;
 use cartwheel_core::bucket::Bucket;
 use cartwheel_core::id::NodeId;
-use cartwheel_core::message::Message;
-use cartwheel_core::message::ReplicaMessage;
+use cartwheel_core::message::{Message, ReplicaMessage};
+use cartwheel_core::{ClientOp, Input};
 
 use crate::world::cluster_snapshot::ClusterSnapshot;
 

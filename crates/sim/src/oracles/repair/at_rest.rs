@@ -4,12 +4,10 @@
 //! node may change a record, or send key or cluster state, except for work that ends within a time limit.
 
 use cartwheel_check::{Violation, ViolationKind};
-use cartwheel_core::Event;
-use cartwheel_core::Output;
 use cartwheel_core::id::NodeId;
-use cartwheel_core::message::Message;
-use cartwheel_core::message::{MembershipMessage, ReplicaMessage};
+use cartwheel_core::message::{MembershipMessage, Message, ReplicaMessage};
 use cartwheel_core::storage::StorageOp;
+use cartwheel_core::{Event, Output};
 
 use crate::oracles::Findings;
 use crate::scenario::invariant::Invariant;

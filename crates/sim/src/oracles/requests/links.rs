@@ -7,8 +7,7 @@
 
 use cartwheel_check::{Skip, ViolationKind};
 use cartwheel_core::QueuedValues;
-use cartwheel_core::message::Message;
-use cartwheel_core::message::ReplicaMessage;
+use cartwheel_core::message::{Message, ReplicaMessage};
 use cartwheel_core::version::Siblings;
 use cartwheel_link::{Limits, Priority};
 use cartwheel_wire::{DeltaWriter, encode_message};

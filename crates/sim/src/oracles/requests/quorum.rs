@@ -16,11 +16,10 @@ use std::ops::RangeInclusive;
 use std::time::Duration;
 
 use cartwheel_check::ViolationKind;
-use cartwheel_core::ClientError;
 use cartwheel_core::bucket::Bucket;
 use cartwheel_core::id::{CallId, NodeId, OpId, RequestId};
 use cartwheel_core::version::{Digest, Dot, Policy, Siblings};
-use cartwheel_core::{Answer, ClientOp, ClientRequest, Key, Quorum, Status};
+use cartwheel_core::{Answer, ClientError, ClientOp, ClientRequest, Key, Quorum, Status};
 
 use self::gets::{PendingGet, find_get_problem};
 use self::needs::{QuorumNeeds, default_w, find_quorum_problem, needs_of};

@@ -10,8 +10,7 @@ use cartwheel_check::ViolationKind;
 use cartwheel_core::Output;
 use cartwheel_core::id::{NodeId, OpId};
 use cartwheel_core::membership::Cluster;
-use cartwheel_core::message::Message;
-use cartwheel_core::message::{MembershipMessage, ReapMessage};
+use cartwheel_core::message::{MembershipMessage, Message, ReapMessage};
 use cartwheel_core::ring::RingVersion;
 
 use crate::oracles::Findings;

@@ -1,10 +1,9 @@
 //! Dispatches the updates in which a coordinator applies a client's write, and gives it a dot.
 
 use cartwheel_check::WriteId;
-use cartwheel_core::Change;
-use cartwheel_core::Key;
 use cartwheel_core::replica::{Write, WriteContent};
 use cartwheel_core::version::{Dot, Siblings, Value, Version};
+use cartwheel_core::{Change, Key};
 
 use super::coordinator_time;
 use crate::oracles::Oracle;
@@ -201,9 +200,7 @@ fn is_new(dot: Dot, before: &Siblings, after: &Siblings) -> bool {
 mod tests {
     use std::sync::Arc;
 
-    use cartwheel_core::datatype::LoggedRequest;
-    use cartwheel_core::datatype::RequestLog;
-    use cartwheel_core::datatype::{DataType, Kind};
+    use cartwheel_core::datatype::{DataType, Kind, LoggedRequest, RequestLog};
     use cartwheel_core::id::RequestId;
     use cartwheel_core::time::WallTime;
     use cartwheel_core::version::{Context, Expiry};

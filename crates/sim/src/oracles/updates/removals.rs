@@ -1,11 +1,10 @@
 //! Dispatches the updates that remove a record or a hint from a disk.
 
 use cartwheel_check::Skip;
-use cartwheel_core::Key;
-use cartwheel_core::Update;
 use cartwheel_core::id::NodeId;
 use cartwheel_core::replica::LastHintAction;
 use cartwheel_core::version::{Digest, Siblings};
+use cartwheel_core::{Key, Update};
 
 use crate::oracles::Oracle;
 use crate::oracles::repair::handoff::{HandoffOracle, Removal};

@@ -19,8 +19,7 @@ use cartwheel_core::datatype::MergedValue;
 use cartwheel_core::id::RequestId;
 use cartwheel_core::replica::Write;
 use cartwheel_core::ring::Ring;
-use cartwheel_core::version::RETRIES_MIN;
-use cartwheel_core::version::{Dot, Siblings, Value, Version, VersionVector};
+use cartwheel_core::version::{Dot, RETRIES_MIN, Siblings, Value, Version, VersionVector};
 use cartwheel_spec::{History, Wrong};
 
 use self::history::{Execution, HistoryBuilder};

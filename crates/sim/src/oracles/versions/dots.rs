@@ -11,8 +11,7 @@ use cartwheel_check::ViolationKind;
 use cartwheel_core::Key;
 use cartwheel_core::flaw::Flaw;
 use cartwheel_core::id::{RequestId, StoreId};
-use cartwheel_core::version::first_lane;
-use cartwheel_core::version::{Actor, Dot};
+use cartwheel_core::version::{Actor, Dot, first_lane};
 
 use crate::oracles::Findings;
 use crate::oracles::findings::found;

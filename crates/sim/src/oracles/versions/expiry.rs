@@ -15,15 +15,13 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::fmt;
 
 use cartwheel_check::{Violation, ViolationKind, WriteId};
-use cartwheel_core::Output;
-use cartwheel_core::Update;
 use cartwheel_core::id::{NodeId, RequestId};
 use cartwheel_core::message::Message;
 use cartwheel_core::replica::{Write, WriteContent};
 use cartwheel_core::storage::StorageOp;
 use cartwheel_core::time::WallTime;
 use cartwheel_core::version::{Dot, Expiry, Siblings, Value, Version};
-use cartwheel_core::{AdminOp, ClientOp, ClientRequest, Key};
+use cartwheel_core::{AdminOp, ClientOp, ClientRequest, Key, Output, Update};
 
 use self::clock_errors::{ClockErrors, Leads};
 use self::requested_ttls::RequestedTtls;

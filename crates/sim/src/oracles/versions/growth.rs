@@ -7,12 +7,8 @@
 //! The tests in `crates/lab/spec` measure the resulting size in bytes.
 
 use cartwheel_check::ViolationKind;
-use cartwheel_core::Change;
-use cartwheel_core::Key;
-use cartwheel_core::Update;
-use cartwheel_core::version::RETRIES_MIN;
-use cartwheel_core::version::first_lane;
-use cartwheel_core::version::{Actor, Policy, Siblings};
+use cartwheel_core::version::{Actor, Policy, RETRIES_MIN, Siblings, first_lane};
+use cartwheel_core::{Change, Key, Update};
 
 use super::version_with;
 use crate::oracles::Findings;

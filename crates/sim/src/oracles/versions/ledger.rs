@@ -14,13 +14,12 @@ mod missed_deletes;
 use std::collections::{BTreeMap, BTreeSet};
 
 use cartwheel_check::{Exemption, Skip, Violation, ViolationKind};
-use cartwheel_core::Update;
 use cartwheel_core::datatype::Op;
 use cartwheel_core::id::NodeId;
 use cartwheel_core::import::Outcome;
 use cartwheel_core::replica::WriteContent;
 use cartwheel_core::version::{Actor, Dot, Expiry, Policy, Siblings, Value, Version, VersionVector};
-use cartwheel_core::{Answer, ClientOp, Key};
+use cartwheel_core::{Answer, ClientOp, Key, Update};
 
 use self::missed_deletes::SentUpdate;
 use super::merged;

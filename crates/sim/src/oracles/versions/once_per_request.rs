@@ -13,11 +13,9 @@
 use std::collections::BTreeMap;
 
 use cartwheel_check::{Skip, ViolationKind};
-use cartwheel_core::Key;
-use cartwheel_core::PUTS_MIN;
 use cartwheel_core::id::{NodeId, RequestId};
-use cartwheel_core::version::RETRIES_MIN;
-use cartwheel_core::version::{Dot, Siblings};
+use cartwheel_core::version::{Dot, RETRIES_MIN, Siblings};
+use cartwheel_core::{Key, PUTS_MIN};
 
 use super::dots::IssuedDot;
 use crate::oracles::Findings;

@@ -6,10 +6,8 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use cartwheel_check::{Skip, ViolationKind, WriteId};
-use cartwheel_core::Change;
-use cartwheel_core::Key;
-use cartwheel_core::version::first_lane;
-use cartwheel_core::version::{Actor, Dot, Siblings, Version, VersionVector};
+use cartwheel_core::version::{Actor, Dot, Siblings, Version, VersionVector, first_lane};
+use cartwheel_core::{Change, Key};
 
 use super::contexts::ContextOracle;
 use super::version_with;

@@ -5,13 +5,12 @@ use std::cmp::Reverse;
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
-use cartwheel_core::Input;
 use cartwheel_core::datatype::Op;
 use cartwheel_core::id::{CallId, RequestId};
 use cartwheel_core::listing::{Entry, Indexer, Listing, ListingOp, ListingReply, ListingRequest};
 use cartwheel_core::time::WallTime;
 use cartwheel_core::version::{Policy, Siblings};
-use cartwheel_core::{AdminOp, AdminReply, AdminRequest, Answer, ClientError, ClientOp, Key, Status};
+use cartwheel_core::{AdminOp, AdminReply, AdminRequest, Answer, ClientError, ClientOp, Input, Key, Status};
 
 use super::calls::Call;
 use crate::report::Report;
@@ -22,8 +21,7 @@ use crate::scenario::{AppVisit, Span};
 pub use crate::trace::operation_in_words;
 use crate::util::node_index::NodeIndex;
 pub use crate::workload::AttemptFailure;
-pub use crate::workload::application::AppInput;
-pub use crate::workload::application::Ticket;
+pub use crate::workload::application::{AppInput, Ticket};
 use crate::workload::{AppAttempt, OutgoingRequest};
 use crate::world::clock::EPOCH_US;
 use crate::world::event_queue::Event;

@@ -7,17 +7,15 @@
 //! checkers compare them with the outages.
 
 use cartwheel_check::{Attempt, Exemption, FailedGet, Failure, Outcome, Violation, ViolationKind};
-use cartwheel_core::ClientError;
 use cartwheel_core::id::NodeId;
 use cartwheel_core::membership::{Cluster, MemberStatus};
 use cartwheel_core::ring::{Ring, RingEpoch};
 use cartwheel_core::version::{Siblings, Value};
-use cartwheel_core::{ClientOp, ClientRequest, Key, Needs, ReadOptions, Status};
+use cartwheel_core::{ClientError, ClientOp, ClientRequest, Key, Needs, ReadOptions, Status};
 
-use crate::oracles::Attempts;
 use crate::oracles::evidence::disk_queues::Access;
 use crate::oracles::evidence::facts::KeyFact;
-use crate::oracles::requested_needs;
+use crate::oracles::{Attempts, requested_needs};
 use crate::run::Simulator;
 use crate::run::clients::calls::Call;
 use crate::scenario::Span;

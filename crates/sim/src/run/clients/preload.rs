@@ -2,12 +2,10 @@
 
 use std::sync::Arc;
 
-use cartwheel_core::Change;
-use cartwheel_core::Update;
 use cartwheel_core::replica::Write;
 use cartwheel_core::time::WallTime;
 use cartwheel_core::version::{Actor, Expiry, Siblings};
-use cartwheel_core::{Answer, ClientOp, Key};
+use cartwheel_core::{Answer, Change, ClientOp, Key, Update};
 
 use crate::run::Simulator;
 use crate::util::node_index::NodeIndex;

@@ -3,10 +3,9 @@
 
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 
-use cartwheel_core::Answer;
-use cartwheel_core::ClientError;
 use cartwheel_core::id::CallId;
 use cartwheel_core::version::Siblings;
+use cartwheel_core::{Answer, ClientError};
 
 use crate::util::node_index::NodeIndex;
 use crate::workload::Clients;

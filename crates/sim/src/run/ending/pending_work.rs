@@ -6,8 +6,7 @@ use std::iter;
 use cartwheel_core::Status;
 use cartwheel_core::id::NodeId;
 use cartwheel_core::membership::MemberStatus;
-use cartwheel_core::message::Message;
-use cartwheel_core::message::{MembershipMessage, ReplicaMessage};
+use cartwheel_core::message::{MembershipMessage, Message, ReplicaMessage};
 use cartwheel_core::time::WallTime;
 
 use self::WorkKind::{Expiry, Other, Storage};

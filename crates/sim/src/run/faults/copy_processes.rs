@@ -7,15 +7,11 @@
 
 use std::collections::BTreeMap;
 
-use cartwheel_core::Input;
-use cartwheel_core::Node;
-use cartwheel_core::Outbox;
-use cartwheel_core::Output;
 use cartwheel_core::membership::{BootId, PeerAdmission};
-use cartwheel_core::message::MembershipMessage;
-use cartwheel_core::message::Message;
+use cartwheel_core::message::{MembershipMessage, Message};
 use cartwheel_core::storage::StorageCompletion;
 use cartwheel_core::time::Instant;
+use cartwheel_core::{Input, Node, Outbox, Output};
 
 use super::fault_log::Strike;
 use crate::scenario::Span;

@@ -1,7 +1,6 @@
 //! Injecting and ending faults.
 
-use cartwheel_core::message::LivenessMessage;
-use cartwheel_core::message::Message;
+use cartwheel_core::message::{LivenessMessage, Message};
 
 use super::copy_processes::Admission;
 use super::fault_log::Strike;

@@ -1,12 +1,9 @@
 //! Faults triggered by protocol events. Randomly timed faults rarely hit the moment between a node's making a
 //! commitment and its next action.
 
-use cartwheel_core::Event as CoreEvent;
-use cartwheel_core::Output;
 use cartwheel_core::id::NodeId;
-use cartwheel_core::message::ForwardMessage;
-use cartwheel_core::message::Message;
-use cartwheel_core::message::{MembershipMessage, ReapMessage};
+use cartwheel_core::message::{ForwardMessage, MembershipMessage, Message, ReapMessage};
+use cartwheel_core::{Event as CoreEvent, Output};
 
 use super::Faults;
 use crate::report::Feature;

@@ -3,14 +3,10 @@
 use std::collections::BTreeMap;
 use std::num::NonZeroU32;
 
-use cartwheel_core::Event as CoreEvent;
-use cartwheel_core::Input;
-use cartwheel_core::Output;
 use cartwheel_core::id::NodeId;
-use cartwheel_core::message::Message;
-use cartwheel_core::message::ReplicaMessage;
+use cartwheel_core::message::{Message, ReplicaMessage};
 use cartwheel_core::ring::{Phase, RingVersion};
-use cartwheel_core::{Answer, Purpose};
+use cartwheel_core::{Answer, Event as CoreEvent, Input, Output, Purpose};
 
 use super::features::Features;
 use super::states::States;

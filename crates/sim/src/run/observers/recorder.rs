@@ -12,16 +12,12 @@ pub(super) mod parts;
 
 use std::collections::{BTreeMap, VecDeque};
 
-use cartwheel_core::Change;
-use cartwheel_core::Input;
-use cartwheel_core::Key;
-use cartwheel_core::Output;
-use cartwheel_core::Update;
 use cartwheel_core::id::CallId;
 use cartwheel_core::message::Message;
 use cartwheel_core::replica::UpdateError;
 use cartwheel_core::ring::Ring;
 use cartwheel_core::version::Siblings;
+use cartwheel_core::{Change, Input, Key, Output, Update};
 
 use self::clients::Call;
 use self::close_ups::{CloseUpRecorder, is_small};

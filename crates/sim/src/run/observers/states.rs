@@ -1,21 +1,14 @@
 //! Detection of protocol [states](State) in the nodes' outputs, and of when each is entered.
 
-use cartwheel_core::ClientError;
-use cartwheel_core::Event;
-use cartwheel_core::KeptIds;
-use cartwheel_core::Output;
-use cartwheel_core::Update;
 use cartwheel_core::id::NodeId;
 use cartwheel_core::listing::ListingMessage;
 use cartwheel_core::membership::NotReadyReason;
-use cartwheel_core::message::DotsMessage;
-use cartwheel_core::message::ForwardMessage;
-use cartwheel_core::message::Message;
-use cartwheel_core::message::ReportMessage;
-use cartwheel_core::message::{ReapMessage, ReplicaError, ReplicaMessage};
+use cartwheel_core::message::{
+    DotsMessage, ForwardMessage, Message, ReapMessage, ReplicaError, ReplicaMessage, ReportMessage,
+};
 use cartwheel_core::ring::Phase;
 use cartwheel_core::storage::StorageOp;
-use cartwheel_core::{Purpose, Status};
+use cartwheel_core::{ClientError, Event, KeptIds, Output, Purpose, Status, Update};
 use strum::VariantArray;
 
 use crate::report::states::{ReachedStates, Situation, State};

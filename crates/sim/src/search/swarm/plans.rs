@@ -2,12 +2,11 @@
 
 use cartwheel_core::Quorum;
 
-use super::adopt_if_valid;
 use super::cluster::settle;
-use super::pick;
 use super::service::draw_plain_cluster;
 use super::shapes::{has_rollback, resize, speed_up};
 use super::small_limits::is_light;
+use super::{adopt_if_valid, pick};
 use crate::scenario::faults::{Fault, Trigger};
 use crate::scenario::file::ScenarioFile;
 use crate::scenario::{QuorumSpec, Span};

@@ -5,12 +5,9 @@ use std::collections::BTreeMap;
 use cartwheel_core::Key;
 use cartwheel_core::id::OpId;
 use cartwheel_core::listing::ListingMessage;
-use cartwheel_core::message::DotsMessage;
-use cartwheel_core::message::ForwardMessage;
-use cartwheel_core::message::Message;
-use cartwheel_core::message::ReportMessage;
 use cartwheel_core::message::{
-    AntiEntropyMessage, LivenessMessage, MembershipMessage, ReapMessage, ReplicaMessage,
+    AntiEntropyMessage, DotsMessage, ForwardMessage, LivenessMessage, MembershipMessage, Message,
+    ReapMessage, ReplicaMessage, ReportMessage,
 };
 use cartwheel_core::replica::WriteContent;
 

@@ -3,20 +3,16 @@
 
 use std::sync::{Arc, mpsc};
 
-use cartwheel_core::Key;
-use cartwheel_core::Update;
 use cartwheel_core::anti_entropy::{Leaf, TreeNode};
 use cartwheel_core::bucket::Bucket;
 use cartwheel_core::id::{NodeId, RequestId, StoreId};
 use cartwheel_core::listing::{Entry, EntryPage, Query, Scan, Span};
 use cartwheel_core::replica::Write;
 use cartwheel_core::ring::Partition;
-use cartwheel_core::storage::StorageCompletion;
-use cartwheel_core::storage::StorageOp;
-use cartwheel_core::storage::StorageRequest;
-use cartwheel_core::storage::{StorageError, Ticket};
+use cartwheel_core::storage::{StorageCompletion, StorageError, StorageOp, StorageRequest, Ticket};
 use cartwheel_core::time::WallTime;
 use cartwheel_core::version::{Actor, Context, Expiry, Policy, Value};
+use cartwheel_core::{Key, Update};
 use cartwheel_store::{Identity, Step, Store, StoreHandle, Worker};
 use tempfile::TempDir;
 

@@ -3,12 +3,11 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::ops::RangeInclusive;
 
-use cartwheel_core::Key;
-use cartwheel_core::Record;
 use cartwheel_core::flaw::Flaw;
 use cartwheel_core::id::StoreId;
 use cartwheel_core::ring::{Partition, Token};
 use cartwheel_core::storage::StorageCompletion;
+use cartwheel_core::{Key, Record};
 
 use super::log::damage_page;
 use super::{Disk, Loss};

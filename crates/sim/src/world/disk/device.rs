@@ -5,11 +5,9 @@
 
 use std::collections::VecDeque;
 
-use cartwheel_core::Key;
-use cartwheel_core::Update;
-use cartwheel_core::storage::StorageOp;
-use cartwheel_core::storage::StorageRequest;
+use cartwheel_core::storage::{StorageOp, StorageRequest};
 use cartwheel_core::version::Siblings;
+use cartwheel_core::{Key, Update};
 
 use super::Disk;
 use crate::scenario::{DeviceSpec, DiskSpec, Latency};

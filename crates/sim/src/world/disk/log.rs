@@ -11,10 +11,9 @@
 use std::cell::OnceCell;
 use std::collections::{BTreeSet, VecDeque};
 
-use cartwheel_core::Key;
-use cartwheel_core::Record;
 use cartwheel_core::storage::Ticket;
 use cartwheel_core::version::Value;
+use cartwheel_core::{Key, Record};
 use cartwheel_journal::simulated_disk::{Directory, PowerCut};
 use cartwheel_journal::{DamageReport, FileError, Files, Journal};
 use cartwheel_wire::{encode_record, encode_record_delta};

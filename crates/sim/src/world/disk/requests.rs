@@ -4,10 +4,6 @@
 use std::ops::Bound;
 use std::sync::Arc;
 
-use cartwheel_core::Change;
-use cartwheel_core::Key;
-use cartwheel_core::Record;
-use cartwheel_core::Update;
 use cartwheel_core::anti_entropy::{Leaf, MerkleTree, TreeHash, TreeNode};
 use cartwheel_core::datatype::RequestLog;
 use cartwheel_core::id::NodeId;
@@ -15,11 +11,12 @@ use cartwheel_core::listing::{EntryPage, Indexer, Scan};
 use cartwheel_core::membership::{Cluster, Member};
 use cartwheel_core::replica::UpdateError;
 use cartwheel_core::ring::{Partition, Token};
-use cartwheel_core::storage::StorageCompletion;
-use cartwheel_core::storage::StorageOp;
-use cartwheel_core::storage::{HINT_PAGE_BYTES_MAX, Page, RecordSummary, StorageError, Ticket};
+use cartwheel_core::storage::{
+    HINT_PAGE_BYTES_MAX, Page, RecordSummary, StorageCompletion, StorageError, StorageOp, Ticket,
+};
 use cartwheel_core::time::WallTime;
 use cartwheel_core::version::{Digest, Siblings, Value, Version};
+use cartwheel_core::{Change, Key, Record, Update};
 use cartwheel_wire::encode_record;
 use cartwheel_wire::limits::{KEYS_PER_STEP_MAX, SIBLINGS_MAX};
 

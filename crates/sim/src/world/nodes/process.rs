@@ -3,16 +3,13 @@
 use std::collections::VecDeque;
 use std::time::Duration;
 
-use cartwheel_core::Node;
 use cartwheel_core::flaw::Flaw;
 use cartwheel_core::id::{NodeId, StoreId};
 use cartwheel_core::membership::MemberStatus;
 use cartwheel_core::ring::Ring;
-use cartwheel_core::storage::StorageCompletion;
-use cartwheel_core::storage::StorageOp;
-use cartwheel_core::storage::Ticket;
+use cartwheel_core::storage::{StorageCompletion, StorageOp, Ticket};
 use cartwheel_core::time::Instant;
-use cartwheel_core::{Config, RepairMechanisms, Status};
+use cartwheel_core::{Config, Node, RepairMechanisms, Status};
 
 use super::connections::Connections;
 use crate::scenario::file::ScenarioFile;

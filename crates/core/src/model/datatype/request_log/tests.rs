@@ -1,8 +1,7 @@
-use alloc::format;
 use alloc::string::String;
 use alloc::sync::Arc;
-use alloc::vec;
 use alloc::vec::Vec;
+use alloc::{format, vec};
 
 use crate::model::datatype::{
     DataType, Field, FieldKind, FieldOp, FieldValue, MapOp, MergedValue, Mutation, Op, REQUESTS_MAX, SetOp,

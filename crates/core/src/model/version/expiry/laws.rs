@@ -1,10 +1,9 @@
 //! Property tests of expiry, on random histories in which three replicas write, merge and expire
 //! independently.
 
-use alloc::format;
 use alloc::sync::Arc;
-use alloc::vec;
 use alloc::vec::Vec;
+use alloc::{format, vec};
 
 use bytes::Bytes;
 

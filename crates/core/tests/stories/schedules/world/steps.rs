@@ -2,18 +2,10 @@
 
 use std::time::Duration;
 
-use cartwheel_core::ClientReply;
-use cartwheel_core::Event;
-use cartwheel_core::Input;
-use cartwheel_core::Node;
-use cartwheel_core::Output;
 use cartwheel_core::id::{CallId, NodeId};
 use cartwheel_core::message::Message;
-use cartwheel_core::storage::StorageCompletion;
-use cartwheel_core::storage::StorageError;
-use cartwheel_core::storage::StorageOp;
-use cartwheel_core::storage::StorageRequest;
-use cartwheel_core::{ClientRequest, ClockReading, Config};
+use cartwheel_core::storage::{StorageCompletion, StorageError, StorageOp, StorageRequest};
+use cartwheel_core::{ClientReply, ClientRequest, ClockReading, Config, Event, Input, Node, Output};
 
 use super::{World, words};
 use crate::schedules::client::Failure;

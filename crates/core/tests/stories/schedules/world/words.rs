@@ -2,8 +2,7 @@
 
 use cartwheel_core::Answer;
 use cartwheel_core::id::RequestId;
-use cartwheel_core::message::Message;
-use cartwheel_core::message::ReplicaMessage;
+use cartwheel_core::message::{Message, ReplicaMessage};
 
 use super::{Step, World};
 use crate::lab::describe;

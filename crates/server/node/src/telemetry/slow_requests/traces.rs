@@ -8,18 +8,12 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use cartwheel_core::Input;
-use cartwheel_core::Key;
 use cartwheel_core::id::{CallId, NodeId, OpId};
-use cartwheel_core::message::ForwardMessage;
-use cartwheel_core::message::Message;
-use cartwheel_core::message::ReplicaMessage;
+use cartwheel_core::message::{ForwardMessage, Message, ReplicaMessage};
 use cartwheel_core::ring::Token;
-use cartwheel_core::storage::StorageCompletion;
-use cartwheel_core::storage::StorageOp;
-use cartwheel_core::storage::StorageRequest;
-use cartwheel_core::storage::Ticket;
+use cartwheel_core::storage::{StorageCompletion, StorageOp, StorageRequest, Ticket};
 use cartwheel_core::time::Instant;
+use cartwheel_core::{Input, Key};
 
 use super::{WaitReport, millis};
 use crate::telemetry::Operation;

@@ -9,9 +9,8 @@ use lsm_tree::Table;
 use parking_lot::Mutex;
 
 use super::damaged::{FoundGaps, Versions, read_table};
-use super::list;
 use super::merge::latest_entries;
-use super::{Caches, EngineError, Entry, Slice, table, to_internal};
+use super::{Caches, EngineError, Entry, Slice, list, table, to_internal};
 use crate::database::ALL_TOKENS;
 
 /// A tree whose files all have valid checksums.

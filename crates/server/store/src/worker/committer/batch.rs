@@ -1,12 +1,9 @@
 //! The records of one group commit, while updates are applied to them.
 
 use bytes::Bytes;
-use cartwheel_core::Change;
-use cartwheel_core::Key;
-use cartwheel_core::Record;
-use cartwheel_core::Update;
 use cartwheel_core::replica::UpdateError;
 use cartwheel_core::storage::StorageError;
+use cartwheel_core::{Change, Key, Record, Update};
 use cartwheel_wire::{encode_key, encode_record_delta, is_delta};
 use indexmap::map::Entry;
 

@@ -5,9 +5,7 @@ use std::sync::{Arc, Mutex, mpsc};
 
 use cartwheel_core::id::{NodeId, RequestId, StoreId};
 use cartwheel_core::replica::Write;
-use cartwheel_core::storage::StorageError;
-use cartwheel_core::storage::StorageOp;
-use cartwheel_core::storage::StorageRequest;
+use cartwheel_core::storage::{StorageError, StorageOp, StorageRequest};
 use cartwheel_core::time::WallTime;
 use cartwheel_core::version::{Actor, Context, Expiry, Policy, Value};
 

@@ -5,11 +5,9 @@ use std::collections::HashMap;
 use std::hash::Hash;
 use std::sync::Arc;
 
-use cartwheel_core::datatype::CounterPaths;
-use cartwheel_core::datatype::LoggedRequest;
-use cartwheel_core::datatype::RequestEffect;
-use cartwheel_core::datatype::RequestLog;
-use cartwheel_core::datatype::{DEPTH_MAX, Field, FieldKind};
+use cartwheel_core::datatype::{
+    CounterPaths, DEPTH_MAX, Field, FieldKind, LoggedRequest, RequestEffect, RequestLog,
+};
 use cartwheel_core::version::Dot;
 
 use super::ClockPositions;

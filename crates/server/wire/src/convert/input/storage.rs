@@ -1,12 +1,10 @@
-use cartwheel_core::Change;
-use cartwheel_core::Key;
 use cartwheel_core::anti_entropy::TreeHash;
 use cartwheel_core::id::NodeId;
 use cartwheel_core::replica::UpdateError;
 use cartwheel_core::ring::Partition;
-use cartwheel_core::storage::StorageCompletion as Completion;
-use cartwheel_core::storage::{Page, RecordSummary, StorageError, Ticket};
+use cartwheel_core::storage::{Page, RecordSummary, StorageCompletion as Completion, StorageError, Ticket};
 use cartwheel_core::version::{Digest, Siblings};
+use cartwheel_core::{Change, Key};
 
 use crate::convert::stamp::{join_dot_and_stamp, split_dot_and_stamp};
 use crate::convert::{

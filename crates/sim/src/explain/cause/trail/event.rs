@@ -1,12 +1,11 @@
 //! One event of a trail, with the accessors that rules need.
 
 use cartwheel_check::WriteId;
-use cartwheel_core::AdminOp;
-use cartwheel_core::Event as Note;
 use cartwheel_core::id::{NodeId, OpId, RequestId};
 use cartwheel_core::membership::PlanError;
 use cartwheel_core::ring::Partition;
 use cartwheel_core::version::Dot;
+use cartwheel_core::{AdminOp, Event as Note};
 
 use super::Store;
 use crate::report::Traffic;

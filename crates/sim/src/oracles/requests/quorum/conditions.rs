@@ -9,12 +9,11 @@ use std::collections::BTreeSet;
 use std::ops::RangeInclusive;
 
 use cartwheel_check::{Skip, ViolationKind};
-use cartwheel_core::ClientError;
 use cartwheel_core::boundary::UnmetCondition;
 use cartwheel_core::id::NodeId;
 use cartwheel_core::time::WallTime;
 use cartwheel_core::version::{Digest, Policy, Siblings};
-use cartwheel_core::{Answer, Condition};
+use cartwheel_core::{Answer, ClientError, Condition};
 
 use super::gets::PendingGet;
 use crate::oracles::Findings;

@@ -1,8 +1,7 @@
 //! Recording of the clients' requests, and of how each attempt ends.
 
-use cartwheel_core::ClientError;
 use cartwheel_core::id::CallId;
-use cartwheel_core::{Answer, ClientRequest, Key};
+use cartwheel_core::{Answer, ClientError, ClientRequest, Key};
 
 use super::Recorder;
 use crate::trace::describe;
