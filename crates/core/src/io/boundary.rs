@@ -1,4 +1,4 @@
-//! The interface between the core and its driver: [`Input`], [`Output`] and the caller's [`Outbox`].
+//! The interface between the core and its driver: [`Input`](crate::Input), [`Output`](crate::Output) and the caller's [`Outbox`](crate::Outbox).
 
 pub(crate) mod event;
 pub(crate) mod input;
@@ -20,7 +20,7 @@ use crate::model::version::{Context, Dot, Expiry, Policy, Siblings, Value};
 /// A client's request to read or write one key.
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
 pub struct ClientRequest {
-    /// The driver's ID for this call, echoed in the [`ClientReply`].
+    /// The driver's ID for this call, echoed in the [`ClientReply`](crate::ClientReply).
     pub call: CallId,
     /// The client's ID for the request, which stays the same across retries.
     pub request: RequestId,
@@ -262,7 +262,7 @@ pub enum UnmetCondition {
     Modified,
 }
 
-/// The quorum that a [`ClientError::QuorumUnmet`] refers to.
+/// The quorum that a [`ClientError::QuorumUnmet`](crate::ClientError::QuorumUnmet) refers to.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
 pub enum QuorumKind {
     /// The number of replies to a get.

@@ -131,7 +131,7 @@ pub struct Config {
     ///
     /// Requires an `expiry_interval`, and a store that scans by
     /// [`Record::is_reapable`](crate::Record::is_reapable) and
-    /// [`Record::next_expiry`](crate::Record::next_expiry). In such a store, shortening the retention affects
+    /// [`Record::is_due`](crate::Record::is_due). In such a store, shortening the retention affects
     /// only later tombstones.
     pub tombstone_retention: Option<Duration>,
     /// The interval at which this node looks for expired values and frees their space. With `None`, they stay

@@ -1,4 +1,4 @@
-//! The replica's side of a node: the [record](Record) that it stores for each key, and the [updates](Update)
+//! The replica's side of a node: the [record](crate::Record) that it stores for each key, and the [updates](crate::Update)
 //! that change it.
 //!
 //! The state machines that serve and repair records live here too, but are private.

@@ -8,7 +8,7 @@
 //! | the retry of a request | a dot of a node that does not exist | [`attempt`] |
 //! | what a member's release supports | a suffix of its address | [`address`] |
 //! | cluster-wide protocol state | entries among the drivers' metadata | [`metadata`] |
-//! | a member's complete copies | such an entry | [`inventory`] |
+//! | a member's complete copies | such an entry | `inventory` |
 //! | what a node must rescue from a stale disk | such entries | `rescue_notes` |
 //! | a rescued write of a former member | a hint for its sender | `io/message/rescued_write.rs` |
 

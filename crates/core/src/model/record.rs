@@ -54,7 +54,7 @@ pub struct Write {
     pub context: Context,
     /// The new value, or the operation on a data type.
     pub value: WriteContent,
-    /// The result of [`Context::write_time`] on the node that received the client's request.
+    /// The result of `Context::write_time` on the node that received the client's request.
     pub written_at: WallTime,
     /// When the value expires, as determined by the node that received the request. A delete has no expiry.
     pub expiry: Expiry,

@@ -44,7 +44,7 @@ pub struct Observers<'a> {
     /// Called with every start and input of every node, and the resulting outputs. That is enough to replay a
     /// node, unless its read policy is stateful.
     pub on_node_step: Option<&'a mut dyn FnMut(NodeStep<'_>)>,
-    /// Called with the [explicit scenario](Scenario::run_and_spell_out) at the end. Memory use grows with the
+    /// Called with the [explicit scenario](crate::ScenarioFile::run_and_spell_out) at the end. Memory use grows with the
     /// run.
     pub on_explicit_scenario: Option<&'a mut dyn FnMut(ScenarioFile)>,
     /// Called with all requests and responses at the end. Memory use grows with the run.

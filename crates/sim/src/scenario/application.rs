@@ -53,7 +53,7 @@ pub struct AppVisit {
 }
 
 impl ScenarioFile {
-    /// Like [`Self::parse`] followed by [`ScenarioFile::for_application`], but with a real node's timeouts and
+    /// Like [`Self::parse`] followed by `ScenarioFile::for_application`, but with a real node's timeouts and
     /// limits as defaults.
     pub fn parse_for_application(file: &str, text: &str) -> Result<Self, ScenarioError> {
         let mut scenario = Self::parse(file, text)?;

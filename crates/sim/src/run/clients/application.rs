@@ -56,7 +56,7 @@ pub enum Link {
 }
 
 /// Runs `application` against the cluster and faults of `scenario`, which must come from
-/// [`ScenarioFile::for_application`]. Returns the report, and an explicit scenario that lists all visits and
+/// `ScenarioFile::for_application`. Returns the report, and an explicit scenario that lists all visits and
 /// faults of the run.
 pub fn run<'a>(
     scenario: &'a ScenarioFile,
