@@ -16,7 +16,10 @@ pub(super) fn check_peer_port(file: &ConfigFile) -> Result<(), StartError> {
 
 /// Fails unless the users file or the data directory shows that security is on. Blocks on the disk.
 pub(super) fn check_client_ports(file: &ConfigFile, gate: &Gate) -> Result<(), StartError> {
-    let Some((key, address)) = file.exposed_client_port().filter(|_| !file.insecure) else {
+    if file.insecure {
+        return Ok(());
+    }
+    let Some((key, address)) = file.exposed_client_port() else {
         return Ok(());
     };
     if gate.policy().enabled.or_else(|| saved_setting(&file.data)) == Some(true) {
