@@ -64,7 +64,7 @@ def test_only_the_complete_response_of_a_node_is_a_success(connect, name):
     [
         (503, b"<p>The server is overloaded. Please try again later.</p>", cartwheel.UnexpectedResponse, True),
         (308, b"", cartwheel.UnexpectedResponse, False),
-        (503, b"overloaded: 9 requests in flight; nothing was done\n", cartwheel.Overloaded, False),
+        (503, b"overload", cartwheel.Overloaded, False),
         (400, b"Could not parse field 'a_int', value 'not_present'.\n", cartwheel.Refused, False),
     ],
 )

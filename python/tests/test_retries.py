@@ -166,7 +166,7 @@ def test_the_last_node_that_can_be_reached_gets_the_whole_timeout() -> None:
         ("undecodable", b"", cartwheel.Refused, True),
         ("of_a_later_release", b"overloaded; nothing was done", cartwheel.UnexpectedResponse, True),
         (None, b"request timed out", cartwheel.TimedOut, True),
-        (None, b"degraded: the store failed; ask another node", cartwheel.Overloaded, False),
+        (None, b"overload", cartwheel.Overloaded, False),
     ],
 )
 def test_the_code_of_an_error_overrides_its_text(

@@ -69,7 +69,6 @@ impl Peaks {
     }
 
     /// Returns the longest duration in the slices from `at_ns` on, or 0 if none was recorded.
-    #[doc(hidden)]
     pub fn since(&self, at_ns: u64) -> u64 {
         let slices = &self.0[self.position(at_ns)..];
         slices.iter().map(|(_, peak)| *peak).max().unwrap_or(0)

@@ -50,7 +50,6 @@ pub use self::suggestions::sections_with;
 pub use self::vocabulary::spellings_of;
 
 pub use self::origin::Origin;
-pub use crate::streams::Chance;
 pub use application::AppVisit;
 pub use defaults::Defaults;
 pub use expiry::ExpirySpec;

@@ -157,7 +157,7 @@ impl<R: Rng> Stream<R> {
     }
 
     /// Returns `true` with the probability `chance`.
-    pub fn happens(&mut self, chance: Chance) -> bool {
+    pub(crate) fn happens(&mut self, chance: Chance) -> bool {
         chance != Chance::NEVER && self.fraction() < chance.0
     }
 
@@ -222,11 +222,11 @@ fn scatter(mut bits: u64) -> u64 {
 
 /// A probability, in units of 2^-53. Comparing it with random bits needs no floating-point arithmetic.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord)]
-pub struct Chance(pub(crate) u64);
+pub(crate) struct Chance(pub(crate) u64);
 
 impl Chance {
     /// Probability 0, the default. Testing it consumes no random number.
-    pub const NEVER: Self = Self(0);
+    pub(crate) const NEVER: Self = Self(0);
 
     /// Converts `probability`, rounding down to a multiple of 2^-53. Returns `None` if it is not between 0
     /// and 1.

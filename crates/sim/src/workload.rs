@@ -49,4 +49,4 @@ pub(crate) use self::tally::Tally;
 pub use self::transcript::Transcript;
 pub use self::truth::Truth;
 pub use self::value::write_id;
-pub use self::write_set::WriteSet;
+pub(crate) use self::write_set::WriteSet;

@@ -7,16 +7,13 @@ import re
 _CODES = [
     (r"404 (Unknown bucket type|there is no such active bucket type)", "no_such_type"),
     (r"301 Counters in the default|403 Bucket (datatype|must be)|409 Counters require", "wrong_type"),
-    (r"409 too many siblings", "too_many_siblings"),
     (r"401|403|426", "denied"),
     (r"409|412", "precondition_failed"),
     (r"500 Error:\n\{precondition,\{not_present,", "not_present"),
-    (r"500 stored content of", "undecodable"),
-    (r"400|406|413|414|415|431|500 Error:\n|503 the list is longer", "invalid"),
+    (r"400|406|413|414|415|431|500 Error:\n", "invalid"),
     (r"503 (\w+-value unsatisfied|Too Many write failures|insufficient_vnodes_available)", "quorum_unmet"),
     (r"408|503 (request timed out|timeout$)", "timeout"),
-    (r"500 the coordinator's store failed|503 degraded: ", "storage_failed"),
-    (r"429|503 (overload|not_a_member)$|503 [^<]*; (nothing was done|try again later)$", "overloaded"),
+    (r"429|503 overload$", "overloaded"),
 ]
 
 

@@ -12,7 +12,7 @@ use serde_json::json;
 use crate::{Explorer, OnProgress, Question, run};
 
 /// The largest scenario that the playground accepts. One can come from anybody's link.
-pub const SCENARIO_BYTES_MAX: usize = 1 << 20;
+pub(crate) const SCENARIO_BYTES_MAX: usize = 1 << 20;
 
 /// The placeholder in the page that `ci/site/playground.mjs` replaces with the simulator.
 const SIMULATOR: &str = "@SIMULATOR@";

@@ -21,8 +21,8 @@ pub enum Popularity {
 }
 
 impl Popularity {
-    pub const ZIPFIAN: Self = Self::Zipfian(EXPONENT);
-    pub const LATEST: Self = Self::Latest(EXPONENT);
+    pub(crate) const ZIPFIAN: Self = Self::Zipfian(EXPONENT);
+    pub(crate) const LATEST: Self = Self::Latest(EXPONENT);
 }
 
 impl FromStr for Popularity {

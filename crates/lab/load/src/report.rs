@@ -69,7 +69,7 @@ pub struct KindReport {
 pub struct ServerReport {
     pub pid: i32,
     /// This process's CPU time divided by all operations of the run.
-    pub cpu_us: f64,
+    pub(crate) cpu_us: f64,
 }
 
 #[derive(Clone, Debug, Serialize)]

@@ -10,7 +10,7 @@ pub mod pbs;
 mod scripts;
 pub mod siblings;
 
-use std::sync::Mutex;
+use parking_lot::Mutex;
 
 use cartwheel_sim::parallel;
 use cartwheel_sim::streams::{Draws, mix};
@@ -32,7 +32,7 @@ impl Lab<'_> {
         let done = Mutex::new(0);
         parallel::map(self.threads, 0..parts, |part| {
             let result = work(part);
-            let mut done = done.lock().expect("no thread panics while holding the lock");
+            let mut done = done.lock();
             *done += 1;
             (self.progress)(step, *done, parts);
             result

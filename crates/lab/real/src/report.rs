@@ -133,7 +133,7 @@ pub struct ClientFigures {
     pub puts_first_attempt: u64,
     pub read_your_writes_violations: Option<u64>,
     pub monotonic_reads_violations: Option<u64>,
-    pub requests_after_duration: Option<u64>,
+    pub(crate) requests_after_duration: Option<u64>,
 }
 
 impl From<Measurements> for ClientFigures {

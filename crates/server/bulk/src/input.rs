@@ -37,7 +37,7 @@ pub struct Input {
     pub bytes_read: u64,
     /// The number of the last line that was read.
     pub line: u64,
-    pub line_bytes_max: usize,
+    pub(crate) line_bytes_max: usize,
 }
 
 impl Input {
@@ -89,7 +89,7 @@ impl Input {
 
     /// Checks the start of the file, and returns its format unless the user has `stated` one. `is_plain` is
     /// whether the user has given options for plain data.
-    pub fn detect_format(&mut self, stated: Option<Format>, is_plain: bool) -> Result<Format> {
+    pub(crate) fn detect_format(&mut self, stated: Option<Format>, is_plain: bool) -> Result<Format> {
         let (ahead, rest) = self.bytes.get_mut();
         let ahead = ahead.get_mut();
         let mut rest = rest.take(START_BYTES_MAX);
@@ -134,7 +134,7 @@ impl Input {
     }
 
     /// Hands the unread bytes to a parser of another kind than [`Self::next_line`].
-    pub fn parse_with<T>(
+    pub(crate) fn parse_with<T>(
         &mut self,
         open: impl FnOnce(Box<dyn Read + Send>) -> Result<T, String>,
     ) -> Result<T> {

@@ -6,18 +6,18 @@ use bytes::Bytes;
 /// The first bytes of every segment. The last one is the format version.
 pub const MAGIC: [u8; 8] = *b"CWFLGHT\x04";
 /// The first bytes of a segment in format 3, which has no summaries.
-pub const MAGIC_3: [u8; 8] = *b"CWFLGHT\x03";
+pub(crate) const MAGIC_3: [u8; 8] = *b"CWFLGHT\x03";
 /// The first bytes of a segment in format 2, which has no deltas.
-pub const MAGIC_2: [u8; 8] = *b"CWFLGHT\x02";
+pub(crate) const MAGIC_2: [u8; 8] = *b"CWFLGHT\x02";
 /// The first bytes of a segment in format 1, whose frames contain every value in full and no value lengths.
-pub const MAGIC_1: [u8; 8] = *b"CWFLGHT\x01";
+pub(crate) const MAGIC_1: [u8; 8] = *b"CWFLGHT\x01";
 
 /// The size of a frame's length and checksum.
 pub(crate) const FRAME_HEAD_BYTES: usize = 8;
 
 /// The maximum size of a payload in bytes, before and after compression. An input contains at most one
 /// message, or one page of records.
-pub const PAYLOAD_BYTES_MAX: usize = 512 << 20;
+pub(crate) const PAYLOAD_BYTES_MAX: usize = 512 << 20;
 
 /// The size of a payload's prefix, which holds its uncompressed length.
 const PLAIN_LENGTH_BYTES: usize = 4;

@@ -55,7 +55,6 @@ pub struct Limits {
     /// The memory limit for delta bases. Must not exceed the default.
     pub bases_bytes_max: u64,
     /// A planted bug: counts the versions of a large set or map as if they shared no memory.
-    #[doc(hidden)]
     pub charges_whole_values: bool,
     /// A planted bug: sends neither chunks nor probes, so no small message can overtake a large one.
     pub sends_whole_messages: bool,

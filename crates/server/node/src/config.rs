@@ -260,10 +260,8 @@ pub struct Settings {
     /// Whether the node has already run in this process, so that its file may have changed since it was read.
     pub(crate) has_run: bool,
     /// For tests only.
-    #[doc(hidden)]
     pub planted_bug: Option<PlantedBug>,
     /// For tests only.
-    #[doc(hidden)]
     pub resolver: Resolver,
 }
 

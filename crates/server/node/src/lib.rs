@@ -15,7 +15,6 @@ mod admin;
 mod clients;
 mod config;
 mod error;
-#[doc(hidden)]
 pub mod fuzzing;
 mod health;
 mod http;
@@ -69,9 +68,7 @@ pub use lifecycle::running::RunningNode;
 pub use lifecycle::serve::{ServeError, serve};
 pub use lifecycle::start::start;
 pub use lifecycle::start_error::StartError;
-#[doc(hidden)]
 pub use planted_bugs::PlantedBug;
-#[doc(hidden)]
 pub use runtime::Resolver;
 pub use security::{
     DEV_CLUSTER, Grant, GrantReport, PasswordHash, Role, RoleReport, SecurityChange, SecurityFileError,
@@ -84,7 +81,6 @@ pub use telemetry::counters::Counters;
 pub use telemetry::machine::MemoryReport;
 pub use telemetry::panics::log_panics;
 pub use telemetry::rejections::RejectionReport;
-pub use telemetry::slow_requests::{SlowReport, SlowRequest, WaitReport};
 pub use tls::{
     ByteStream, CERTIFICATE_WARNING_DAYS, CallerIdentity, CallerTls, CertificateReport, Stream, TlsFileError,
     hosts_of, tls_cause,

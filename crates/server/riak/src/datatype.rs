@@ -32,7 +32,7 @@ pub fn kind_name(kind: Kind) -> &'static str {
     }
 }
 
-pub fn field_name(kind: FieldKind) -> &'static str {
+pub(crate) fn field_name(kind: FieldKind) -> &'static str {
     match kind {
         FieldKind::Counter => "counter",
         FieldKind::Register => "register",
@@ -49,7 +49,7 @@ pub fn value_of(answer: &Answer, kind: Kind) -> Option<Arc<DataType>> {
 
 /// Converts a data type to a plain object, for clients that read the key as one. The object has Riak's media
 /// type, but its bytes are in Cartwheel's format.
-pub fn as_content(value: &DataType) -> Content {
+pub(crate) fn as_content(value: &DataType) -> Content {
     Content {
         value: cartwheel_wire::encode_data_type(value),
         content_type: Some(format!("application/riak_{}", kind_name(value.kind())).into()),

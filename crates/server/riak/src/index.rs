@@ -26,9 +26,9 @@ use crate::content::{Content, Pair};
 pub const INDEXER_VERSION: u32 = 1;
 
 /// The index of a bucket's keys by name.
-pub const KEY_FIELD: &str = "$key";
+pub(crate) const KEY_FIELD: &str = "$key";
 /// The index that contains all keys of a bucket.
-pub const BUCKET_FIELD: &str = "$bucket";
+pub(crate) const BUCKET_FIELD: &str = "$bucket";
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Kind {
@@ -140,14 +140,14 @@ pub fn find_too_long<'a>(content: &'a Content, key: &Key) -> Option<&'a Pair> {
 }
 
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub enum TermSelector {
+pub(crate) enum TermSelector {
     Eq(Bytes),
     /// All terms from the first to the second, inclusive.
     Range(Bytes, Bytes),
 }
 
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub struct IndexRequest {
+pub(crate) struct IndexRequest {
     pub query: Query,
     /// The type of the terms, or `None` if the query is on keys.
     pub kind: Option<Kind>,
@@ -157,7 +157,7 @@ pub struct IndexRequest {
 
 /// An invalid query. The messages are Riak's.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
-pub enum QueryError {
+pub(crate) enum QueryError {
     #[error("{{unknown_field_type,<<\"{0}\">>}}")]
     Field(String),
     #[error("{{field_parsing_failed,{{<<\"{field}\">>,<<\"{term}\">>}}}}")]
@@ -169,7 +169,7 @@ pub enum QueryError {
 }
 
 impl IndexRequest {
-    pub fn new(bucket: Bucket, field: &[u8], selector: &TermSelector) -> Result<Self, QueryError> {
+    pub(crate) fn new(bucket: Bucket, field: &[u8], selector: &TermSelector) -> Result<Self, QueryError> {
         let text = |bytes: &[u8]| String::from_utf8_lossy(bytes).into_owned();
         let field = normalize_name(field);
         if field.len() > TERM_BYTES_MAX {
@@ -206,7 +206,7 @@ impl IndexRequest {
     }
 
     /// Returns the term of an entry in the form that clients use.
-    pub fn term(&self, entry: &Entry) -> Bytes {
+    pub(crate) fn term(&self, entry: &Entry) -> Bytes {
         match self.kind {
             Some(kind) => kind.decode(&entry.term),
             None => entry.key.clone(),
@@ -269,7 +269,7 @@ pub fn continuation(last: &Entry) -> String {
 
 const CONTINUATION_FORMAT: u8 = 1;
 
-pub fn decode_continuation(text: &[u8]) -> Result<Entry, QueryError> {
+pub(crate) fn decode_continuation(text: &[u8]) -> Result<Entry, QueryError> {
     let invalid = || QueryError::Continuation(String::from_utf8_lossy(text).into_owned());
     let bytes = BASE64_STANDARD.decode(text).map_err(|_| invalid())?;
     let rest = bytes.strip_prefix(&[CONTINUATION_FORMAT]).ok_or_else(invalid)?;

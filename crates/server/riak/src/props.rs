@@ -16,7 +16,8 @@ mod read;
 mod render;
 
 pub use error::{Problem, PropertyError};
-pub use message::{from_message, to_message};
+pub use message::from_message;
+pub(crate) use message::to_message;
 pub use read::{read, read_stored};
 pub use render::{OwnerProps, render};
 
@@ -33,7 +34,7 @@ pub enum Owner {
 }
 
 impl Owner {
-    pub fn op_to_set(&self, props: Props) -> AdminOp {
+    pub(crate) fn op_to_set(&self, props: Props) -> AdminOp {
         match self.clone() {
             Self::Bucket(bucket) => AdminOp::SetProps { bucket, props },
             Self::Type(name) => AdminOp::SetTypeProps { name, props },

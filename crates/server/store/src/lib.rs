@@ -29,7 +29,7 @@
 //!    `Synced` carries the batch's last ticket, and is only sent if the journal is still at its path.
 //! 4. *Fence*: After a failed sync or commit, the store rejects all requests until the directory is reopened.
 //! 5. *Limits*: The core limits the number of queued requests with `storage_inflight_max`.
-//!    [`BATCH_UPDATES_MAX`] and [`BATCH_BYTES_MAX`] limit the size of a batch.
+//!    `BATCH_UPDATES_MAX` and [`BATCH_BYTES_MAX`] limit the size of a batch.
 
 mod backup;
 mod database;
@@ -51,7 +51,6 @@ pub use backup::verify::VerifiedBackup;
 pub use backup::{Backup, BackupError};
 pub use database::{DiskUsage, LOG_FILTER};
 pub use directory::identity::Identity;
-#[doc(hidden)]
 pub use engine::fault::Faults;
 pub use engine::scrub::{ScrubProgress, ScrubSettings};
 pub use engine::trees::KeyCounts;
@@ -66,5 +65,5 @@ pub use lifecycle::rebuild::RebuildReport;
 pub use system::file_system::{remove_directory, replace as replace_file};
 pub use system::open_files::raise_open_file_limit;
 pub use system::permissions::create_private_directory;
-pub use worker::committer::{BATCH_BYTES_MAX, BATCH_UPDATES_MAX};
+pub use worker::committer::BATCH_BYTES_MAX;
 pub use worker::{Step, Worker};

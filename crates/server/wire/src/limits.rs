@@ -11,7 +11,7 @@ pub const RECORD_BYTES_MAX: usize = MESSAGE_BYTES_MAX - (1 << 20);
 
 /// The maximum size of a context. A data type's context takes about 40 bytes for each actor that has ever
 /// changed it.
-pub const CONTEXT_BYTES_MAX: usize = 1 << 20;
+pub(crate) const CONTEXT_BYTES_MAX: usize = 1 << 20;
 
 /// The maximum total size of the bucket type, bucket and key, in bytes. Even when escaped and prefixed with a
 /// hint's target node, such a key fits in the storage engine's longest key (65,535 bytes).
@@ -22,7 +22,7 @@ pub const KEY_BYTES_MAX: usize = 32_000;
 pub const TERM_BYTES_MAX: usize = 32_000;
 
 /// The longest key that the storage engine can hold.
-pub const DISK_KEY_BYTES_MAX: usize = 65_535;
+pub(crate) const DISK_KEY_BYTES_MAX: usize = 65_535;
 
 /// The maximum number of siblings. It exceeds a single coordinator's limit, because the versions accepted by
 /// coordinators that were unaware of each other must all fit in one record. Otherwise their records could
@@ -37,17 +37,17 @@ pub const VECTOR_ENTRIES_MAX: usize = 1 << 21;
 pub const ELEMENTS_MAX: usize = 1 << 25;
 
 /// The maximum number of recent requests that one actor remembers for a counter.
-pub const RECENT_REQUESTS_MAX: usize = cartwheel_core::datatype::KEPT_REQUESTS_MAX;
+pub(crate) const RECENT_REQUESTS_MAX: usize = cartwheel_core::datatype::KEPT_REQUESTS_MAX;
 
 /// The entries in the request log of a set or map: the most that one node keeps, for 256 nodes.
-pub const LOGGED_REQUESTS_MAX: usize = 256 * 4 * RECENT_REQUESTS_MAX;
+pub(crate) const LOGGED_REQUESTS_MAX: usize = 256 * 4 * RECENT_REQUESTS_MAX;
 
 /// The maximum number of contexts that a value's deferred removals are waiting for. It exceeds a single
 /// replica's limit, because the deferred removals of several replicas are merged.
-pub const DEFERRED_CONTEXTS_MAX: usize = 64 * cartwheel_core::datatype::DEFERRED_MAX;
+pub(crate) const DEFERRED_CONTEXTS_MAX: usize = 64 * cartwheel_core::datatype::DEFERRED_MAX;
 
 /// The maximum number of deferred removals that wait for the same context.
-pub const DEFERRED_REMOVALS_MAX: usize = 64 * cartwheel_core::datatype::DEFERRED_MAX;
+pub(crate) const DEFERRED_REMOVALS_MAX: usize = 64 * cartwheel_core::datatype::DEFERRED_MAX;
 
 /// The maximum number of nodes in a list, such as the targets of a key's hints or the nodes that made up a
 /// quorum.
@@ -69,7 +69,7 @@ pub const TYPES_MAX: usize = 4 * cartwheel_core::bucket::TYPES_MAX;
 
 /// The maximum number of opaque entries that the cluster stores for the nodes. It exceeds the core's limit
 /// for the same reason as [`BUCKETS_MAX`].
-pub const METADATA_MAX: usize = 4 * cartwheel_core::membership::METADATA_ENTRIES_MAX;
+pub(crate) const METADATA_MAX: usize = 4 * cartwheel_core::membership::METADATA_ENTRIES_MAX;
 
 /// The maximum size of a failure-detection message, in bytes. The core encodes these messages itself.
 pub const SWIM_BYTES_MAX: usize = 1_400;
@@ -96,4 +96,4 @@ pub const PARTITIONS_MAX: usize = 1 << 16;
 pub const KEYS_PER_STEP_MAX: usize = 65_536;
 
 /// The maximum number of differing keys in one step, which can be all the keys of both sides.
-pub const KEYS_DIFFERING_MAX: usize = 2 * KEYS_PER_STEP_MAX;
+pub(crate) const KEYS_DIFFERING_MAX: usize = 2 * KEYS_PER_STEP_MAX;

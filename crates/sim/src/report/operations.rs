@@ -45,7 +45,7 @@ pub struct OperationRow<'a> {
     /// How stale the response was. `None` except for a successful get of a plain value.
     pub staleness: Option<Staleness>,
     /// For a stale get, the missed write that was acknowledged first.
-    pub missed_write: Option<WriteId>,
+    pub(crate) missed_write: Option<WriteId>,
 }
 
 /// How far a get lags behind the writes that had been acknowledged to their clients when it was sent.

@@ -46,7 +46,7 @@ pub struct Observers<'a> {
     pub on_node_step: Option<&'a mut dyn FnMut(NodeStep<'_>)>,
     /// Called with the [explicit scenario](crate::ScenarioFile::run_and_spell_out) at the end. Memory use grows with the
     /// run.
-    pub on_explicit_scenario: Option<&'a mut dyn FnMut(ScenarioFile)>,
+    pub(crate) on_explicit_scenario: Option<&'a mut dyn FnMut(ScenarioFile)>,
     /// Called with all requests and responses at the end. Memory use grows with the run.
     pub on_transcript: Option<&'a mut dyn FnMut(&Transcript)>,
 }

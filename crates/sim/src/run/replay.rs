@@ -75,7 +75,7 @@ pub struct Situation {
     /// Whether the run has ended.
     pub is_over: bool,
     /// Whether the run is in its first phase, in which clients start visits and faults are injected.
-    pub faults_strike: bool,
+    pub(crate) faults_strike: bool,
     /// The digest of all inputs of all nodes so far.
     pub trace_digest: String,
     /// The version of the latest ring.

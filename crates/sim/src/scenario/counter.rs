@@ -212,7 +212,7 @@ impl Counter {
     /// All counters. Campaigns use them to measure coverage.
     pub const ALL: &'static [Self] = <Self as VariantArray>::VARIANTS;
     /// The counters for injected faults and the losses they cause, as opposed to the cluster's reactions.
-    pub const FAULTS: &'static [Self] = &[
+    pub(crate) const FAULTS: &'static [Self] = &[
         Self::Crashes,
         Self::UnsyncedUpdatesLost,
         Self::Partitions,

@@ -1,8 +1,7 @@
 //! The read policies that scenarios can select: the built-in ones, and those registered by a program.
 
-use std::sync::{Mutex, MutexGuard, PoisonError};
-
 use cartwheel_core::read_policy::{NamedPolicy, StatefulReadPolicy};
+use parking_lot::Mutex;
 use serde::{Deserialize, Deserializer, Serialize, Serializer, de};
 
 static REGISTERED: Mutex<Vec<NamedPolicy>> = Mutex::new(Vec::new());
@@ -29,17 +28,13 @@ pub enum ReadPolicySpec {
 pub fn register_read_policy<P: StatefulReadPolicy + Default + 'static>(name: &'static str) {
     let is_taken = ReadPolicySpec::all().iter().any(|policy| policy.name() == name);
     assert!(!is_taken, "there is already a read policy named `{name}`");
-    registered().push(NamedPolicy::of::<P>(name));
-}
-
-fn registered() -> MutexGuard<'static, Vec<NamedPolicy>> {
-    REGISTERED.lock().unwrap_or_else(PoisonError::into_inner)
+    REGISTERED.lock().push(NamedPolicy::of::<P>(name));
 }
 
 impl ReadPolicySpec {
     fn all() -> Vec<Self> {
         let mut all = vec![Self::AllAtOnce, Self::Hedged];
-        all.extend(registered().iter().copied().map(Self::Own));
+        all.extend(REGISTERED.lock().iter().copied().map(Self::Own));
         all
     }
 

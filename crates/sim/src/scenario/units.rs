@@ -137,7 +137,7 @@ impl Probability {
     }
 
     /// Returns the probability in the form that random streams need.
-    pub const fn chance(self) -> Chance {
+    pub(crate) const fn chance(self) -> Chance {
         self.1
     }
 }

@@ -57,7 +57,7 @@ pub enum VisitAction {
 impl VisitAction {
     /// Returns whether the visit reads first. If so, a listed visit needs a `read`; otherwise it needs a
     /// `write`.
-    pub fn reads_first(self) -> bool {
+    pub(crate) fn reads_first(self) -> bool {
         !matches!(self, Self::AddBlindly | Self::Update)
     }
 }

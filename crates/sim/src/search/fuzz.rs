@@ -4,7 +4,8 @@ use std::collections::BTreeMap;
 use std::ops::Range;
 use std::panic::{self, AssertUnwindSafe};
 use std::sync::atomic::{AtomicBool, Ordering};
-use std::sync::{Mutex, MutexGuard};
+
+use parking_lot::{Mutex, MutexGuard};
 
 use cartwheel_check::Judgement;
 
@@ -149,9 +150,7 @@ impl Fuzzer {
 
     /// Returns the results so far. They include a run by the time that `progress` receives its report.
     pub fn campaign(&self) -> MutexGuard<'_, Campaign> {
-        self.campaign
-            .lock()
-            .expect("no thread has panicked with the lock")
+        self.campaign.lock()
     }
 
     /// Runs `seeds` as described for [`fuzz`].

@@ -3,7 +3,8 @@
 //! must find it too.
 
 use std::collections::{BTreeMap, BTreeSet};
-use std::sync::Mutex;
+
+use parking_lot::Mutex;
 
 use cartwheel_core::flaw::Flaw;
 use serde::{Deserialize, Serialize};
@@ -75,19 +76,14 @@ pub fn find_bug(
     let mut from = 0;
     loop {
         let campaign = fuzz(from..seeds_max, threads, FailurePolicy::Stop, run, |report| {
-            simulated_ns
-                .lock()
-                .expect("no thread has panicked with the lock")
-                .insert(report.seed, report.simulated_ns);
+            simulated_ns.lock().insert(report.seed, report.simulated_ns);
             progress();
             true
         });
 
         let seed = campaign.failures.first()?.seed;
         if swarm::scenario(seed).run(seed).expectations_hold {
-            let simulated_ns = simulated_ns
-                .into_inner()
-                .expect("no thread has panicked with the lock");
+            let simulated_ns = simulated_ns.into_inner();
             let ns: u128 = simulated_ns.range(..=seed).map(|(_, ns)| u128::from(*ns)).sum();
             return Some(SearchResult {
                 seeds: seed + 1,

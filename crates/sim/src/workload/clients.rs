@@ -144,7 +144,7 @@ impl Clients {
     }
 
     /// Returns `true` if no client is waiting for a response, and no visit is waiting for its client.
-    pub fn is_quiet(&self) -> bool {
+    pub(crate) fn is_quiet(&self) -> bool {
         self.clients.iter().all(|client| {
             client.pending.is_none() && !client.arrival.as_ref().is_some_and(|arrival| arrival.is_waiting)
         })

@@ -9,7 +9,7 @@ type Rows = Box<dyn Iterator<Item = Result<(u32, ListedRequest), String>> + Send
 pub(super) struct Playback {
     pub file: Option<RequestFile>,
     /// Never locked. The mutex only keeps the clients `Sync`.
-    rows: std::sync::Mutex<Option<Rows>>,
+    rows: parking_lot::Mutex<Option<Rows>>,
     /// The number of requests that arrived within the run.
     pub played: u64,
     /// Why the rest of the file cannot be read.
@@ -43,7 +43,7 @@ impl Playback {
         }
 
         let file = self.file.as_ref()?;
-        let rows = self.rows.get_mut().ok()?.get_or_insert_with(|| file.read());
+        let rows = self.rows.get_mut().get_or_insert_with(|| file.read());
         match rows.next()? {
             Ok(row) => Some(row),
             Err(error) => {

@@ -105,7 +105,7 @@ impl Clients {
     }
 
     /// Returns the time from which the latency of the pending request of `client` counts.
-    pub fn waiting_since(&self, client: usize) -> Option<u64> {
+    pub(crate) fn waiting_since(&self, client: usize) -> Option<u64> {
         self.clients[client]
             .pending
             .as_ref()

@@ -83,7 +83,7 @@ impl Truth {
         if self.is_unknown { None } else { write_id(value) }
     }
 
-    pub fn add_change(&mut self, change: Change, key: Key) {
+    pub(crate) fn add_change(&mut self, change: Change, key: Key) {
         self.changes.push((change, key));
     }
 
@@ -145,7 +145,7 @@ impl Truth {
 
     /// Returns whether one client made both writes, and received the acknowledgement of `write` before it
     /// started `by`.
-    pub fn follows(&self, by: WriteId, write: WriteId) -> bool {
+    pub(crate) fn follows(&self, by: WriteId, write: WriteId) -> bool {
         let Some(by) = self.get(by) else { return false };
         let Some(write) = self.get(write) else {
             return false;
@@ -203,14 +203,14 @@ impl Truth {
 
     /// Returns the write that created `version`, identified by the ID in a plain value, or else by the
     /// request.
-    pub fn of_version(&self, version: &Version) -> Option<WriteId> {
+    pub(crate) fn of_version(&self, version: &Version) -> Option<WriteId> {
         match &version.value {
             Value::Data(bytes) if !self.is_unknown => self.of_value(bytes),
             _ => self.of_request(version.request),
         }
     }
 
-    pub fn of_siblings(&self, siblings: &Siblings) -> impl Iterator<Item = WriteId> {
+    pub(crate) fn of_siblings(&self, siblings: &Siblings) -> impl Iterator<Item = WriteId> {
         siblings
             .versions()
             .iter()
@@ -218,7 +218,7 @@ impl Truth {
     }
 
     /// Returns whether the client of `by` had seen `write`, directly or transitively.
-    pub fn has_seen(&self, by: WriteId, write: WriteId) -> bool {
+    pub(crate) fn has_seen(&self, by: WriteId, write: WriteId) -> bool {
         let Some(by) = self.get(by) else { return false };
         let Some(write) = self.get(write) else {
             return false;
@@ -240,7 +240,7 @@ impl Truth {
         }
     }
 
-    pub fn is_delete(&self, write: WriteId) -> bool {
+    pub(crate) fn is_delete(&self, write: WriteId) -> bool {
         self.get(write).is_some_and(|write| write.deletes)
     }
 
@@ -255,7 +255,7 @@ impl Truth {
     }
 
     /// Returns `writes` and everything that their clients had seen.
-    pub fn known_to(&self, writes: impl Iterator<Item = WriteId>) -> WriteSet {
+    pub(crate) fn known_to(&self, writes: impl Iterator<Item = WriteId>) -> WriteSet {
         let mut known = WriteSet::default();
         for write in writes.filter_map(|id| self.get(id)) {
             known.join(&write.known_writes);

@@ -2,7 +2,7 @@
 
 /// A set of writes of one key. Each write is represented by its index among the writes of the key.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
-pub struct WriteSet {
+pub(crate) struct WriteSet {
     /// The index before which the run has forgotten all writes. The set says nothing about those, and stores
     /// no words for them.
     floor: usize,
@@ -16,16 +16,16 @@ impl WriteSet {
     const FIRST_WORDS: usize = 4;
 
     /// Adds the write at `place`, which comes from [`Truth::place`](super::Truth::place).
-    pub fn insert(&mut self, place: usize) {
+    pub(crate) fn insert(&mut self, place: usize) {
         self.add_word(place / 64, 1 << (place % 64));
     }
 
-    pub fn contains(&self, place: usize) -> bool {
+    pub(crate) fn contains(&self, place: usize) -> bool {
         self.word(place / 64) >> (place % 64) & 1 == 1
     }
 
     /// Adds all writes of `other`, which must belong to the same key.
-    pub fn join(&mut self, other: &Self) {
+    pub(crate) fn join(&mut self, other: &Self) {
         self.forget_before(other.floor);
         if self.floor != other.floor {
             for (word_index, word) in other.words() {
@@ -47,12 +47,12 @@ impl WriteSet {
     }
 
     /// Returns whether this is a subset of `other`, apart from the writes that `other` has forgotten.
-    pub fn is_within(&self, other: &Self) -> bool {
+    pub(crate) fn is_within(&self, other: &Self) -> bool {
         self.words_without(other).next().is_none()
     }
 
     /// Returns the writes that `other` neither contains nor has forgotten, in ascending order.
-    pub fn without(&self, other: &Self) -> impl Iterator<Item = usize> {
+    pub(crate) fn without(&self, other: &Self) -> impl Iterator<Item = usize> {
         self.words_without(other).flat_map(|(word_index, word)| {
             (0..64)
                 .filter(move |bit| word >> bit & 1 == 1)

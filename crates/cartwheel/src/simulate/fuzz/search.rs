@@ -1,6 +1,6 @@
 //! The main loop of a campaign, with progress reporting.
 
-use std::sync::Mutex;
+use parking_lot::Mutex;
 use std::time::{Duration, Instant};
 
 use cartwheel_sim::fuzz::{Campaign, FailurePolicy, Fuzzer, Shard};
@@ -43,9 +43,8 @@ pub fn search(args: &Args, scenario: Option<&ScenarioFile>, watch: &Watch) -> Ca
 
     // Returns whether to start more seeds.
     let after_each = |report: &Report| {
-        if args.digests
-            && let Ok(mut digests) = digests.lock()
-        {
+        if args.digests {
+            let mut digests = digests.lock();
             bar.suspend(|| digests.add(report.seed, format!("{} {}", report.seed, report.trace_digest)));
         }
         let mut campaign = fuzzer.campaign();
@@ -60,9 +59,7 @@ pub fn search(args: &Args, scenario: Option<&ScenarioFile>, watch: &Watch) -> Ca
 
     watch.during(&bar, || fuzzer.run(seeds, run, after_each));
     bar.finish_and_clear();
-    if let Ok(digests) = digests.into_inner() {
-        digests.finish();
-    }
+    digests.into_inner().finish();
     fuzzer.finish()
 }
 

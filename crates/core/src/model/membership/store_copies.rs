@@ -184,7 +184,7 @@ impl CompetingBoot {
 impl PeerAdmission {
     /// A boot has exited if it sends nothing for this long after another boot has tried to connect under the
     /// same node ID.
-    pub const SILENCE_MAX: Duration = Duration::from_secs(3);
+    pub(crate) const SILENCE_MAX: Duration = Duration::from_secs(3);
     /// After a pause of this length between two attempts, the next one counts as the first attempt.
     const PAUSE_MAX: Duration = Duration::from_secs(60);
 

@@ -79,7 +79,7 @@ impl Record {
     }
 
     /// Returns whether the tombstones of this record are only kept in case a node restarts on a stale disk.
-    pub fn is_stamped(&self) -> bool {
+    pub(crate) fn is_stamped(&self) -> bool {
         self.current_stamp().is_some()
     }
 

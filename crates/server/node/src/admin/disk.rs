@@ -18,10 +18,10 @@ pub struct DiskReport {
     /// The approximate data size at which the node rejects writes.
     pub capacity_bytes: u64,
     /// The size of the values that were deleted since the last compaction.
-    pub deleted_bytes: u64,
+    pub(crate) deleted_bytes: u64,
     /// The number of flushes whose tables have not been merged yet. Writes slow down above ten.
-    pub unmerged_flushes: u64,
-    pub merges: u64,
+    pub(crate) unmerged_flushes: u64,
+    pub(crate) merges: u64,
     /// The number of damaged files that this process has found.
     pub damaged_files: u64,
     pub scrubs: Rounds,
@@ -29,7 +29,7 @@ pub struct DiskReport {
     pub scrub_bytes_read: u64,
     pub scrub_bytes: u64,
     /// When the last scrub finished, in seconds since the Unix epoch.
-    pub scrubbed_at: Option<u64>,
+    pub(crate) scrubbed_at: Option<u64>,
     pub compactions: Rounds,
     /// The number of the last compaction to finish without an error.
     pub last_successful_compaction: u64,
@@ -40,7 +40,7 @@ pub struct DiskReport {
     /// When the last complete backup began, in seconds since the Unix epoch, or 0 if there was none.
     pub backed_up_at: u64,
     /// Likewise, for the last backup of the whole cluster that includes this node.
-    pub cluster_backed_up_at: u64,
+    pub(crate) cluster_backed_up_at: u64,
 }
 
 /// The sequence numbers of the last scrub or compaction to start and to finish. They restart at 1 whenever

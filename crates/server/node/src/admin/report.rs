@@ -81,7 +81,7 @@ pub struct Report {
     pub disk: Option<DiskReport>,
     /// `None` on systems other than Linux.
     pub memory: Option<MemoryReport>,
-    pub slow_requests: SlowReport,
+    pub(crate) slow_requests: SlowReport,
     pub counters: Counters,
     /// The counters as of one minute ago, for `GET /stats`.
     #[serde(skip)]
@@ -127,7 +127,7 @@ pub struct BackgroundReport {
     pub rate: u32,
     /// The 99th percentile of the time that client requests waited for a replica, or 0 if there were no
     /// requests.
-    pub foreground_p99_us: u64,
+    pub(crate) foreground_p99_us: u64,
     /// The number of samples behind the percentile.
     pub accesses: u64,
 }
@@ -173,7 +173,7 @@ pub struct PeerReport {
     pub dropped: u64,
     /// Drops by message kind: `replica`, `forward`, `liveness`, `swim`, `handoff`, `anti_entropy`, `gossip`,
     /// `reap` or `coverage`. A full queue drops background messages first.
-    pub dropped_by_kind: BTreeMap<String, u64>,
+    pub(crate) dropped_by_kind: BTreeMap<String, u64>,
     pub connects: u64,
     /// `None` if the peer is not connected or has not reported its time.
     pub clock: Option<ClockReport>,

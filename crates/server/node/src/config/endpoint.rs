@@ -53,7 +53,7 @@ impl Endpoint {
     }
 
     /// Returns the host, which may be a name that needs resolving, and the port.
-    pub fn host_and_port(&self) -> (String, u16) {
+    pub(crate) fn host_and_port(&self) -> (String, u16) {
         let host = match &self.host {
             Host::Address(ip) => ip.to_string(),
             Host::Name(name) => name.clone(),

@@ -89,7 +89,7 @@ fn access_advice(error: &OpenError) -> &'static str {
 
 impl StartError {
     /// Returns whether the disk is full or failing, in which case the node can start once the disk recovers.
-    pub fn is_disk_problem(&self) -> bool {
+    pub(crate) fn is_disk_problem(&self) -> bool {
         matches!(self, Self::Store(error) if error.is_disk_problem())
     }
 }

@@ -17,7 +17,7 @@ impl Settings {
 
     /// Renames the node, and adds `members` to the nodes that it contacts to rejoin. Its configuration may
     /// list only itself, or nodes that have left.
-    pub fn rejoin_as(&mut self, name: &str, members: Vec<Member>) {
+    pub(crate) fn rejoin_as(&mut self, name: &str, members: Vec<Member>) {
         self.rename(name);
         for member in members {
             let is_same = |other: &str| base_name(other) == base_name(&member.name);

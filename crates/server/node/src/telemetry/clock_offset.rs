@@ -9,7 +9,7 @@ pub struct ClockReport {
     /// Positive if the peer's clock is ahead of this node's.
     pub offset_us: i64,
     /// The maximum error of `offset_us`: half the round-trip time.
-    pub error_us: u64,
+    pub(crate) error_us: u64,
 }
 
 impl ClockReport {

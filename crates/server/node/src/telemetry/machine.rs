@@ -12,7 +12,7 @@ pub struct MemoryReport {
     /// The resident memory of the process.
     pub bytes: u64,
     /// The machine's memory, or the container's or service's limit if that is lower.
-    pub limit_bytes: u64,
+    pub(crate) limit_bytes: u64,
 }
 
 impl MemoryReport {

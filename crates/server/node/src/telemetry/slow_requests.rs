@@ -19,7 +19,7 @@ pub(crate) use traces::Traces;
 const LATEST_MAX: usize = 20;
 
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
-pub struct SlowReport {
+pub(crate) struct SlowReport {
     /// The `slow_request_ms` setting.
     pub limit_ms: u64,
     /// The number of slow requests since startup.
@@ -29,7 +29,7 @@ pub struct SlowReport {
 }
 
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
-pub struct SlowRequest {
+pub(crate) struct SlowRequest {
     /// When the request finished, in milliseconds since the Unix epoch.
     pub ended_at_ms: u64,
     pub operation: String,
@@ -41,7 +41,7 @@ pub struct SlowRequest {
 }
 
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
-pub struct WaitReport {
+pub(crate) struct WaitReport {
     /// For example `queue`, `write to own disk` or `write to n2`.
     pub what: String,
     /// When the wait started, relative to the start of the request.

@@ -38,7 +38,7 @@ pub struct CertificateReport {
     pub subject: String,
     /// The start of the validity period, in seconds since the Unix epoch.
     #[serde(default)]
-    pub valid_from: i64,
+    pub(crate) valid_from: i64,
     /// The expiry time, in seconds since the Unix epoch.
     pub expires: i64,
     /// Negative if the certificate has expired.

@@ -238,7 +238,7 @@ fn strings(what: &OperationJson) -> Option<Vec<Bytes>> {
 }
 
 /// Encodes the context after an update. The update's dot tells a client which contexts it no longer needs.
-pub fn encode_receipt(context: &[u8], Dot { actor, counter }: Dot) -> String {
+pub(crate) fn encode_receipt(context: &[u8], Dot { actor, counter }: Dot) -> String {
     let Actor {
         node,
         store,

@@ -1,21 +1,20 @@
-//! Derives an error code from the error text, for Riak, which sends no codes. No other Rust code parses these
-//! texts. A text can quote keys, patterns and values, so only its start and end are matched.
+//! Derives an error code from the error text. Riak sends no codes, and neither does a node that refuses a
+//! connection or a message before it has read the client's wish for them. A text can quote keys, patterns and
+//! values, so only its start and end are matched.
 
 use super::ErrorCode::{self, *};
 use crate::http::Response;
 
-const WHOLE_MESSAGES: [(&str, ErrorCode); 7] = [
+const WHOLE_MESSAGES: [(&str, ErrorCode); 6] = [
     ("match_found", KeyExists),
     ("notfound", KeyMissing),
     ("modified", KeyModified),
     ("timeout", Timeout),
     ("insufficient_vnodes_available", Uncovered),
-    ("the coordinator's store failed", StorageFailed),
     ("the node is stopping", Stopping),
 ];
 
 const FIRST_WORDS: &[(&[&str], ErrorCode)] = &[
-    (&["the change was made"], CounterTooLarge),
     (
         &[
             "Permission denied",
@@ -43,18 +42,11 @@ const FIRST_WORDS: &[(&[&str], ErrorCode)] = &[
     ),
     (&["{precondition,{not_present"], NotPresent),
     (
-        &[
-            "overload",
-            "the requests under way",
-            "the bodies of all",
-            "too many passwords wait",
-        ],
+        &["overload", "the requests under way", "too many passwords wait"],
         Overloaded,
     ),
-    (&["this node is not a member"], NotServing),
     (&["takes no requests: it is starting"], Starting),
     (&["degraded: "], StorageFailed),
-    (&["too many siblings"], TooManySiblings),
     (&["request timed out"], Timeout),
     (
         &[
@@ -94,13 +86,6 @@ const INVALID: &[&str] = &[
     "Unknown message code",
     "value too large",
     "the request alone needs more memory",
-    "bucket type, bucket and key are too long",
-    "n_val ",
-    "request_id:",
-    "index entry of",
-    "maps are nested deeper",
-    "the value would take",
-    "the list is longer than",
     "Invalid query",
     "Invalid range query",
     "Invalid equality query",
@@ -109,12 +94,8 @@ const INVALID: &[&str] = &[
     "Can not use term regular expression",
     // Riak also reports crashes with this prefix, and those can happen after a write, so match more than the
     // prefix.
-    "Error processing incoming message: vclock cannot be decoded",
     "Error processing incoming message: a message of",
 ];
-
-/// Other rejections start with a number, followed by one of these.
-const AFTER_A_NUMBER: [&str; 2] = [" is not followed by its message", " removes already wait for"];
 
 const UNPROCESSED: &str = "Error processing incoming message: ";
 
@@ -154,58 +135,30 @@ pub(super) fn code_of_message(text: &str) -> ErrorCode {
     let after_number = text
         .trim_start_matches(UNPROCESSED)
         .trim_start_matches(char::is_numeric);
-    let is_invalid = text.ends_with("nothing was done")
-        || text.ends_with("is not supported")
-        || AFTER_A_NUMBER.iter().any(|words| after_number.starts_with(words));
+    let is_invalid =
+        text.ends_with("nothing was done") || after_number.starts_with(" is not followed by its message");
     if is_invalid { Invalid } else { Failed }
 }
 
 #[cfg(test)]
 mod tests {
     use cartwheel_core::listing::{ListingError, Query};
-    use cartwheel_core::{ClientError, InvalidRequest, Key, Overload, QuorumKind, UnmetCondition, datatype};
+    use cartwheel_core::{ClientError, QuorumKind, UnmetCondition, datatype};
 
     use super::*;
     use crate::pb::frame::FrameError;
     use crate::pb::{Refusal, listing_refusal};
 
-    fn quorum_errors() -> [ClientError; 4] {
-        [QuorumKind::R, QuorumKind::Pr, QuorumKind::W, QuorumKind::Pw].map(|quorum| {
-            ClientError::QuorumUnmet {
-                quorum,
-                needed: 2,
-                got: 1,
-            }
-        })
-    }
-
-    fn common_errors() -> Vec<ClientError> {
-        let key = Key::new(b"b", b"is not a supported type");
-        let others = [
-            ClientError::Invalid(InvalidRequest::Quorum { asked: 0, n: 3 }),
-            ClientError::Invalid(InvalidRequest::Replicas { asked: 9, n: 3 }),
-            ClientError::Timeout { needed: 2, got: 1 },
-            ClientError::Overloaded {
-                limit: 0,
-                cause: Overload::Waited,
-            },
-            ClientError::Overloaded {
-                limit: 9,
-                cause: Overload::Requests,
-            },
-            ClientError::Overloaded {
-                limit: 9,
-                cause: Overload::Storage,
-            },
-            ClientError::NotAMember,
-            ClientError::StorageFailed,
-            ClientError::SiblingsTooLarge {
-                key,
-                bytes: 9,
-                limit: 8,
-            },
-        ];
-        quorum_errors().into_iter().chain(others).collect()
+    /// The errors for which a node uses Riak's words.
+    fn errors_of_riak() -> Vec<ClientError> {
+        let unmet = |quorum| ClientError::QuorumUnmet {
+            quorum,
+            needed: 2,
+            got: 1,
+        };
+        let mut errors = Vec::from([QuorumKind::R, QuorumKind::Pr, QuorumKind::W, QuorumKind::Pw].map(unmet));
+        errors.push(ClientError::Timeout { needed: 2, got: 1 });
+        errors
     }
 
     #[test]
@@ -223,13 +176,7 @@ mod tests {
             Refusal::EmptyBucket,
             Refusal::EmptyKey,
             Refusal::EmptyType,
-            Refusal::KeyTooLong,
             Refusal::QuorumBeyondN { n: 3 },
-            Refusal::Replicas { asked: 9, n: 3 },
-            Refusal::Vclock("too short".to_owned()),
-            Refusal::RequestId { bytes: 5 },
-            Refusal::IndexTooLong("age_int".to_owned()),
-            Refusal::Unsupported("asis"),
             Refusal::ValueTooLarge { limit: 8 },
             Refusal::Overloaded { limit: 8 },
             Refusal::TlsRequired,
@@ -239,7 +186,6 @@ mod tests {
                 asked: "set",
                 kind: "counter",
             },
-            listing_refusal(&query, &ListingError::NotAMember),
             listing_refusal(&query, &ListingError::NoType),
         ];
         let errors = [
@@ -247,13 +193,10 @@ mod tests {
             ClientError::Unfit(UnmetCondition::NotFound),
             ClientError::Unfit(UnmetCondition::Modified),
             ClientError::Refused(datatype::Refusal::NoElement("nope".into())),
-            ClientError::Refused(datatype::Refusal::TooDeep { max: 16 }),
-            ClientError::Refused(datatype::Refusal::TooManyDeferred { max: 1_024 }),
-            ClientError::Refused(datatype::Refusal::TooLarge { bytes: 9, max: 8 }),
         ];
         for refusal in refusals
             .into_iter()
-            .chain(errors.into_iter().chain(common_errors()).map(Refusal::Failed))
+            .chain(errors.into_iter().chain(errors_of_riak()).map(Refusal::Failed))
         {
             assert_eq!(code_of_message(&refusal.to_string()), refusal.code(), "{refusal}");
         }
@@ -261,7 +204,7 @@ mod tests {
 
     #[test]
     fn the_body_of_a_response_gives_its_code() {
-        for error in common_errors() {
+        for error in errors_of_riak() {
             assert_eq!(
                 code_of_response(&crate::http::failed(&error)),
                 ErrorCode::from(&error),

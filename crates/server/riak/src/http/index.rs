@@ -166,11 +166,11 @@ impl Index {
         Ok(part(boundary, &format!("{{{}}}", self.json_field(entries)?)))
     }
 
-    pub fn continuation_part(&self, boundary: &str, continuation: &str) -> Bytes {
+    pub(crate) fn continuation_part(&self, boundary: &str, continuation: &str) -> Bytes {
         part(boundary, &json!({ "continuation": continuation }))
     }
 
-    pub fn error_part(&self, boundary: &str, reason: &str) -> Bytes {
+    pub(crate) fn error_part(&self, boundary: &str, reason: &str) -> Bytes {
         part(boundary, &json!({ "error": reason }))
     }
 

@@ -137,7 +137,7 @@ impl ListRequest {
     }
 
     /// Encodes the object with the bucket's properties that starts a stream, if the client asked for them.
-    pub fn opening(&self, props: Option<&OwnerProps>) -> Option<Bytes> {
+    pub(crate) fn opening(&self, props: Option<&OwnerProps>) -> Option<Bytes> {
         self.props_object(props).map(|object| object.to_string().into())
     }
 

@@ -108,7 +108,7 @@ pub struct DtUpdate {
     context: Option<Context>,
     options: WriteOptions,
     pub timeout: Option<Duration>,
-    pub returns_value: bool,
+    pub(crate) returns_value: bool,
     wants_context: bool,
 }
 
@@ -205,7 +205,7 @@ impl DtUpdate {
 /// A request to read or update one of Riak's legacy counters, which live in buckets of the default type that
 /// keep siblings.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub struct LegacyCounter {
+pub(crate) struct LegacyCounter {
     pub bucket: Bucket,
     pub key: Key,
     op: ClientOp,
@@ -213,7 +213,7 @@ pub struct LegacyCounter {
 }
 
 impl LegacyCounter {
-    pub fn get(request: &RpbCounterGetReq, defaults: &Defaults) -> Result<Self, Refusal> {
+    pub(crate) fn get(request: &RpbCounterGetReq, defaults: &Defaults) -> Result<Self, Refusal> {
         let n = defaults.n;
         let options = ReadOptions {
             r: quorum::required(request.r, n)?,
@@ -226,7 +226,7 @@ impl LegacyCounter {
         Self::new(&request.bucket, &request.key, ClientOp::Get(options), true)
     }
 
-    pub fn update(request: &RpbCounterUpdateReq, defaults: &Defaults) -> Result<Self, Refusal> {
+    pub(crate) fn update(request: &RpbCounterUpdateReq, defaults: &Defaults) -> Result<Self, Refusal> {
         let n = defaults.n;
         let options = WriteOptions {
             w: quorum::required(non_zero(request.w), n)?,
@@ -257,7 +257,7 @@ impl LegacyCounter {
         })
     }
 
-    pub fn op(&self, props: &EffectiveProps) -> Result<ClientOp, Refusal> {
+    pub(crate) fn op(&self, props: &EffectiveProps) -> Result<ClientOp, Refusal> {
         match &self.op {
             ClientOp::Update { .. } if props.policy != Policy::KeepSiblings => {
                 Err(Refusal::CountersNeedSiblings)
@@ -266,7 +266,7 @@ impl LegacyCounter {
         }
     }
 
-    pub fn value(&self, answer: &Answer) -> Result<Option<i64>, Refusal> {
+    pub(crate) fn value(&self, answer: &Answer) -> Result<Option<i64>, Refusal> {
         if !self.returns_value {
             return Ok(None);
         }

@@ -44,7 +44,7 @@ pub fn list_buckets(request: &RpbListBucketsReq) -> Result<Listing, Refusal> {
     })
 }
 
-pub fn listing_refusal(query: &Query, error: &ListingError) -> Refusal {
+pub(crate) fn listing_refusal(query: &Query, error: &ListingError) -> Refusal {
     let text = match error {
         ListingError::NoType => {
             format!(

@@ -7,7 +7,7 @@ use cartwheel_core::id::RequestId;
 use super::refusal::Refusal;
 use crate::vtag;
 
-pub fn key_of(bucket_type: Option<&[u8]>, bucket: &[u8], key: &[u8]) -> Result<Key, Refusal> {
+pub(crate) fn key_of(bucket_type: Option<&[u8]>, bucket: &[u8], key: &[u8]) -> Result<Key, Refusal> {
     if bucket.is_empty() {
         return Err(Refusal::EmptyBucket);
     }

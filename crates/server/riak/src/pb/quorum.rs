@@ -6,7 +6,7 @@ use cartwheel_core::Quorum;
 use super::refusal::Refusal;
 
 /// Returns `None` for numbers that exceed the N of any cluster.
-pub fn quorum_of(code: u32) -> Option<Quorum> {
+pub(crate) fn quorum_of(code: u32) -> Option<Quorum> {
     cartwheel_wire::decode_quorum("quorum", code).ok()
 }
 

@@ -49,7 +49,7 @@ pub fn from_message(m: &RpbBucketProps) -> Map<String, Value> {
 
 /// Converts properties to a message. `props` is the result of [`render`](super::render()). Properties without
 /// a field in the message are omitted.
-pub fn to_message(props: &Map<String, Value>) -> RpbBucketProps {
+pub(crate) fn to_message(props: &Map<String, Value>) -> RpbBucketProps {
     let fields = Fields(props);
     RpbBucketProps {
         n_val: fields.number("n_val"),

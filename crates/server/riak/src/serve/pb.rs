@@ -118,7 +118,10 @@ pub async fn update(node: &impl Node, request: DtUpdateReq) -> Result<DtUpdateRe
     update.answer(&key, &answer)
 }
 
-pub async fn get_counter(node: &impl Node, request: &RpbCounterGetReq) -> Result<RpbCounterGetResp, Refusal> {
+pub(crate) async fn get_counter(
+    node: &impl Node,
+    request: &RpbCounterGetReq,
+) -> Result<RpbCounterGetResp, Refusal> {
     let counter = LegacyCounter::get(request, node.defaults())?;
     let effective_props = effective_props(node, &counter.bucket)
         .await?
@@ -133,7 +136,7 @@ pub async fn get_counter(node: &impl Node, request: &RpbCounterGetReq) -> Result
     })
 }
 
-pub async fn update_counter(
+pub(crate) async fn update_counter(
     node: &impl Node,
     request: &RpbCounterUpdateReq,
 ) -> Result<RpbCounterUpdateResp, Refusal> {
@@ -151,7 +154,7 @@ pub async fn update_counter(
     })
 }
 
-pub async fn get_props(node: &impl Node, owner: &Owner) -> Result<RpbGetBucketResp, Refusal> {
+pub(crate) async fn get_props(node: &impl Node, owner: &Owner) -> Result<RpbGetBucketResp, Refusal> {
     props::render(owner, node.props(owner).await?.as_ref())
 }
 

@@ -223,19 +223,16 @@ impl OpenedStore {
     }
 
     /// Lets a test change the entries of one keyspace. The other keyspaces stay unchanged.
-    #[doc(hidden)]
     pub fn tamper(&self, keyspace: &str, change: impl FnOnce(&mut BTreeMap<Vec<u8>, Vec<u8>>)) {
         self.engine.tamper(keyspace, change);
     }
 
     /// Caps the memory for new writes and the size of each table at `bytes`, so that a test with little data
     /// produces many tables.
-    #[doc(hidden)]
     pub fn set_memory_max(&self, bytes: u64) {
         self.engine.db.set_memory_max(bytes);
     }
 
-    #[doc(hidden)]
     pub fn faults(&self) -> Faults {
         self.engine.faults.clone()
     }

@@ -23,7 +23,7 @@ use crate::engine::read_ahead::ReadAhead;
 use crate::error::EngineError;
 use crate::worker::cancellations::Cancellations;
 
-pub const BATCH_UPDATES_MAX: usize = 512;
+pub(crate) const BATCH_UPDATES_MAX: usize = 512;
 
 /// A batch is closed once the values of its updates reach this size. An update may also have to rewrite its
 /// entire record, even if it starts out as a delta, so once a batch's records reach this size, it only

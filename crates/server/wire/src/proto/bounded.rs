@@ -47,7 +47,7 @@ pub type WrittenTypeList = BoundedList<super::WrittenType, TYPES_MAX>;
 #[derive(Clone, Debug, PartialEq)]
 pub struct BoundedList<T, const MAX: usize> {
     pub items: Vec<T>,
-    pub overflow: bool,
+    pub(crate) overflow: bool,
 }
 
 impl<T, const MAX: usize> Default for BoundedList<T, MAX> {
