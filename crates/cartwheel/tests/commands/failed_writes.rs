@@ -50,12 +50,9 @@ fn the_code_decides_whether_a_write_may_have_been_applied() {
 }
 
 #[test]
-fn the_text_decides_for_a_node_of_an_older_release() {
+fn the_text_decides_where_riak_sends_no_code() {
     assert!(warns(Some(("", "request timed out\n"))));
-    assert!(!warns(Some((
-        "",
-        "this node is not a member of the cluster; nothing was done\n"
-    ))));
+    assert!(!warns(Some(("", "overload"))));
 }
 
 #[test]

@@ -375,8 +375,12 @@ fn show_recording(format: &str, inputs: u64) {
     let [page, trace] = [page, trace].map(|path| std::fs::read_to_string(path).expect("written"));
     for key in ["siblings", "indexed", "deleted", "owed"] {
         assert!(events_of(&page).contains(&format!("\"carts/{key}\"")), "{key}");
-        let is_put =
-            |line: &str| line.contains("\"says\":\"put\"") && line.contains(&format!("\"carts/{key}\""));
-        assert!(trace.lines().any(is_put), "{key}: {trace}");
+        // Where this release executes the inputs differently, the trace has the recorded summary of a put.
+        let is_put = |line: &&str| line.contains("\"says\":\"put\"") || line.contains("\"text\":\"put in ");
+        let mut puts = trace.lines().filter(is_put);
+        assert!(
+            puts.any(|line| line.contains(&format!("\"carts/{key}\""))),
+            "{key}: {trace}"
+        );
     }
 }

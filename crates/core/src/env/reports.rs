@@ -227,10 +227,6 @@ impl Reports {
         (age(cx, report.asked_at) <= age_max).then_some(&report.lags)
     }
 
-    pub fn has_reports(&self) -> bool {
-        self.peers.values().any(|peer| peer.report.is_some())
-    }
-
     /// Returns the peers that may have writes which the node `me` will not get soon.
     pub fn out_of_touch(&self, me: NodeId) -> impl Iterator<Item = NodeId> {
         self.peers

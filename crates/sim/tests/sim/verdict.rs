@@ -225,7 +225,7 @@ fn replicas_that_nothing_repairs_are_reported_as_different() {
     for workload in ["registers]\nread = 0", "data_types]\nof = \"counter\""] {
         let tables = format!(
             "anti_entropy = false\nread_repair = false\nhints = false
-            [workload.{workload}\nclients = 2\nkeys = 5\nrate = 50
+            [workload.{workload}\nclients = 30\nkeys = 20\nrate = 50
             [[fault]]\ncrash = {{ at = \"500ms\", lasts = \"1s\", node = 3 }}"
         );
         let report = scenario("duration = \"1s\"\nsettle = \"30s\"", &tables).run(1);

@@ -54,9 +54,8 @@ fn can_read(cx: &Cx, key: &Key) -> bool {
         && !cx.env.recovering.contains(&partition)
 }
 
-fn is_supported(cx: &Cx, put: &PutRequest) -> bool {
-    let has_usual_homes = put.needs.n == cx.n() && cx.env.cluster.homes_per_get() == cx.n();
-    has_usual_homes && cx.env.reports.has_reports()
+fn has_usual_homes(cx: &Cx, put: &PutRequest) -> bool {
+    put.needs.n == cx.n() && cx.env.cluster.homes_per_get() == cx.n()
 }
 
 impl CopyChecks {
@@ -65,7 +64,7 @@ impl CopyChecks {
         let me = cx.me();
         let key = &put.key;
         let list = cx.preference_list(key, cx.n());
-        if !(is_supported(cx, put) && list.homes().contains(&me) && can_read(cx, key)) {
+        if !(has_usual_homes(cx, put) && list.homes().contains(&me) && can_read(cx, key)) {
             return false;
         }
 

@@ -351,23 +351,15 @@ impl Count {
     /// Returns the most requests that this count may remember after `edit`, including those that it has a
     /// reason to keep.
     fn capacity(&self, edit: &Edit<'_>) -> usize {
-        if let Some(KeptIds::UpTo(limit)) = edit.limits.kept_ids {
-            // The limit can fall during an outage. The count then keeps the length that it had before `edit`.
-            let is_added = self
-                .recent
-                .last()
-                .is_some_and(|last| last.request == request_hash(edit.request));
-            return limit.max(self.recent.len() - usize::from(is_added));
-        }
-
-        // Older releases cannot read more than `2 * REQUESTS_MAX` requests. A count that is longer even
-        // without the request of `edit` proves that no such node is a member.
-        let is_long = self.recent.len() > 2 * REQUESTS_MAX + 1;
-        if is_long {
-            KEPT_REQUESTS_MAX
-        } else {
-            2 * REQUESTS_MAX
-        }
+        let Some(KeptIds::UpTo(limit)) = edit.limits.kept_ids else {
+            return KEPT_REQUESTS_MAX;
+        };
+        // The limit can fall during an outage. The count then keeps the length that it had before `edit`.
+        let is_added = self
+            .recent
+            .last()
+            .is_some_and(|last| last.request == request_hash(edit.request));
+        limit.max(self.recent.len() - usize::from(is_added))
     }
 
     /// Returns this count without the requests that another copy of it has forgotten.
