@@ -43,6 +43,8 @@ fn next_record(before: Option<&Record>) -> Record {
             expiry: Expiry::NEVER,
             was_forwarded: false,
             expiry_cutoff: None,
+            read_counts: None,
+            is_exact: false,
         }),
         earlier_dot: None,
         new_actor: Actor {

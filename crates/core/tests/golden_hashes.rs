@@ -90,6 +90,7 @@ fn state(versions: u64) -> Siblings {
         written_at: WallTime(7),
         value: Value::Tombstone,
         expiry: Expiry::NEVER,
+        removed: Default::default(),
     };
     Siblings::from_versions((0..versions).map(version).collect())
 }

@@ -36,7 +36,11 @@ impl Validity {
                 Self::Invalid(error.to_string())
             }
             ClientError::Refused(
-                Refusal::NoElement(_) | Refusal::NoField(_) | Refusal::TooManyDeferred { .. },
+                Refusal::NoElement(_)
+                | Refusal::NoField(_)
+                | Refusal::TooManyDeferred { .. }
+                | Refusal::Changed
+                | Refusal::Unseen,
             )
             | ClientError::Unfit(_)
             | ClientError::Overloaded { .. }

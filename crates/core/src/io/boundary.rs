@@ -10,12 +10,12 @@ use core::time::Duration;
 
 pub use crate::model::bucket::quorum::{InvalidRequest, Quorum};
 use crate::model::bucket::{Bucket, Props};
-use crate::model::datatype::Op;
+use crate::model::datatype::{Op, RemovedCounts};
 use crate::model::id::{CallId, NodeId, RequestId};
 use crate::model::key::Key;
 use crate::model::membership::{Change, MetadataValue, Plan, PlanError};
 use crate::model::time::WallTime;
-use crate::model::version::{Context, Dot, Expiry, Policy, Siblings, Value};
+use crate::model::version::{Context, Dot, Expiry, Policy, Siblings, Value, Version};
 
 /// A client's request to read or write one key.
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
@@ -224,6 +224,9 @@ pub struct WriteOptions {
     pub ttl: Option<u32>,
     /// The time at which the value of a [`ClientOp::Put`] expires. Overrides the time to live.
     pub expires_at: Option<Expiry>,
+    /// For a delete, the totals of the counters that its context covers. [`Answer::delete`] sets them. Without them, the delete of a counter
+    /// or map is refused if the coordinator cannot work them out.
+    pub read_counts: Option<RemovedCounts>,
 }
 
 impl Default for WriteOptions {
@@ -238,6 +241,7 @@ impl Default for WriteOptions {
             condition: None,
             ttl: None,
             expires_at: None,
+            read_counts: None,
         }
     }
 }
@@ -310,6 +314,26 @@ impl Answer {
             self.siblings = self.siblings.expired(now());
         }
         self
+    }
+
+    /// Returns the operation that deletes exactly what this answer shows.
+    pub fn delete(&self, options: WriteOptions) -> ClientOp {
+        ClientOp::Put {
+            context: self.context(),
+            value: Value::Tombstone,
+            options: WriteOptions {
+                read_counts: self.counts(),
+                ..options
+            },
+        }
+    }
+
+    /// Returns the totals of the counters in this answer, or `None` if it shows no data type.
+    fn counts(&self) -> Option<RemovedCounts> {
+        if !self.siblings.versions().iter().any(Version::is_data_type) {
+            return None;
+        }
+        self.siblings.counts_seen_by(&self.siblings.context().0).ok()
     }
 
     /// Returns the context for the client's next write.

@@ -348,6 +348,7 @@ mod tests {
             request: RequestId((100 * node.0 + 10 * boot + counter).into()),
             written_at: WallTime(0),
             expiry: Expiry::NEVER,
+            removed: Default::default(),
         };
         state.with(version, Policy::KeepSiblings)
     }

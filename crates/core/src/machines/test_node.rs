@@ -255,7 +255,8 @@ pub(crate) fn state(count: u64, value: Value) -> Siblings {
         request,
         written_at: WallTime(0),
         value,
-        expiry: Expiry::NEVER
+        expiry: Expiry::NEVER,
+        removed: Default::default(),
     }])
 }
 

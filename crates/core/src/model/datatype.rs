@@ -33,6 +33,7 @@ mod merged_value;
 mod op;
 mod op_run;
 mod register;
+mod removed_counts;
 pub(crate) mod request_log;
 mod rewrite;
 mod set;
@@ -51,13 +52,16 @@ use self::deferred::Arrivals;
 use self::dots::DotStore;
 use self::form::Form;
 use self::op_run::OpRun;
+use self::removed_counts::Collector;
 use self::request_log::Recorder;
 use crate::model::encodings::attempt::Attempts;
 use crate::model::id::RequestId;
 use crate::model::limits::Limits;
 use crate::model::version::{Dot, VersionVector};
 
-pub use self::counter::{Count, Counter, KEPT_REQUESTS_MAX, REQUESTS_MAX, RecentRequest};
+pub use self::counter::{
+    Count, CountPrefix, Counter, KEPT_REQUESTS_MAX, Origin, REQUESTS_MAX, RecentRequest,
+};
 pub use self::deferred::{DeferredRemovals, Removal, RemovalTarget};
 pub use self::difference::Difference;
 pub use self::dots::DotSet;
@@ -67,6 +71,7 @@ pub use self::map::{Entry, Field, FieldKind, FieldValue, Map};
 pub use self::merged_value::MergedValue;
 pub use self::op::{FieldOp, FlagOp, Kind, MapOp, Mutation, Op, Refusal, SetOp};
 pub use self::register::{Flag, Register};
+pub use self::removed_counts::{INHERITED_TOTALS_MAX, RemovedCounts, Totals};
 pub use self::request_log::{CounterPaths, LoggedRequest, RequestEffect, RequestLog};
 pub use self::set::Set;
 
@@ -83,6 +88,7 @@ pub struct DataType {
     state: Form,
     deferred: DeferredRemovals,
     log: RequestLog,
+    removed: RemovedCounts,
 }
 
 /// The content of a [`DataType`].
@@ -109,6 +115,17 @@ pub(crate) struct Edit<'a> {
     /// The attempt entries of the numbered retries that the key remembers.
     pub retries: Attempts<'a>,
     pub limits: &'a Limits,
+    pub counts: CountRemoval,
+}
+
+/// How an operation removes a field that can have counters.
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub(crate) enum CountRemoval {
+    /// By dots alone, because some member's release would drop the totals.
+    ByDots,
+    Exact,
+    /// Not at all, because the client has seen versions that this node lacks.
+    Refused,
 }
 
 impl DataType {
@@ -125,6 +142,7 @@ impl DataType {
             state: Form::Small(state),
             deferred: DeferredRemovals::default(),
             log: RequestLog::default(),
+            removed: RemovedCounts::NONE,
         }
     }
 
@@ -135,6 +153,19 @@ impl DataType {
             state: Form::of(state),
             deferred,
             log: RequestLog::default(),
+            removed: RemovedCounts::NONE,
+        }
+    }
+
+    /// Returns this value with other content, and the same clock and bookkeeping.
+    #[must_use]
+    pub fn with_state(&self, state: State) -> Self {
+        Self {
+            clock: self.clock.clone(),
+            state: Form::of(state),
+            deferred: self.deferred.clone(),
+            log: self.log.clone(),
+            removed: self.removed.clone(),
         }
     }
 
@@ -210,8 +241,11 @@ impl DataType {
             state,
             deferred: self.deferred.clone(),
             log: self.log.merge(&self.clock, &other.log, &other.clock),
+            removed: self.removed.clone(),
         };
 
+        merged.removed.join(&other.removed);
+        merged.state.subtract(&merged.removed);
         merged.deferred.join(&other.deferred);
         merged.apply_deferred();
         merged
@@ -229,8 +263,9 @@ impl DataType {
 
     /// Applies the deletes among this value's siblings, and drops the deferred removes that were waiting for
     /// those siblings.
-    fn apply_siblings(&mut self, arrivals: &Arrivals<'_>) {
+    fn apply_siblings(&mut self, arrivals: &Arrivals<'_>, removed: &RemovedCounts) {
         self.delete(arrivals.deleted);
+        self.state.subtract(removed);
         self.deferred.remove_arrived(&self.clock, arrivals);
     }
 
@@ -245,6 +280,7 @@ impl DataType {
             second: 0,
             retries: Attempts::default(),
             limits: &Limits::DEFAULT,
+            counts: CountRemoval::Exact,
         };
         let arrivals = Arrivals {
             deleted: none,
@@ -269,6 +305,7 @@ impl DataType {
             path: Vec::new(),
             deferred: Vec::new(),
             recorder: Recorder::new(self, edit),
+            removed: Collector::new(removable.as_ref(), &self.log),
         };
         self.state
             .change(|selection| selection.add_op(op), |state| run.change(state, op))?;
@@ -289,6 +326,12 @@ impl DataType {
                 return Err(Refusal::TooManyDeferred { max });
             }
         }
+
+        let removed = run.removed.finish();
+        self.state.subtract(&removed);
+        self.removed.limit(&self.clock);
+        self.removed.join(&removed);
+        self.removed.forget(edit.dot.actor);
 
         self.log = run.recorder.finish(&self.clock);
         self.forget_requests(edit);
@@ -338,8 +381,10 @@ impl DataType {
             State::GSet(set) => State::GSet(set.iter().map(convert).collect()),
             state @ (State::Counter(_) | State::Hll(_)) => state.clone(),
         };
-        Self::from_parts(self.clock.clone(), state, self.deferred.with_values(convert))
-            .with_request_log(self.log.clone())
+        Self {
+            deferred: self.deferred.with_values(convert),
+            ..self.with_state(state)
+        }
     }
 }
 
@@ -374,10 +419,13 @@ impl State {
         }
     }
 
-    /// Returns the counter at `path` in a map.
+    /// Returns the counter at `path`, which is empty unless this is a map.
     fn counter_mut(&mut self, path: &[Field]) -> Option<&mut Counter> {
-        let Self::Map(map) = self else { return None };
-        map.counter_mut(path)
+        match self {
+            Self::Counter(counter) if path.is_empty() => Some(counter),
+            Self::Map(map) => map.counter_mut(path),
+            _ => None,
+        }
     }
 
     fn remove_known(&mut self, Removal { path, removed }: &Removal, seen: &VersionVector) {

@@ -189,7 +189,8 @@ mod tests {
             request: RequestId(1),
             written_at: WallTime(0),
             value: Value::Tombstone,
-            expiry: Expiry::NEVER
+            expiry: Expiry::NEVER,
+            removed: Default::default(),
         }])
     }
 

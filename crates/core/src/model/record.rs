@@ -10,6 +10,7 @@ mod forwarded_write_laws;
 mod laws;
 mod limits;
 mod planted_bugs;
+mod removed_counts;
 #[cfg(test)]
 mod siblings_limit_tests;
 mod stamp;
@@ -24,7 +25,7 @@ use xxhash_rust::xxh3::xxh3_128;
 
 pub use self::stamp::Stamp;
 pub use self::update::{Change, LastHintAction, Update, UpdateError};
-use crate::model::datatype::{MergedValue, Mutation};
+use crate::model::datatype::{MergedValue, Mutation, RemovedCounts};
 use crate::model::id::{NodeId, RequestId};
 use crate::model::time::WallTime;
 use crate::model::version::{Context, Digest, Dot, Expiry, Policy, Siblings, Value, Version};
@@ -63,6 +64,11 @@ pub struct Write {
     /// For a data type operation, the time up to which stored values expire before it is applied. The
     /// coordinator sets it if nodes compare clocks. Otherwise `written_at` applies.
     pub expiry_cutoff: Option<WallTime>,
+    /// See [`WriteOptions::read_counts`](crate::WriteOptions::read_counts).
+    pub read_counts: Option<RemovedCounts>,
+    /// Whether the write must remove exactly the increments that its client has seen, or else be refused. The
+    /// coordinator sets this for a write that removes from a data type, once all members have that rule.
+    pub is_exact: bool,
 }
 
 impl Write {

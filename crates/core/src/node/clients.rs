@@ -6,7 +6,7 @@ use super::Machines;
 use super::admission::ClientCall;
 use crate::env::cx::{Caller, Cx};
 use crate::io::boundary::reply::ClientError;
-use crate::io::boundary::{ClientOp, ClientRequest};
+use crate::io::boundary::{ClientOp, ClientRequest, WriteOptions};
 use crate::io::quorum::{GetNeeds, Needs};
 use crate::machines::coordinator::{ConditionalPut, GetCaller, PutRequest, ReadPurpose, SloppyReads};
 use crate::model::bucket::quorum::InvalidRequest;
@@ -86,7 +86,7 @@ impl Machines {
                 options,
             } => {
                 let ttl = options.ttl.unwrap_or(props.ttl);
-                let write = write_of_value(cx, request, context, value, ttl, options.expires_at);
+                let write = write_of_value(cx, request, context, value, ttl, &options);
                 (write, options)
             }
             ClientOp::Update { op, context, options } => {
@@ -138,10 +138,10 @@ fn write_of_value(
     context: Context,
     value: Value,
     ttl: u32,
-    expires_at: Option<Expiry>,
+    options: &WriteOptions,
 ) -> Write {
     let written_at = context.write_time(cx.now.wall);
-    let expiry = match expires_at {
+    let expiry = match options.expires_at {
         _ if matches!(value, Value::Tombstone) => Expiry::NEVER,
         // Stored and printed expiries must stay within the range of a time to live.
         Some(fixed) => fixed
@@ -156,6 +156,8 @@ fn write_of_value(
         written_at,
         expiry,
         was_forwarded: false,
+        read_counts: options.read_counts.clone(),
+        is_exact: false,
         expiry_cutoff: None,
     }
 }
@@ -174,6 +176,8 @@ fn write_of_change(cx: &Cx, request: RequestId, context: Option<Context>, op: Op
         expiry: cx.expiry_after(ttl),
         was_forwarded: false,
         expiry_cutoff: None,
+        read_counts: None,
+        is_exact: false,
     }
 }
 

@@ -30,6 +30,7 @@ impl Machines {
                 needs,
                 time_left,
                 expiry,
+                read_counts,
             }
             | ForwardMessage::Request {
                 op,
@@ -41,6 +42,7 @@ impl Machines {
                 needs,
                 time_left,
                 expiry,
+                read_counts,
             } => {
                 let keeps_time = !cx.has(Flaw::LateForwardIsNew);
                 let write = Arc::new(Write {
@@ -50,6 +52,8 @@ impl Machines {
                     written_at: if keeps_time { written_at } else { cx.now.wall },
                     expiry,
                     was_forwarded: keeps_time,
+                    read_counts,
+                    is_exact: false,
                     expiry_cutoff: None,
                 });
                 let mut put = PutRequest::new(key, write, needs, cx.deadline_after(time_left));

@@ -152,6 +152,7 @@ fn a_coordinator_that_starts_without_the_handshake_is_believed() {
         needs,
         time_left,
         expiry: Expiry::NEVER,
+        read_counts: None,
     };
     cluster.deliver(5, 1, Message::Forward(request));
     cluster.advance(10 * SHORT);

@@ -308,6 +308,7 @@ fn synthetic_version(value: Value, identity: u64) -> Version {
         written_at: WallTime(0),
         value,
         expiry: Expiry::NEVER,
+        removed: Default::default(),
     }
 }
 

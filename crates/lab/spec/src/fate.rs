@@ -75,7 +75,7 @@ impl History {
     /// There are two exceptions, both of which require a concurrent change to a value that still contained
     /// the removed write:
     ///
-    /// - Increments and grow-only elements cannot be told apart once merged, so they can survive along with
+    /// - Grow-only elements cannot be told apart once merged, so they can survive along with
     ///   that change.
     /// - A data type that expires forgets its removes. A [withdrawn](Self::withdrawable) attempt counts as
     ///   expired.
@@ -85,9 +85,7 @@ impl History {
         }
 
         let can_be_carried = part.is_some_and(|(_, change)| {
-            remover.may_be_forgotten
-                || is_withdrawable
-                || matches!(change, Change::Count(_) | Change::Grow(_))
+            remover.may_be_forgotten || is_withdrawable || matches!(change, Change::Grow(_))
         });
         let carries_write = |&other: &Id| self.includes(other, id);
         let may_survive = can_be_carried && remover.concurrent_changes.iter().any(carries_write);

@@ -164,6 +164,7 @@ fn version(g: &mut Gen) -> Version {
         written_at: WallTime(number(g)),
         value: value(g),
         expiry: expiry(g),
+        removed: datatype::removed_counts(g),
     }
 }
 

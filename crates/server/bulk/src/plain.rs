@@ -236,6 +236,7 @@ impl Row {
             written_at: WallTime(0),
             value,
             expiry: Expiry::NEVER,
+            removed: Default::default(),
         })
     }
 }

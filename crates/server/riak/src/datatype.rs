@@ -65,9 +65,11 @@ pub fn refused(refusal: &Refusal) -> String {
             let module = module(*kind);
             format!("{{precondition,{{not_present,{{{},{module}}}}}}}", binary(name))
         }
-        Refusal::TooDeep { .. } | Refusal::TooManyDeferred { .. } | Refusal::TooLarge { .. } => {
-            refusal.to_string()
-        }
+        Refusal::TooDeep { .. }
+        | Refusal::TooManyDeferred { .. }
+        | Refusal::TooLarge { .. }
+        | Refusal::Changed
+        | Refusal::Unseen => refusal.to_string(),
     }
 }
 

@@ -125,6 +125,7 @@ impl From<&ClientError> for ErrorCode {
         match error {
             ClientError::Invalid(InvalidRequest::OneValue) => Self::WrongType,
             ClientError::Refused(Refusal::NoElement(_) | Refusal::NoField(_)) => Self::NotPresent,
+            ClientError::Refused(Refusal::Changed | Refusal::Unseen) => Self::KeyModified,
             ClientError::Invalid(_) | ClientError::Refused(_) => Self::Invalid,
             ClientError::Overloaded { .. } => Self::Overloaded,
             ClientError::Timeout { .. } => Self::Timeout,

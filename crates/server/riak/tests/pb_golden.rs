@@ -111,10 +111,9 @@ impl Replay {
             }
             Request::Del(request) => {
                 if let Some(delete) = Delete::new(&request, &DEFAULTS)?
-                    && let Some(context) =
-                        Delete::context_from_read(&self.run(&delete.key, delete.read_op())?)
+                    && let Some(write) = delete.write_op_after(&self.run(&delete.key, delete.read_op())?)
                 {
-                    self.run(&delete.key, delete.write_op(context))?;
+                    self.run(&delete.key, write)?;
                 }
                 Ok(Frame {
                     code: code::DEL_RESP,

@@ -484,6 +484,8 @@ fn a_write_is_too_large_by_the_limit_of_the_scenario_and_not_by_that_of_its_node
             expiry: Expiry::NEVER,
             was_forwarded: false,
             expiry_cutoff: None,
+            read_counts: None,
+            is_exact: false,
         };
         let coordinate = Update::Coordinate {
             write: Arc::new(write),

@@ -41,6 +41,7 @@ pub fn version(dot: Dot, past: &[Dot], request: u128) -> Version {
         written_at: WallTime(0),
         value: Value::Tombstone,
         expiry: Expiry::NEVER,
+        removed: Default::default(),
     }
 }
 

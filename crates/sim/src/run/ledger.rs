@@ -139,12 +139,7 @@ impl PlannedWrite {
     }
 
     fn delete(read: &Answer, options: WriteOptions) -> Self {
-        let op = ClientOp::Put {
-            context: read.context(),
-            value: Value::Tombstone,
-            options,
-        };
-        Self::new(Intent::Delete, op)
+        Self::new(Intent::Delete, read.delete(options))
     }
 }
 
@@ -499,10 +494,13 @@ impl Simulator<'_> {
         };
 
         let mut op = match (stream.below(8), *kind) {
-            (0, _) if read.siblings.is_found() => ClientOp::Put {
-                context: read.context(),
-                value: Value::Tombstone,
-                options,
+            (0, _) if read.siblings.is_found() => match context {
+                Some(context) => ClientOp::Put {
+                    context,
+                    value: Value::Tombstone,
+                    options,
+                },
+                None => read.delete(options),
             },
             (1 | 2, Some(Kind::Counter)) => ClientOp::Update {
                 op: Op::Counter(-(entries::entry(number) as i64)),

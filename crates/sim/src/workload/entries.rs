@@ -175,6 +175,8 @@ pub fn foreign_export(kind: Option<Kind>, number: u8, now: WallTime) -> Siblings
         expiry: Expiry::NEVER,
         was_forwarded: false,
         expiry_cutoff: None,
+        read_counts: None,
+        is_exact: false,
     };
 
     let update = Update::Coordinate {

@@ -316,6 +316,7 @@ pub fn as_siblings<'v>(values: impl Iterator<Item = &'v Value>, written_at: Wall
         written_at,
         value: value.clone(),
         expiry: Expiry::NEVER,
+        removed: Default::default(),
     });
     Siblings::from_versions(versions.collect())
 }

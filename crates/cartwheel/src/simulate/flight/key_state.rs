@@ -228,6 +228,7 @@ mod tests {
             written_at: WallTime(1),
             value: Value::Tombstone,
             expiry: Expiry::NEVER,
+            removed: Default::default(),
         }])
     }
 

@@ -4,7 +4,7 @@
 use alloc::vec::Vec;
 
 use crate::io::boundary::Answer;
-use crate::model::datatype::{Kind, MergedValue};
+use crate::model::datatype::{Kind, MergedValue, RemovedCounts};
 use crate::model::id::RequestId;
 use crate::model::version::{Actor, Dot, Siblings, Value, Version, VersionVector};
 
@@ -56,9 +56,16 @@ fn merged_version(siblings: &Siblings, kind: Kind, asking: RequestId) -> Option<
         latest.request
     };
 
+    // A delete of this answer replaces the hidden tombstones too, and must inherit their totals.
+    let mut removed = RemovedCounts::NONE;
+    for version in siblings.versions() {
+        removed.join(&version.removed);
+    }
+
     if latest.value == value {
         return Some(Version {
             request,
+            removed,
             ..latest.clone()
         });
     }
@@ -77,6 +84,7 @@ fn merged_version(siblings: &Siblings, kind: Kind, asking: RequestId) -> Option<
         past: VersionVector::EMPTY,
         value,
         request,
+        removed,
         ..latest.clone()
     })
 }
@@ -112,6 +120,7 @@ mod tests {
             written_at,
             value: value(dot),
             expiry: Expiry::NEVER,
+            removed: Default::default(),
         }
     }
 

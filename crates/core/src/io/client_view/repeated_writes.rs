@@ -61,6 +61,7 @@ mod tests {
             written_at: WallTime(node),
             value: Value::Data(value.into()),
             expiry: Expiry::NEVER,
+            removed: Default::default(),
         }
     }
 

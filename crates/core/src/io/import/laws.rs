@@ -100,6 +100,7 @@ impl History {
             second: 0,
             retries: Attempts::default(),
             limits: &Limits::DEFAULT,
+            counts: crate::model::datatype::CountRemoval::Exact,
         };
         let value = merged.updated(edit).unwrap();
         seen.with(
@@ -135,6 +136,7 @@ impl History {
             written_at: WallTime(self.now),
             value: Value::Tombstone,
             expiry: Expiry::NEVER,
+            removed: Default::default(),
         }
     }
 

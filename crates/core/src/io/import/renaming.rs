@@ -74,6 +74,7 @@ impl Renaming {
             past,
             request,
             value,
+            removed: version.removed.renamed(&|actor| self.actor(actor)),
             ..version.clone()
         }
     }
@@ -121,6 +122,7 @@ impl Renaming {
             DeferredRemovals(deferred.collect()),
         )
         .with_request_log(self.log(value.request_log()))
+        .with_removed_counts(value.removed_counts().renamed(&|actor| self.actor(actor)))
     }
 
     fn log(self, log: &RequestLog) -> RequestLog {

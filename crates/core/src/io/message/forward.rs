@@ -5,6 +5,7 @@ use core::time::Duration;
 use crate::io::boundary::Answer;
 use crate::io::boundary::reply::ClientError;
 use crate::io::quorum::Needs;
+use crate::model::datatype::RemovedCounts;
 use crate::model::id::{OpId, RequestId};
 use crate::model::key::Key;
 use crate::model::record::WriteContent;
@@ -29,6 +30,7 @@ pub enum ForwardMessage {
         needs: Needs,
         time_left: Duration,
         expiry: Expiry,
+        read_counts: Option<RemovedCounts>,
     },
     /// The sender is coordinating the put, and has no result yet.
     Accepted { op: OpId },
@@ -48,6 +50,7 @@ pub enum ForwardMessage {
         needs: Needs,
         time_left: Duration,
         expiry: Expiry,
+        read_counts: Option<RemovedCounts>,
     },
     /// The sender will execute the offered put when it gets `ticket` back, and not before.
     Ready { op: OpId, ticket: OpId },

@@ -522,6 +522,7 @@ impl ForwardedPut {
             needs: self.put.needs,
             time_left: self.put.expires_at.since(cx.time()),
             expiry: write.expiry,
+            read_counts: write.read_counts.clone(),
         };
 
         let message = if planted_bugs::skips_handshake(cx) {

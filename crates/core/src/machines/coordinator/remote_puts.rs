@@ -70,6 +70,7 @@ mod tests {
             written_at,
             value,
             expiry: Expiry::NEVER,
+            removed: Default::default(),
         }])
     }
 

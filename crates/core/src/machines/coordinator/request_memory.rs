@@ -231,6 +231,7 @@ mod tests {
             written_at,
             value,
             expiry: Expiry::NEVER,
+            removed: Default::default(),
         };
         let siblings = Siblings::from_versions(vec![version]);
         let answer = Answer::new(&siblings, Policy::KeepSiblings, Some(DOT), vec![NodeId(1)]);

@@ -22,11 +22,15 @@
 //! however, forget that count's requests without a new dot, because they only serve to detect retries. If two
 //! copies of the same count differ, a merge forgets whatever either has forgotten.
 
+mod prefix;
+
 use alloc::collections::{BTreeMap, BTreeSet};
 use alloc::vec::Vec;
+use core::hash::{Hash, Hasher};
 
 use xxhash_rust::xxh3::xxh3_64;
 
+pub use self::prefix::{CountPrefix, Origin};
 use super::Edit;
 use super::dots::DotStore;
 use crate::model::id::RequestId;
@@ -42,7 +46,7 @@ pub const KEPT_REQUESTS_MAX: usize = 4_096;
 #[derive(Clone, Debug, Default, PartialEq, Eq, Hash)]
 pub struct Counter(pub BTreeMap<Actor, Count>);
 
-#[derive(Clone, Debug, Default, PartialEq, Eq, Hash)]
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Count {
     /// The counter of the latest change's dot. The dot's actor is this count's key.
     pub counter: u64,
@@ -50,14 +54,31 @@ pub struct Count {
     pub decrements: u128,
     /// The latest requests, oldest first. There are usually at most [`REQUESTS_MAX`].
     pub recent: Vec<RecentRequest>,
+    pub origin: Origin,
 }
 
-#[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct RecentRequest {
     /// The xxh3-64 hash of the request ID's 16 little-endian bytes. The hash function must never change.
     pub request: u64,
-    /// Set to 0 once the actor has subtracted the request because another actor counted it too.
+    /// Set to 0 once the actor has subtracted the request because another actor counted it too, or a
+    /// client has removed it.
     pub amount: i64,
+    /// The counter of its dot, or 0 if a release that does not record this has written it.
+    pub counter: u64,
+}
+
+/// Deltas of large maps contain this hash, so it covers only what every release stores.
+impl Hash for Count {
+    fn hash<H: Hasher>(&self, state: &mut H) {
+        (self.counter, self.increments, self.decrements, &self.recent).hash(state);
+    }
+}
+
+impl Hash for RecentRequest {
+    fn hash<H: Hasher>(&self, state: &mut H) {
+        (self.request, self.amount).hash(state);
+    }
 }
 
 fn request_hash(request: RequestId) -> u64 {
@@ -131,7 +152,11 @@ impl Counter {
         }
 
         let others = self.duplicates(logged, |other| other != actor);
-        let own = self.0.entry(actor).or_default();
+        let own = self.0.entry(actor).or_insert_with(|| Count {
+            counter: dot.counter,
+            ..Count::default()
+        });
+        own.origin.first = own.first();
         let subtracted = own.undo_duplicates(actor, logged, &others);
         own.add(amount);
         own.counter = dot.counter;
@@ -140,7 +165,11 @@ impl Counter {
         if let Memory::Log { requests } = memory {
             max = max.saturating_sub(requests);
         } else if !edit.request.is_anonymous() {
-            own.recent.push(RecentRequest { request, amount });
+            own.recent.push(RecentRequest {
+                request,
+                amount,
+                counter: dot.counter,
+            });
         }
         own.forget(max, edit, |request| is_open(&others, actor, request));
         self.forget_requests_of_earlier_actors(max, edit, logged);
@@ -154,6 +183,7 @@ impl Counter {
                 request: recent.request,
                 actor,
                 amount: recent.amount,
+                counter: recent.counter,
             })
         })
     }
@@ -172,16 +202,15 @@ impl Counter {
         let recent = latest
             .copied()
             .filter(|entry| entry.amount != 0 && seen.insert(entry.request))
+            .map(|entry| RecentRequest { counter: 0, ..entry })
             .collect();
 
-        let increments = value.max(0).unsigned_abs();
-        let decrements = value.min(0).unsigned_abs();
-        let count = Count {
+        let mut count = Count {
             counter: dot.counter,
-            increments,
-            decrements,
             recent,
+            ..Count::default()
         };
+        count.set_net(value);
         self.0 = [(dot.actor, count)].into();
     }
 
@@ -235,6 +264,8 @@ pub(super) struct CountedRequest {
     pub request: u64,
     pub actor: Actor,
     pub amount: i64,
+    /// The counter of its dot.
+    pub counter: u64,
 }
 
 /// Where a counter remembers new requests.
@@ -263,7 +294,7 @@ fn is_open(requests: &[CountedRequest], actor: Actor, request: u64) -> bool {
 }
 
 impl Count {
-    fn dot(&self, actor: Actor) -> Dot {
+    pub(super) fn dot(&self, actor: Actor) -> Dot {
         Dot {
             actor,
             counter: self.counter,
@@ -289,13 +320,12 @@ impl Count {
         }
     }
 
-    fn subtract(&mut self, amount: i64) {
-        let sum = if amount < 0 {
-            &mut self.decrements
-        } else {
-            &mut self.increments
-        };
-        *sum = sum.saturating_sub(amount.unsigned_abs().into());
+    /// Subtracts a duplicate, which was added under the dot with `counter`.
+    fn subtract(&mut self, amount: i64, counter: u64) {
+        if amount != 0 {
+            self.set_net(self.net().wrapping_sub(amount.into()));
+            self.origin.add_duplicate(counter, amount);
+        }
     }
 
     /// Subtracts the requests that a lower actor has also counted. Returns those that are `logged`.
@@ -314,14 +344,14 @@ impl Count {
         for index in 0..self.recent.len() {
             if is_theirs(self.recent[index].request) {
                 let amount = core::mem::take(&mut self.recent[index].amount);
-                self.subtract(amount);
+                self.subtract(amount, self.recent[index].counter);
             }
         }
 
         let mut subtracted = Vec::new();
         for entry in logged {
             if entry.actor == actor && entry.amount != 0 && is_theirs(entry.request) {
-                self.subtract(entry.amount);
+                self.subtract(entry.amount, entry.counter);
                 subtracted.push(entry.request);
             }
         }
@@ -362,20 +392,24 @@ impl Count {
         limit.max(self.recent.len() - usize::from(is_added))
     }
 
-    /// Returns this count without the requests that another copy of it has forgotten.
+    /// Merges two copies of one count. The result lacks the increments that either has removed, and the requests
+    /// that either has forgotten.
     fn merge(&self, other: &Self) -> Self {
-        if self.recent == other.recent {
-            return self.clone();
+        let edition = |count: &Self| (count.origin.first > 0, count.origin.removed_up_to);
+        let [later, earlier] = if edition(self) >= edition(other) {
+            [self, other]
+        } else {
+            [other, self]
+        };
+
+        let mut merged = later.clone();
+        if later.recent != earlier.recent {
+            let remembered: BTreeSet<u64> = earlier.recent.iter().map(|recent| recent.request).collect();
+            merged
+                .recent
+                .retain(|recent| remembered.contains(&recent.request));
         }
-        let remembered: BTreeSet<u64> = other.recent.iter().map(|recent| recent.request).collect();
-        let recent = self
-            .recent
-            .iter()
-            .filter(|recent| remembered.contains(&recent.request));
-        Self {
-            recent: recent.copied().collect(),
-            ..self.clone()
-        }
+        merged
     }
 }
 

@@ -46,8 +46,7 @@ impl DataType {
         }
 
         let (changed, removed) = new.changes_since(old)?;
-        let changed = Self::from_parts(self.clock.clone(), changed, self.deferred.clone())
-            .with_request_log(self.log.clone());
+        let changed = self.with_state(changed);
         Some(Difference::new(
             [base.content_digest(), self.content_digest()],
             changed,
@@ -73,7 +72,7 @@ impl DataType {
         }
     }
 
-    /// Returns the digest without the request log, so that releases without one can apply the same deltas.
+    /// Returns the digest without the request log and the removed counts, so that releases without them can apply the same deltas.
     fn content_digest(&self) -> u128 {
         digest(&(&self.clock, &self.state, &self.deferred))
     }
@@ -100,6 +99,7 @@ impl DataType {
             state,
             deferred: changed.deferred.clone(),
             log: changed.log.clone(),
+            removed: changed.removed.clone(),
         };
         (result.content_digest() == *result_digest).then_some(result)
     }

@@ -41,10 +41,11 @@ impl Form {
         }
     }
 
-    /// Returns the counter at `path` in a map.
+    /// Returns the counter at `path`, which is empty unless this is a map.
     pub fn counter(&self, path: &[Field]) -> Option<&Counter> {
         match self {
             Self::Small(State::Map(map)) => map.counter(path),
+            Self::Small(State::Counter(counter)) if path.is_empty() => Some(counter),
             Self::Small(_) => None,
             Self::Large(large) => large.counter(path),
         }

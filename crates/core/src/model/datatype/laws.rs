@@ -68,6 +68,8 @@ impl World {
                 expiry: Expiry::NEVER,
                 was_forwarded: false,
                 expiry_cutoff: None,
+                read_counts: None,
+                is_exact: false,
             }),
             earlier_dot: None,
             new_actor,

@@ -4,7 +4,7 @@ use alloc::sync::Arc;
 use alloc::vec::Vec;
 
 use super::deferred::Arrivals;
-use super::{DataType, Edit, Kind, Refusal};
+use super::{DataType, Edit, Kind, Refusal, RemovedCounts};
 use crate::model::version::{Dot, Siblings, Value, Version, VersionVector};
 
 /// The result of merging all siblings of one kind of data type.
@@ -23,6 +23,8 @@ pub struct MergedValue {
     with_all_counts: Option<Arc<DataType>>,
     /// The dots superseded by deletes and plain values.
     deleted: VersionVector,
+    /// The totals of the counts that they have removed.
+    removed: RemovedCounts,
     /// The versions that the next change supersedes (the merged and the expired ones), with their causal
     /// histories.
     replaced: VersionVector,
@@ -43,6 +45,7 @@ impl MergedValue {
                 Value::Tombstone if version.has_expired() => result.mark_replaced(version),
                 Value::Tombstone | Value::Data(_) => {
                     result.deleted.join(&version.past);
+                    result.removed.join(&version.removed);
                     result.staying.push(version.dot);
                 }
                 Value::DataType(_) => result.staying.push(version.dot),
@@ -61,7 +64,7 @@ impl MergedValue {
         if !self.staying.is_empty()
             && let Some(mut value) = self.value.take()
         {
-            Arc::make_mut(&mut value).apply_siblings(&self.arrivals());
+            Arc::make_mut(&mut value).apply_siblings(&self.arrivals(), &self.removed);
             self.value = Some(value);
         }
     }
@@ -163,6 +166,12 @@ impl MergedValue {
             actor: current.unwrap_or_else(|| lane.generation(dot.counter)),
             ..dot
         }
+    }
+
+    /// Returns the totals of the counts that a delete with the context `seen` removes.
+    pub(crate) fn counts_seen_by(&self, seen: &VersionVector) -> Result<RemovedCounts, Refusal> {
+        let value = self.with_all_counts.as_deref().or(self.value.as_deref());
+        value.map_or(Ok(RemovedCounts::NONE), |value| value.counts_seen_by(seen))
     }
 
     /// Returns the causal histories of the deletes and plain values among the siblings.

@@ -3,10 +3,11 @@
 use alloc::vec::Vec;
 
 use super::dots::DotStore;
+use super::removed_counts::Collector;
 use super::request_log::Recorder;
 use super::{
-    Edit, Field, FieldOp, FieldValue, Flag, FlagOp, Map, MapOp, Op, Refusal, Removal, RemovalTarget, Set,
-    SetOp, State,
+    CountRemoval, Edit, Field, FieldKind, FieldOp, FieldValue, Flag, FlagOp, Map, MapOp, Op, Refusal,
+    Removal, RemovalTarget, Set, SetOp, State,
 };
 use crate::model::version::VersionVector;
 
@@ -20,6 +21,7 @@ pub(super) struct OpRun<'a> {
     /// The removes in this operation. They must be deferred if this replica lacks dots of the context.
     pub deferred: Vec<Removal>,
     pub recorder: Recorder<'a>,
+    pub removed: Collector<'a>,
 }
 
 impl OpRun<'_> {
@@ -64,6 +66,7 @@ impl OpRun<'_> {
 
     fn change_map(&mut self, map: &mut Map, op: &MapOp) -> Result<(), Refusal> {
         for field in &op.removes {
+            self.keep_totals(map, field)?;
             match self.seen {
                 None => self.unless_repeated(map.remove(field))?,
                 Some(seen) => {
@@ -86,6 +89,14 @@ impl OpRun<'_> {
             self.path.pop();
         }
         Ok(())
+    }
+
+    fn keep_totals(&mut self, map: &Map, field: &Field) -> Result<(), Refusal> {
+        match (self.edit.counts, field.kind) {
+            (CountRemoval::Exact, _) => self.removed.add_field(map, field, &mut self.path),
+            (CountRemoval::Refused, FieldKind::Counter | FieldKind::Map) => Err(Refusal::Unseen),
+            _ => Ok(()),
+        }
     }
 
     fn change_field(&mut self, value: &mut FieldValue, op: &FieldOp) -> Result<(), Refusal> {

@@ -35,7 +35,11 @@ impl DataType {
             Form::Large(large) => large.totals().memory_bytes,
         };
         let dots = self.clock.entries().len() + self.deferred.0.keys().map(Vec::len).sum::<usize>();
-        state + MEMORY_FACTOR * self.deferred_bytes() + DOT_BYTES * dots as u64 + self.log.memory_bytes()
+        state
+            + MEMORY_FACTOR * self.deferred_bytes()
+            + DOT_BYTES * dots as u64
+            + self.log.memory_bytes()
+            + self.removed.bytes()
     }
 
     fn deferred_bytes(&self) -> u64 {

@@ -152,6 +152,7 @@ fn a_remove_waits_only_for_the_missing_dots_of_its_context() {
             second: 0,
             retries: Attempts::default(),
             limits: &Limits::DEFAULT,
+            counts: crate::model::datatype::CountRemoval::Exact,
         };
         set.edit(
             &edit,
@@ -372,6 +373,7 @@ fn count_within(limits: &Limits, counter: &mut Counter, dot: Dot, request: u128)
             second: 0,
             retries: Attempts::default(),
             limits,
+            counts: crate::model::datatype::CountRemoval::Exact,
         },
         1,
     );

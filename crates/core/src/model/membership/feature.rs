@@ -10,6 +10,8 @@ pub enum Feature {
     /// Members record which staged changes they have committed or cleared. A release without this is too old
     /// to work with.
     PendingChanges,
+    /// Deletes and removes keep the totals of the counters that they remove, and can be refused.
+    ExactDeletes,
 }
 
 impl Cluster {

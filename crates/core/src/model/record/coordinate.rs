@@ -4,7 +4,7 @@ use alloc::sync::Arc;
 use alloc::vec::Vec;
 
 use super::{Record, UpdateError, Write, WriteContent};
-use crate::model::datatype::{Edit, MergedValue, Mutation};
+use crate::model::datatype::{CountRemoval, Edit, MergedValue, Mutation, RemovedCounts};
 use crate::model::limits::Limits;
 use crate::model::time::WallTime;
 use crate::model::version::{
@@ -112,6 +112,9 @@ impl Record {
 
         Ok(Version {
             dot: self.next_dot(0..CHANGE_LANE, is_free, &write.context.0, settings)?,
+            removed: self
+                .counts_removed_by(write, &past)
+                .map_err(UpdateError::Mutation)?,
             past,
             request: write.request,
             written_at: self.time_of(write, settings.policy),
@@ -166,6 +169,11 @@ impl Record {
             second: write.written_at.0 / 1_000_000,
             retries,
             limits: settings.limits,
+            counts: match &mutation.context {
+                _ if !write.is_exact => CountRemoval::ByDots,
+                Some(Context(seen)) if !self.siblings.has_received(seen) => CountRemoval::Refused,
+                _ => CountRemoval::Exact,
+            },
         };
 
         // A retry can need a new version, but its operation must not be applied twice. If the value's log
@@ -182,6 +190,7 @@ impl Record {
             request: write.request,
             written_at: write.written_at,
             value: Value::DataType(Arc::new(value)),
+            removed: RemovedCounts::NONE,
             expiry: write.expiry,
         })
     }

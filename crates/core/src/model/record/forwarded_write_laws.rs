@@ -118,6 +118,8 @@ impl World {
                     expiry: Expiry::NEVER,
                     was_forwarded: is_forwarded,
                     expiry_cutoff: None,
+                    read_counts: None,
+                    is_exact: false,
                 };
                 if is_forwarded {
                     self.forwarded.push(write.clone());

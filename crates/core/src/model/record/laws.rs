@@ -180,6 +180,8 @@ impl World {
                 expiry: Expiry::NEVER,
                 was_forwarded: false,
                 expiry_cutoff: None,
+                read_counts: None,
+                is_exact: false,
             }),
             earlier_dot: None,
             new_actor: Actor {
@@ -336,6 +338,8 @@ cartwheel_laws::laws! {
             expiry: Expiry::NEVER,
 was_forwarded: false,
 expiry_cutoff: None,
+read_counts: None,
+is_exact: false,
 };
         let earlier_dot = None;
         let hint_home = None;

@@ -32,6 +32,8 @@ impl Store {
             expiry: Expiry::NEVER,
             was_forwarded: false,
             expiry_cutoff: None,
+            read_counts: None,
+            is_exact: false,
         };
         let coordinate = |bytes_max| Update::Coordinate {
             write: Arc::new(write.clone()),

@@ -148,6 +148,7 @@ mod tests {
             written_at,
             value: Value::Tombstone,
             expiry: Expiry::NEVER,
+            removed: Default::default(),
         }])
     }
 
@@ -242,6 +243,8 @@ mod tests {
             expiry: Expiry::NEVER,
             was_forwarded: false,
             expiry_cutoff: None,
+            read_counts: None,
+            is_exact: false,
         };
         let put = Update::Coordinate {
             write: Arc::new(write),

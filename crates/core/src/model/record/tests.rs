@@ -65,6 +65,8 @@ fn put_with_earlier_dot(request: u128, context: Context, new_actor: u64, earlier
         expiry: Expiry::NEVER,
         was_forwarded: false,
         expiry_cutoff: None,
+        read_counts: None,
+        is_exact: false,
     };
     let policy = Policy::KeepSiblings;
     let new_actor = actor(new_actor);
@@ -320,6 +322,8 @@ fn a_pruned_past_can_cause_one_false_sibling() {
             expiry: Expiry::NEVER,
             was_forwarded: false,
             expiry_cutoff: None,
+            read_counts: None,
+            is_exact: false,
         };
         let new_actor = actor(turn as u64);
         let policy = Policy::KeepSiblings;
@@ -374,6 +378,8 @@ fn check_that_elements_stay_deleted_after(last: Value) {
             expiry: Expiry::NEVER,
             was_forwarded: false,
             expiry_cutoff: None,
+            read_counts: None,
+            is_exact: false,
         };
         let put = Update::Coordinate {
             write: Arc::new(write),
@@ -441,6 +447,8 @@ fn pasts_stay_short_under_last_write_wins() {
             expiry: Expiry::NEVER,
             was_forwarded: false,
             expiry_cutoff: None,
+            read_counts: None,
+            is_exact: false,
         };
         let policy = Policy::LastWriteWins;
         let hint_home = None;

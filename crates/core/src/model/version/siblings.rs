@@ -15,7 +15,7 @@ use super::dot::{Actor, Dot};
 use super::expiry::Expiry;
 use super::vector::VersionVector;
 use crate::model::canonical::CanonicalBytes;
-use crate::model::datatype::DataType;
+use crate::model::datatype::{DataType, RemovedCounts};
 use crate::model::id::RequestId;
 use crate::model::time::WallTime;
 
@@ -59,6 +59,8 @@ pub struct Version {
     pub value: Value,
     /// When the value turns into a tombstone.
     pub expiry: Expiry,
+    /// For a delete or plain value, the totals of the counters that it has replaced.
+    pub removed: RemovedCounts,
 }
 
 impl Version {
@@ -141,6 +143,7 @@ pub struct Digest(pub u128);
 /// #         request: RequestId(value.len() as u128),
 /// #         written_at: WallTime(0),
 /// #         expiry: Expiry::NEVER,
+/// #         removed: Default::default(),
 /// #     };
 /// #     read.with(version, Policy::KeepSiblings)
 /// # };

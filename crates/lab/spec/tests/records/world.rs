@@ -4,11 +4,12 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use cartwheel_core::datatype::Mutation;
+use cartwheel_core::datatype::RemovedCounts;
 use cartwheel_core::id::{NodeId, RequestId, StoreId};
 use cartwheel_core::replica::{Write, WriteContent};
 use cartwheel_core::time::WallTime;
 use cartwheel_core::version::{Actor, Context, Expiry, Policy, Siblings, Value};
-use cartwheel_core::{KeptIds, Limits, Record, Stamp, Update};
+use cartwheel_core::{Answer, ClientOp, KeptIds, Limits, Record, Stamp, Update, WriteOptions};
 use cartwheel_spec::{Action, History, Seen};
 
 use crate::steps::{CLIENTS, Ending, FALLBACK, HOMES, Setup, Source, Step, Subject, What};
@@ -38,6 +39,8 @@ struct Node {
 struct Read {
     context: Context,
     seen: Seen,
+    /// Known only to a node that has read the key itself.
+    counts: Option<RemovedCounts>,
 }
 
 #[derive(Clone)]
@@ -158,9 +161,17 @@ impl World {
     }
 
     fn read(&self, at: usize) -> Read {
-        let context = self.state(at).expired(WallTime(self.now)).context();
+        let state = self.state(at).expired(WallTime(self.now));
+        let answer =
+            Answer::new(&state, Policy::KeepSiblings, None, Vec::new()).shown_to_client(RequestId(0));
+        let ClientOp::Put { context, options, .. } = answer.delete(WriteOptions::default()) else {
+            unreachable!("a delete is a put")
+        };
         Read {
             context,
+            counts: options
+                .read_counts
+                .filter(|_| (self.now / TICK).is_multiple_of(2)),
             seen: self.nodes[at].knows.clone(),
         }
     }
@@ -251,6 +262,12 @@ impl World {
             expiry: expires.map_or(Expiry::NEVER, |time| Expiry(WallTime(time))),
             was_forwarded: false,
             expiry_cutoff: None,
+            read_counts: request
+                .read
+                .as_ref()
+                .filter(|_| !is_change)
+                .and_then(|read| read.counts.clone()),
+            is_exact: true,
         };
         let number = at as u64 + 1;
         let boot = self.nodes[at].boot + 1;

@@ -4,9 +4,10 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use bytes::Bytes;
 use cartwheel_core::datatype::{
-    Count, Counter, CounterPaths, DataType, DeferredRemovals, DotSet, Entry, Field, FieldKind, FieldOp,
-    FieldValue, Flag, FlagOp, Hll, LoggedRequest, Map, MapOp, Mutation, Op, RecentRequest, Refusal, Register,
-    Removal, RemovalTarget, RequestEffect, RequestLog, Set, SetOp, State,
+    Count, CountPrefix, Counter, CounterPaths, DataType, DeferredRemovals, DotSet, Entry, Field, FieldKind,
+    FieldOp, FieldValue, Flag, FlagOp, Hll, LoggedRequest, Map, MapOp, Mutation, Op, Origin, RecentRequest,
+    Refusal, Register, Removal, RemovalTarget, RemovedCounts, RequestEffect, RequestLog, Set, SetOp, State,
+    Totals,
 };
 use cartwheel_core::version::{Dot, VersionVector};
 use quickcheck::Gen;
@@ -23,7 +24,34 @@ pub fn data_type(g: &mut Gen) -> DataType {
         _ => State::GSet(many(g, bytes).into_iter().collect()),
     };
     let log = request_log(g, &clock);
-    DataType::from_parts(clock, state, deferred(g)).with_request_log(log)
+    DataType::from_parts(clock, state, deferred(g))
+        .with_request_log(log)
+        .with_removed_counts(removed_counts(g))
+}
+
+pub fn removed_counts(g: &mut Gen) -> RemovedCounts {
+    let depth = below(g, 3) as usize;
+    if depth == 0 {
+        RemovedCounts::NONE
+    } else {
+        totals(g, depth).into()
+    }
+}
+
+fn totals(g: &mut Gen, depth: usize) -> Totals {
+    let mut totals = Totals::default();
+    for dot in vector(g).entries().iter().take(2) {
+        let prefix = CountPrefix {
+            counter: dot.counter,
+            first: any(g),
+            total: any(g),
+        };
+        totals.counts.insert(dot.actor, prefix);
+    }
+    if depth > 1 {
+        totals.fields.insert(field(g), self::totals(g, depth - 1));
+    }
+    totals
 }
 
 fn request_log(g: &mut Gen, clock: &VersionVector) -> RequestLog {
@@ -85,6 +113,7 @@ fn counter(g: &mut Gen, clock: &VersionVector) -> Counter {
     let recent = |g: &mut Gen| RecentRequest {
         request: any(g),
         amount: any(g),
+        counter: any(g),
     };
     let count = |g: &mut Gen, dot: Dot| {
         let made = Count {
@@ -92,6 +121,12 @@ fn counter(g: &mut Gen, clock: &VersionVector) -> Counter {
             increments: any(g),
             decrements: any(g),
             recent: many(g, recent),
+            origin: Origin {
+                first: any(g),
+                removed_up_to: any(g),
+                removed_total: any(g),
+                duplicates: many(g, any),
+            },
         };
         (dot.actor, made)
     };
@@ -223,7 +258,9 @@ fn bound(g: &mut Gen) -> usize {
 }
 
 pub fn refusal(g: &mut Gen) -> Refusal {
-    match below(g, 5) {
+    match below(g, 7) {
+        5 => Refusal::Changed,
+        6 => Refusal::Unseen,
         4 => Refusal::TooLarge {
             bytes: any(g),
             max: any(g),

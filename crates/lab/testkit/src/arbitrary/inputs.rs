@@ -45,6 +45,7 @@ fn client_op(g: &mut Gen) -> ClientOp {
         condition: option(g, condition),
         ttl: option(g, any),
         expires_at: None,
+        read_counts: any::<bool>(g).then(|| super::datatype::removed_counts(g)),
     };
     if any(g) {
         let Mutation { op, context } = mutation(g);

@@ -150,6 +150,7 @@ fn forward(g: &mut Gen) -> ForwardMessage {
             time_left: Duration::from_nanos(any(g)),
             expiry: expiry(g),
             written_at: forwarded_time(g),
+            read_counts: any::<bool>(g).then(|| super::datatype::removed_counts(g)),
         },
         0 => ForwardMessage::Request {
             op,
@@ -170,6 +171,7 @@ fn forward(g: &mut Gen) -> ForwardMessage {
             time_left: Duration::from_nanos(any(g)),
             expiry: expiry(g),
             written_at: forwarded_time(g),
+            read_counts: any::<bool>(g).then(|| super::datatype::removed_counts(g)),
         },
         1 => ForwardMessage::Accepted { op },
         _ => {

@@ -181,6 +181,7 @@ fn read_input(value: &Bytes) -> AnyRecordedInput {
         written_at: WallTime(1),
         value: Value::Data(value.clone()),
         expiry: Expiry::NEVER,
+        removed: Default::default(),
     };
     let result = Ok(Siblings::from_versions(vec![version]));
     let input = Input::Storage(StorageCompletion::Read {

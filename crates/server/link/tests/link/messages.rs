@@ -32,6 +32,7 @@ fn state(dot: Dot, value: Value) -> Siblings {
         written_at: WallTime(1),
         value,
         expiry: Expiry::NEVER,
+        removed: Default::default(),
     };
     Siblings::from_versions(vec![version])
 }

@@ -314,14 +314,7 @@ impl ClientConnection {
 
     /// Deletes each key with the context of its read, so later writes survive.
     async fn delete_all(&self, found: &[(Key, Answer)]) -> Result<(), AdminError> {
-        let delete = |(key, answer): &(Key, Answer)| {
-            let put = ClientOp::Put {
-                context: answer.context(),
-                value: Value::Tombstone,
-                options: WriteOptions::default(),
-            };
-            (key.clone(), put)
-        };
+        let delete = |(key, answer): &(Key, Answer)| (key.clone(), answer.delete(WriteOptions::default()));
         for batch in found.chunks(CALLS_MAX) {
             self.run_all(batch.iter().map(delete).collect()).await?;
         }

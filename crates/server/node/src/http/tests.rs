@@ -172,6 +172,7 @@ async fn header_names_are_capitalized_as_in_riak() {
         written_at: WallTime(1),
         value: content.to_value(),
         expiry: Expiry::NEVER,
+        removed: Default::default(),
     };
     let siblings = Siblings::from_versions(vec![version]);
     let answer = Answer::new(&siblings, Policy::KeepSiblings, None, Vec::new());

@@ -69,23 +69,26 @@ impl Delete {
         ClientOp::Get(self.read)
     }
 
-    /// Returns the context for the tombstone, given the result of the read, or the final response as an
+    /// Returns the write of the tombstone, given the result of the read, or the final response as an
     /// error. An earlier attempt of the same `request` may already have deleted the key.
-    pub fn context_from_read(
+    pub fn write_op_after(
         &self,
         request: RequestId,
         result: &Result<Answer, ClientError>,
-    ) -> Result<Context, Box<Response>> {
-        let context = |answer: &Answer| self.context.clone().unwrap_or_else(|| answer.context());
+    ) -> Result<ClientOp, Box<Response>> {
+        let write = |answer: &Answer| match &self.context {
+            Some(context) => self.write_op(context.clone()),
+            None => answer.delete(self.write.clone()),
+        };
         let response = match result {
-            Ok(answer) if answer.siblings.by_request(request).is_some() => return Ok(context(answer)),
+            Ok(answer) if answer.siblings.by_request(request).is_some() => return Ok(write(answer)),
             // Preconditions are ignored for a request that would fail without them.
             Ok(answer) if self.context.is_none() && !answer.siblings.is_found() => {
                 response::not_found(answer)
             }
             Ok(answer) => match self.preconditions.refusal(answer) {
                 Some(failed) => failed,
-                None => return Ok(context(answer)),
+                None => return Ok(write(answer)),
             },
             Err(ClientError::NoType) => response::no_type(&self.key),
             Err(error) => response::failed(error),

@@ -110,6 +110,7 @@ impl<'a> Query<'a> {
             condition: None,
             ttl: self.ttl()?,
             expires_at: None,
+            read_counts: None,
         })
     }
 

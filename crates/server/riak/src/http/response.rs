@@ -197,6 +197,9 @@ fn error_response(error: &ClientError) -> Response {
             StatusCode::BAD_REQUEST,
             Refusal::QuorumBeyondN { n: *n }.to_string(),
         ),
+        ClientError::Refused(DataTypeRefusal::Changed | DataTypeRefusal::Unseen) => {
+            (StatusCode::CONFLICT, own_text())
+        }
         ClientError::Invalid(_) | ClientError::Refused(_) => (StatusCode::BAD_REQUEST, own_text()),
         ClientError::Timeout { .. } => (StatusCode::SERVICE_UNAVAILABLE, Refusal::TimedOut.to_string()),
         ClientError::QuorumUnmet { quorum, needed, got } => {

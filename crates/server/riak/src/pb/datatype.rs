@@ -137,6 +137,7 @@ impl DtUpdate {
                 condition: None,
                 ttl: request.ttl,
                 expires_at: None,
+                read_counts: None,
             },
             timeout: timeout(non_zero(request.timeout))?,
             returns_value: request.return_body == Some(true),

@@ -66,10 +66,10 @@ impl Delete {
         ClientOp::Get(self.read)
     }
 
-    /// Returns the context for the tombstone, given the result of the read, or `None` if the key does not
-    /// exist and there is nothing to delete.
-    pub fn context_from_read(answer: &Answer) -> Option<Context> {
-        answer.siblings.is_found().then(|| answer.context())
+    /// Returns the write of the tombstone, given the result of the read, or `None` if the key does not exist and
+    /// there is nothing to delete.
+    pub fn write_op_after(&self, read: &Answer) -> Option<ClientOp> {
+        read.siblings.is_found().then(|| read.delete(self.write.clone()))
     }
 
     pub fn write_op(&self, context: Context) -> ClientOp {

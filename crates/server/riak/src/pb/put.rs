@@ -59,6 +59,7 @@ impl Put {
             condition: condition(&request, &context),
             ttl: request.ttl,
             expires_at: None,
+            read_counts: None,
         };
 
         let put = Self {

@@ -95,8 +95,8 @@ pub async fn put(node: &impl Node, id: RequestId, put: &Put, body: Bytes) -> Res
 }
 
 pub async fn delete(node: &impl Node, id: RequestId, delete: &Delete) -> Result<Response, Box<Response>> {
-    let context = match delete.context() {
-        Some(context) => context.clone(),
+    let write = match delete.context() {
+        Some(context) => delete.write_op(context.clone()),
         None => {
             let read = Step::new(id, &delete.key, delete.read_op(), delete.timeout);
             let read = if delete.is_conditional() {
@@ -106,12 +106,12 @@ pub async fn delete(node: &impl Node, id: RequestId, delete: &Delete) -> Result<
             };
             let read = Outcome::of(read);
             delete
-                .context_from_read(id, &read.result)
+                .write_op_after(id, &read.result)
                 .map_err(|response| read.mark(*response))?
         }
     };
 
-    let write = Step::new(id, &delete.key, delete.write_op(context), delete.timeout);
+    let write = Step::new(id, &delete.key, write, delete.timeout);
     let written = Outcome::of(write.after_attempts(delete.attempt).run(node).await);
     Ok(written.mark(delete.render(&written.result)))
 }

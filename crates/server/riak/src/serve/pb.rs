@@ -66,16 +66,16 @@ pub async fn delete(node: &impl Node, request: &RpbDelReq) -> Result<(), Refusal
         0
     };
 
-    let context = match &delete.context {
-        Some(context) => Some(context.clone()),
+    let write = match &delete.context {
+        Some(context) => Some(delete.write_op(context.clone())),
         None => {
             let read = Step::new(id, &delete.key, delete.read_op(), delete.timeout);
-            Delete::context_from_read(&read_for_delete(node, read).await?)
+            delete.write_op_after(&read_for_delete(node, read).await?)
         }
     };
 
-    if let Some(context) = context {
-        Step::new(id, &delete.key, delete.write_op(context), delete.timeout)
+    if let Some(write) = write {
+        Step::new(id, &delete.key, write, delete.timeout)
             .after_attempts(attempt)
             .run(node)
             .await?;

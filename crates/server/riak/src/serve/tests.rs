@@ -81,6 +81,7 @@ impl FixedNode {
             written_at: WallTime(1),
             value: Content::default().to_value(),
             expiry: Expiry::NEVER,
+            removed: Default::default(),
         };
         Self {
             held: Siblings::from_versions((1..=count).map(version).collect()),

@@ -119,17 +119,17 @@ impl InMemoryNode {
             Ok(Call::Props(call)) => self.props(&call, body),
             Ok(Call::DataType(call)) => self.data_type(&call, body),
             Ok(Call::Delete(delete)) => {
-                let context = match delete.context() {
-                    Some(context) => context.clone(),
+                let write = match delete.context() {
+                    Some(context) => delete.write_op(context.clone()),
                     None => {
                         let read = self.run(&delete.key, delete.read_op());
-                        match delete.context_from_read(self.next_request(), &read) {
-                            Ok(context) => context,
+                        match delete.write_op_after(self.next_request(), &read) {
+                            Ok(write) => write,
                             Err(response) => return *response,
                         }
                     }
                 };
-                delete.render(&self.run(&delete.key, delete.write_op(context)))
+                delete.render(&self.run(&delete.key, write))
             }
             Ok(Call::List(list)) => match self.run_listing(list.listing()) {
                 _ if matches!(list.form, ResponseForm::Nothing | ResponseForm::HeadOnly) => list.nothing(),
@@ -292,6 +292,7 @@ impl InMemoryNode {
                 written_at: WallTime(1_780_000_000_000_000),
                 value,
                 expiry: Expiry::NEVER,
+                removed: Default::default(),
             };
             dot = Some(version.dot);
             *siblings = siblings.with(version, Policy::KeepSiblings);
@@ -317,6 +318,8 @@ fn apply_change(siblings: &Siblings, value: WriteContent, write: u64) -> Result<
             expiry: Expiry::NEVER,
             was_forwarded: false,
             expiry_cutoff: None,
+            read_counts: None,
+            is_exact: false,
         }),
         earlier_dot: None,
         // The store id differs from that of plain writes, so the dots of both kinds of writes never collide.

@@ -50,6 +50,7 @@ pub(super) fn record_with(n: u64, value: &Bytes) -> Record {
         written_at: WallTime(0),
         value: Value::Data(value.clone()),
         expiry: Expiry::NEVER,
+        removed: Default::default(),
     }]);
     Record {
         siblings,

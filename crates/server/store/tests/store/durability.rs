@@ -135,6 +135,7 @@ fn siblings_of(node: u64) -> Siblings {
         written_at: WallTime(0),
         value: Value::Data("milk".into()),
         expiry: Expiry::NEVER,
+        removed: Default::default(),
     };
     Siblings::from_versions((1..=SIBLINGS_MAX as u64).map(version).collect())
 }

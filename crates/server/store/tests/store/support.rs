@@ -91,6 +91,8 @@ pub fn put_with_hint(request: u64, value: &str, hint_home: Option<NodeId>) -> Up
             expiry: Expiry::NEVER,
             was_forwarded: false,
             expiry_cutoff: None,
+            read_counts: None,
+            is_exact: false,
         }),
         earlier_dot: None,
         new_actor: Actor {

@@ -1,3 +1,4 @@
+mod counter;
 mod op;
 mod request_log;
 
@@ -5,18 +6,17 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use bytes::Bytes;
 use cartwheel_core::datatype::{
-    Count, Counter, DEPTH_MAX, DataType, DeferredRemovals, DotSet, Entry, Field, FieldKind, FieldValue, Flag,
-    Hll, Kind, Map, PRECISION_MAX, PRECISION_MIN, RecentRequest, Register, Removal, RemovalTarget, Set,
-    State,
+    DEPTH_MAX, DataType, DeferredRemovals, DotSet, Entry, Field, FieldKind, FieldValue, Flag, Hll, Kind, Map,
+    PRECISION_MAX, PRECISION_MIN, Register, Removal, RemovalTarget, Set, State,
 };
 use cartwheel_core::version::{Actor, Dot, VersionVector};
 
+pub(super) use self::counter::encode_removed;
 use super::{
-    Result, checked_items, choice, codes, decode_all, decode_list, encode_all, from_code, from_halves,
-    optional, out_of_range, present, required, to_code, to_halves,
+    Result, checked_items, choice, codes, decode_all, decode_list, encode_all, from_code, optional,
+    out_of_range, present, required, to_code,
 };
 use crate::error::{DecodeError, check_limit};
-use crate::limits::RECENT_REQUESTS_MAX;
 use crate::proto::removal::Removed;
 use crate::proto::{self, data_type, map_entry};
 
@@ -41,6 +41,7 @@ impl From<&DataType> for proto::DataType {
             state: Some(state),
             deferred: (!deferred.is_empty()).then(|| deferred.into()),
             request_log: positions.encode_log(value.request_log()),
+            removed: encode_removed(value.removed_counts()),
         }
     }
 }
@@ -53,6 +54,7 @@ impl TryFrom<proto::DataType> for DataType {
             state,
             deferred,
             request_log,
+            removed,
         } = value;
 
         let clock: VersionVector = required("data_type.clock", clock)?;
@@ -69,7 +71,9 @@ impl TryFrom<proto::DataType> for DataType {
 
         let deferred = optional(deferred)?.unwrap_or_default();
         let log = positions.decode_log(request_log)?;
-        Ok(Self::from_parts(clock, state, deferred).with_request_log(log))
+        Ok(Self::from_parts(clock, state, deferred)
+            .with_request_log(log)
+            .with_removed_counts(optional(removed)?.unwrap_or_default()))
     }
 }
 
@@ -116,69 +120,6 @@ impl ClockPositions<'_> {
             .iter()
             .map(|&[position, counter]| self.decode_dot(position, counter))
             .collect()
-    }
-
-    fn encode_counter(&self, Counter(counts): &Counter) -> proto::CountList {
-        counts
-            .iter()
-            .map(|(&actor, count)| self.encode_count(actor, count))
-            .collect()
-    }
-
-    fn encode_count(&self, actor: Actor, count: &Count) -> proto::Count {
-        let Count {
-            counter,
-            increments,
-            decrements,
-            ref recent,
-        } = *count;
-
-        let (increments_high, increments_low) = to_halves(increments);
-        let (decrements_high, decrements_low) = to_halves(decrements);
-        proto::Count {
-            actor: self.position(actor),
-            counter,
-            increments_high,
-            increments_low,
-            decrements_high,
-            decrements_low,
-            requests: recent.iter().map(|recent| recent.request).collect(),
-            amounts: recent.iter().map(|recent| recent.amount).collect(),
-        }
-    }
-
-    fn decode_counter(&self, counter: proto::CountList) -> Result<Counter> {
-        decode_list("counts", counter, |count| self.decode_count(count)).map(Counter)
-    }
-
-    fn decode_count(&self, count: proto::Count) -> Result<(Actor, Count)> {
-        let proto::Count {
-            actor,
-            counter,
-            increments_high,
-            increments_low,
-            decrements_high,
-            decrements_low,
-            requests,
-            amounts,
-        } = count;
-
-        let dot = self.decode_dot(actor.into(), counter)?;
-        check_limit("recent requests", requests.len(), RECENT_REQUESTS_MAX)?;
-        if requests.len() != amounts.len() {
-            return Err(out_of_range("amounts of requests", amounts.len()));
-        }
-
-        let recent = requests.into_iter().zip(amounts);
-        let count = Count {
-            counter: dot.counter,
-            increments: from_halves(increments_high, increments_low),
-            decrements: from_halves(decrements_high, decrements_low),
-            recent: recent
-                .map(|(request, amount)| RecentRequest { request, amount })
-                .collect(),
-        };
-        Ok((dot.actor, count))
     }
 
     fn encode_elements<'b>(

@@ -38,6 +38,7 @@ impl From<&ForwardMessage> for proto::Forward {
                 needs,
                 time_left,
                 expiry,
+                read_counts,
             }
             | ForwardMessage::Offer {
                 op,
@@ -49,6 +50,7 @@ impl From<&ForwardMessage> for proto::Forward {
                 needs,
                 time_left,
                 expiry,
+                read_counts,
             } => {
                 let (request_high, request_low) = to_halves(request.0);
                 let Needs {
@@ -69,6 +71,7 @@ impl From<&ForwardMessage> for proto::Forward {
                     strict: !sloppy,
                     time_left_ns: to_nanos(*time_left),
                     expiry: encode_expiry(*expiry),
+                    read_counts: read_counts.as_ref().map(Into::into),
                     is_offer: matches!(message, ForwardMessage::Offer { .. }),
                 };
                 (op, Body::Request(put))
@@ -157,6 +160,7 @@ fn decode_put(op: OpId, put: proto::ForwardedPut) -> Result<ForwardMessage> {
         time_left_ns,
         expiry,
         is_offer,
+        read_counts,
     } = put;
 
     let request = RequestId(from_halves(request_high, request_low));
@@ -171,6 +175,7 @@ fn decode_put(op: OpId, put: proto::ForwardedPut) -> Result<ForwardMessage> {
     };
     let time_left = Duration::from_nanos(time_left_ns);
     let expiry = decode_expiry(expiry);
+    let read_counts = optional(read_counts)?;
 
     Ok(if is_offer {
         ForwardMessage::Offer {
@@ -183,6 +188,7 @@ fn decode_put(op: OpId, put: proto::ForwardedPut) -> Result<ForwardMessage> {
             needs,
             time_left,
             expiry,
+            read_counts,
         }
     } else {
         ForwardMessage::Request {
@@ -195,6 +201,7 @@ fn decode_put(op: OpId, put: proto::ForwardedPut) -> Result<ForwardMessage> {
             needs,
             time_left,
             expiry,
+            read_counts,
         }
     })
 }

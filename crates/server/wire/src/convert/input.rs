@@ -301,6 +301,7 @@ impl From<&WriteOptions> for proto::Put {
             ttl,
             // The context of the put records this.
             expires_at: _,
+            read_counts,
         } = options;
 
         Self {
@@ -314,6 +315,7 @@ impl From<&WriteOptions> for proto::Put {
             strict: !sloppy,
             condition: condition.as_ref().map(Into::into),
             ttl: *ttl,
+            read_counts: read_counts.as_ref().map(Into::into),
         }
     }
 }
@@ -332,6 +334,7 @@ impl TryFrom<proto::Put> for WriteOptions {
             strict,
             condition,
             ttl,
+            read_counts,
         } = put;
 
         Ok(Self {
@@ -344,6 +347,7 @@ impl TryFrom<proto::Put> for WriteOptions {
             condition: optional(condition)?,
             ttl,
             expires_at: None,
+            read_counts: optional(read_counts)?,
         })
     }
 }

@@ -100,6 +100,7 @@ impl From<&Version> for proto::Version {
             written_at,
             value,
             expiry,
+            removed,
         } = version;
 
         let (request_high, request_low) = to_halves(request.0);
@@ -117,6 +118,7 @@ impl From<&Version> for proto::Version {
             written_at: written_at.0,
             value: Some(value),
             expiry: encode_expiry(*expiry),
+            removed: super::datatype::encode_removed(removed),
         }
     }
 }
@@ -132,6 +134,7 @@ impl TryFrom<proto::Version> for Version {
             written_at,
             value,
             expiry,
+            removed,
         } = version;
 
         let dot = required("version.dot", dot)?;
@@ -153,6 +156,7 @@ impl TryFrom<proto::Version> for Version {
             written_at: WallTime(written_at),
             value,
             expiry: decode_expiry(expiry),
+            removed: optional(removed)?.unwrap_or_default(),
         })
     }
 }

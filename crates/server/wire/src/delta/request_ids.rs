@@ -71,11 +71,6 @@ fn checksum(ids: &[RecentRequest]) -> u64 {
     })
 }
 
-fn with_state(value: &DataType, state: State) -> DataType {
-    DataType::from_parts(value.clock().clone(), state, value.deferred().clone())
-        .with_request_log(value.request_log().clone())
-}
-
 /// Like [`encode`], but returns `None` for a large value unless the result is less than half the size of its
 /// ordinary difference from `base`.
 pub(super) fn encode_if_smaller(value: &DataType, base: &DataType) -> Option<(proto::SharedIds, u64)> {
@@ -124,7 +119,7 @@ fn encode(value: &DataType, base: &DataType) -> (proto::SharedIds, u64) {
     }
 
     let encoded = proto::SharedIds {
-        rest: Some((&with_state(value, state)).into()),
+        rest: Some((&value.with_state(state)).into()),
         base_checksum: checksum(&known),
         runs,
     };
@@ -173,5 +168,5 @@ pub(super) fn decode(encoded: proto::SharedIds, base: &DataType) -> Result<DataT
     if runs.next().is_some() {
         return Err(DecodeError::NoBase);
     }
-    Ok(with_state(&value, state))
+    Ok(value.with_state(state))
 }

@@ -29,6 +29,7 @@ pub type NamedKeyList = BoundedList<super::NamedKey, KEYS_PER_STEP_MAX>;
 pub type ReapKeyList = BoundedList<super::Key, REAP_BATCH_MAX>;
 pub type RemovalGroupList = BoundedList<super::RemovalGroup, DEFERRED_CONTEXTS_MAX>;
 pub type RemovalList = BoundedList<super::Removal, DEFERRED_REMOVALS_MAX>;
+pub type RemovedTotalsList = BoundedList<super::RemovedTotals, ELEMENTS_MAX>;
 pub type RequestEffectList = BoundedList<super::RequestEffect, LOGGED_REQUESTS_MAX>;
 pub type StagedChangeList = BoundedList<super::StagedChange, MEMBERS_MAX>;
 pub type TombstoneList = BoundedList<super::NamedKey, REAP_BATCH_MAX>;

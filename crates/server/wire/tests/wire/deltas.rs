@@ -54,6 +54,7 @@ fn changed(record: &Record, node: u64, request: RequestId, op: Op) -> Record {
         written_at: WallTime(1),
         value: Value::DataType(Arc::new(value)),
         expiry: Expiry::NEVER,
+        removed: Default::default(),
     };
     Record {
         siblings: record.siblings.with(version, Policy::KeepSiblings),
@@ -229,6 +230,8 @@ fn with_increments(record: &Record, request: RequestId, fields: u32) -> Record {
         expiry: Expiry::NEVER,
         was_forwarded: false,
         expiry_cutoff: None,
+        read_counts: None,
+        is_exact: false,
     };
     let update = Update::Coordinate {
         write: Arc::new(write),

@@ -49,6 +49,7 @@ fn version(dot: Dot, past: &[Dot], value: Value) -> Version {
         written_at: WallTime(1_000),
         value,
         expiry: Expiry::NEVER,
+        removed: Default::default(),
     }
 }
 
@@ -218,12 +219,14 @@ fn data_types() {
     let recent = vec![RecentRequest {
         request: 0x0102,
         amount: 5,
+        counter: 0,
     }];
     let count = Count {
         counter: 2,
         increments: 5,
         decrements: 0,
         recent,
+        origin: Default::default(),
     };
     let counter = Counter([(dot(1, 2).actor, count)].into());
     is(
@@ -259,6 +262,7 @@ fn handshake_of_a_forward() {
         time_left: Duration::from_millis(250),
         expiry: Expiry::NEVER,
         written_at: WallTime(0),
+        read_counts: None,
     };
     for (message, bytes) in [
         (
@@ -315,6 +319,7 @@ fn forward_messages() {
         time_left: Duration::from_millis(250),
         expiry: Expiry::NEVER,
         written_at: WallTime(0),
+        read_counts: None,
     };
     assert_message(
         Message::Forward(request),

@@ -44,6 +44,7 @@ fn version(dot: Dot, past: VersionVector) -> Version {
         written_at,
         value: Value::Tombstone,
         expiry: Expiry::NEVER,
+        removed: Default::default(),
     }
 }
 

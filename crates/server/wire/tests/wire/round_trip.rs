@@ -48,6 +48,7 @@ fn the_large_values_of_frequent_inputs_are_not_copied() {
         written_at: WallTime(1),
         value: value.clone(),
         expiry: Expiry::NEVER,
+        removed: Default::default(),
     };
     let siblings = Siblings::from_versions(vec![version]);
     let ticket = Ticket(1);

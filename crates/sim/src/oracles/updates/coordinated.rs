@@ -147,6 +147,7 @@ impl Oracle {
                 written_at: write.written_at,
                 value: value.clone(),
                 expiry: write.expiry,
+                removed: Default::default(),
             },
             // A data type update replaces the value that the coordinator holds, even if the client had not
             // seen it.
@@ -230,6 +231,8 @@ mod tests {
             expiry: Expiry::NEVER,
             was_forwarded: false,
             expiry_cutoff: None,
+            read_counts: None,
+            is_exact: false,
         };
 
         assert!(renews_logged_attempt(&retry(logged, 2), &state));

@@ -150,6 +150,8 @@ mod tests {
                 expiry: Expiry::NEVER,
                 was_forwarded: false,
                 expiry_cutoff: None,
+                read_counts: None,
+                is_exact: false,
             };
             let update = Update::Coordinate {
                 write: Arc::new(write),

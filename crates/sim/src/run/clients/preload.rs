@@ -59,6 +59,8 @@ impl Simulator<'_> {
             expiry: Expiry::NEVER,
             was_forwarded: false,
             expiry_cutoff: None,
+            read_counts: None,
+            is_exact: false,
         };
 
         // As on a real node, no two keys share an actor.

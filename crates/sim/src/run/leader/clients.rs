@@ -310,6 +310,7 @@ pub(super) fn answer(outcome: &Outcome) -> Answer {
         written_at: WallTime::default(),
         value: record.value.clone(),
         expiry: Expiry::default(),
+        removed: Default::default(),
     };
 
     let siblings = Siblings::from_versions(outcome.record.iter().map(version).collect());

@@ -125,6 +125,8 @@ fn put_as(request: u64, key: Key, value: Value, hint_for: Option<NodeId>) -> Sto
         expiry: Expiry::NEVER,
         was_forwarded: false,
         expiry_cutoff: None,
+        read_counts: None,
+        is_exact: false,
     };
     let update = Update::Coordinate {
         write: Arc::new(write),

@@ -150,7 +150,8 @@ fn siblings(value_bytes: usize) -> Siblings {
         request: RequestId(1),
         written_at: WallTime(1),
         value: Value::Data(alloc::vec![0; value_bytes].into()),
-        expiry: Expiry::NEVER
+        expiry: Expiry::NEVER,
+        removed: Default::default(),
     }])
 }
 

@@ -34,6 +34,7 @@ pub(super) fn without_handshake(offer: ForwardMessage) -> ForwardMessage {
         needs,
         time_left,
         expiry,
+        read_counts,
     } = offer
     else {
         return offer;
@@ -48,5 +49,6 @@ pub(super) fn without_handshake(offer: ForwardMessage) -> ForwardMessage {
         needs,
         time_left,
         expiry,
+        read_counts,
     }
 }

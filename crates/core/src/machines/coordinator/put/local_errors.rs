@@ -61,8 +61,11 @@ impl Puts {
             return Vec::new();
         };
 
-        let is_final =
-            put.request.has_read || matches!(refusal, Refusal::TooDeep { .. } | Refusal::TooLarge { .. });
+        let is_final = put.request.has_read
+            || matches!(
+                refusal,
+                Refusal::TooDeep { .. } | Refusal::TooLarge { .. } | Refusal::Changed
+            );
         if is_final {
             self.refuse(cx, op, &ClientError::Refused(refusal));
             return Vec::new();

@@ -26,6 +26,8 @@ impl PutRequest {
             expiry: Expiry::NEVER,
             was_forwarded: false,
             expiry_cutoff: None,
+            read_counts: None,
+            is_exact: false,
         };
         Self::new(key, Arc::new(write), needs, expires_at)
     }

@@ -57,6 +57,7 @@ impl Put {
             needs: self.tally.needs(),
             time_left: expires_at.since(cx.time()),
             expiry: write.expiry,
+            read_counts: None,
         };
         cx.send(node, Message::Forward(request));
     }

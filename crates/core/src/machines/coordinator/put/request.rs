@@ -8,12 +8,14 @@ use crate::io::boundary::reply::ClientError;
 use crate::io::boundary::{Answer, QuorumKind, WriteOptions};
 use crate::io::quorum::Needs;
 use crate::machines::coordinator::answer_caller;
+use crate::model::bucket::Datatype;
 use crate::model::datatype::Kind;
 use crate::model::datatype::counter::{KEPT_REQUESTS_MAX, REQUESTS_MAX};
 use crate::model::flaw::Flaw;
 use crate::model::id::NodeId;
 use crate::model::key::Key;
 use crate::model::limits::KeptIds;
+use crate::model::membership::Feature;
 use crate::model::record::{Update, Write, WriteContent};
 use crate::model::time::Instant;
 use crate::model::version::{Dot, Policy};
@@ -210,13 +212,13 @@ impl PutRequest {
         hint_home: Option<NodeId>,
         policy: Policy,
     ) -> Update {
-        let write = match self.write.value {
-            WriteContent::Changed(_) if cx.env.config.compares_clocks => Arc::new(Write {
-                expiry_cutoff: Some(cx.cluster_time().for_deletes()),
-                ..Write::clone(&self.write)
-            }),
-            _ => Arc::clone(&self.write),
-        };
+        let mut write = Arc::clone(&self.write);
+        if matches!(write.value, WriteContent::Changed(_)) && cx.env.config.compares_clocks {
+            Arc::make_mut(&mut write).expiry_cutoff = Some(cx.cluster_time().for_deletes());
+        }
+        if may_remove_counts(cx, &self.key, &write) && cx.env.cluster.has_feature(Feature::ExactDeletes) {
+            Arc::make_mut(&mut write).is_exact = true;
+        }
         let bytes_max = match self.write.value {
             WriteContent::Value(_) => cx.env.config.siblings_bytes_max,
             WriteContent::Changed(_) if cx.has(Flaw::DataTypeWithoutLimit) => None,
@@ -238,6 +240,24 @@ impl PutRequest {
             kept_ids: request_ids_to_keep(cx, &self.write, hint_home),
         }
     }
+}
+
+fn may_remove_counts(cx: &Cx, key: &Key, write: &Write) -> bool {
+    if let WriteContent::Changed(mutation) = &write.value {
+        return mutation.op.removes_fields();
+    }
+
+    let covers_change = write
+        .context
+        .0
+        .actor_entries()
+        .iter()
+        .any(|dot| dot.actor.is_change_lane());
+    let is_of_sets = || {
+        let of_type = cx.env.cluster.props_of_type(key.bucket_type());
+        of_type.is_some_and(|props| props.datatype == Some(Datatype::Set))
+    };
+    write.read_counts.is_some() || (covers_change && !is_of_sets())
 }
 
 /// Returns the request IDs that a data type must keep, because another member may have applied the same

@@ -9,19 +9,45 @@ use alloc::collections::BTreeSet;
 use alloc::sync::Arc;
 use alloc::vec::Vec;
 
-use super::LoggedRequest;
+use super::{LoggedRequest, RequestLog};
 use crate::model::datatype::counter::CountedRequest;
 use crate::model::datatype::{Counter, DataType, Field, RecentRequest};
+use crate::model::version::Dot;
 
 impl LoggedRequest {
     /// Returns what this request has added to `counter`, which is at `path`, unless that was removed since.
     pub(super) fn counted_in(&self, counter: &Counter, path: &[Field]) -> Option<CountedRequest> {
         let amount = self.effect.amounts[self.effect.counters.position(path)?]?;
-        counter.0.contains_key(&self.dot.actor).then_some(CountedRequest {
+        let is_removed = self.dot.counter <= counter.0.get(&self.dot.actor)?.origin.removed_up_to;
+        Some(CountedRequest {
             request: self.request,
             actor: self.dot.actor,
-            amount,
+            amount: if is_removed { 0 } else { amount },
+            counter: self.dot.counter,
         })
+    }
+}
+
+impl RequestLog {
+    /// Returns what the changes after `seen` contribute to the count at `path`, if this log has all of them.
+    /// `last` is the dot of the count.
+    pub(in crate::model::datatype) fn added_since(
+        &self,
+        seen: u64,
+        last: Dot,
+        path: &[Field],
+    ) -> Option<i128> {
+        let mut added = 0;
+        let mut dot = last;
+        while dot.counter > seen {
+            let effect = &self.entry(dot)?.effect;
+            added += i128::from(effect.amounts[effect.counters.position(path)?]?);
+            dot.counter = match effect.count_gap(path)? {
+                0 => 0,
+                gap => dot.counter.saturating_sub(gap),
+            };
+        }
+        Some(added)
     }
 }
 
@@ -102,12 +128,17 @@ fn list_in_counts(counter: &mut Counter, path: &[Field], entries: &[Arc<LoggedRe
             request,
             actor,
             amount,
+            counter: at,
         }) = entry.counted_in(counter, path)
             && let Some(count) = counter.0.get_mut(&actor)
             // A response is merged for the client, and again by the protocol that encodes it.
             && count.recent.iter().all(|recent| recent.request != request)
         {
-            count.recent.push(RecentRequest { request, amount });
+            count.recent.push(RecentRequest {
+                request,
+                amount,
+                counter: at,
+            });
         }
     }
 }

@@ -48,6 +48,8 @@ impl Replica {
             expiry: Expiry::NEVER,
             was_forwarded: false,
             expiry_cutoff: None,
+            read_counts: None,
+            is_exact: false,
         };
         let update = Update::Coordinate {
             write: Arc::new(write),

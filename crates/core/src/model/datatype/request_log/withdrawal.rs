@@ -270,7 +270,7 @@ impl RequestLog {
         true
     }
 
-    fn entry(&self, dot: Dot) -> Option<&LoggedRequest> {
+    pub(super) fn entry(&self, dot: Dot) -> Option<&LoggedRequest> {
         let index = self.entries.binary_search_by_key(&dot, |entry| entry.dot).ok()?;
         Some(&self.entries[index])
     }

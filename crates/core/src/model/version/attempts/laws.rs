@@ -22,6 +22,8 @@ fn coordinate(record: &mut Record, node: u64, request: usize, context: Context, 
         expiry: Expiry::NEVER,
         was_forwarded: false,
         expiry_cutoff: None,
+        read_counts: None,
+        is_exact: false,
     });
     let new_actor = Actor {
         node: NodeId(node),

@@ -58,6 +58,8 @@ impl History {
                         expiry,
                         was_forwarded: false,
                         expiry_cutoff: None,
+                        read_counts: None,
+                        is_exact: false,
                     };
                     coordinate(write, at as u64, policy)
                 }
@@ -280,6 +282,8 @@ fn a_remove_waits_for_expired_changes_only_if_its_client_has_read_them() {
             expiry: Expiry::NEVER,
             was_forwarded: false,
             expiry_cutoff: None,
+            read_counts: None,
+            is_exact: false,
         };
         coordinate(write, 0, Policy::KeepSiblings)
             .apply(Some(record))

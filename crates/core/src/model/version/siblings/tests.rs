@@ -27,6 +27,7 @@ fn write(actor: Actor, counter: u64, written_at: u64, seen: &[Dot]) -> Version {
         written_at: WallTime(written_at),
         value: Value::Data(Bytes::from_static(b"milk")),
         expiry: Expiry::NEVER,
+        removed: Default::default(),
     }
 }
 

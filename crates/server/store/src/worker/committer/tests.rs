@@ -28,6 +28,8 @@ fn put(n: u64, value: &[u8]) -> Update {
             expiry: Expiry::NEVER,
             was_forwarded: false,
             expiry_cutoff: None,
+            read_counts: None,
+            is_exact: false,
         }),
         earlier_dot: None,
         new_actor: Actor {

@@ -146,6 +146,8 @@ impl From<&Refusal> for proto::Refusal {
         let kind = match refusal {
             Refusal::NoElement(element) => Kind::NoElement(element.clone()),
             Refusal::NoField(field) => Kind::NoField(field.into()),
+            Refusal::Changed => Kind::Changed(()),
+            Refusal::Unseen => Kind::Unseen(()),
             Refusal::TooDeep { max } => Kind::TooDeep(*max as u64),
             Refusal::TooManyDeferred { max } => Kind::TooManyDeferred(*max as u64),
             Refusal::TooLarge { bytes, max } => Kind::TooLarge(proto::Size {
@@ -163,6 +165,8 @@ impl TryFrom<proto::Refusal> for Refusal {
         Ok(match choice("refusal.kind", kind)? {
             Kind::NoElement(element) => Self::NoElement(element),
             Kind::NoField(field) => Self::NoField(field.try_into()?),
+            Kind::Changed(()) => Self::Changed,
+            Kind::Unseen(()) => Self::Unseen,
             Kind::TooDeep(max) => Self::TooDeep {
                 max: narrow("refusal.max", max)?,
             },

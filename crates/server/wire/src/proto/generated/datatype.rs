@@ -9,6 +9,8 @@ pub struct DataType {
     /// Absent if it has no entries.
     #[prost(message, optional, tag = "8")]
     pub request_log: ::core::option::Option<RequestLog>,
+    #[prost(message, optional, tag = "9")]
+    pub removed: ::core::option::Option<RemovedCounts>,
     #[prost(oneof = "data_type::State", tags = "2, 3, 4, 5, 6")]
     pub state: ::core::option::Option<data_type::State>,
 }
@@ -28,6 +30,30 @@ pub mod data_type {
         #[prost(message, tag = "6")]
         Gset(crate::proto::ElementList),
     }
+}
+/// The totals of the counts that a write has removed. Releases before 0.2.0 drop them.
+#[derive(Clone, PartialEq, ::prost::Message)]
+pub struct RemovedCounts {
+    /// Covers the dot of each total.
+    #[prost(message, optional, tag = "1")]
+    pub clock: ::core::option::Option<crate::proto::VersionVector>,
+    #[prost(message, optional, tag = "2")]
+    pub totals: ::core::option::Option<RemovedTotals>,
+}
+/// The totals of one counter, or of all counters within a map.
+#[derive(Clone, PartialEq, ::prost::Message)]
+pub struct RemovedTotals {
+    /// Absent for the whole value.
+    #[prost(message, optional, tag = "1")]
+    pub field: ::core::option::Option<Field>,
+    /// Three numbers for each count: its dot, and the counter of the dot that created it.
+    #[prost(uint64, repeated, tag = "2")]
+    pub counts: ::prost::alloc::vec::Vec<u64>,
+    /// Two numbers for each count: the high and the low half of its total.
+    #[prost(sint64, repeated, tag = "3")]
+    pub totals: ::prost::alloc::vec::Vec<i64>,
+    #[prost(message, optional, tag = "4")]
+    pub fields: ::core::option::Option<crate::proto::RemovedTotalsList>,
 }
 /// The recent requests of a set or map, in the order of their dots. The first four fields are columns, with one
 /// row for each request.
@@ -112,6 +138,23 @@ pub struct Count {
     /// The amount that each of those requests added.
     #[prost(sint64, repeated, tag = "8")]
     pub amounts: ::prost::alloc::vec::Vec<i64>,
+    /// Releases before 0.2.0 drop the remaining fields.
+    /// For each request, how far the counter of its dot is above that of the previous one, or above 0.
+    #[prost(sint64, repeated, tag = "9")]
+    pub request_counters: ::prost::alloc::vec::Vec<i64>,
+    /// The counter of the dot that created this count.
+    #[prost(uint64, tag = "10")]
+    pub first: u64,
+    /// The counter of the dot up to which increments were removed, and their total.
+    #[prost(uint64, tag = "11")]
+    pub removed_up_to: u64,
+    #[prost(sint64, tag = "12")]
+    pub removed_total_high: i64,
+    #[prost(sint64, tag = "13")]
+    pub removed_total_low: i64,
+    /// Two numbers for each later increment that was subtracted as a duplicate: its dot's counter, and its amount.
+    #[prost(sint64, repeated, tag = "14")]
+    pub duplicates: ::prost::alloc::vec::Vec<i64>,
 }
 /// An element of a set, or a value of a register. A register value has exactly one dot.
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
@@ -270,7 +313,7 @@ pub mod field_update {
 /// Why a mutation was not applied.
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct Refusal {
-    #[prost(oneof = "refusal::Kind", tags = "1, 2, 3, 4, 5")]
+    #[prost(oneof = "refusal::Kind", tags = "1, 2, 3, 4, 5, 6, 7")]
     pub kind: ::core::option::Option<refusal::Kind>,
 }
 /// Nested message and enum types in `Refusal`.
@@ -289,6 +332,10 @@ pub mod refusal {
         TooManyDeferred(u64),
         #[prost(message, tag = "5")]
         TooLarge(super::Size),
+        #[prost(message, tag = "6")]
+        Changed(()),
+        #[prost(message, tag = "7")]
+        Unseen(()),
     }
 }
 #[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Message)]

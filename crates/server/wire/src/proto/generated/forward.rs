@@ -75,6 +75,8 @@ pub struct ForwardedPut {
     pub is_offer: bool,
     #[prost(uint64, optional, tag = "15")]
     pub expiry: ::core::option::Option<u64>,
+    #[prost(message, optional, tag = "16")]
+    pub read_counts: ::core::option::Option<RemovedCounts>,
     #[prost(oneof = "forwarded_put::Value", tags = "8, 9, 12, 13")]
     pub value: ::core::option::Option<forwarded_put::Value>,
 }

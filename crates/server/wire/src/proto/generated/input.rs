@@ -148,6 +148,8 @@ pub struct Put {
     pub condition: ::core::option::Option<Condition>,
     #[prost(uint32, optional, tag = "14")]
     pub ttl: ::core::option::Option<u32>,
+    #[prost(message, optional, tag = "15")]
+    pub read_counts: ::core::option::Option<RemovedCounts>,
     #[prost(oneof = "put::Value", tags = "8, 9, 12, 13")]
     pub value: ::core::option::Option<put::Value>,
 }

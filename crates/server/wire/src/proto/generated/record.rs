@@ -16,6 +16,8 @@ pub struct Version {
     /// When the value expires. Earlier releases drop this field.
     #[prost(uint64, optional, tag = "9")]
     pub expiry: ::core::option::Option<u64>,
+    #[prost(message, optional, tag = "10")]
+    pub removed: ::core::option::Option<RemovedCounts>,
     #[prost(oneof = "version::Value", tags = "6, 7, 8")]
     pub value: ::core::option::Option<version::Value>,
 }

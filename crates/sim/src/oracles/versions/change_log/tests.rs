@@ -37,6 +37,7 @@ impl Forger {
             written_at: self.now,
             value: Value::Tombstone,
             expiry: self.expiry,
+            removed: Default::default(),
         }
     }
 
@@ -79,6 +80,8 @@ impl Forger {
             expiry,
             was_forwarded: false,
             expiry_cutoff: None,
+            read_counts: None,
+            is_exact: false,
         };
         self.log.on_version(0, &write, &self.state, version);
     }

@@ -60,6 +60,8 @@ impl Set {
             expiry,
             was_forwarded: false,
             expiry_cutoff: None,
+            read_counts: None,
+            is_exact: false,
         };
         self.oracle.on_dot_issued(request, &write, before, &created);
         let lineage = self.oracle.lineage.as_mut().unwrap();

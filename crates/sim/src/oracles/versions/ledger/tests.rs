@@ -40,6 +40,8 @@ fn a_deleted_entry_may_be_written_again_only_by_a_retried_request() {
             expiry: Expiry::NEVER,
             was_forwarded: false,
             expiry_cutoff: None,
+            read_counts: None,
+            is_exact: false,
         };
         let update = Update::Coordinate {
             write: write.into(),

@@ -33,6 +33,7 @@ impl Key {
             written_at: WallTime(time),
             value,
             expiry: Expiry::NEVER,
+            removed: Default::default(),
         };
         self.state = self.state.with(version, self.policy);
     }

@@ -1,0 +1,70 @@
+//! Decides which [totals](RemovedCounts) a delete or plain value keeps of the counters that it replaces.
+
+use super::{Record, Write};
+use crate::model::datatype::{Kind, MergedValue, Refusal, RemovedCounts};
+use crate::model::version::{Siblings, Value, VersionVector};
+
+impl Record {
+    /// Returns the totals for the version of `write`, which has the causal history `past`.
+    pub(super) fn counts_removed_by(
+        &self,
+        write: &Write,
+        past: &VersionVector,
+    ) -> Result<RemovedCounts, Refusal> {
+        if !write.is_exact {
+            return Ok(RemovedCounts::NONE);
+        }
+        if let Some(counts) = &write.read_counts {
+            return Ok(counts.clone());
+        }
+
+        // The versions that have not arrived may have counts, unless the key is known to be of another kind.
+        let mut kinds = self.siblings.kinds().peekable();
+        let may_have_counts = kinds.peek().is_none() || kinds.any(Kind::has_counts);
+        if may_have_counts && !self.siblings.has_received(&write.context.0) {
+            return Err(Refusal::Unseen);
+        }
+        self.siblings.counts_seen_by(past)
+    }
+}
+
+impl Siblings {
+    /// Returns the totals that a write with the causal history `seen` must keep in place of these versions.
+    pub(crate) fn counts_seen_by(&self, seen: &VersionVector) -> Result<RemovedCounts, Refusal> {
+        let mut removed = RemovedCounts::NONE;
+        for version in self
+            .versions()
+            .iter()
+            .filter(|version| seen.contains(version.dot))
+        {
+            removed.join(&version.removed);
+            if let Value::DataType(value) = &version.value {
+                removed.join(value.removed_counts());
+            }
+        }
+        removed.limit(seen);
+
+        for kind in [Kind::Counter, Kind::Map] {
+            if self.kinds().any(|found| found == kind) {
+                removed.join(&MergedValue::of(self, kind).counts_seen_by(seen)?);
+            }
+        }
+        Ok(removed)
+    }
+
+    /// Returns whether this state covers all the versions in `context`.
+    pub(super) fn has_received(&self, context: &VersionVector) -> bool {
+        let known = self.context().0;
+        context
+            .actor_entries()
+            .iter()
+            .all(|&dot| known.contains_version_of(dot))
+    }
+
+    fn kinds(&self) -> impl Iterator<Item = Kind> {
+        self.versions().iter().filter_map(|version| match &version.value {
+            Value::DataType(value) => Some(value.kind()),
+            Value::Data(_) | Value::Tombstone => None,
+        })
+    }
+}
