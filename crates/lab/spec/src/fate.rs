@@ -54,7 +54,7 @@ impl History {
     /// Returns a function that gives the fate of each part of each write at time `now`.
     pub(crate) fn fates(&self, now: &Times) -> impl Fn(Id, Part<'_>) -> Fate {
         let withdrawable = self.withdrawable();
-        let by_expiry = self.fates_by_expiry(now, &withdrawable);
+        let by_expiry = self.fates_by_expiry(&self.ids().collect(), now, &withdrawable);
         let removers = self.removers(now, &withdrawable);
 
         move |id, part| {
@@ -65,30 +65,37 @@ impl History {
             ];
             let by_removers = removers
                 .around(part)
-                .map(|remover| self.fate_by_remover(id, part, remover, withdrawable.contains(id)));
+                .map(|remover| self.fate_by_remover(id, part, remover, &withdrawable));
             lowest(own.into_iter().chain(by_removers))
         }
     }
 
     /// **A write removes only what its client had seen**, and that stays removed.
     ///
-    /// There are two exceptions, both of which require a concurrent change to a value that still contained
+    /// There are exceptions, all of which require a concurrent change to a value that still contained
     /// the removed write:
     ///
     /// - Grow-only elements cannot be told apart once merged, so they can survive along with
     ///   that change.
     /// - A data type that expires forgets its removes. A [withdrawn](Self::withdrawable) attempt counts as
     ///   expired.
-    fn fate_by_remover(&self, id: Id, part: Part<'_>, remover: &Remover<'_>, is_withdrawable: bool) -> Fate {
+    /// - A remove cannot subtract increments that had already expired in the value that it removed.
+    fn fate_by_remover(&self, id: Id, part: Part<'_>, remover: &Remover<'_>, withdrawable: &Seen) -> Fate {
         if !has_seen(remover.write, remover.part, id) || !removes(remover.part, part) {
             return Fate::Live;
         }
 
-        let can_be_carried = part.is_some_and(|(_, change)| {
-            remover.may_be_forgotten || is_withdrawable || matches!(change, Change::Grow(_))
-        });
+        let can_be_carried = |(_, change): (_, &Change)| {
+            let Write { seen, times, .. } = remover.write;
+            let had_expired = || self.fates_by_expiry(seen, times, withdrawable)[id] != Fate::Live;
+            remover.may_be_forgotten
+                || withdrawable.contains(id)
+                || matches!(change, Change::Grow(_))
+                || (matches!(change, Change::Count(_)) && had_expired())
+        };
         let carries_write = |&other: &Id| self.includes(other, id);
-        let may_survive = can_be_carried && remover.concurrent_changes.iter().any(carries_write);
+        let may_survive =
+            remover.concurrent_changes.iter().any(carries_write) && part.is_some_and(can_be_carried);
 
         // A remove that reaches a node before the write it removes is stored in the value, and is lost if
         // that value is deleted.
@@ -132,8 +139,8 @@ impl History {
     ///
     /// A change therefore lives as long as any later change that was applied on top of it before it expired.
     /// Concurrent changes may each expire at their own time or with the last of them, depending on whether a
-    /// node had merged them.
-    fn fates_by_expiry(&self, now: &Times, withdrawable: &Seen) -> Vec<Fate> {
+    /// node had merged them. Only the `known` writes renew others.
+    fn fates_by_expiry(&self, known: &Seen, now: &Times, withdrawable: &Seen) -> Vec<Fate> {
         let mut fates = vec![Fate::Live; self.writes.len()];
         if self.writes.iter().all(|write| write.expires.is_none()) {
             return fates;
@@ -149,9 +156,9 @@ impl History {
         }
 
         // The last changes live until their own expiry.
-        self.renew(&self.ids().collect(), now, Fate::Live, &mut fates);
+        self.renew(known, now, Fate::Live, &mut fates);
         // A change that may not have taken effect may not have ended the earlier ones either.
-        let certain = self.ids().filter(|&id| self.writes[id].is_certain).collect();
+        let certain = known.ones().filter(|&id| self.writes[id].is_certain).collect();
         self.renew(&certain, now, Fate::Either, &mut fates);
 
         // From the newest to the oldest, each change passes its fate on to those that it was applied to.

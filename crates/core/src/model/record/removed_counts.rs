@@ -32,11 +32,8 @@ impl Siblings {
     /// Returns the totals that a write with the causal history `seen` must keep in place of these versions.
     pub(crate) fn counts_seen_by(&self, seen: &VersionVector) -> Result<RemovedCounts, Refusal> {
         let mut removed = RemovedCounts::NONE;
-        for version in self
-            .versions()
-            .iter()
-            .filter(|version| seen.contains(version.dot))
-        {
+        // Even a version that `seen` does not cover may go: it can expire, or be an earlier attempt of the write.
+        for version in self.versions() {
             removed.join(&version.removed);
             if let Value::DataType(value) = &version.value {
                 removed.join(value.removed_counts());

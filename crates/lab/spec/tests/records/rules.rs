@@ -42,14 +42,30 @@ fn an_add_wins_over_a_remove_that_has_not_seen_it() {
 }
 
 #[test]
-fn a_deleted_count_returns_only_with_a_change_that_has_missed_the_delete() {
+fn a_deleted_count_does_not_return_with_a_change_that_has_missed_the_delete() {
     let history = &mut History::default();
     let first = change(history, Change::Count(1), &[], None);
     let delete = write(history, Action::Delete, &[first], |_| {});
     change(history, Change::Count(10), &[first, delete], None);
     assert!(allows(history, &[], 10) && !allows(history, &[], 11));
     change(history, Change::Count(100), &[first], None);
-    assert!(allows(history, &[], 110) && allows(history, &[], 111) && !allows(history, &[], 11));
+    assert!(allows(history, &[], 110) && !allows(history, &[], 111));
+}
+
+#[test]
+fn a_count_may_outlive_a_delete_only_if_it_had_expired_for_that_delete() {
+    for (is_renewed_for_delete, may_return) in [(false, true), (true, false)] {
+        let history = &mut History::default();
+        let first = change(history, Change::Count(1), &[], Some(5));
+        let renewal = change(history, Change::Count(10), &[first], None);
+        change(history, Change::Count(100), &[first, renewal], None);
+        let seen = [first, renewal];
+        let seen = &seen[..1 + usize::from(is_renewed_for_delete)];
+        write(history, Action::Delete, seen, |write| write.times = 50..=50);
+
+        let unseen = if is_renewed_for_delete { 100 } else { 110 };
+        assert_eq!(allows(history, &[], unseen + 1), may_return);
+    }
 }
 
 #[test]

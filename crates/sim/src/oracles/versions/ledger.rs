@@ -224,7 +224,7 @@ impl LedgerOracle {
         if write.expiry != Expiry::NEVER {
             account.on_expiring_update(entries::of(after), findings);
         }
-        if matches!(mutation.op, Op::Counter(_) | Op::GSet(_) | Op::Hll { .. }) {
+        if matches!(mutation.op, Op::GSet(_) | Op::Hll { .. }) {
             account.on_grow_only_update(snapshot, node, key, before, findings);
         }
     }
