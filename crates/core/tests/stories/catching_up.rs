@@ -93,11 +93,11 @@ fn homes_that_have_all_missed_a_delete_do_not_trust_each_other() {
             .iter()
             .map(|node| node.0)
             .collect();
-        let context = cluster.reply(call).unwrap().as_ref().unwrap().context();
+        let read = cluster.reply(call).unwrap().clone().unwrap();
         let other = (1..=5).find(|node| !homes.contains(node)).unwrap();
         cluster.cut.extend(&homes[..missed]);
         cluster.advance(LONG);
-        let deleted = cluster.delete_key(other, key(), context);
+        let deleted = cluster.ask(other, 2, read.delete(WriteOptions::default()));
         cluster.advance(LONG);
         assert!(cluster.reply(deleted).unwrap().is_ok());
 

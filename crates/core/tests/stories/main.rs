@@ -3,6 +3,7 @@
 mod abandoned_writes;
 mod catching_up;
 mod clocks;
+mod deleted_counts;
 mod digests;
 mod filled_gets;
 mod forwards;

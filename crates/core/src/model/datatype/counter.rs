@@ -159,6 +159,7 @@ impl Counter {
         own.origin.first = own.first();
         let subtracted = own.undo_duplicates(actor, logged, &others);
         own.add(amount);
+        own.note_step(edit, amount);
         own.counter = dot.counter;
 
         let mut max = edit.limits.request_ids_max;
@@ -315,6 +316,8 @@ impl Count {
     /// what is remembered, and what may later be subtracted.
     fn add_to_latest(&mut self, request: u64, amount: i64) {
         self.add(amount);
+        // Totals must be exact, and this sum of amounts may not fit.
+        self.origin.steps.clear();
         if let Some(latest) = self.recent.last_mut().filter(|latest| latest.request == request) {
             latest.amount = latest.amount.saturating_add(amount);
         }

@@ -126,6 +126,7 @@ fn counter(g: &mut Gen, clock: &VersionVector) -> Counter {
                 removed_up_to: any(g),
                 removed_total: any(g),
                 duplicates: many(g, any),
+                steps: many(g, any),
             },
         };
         (dot.actor, made)

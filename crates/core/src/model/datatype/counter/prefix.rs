@@ -8,7 +8,12 @@ use alloc::collections::BTreeMap;
 use alloc::vec::Vec;
 
 use super::{Count, Counter, REQUESTS_MAX};
+use crate::model::datatype::Edit;
 use crate::model::version::Actor;
+
+/// The number of anonymous increments that a count remembers. It only has to cover the time between a client's read
+/// and its remove.
+const STEPS_MAX: usize = 16;
 
 /// The increments of one count up to some dot. A longer prefix compares greater.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
@@ -30,6 +35,9 @@ pub struct Origin {
     pub removed_total: i128,
     /// The later increments that were subtracted as duplicates: the counter of each one's dot, and its amount.
     pub duplicates: Vec<(u64, i64)>,
+    /// The latest increments, if they were anonymous and so are remembered nowhere else, oldest first: how far
+    /// each has raised the counter of the count's dot, and its amount.
+    pub steps: Vec<(u64, i64)>,
 }
 
 impl Counter {
@@ -62,11 +70,32 @@ impl Count {
         seen >= self.origin.first && seen > self.origin.removed_up_to
     }
 
-    /// Returns what the changes after `seen` contribute to the sums, if the remembered requests show that.
+    /// Returns what the changes after `seen` contribute to the sums, if this count remembers all of them.
     pub(in crate::model::datatype) fn added_since(&self, seen: u64) -> Option<i128> {
+        let mut counter = self.counter;
+        let mut added = 0;
+        for &(gap, amount) in self.origin.steps.iter().rev() {
+            if counter > seen {
+                counter = counter.saturating_sub(gap);
+                added += i128::from(amount);
+            }
+        }
+
         let later = || self.recent.iter().filter(|recent| recent.counter > seen);
-        let has_all = later().count() as u64 == self.counter.saturating_sub(seen);
-        has_all.then(|| later().map(|recent| i128::from(recent.amount)).sum())
+        let has_all = later().count() as u64 == counter.saturating_sub(seen);
+        has_all.then(|| added + later().map(|recent| i128::from(recent.amount)).sum::<i128>())
+    }
+
+    /// Records that `edit` adds `amount`. Must be called before the count takes the new dot.
+    pub(super) fn note_step(&mut self, edit: &Edit<'_>, amount: i64) {
+        let steps = &mut self.origin.steps;
+        if !edit.request.is_anonymous() {
+            return steps.clear();
+        }
+        if steps.len() >= STEPS_MAX {
+            steps.remove(0);
+        }
+        steps.push((edit.dot.counter - self.counter, amount));
     }
 
     /// Returns the changes up to `seen`, given what the later ones have `added` to the sums.

@@ -41,7 +41,6 @@ impl ClockPositions<'_> {
         let (increments_high, increments_low) = to_halves(increments);
         let (decrements_high, decrements_low) = to_halves(decrements);
         let [removed_total_high, removed_total_low] = to_signed_halves(origin.removed_total);
-        let duplicates = origin.duplicates.iter();
         proto::Count {
             actor: self.position(actor),
             counter,
@@ -56,9 +55,8 @@ impl ClockPositions<'_> {
             removed_up_to: origin.removed_up_to,
             removed_total_high,
             removed_total_low,
-            duplicates: duplicates
-                .flat_map(|&(at, amount)| [at.cast_signed(), amount])
-                .collect(),
+            duplicates: encode_pairs(&origin.duplicates),
+            steps: encode_pairs(&origin.steps),
         }
     }
 
@@ -82,11 +80,11 @@ impl ClockPositions<'_> {
             removed_total_high,
             removed_total_low,
             duplicates,
+            steps,
         } = count;
 
         let dot = self.decode_dot(actor.into(), counter)?;
         check_limit("recent requests", requests.len(), RECENT_REQUESTS_MAX)?;
-        check_limit("duplicates", duplicates.len(), 2 * RECENT_REQUESTS_MAX)?;
         if requests.len() != amounts.len() {
             return Err(out_of_range("amounts of requests", amounts.len()));
         }
@@ -103,7 +101,6 @@ impl ClockPositions<'_> {
             }
         });
 
-        let duplicates = duplicates.as_chunks().0.iter();
         let count = Count {
             counter: dot.counter,
             increments: from_halves(increments_high, increments_low),
@@ -113,9 +110,8 @@ impl ClockPositions<'_> {
                 first,
                 removed_up_to,
                 removed_total: from_signed_halves([removed_total_high, removed_total_low]),
-                duplicates: duplicates
-                    .map(|&[at, amount]| (at.cast_unsigned(), amount))
-                    .collect(),
+                duplicates: decode_pairs("duplicates", &duplicates)?,
+                steps: decode_pairs("steps", &steps)?,
             },
         };
         Ok((dot.actor, count))
@@ -201,6 +197,22 @@ impl TryFrom<proto::RemovedCounts> for RemovedCounts {
         let totals = present("removed_counts.totals", totals)?;
         Ok(ClockPositions(&clock).decode_totals(totals, 0)?.into())
     }
+}
+
+fn encode_pairs(pairs: &[(u64, i64)]) -> Vec<i64> {
+    pairs
+        .iter()
+        .flat_map(|&(counter, amount)| [counter.cast_signed(), amount])
+        .collect()
+}
+
+fn decode_pairs(what: &'static str, numbers: &[i64]) -> Result<Vec<(u64, i64)>> {
+    let (pairs, _) = numbers.as_chunks();
+    check_limit(what, pairs.len(), RECENT_REQUESTS_MAX)?;
+    Ok(pairs
+        .iter()
+        .map(|&[counter, amount]| (counter.cast_unsigned(), amount))
+        .collect())
 }
 
 /// Splits a number so that the high half is 0 if the low one can hold it.

@@ -155,6 +155,10 @@ pub struct Count {
     /// Two numbers for each later increment that was subtracted as a duplicate: its dot's counter, and its amount.
     #[prost(sint64, repeated, tag = "14")]
     pub duplicates: ::prost::alloc::vec::Vec<i64>,
+    /// Two numbers for each of the latest increments, if they were anonymous: how far it has raised `counter`, and
+    /// its amount.
+    #[prost(sint64, repeated, tag = "15")]
+    pub steps: ::prost::alloc::vec::Vec<i64>,
 }
 /// An element of a set, or a value of a register. A register value has exactly one dot.
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
