@@ -294,8 +294,9 @@ impl OwnershipHandoff {
 
         let homes = cx.env.cluster.ring.partition_placement(partition, cx.n()).homes();
         if homes.contains(&cx.me()) {
-            self.abandon_pass(cx);
-            self.schedule_pass(cx);
+            // A ring change can make this true of most partitions in the list, so the next follows without a pause.
+            pass.next = None;
+            self.finish_page_if_done(cx);
             return;
         }
 
