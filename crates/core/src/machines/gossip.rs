@@ -619,7 +619,9 @@ impl Gossip {
         }
 
         let state = self.state_to_save(cx);
-        if self.saving.is_none() && state != self.saved && cx.storage_has_room() {
+        // Writes wait for a completed save, even if the state has changed back since one failed.
+        let is_needed = state != self.saved || cx.startup.holds_back_unreplicated_writes();
+        if self.saving.is_none() && is_needed && cx.storage_has_room() {
             let mut cluster =
                 Arc::clone(&cx.env.cluster).with_rescue_notes(&state.rescue_notes, cx.env.boot.store);
             if state.fence < cluster.fence {
