@@ -188,13 +188,9 @@ impl Put {
     }
 
     fn replace_silent_nodes(&mut self, cx: &mut Cx, op: OpId) {
-        // Leaving members normally become fallbacks when the state is resent. The pause before that grows
-        // with the size of the state, so add them now if a caller would time out first.
-        if self
-            .callers
-            .iter()
-            .any(|waiting| waiting.expires_at <= self.resend.due_at)
-        {
+        // A hint delays the departure of a leaving member. But a caller that still lacks W cannot wait for the
+        // resends, which try only one fallback each, after ever longer pauses.
+        if !self.callers.is_empty() && !self.is_met() {
             self.add_leaving_fallbacks(cx);
         }
 
