@@ -117,6 +117,7 @@ impl Faults {
             .nemesis
             .as_mut()
             .expect("only a scenario with a nemesis generates faults");
+        nemesis.advance_to(now_ns);
         let (kind, fault) = nemesis.draw(&census.up, census.down);
         let pause_ns = nemesis.pause();
 

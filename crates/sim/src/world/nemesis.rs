@@ -59,6 +59,8 @@ pub(crate) struct Nemesis {
     node_confirms_max: u8,
     keys: u32,
     budget: Budget,
+    /// The time of the last listed fault that loses data, until it has passed.
+    last_listed_loss: Option<Span>,
     /// The second fault of a pair, which is injected right after the first.
     next_fault: Option<(FaultKind, Fault)>,
     /// The node of the last generated `copy_stopped`.
@@ -80,6 +82,7 @@ impl Nemesis {
             node_confirms_max: cluster.n.min(2),
             keys,
             budget: Budget::new(cluster),
+            last_listed_loss: None,
             next_fault: None,
             copied_node: None,
             follow_up: None,
@@ -91,8 +94,14 @@ impl Nemesis {
     #[must_use]
     pub fn against(mut self, scenario: &ScenarioFile) -> Self {
         self.budget = Budget::left_by(scenario);
+        let loses_data = |fault: &&Fault| fault.parts().iter().any(|part| !lossy_nodes(part).is_empty());
+        self.last_listed_loss = scenario.fault.iter().filter(loses_data).map(Fault::at).max();
         self.node_confirms_max = self.node_confirms_max.min(fewest_homes(scenario));
         self
+    }
+
+    pub(crate) fn advance_to(&mut self, now_ns: u64) {
+        self.last_listed_loss.take_if(|at| at.ns() < now_ns);
     }
 
     /// Samples the time until the next fault, in nanoseconds.
@@ -145,9 +154,11 @@ impl Nemesis {
         }
         let fault = self.draw_settings(kind, lasts, node)?;
 
-        // The cluster cannot heal while a disk is lying or a second process is running.
-        let can_wait =
-            self.spec.losses_after_healing && !matches!(kind, FaultKind::LyingSync | FaultKind::CopyBeside);
+        // A listed loss would not wait until this one is repaired. And the cluster cannot heal while a disk is
+        // lying or a second process is running.
+        let can_wait = self.spec.losses_after_healing
+            && self.last_listed_loss.is_none()
+            && !matches!(kind, FaultKind::LyingSync | FaultKind::CopyBeside);
         match self.budget.admit(&fault, down) {
             Err(NO_LOSS_LEFT) if can_wait => {
                 let waiting = Fault::After {

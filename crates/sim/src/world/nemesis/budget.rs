@@ -20,6 +20,7 @@ pub(super) const NO_LOSS_LEFT: &str =
 /// - Damaged blocks destroy at most one copy of each key, however many nodes they are on, so together they
 ///   count as one node.
 /// - Once the cluster has healed, W - 1 nodes may lose data again. Such faults wait for [`Trigger::Healed`].
+///   The nemesis draws none before the last listed loss, which does not wait.
 /// - Crashes that keep the disk lose no data, but W nodes must be up for writes to succeed. At most
 ///   `nodes - W` nodes may therefore be down at the same time (one of three, for N = 3 and W = 2).
 /// - A node counts as down for the duration of a pause or a crash loop. A rolling restart counts as one node
