@@ -56,6 +56,7 @@ use self::membership::operator_acts::OperatorActOracle;
 use self::membership::placement::PlacementOracle;
 use self::membership::ring_converge::RingConvergeOracle;
 use self::membership::ring_steps::RingStepOracle;
+use self::membership::staged_changes::StagedChangeOracle;
 use self::repair::at_rest::RestOracle;
 use self::repair::handoff::HandoffOracle;
 use self::repair::hints::{DeliveryLimit, HintOracle};
@@ -156,6 +157,7 @@ pub(crate) struct Oracle {
     placement: PlacementOracle,
     ring_converge: RingConvergeOracle,
     ring_steps: RingStepOracle,
+    staged_changes: StagedChangeOracle,
 }
 
 impl Oracle {
@@ -223,6 +225,7 @@ impl Oracle {
         self.listing.on_crash(id);
         self.listing.on_disk_changed(snapshot, id);
         self.local_reads.on_crash(id);
+        self.staged_changes.on_crash(id);
 
         self.check_trees(snapshot, node, "after it stopped");
     }

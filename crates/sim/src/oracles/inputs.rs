@@ -26,6 +26,11 @@ impl Oracle {
 
         let node = node.id();
         self.watch_input(snapshot, node, input);
+        self.recovery.on_input(node, input);
+        self.saved_state.on_input(snapshot, node, input);
+        let may_lack_data = |node| self.known.losses.has_lost(node) || self.in_doubt.contains(node);
+        self.staged_changes
+            .on_input(snapshot, node, input, may_lack_data, &mut self.findings);
         self.stale_disks
             .on_input(node, snapshot.process(node).starts, self.settled_ring.n(), input);
 
@@ -40,11 +45,26 @@ impl Oracle {
             Input::Peer { from, message } => match message {
                 Message::Replica(message) => self.on_replica_message(snapshot.at_ns, node, *from, message),
                 Message::Forward(
-                    ForwardMessage::Request { request, value, .. }
-                    | ForwardMessage::Offer { request, value, .. },
+                    ForwardMessage::Request {
+                        request,
+                        key,
+                        value,
+                        time_left,
+                        ..
+                    }
+                    | ForwardMessage::Offer {
+                        request,
+                        key,
+                        value,
+                        time_left,
+                        ..
+                    },
                 ) => {
                     let request = snapshot.truth.own_request_of(*request, value);
                     self.overlap.on_put(snapshot, node, request);
+                    self.quorums
+                        .put_homes
+                        .on_request(snapshot, (node, request), key, *time_left);
                 }
                 _ => {}
             },
@@ -52,7 +72,12 @@ impl Oracle {
                 if let Some(read) = self.local_reads.take(node, *ticket)
                     && let Ok(held) = result
                 {
-                    let reply = ReplicaReply::State(held);
+                    let reply =
+                        if held.is_empty() && self.recovery.lacked_during_read(snapshot, node, &read.key) {
+                            ReplicaReply::Recovering
+                        } else {
+                            ReplicaReply::State(held)
+                        };
                     self.quorums
                         .on_replica_reply(node, node, read.at_ns, &read.key, reply);
                 }
@@ -112,6 +137,16 @@ impl Oracle {
     fn on_replica_message(&mut self, at_ns: u64, node: NodeId, from: NodeId, message: &ReplicaMessage) {
         if let Some(op) = message.acknowledges() {
             self.known.replica_requests.on_acknowledgement(node, op, from);
+        }
+
+        if let ReplicaMessage::WriteReply {
+            op,
+            result: Err(error),
+        } = message
+            && !matches!(error, ReplicaError::Fenced(_))
+            && let Some(write) = self.known.replica_requests.get(node, *op)
+        {
+            self.quorums.put_homes.on_rejection(at_ns, node, from, &write.key);
         }
 
         let (op, reply) = match message {

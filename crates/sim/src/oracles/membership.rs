@@ -7,3 +7,4 @@ pub(crate) mod operator_acts;
 pub(crate) mod placement;
 pub(crate) mod ring_converge;
 pub(crate) mod ring_steps;
+pub(crate) mod staged_changes;

@@ -51,10 +51,13 @@ impl Oracle {
                             .on_submitted(snapshot.at_ns, node, request, attempt);
                     }
                 }
-                StorageOp::Read { key } if !self.local_reads.is_serving_peer() => {
-                    self.ledger.on_read(node, key);
-                    self.local_reads
-                        .on_submitted(snapshot.at_ns, node, request.ticket, key);
+                StorageOp::Read { key } => {
+                    self.recovery.on_read(snapshot, node, request.ticket, key);
+                    if !self.local_reads.is_serving_peer() {
+                        self.ledger.on_read(node, key);
+                        self.local_reads
+                            .on_submitted(snapshot.at_ns, node, request.ticket, key);
+                    }
                 }
                 _ => {}
             },
@@ -83,7 +86,11 @@ impl Oracle {
                 self.ring_converge
                     .on_store_quarantined(snapshot, node, has_lost, &mut self.findings);
             }
-            Output::AdminReply(reply) => self.operator_acts.on_reply(snapshot, node, reply),
+            Output::AdminReply(reply) => {
+                self.operator_acts.on_reply(snapshot, node, reply);
+                self.saved_state
+                    .on_admin_reply(snapshot, node, reply, &mut self.findings);
+            }
             Output::Event(_) | Output::Contact { .. } => {}
         }
     }
@@ -283,9 +290,14 @@ impl Oracle {
         put: PendingPut,
         answer: &Answer,
     ) {
-        let put = self
-            .quorums
-            .check_put(snapshot, &self.known, node, put, answer, &mut self.findings);
+        let put = self.quorums.check_put(
+            snapshot,
+            (&self.known, &self.facts),
+            node,
+            put,
+            answer,
+            &mut self.findings,
+        );
         let Some(put) = put else { return };
         let Some(write) = snapshot.truth.of_request(put.request) else {
             return;

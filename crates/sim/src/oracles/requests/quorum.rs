@@ -4,12 +4,13 @@
 //! get, each was asked after the get started, and the result contains what they returned and nothing else. A
 //! fallback or a recovering home without the key counts only together with an intact home or a node that has
 //! a copy, and only after [waiting](patience) for the homes. The same replies must justify the outcome of a
-//! [conditional put](conditions).
+//! [conditional put](conditions). A put has [similar rules](put_homes) for its homes.
 
 mod conditions;
 mod gets;
 pub(crate) mod needs;
 mod patience;
+mod put_homes;
 
 use std::collections::BTreeMap;
 use std::ops::RangeInclusive;
@@ -23,6 +24,7 @@ use cartwheel_core::{Answer, ClientError, ClientOp, ClientRequest, Key, Quorum, 
 
 use self::gets::{PendingGet, find_get_problem};
 use self::needs::{QuorumNeeds, default_w, find_quorum_problem, needs_of};
+use self::put_homes::PutHomes;
 use super::durable::Claim;
 use crate::oracles::Findings;
 use crate::oracles::evidence::NodeKnowledge;
@@ -64,6 +66,7 @@ pub struct QuorumOracle {
     first_received: Lookup<RequestId, u64>,
     /// The forwarded puts, by forwarding node and operation.
     forwards: Lookup<(NodeId, OpId), PendingPut>,
+    pub put_homes: PutHomes,
     /// The responses already seen for each put, since nodes may forward and resend them.
     responses: Lookup<RequestId, Vec<(Dot, Vec<NodeId>)>>,
     /// The gets, including those with which conditional puts start.
@@ -102,6 +105,7 @@ impl QuorumOracle {
         if !matches!(request.op, ClientOp::Get(_)) {
             let (needs, _) = needs_of(&request.op, &status, &key);
             self.first_received.get_or_insert_with(id, || at_ns);
+            self.put_homes.on_request(snapshot, (node, id), &key, timeout);
             let put = PendingPut {
                 at_ns,
                 request: id,
@@ -209,7 +213,7 @@ impl QuorumOracle {
     pub fn check_put(
         &mut self,
         snapshot: &ClusterSnapshot<'_>,
-        known: &NodeKnowledge,
+        (known, evidence): (&NodeKnowledge, &Facts),
         node: NodeId,
         mut put: PendingPut,
         answer: &Answer,
@@ -234,7 +238,11 @@ impl QuorumOracle {
         let sentence = |problem: String| describe(snapshot.at_ns, node, key, Some(dot), answer, &problem);
 
         let homes = snapshot.first_homes(key, put.needs.n);
-        if let Some(problem) = find_quorum_problem(put.needs, &homes, &answer.by) {
+        let problem = find_quorum_problem(put.needs, &homes, &answer.by).or_else(|| {
+            self.put_homes
+                .find_problem(snapshot, evidence, node, &put, &answer.by)
+        });
+        if let Some(problem) = problem {
             findings.add(Invariant::QuorumTruth, facts(&problem), || sentence(problem));
             return Some(put);
         }
@@ -317,7 +325,7 @@ impl QuorumOracle {
         get.needs
             .relax_for(snapshot.replicas_of_get(node, &get.key), findings);
 
-        let homes = snapshot.first_homes(&get.key, get.needs.n);
+        let homes = get.homes(snapshot, node);
         let keeps_one_value = findings.one_value.contains(&get.key);
         let problem = find_get_problem(losses, snapshot.truth, &get, &homes, answer, keeps_one_value);
         if let Some(problem) = problem.or(early) {
@@ -334,12 +342,14 @@ impl QuorumOracle {
         self.first_received.retain(|request, _| !is_old(*request));
         self.forwards.retain(|_, put| !is_old(put.request));
         self.responses.retain(|request, _| !is_old(*request));
+        self.put_homes.forget(is_old);
     }
 
     pub fn on_crash(&mut self, node: NodeId) {
         self.puts.retain(|(other, _), _| *other != node);
         self.gets.retain(|(other, _), _| *other != node);
         self.fewest_homes.retain(|(other, _), _| *other != node);
+        self.put_homes.on_crash(node);
     }
 }
 

@@ -1,13 +1,15 @@
 //! Part of `QuorumTruth`: a home that lost its disk must not reply "not found" until it has fetched the
-//! partition again. The requesting node would conclude that the key does not exist.
+//! partition again. The requesting node would conclude that the key does not exist. A read may see the disk at any
+//! moment until it completes, so it must not even have begun before then.
 
 use std::collections::{BTreeMap, BTreeSet};
 
 use cartwheel_check::{Skip, ViolationKind};
-use cartwheel_core::Key;
 use cartwheel_core::id::NodeId;
 use cartwheel_core::membership::Cluster;
 use cartwheel_core::ring::Partition;
+use cartwheel_core::storage::{StorageCompletion, Ticket};
+use cartwheel_core::{Input, Key};
 
 use crate::oracles::Findings;
 use crate::oracles::findings::{found, number};
@@ -15,15 +17,21 @@ use crate::scenario::invariant::Invariant;
 use crate::util::words::seconds;
 use crate::world::cluster_snapshot::ClusterSnapshot;
 
-/// The partitions that each node has lost and not yet fetched again.
 #[derive(Debug, Default)]
-pub struct RecoveryOracle(BTreeMap<NodeId, BTreeSet<Partition>>);
+pub struct RecoveryOracle {
+    /// The partitions that each node has lost and not yet fetched again.
+    lost: BTreeMap<NodeId, BTreeSet<Partition>>,
+    /// The disk reads in flight that began while their partitions were lost.
+    early_reads: BTreeSet<(NodeId, Ticket)>,
+    /// Whether the current input completes one of them.
+    completes_early_read: bool,
+}
 
 impl RecoveryOracle {
     /// Called when `node` gets an empty disk. That differs from a first start only if the other nodes know of
     /// an earlier one.
     pub fn on_disk_lost(&mut self, snapshot: &ClusterSnapshot<'_>, node: NodeId) {
-        self.0.remove(&node);
+        self.lost.remove(&node);
 
         let others: Vec<_> = snapshot
             .statuses()
@@ -42,15 +50,15 @@ impl RecoveryOracle {
                 .contains(&node)
         };
         let lost = (0..ring.partitions()).map(Partition).filter(is_home);
-        self.0.insert(node, lost.collect());
+        self.lost.insert(node, lost.collect());
     }
 
     /// Marks the partitions in the store's gaps as lost, in addition to those that `node` had not fetched
     /// yet.
     pub fn on_store_renewed(&mut self, snapshot: &ClusterSnapshot<'_>, node: NodeId) {
-        let before = self.0.remove(&node).unwrap_or_default();
+        let before = self.lost.remove(&node).unwrap_or_default();
         self.on_disk_lost(snapshot, node);
-        if let (Some(lost), Some(gaps)) = (self.0.get_mut(&node), &snapshot.disk(node).gaps) {
+        if let (Some(lost), Some(gaps)) = (self.lost.get_mut(&node), &snapshot.disk(node).gaps) {
             lost.retain(|partition| gaps.partitions.contains(partition) || before.contains(partition));
         }
     }
@@ -58,7 +66,8 @@ impl RecoveryOracle {
     /// Treats a start as the node's first if the cluster is still being founded, and all peers have crashed
     /// before they saved that it had a disk.
     pub fn on_start(&mut self, snapshot: &ClusterSnapshot<'_>, node: NodeId, findings: &mut Findings) {
-        if !self.0.contains_key(&node) {
+        self.early_reads.retain(|(other, _)| *other != node);
+        if !self.lost.contains_key(&node) {
             return;
         }
 
@@ -71,38 +80,59 @@ impl RecoveryOracle {
             saved.all(is_unaware) && snapshot.statuses().all(|status| is_unaware(status.cluster()));
         if are_all_unaware {
             findings.skip(Skip::DataLost);
-            self.0.remove(&node);
+            self.lost.remove(&node);
         }
     }
 
     /// A restored `node` may reply with the contents of its stale disk.
     pub fn on_disk_restored(&mut self, node: NodeId) {
-        self.0.remove(&node);
+        self.lost.remove(&node);
     }
 
     /// Drops the partitions that `node` is no longer a home of, since it will not fetch them.
     pub fn on_ring_changed(&mut self, snapshot: &ClusterSnapshot<'_>, node: NodeId) {
-        if let (Some(lost), Some(ring)) = (self.0.get_mut(&node), snapshot.ring(node)) {
+        if let (Some(lost), Some(ring)) = (self.lost.get_mut(&node), snapshot.ring(node)) {
             lost.retain(|partition| ring.is_home_of(node, *partition, snapshot.n));
         }
     }
 
     pub fn on_partition_recovered(&mut self, node: NodeId, partition: Partition) {
-        if let Some(lost) = self.0.get_mut(&node) {
+        if let Some(lost) = self.lost.get_mut(&node) {
             lost.remove(&partition);
         }
     }
 
     pub fn is_refilling(&self, node: NodeId, partition: Partition) -> bool {
-        self.0.get(&node).is_some_and(|lost| lost.contains(&partition))
+        self.lost.get(&node).is_some_and(|lost| lost.contains(&partition))
     }
 
     /// Returns whether `node` has lost the partition of `key`, and not fetched it yet.
     pub fn lacks(&self, snapshot: &ClusterSnapshot<'_>, node: NodeId, key: &Key) -> bool {
-        self.0
+        self.lost
             .get(&node)
             .zip(snapshot.ring(node))
             .is_some_and(|(lost, ring)| lost.contains(&ring.partition(key.token())))
+    }
+
+    pub fn on_read(&mut self, snapshot: &ClusterSnapshot<'_>, node: NodeId, ticket: Ticket, key: &Key) {
+        if self.lacks(snapshot, node, key) {
+            self.early_reads.insert((node, ticket));
+        }
+    }
+
+    pub fn on_input(&mut self, node: NodeId, input: &Input) {
+        self.completes_early_read = match input {
+            Input::Storage(StorageCompletion::Read { ticket, .. }) => {
+                self.early_reads.remove(&(node, *ticket))
+            }
+            _ => false,
+        };
+    }
+
+    /// Returns whether `node` lacked the partition at the start or the end of the read of `key` that has just
+    /// completed.
+    pub fn lacked_during_read(&self, snapshot: &ClusterSnapshot<'_>, node: NodeId, key: &Key) -> bool {
+        self.completes_early_read || self.lacks(snapshot, node, key)
     }
 
     /// Checks that `ok-to-stop` did not approve while another member was down or still missing lost data.
@@ -112,7 +142,7 @@ impl RecoveryOracle {
         };
         let mut members = status.cluster().active();
         let is_missing = |other| {
-            snapshot.status(other).is_none() || self.0.get(&other).is_some_and(|lost| !lost.is_empty())
+            snapshot.status(other).is_none() || self.lost.get(&other).is_some_and(|lost| !lost.is_empty())
         };
 
         if let Some(other) = members.find(|other| *other != node && is_missing(*other)) {
@@ -132,7 +162,7 @@ impl RecoveryOracle {
         key: &Key,
         findings: &mut Findings,
     ) {
-        if self.lacks(snapshot, node, key) {
+        if self.lacked_during_read(snapshot, node, key) {
             let facts = found(ViolationKind::EmptyAfterLoss, node, snapshot.at_ns)
                 .key(key)
                 .peer(number(to));
@@ -140,7 +170,7 @@ impl RecoveryOracle {
                 let at = seconds(snapshot.at_ns);
                 format!(
                     "{node} told {to} at {at} that {key} does not exist, but its disk was lost and \
-                     it has not fetched that partition again"
+                     it had not fetched that partition again when it began to read"
                 )
             });
         }

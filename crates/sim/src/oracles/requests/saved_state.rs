@@ -1,17 +1,17 @@
-//! `DurableAck` for the cluster state: a node agrees to a reaping, or reports a step of a ring change, only
-//! if it would still know the fence or the ring after a crash at that moment.
+//! `DurableAck` for the cluster state: a node agrees to a reaping, reports a step of a ring change, or answers an
+//! operator, only if it would still know the fence, the ring or the change after a crash at that moment.
 //!
-//! Peers rely on both immediately. Clients would notice an error only after a crash and several more
+//! Others rely on these immediately. Clients would notice an error only after a crash and several more
 //! coincidences.
 
 use std::collections::BTreeMap;
 
 use cartwheel_check::ViolationKind;
-use cartwheel_core::Output;
-use cartwheel_core::id::{NodeId, OpId};
+use cartwheel_core::id::{CallId, NodeId, OpId};
 use cartwheel_core::membership::Cluster;
 use cartwheel_core::message::{MembershipMessage, Message, ReapMessage};
 use cartwheel_core::ring::RingVersion;
+use cartwheel_core::{AdminOp, AdminReply, Input, Output};
 
 use crate::oracles::Findings;
 use crate::oracles::findings::found;
@@ -26,9 +26,53 @@ pub struct SavedStateOracle {
     /// The latest ring that each node reported. A node that lost its disk relearns this report from its
     /// peers, and repeats it.
     reports: BTreeMap<NodeId, RingVersion>,
+    /// The operator's call that each node has handled last, unless it has had another input since.
+    latest_calls: BTreeMap<NodeId, CallId>,
+    /// The cluster state that each earlier, unanswered call has produced.
+    results: BTreeMap<(NodeId, CallId), Cluster>,
 }
 
 impl SavedStateOracle {
+    pub fn on_input(&mut self, snapshot: &ClusterSnapshot<'_>, node: NodeId, input: &Input) {
+        self.note_result(snapshot, node);
+        if let Input::Admin(request) = input
+            && request.op != AdminOp::Plan
+        {
+            self.latest_calls.insert(node, request.call);
+        }
+    }
+
+    fn note_result(&mut self, snapshot: &ClusterSnapshot<'_>, node: NodeId) {
+        if let Some(call) = self.latest_calls.remove(&node)
+            && let Some(status) = snapshot.status(node)
+        {
+            self.results.insert((node, call), status.cluster().clone());
+        }
+    }
+
+    pub fn on_admin_reply(
+        &mut self,
+        snapshot: &ClusterSnapshot<'_>,
+        node: NodeId,
+        reply: &AdminReply,
+        findings: &mut Findings,
+    ) {
+        self.note_result(snapshot, node);
+        let result = self.results.remove(&(node, reply.call));
+        let Some(result) = result.filter(|_| reply.result.is_ok()) else {
+            return;
+        };
+
+        let saved = snapshot.disk(node).cluster.as_deref();
+        if !saved.is_some_and(|saved| has_operator_changes(saved, &result)) {
+            let facts = found(ViolationKind::Other, node, snapshot.at_ns);
+            findings.add(Invariant::DurableAck, facts, || {
+                let at = seconds(snapshot.at_ns);
+                format!("{node} acknowledged a change to an operator at {at}, before it had saved that")
+            });
+        }
+    }
+
     pub fn on_output(
         &mut self,
         snapshot: &ClusterSnapshot<'_>,
@@ -94,4 +138,14 @@ impl SavedStateOracle {
         let is_saved = saved.is_some_and(|cluster| cluster.ring.version() >= seen);
         (!is_saved).then(|| format!("reported the ring of {seen}"))
     }
+}
+
+/// Returns whether `saved` is at least as new as `result` in its staged changes, ring and properties.
+fn has_operator_changes(saved: &Cluster, result: &Cluster) -> bool {
+    let mut props = result.props.iter();
+    let mut types = result.types.iter();
+    saved.staged >= result.staged
+        && saved.ring.version() >= result.ring.version()
+        && props.all(|(bucket, props)| saved.props.get(bucket) >= Some(props))
+        && types.all(|(name, new)| saved.types.get(name).map(|kept| &kept.props) >= Some(&new.props))
 }

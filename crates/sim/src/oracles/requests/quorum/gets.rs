@@ -4,6 +4,7 @@
 //! example, if n1 replied with a value and n2 with its successor, a response with the old value may not list
 //! n2.
 
+use std::borrow::Cow;
 use std::collections::BTreeSet;
 
 use cartwheel_core::id::{NodeId, RequestId};
@@ -16,6 +17,7 @@ use super::needs::{QuorumNeeds, find_quorum_problem, needs_of};
 use crate::oracles::evidence::losses::Losses;
 use crate::oracles::requests::durable::covers;
 use crate::workload::Truth;
+use crate::world::cluster_snapshot::ClusterSnapshot;
 
 #[derive(Debug)]
 pub(super) struct PendingGet {
@@ -147,6 +149,15 @@ impl PendingGet {
             recovering: Vec::new(),
             failed: Vec::new(),
         })
+    }
+
+    /// Returns the nodes that may count as homes. Unless the ring of `node` has changed during the get, they
+    /// include no future home, which may still lack its data, and no former one.
+    pub fn homes<'a>(&self, snapshot: &ClusterSnapshot<'a>, node: NodeId) -> Cow<'a, [NodeId]> {
+        match snapshot.ring(node).filter(|ring| ring.version() == self.ring) {
+            Some(ring) => Cow::Borrowed(ring.read_homes(ring.partition(self.key.token()), self.needs.n)),
+            None => snapshot.first_homes(&self.key, self.needs.n),
+        }
     }
 
     /// Describes the problem if a get without `notfound_ok` finds nothing, although it has to await more

@@ -24,7 +24,7 @@ pub(super) fn find_early_response(
     let ring = snapshot.ring(node)?;
     let homes = snapshot.read_homes(node, &get.key);
     let has_same_homes = ring.version() == get.ring && homes.len() == usize::from(get.needs.n);
-    if !has_same_homes || ring.phase().is_some() {
+    if !has_same_homes {
         return None;
     }
 
@@ -78,7 +78,12 @@ impl PendingGet {
 }
 
 /// Returns whether `home` has left, has no connection from `node`, or has had time to ignore its pings.
-fn may_seem_down(snapshot: &ClusterSnapshot<'_>, facts: &Facts, node: NodeId, home: NodeId) -> bool {
+pub(super) fn may_seem_down(
+    snapshot: &ClusterSnapshot<'_>,
+    facts: &Facts,
+    node: NodeId,
+    home: NodeId,
+) -> bool {
     let Some(status) = snapshot.status(node) else {
         return true;
     };
