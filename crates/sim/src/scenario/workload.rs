@@ -50,6 +50,8 @@ pub struct WorkloadSpec {
     /// Makes one in this many puts and deletes conditional on the key being as its client last saw it. 0
     /// disables this.
     pub conditional_every: Option<u32>,
+    /// The probability that an update of a counter data type subtracts its amount.
+    pub decrements: Option<Probability>,
     /// Enables the ledger: extra keys, next to the workload, that get requests of every kind, including
     /// exports and imports. The value is the mean pause between two tasks on one key. 0 disables the ledger.
     pub ledger_every: Option<Span>,

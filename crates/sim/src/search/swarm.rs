@@ -29,6 +29,7 @@ mod service;
 mod shapes;
 mod shared_stream;
 mod shipped;
+mod situations;
 mod small_limits;
 mod upheaval;
 mod workload;
@@ -43,9 +44,12 @@ pub(crate) const NAME: &str = "swarm";
 
 const DATA_TYPES: [TypeSpec; 3] = [TypeSpec::Counter, TypeSpec::Set, TypeSpec::Map];
 
-/// Returns the scenario for `seed`. Its faults stay within the fault budget, so every failing run is a bug.
+/// Returns the scenario for `seed`. It expects no loss unless its faults exceed the fault budget, so every failing
+/// run is a bug.
 pub fn scenario(seed: u64) -> ScenarioFile {
-    with_variants(seed, draw(seed, None))
+    let mut scenario = with_variants(seed, draw(seed, None));
+    situations::draw(&mut Streams::new(seed).of_swarm_subject(71), &mut scenario);
+    scenario
 }
 
 /// Returns the scenario for `seed` with a workload of counters, sets or maps. It has no single-value buckets,
@@ -144,6 +148,7 @@ fn with_variants(seed: u64, mut scenario: ScenarioFile) -> ScenarioFile {
         streams.of_swarm_subject(42),
         &mut scenario,
     );
+    workload::draw_decrements(&mut streams.of_swarm_subject(70), &mut scenario);
     reaping::avoid_idle_scans(&mut scenario);
     load::drop_changes_after_the_end(&mut scenario);
     allow_outage(&mut scenario);

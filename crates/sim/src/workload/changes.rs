@@ -10,7 +10,7 @@ use cartwheel_core::datatype::{
 use cartwheel_core::id::RequestId;
 use cartwheel_core::version::{Context, Dot, Siblings, Value};
 
-use crate::scenario::TypeSpec;
+use crate::scenario::{Probability, TypeSpec};
 
 /// The number of common elements. It is small, so that clients add and remove the same ones.
 const ELEMENTS: u64 = 8;
@@ -69,9 +69,11 @@ pub(super) fn fields(of: TypeSpec) -> Vec<(Path, KeyKind)> {
 }
 
 /// Returns the change that `request` makes without reading first.
-pub(super) fn blind_change(of: TypeSpec, request: RequestId) -> Op {
+pub(super) fn blind_change(of: TypeSpec, request: RequestId, decrements: Probability) -> Op {
     let drawn = random_bits(request);
-    let amount = (1 + drawn % AMOUNTS) as i64;
+    let size = (1 + drawn % AMOUNTS) as i64;
+    let is_decrement = f64::from((drawn >> 48) as u16) < decrements.value() * 65_536.0;
+    let amount = if is_decrement { -size } else { size };
     let adds = SetOp {
         adds: vec![element(drawn)],
         removes: Vec::new(),

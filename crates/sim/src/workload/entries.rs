@@ -2,7 +2,8 @@
 //!
 //! The *ledger* (`run/ledger.rs`) writes numbered entries to a few keys of every kind, and an oracle checks
 //! which entries each key contains. Entry 3, for example, is the byte 3 as a plain value or an element of a
-//! set, a field with that name in a map, and an increment of 4³ in a counter.
+//! set, a field with that name in a map, and an increment of 4³ in a counter. Every third entry is a
+//! decrement instead, so that counters also fall below zero.
 
 use std::sync::Arc;
 
@@ -133,7 +134,7 @@ pub fn write(kind: Option<Kind>, number: u8, context: Context, options: WriteOpt
         updates: vec![(bytes.clone(), op)],
     };
     let op = match kind {
-        Kind::Counter => Op::Counter(entry(number) as i64),
+        Kind::Counter => Op::Counter(sign(number) * entry(number) as i64),
         Kind::Set => Op::Set(add),
         Kind::GSet => Op::GSet(add.adds),
         Kind::Hll => Op::Hll {
@@ -275,7 +276,7 @@ pub fn of(state: &Siblings) -> Entries {
     };
 
     match value.state() {
-        State::Counter(counter) => counter.value() as Entries,
+        State::Counter(counter) => of_count(counter.value()),
         State::Set(set) => of_elements(set.elements()),
         State::GSet(set) => of_elements(set),
         State::Map(map) => of_fields(map),
@@ -284,6 +285,22 @@ pub fn of(state: &Siblings) -> Entries {
             (0..ENTRIES_MAX).filter(is_added).map(entry).sum()
         }
     }
+}
+
+fn sign(number: u8) -> i64 {
+    if number % 3 == 2 { -1 } else { 1 }
+}
+
+/// Splits a counter's value into how often it has counted each entry.
+fn of_count(mut count: i128) -> Entries {
+    let mut entries = 0;
+    for number in 0..(Entries::BITS / 2) as u8 {
+        let sign = i128::from(sign(number));
+        let times = (sign * count).rem_euclid(4);
+        entries += times as Entries * entry(number);
+        count = (count - sign * times) / 4;
+    }
+    entries
 }
 
 fn hll_register(number: u8) -> usize {
@@ -304,4 +321,16 @@ fn of_fields(map: &Map) -> Entries {
         FieldValue::Map(inner) => of_fields(inner),
     });
     entries.sum()
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_count_shows_its_entries_whatever_their_signs() {
+        assert_eq!(of_count(1 - 16), entry(0) | entry(2));
+        assert_eq!(of_count(-2 * 16 + 64), (2 * entry(2)) | entry(3));
+        assert_eq!(of_count(-16 - 1_024), entry(2) | entry(5));
+    }
 }

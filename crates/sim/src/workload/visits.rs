@@ -36,7 +36,8 @@ impl Clients {
                 match self.spec.kind {
                     KindSpec::DataTypes { of, .. } => {
                         let request = self.next_request(client);
-                        let op = changes::padded(changes::blind_change(of, request), self.spec.value_bytes);
+                        let op = changes::blind_change(of, request, self.spec.decrements.unwrap_or_default());
+                        let op = changes::padded(op, self.spec.value_bytes);
                         self.log.begin_change(client, key, request, &op, None);
                         Action::Changing { op, context: None }
                     }

@@ -175,6 +175,7 @@ const RETRIES: u32 = 2;
 
 shared_keys! {
     conditional_every: Option<u32>,
+    decrements: Option<Probability>,
     ledger_every: Option<Span>,
     ledger_writers: Option<u32>,
     routing: Option<Routing>,

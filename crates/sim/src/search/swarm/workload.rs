@@ -176,6 +176,17 @@ pub(super) fn draw_conditions(stream: &mut Stream, scenario: &mut ScenarioFile) 
         (stream.below(3) == 0 && scenario.disk.device.is_none()).then_some(every);
 }
 
+/// For two in three of the workloads with counters, subtracts half or most of the amounts.
+pub(super) fn draw_decrements(stream: &mut Stream, scenario: &mut ScenarioFile) {
+    if let KindSpec::DataTypes {
+        of: TypeSpec::Counter | TypeSpec::Map,
+        ..
+    } = scenario.workload.kind
+    {
+        scenario.workload.decrements = pick(stream, &[None, Some(5), Some(8)]).map(tenths);
+    }
+}
+
 /// For one seed in twelve, sends requests without IDs, as Riak's clients do. Such requests cannot be retried.
 pub(super) fn draw_anonymous_requests(stream: &mut Stream, scenario: &mut ScenarioFile) {
     let has_plain_values = !matches!(scenario.workload.kind, KindSpec::DataTypes { .. });

@@ -1,0 +1,211 @@
+//! Short runs that are each built around one situation, which independent draws would hardly ever produce.
+
+use cartwheel_core::Quorum;
+
+use super::old_copies::draw_unreplicated_writes;
+use super::service::draw_plain_cluster;
+use super::shapes::speed_up;
+use super::{allow_outage, pick, tenths};
+use crate::scenario::faults::Fault;
+use crate::scenario::file::ScenarioFile;
+use crate::scenario::{
+    ArrivalSpec, ExpectSpec, KindSpec, Latency, ListingSpec, PopularitySpec, QuorumSpec, Span, WorkloadSpec,
+};
+use crate::search::UNLIMITED_LOSSES;
+use crate::streams::Stream;
+
+/// Replaces the scenario by each of the situations for one seed in eighty.
+pub(super) fn draw(stream: &mut Stream, scenario: &mut ScenarioFile) {
+    let situations = [
+        draw_listings_across_a_cut,
+        draw_slow_transfers,
+        draw_failing_receivers,
+        draw_incomplete_copies,
+        draw_rival_operators,
+    ];
+    let Some(situation) = situations.get(stream.index(80)) else {
+        return;
+    };
+
+    draw_plain_cluster(stream, scenario, Span::from_ms(1_000));
+    speed_up(&mut scenario.cluster);
+    scenario.cluster.partitions = 8;
+    scenario.cluster.anti_entropy_interval = Span::from_ms(200);
+    scenario.cluster.last_write_wins = false;
+    scenario.disk.slow = None;
+    scenario.nemesis = None;
+    scenario.expect = ExpectSpec::default();
+
+    situation(stream, scenario);
+    scenario.fault.sort_by_key(Fault::at);
+    allow_outage(scenario);
+}
+
+/// Returns a workload of `rate` visits a second, of which `read_tenths` only read.
+fn registers(keys: u32, rate: f64, read_tenths: u64) -> WorkloadSpec {
+    WorkloadSpec {
+        kind: KindSpec::Registers {
+            read: tenths(read_tenths),
+        },
+        keys,
+        clients: 24,
+        arrivals: ArrivalSpec::Open { rate },
+        popularity: Some(PopularitySpec::Uniform),
+        ..WorkloadSpec::default()
+    }
+}
+
+fn slow_reads(median_ms: u64, sigma: f64) -> Latency {
+    Latency::LogNormal {
+        median: Span::from_ms(median_ms),
+        sigma,
+    }
+}
+
+/// A node misses writes in a cut, which ends while listings crawl through pages of one entry. Some pages are late,
+/// so that the listings choose their homes again.
+fn draw_listings_across_a_cut(stream: &mut Stream, scenario: &mut ScenarioFile) {
+    scenario.workload = WorkloadSpec {
+        delete: tenths(1),
+        preload: Some(20),
+        ..registers(40, 25.0, 0)
+    };
+    scenario.disk.scanned_entries_max = 1;
+    scenario.disk.read = slow_reads(15, 0.9);
+    scenario.listing = Some(ListingSpec {
+        every: Span::from_ms(40),
+        pr: pick(stream, &[None, Some(1), Some(1)]),
+    });
+
+    let lasts_ms = stream.between(800, 2_400);
+    scenario.fault.push(Fault::Partition {
+        at: Span::from_ms(200),
+        lasts: Span::from_ms(lasts_ms),
+        side: vec![stream.between(1, scenario.cluster.nodes.into()) as u32],
+    });
+    scenario.duration = Span::from_ms(lasts_ms + 500);
+}
+
+/// Without any fault, a link needs longer than `request_timeout` for each value. Every request must succeed at its
+/// first attempt.
+fn draw_slow_transfers(stream: &mut Stream, scenario: &mut ScenarioFile) {
+    let bandwidth_kib = 64;
+    let transfer_ms = stream.between(1_100, 1_500);
+    scenario.network.connections = Some(true);
+    scenario.network.bandwidth_kib = bandwidth_kib;
+    // As on real nodes, a link reports its progress several times within this timeout.
+    scenario.cluster.replica_timeout = Span::from_ms(250);
+
+    // The pauses leave the links time for background work.
+    let think = Latency::Fixed {
+        value: Span::from_ms(transfer_ms),
+    };
+    scenario.workload = WorkloadSpec {
+        clients: 1,
+        arrivals: ArrivalSpec::Closed { think },
+        retries: 0,
+        preload: Some(10),
+        value_bytes: Some((bandwidth_kib * transfer_ms * 1_024 / 1_000) as u32),
+        ..registers(20, 0.0, 5)
+    };
+    scenario.expect.availability_min = tenths(10);
+    scenario.duration = Span::from_ms(12 * transfer_ms);
+}
+
+/// A node has to rescue the writes on its stale disk, while the disks of all other nodes reject writes.
+fn draw_failing_receivers(stream: &mut Stream, scenario: &mut ScenarioFile) {
+    // Only a disk from before a reaping is quarantined.
+    scenario.workload = WorkloadSpec {
+        delete: tenths(2),
+        ..registers(30, 15.0, 0)
+    };
+    scenario.cluster.reap_after = Span::from_ms(100);
+    scenario.cluster.tombstone_retention = None;
+    draw_unreplicated_writes(stream, scenario);
+    scenario.nemesis = None;
+
+    let cut = scenario.fault.iter().find_map(|fault| match fault {
+        Fault::Partition { at, lasts, side } => Some((at.ns() + lasts.ns(), side[0])),
+        _ => None,
+    });
+    let (ends_ns, stale) = cut.expect("the node is cut off");
+    let at = Span::from_ns(ends_ns - Span::from_ms(50).ns());
+    let lasts = Span::from_ms(stream.between(800, 2_000));
+    for node in (1..=scenario.cluster.nodes).filter(|node| *node != stale) {
+        scenario.fault.push(if stream.below(2) == 0 {
+            Fault::DiskFull { at, lasts, node }
+        } else {
+            Fault::WriteErrors {
+                at,
+                lasts,
+                node,
+                one_in: 1,
+            }
+        });
+    }
+    scenario.duration = Span::from_ns(at.ns() + lasts.ns());
+}
+
+/// All homes of some partitions lose their disks, and so fetch incomplete copies from each other, as may a node that
+/// joins. That loses writes, and the cluster must say so. Reads are slow, and often outlast a recovery.
+fn draw_incomplete_copies(stream: &mut Stream, scenario: &mut ScenarioFile) {
+    scenario.workload = WorkloadSpec {
+        preload: Some(20),
+        ..registers(60, 60.0, 9)
+    };
+    scenario.disk.read = slow_reads(20, 0.5);
+    scenario.expect.lost_writes_max = Some(UNLIMITED_LOSSES);
+
+    let cluster = &mut scenario.cluster;
+    cluster.n = pick(stream, &[2, 2, 3]);
+    cluster.nodes = u32::from(cluster.n) + 1;
+    cluster.r = QuorumSpec(pick(stream, &[Quorum::One, Quorum::Majority]));
+    cluster.keeps_inventory = Some(true);
+
+    let at = Span::from_ms(stream.between(600, 1_000));
+    for node in 2..=cluster.nodes {
+        let lasts = Span::from_ms(stream.between(10, 600));
+        scenario.fault.push(Fault::WipeDisk { at, lasts, node });
+    }
+    if stream.below(2) == 0 {
+        cluster.spares = 1;
+        scenario.fault.push(Fault::Join {
+            at: Span::from_ms(stream.between(1_000, 2_000)),
+            node: cluster.nodes + 1,
+        });
+    }
+    scenario.duration = Span::from_ms(3_000);
+}
+
+/// A partition holds up a join. Operators on both sides stage further changes, which have to wait for it, while
+/// requests that need homes use both the old and the new ones.
+fn draw_rival_operators(stream: &mut Stream, scenario: &mut ScenarioFile) {
+    scenario.workload = WorkloadSpec {
+        primary: tenths(3),
+        strict: tenths(2),
+        ..registers(20, 30.0, 5)
+    };
+    let cluster = &mut scenario.cluster;
+    cluster.nodes = cluster.nodes.max(4);
+    cluster.spares = 1;
+
+    // An operator asks the first node, except about that node's own leave. It commits the join at its second
+    // attempt, after 200 ms.
+    let newcomer = cluster.nodes + 1;
+    let cut_ms = stream.between(730, 770);
+    let mut soon = || Span::from_ms(cut_ms + stream.between(50, 800));
+    scenario.fault = vec![
+        Fault::Join {
+            at: Span::from_ms(500),
+            node: newcomer,
+        },
+        Fault::Partition {
+            at: Span::from_ms(cut_ms),
+            lasts: Span::from_ms(1_500),
+            side: vec![1, newcomer],
+        },
+        Fault::Leave { at: soon(), node: 1 },
+        Fault::Leave { at: soon(), node: 3 },
+    ];
+    scenario.duration = Span::from_ms(3_000);
+}
