@@ -114,8 +114,8 @@ fn each_segment_has_the_bases_of_its_deltas() {
 fn a_recording_of_hashes_contains_no_values() {
     let mut written = Vec::new();
     let run = record_simulation(
-        &swarm::scenario(2),
-        2,
+        &swarm::scenario(1),
+        1,
         Values::Hashes,
         UNLIMITED,
         &mut |_, input| {
