@@ -157,10 +157,23 @@ impl History {
         // first attempt does not know to do so.
         let is_kept_longer =
             self.is_retry_remembered(one, &between) || self.is_retry_remembered(other, &between);
-        let displacing = between.iter().filter(|&&id| {
+        let may_forget = |&id: &Id| {
             self.writes[id].base.contains(one) && !(is_kept_longer && self.follows_numbered(id, [one, other]))
-        });
-        displacing.count() >= self.names_remembered
+        };
+
+        // A node that has lost `one` with its disk counts on without it. When it gets that back, its later
+        // requests displace it all the same.
+        let displacing = |forgetting: &Id| {
+            between
+                .iter()
+                .filter(|&&id| self.includes(*forgetting, id))
+                .count()
+        };
+        let built_on = between.iter().filter(|id| may_forget(id));
+        built_on.clone().count() >= self.names_remembered
+            || built_on
+                .map(displacing)
+                .any(|count| count >= self.names_remembered)
     }
 
     fn follows_numbered(&self, id: Id, attempts: [Id; 2]) -> bool {

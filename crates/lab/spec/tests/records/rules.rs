@@ -289,3 +289,29 @@ fn an_assignment_may_lose_to_an_older_one_only_if_a_retry_can_take_its_place() {
     assert!(assign(2, "new", 10, 1));
     assert!(!assign(2, "new", 95, 2));
 }
+
+#[test]
+fn requests_that_missed_an_increment_displace_it_only_once_a_change_has_them_all() {
+    for (others, meets, may_count_again) in [(2, true, true), (1, true, false), (2, false, false)] {
+        let history = &mut History::default();
+        history.names_remembered = 3;
+        let first = change(history, Change::Count(1), &[], None);
+        let mut base = Vec::new();
+        for _ in 0..others {
+            base.push(change(history, Change::Count(10), &base, None));
+        }
+        base.extend(meets.then_some(first));
+        change(history, Change::Count(100), &base, None);
+        let retry = write(
+            history,
+            Action::Change(Vec::new(), Change::Count(1)),
+            &[],
+            |write| write.name = 0,
+        );
+        assert_eq!(
+            history.may_count_again(retry),
+            may_count_again,
+            "{others} {meets}"
+        );
+    }
+}
