@@ -9,6 +9,7 @@ pub(crate) mod deadlines;
 pub(crate) mod hint_totals;
 pub(crate) mod invariants;
 pub(crate) mod liveness;
+pub(crate) mod missed_writes;
 pub(crate) mod overload;
 pub(crate) mod peer_requests;
 pub(crate) mod pending_storage;

@@ -145,7 +145,7 @@ impl<'a> Case<'a> {
             |test: fn(&Self, u32) -> bool| coordinators.iter().any(|node| test(self, *node));
         if any_coordinator(Self::has_failed) {
             Some(Exemption::CoordinatorFailed)
-        } else if any_coordinator(Self::lacks_room) || any_coordinator(Self::is_overloaded) {
+        } else if any_coordinator(Self::is_overloaded) {
             Some(Exemption::Overloaded)
         } else if any_coordinator(Self::lacks_time) {
             Some(Exemption::ShortTimeout)
@@ -338,11 +338,6 @@ impl<'a> Case<'a> {
     fn may_not_have_detected_recovery(&self, coordinator: u32) -> bool {
         !self.has_quorum(|to| self.relies_on(coordinator, to))
             || (self.run.internals.is_none() && !self.relies_on(self.attempt.node, coordinator))
-    }
-
-    /// Returns whether `coordinator` had no quorum without the fallbacks that were full.
-    fn lacks_room(&self, coordinator: u32) -> bool {
-        !self.has_quorum(|to| self.reaches(coordinator, to) && !self.failure.full_fallbacks.contains(&to))
     }
 
     /// Returns whether `node`'s disk had a long queue that the cluster did not cause itself.

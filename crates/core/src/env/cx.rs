@@ -18,6 +18,7 @@ use crate::env::clocks::{Clocks, ClusterTime};
 use crate::env::deadlines::{Deadlines, Timer};
 use crate::env::hint_totals::HintTotals;
 use crate::env::liveness::Liveness;
+use crate::env::missed_writes::MissedWrites;
 use crate::env::overload::RetryBudget;
 use crate::env::peer_requests::{PeerRequests, Requester};
 use crate::env::pending_storage::{CopyStatus, PendingStorage, Waiter};
@@ -68,6 +69,7 @@ pub(crate) struct Env {
     pub calls_with_timeout: BTreeSet<CallId>,
     pub liveness: Liveness,
     pub reports: Reports,
+    pub missed_writes: MissedWrites,
     pub renewed_hints: RenewedHints,
     pub read_planner: ReadPlanner,
     pub hint_totals: HintTotals,
@@ -78,6 +80,8 @@ pub(crate) struct Env {
     /// Whether the store may have records without hints for keys of which this node is not a home. That
     /// happens if it used to be a home, or had no room for a hint.
     pub may_lack_hints: bool,
+    /// The homes for which this node has refused a hint. It may hold their writes without one.
+    pub homes_without_hints: BTreeSet<NodeId>,
     /// Whether the status of a member has changed, and the state machines have yet to react.
     pub members_changed: bool,
     /// Whether the number of homes of some keys has changed during an ownership change, so that this node may
@@ -129,12 +133,14 @@ impl Env {
             calls_with_timeout: BTreeSet::new(),
             liveness,
             reports: Reports::default(),
+            missed_writes: MissedWrites::default(),
             renewed_hints: RenewedHints::default(),
             hint_totals,
             cluster_digest: cluster.digest(),
             cluster,
             recovering: BTreeSet::new(),
             may_lack_hints,
+            homes_without_hints: BTreeSet::new(),
             members_changed: true,
             replica_counts_changed: false,
             copy_round_changed: false,
@@ -366,6 +372,8 @@ impl Cx<'_> {
         let partition = self.env.cluster.ring.partition(key.token());
         if self.env.recovering.contains(&partition) {
             CopyStatus::Recovering
+        } else if MissedWrites::is_behind(self, key) {
+            CopyStatus::Behind
         } else {
             CopyStatus::Intact
         }
@@ -575,6 +583,7 @@ impl Cx<'_> {
             return true;
         }
 
+        self.env.homes_without_hints.insert(home);
         self.event(Event::HintRefused {
             home,
             key: key.clone(),

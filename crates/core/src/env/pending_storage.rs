@@ -108,11 +108,13 @@ pub(crate) enum Waiter {
     Expiry,
 }
 
-/// Whether this node may have lost a key. A read can return the record from any moment between its start and
+/// Whether this node may have lost a key, or missed a write to it. A read can return the record from any moment between its start and
 /// its completion, so both matter.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum CopyStatus {
     Intact,
+    /// See [`missed_writes`](crate::env::missed_writes).
+    Behind,
     Recovering,
 }
 

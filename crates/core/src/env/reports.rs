@@ -125,7 +125,7 @@ impl Reports {
     }
 
     /// Asks `node` for a report, unless it was asked less than `pause` ago.
-    fn ask(cx: &mut Cx, node: NodeId, pause: Duration) {
+    pub fn ask(cx: &mut Cx, node: NodeId, pause: Duration) {
         let asked_at = cx.env.reports.peers.get(&node).and_then(Peer::last_asked_at);
         if asked_at.is_some_and(|asked_at| age(cx, asked_at) < pause) {
             return;
@@ -175,6 +175,9 @@ impl Reports {
             return;
         };
 
+        if !lags.contains_key(&cx.env.config.node) {
+            cx.env.missed_writes.on_clean_report(from, asked_at.monotonic);
+        }
         peer.add_round_trip(now.since(asked_at.monotonic));
         peer.report = Some(Report {
             asked_at,

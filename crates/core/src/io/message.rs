@@ -27,6 +27,8 @@ pub enum ReplicaMessage {
     ReadReply {
         op: OpId,
         result: Result<Siblings, ReplicaError>,
+        /// Whether the sender may have missed a write of the key that other nodes hold for it.
+        is_behind: bool,
     },
     /// Asks the receiver to durably store the full state after a write. Sending the state rather than just
     /// the write ensures that reordered messages cannot hide an earlier dot. If the receiver is a fallback,
@@ -60,7 +62,7 @@ pub enum ReplicaMessage {
         digest_reply_bytes_min: u64,
     },
     /// The digest of the sender's versions, of which there is at least one. Sent only in reply to
-    /// `ReadDigest`.
+    /// `ReadDigest`, and only by a node that is not behind.
     DigestReply { op: OpId, digest: Digest },
 }
 

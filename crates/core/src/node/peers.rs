@@ -1,6 +1,7 @@
 //! Routes each message from a peer to its state machine.
 
 use alloc::sync::Arc;
+use core::time::Duration;
 
 use super::Machines;
 use crate::env::cx::Cx;
@@ -120,6 +121,11 @@ impl Machines {
         let mut lags = Lags::new();
         for (node, since) in self.hints.waiting_since(cx).chain(self.puts.overdue_homes(cx)) {
             raise_lag(&mut lags, node, cx.time().since(since.max(rejoined_at)));
+        }
+        if !self.handoff.is_idle() {
+            for &home in &cx.env.homes_without_hints {
+                raise_lag(&mut lags, home, Duration::ZERO);
+            }
         }
         lags
     }

@@ -52,7 +52,16 @@ impl Machines {
             ReplicaMessage::Confirm { op, key, digest } => {
                 ReplicaServer::on_confirm(cx, from, op, key, digest);
             }
-            ReplicaMessage::ReadReply { op, result } => self.on_read_reply(cx, from, op, result),
+            ReplicaMessage::ReadReply {
+                op,
+                result,
+                is_behind,
+            } => {
+                if is_behind {
+                    self.gets.note_behind(from, op);
+                }
+                self.on_read_reply(cx, from, op, result);
+            }
             ReplicaMessage::DigestReply { op, digest } => {
                 // Some gets run for a put, for example to check its condition. Their result resumes that put.
                 let checked = self.gets.on_digest_reply(cx, from, op, digest);
@@ -79,7 +88,7 @@ impl Machines {
                 if is_serving && self.gossip.ensure_compared_with(cx, from) {
                     return true;
                 }
-                ReplicaServer::read_reply(cx, from, op, Err(cx.startup.reason_against_reads()));
+                ReplicaServer::refuse_read(cx, from, op, cx.startup.reason_against_reads());
                 false
             }
             ReplicaMessage::Write { op, .. } | ReplicaMessage::Confirm { op, .. } if !is_serving => {
@@ -100,7 +109,10 @@ impl Machines {
             // A get ignores a peer until the two have compared cluster states, and then asks it again. This
             // node's disk may be stale, with a value that has since been deleted and reaped. The peer's reply
             // would complete a quorum that returns that value.
-            ReplicaMessage::ReadReply { op, result: Ok(_) } | ReplicaMessage::DigestReply { op, .. } => {
+            ReplicaMessage::ReadReply {
+                op, result: Ok(_), ..
+            }
+            | ReplicaMessage::DigestReply { op, .. } => {
                 let has_compared = self.gossip.ensure_compared_with(cx, from);
                 has_compared || !self.gets.contains(op)
             }

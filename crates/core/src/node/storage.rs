@@ -7,7 +7,8 @@ use alloc::vec::Vec;
 
 use super::Machines;
 use crate::env::cx::Cx;
-use crate::env::pending_storage::{UnsyncedUpdate, Waiter};
+use crate::env::missed_writes::MissedWrites;
+use crate::env::pending_storage::{CopyStatus, UnsyncedUpdate, Waiter};
 use crate::io::boundary::event::Event;
 use crate::io::message::ReplicaError;
 use crate::io::storage::completion::StorageCompletion;
@@ -80,6 +81,9 @@ impl Machines {
                 let Some(key) = self.gets.key_of(op) else { return };
                 self.rebuild_if_damaged(cx, &key, &result);
                 let result = ReplicaServer::unless_recovering(cx, &key, began, result);
+                if began == CopyStatus::Behind {
+                    self.gets.note_behind(cx.me(), op);
+                }
                 let checked = self.gets.on_read_reply(cx, cx.me(), op, result);
                 self.on_get_result(cx, checked);
             }
@@ -95,7 +99,7 @@ impl Machines {
             ) => {
                 self.rebuild_if_damaged(cx, &key, &result);
                 let result = ReplicaServer::unless_recovering(cx, &key, began, result);
-                ReplicaServer::on_read_done(cx, from, op, digest_reply_bytes_min, result);
+                ReplicaServer::on_read_done(cx, from, op, digest_reply_bytes_min, began, result);
             }
             (Read { result, .. }, Some(Waiter::CopyCheck(op))) => self.on_own_copy(cx, op, result.ok()),
             (Read { result, .. }, Some(Waiter::Dots { from, op })) => {
@@ -264,6 +268,10 @@ impl Machines {
     }
 
     fn on_apply_error(&mut self, cx: &mut Cx, waiter: Waiter, key: &Key, error: StorageError) {
+        if matches!(waiter, Waiter::Write { .. } | Waiter::Put(_)) {
+            MissedWrites::on_refusal(cx, key);
+        }
+
         match waiter {
             Waiter::Rebuild => {
                 cx.event(Event::StorageFailed);

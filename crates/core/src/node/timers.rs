@@ -4,6 +4,7 @@ use super::Machines;
 use crate::env::cx::Cx;
 use crate::env::deadlines::Timer;
 use crate::env::liveness;
+use crate::env::missed_writes::MissedWrites;
 use crate::env::reports::Reports;
 use crate::machines::coordinator::PutRequest;
 use crate::machines::gossip::WorkInProgress;
@@ -100,6 +101,7 @@ impl Machines {
             is_drained: has_handed_over && cx.env.pending_storage.has_only_routine_scans(),
         };
         self.gossip.on_timer(cx, work);
+        MissedWrites::poll(cx);
 
         if self.gossip.serves(cx.env, cx.startup) && self.admit(cx).is_ok() {
             for key in self.recent_writes.take_orphans(cx) {

@@ -46,6 +46,8 @@ pub struct TestCluster {
     /// Nodes whose disks apply updates without syncing them, with the tickets of these updates.
     pub unsynced: BTreeMap<u64, Vec<Ticket>>,
     pub broken: BTreeSet<u64>,
+    /// Nodes whose disks fail updates, but serve reads.
+    pub full: BTreeSet<u64>,
     /// Nodes whose disks fail only to save the cluster state.
     pub cannot_save: BTreeSet<u64>,
     /// Nodes whose disks never complete an update, and report no error either.
@@ -176,6 +178,7 @@ impl TestCluster {
             cut: BTreeSet::new(),
             unsynced: BTreeMap::new(),
             broken: BTreeSet::new(),
+            full: BTreeSet::new(),
             cannot_save: BTreeSet::new(),
             hung: BTreeSet::new(),
             can_cancel: true,

@@ -12,6 +12,7 @@ mod listings;
 mod lone_founder;
 mod long_timeouts;
 mod lost_data;
+mod missed_writes;
 mod old_copies;
 mod outgrown_copies;
 mod overlap;

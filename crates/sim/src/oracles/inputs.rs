@@ -88,9 +88,12 @@ impl Oracle {
             self.contexts.on_request(node, *call, key);
         }
 
-        if let ClientOp::Get(_) = op {
+        if let ClientOp::Get(options) = op {
             self.regular_reads.on_get(snapshot.at_ns, node, *call, key);
             self.overlap.on_get(snapshot, node, *call, key);
+            if options.sloppy {
+                self.quorums.note_hints(snapshot, &self.facts, (node, *call));
+            }
         } else {
             self.once_per_request.on_client_request(node, id);
             self.overlap.on_put(snapshot, node, id);
@@ -115,12 +118,17 @@ impl Oracle {
         }
 
         let (op, reply) = match message {
-            ReplicaMessage::ReadReply { op, result: Ok(held) } => (op, ReplicaReply::State(held)),
+            ReplicaMessage::ReadReply {
+                op, result: Ok(held), ..
+            } => (op, ReplicaReply::State(held)),
             ReplicaMessage::ReadReply {
                 op,
                 result: Err(ReplicaError::Recovering),
+                ..
             } => (op, ReplicaReply::Recovering),
-            ReplicaMessage::ReadReply { op, result: Err(_) } => (op, ReplicaReply::Error),
+            ReplicaMessage::ReadReply {
+                op, result: Err(_), ..
+            } => (op, ReplicaReply::Error),
             ReplicaMessage::DigestReply { op, digest } => (op, ReplicaReply::Digest(*digest)),
             _ => return,
         };

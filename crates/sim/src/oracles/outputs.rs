@@ -5,7 +5,7 @@ use std::borrow::Cow;
 use cartwheel_check::ViolationKind;
 use cartwheel_core::id::{NodeId, RequestId};
 use cartwheel_core::listing::ListingMessage;
-use cartwheel_core::message::{ForwardMessage, Message, ReplicaMessage};
+use cartwheel_core::message::{ForwardMessage, Message, ReplicaError, ReplicaMessage};
 use cartwheel_core::ring::Partition;
 use cartwheel_core::storage::StorageOp;
 use cartwheel_core::{Answer, ClientError, ClientReply, Event, InvalidRequest, Key, Output};
@@ -223,7 +223,20 @@ impl Oracle {
             durable::check_acknowledgement(snapshot.at_ns, to, claim, holds, &mut self.findings);
         }
 
-        if let ReplicaMessage::ReadReply { op, result: Ok(held) } = message
+        if let ReplicaMessage::WriteReply {
+            op,
+            result: Err(error),
+        } = message
+            && matches!(error, ReplicaError::Overloaded | ReplicaError::Storage(_))
+            && let Some(request) = self.known.replica_requests.get(to, *op)
+            && let Some(state) = &request.state
+        {
+            self.quorums.on_write_refused(node, &request.key, state);
+        }
+
+        if let ReplicaMessage::ReadReply {
+            op, result: Ok(held), ..
+        } = message
             && held.is_empty()
             && let Some(request) = self.known.replica_requests.get(to, *op)
         {

@@ -599,6 +599,7 @@ mod tests {
         Message::Replica(ReplicaMessage::ReadReply {
             op: OpId(op),
             result: Ok(Siblings::default()),
+            is_behind: false,
         })
     }
 

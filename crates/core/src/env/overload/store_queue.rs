@@ -77,10 +77,14 @@ impl StoreQueue {
 
     /// Returns how long requests have recently taken, or how long the oldest has waited if that is longer.
     pub fn usual_wait(&self, now: Instant) -> Duration {
+        self.longest_wait(now).max(self.mean_wait)
+    }
+
+    /// Returns how long the oldest request has waited.
+    pub fn longest_wait(&self, now: Instant) -> Duration {
         self.arrivals
             .front()
             .map_or(Duration::ZERO, |arrival| now.since(*arrival))
-            .max(self.mean_wait)
     }
 
     /// Returns how many requests background work may add in one go, while keeping clients' wait near the

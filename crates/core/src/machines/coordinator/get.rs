@@ -17,6 +17,7 @@
 //! | [`hedging`] | read policies that delay some of the reads |
 //! | [`n_val`] | buckets with fewer than N replicas, now or earlier |
 //! | [`stale_homes`] | replicas that may have missed a write |
+//! | [`search`] | homes that have refused writes, which only fallbacks may have |
 //! | [`overload`] | replicas that reject reads |
 
 mod digests;
@@ -28,6 +29,7 @@ mod overload;
 mod planted_bugs;
 mod repair;
 mod replica_read;
+mod search;
 mod sloppy;
 mod stale_homes;
 mod timeouts;
@@ -41,6 +43,7 @@ use self::hedging::Hedging;
 use self::n_val::OtherHomes;
 use self::next_step::Step;
 use self::replica_read::ReplicaRead;
+use self::search::Search;
 pub(crate) use self::sloppy::SloppyReads;
 use self::timeouts::Timing;
 use super::conditional::ConditionalPut;
@@ -96,6 +99,7 @@ struct Get {
     digests: Digests,
     hedging: Hedging,
     other_homes: OtherHomes,
+    search: Search,
 }
 
 /// The recipient of a get's result.
@@ -167,6 +171,7 @@ impl Gets {
             digests,
             hedging,
             other_homes,
+            search: Search::default(),
             key,
         };
 
@@ -197,6 +202,7 @@ impl Gets {
         if result.is_err() && cx.has(Flaw::ErrorsAreVotes) {
             get.tally.add_vote(from, Role::Home);
         }
+        get.note_repeated_reply(from, &result);
         get.add_reply(cx, from, result);
         self.advance(cx, op)
     }
@@ -267,6 +273,8 @@ impl Get {
                     }
                     return None;
                 }
+                Step::AskAllFallbacks => self.read_from_all_fallbacks(cx, op),
+                Step::AskHomesAgain => self.read_homes_again(cx, op),
                 Step::Respond => return Some(Ok(self.response())),
                 Step::Fail(error) => return Some(Err(error)),
             }
@@ -289,7 +297,11 @@ impl Get {
     }
 
     fn send_further_reads(&mut self, cx: &mut Cx, op: OpId) {
-        if !self.has_quorum() || self.lacks_intact_homes(cx) || self.awaits_versions(cx) {
+        if !self.has_quorum()
+            || self.lacks_intact_homes(cx)
+            || self.awaits_versions(cx)
+            || self.must_search(cx)
+        {
             self.send_delayed_reads(cx, op);
         }
         if self.has_quorum() && self.must_search_other_homes(cx) {
@@ -330,9 +342,12 @@ impl Get {
         }
         self.reads.push(read);
         cx.env.read_planner.on_request(cx.now.monotonic, op, node);
+        self.request_copy(cx, op, node, needs_state);
+    }
 
+    fn request_copy(&self, cx: &mut Cx, op: OpId, node: NodeId, needs_state: bool) {
         let key = self.key.clone();
-        if is_local {
+        if node == cx.me() {
             cx.storage(
                 StorageOp::Read { key },
                 Waiter::Get {

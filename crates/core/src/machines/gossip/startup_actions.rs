@@ -4,6 +4,7 @@ use alloc::sync::Arc;
 
 use super::Gossip;
 use crate::env::cx::Cx;
+use crate::env::missed_writes::MissedWrites;
 use crate::env::startup::{PeerData, Stage, Verdict};
 use crate::env::write_barrier::WriteBarrier;
 use crate::io::boundary::event::Event;
@@ -24,6 +25,7 @@ impl Gossip {
         cx.startup.start_serving();
         if cx.env.boot.cluster.is_some() {
             self.update_own_entry(cx);
+            MissedWrites::on_start(cx);
         }
 
         // Others must not rely on the remains of a damaged store, even if no peer has heard of it under its

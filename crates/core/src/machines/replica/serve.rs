@@ -1,6 +1,7 @@
 //! Serves the reads and writes that other nodes send to this replica.
 
 use crate::env::cx::Cx;
+use crate::env::missed_writes::MissedWrites;
 use crate::env::overload::Work;
 use crate::env::pending_storage::{CopyStatus, Waiter};
 use crate::io::message::envelope::Message;
@@ -22,7 +23,7 @@ impl ReplicaServer {
     /// Starts reading the local copy of `key` for the coordinator `from`.
     pub fn on_read(cx: &mut Cx, from: NodeId, op: OpId, key: Key, digest_reply_bytes_min: Option<u64>) {
         if !cx.storage_has_room() || !cx.admits_read(&key) {
-            Self::read_reply(cx, from, op, Err(ReplicaError::Overloaded));
+            Self::refuse_read(cx, from, op, ReplicaError::Overloaded);
             return;
         }
 
@@ -45,16 +46,23 @@ impl ReplicaServer {
         from: NodeId,
         op: OpId,
         digest_reply_bytes_min: Option<u64>,
+        began: CopyStatus,
         result: Result<Siblings, ReplicaError>,
     ) {
+        let is_behind = began == CopyStatus::Behind;
         let is_large = |held: &Siblings| digest_reply_bytes_min.is_some_and(|min| held.value_bytes() >= min);
-        match result {
-            Ok(held) if !held.is_empty() && is_large(&held) => {
+        let reply = match result {
+            Ok(held) if !held.is_empty() && is_large(&held) && !is_behind => {
                 let digest = held.digest();
-                cx.send(from, Message::Replica(ReplicaMessage::DigestReply { op, digest }));
+                ReplicaMessage::DigestReply { op, digest }
             }
-            result => Self::read_reply(cx, from, op, result),
-        }
+            result => ReplicaMessage::ReadReply {
+                op,
+                result,
+                is_behind,
+            },
+        };
+        cx.send(from, Message::Replica(reply));
     }
 
     /// Turns an empty result into an error if this node was recovering the key's partition during the read,
@@ -110,6 +118,7 @@ impl ReplicaServer {
         hint_home: Option<NodeId>,
     ) {
         if !cx.storage_has_room_for_values() || !cx.admits_update(&key, Work::Replica) {
+            MissedWrites::on_refusal(cx, &key);
             Self::write_reply(cx, from, op, Err(ReplicaError::Overloaded));
             return;
         }
@@ -138,8 +147,13 @@ impl ReplicaServer {
         }
     }
 
-    pub fn read_reply(cx: &mut Cx, to: NodeId, op: OpId, result: Result<Siblings, ReplicaError>) {
-        cx.send(to, Message::Replica(ReplicaMessage::ReadReply { op, result }));
+    pub fn refuse_read(cx: &mut Cx, to: NodeId, op: OpId, error: ReplicaError) {
+        let reply = ReplicaMessage::ReadReply {
+            op,
+            result: Err(error),
+            is_behind: false,
+        };
+        cx.send(to, Message::Replica(reply));
     }
 
     pub fn write_reply(cx: &mut Cx, to: NodeId, op: OpId, result: Result<(), ReplicaError>) {

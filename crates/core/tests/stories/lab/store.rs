@@ -22,7 +22,7 @@ impl TestCluster {
         let error = StorageError::Failed;
         let completion = match op {
             StorageOp::Apply { .. } if self.hung.contains(&node) => return,
-            StorageOp::Apply { .. } if failed => StorageCompletion::Applied {
+            StorageOp::Apply { .. } if failed || self.full.contains(&node) => StorageCompletion::Applied {
                 ticket,
                 result: Err(error),
             },

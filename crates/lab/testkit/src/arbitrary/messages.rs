@@ -37,7 +37,11 @@ fn replica(g: &mut Gen) -> ReplicaMessage {
             } else {
                 Err(replica_error(g))
             };
-            ReplicaMessage::ReadReply { op, result }
+            ReplicaMessage::ReadReply {
+                op,
+                result,
+                is_behind: any(g),
+            }
         }
         2 => ReplicaMessage::Write {
             op,

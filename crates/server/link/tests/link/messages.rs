@@ -66,6 +66,7 @@ pub fn read_reply(op: u64, bytes: usize) -> Message {
     Message::Replica(ReplicaMessage::ReadReply {
         op: OpId(op),
         result: Ok(data(bytes)),
+        is_behind: false,
     })
 }
 

@@ -215,12 +215,20 @@ impl From<&ReplicaMessage> for proto::Replica {
                 key,
                 digest_reply_bytes_min,
             } => (op, Body::Read(encode_read(key, Some(*digest_reply_bytes_min)))),
-            ReplicaMessage::ReadReply { op, result } => {
+            ReplicaMessage::ReadReply {
+                op,
+                result,
+                is_behind,
+            } => {
                 let result = match result {
                     Ok(siblings) => read_reply::Result::Siblings(siblings.into()),
                     Err(error) => read_reply::Result::Error(encode_error(*error)),
                 };
-                (op, Body::ReadReply(proto::ReadReply { result: Some(result) }))
+                let reply = proto::ReadReply {
+                    result: Some(result),
+                    is_behind: *is_behind,
+                };
+                (op, Body::ReadReply(reply))
             }
             ReplicaMessage::DigestReply { op, digest } => {
                 let (high, low) = to_halves(digest.0);
@@ -290,12 +298,16 @@ impl TryFrom<proto::Replica> for ReplicaMessage {
                     },
                 }
             }
-            Body::ReadReply(proto::ReadReply { result }) => {
+            Body::ReadReply(proto::ReadReply { result, is_behind }) => {
                 let result = match choice("read_reply.result", result)? {
                     read_reply::Result::Siblings(siblings) => Ok(siblings.try_into()?),
                     read_reply::Result::Error(code) => Err(decode_error(code)?),
                 };
-                Self::ReadReply { op, result }
+                Self::ReadReply {
+                    op,
+                    result,
+                    is_behind,
+                }
             }
             Body::DigestReply(proto::Digest { high, low }) => Self::DigestReply {
                 op,

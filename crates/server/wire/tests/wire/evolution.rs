@@ -225,6 +225,7 @@ fn a_field_added_within_a_version_is_ignored() {
     let reply = Message::Replica(ReplicaMessage::ReadReply {
         op: OpId(0),
         result: Ok(siblings()),
+        is_behind: false,
     });
     let mut envelope =
         Envelope::decode(encode_message(&reply)).expect("both releases use the same field numbers");

@@ -173,6 +173,7 @@ fn replica_messages() {
         Message::Replica(ReplicaMessage::ReadReply {
             op,
             result: Ok(siblings()),
+            is_behind: false,
         }),
         &format!("0a84010905000000000000001a790a77{SIBLINGS}"),
     );
@@ -180,6 +181,7 @@ fn replica_messages() {
         Message::Replica(ReplicaMessage::ReadReply {
             op,
             result: Err(ReplicaError::Overloaded),
+            is_behind: false,
         }),
         "0a0d0905000000000000001a021001",
     );

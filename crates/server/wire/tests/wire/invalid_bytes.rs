@@ -117,6 +117,7 @@ fn read_reply_with(siblings: cartwheel_core::version::Siblings) -> Vec<u8> {
     encode_message(&Message::Replica(ReplicaMessage::ReadReply {
         op: OpId(1),
         result: Ok(siblings),
+        is_behind: false,
     }))
     .to_vec()
 }

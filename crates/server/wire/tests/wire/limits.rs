@@ -56,6 +56,7 @@ fn reply(siblings: Siblings) -> Bytes {
     encode_message(&Message::Replica(ReplicaMessage::ReadReply {
         op: OpId(1),
         result: Ok(siblings),
+        is_behind: false,
     }))
 }
 

@@ -54,6 +54,7 @@ fn the_large_values_of_frequent_inputs_are_not_copied() {
     let reply = ReplicaMessage::ReadReply {
         op: OpId(1),
         result: Ok(siblings.clone()),
+        is_behind: false,
     };
     let reply = Message::Replica(reply);
     let bytes = encode_message(&reply);

@@ -179,6 +179,7 @@ mod tests {
             let reply = Message::Replica(ReplicaMessage::ReadReply {
                 op: OpId(op),
                 result: Ok(Siblings::default()),
+                is_behind: false,
             });
             assert_eq!(
                 oracle.on_queued(0, &reply, Priority::Foreground).is_some(),

@@ -10,6 +10,7 @@ mod conditions;
 mod gets;
 pub(crate) mod needs;
 mod patience;
+mod refusals;
 
 use std::collections::BTreeMap;
 use std::ops::RangeInclusive;
@@ -23,6 +24,7 @@ use cartwheel_core::{Answer, ClientError, ClientOp, ClientRequest, Key, Quorum, 
 
 use self::gets::{PendingGet, find_get_problem};
 use self::needs::{QuorumNeeds, default_w, find_quorum_problem, needs_of};
+use self::refusals::{Refusals, find_missed_hint};
 use super::durable::Claim;
 use crate::oracles::Findings;
 use crate::oracles::evidence::NodeKnowledge;
@@ -70,6 +72,7 @@ pub struct QuorumOracle {
     gets: BTreeMap<(NodeId, CallId), PendingGet>,
     /// The lowest `n_val` below N with which each running node has received a request for a bucket.
     fewest_homes: BTreeMap<(NodeId, Bucket), u8>,
+    refusals: Refusals,
 }
 
 impl QuorumOracle {
@@ -109,6 +112,18 @@ impl QuorumOracle {
                 needs,
             };
             self.puts.insert((node, request.call), put);
+        }
+    }
+
+    /// Called when `node` refuses to store `state`.
+    pub fn on_write_refused(&mut self, node: NodeId, key: &Key, state: &Siblings) {
+        self.refusals.record(node, key, state);
+    }
+
+    /// Records the refused writes that the get of `call` has to find. Call this after [`Self::on_request`].
+    pub fn note_hints(&mut self, snapshot: &ClusterSnapshot<'_>, facts: &Facts, call: (NodeId, CallId)) {
+        if let Some(get) = self.gets.get_mut(&call) {
+            get.hinted = self.refusals.hinted_states(snapshot, facts, &get.key);
         }
     }
 
@@ -320,7 +335,8 @@ impl QuorumOracle {
         let homes = snapshot.first_homes(&get.key, get.needs.n);
         let keeps_one_value = findings.one_value.contains(&get.key);
         let problem = find_get_problem(losses, snapshot.truth, &get, &homes, answer, keeps_one_value);
-        if let Some(problem) = problem.or(early) {
+        let missed = find_missed_hint(snapshot, facts, node, &get, answer).filter(|_| !keeps_one_value);
+        if let Some(problem) = problem.or(early).or(missed) {
             let facts = found(ViolationKind::ShortReadQuorum, node, snapshot.at_ns)
                 .key(&get.key)
                 .detail(&problem);

@@ -17,6 +17,9 @@ pub(super) enum Step {
     AskFallback {
         needs_budget: bool,
     },
+    /// Two steps of a [search](super::search).
+    AskAllFallbacks,
+    AskHomesAgain,
     Respond,
     Fail(ClientError),
 }
@@ -26,7 +29,11 @@ impl Get {
         if self.has_quorum() {
             let must_wait =
                 (self.lacks_intact_homes(cx) && self.awaits_homes(cx)) || self.awaits_versions(cx);
-            return if must_wait { Step::Wait } else { Step::Respond };
+            return if must_wait {
+                Step::Wait
+            } else {
+                self.respond_or_search(cx)
+            };
         }
 
         let can_read_sloppily = self.can_read_sloppily(cx);
@@ -41,7 +48,7 @@ impl Get {
             let needs_budget = self.tally.is_met_with(self.missing_homes(cx), 0) && !self.is_urgent(cx);
             Step::AskFallback { needs_budget }
         } else if self.is_known_absent(cx) {
-            Step::Respond
+            self.respond_or_search(cx)
         } else if self.reads.iter().any(|read| self.is_last_hope(cx, read)) {
             Step::Wait
         } else if self.is_overloaded(cx) {
@@ -100,7 +107,7 @@ impl Get {
         self.reads.iter().filter(is_missing).count() as u8
     }
 
-    fn has_patience(&self, cx: &Cx) -> bool {
+    pub(super) fn has_patience(&self, cx: &Cx) -> bool {
         let patience = Patience {
             started_at: self.timing.started_at,
             half_time: cx.half_time(self.timing.started_at, self.timing.expires_at),

@@ -294,6 +294,7 @@ mod tests {
         let reply = ReplicaMessage::ReadReply {
             op: OpId(2),
             result: Ok(Siblings::default()),
+            is_behind: false,
         };
         traces.on_input(&from_n2(Message::Replica(reply)), at(12));
         // Another coordinator reads the same key from this node.

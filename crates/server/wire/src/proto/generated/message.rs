@@ -165,6 +165,9 @@ pub struct Digest {
 }
 #[derive(Clone, PartialEq, ::prost::Message)]
 pub struct ReadReply {
+    /// The sender may have missed a write that other nodes hold for it. Earlier releases ignore this.
+    #[prost(bool, tag = "3")]
+    pub is_behind: bool,
     #[prost(oneof = "read_reply::Result", tags = "1, 2")]
     pub result: ::core::option::Option<read_reply::Result>,
 }

@@ -13,6 +13,7 @@ use cartwheel_core::version::{Digest, Siblings, Value, Version, VersionVector};
 use cartwheel_core::{Answer, ClientOp, Condition, Key, ReadOptions, Status};
 
 use super::needs::{QuorumNeeds, find_quorum_problem, needs_of};
+use super::refusals::HintedState;
 use crate::oracles::evidence::losses::Losses;
 use crate::oracles::requests::durable::covers;
 use crate::workload::Truth;
@@ -43,6 +44,8 @@ pub(super) struct PendingGet {
     pub recovering: Vec<NodeId>,
     /// The nodes that replied with another error.
     pub failed: Vec<NodeId>,
+    /// The refused writes that other nodes held for the homes when the get started, if it may ask fallbacks.
+    pub hinted: Vec<HintedState>,
 }
 
 /// Describes what is wrong with the response to a get. If the bucket `keeps_one_value`, the response may
@@ -146,6 +149,7 @@ impl PendingGet {
             digests: Vec::new(),
             recovering: Vec::new(),
             failed: Vec::new(),
+            hinted: Vec::new(),
         })
     }
 

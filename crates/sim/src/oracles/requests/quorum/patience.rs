@@ -78,7 +78,12 @@ impl PendingGet {
 }
 
 /// Returns whether `home` has left, has no connection from `node`, or has had time to ignore its pings.
-fn may_seem_down(snapshot: &ClusterSnapshot<'_>, facts: &Facts, node: NodeId, home: NodeId) -> bool {
+pub(super) fn may_seem_down(
+    snapshot: &ClusterSnapshot<'_>,
+    facts: &Facts,
+    node: NodeId,
+    home: NodeId,
+) -> bool {
     let Some(status) = snapshot.status(node) else {
         return true;
     };

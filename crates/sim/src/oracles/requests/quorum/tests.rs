@@ -68,6 +68,7 @@ fn get(notfound_ok: bool, answers: &[(u64, &Siblings)]) -> PendingGet {
         digests,
         recovering: Vec::new(),
         failed: Vec::new(),
+        hinted: Vec::new(),
         basic_quorum: false,
         condition: None,
         value: None,
