@@ -36,6 +36,7 @@ use crate::io::config::{Boot, Config};
 use crate::io::read_policy::ReplicaLoad;
 use crate::machines::anti_entropy::Exchanges;
 use crate::machines::coordinator::copy_checks::CopyChecks;
+use crate::machines::coordinator::history_checks::HistoryChecks;
 use crate::machines::coordinator::{ForwardedPuts, Gets, Listings, Offers, Puts};
 use crate::machines::expire::Sweeper;
 use crate::machines::failure_detector::FailureDetector;
@@ -65,6 +66,7 @@ struct Machines {
     gets: Gets,
     puts: Puts,
     copy_checks: CopyChecks,
+    history_checks: HistoryChecks,
     forwards: ForwardedPuts,
     /// The puts that peers have asked this node to coordinate, until they confirm or withdraw them.
     offers: Offers,
@@ -119,6 +121,7 @@ impl Node {
             gets: Gets::default(),
             puts: Puts::default(),
             copy_checks: CopyChecks::default(),
+            history_checks: HistoryChecks::default(),
             forwards: ForwardedPuts::default(),
             offers: Offers::default(),
             listings: Listings::default(),

@@ -18,7 +18,7 @@ use cartwheel_core::replica::Write;
 use cartwheel_core::ring::{Partition, Ring};
 use cartwheel_core::storage::{Page, StorageCompletion, StorageOp, StorageRequest};
 use cartwheel_core::time::{Instant, Now, WallTime};
-use cartwheel_core::version::{Actor, Context, Expiry, Policy, Siblings, Value};
+use cartwheel_core::version::{Actor, Context, Expiry, Policy, Pruning, Siblings, Value};
 use cartwheel_core::{Boot, Config, Input, Key, Node, Outbox, Output, Record, Update};
 
 const PARTITIONS: u32 = 8;
@@ -53,6 +53,7 @@ fn next_record(before: Option<&Record>) -> Record {
         },
         continuous_since: 1,
         past_entries_max: 10,
+        pruning: Pruning::Always,
         hint_home: None,
         policy: Policy::KeepSiblings,
         flaw: None,

@@ -112,8 +112,7 @@ pub struct ClusterSpec {
     pub suspect_after: u32,
     /// The interval between hint delivery passes, and between pings of a suspected peer.
     pub hint_interval: Span,
-    /// The maximum number of entries in a version's causal history. Longer ones are pruned when the version
-    /// is written.
+    /// The number of entries beyond which a version's causal history is pruned.
     pub past_entries_max: u32,
     /// The maximum total size of the values that a node holds hints for, per home, in bytes.
     pub hint_bytes_max: u64,
@@ -204,6 +203,9 @@ pub struct ClusterSpec {
     pub puts_remembered_max: Option<u32>,
     /// Whether nodes track their complete copies of partitions, as real nodes do. Defaults to `false`.
     pub keeps_inventory: Option<bool>,
+    /// Whether histories are pruned without asking the members, as in the Dynamo paper. Defaults to `false`,
+    /// unless `past_entries_max` is below the paper's 10.
+    pub truncates_histories: Option<bool>,
     /// The probability that a get repairs the stale homes it finds. A get that needs all homes always does.
     /// Defaults to 1.
     pub read_repair_chance: Option<Probability>,
@@ -269,6 +271,7 @@ impl Default for ClusterSpec {
             deferred_removes_max: None,
             puts_remembered_max: None,
             keeps_inventory: None,
+            truncates_histories: None,
             read_repair_chance: None,
             shuffle_homes: None,
             allow_mult: None,

@@ -40,6 +40,7 @@ pub(crate) enum Timer {
     Reports,
     ReapDue,
     Exchange(OpId),
+    HistoryCheck(OpId),
 }
 
 impl Timer {

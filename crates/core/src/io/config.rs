@@ -155,11 +155,13 @@ pub struct Config {
     /// While the node is serving requests, background work pauses after each step for this multiple of the
     /// step's duration, up to 50 ms. There are no pauses without a latency target.
     pub background_pause_factor: u32,
-    /// The maximum number of entries in a version's causal history (its version vector), which is pruned when
-    /// the version is written. Each restart of a home can add an entry. If a home was down for longer than
-    /// the history reaches back, its copy can resurrect deleted values. The Dynamo paper suggests 10, but
-    /// there a restart does not add entries.
+    /// The number of entries beyond which a version's causal history (its version vector) is pruned, once every
+    /// member has answered that it does not need them. Each restart of a home can add an entry. The Dynamo
+    /// paper suggests 10, but there a restart does not add entries.
     pub past_entries_max: u32,
+    /// Whether histories are pruned without asking the members, as in the paper. **Replaced and deleted values
+    /// can then return**, so this is only for studies.
+    pub truncates_histories: bool,
     /// The maximum number of client requests that this node coordinates or forwards at a time.
     pub requests_max: u32,
     /// The maximum number of storage requests in flight.
@@ -233,6 +235,7 @@ impl Config {
             background_rate_max: UNLIMITED_RATE,
             background_pause_factor: 3,
             past_entries_max: 256,
+            truncates_histories: false,
             requests_max: 10_000,
             storage_inflight_max: 50_000,
             storage_wait_max: Some(REQUEST_TIMEOUT / STORAGE_WAITS_PER_TIMEOUT),

@@ -4,6 +4,7 @@ mod conditional;
 pub(crate) mod copy_checks;
 mod forward;
 mod get;
+pub(crate) mod history_checks;
 mod listings;
 mod offers;
 mod patience;

@@ -20,7 +20,10 @@ pub(super) struct ClientCall {
 
 impl Machines {
     pub(super) fn requests_running(&self) -> usize {
-        let waiting = self.offers.waiting() + self.copy_checks.running() + self.waiting_clients.len();
+        let waiting = self.offers.waiting()
+            + self.copy_checks.running()
+            + self.history_checks.running()
+            + self.waiting_clients.len();
         self.gets.running() + self.puts.running() + self.forwards.running() + waiting
     }
 

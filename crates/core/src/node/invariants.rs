@@ -82,6 +82,7 @@ impl Machines {
             Timer::Get(op) | Timer::GetState(op) | Timer::Hedge(op) => self.gets.contains(op),
             Timer::Put(op) => self.puts.contains(op),
             Timer::CopyCheck(op) => self.copy_checks.contains(op),
+            Timer::HistoryCheck(op) => self.history_checks.contains(op),
             Timer::Forward(op) => self.forwards.contains(op),
             Timer::Offer(ticket) => self.offers.contains(ticket),
             Timer::Listing(call) => self.listings.contains(call),

@@ -50,9 +50,20 @@ impl Machines {
             DotsMessage::Ask { op, key } => CopyChecks::on_ask(cx, from, op, key, is_trusted),
             DotsMessage::Reply { op, dots } => {
                 let dots = if is_trusted { dots } else { None };
-                let checked = self.copy_checks.on_reply(cx, from, op, dots);
-                self.on_copy_checked(cx, checked);
+                if self.history_checks.contains(op) {
+                    let checked = self.history_checks.on_reply(cx, from, op, dots);
+                    self.on_history_checked(cx, checked);
+                } else {
+                    let checked = self.copy_checks.on_reply(cx, from, op, dots);
+                    self.on_copy_checked(cx, checked);
+                }
             }
+        }
+    }
+
+    pub(super) fn on_history_checked(&mut self, cx: &mut Cx, checked: Option<(Caller, PutRequest)>) {
+        if let Some((caller, put)) = checked {
+            self.puts.start(cx, caller, put);
         }
     }
 

@@ -258,6 +258,12 @@ impl Machines {
             (Ok(Err(UpdateError::SiblingsTooLarge { bytes })), Waiter::Put(op)) => {
                 self.puts.on_siblings_too_large(cx, op, bytes);
             }
+            (Ok(Err(UpdateError::LongHistory)), Waiter::Put(op)) => {
+                for (caller, put) in self.puts.on_long_history(cx, op) {
+                    let checked = self.history_checks.start(cx, caller, put);
+                    self.on_history_checked(cx, checked);
+                }
+            }
             (Ok(Err(UpdateError::NotFound)), Waiter::PutHint { op, home }) => {
                 self.puts.on_record_missing(cx, op, home);
             }

@@ -42,6 +42,10 @@ impl Machines {
                 let checked = self.copy_checks.on_timer(cx, op);
                 self.on_copy_checked(cx, checked);
             }
+            Timer::HistoryCheck(op) => {
+                let checked = self.history_checks.end(cx, op);
+                self.on_history_checked(cx, checked);
+            }
             Timer::Hedge(op) => self.gets.on_hedge(cx, op),
             Timer::GetState(op) => {
                 let checked = self.gets.on_late_state(cx, op);
@@ -122,7 +126,8 @@ impl Machines {
         let puts = self.puts.running()
             + self.forwards.running()
             + self.offers.waiting()
-            + self.copy_checks.running();
+            + self.copy_checks.running()
+            + self.history_checks.running();
         puts > 0 || self.gets.conditional_puts().next().is_some()
     }
 
@@ -150,5 +155,6 @@ impl Machines {
             .chain(self.forwards.requests())
             .chain(self.gets.conditional_puts())
             .chain(self.copy_checks.requests())
+            .chain(self.history_checks.requests())
     }
 }

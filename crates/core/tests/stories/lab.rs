@@ -64,6 +64,8 @@ pub struct TestCluster {
     /// The sibling limit of nodes started from now on.
     pub siblings_bytes_max: Option<u64>,
     pub data_type_bytes_max: Option<u64>,
+    /// This setting applies to nodes started from now on.
+    pub past_entries_max: u32,
     /// The address of nodes started from now on.
     pub address: &'static str,
     /// Nodes started with `None` behave like older releases, which do not support digests.
@@ -188,6 +190,7 @@ impl TestCluster {
             hint_bytes_max: 1 << 30,
             siblings_bytes_max: None,
             data_type_bytes_max: None,
+            past_entries_max: 256,
             address: "",
             digest_reply_bytes_min: Some(1_000),
             fallbacks_fill_reads: true,
@@ -300,6 +303,7 @@ impl TestCluster {
         config.tombstone_retention = self.tombstone_retention;
         config.keeps_inventory = self.keeps_inventory;
         config.leave_wait = self.leave_wait;
+        config.past_entries_max = self.past_entries_max;
         let started = Node::start(config, boot, self.clock(node), &mut outbox);
         self.nodes.insert(node, started);
         self.carry_out(node, &mut outbox);

@@ -19,6 +19,7 @@ mod overlap;
 mod printing;
 mod props;
 mod props_changes;
+mod pruning;
 mod puts;
 mod quorums;
 mod refills;

@@ -9,7 +9,7 @@ use cartwheel_core::replica::Write;
 use cartwheel_core::ring::Ring;
 use cartwheel_core::storage::{StorageOp, StorageRequest, Ticket};
 use cartwheel_core::time::WallTime;
-use cartwheel_core::version::{Context, Expiry, Policy, Value, Version};
+use cartwheel_core::version::{Context, Expiry, Policy, Pruning, Value, Version};
 use cartwheel_core::{Answer, Output, Update};
 
 use super::evidence::one_value::Missing;
@@ -491,6 +491,7 @@ fn a_write_is_too_large_by_the_limit_of_the_scenario_and_not_by_that_of_its_node
             new_actor: dot(2, 1).actor,
             continuous_since: 1,
             past_entries_max: 10,
+            pruning: Pruning::Always,
             hint_home: None,
             policy: Policy::KeepSiblings,
             flaw: None,

@@ -191,9 +191,9 @@ impl Oracle {
         before: &Siblings,
         change: &Change,
     ) {
-        let entries_max = snapshot.processes[node.position()].config.past_entries_max as usize;
+        let config = &snapshot.processes[node.position()].config;
         if let Some(write) = update.write() {
-            let pruned = pruned_dots(&write.context.0, entries_max, before, change);
+            let pruned = pruned_dots(&write.context.0, config, before, change);
             self.ledger.on_pruned(key, &pruned);
         }
 

@@ -13,7 +13,7 @@ use cartwheel_core::datatype::{
 use cartwheel_core::id::{NodeId, RequestId, StoreId};
 use cartwheel_core::replica::{Write, WriteContent};
 use cartwheel_core::time::WallTime;
-use cartwheel_core::version::{Actor, Context, Expiry, Policy, Siblings, Value};
+use cartwheel_core::version::{Actor, Context, Expiry, Policy, Pruning, Siblings, Value};
 use cartwheel_core::{ClientOp, Key, Update, WriteOptions};
 use xxhash_rust::xxh3::xxh3_64;
 
@@ -188,6 +188,7 @@ pub fn foreign_export(kind: Option<Kind>, number: u8, now: WallTime) -> Siblings
         },
         continuous_since: 1,
         past_entries_max: 1,
+        pruning: Pruning::Always,
         hint_home: None,
         policy: Policy::KeepSiblings,
         flaw: None,

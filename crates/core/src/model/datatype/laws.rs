@@ -15,7 +15,7 @@ use super::{
 use crate::model::id::{NodeId, RequestId, StoreId};
 use crate::model::record::{Record, Update, Write, WriteContent};
 use crate::model::time::WallTime;
-use crate::model::version::{Actor, Context, Dot, Expiry, Policy, Value, VersionVector};
+use crate::model::version::{Actor, Context, Dot, Expiry, Policy, Pruning, Value, VersionVector};
 
 const STORES: usize = 3;
 /// The number of distinct requests in the counter test, small enough for counters to remember all of them.
@@ -73,6 +73,7 @@ impl World {
             new_actor,
             continuous_since: 1,
             past_entries_max: self.past_entries_max,
+            pruning: Pruning::Always,
             hint_home: None,
             policy: Policy::KeepSiblings,
             flaw: None,

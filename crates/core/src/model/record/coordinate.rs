@@ -8,7 +8,7 @@ use crate::model::datatype::{Edit, MergedValue, Mutation};
 use crate::model::limits::Limits;
 use crate::model::time::WallTime;
 use crate::model::version::{
-    Actor, CHANGE_LANE, Context, Dot, Expiry, Policy, Siblings, Value, Version, VersionVector, pruned,
+    Actor, CHANGE_LANE, Context, Dot, Expiry, Policy, Pruning, Siblings, Value, Version, VersionVector,
     with_newest_retries,
 };
 
@@ -19,6 +19,7 @@ pub(super) struct Coordination<'a> {
     pub new_actor: Actor,
     pub continuous_since: u64,
     pub past_entries_max: usize,
+    pub pruning: &'a Pruning,
     pub policy: Policy,
     pub limits: &'a Limits,
 }
@@ -27,6 +28,13 @@ impl Coordination<'_> {
     /// Returns whether `actor` belongs to this store, which cannot have forgotten any of its dots.
     fn may_continue(&self, actor: Actor) -> bool {
         actor.store == self.new_actor.store && actor.boot >= self.continuous_since
+    }
+
+    /// Prunes the causal history of a write to a record with the versions `stored`.
+    fn pruned(&self, past: VersionVector, stored: &Siblings) -> Result<VersionVector, UpdateError> {
+        self.pruning
+            .apply(past, &actors(stored), self.past_entries_max)
+            .ok_or(UpdateError::LongHistory)
     }
 }
 
@@ -71,34 +79,40 @@ impl Record {
             .without_values_behind_tombstone(settings.policy);
         let before = core::mem::replace(&mut self.siblings, state);
         if settings.policy != Policy::KeepSiblings {
-            self.prune_winner(dot, &before, settings);
+            self.prune_winner(dot, &before, settings)?;
         }
         Ok(dot)
     }
 
     /// Prunes the new version `dot` again if it has won by timestamp, and so has absorbed the causal
     /// histories of the losers in `before`.
-    fn prune_winner(&mut self, dot: Dot, before: &Siblings, settings: Coordination<'_>) {
+    fn prune_winner(
+        &mut self,
+        dot: Dot,
+        before: &Siblings,
+        settings: Coordination<'_>,
+    ) -> Result<(), UpdateError> {
         let [winner] = self.siblings.versions() else {
-            return;
+            return Ok(());
         };
         // An older winner is not pruned, because other homes may still have the versions that it replaced.
         if winner.dot != dot {
-            return;
+            return Ok(());
         }
 
         // Attempt entries count twice, because they are larger.
         let size = winner.past.entries().len() + winner.past.attempt_entries().len();
         if size <= settings.past_entries_max.min(settings.limits.retries_max) || has_data_type(before) {
-            return;
+            return Ok(());
         }
 
-        let past = pruned(&winner.past, &actors(before), settings.past_entries_max);
+        let past = settings.pruned(winner.past.clone(), before)?;
         let past = with_newest_retries(past, settings.past_entries_max, settings.limits);
         self.siblings = Siblings::from_versions(alloc::vec![Version {
             past,
             ..winner.clone()
         }]);
+        Ok(())
     }
 
     fn version_of_value(
@@ -107,7 +121,7 @@ impl Record {
         value: &Value,
         settings: Coordination<'_>,
     ) -> Result<Version, UpdateError> {
-        let past = self.past_of(write, settings);
+        let past = self.past_of(write, settings)?;
         let is_free = |lane| self.is_lane_free(lane, write, &past);
 
         Ok(Version {
@@ -195,7 +209,7 @@ impl Record {
     /// The history is pruned, with two exceptions. In a record with a data type, a stale version from a
     /// pruned actor would not be a harmless false sibling, but would bring deleted elements back. And a
     /// delete is not pruned, because a fallback cannot know which versions it replaces.
-    fn past_of(&self, write: &Write, settings: Coordination<'_>) -> VersionVector {
+    fn past_of(&self, write: &Write, settings: Coordination<'_>) -> Result<VersionVector, UpdateError> {
         let mut seen = write.context.0.clone();
         if settings.policy == Policy::OneValue && !self.may_be_outdated(write) {
             seen.join(&self.siblings.context().0);
@@ -217,9 +231,9 @@ impl Record {
             || write.value == Value::Tombstone.into()
             || has_data_type(&self.siblings)
         {
-            return seen;
+            return Ok(seen);
         }
-        pruned(&seen, &actors(&self.siblings), settings.past_entries_max)
+        settings.pruned(seen, &self.siblings)
     }
 
     fn assert_replaces_only_read_values(&self, past: &VersionVector, context: &VersionVector) {

@@ -14,7 +14,7 @@ use super::{Record, Update, Write};
 use crate::io::boundary::Answer;
 use crate::model::id::{NodeId, RequestId, StoreId};
 use crate::model::time::WallTime;
-use crate::model::version::{Actor, Context, Expiry, Policy, Siblings, Value};
+use crate::model::version::{Actor, Context, Expiry, Policy, Pruning, Siblings, Value};
 
 const STORES: usize = 3;
 
@@ -160,6 +160,7 @@ impl World {
             new_actor,
             continuous_since: 1,
             past_entries_max: 100,
+            pruning: Pruning::Always,
             hint_home: None,
             policy: self.policy,
             flaw: None,

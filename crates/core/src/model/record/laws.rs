@@ -13,7 +13,9 @@ use super::{Record, Update, Write};
 use crate::io::boundary::Answer;
 use crate::model::id::{NodeId, RequestId, StoreId};
 use crate::model::time::WallTime;
-use crate::model::version::{Actor, Context, Dot, Expiry, Policy, Siblings, Value, Version, VersionVector};
+use crate::model::version::{
+    Actor, Context, Dot, Expiry, Policy, Pruning, Siblings, Value, Version, VersionVector,
+};
 
 const STORES: u8 = 3;
 
@@ -190,6 +192,7 @@ impl World {
             },
             continuous_since: store.continuous_since,
             past_entries_max: self.past_entries_max,
+            pruning: Pruning::Always,
             hint_home: None,
             policy: Policy::KeepSiblings,
             flaw: None,
@@ -347,6 +350,7 @@ expiry_cutoff: None,
             new_actor,
             continuous_since: 1,
             past_entries_max: 1_000,
+            pruning: Pruning::Always,
             hint_home,
             policy,
             flaw,

@@ -8,7 +8,7 @@ use super::*;
 use crate::model::id::{NodeId, RequestId, StoreId};
 use crate::model::record::Write;
 use crate::model::time::WallTime;
-use crate::model::version::{Actor, Context, Expiry, Policy, SIBLINGS_MAX, Siblings, Value};
+use crate::model::version::{Actor, Context, Expiry, Policy, Pruning, SIBLINGS_MAX, Siblings, Value};
 
 const LIMIT: u64 = 100;
 
@@ -44,6 +44,7 @@ impl Store {
             },
             continuous_since: 1,
             past_entries_max: 1_000,
+            pruning: Pruning::Always,
             hint_home: None,
             policy: Policy::KeepSiblings,
             flaw: None,

@@ -125,7 +125,7 @@ mod tests {
     use crate::model::id::{NodeId, RequestId, StoreId};
     use crate::model::record::{Update, Write};
     use crate::model::version::{
-        Actor, Context, Dot, Expiry, Policy, Siblings, Value, Version, VersionVector,
+        Actor, Context, Dot, Expiry, Policy, Pruning, Siblings, Value, Version, VersionVector,
     };
 
     fn tombstone(counter: u64) -> Siblings {
@@ -252,6 +252,7 @@ mod tests {
             },
             continuous_since: 0,
             past_entries_max: 10,
+            pruning: Pruning::Always,
             hint_home: None,
             policy: Policy::KeepSiblings,
             flaw: None,

@@ -5,7 +5,7 @@ use bytes::Bytes;
 use super::*;
 use crate::model::datatype::{Kind, MergedValue, Op, SetOp, State};
 use crate::model::id::StoreId;
-use crate::model::version::{Actor, Expiry, Policy};
+use crate::model::version::{Actor, Expiry, Policy, Pruning};
 
 const HOME: NodeId = NodeId(7);
 
@@ -74,6 +74,7 @@ fn put_with_earlier_dot(request: u128, context: Context, new_actor: u64, earlier
         new_actor,
         continuous_since: 3,
         past_entries_max: 10,
+        pruning: Pruning::Always,
         hint_home: None,
         policy,
         flaw: None,
@@ -330,6 +331,7 @@ fn a_pruned_past_can_cause_one_false_sibling() {
             new_actor,
             continuous_since: 3,
             past_entries_max: 10,
+            pruning: Pruning::Always,
             hint_home,
             policy,
             flaw: None,
@@ -384,6 +386,7 @@ fn check_that_elements_stay_deleted_after(last: Value) {
             },
             continuous_since: 3,
             past_entries_max: 10,
+            pruning: Pruning::Always,
             hint_home: None,
             policy: Policy::KeepSiblings,
             flaw: None,
@@ -450,6 +453,7 @@ fn pasts_stay_short_under_last_write_wins() {
             new_actor: actor(number),
             continuous_since: u64::MAX,
             past_entries_max: 100,
+            pruning: Pruning::Always,
             hint_home,
             policy,
             flaw: None,

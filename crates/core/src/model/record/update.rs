@@ -11,7 +11,7 @@ use crate::model::flaw::Flaw;
 use crate::model::id::NodeId;
 use crate::model::limits::{KeptIds, Limits};
 use crate::model::time::WallTime;
-use crate::model::version::{Actor, Digest, Dot, Policy, Siblings, Value};
+use crate::model::version::{Actor, Digest, Dot, Policy, Pruning, Siblings, Value};
 
 /// A change to one record. Every update is idempotent, except that `Coordinate` issues a dot, once for each
 /// request.
@@ -30,6 +30,7 @@ pub enum Update {
         /// the store may lack dots of earlier actors that peers or clients have seen.
         continuous_since: u64,
         past_entries_max: u32,
+        pruning: Pruning,
         /// The home to store a hint for, if this node is a fallback.
         hint_home: Option<NodeId>,
         policy: Policy,
@@ -116,6 +117,8 @@ pub enum UpdateError {
     /// The coordinator cannot issue a dot, because the context claims the last possible dot of the actor that
     /// was just created for this write. No correct client sends such a context.
     Spent,
+    /// The causal history is due for pruning, and the update is [`Pruning::AskFirst`].
+    LongHistory,
     /// The write would make the siblings too large or too many.
     SiblingsTooLarge {
         /// The total size of the values that are already stored.
@@ -180,6 +183,7 @@ impl Update {
                 new_actor,
                 continuous_since,
                 past_entries_max,
+                pruning,
                 policy,
                 flaw,
                 bytes_max,
@@ -190,6 +194,7 @@ impl Update {
                     new_actor: *new_actor,
                     continuous_since: *continuous_since,
                     past_entries_max: *past_entries_max as usize,
+                    pruning,
                     policy: *policy,
                     limits: &kept_ids.map_or(*limits, |kept| limits.keeping(kept)),
                 };

@@ -1,13 +1,15 @@
 //! Pruning of causal histories (section 4.4 of the Dynamo paper).
 //!
 //! A history grows by one entry for each actor that coordinates a write to the key. So the coordinator
-//! truncates it when it issues a dot, and only then. No other node prunes it, so replicas cannot disagree
+//! prunes it when it issues a dot, and only then. No other node prunes it, so replicas cannot disagree
 //! about it.
 //!
-//! Pruning never loses a write. But if a replica still has an old version, that version can reappear beside
-//! the new one as a false sibling.
+//! Pruning never loses a write. But if a replica still has a version whose entry is gone, that version
+//! reappears, even after a delete. So an entry goes only once every member has shown that it has no version
+//! of that actor. Until then the history grows, up to a [bound](without_middle).
 
 use alloc::collections::{BTreeMap, BTreeSet};
+use alloc::sync::Arc;
 use alloc::vec::Vec;
 use core::cmp::Reverse;
 
@@ -22,6 +24,72 @@ pub const RETRIES_MIN: usize = 32;
 /// limit.
 const UNPRUNED_CAPACITY: usize = 256;
 
+/// The minimum number of old actors of a store, and of new ones, that a history keeps while pruning is
+/// postponed.
+const KEPT_ACTORS_MIN: usize = 256;
+
+/// What a coordinator does with a causal history that is too long.
+#[derive(Clone, Debug, PartialEq, Eq, Hash)]
+pub enum Pruning {
+    /// Reject the write, so that the members can first be asked which versions they have.
+    AskFirst,
+    /// Prune, unless that affects one of these dots. They are those of all members' versions.
+    Unless(Arc<VersionVector>),
+    /// Keep the history, because a member has not answered, or a home lacks the key.
+    Postponed,
+    /// Prune without asking, as the Dynamo paper does.
+    Always,
+}
+
+impl Pruning {
+    /// Returns what remains of `past`, or `None` if the members must be asked first. The arguments are those of
+    /// [`pruned`].
+    pub(crate) fn apply(
+        &self,
+        past: VersionVector,
+        parents: &[Actor],
+        entries_max: usize,
+    ) -> Option<VersionVector> {
+        if *self == Self::Always {
+            return Some(pruned(&past, parents, entries_max));
+        }
+        if past.actor_entries().len() <= entries_max {
+            return Some(past);
+        }
+
+        // The slack saves asking again after each restart.
+        let short = pruned(&past, parents, entries_max - entries_max / 8);
+        let is_kept = |dot: &Dot| short.counter(dot.actor) == past.counter(dot.actor);
+        match self {
+            _ if short == past => Some(past),
+            Self::AskFirst => None,
+            Self::Unless(held) if held.entries().iter().all(is_kept) => Some(short),
+            _ => Some(without_middle(&past, parents, entries_max.max(KEPT_ACTORS_MIN))),
+        }
+    }
+}
+
+/// Keeps only `parents`, and the `kept` oldest and `kept` newest actors of each store.
+///
+/// A member that went away while the history was within its limit can only have versions of the oldest actors,
+/// however long it stays away. The members that take part have those of the newest.
+fn without_middle(past: &VersionVector, parents: &[Actor], kept: usize) -> VersionVector {
+    let mut dots = past.attempt_entries().to_vec();
+    for store in past
+        .actor_entries()
+        .chunk_by(|one, next| is_same_store(one.actor, next.actor))
+    {
+        let aged: Vec<(usize, &Dot)> = with_ages(store).collect();
+        let oldest = aged.iter().map(|(age, _)| *age).max().unwrap_or(0);
+        for (age, dot) in aged {
+            if age < kept || oldest - age < kept || parents.contains(&dot.actor) {
+                dots.push(*dot);
+            }
+        }
+    }
+    dots.into_iter().collect()
+}
+
 /// Removes the oldest entries of `past` until it has `entries_max`.
 ///
 /// The paper finds them by timestamp. Here, the age of an actor and its lanes is the number of later actors
@@ -32,7 +100,7 @@ const UNPRUNED_CAPACITY: usize = 256;
 /// - `parents`, the actors of the versions being replaced, which would otherwise reappear immediately.
 /// - The newest actor of each store, whose versions may still be in flight to this node.
 /// - [Attempt entries](super::attempts), which do not count towards the limit.
-pub(crate) fn pruned(past: &VersionVector, parents: &[Actor], entries_max: usize) -> VersionVector {
+pub(super) fn pruned(past: &VersionVector, parents: &[Actor], entries_max: usize) -> VersionVector {
     let rank = |age, dot: &Dot| (age > 0 && !parents.contains(&dot.actor)).then_some(age);
     let actors = past
         .actor_entries()
@@ -182,7 +250,37 @@ mod tests {
         order.into_iter().collect()
     }
 
+    #[test]
+    fn the_entries_of_an_absent_member_outlast_thousands_of_restarts_in_a_bounded_history() {
+        let mut past: VersionVector = (1..=256).map(|sequence| dot(1, sequence, 1)).collect();
+        let at_departure = past.clone();
+        for restarts in 0..30 {
+            let new = (1..=100).map(|sequence| dot(1, 256 + 100 * restarts + sequence, 1));
+            past.join(&new.collect());
+            past = Pruning::Postponed.apply(past, &[], 256).unwrap();
+        }
+        assert!(past.covers(&at_departure));
+        assert!(past.contains(dot(1, 3_001, 1)));
+        assert_eq!(past.entries().len(), 512);
+    }
+
     cartwheel_laws::laws! {
+        fn no_entry_goes_unasked_or_while_a_member_has_its_actor(
+            entries: Vec<(u8, u8)>,
+            held: (u8, u8),
+            max: u8,
+        ) -> bool {
+            let dot = |(node, sequence): (u8, u8)| dot(u64::from(node % 3) + 1, (sequence % 8).into(), 1);
+            let past: VersionVector = entries.into_iter().map(dot).collect();
+            let apply = |pruning: Pruning| pruning.apply(past.clone(), &[], usize::from(max % 16));
+            let held = dot(held);
+            let asked = apply(Pruning::Unless(Arc::new([held].into_iter().collect())));
+
+            apply(Pruning::AskFirst).is_none_or(|kept| kept == past)
+                && apply(Pruning::Postponed).is_some_and(|kept| kept == past)
+                && asked.is_some_and(|kept| past.covers(&kept) && kept.contains(held) == past.contains(held))
+        }
+
         fn pruning_gives_the_same_result_as_the_simple_implementation(
             entries: Vec<(u8, u8, u8)>,
             parents: Vec<(u8, u8)>,

@@ -7,7 +7,7 @@ use cartwheel_core::datatype::Mutation;
 use cartwheel_core::id::{NodeId, RequestId, StoreId};
 use cartwheel_core::replica::{Write, WriteContent};
 use cartwheel_core::time::WallTime;
-use cartwheel_core::version::{Actor, Context, Expiry, Policy, Siblings, Value};
+use cartwheel_core::version::{Actor, Context, Expiry, Policy, Pruning, Siblings, Value};
 use cartwheel_core::{KeptIds, Limits, Record, Stamp, Update};
 use cartwheel_spec::{Action, History, Seen};
 
@@ -268,6 +268,7 @@ impl World {
             },
             continuous_since: boot,
             past_entries_max: 256,
+            pruning: Pruning::Always,
             hint_home: None,
             policy: self.policy(),
             flaw: None,

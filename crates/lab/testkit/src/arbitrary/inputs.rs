@@ -138,6 +138,7 @@ fn completion(g: &mut Gen) -> StorageCompletion {
         0 => Err(UpdateError::NotFound),
         1 => Err(UpdateError::MovedOn),
         2 => Err(UpdateError::Mutation(refusal(g))),
+        3 if any(g) => Err(UpdateError::LongHistory),
         3 => Err(UpdateError::Spent),
         4 => Err(UpdateError::SiblingsTooLarge { bytes: any(g) }),
         _ => {

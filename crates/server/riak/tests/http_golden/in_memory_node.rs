@@ -12,7 +12,7 @@ use cartwheel_core::membership::{Cluster, PlanError};
 use cartwheel_core::replica::{UpdateError, Write, WriteContent};
 use cartwheel_core::ring::{Partition, Ring};
 use cartwheel_core::time::WallTime;
-use cartwheel_core::version::{Actor, Context, Dot, Expiry, Policy, Siblings, Version};
+use cartwheel_core::version::{Actor, Context, Dot, Expiry, Policy, Pruning, Siblings, Version};
 use cartwheel_core::{Answer, Change, ClientError, ClientOp, Config, Key, Record, Update};
 use cartwheel_riak::http::{BucketProps, Call, DataType, Defaults, PropsVerb, Response, ResponseForm, pong};
 use cartwheel_riak::index;
@@ -328,6 +328,7 @@ fn apply_change(siblings: &Siblings, value: WriteContent, write: u64) -> Result<
         },
         continuous_since: 1,
         past_entries_max: 50,
+        pruning: Pruning::Always,
         hint_home: None,
         policy: Policy::KeepSiblings,
         flaw: None,

@@ -13,7 +13,7 @@ use cartwheel_core::id::{NodeId, RequestId, StoreId};
 use cartwheel_core::replica::{UpdateError, Write, WriteContent};
 use cartwheel_core::storage::{Page, StorageCompletion, StorageError, StorageOp, StorageRequest, Ticket};
 use cartwheel_core::time::WallTime;
-use cartwheel_core::version::{Actor, Context, Expiry, Policy, Siblings, Value};
+use cartwheel_core::version::{Actor, Context, Expiry, Policy, Pruning, Siblings, Value};
 use cartwheel_core::{Change, Key, Update};
 use cartwheel_store::{Identity, OpenedStore, Store, StoreHandle};
 use tempfile::TempDir;
@@ -101,6 +101,7 @@ pub fn put_with_hint(request: u64, value: &str, hint_home: Option<NodeId>) -> Up
         },
         continuous_since: 1,
         past_entries_max: 10,
+        pruning: Pruning::Always,
         hint_home,
         policy: Policy::KeepSiblings,
         flaw: None,

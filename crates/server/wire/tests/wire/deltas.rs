@@ -8,7 +8,7 @@ use cartwheel_core::id::{NodeId, OpId, RequestId, StoreId};
 use cartwheel_core::message::{Message, ReplicaMessage};
 use cartwheel_core::replica::{Write, WriteContent};
 use cartwheel_core::time::WallTime;
-use cartwheel_core::version::{Actor, Context, Dot, Expiry, Policy, Value, Version};
+use cartwheel_core::version::{Actor, Context, Dot, Expiry, Policy, Pruning, Value, Version};
 use cartwheel_core::{KeptIds, Key, Record, Update};
 use cartwheel_wire::{
     DecodeError, DeltaReader, DeltaWriter, decode_message, decode_record, decode_record_with_delta,
@@ -241,6 +241,7 @@ fn with_increments(record: &Record, request: RequestId, fields: u32) -> Record {
         },
         continuous_since: 1,
         past_entries_max: u32::MAX,
+        pruning: Pruning::Always,
         hint_home: None,
         policy: Policy::KeepSiblings,
         flaw: None,

@@ -49,9 +49,9 @@ impl Oracle {
             self.known.losses.spent.get_or_default(key.clone()).join(&spent);
         }
 
-        let entries_max = snapshot.processes[node.position()].config.past_entries_max as usize;
+        let config = &snapshot.processes[node.position()].config;
         self.siblings
-            .on_coordinated(&self.contexts, key, &write.context.0, entries_max, before, change);
+            .on_coordinated(&self.contexts, key, &write.context.0, config, before, change);
     }
 
     fn check_dot(&mut self, truth: &Truth, issued: IssuedDot<'_>, id: Option<WriteId>, write: &Write) {

@@ -129,7 +129,7 @@ mod tests {
     use cartwheel_core::id::RequestId;
     use cartwheel_core::replica::Write;
     use cartwheel_core::time::WallTime;
-    use cartwheel_core::version::{Context, Expiry, Value};
+    use cartwheel_core::version::{Context, Expiry, Pruning, Value};
 
     use super::*;
     use crate::oracles::test_history::{dot, key, siblings, version};
@@ -161,6 +161,7 @@ mod tests {
                 },
                 continuous_since: boot,
                 past_entries_max: 256,
+                pruning: Pruning::Always,
                 hint_home: None,
                 policy: Policy::KeepSiblings,
                 flaw: None,

@@ -1,13 +1,14 @@
 //! The `SiblingBound` invariant during a run: of two siblings on one disk, neither was written by a client
 //! that had seen the other. A key therefore never has more siblings than concurrent writes.
 //!
-//! A write is exempt if its own dot was pruned from a causal history, or if it was retried and applied twice.
+//! A write is exempt if its own dot was pruned from a causal history in a study of truncation, or if it was
+//! retried and applied twice.
 
 use std::collections::{BTreeMap, BTreeSet};
 
 use cartwheel_check::{Skip, ViolationKind, WriteId};
 use cartwheel_core::version::{Actor, Dot, Siblings, Version, VersionVector, first_lane};
-use cartwheel_core::{Change, Key};
+use cartwheel_core::{Change, Config, Key};
 
 use super::contexts::ContextOracle;
 use super::version_with;
@@ -29,17 +30,13 @@ pub struct SiblingOracle {
     pub revived: BTreeSet<WriteId>,
 }
 
-/// Returns the dots that a coordinator legitimately pruned from the causal history of a write with `context`.
-pub fn pruned_dots(
-    context: &VersionVector,
-    entries_max: usize,
-    before: &Siblings,
-    change: &Change,
-) -> Vec<Dot> {
+/// Returns the dots that a coordinator legitimately truncated from the causal history of a write with `context`.
+pub fn pruned_dots(context: &VersionVector, config: &Config, before: &Siblings, change: &Change) -> Vec<Dot> {
     let Some(Version { past, .. }) = change.dot.and_then(|dot| version_with(&change.siblings, dot)) else {
         return Vec::new();
     };
-    if past.entries().len() - past.attempt_entries().len() < entries_max {
+    let actors = past.entries().len() - past.attempt_entries().len();
+    if !config.truncates_histories || actors < config.past_entries_max as usize {
         return Vec::new();
     }
 
@@ -78,18 +75,17 @@ fn may_prune(actor: Actor, kept: &VersionVector, record: &Siblings) -> bool {
 }
 
 impl SiblingOracle {
-    /// Called when a coordinator applies a write with `context`. Its causal history is limited to
-    /// `entries_max` entries.
+    /// Called when a coordinator applies a write with `context`.
     pub fn on_coordinated(
         &mut self,
         contexts: &ContextOracle,
         key: &Key,
         context: &VersionVector,
-        entries_max: usize,
+        config: &Config,
         before: &Siblings,
         change: &Change,
     ) {
-        for last in pruned_dots(context, entries_max, before, change) {
+        for last in pruned_dots(context, config, before, change) {
             let through = self.pruned_through.entry((key.clone(), last.actor)).or_default();
             self.forgotten
                 .extend(contexts.writes_between(key, *through, last));

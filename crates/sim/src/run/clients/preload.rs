@@ -4,7 +4,7 @@ use std::sync::Arc;
 
 use cartwheel_core::replica::Write;
 use cartwheel_core::time::WallTime;
-use cartwheel_core::version::{Actor, Expiry, Siblings};
+use cartwheel_core::version::{Actor, Expiry, Pruning, Siblings};
 use cartwheel_core::{Answer, Change, ClientOp, Key, Update};
 
 use crate::run::Simulator;
@@ -75,6 +75,7 @@ impl Simulator<'_> {
             new_actor,
             continuous_since: disk.continuous_since,
             past_entries_max: self.scenario.cluster.past_entries_max,
+            pruning: Pruning::Always,
             hint_home: None,
             policy: self.scenario.policy(),
             flaw: None,

@@ -11,7 +11,7 @@ use cartwheel_core::replica::Write;
 use cartwheel_core::ring::Partition;
 use cartwheel_core::storage::{StorageCompletion, StorageError, StorageOp, StorageRequest, Ticket};
 use cartwheel_core::time::WallTime;
-use cartwheel_core::version::{Actor, Context, Expiry, Policy, Value};
+use cartwheel_core::version::{Actor, Context, Expiry, Policy, Pruning, Value};
 use cartwheel_core::{Key, Update};
 use cartwheel_store::{Identity, Step, Store, StoreHandle, Worker};
 use tempfile::TempDir;
@@ -137,6 +137,7 @@ fn put_as(request: u64, key: Key, value: Value, hint_for: Option<NodeId>) -> Sto
         },
         continuous_since: 1,
         past_entries_max: 10,
+        pruning: Pruning::Always,
         hint_home: hint_for,
         policy: Policy::KeepSiblings,
         flaw: None,

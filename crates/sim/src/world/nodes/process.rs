@@ -225,6 +225,7 @@ pub(crate) fn config(scenario: &ScenarioFile, ring: Ring) -> Config {
     config.fit_send_queue(queue.messages_max, queue.bytes_max);
     config.founding_wait = keys.founding_wait.map_or(Duration::ZERO, Span::duration);
     config.keeps_inventory = keys.keeps_inventory.unwrap_or(false);
+    config.truncates_histories = keys.truncates_histories.unwrap_or(keys.past_entries_max < 10);
     config.reap_limits = keys.reap_limits();
     if let Some(chance) = keys.read_repair_chance {
         config.read_repairs_per_million = (chance.value() * 1e6).round() as u32;

@@ -74,6 +74,18 @@ impl Puts {
         returned
     }
 
+    /// Handles a put whose causal history is due for pruning. Returns the requests, which must be started again
+    /// once the members have been asked.
+    pub fn on_long_history(&mut self, cx: &mut Cx, op: OpId) -> Vec<(Caller, PutRequest)> {
+        let Some(put) = self.running.get_mut(&op) else {
+            return Vec::new();
+        };
+
+        let returned = put.take_callers(|_| true);
+        self.finish(cx, op);
+        returned
+    }
+
     /// Handles a put that would take the siblings of its key over a limit. The store may still count expired
     /// values, so the put is tried once more after those are removed.
     pub fn on_siblings_too_large(&mut self, cx: &mut Cx, op: OpId, bytes: u64) {

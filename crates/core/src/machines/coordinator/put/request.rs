@@ -16,7 +16,7 @@ use crate::model::key::Key;
 use crate::model::limits::KeptIds;
 use crate::model::record::{Update, Write, WriteContent};
 use crate::model::time::Instant;
-use crate::model::version::{Dot, Policy};
+use crate::model::version::{Dot, Policy, Pruning};
 
 /// A put whose options have been validated.
 #[derive(Clone, Debug)]
@@ -39,6 +39,8 @@ pub(crate) struct PutRequest {
     pub has_repeated_read: bool,
     /// Whether this node has already removed the key's expired values to make room for this put.
     pub has_expired_values: bool,
+    /// What this node has learned by [asking the members](crate::machines::coordinator::history_checks).
+    pub pruning: Pruning,
     /// Whether this node coordinates the put only if no other node accepts it. It then waits for its store,
     /// however slow.
     pub is_last_resort: bool,
@@ -66,6 +68,7 @@ impl PutRequest {
             has_read: false,
             has_repeated_read: false,
             has_expired_values: false,
+            pruning: Pruning::AskFirst,
             is_last_resort: false,
             silent_candidates: Vec::new(),
         }
@@ -222,6 +225,11 @@ impl PutRequest {
             WriteContent::Changed(_) if cx.has(Flaw::DataTypeWithoutLimit) => None,
             WriteContent::Changed(_) => cx.env.config.data_type_bytes_max,
         };
+        let pruning = if cx.env.config.truncates_histories {
+            Pruning::Always
+        } else {
+            self.pruning.clone()
+        };
 
         Update::Coordinate {
             write,
@@ -231,6 +239,7 @@ impl PutRequest {
             new_actor: cx.next_actor(),
             continuous_since: cx.continuous_since(),
             past_entries_max: past_entries_max(cx, &self.key, &self.write.value),
+            pruning,
             hint_home,
             policy,
             flaw: cx.env.config.flaw,

@@ -11,7 +11,7 @@ use crate::model::id::{NodeId, RequestId, StoreId};
 use crate::model::limits::KeptIds;
 use crate::model::record::{Record, Update, Write, WriteContent};
 use crate::model::time::WallTime;
-use crate::model::version::{Actor, Context, Expiry, Policy, Siblings, Value, Version};
+use crate::model::version::{Actor, Context, Expiry, Policy, Pruning, Siblings, Value, Version};
 
 struct Replica {
     node: u64,
@@ -60,6 +60,7 @@ impl Replica {
             },
             continuous_since: 1,
             past_entries_max: u32::MAX,
+            pruning: Pruning::Always,
             hint_home: None,
             policy: Policy::KeepSiblings,
             flaw: None,

@@ -9,7 +9,7 @@ use super::*;
 use crate::model::id::{NodeId, StoreId};
 use crate::model::record::{Record, Update, Write};
 use crate::model::time::WallTime;
-use crate::model::version::{Actor, Expiry, Policy};
+use crate::model::version::{Actor, Expiry, Policy, Pruning};
 
 fn coordinate(record: &mut Record, node: u64, request: usize, context: Context, policy: Policy) {
     let value = Value::Data(vec![request as u8].into()).into();
@@ -35,6 +35,7 @@ fn coordinate(record: &mut Record, node: u64, request: usize, context: Context, 
         new_actor,
         continuous_since: 1,
         past_entries_max: 256,
+        pruning: Pruning::Always,
         hint_home: None,
         policy,
         flaw: None,

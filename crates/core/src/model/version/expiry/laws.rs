@@ -11,7 +11,7 @@ use super::*;
 use crate::model::datatype::{MergedValue, Mutation, Op, SetOp, State};
 use crate::model::id::{NodeId, RequestId, StoreId};
 use crate::model::record::{Record, Update, Write, WriteContent};
-use crate::model::version::{Actor, Context, Policy};
+use crate::model::version::{Actor, Context, Policy, Pruning};
 
 /// Each step takes one microsecond.
 const STEPS_MAX: usize = 30;
@@ -128,6 +128,7 @@ fn coordinate(write: Write, node: u64, policy: Policy) -> Update {
         new_actor,
         continuous_since,
         past_entries_max,
+        pruning: Pruning::Always,
         hint_home: None,
         policy,
         flaw: None,

@@ -7,7 +7,7 @@ use cartwheel_core::id::{NodeId, RequestId, StoreId};
 use cartwheel_core::replica::Write;
 use cartwheel_core::storage::{StorageError, StorageOp, StorageRequest};
 use cartwheel_core::time::WallTime;
-use cartwheel_core::version::{Actor, Context, Expiry, Policy, Value};
+use cartwheel_core::version::{Actor, Context, Expiry, Policy, Pruning, Value};
 
 use super::*;
 use crate::lifecycle::open::OpenedStore;
@@ -38,6 +38,7 @@ fn put(n: u64, value: &[u8]) -> Update {
         },
         continuous_since: 1,
         past_entries_max: 10,
+        pruning: Pruning::Always,
         hint_home: None,
         policy: Policy::KeepSiblings,
         flaw: None,

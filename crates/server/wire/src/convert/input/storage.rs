@@ -249,6 +249,7 @@ fn encode_update(result: &Result<Change, UpdateError>) -> Outcome {
         Err(UpdateError::NotFound) => Outcome::Refused(proto::UpdateError::NotFound.into()),
         Err(UpdateError::MovedOn) => Outcome::Refused(proto::UpdateError::MovedOn.into()),
         Err(UpdateError::Spent) => Outcome::Refused(proto::UpdateError::Spent.into()),
+        Err(UpdateError::LongHistory) => Outcome::Refused(proto::UpdateError::LongHistory.into()),
         Err(UpdateError::Mutation(refusal)) => Outcome::NotChanged(refusal.into()),
         Err(UpdateError::SiblingsTooLarge { bytes }) => Outcome::SiblingsTooLarge(*bytes),
     }
@@ -260,6 +261,7 @@ fn decode_update_error(code: i32) -> Result<UpdateError> {
         proto::UpdateError::NotFound => Ok(UpdateError::NotFound),
         proto::UpdateError::MovedOn => Ok(UpdateError::MovedOn),
         proto::UpdateError::Spent => Ok(UpdateError::Spent),
+        proto::UpdateError::LongHistory => Ok(UpdateError::LongHistory),
     }
 }
 

@@ -396,6 +396,7 @@ pub enum UpdateError {
     NotFound = 1,
     MovedOn = 2,
     Spent = 3,
+    LongHistory = 4,
 }
 impl UpdateError {
     /// String value of the enum field names used in the ProtoBuf definition.
@@ -408,6 +409,7 @@ impl UpdateError {
             Self::NotFound => "UPDATE_ERROR_NOT_FOUND",
             Self::MovedOn => "UPDATE_ERROR_MOVED_ON",
             Self::Spent => "UPDATE_ERROR_SPENT",
+            Self::LongHistory => "UPDATE_ERROR_LONG_HISTORY",
         }
     }
     /// Creates an enum from field names used in the ProtoBuf definition.
@@ -417,6 +419,7 @@ impl UpdateError {
             "UPDATE_ERROR_NOT_FOUND" => Some(Self::NotFound),
             "UPDATE_ERROR_MOVED_ON" => Some(Self::MovedOn),
             "UPDATE_ERROR_SPENT" => Some(Self::Spent),
+            "UPDATE_ERROR_LONG_HISTORY" => Some(Self::LongHistory),
             _ => None,
         }
     }

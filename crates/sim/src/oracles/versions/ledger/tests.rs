@@ -3,7 +3,7 @@ use cartwheel_core::id::RequestId;
 use cartwheel_core::replica::Write;
 use cartwheel_core::storage::Ticket;
 use cartwheel_core::time::WallTime;
-use cartwheel_core::version::Context;
+use cartwheel_core::version::{Context, Pruning};
 
 use super::*;
 use crate::oracles::test_history::{TestHistory, dot, key, siblings, version};
@@ -47,6 +47,7 @@ fn a_deleted_entry_may_be_written_again_only_by_a_retried_request() {
             new_actor: dot(1, 1).actor,
             continuous_since: 1,
             past_entries_max: 10,
+            pruning: Pruning::Always,
             hint_home: None,
             policy: Policy::KeepSiblings,
             flaw: None,
