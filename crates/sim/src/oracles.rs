@@ -248,8 +248,7 @@ impl Oracle {
     pub fn on_disk_restored(&mut self, snapshot: &ClusterSnapshot<'_>, node: NodeIndex) {
         self.on_disk_lost(snapshot, node);
 
-        let saved = snapshot.disk(node.id()).cluster.as_ref();
-        self.overlap.on_disk_restored(saved.map(|cluster| &cluster.ring));
+        self.overlap.on_disk_restored(node.id());
         self.recovery.on_disk_restored(node.id());
         self.inventory.on_disk_restored(snapshot, node.id());
         self.stale_disks.on_disk_restored(snapshot, node.id());

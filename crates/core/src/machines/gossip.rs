@@ -667,13 +667,19 @@ impl Gossip {
             return;
         };
 
-        let is_unreported = member.status.is_active() && member.progress.seen < version;
+        let is_new = member.progress.seen < version;
+        let is_unreported = member.status.is_active() && (is_new || cx.env.cluster.awaits_step_report(me));
         let is_adopted =
             self.saved.ring == version && work.oldest_ring.is_none_or(|oldest| oldest >= version);
         if cx.startup.is_serving() && is_unreported && is_adopted {
             let store = cx.env.boot.store;
             let is_founder = cx.env.config.founders.contains(&me);
             self.change(cx, |cluster| {
+                cluster.report_step(me);
+                if !is_new {
+                    return;
+                }
+
                 if is_founder {
                     cluster.propose_id(me, store);
                 }

@@ -21,6 +21,7 @@ mod plan_risks;
 mod raise;
 mod register;
 mod staging;
+mod step_reports;
 mod stop;
 pub(crate) mod store_copies;
 

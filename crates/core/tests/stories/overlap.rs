@@ -172,3 +172,44 @@ fn a_put_does_not_fail_for_a_home_that_the_ring_has_since_replaced() {
     cluster.end_delays();
     assert_eq!(cluster.values(put), ["milk"]);
 }
+
+/// n3 reports the last step of a join, loses its disk, and learns the previous step from n2, which is behind.
+#[test]
+fn a_ring_change_waits_for_a_member_that_has_forgotten_its_step() {
+    let mut cluster = TestCluster::new(3);
+    cluster.start_new_node(4);
+    cluster.advance(LONG);
+    cluster.is_delayed = |_, _, message| matches!(message, Message::AntiEntropy(_));
+    let join = AdminOp::Stage {
+        node: NodeId(4),
+        change: Change::Join(Share::default()),
+    };
+    cluster.administer(1, join);
+    cluster.administer(1, AdminOp::Commit { shown: None });
+    cluster.advance(LONG);
+
+    cluster.is_delayed = |_, to, message| to == 2 && matches!(message, Message::Membership(_));
+    cluster.advance(12 * LONG);
+    let phase = |cluster: &TestCluster, node| cluster.status(node).cluster().ring.phase();
+    assert_eq!(phase(&cluster, 3), Some(Phase::Switching));
+
+    cluster.delayed.clear();
+    cluster.end_delays();
+    cluster.cut.extend([1, 4]);
+    cluster.lose_disk(3);
+    cluster.advance(LONG);
+    assert!(cluster.status(3).serves());
+    assert_eq!(phase(&cluster, 3), Some(Phase::Copying));
+
+    cluster.cut = [3].into();
+    cluster.advance(LONG);
+    assert_eq!(
+        phase(&cluster, 1),
+        Some(Phase::Switching),
+        "n3 still reads from the old homes"
+    );
+
+    cluster.cut.clear();
+    cluster.advance(3 * LONG);
+    assert_eq!(phase(&cluster, 1), None);
+}

@@ -415,21 +415,16 @@ fn a_node_may_delete_expired_values_only_once_it_has_read_most_clocks() {
 }
 
 #[test]
-fn a_restored_disk_with_the_latest_ring_is_no_rival() {
-    let excuse = |saved: fn(&Ring) -> Option<&Ring>| {
-        Fixture::new().excuse_of_stale_get(|fixture| {
-            fixture.at(20, |oracle, now| {
-                oracle
-                    .overlap
-                    .on_ring_changed(now, NodeId(1), &mut oracle.findings);
-            });
-            fixture.oracle.overlap.on_disk_restored(saved(&fixture.ring));
-        })
-    };
-    assert_eq!(
-        [excuse(|_| None), excuse(|ring| Some(ring))],
-        [Some(Exemption::RivalRings), None]
-    );
+fn a_restored_disk_that_serves_no_earlier_ring_is_no_rival() {
+    let excuse = Fixture::new().excuse_of_stale_get(|fixture| {
+        fixture.at(20, |oracle, now| {
+            oracle
+                .overlap
+                .on_ring_changed(now, NodeId(1), &mut oracle.findings);
+        });
+        fixture.oracle.overlap.on_disk_restored(NodeId(1));
+    });
+    assert_eq!(excuse, None);
 }
 
 #[test]

@@ -148,7 +148,9 @@ impl Startup {
     fn awaits_current_state(&self, env: &Env, now: Instant) -> bool {
         let me = env.config.node;
         let has_peers = env.cluster.members.keys().any(|node| *node != me);
-        env.cluster.is_active(me) && has_peers && self.confirmed_by.is_empty() && !self.is_time_up(env, now)
+        // Only a member can hold up a ring change until this boot has caught up with it.
+        let is_confirmed = self.confirmed_by.iter().any(|peer| env.cluster.is_active(*peer));
+        env.cluster.is_active(me) && has_peers && !is_confirmed && !self.is_time_up(env, now)
     }
 
     /// Returns the verdict in [`Stage::Stale`].

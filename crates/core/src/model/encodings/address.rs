@@ -10,12 +10,13 @@ use crate::model::membership::{Contact, Feature};
 /// What this release announces. A node of 0.1.5 turns a rule off if a member lacks its field, and expects
 /// `ring=homes` last.
 const FIELDS: &str = "attempts=numbered,context=packed,tombstones=retained,leases=granted,leaves=cancellable,\
-                      lags=reported,requests=logged,changes=pending,forward=offer,ring=homes";
+                      lags=reported,requests=logged,changes=pending,steps=renewed,forward=offer,ring=homes";
 
 fn field(feature: Feature) -> &'static str {
     match feature {
         Feature::RetainedTombstones => "tombstones=retained",
         Feature::PendingChanges => "changes=pending",
+        Feature::RenewedSteps => "steps=renewed",
     }
 }
 
@@ -47,11 +48,15 @@ mod tests {
         };
         assert_eq!(
             contact.with_features().address,
-            "host:1,attempts=numbered,context=packed,tombstones=retained,leases=granted,leaves=cancellable,lags=reported,requests=logged,changes=pending,forward=offer,ring=homes"
+            "host:1,attempts=numbered,context=packed,tombstones=retained,leases=granted,leaves=cancellable,lags=reported,requests=logged,changes=pending,steps=renewed,forward=offer,ring=homes"
         );
         assert_eq!(Contact::default().with_features().address, FIELDS);
 
-        for feature in [Feature::RetainedTombstones, Feature::PendingChanges] {
+        for feature in [
+            Feature::RetainedTombstones,
+            Feature::PendingChanges,
+            Feature::RenewedSteps,
+        ] {
             assert!(!contact.announces(feature));
             assert!(contact.with_features().announces(feature));
         }

@@ -128,6 +128,11 @@ fn copy_stage_name(node: NodeId) -> Vec<u8> {
     [&numbered_name(COMPETING_HOMES_PREFIX, node.0)[..], b"stage"].concat()
 }
 
+/// Shares that prefix too.
+fn step_report_name(node: NodeId) -> Vec<u8> {
+    [&numbered_name(COMPETING_HOMES_PREFIX, node.0)[..], b"step"].concat()
+}
+
 fn id_entry(id: &Register<ClusterId>) -> Register<Option<MetadataValue>> {
     Register {
         count: id.count,
@@ -209,6 +214,15 @@ impl Cluster {
         let value = [&round.0.to_be_bytes()[..], &[stage as u8]].concat();
         let entry = self.metadata.entry(copy_stage_name(node)).or_default();
         entry.set(node, Some(MetadataValue(value)));
+    }
+
+    pub(crate) fn has_step_report(&self, node: NodeId, digest: u64) -> bool {
+        self.metadata_of(&step_report_name(node)) == Some(&digest.to_be_bytes())
+    }
+
+    pub(crate) fn set_step_report(&mut self, node: NodeId, digest: u64) {
+        let entry = self.metadata.entry(step_report_name(node)).or_default();
+        entry.set(node, Some(MetadataValue(digest.to_be_bytes().into())));
     }
 
     pub(crate) fn requested_n(&self, which: RequestedN) -> Option<u8> {

@@ -240,6 +240,7 @@ impl Cluster {
     pub(crate) fn all_have_seen(&self, version: RingVersion) -> bool {
         let mut active = self.members.values().filter(|member| member.status.is_active());
         active.all(|member| member.progress.seen >= version)
+            && !self.active().any(|node| self.awaits_step_report(node))
     }
 
     /// Returns whether `version` is the latest version of the ring that `node` has saved.

@@ -10,6 +10,8 @@ pub enum Feature {
     /// Members record which staged changes they have committed or cleared. A release without this is too old
     /// to work with.
     PendingChanges,
+    /// Members report a step of a ring change again after each start.
+    RenewedSteps,
 }
 
 impl Cluster {

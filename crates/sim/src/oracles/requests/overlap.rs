@@ -11,7 +11,7 @@
 //!
 //! Two kinds of writes are exempt: those acknowledged before a fault destroyed a copy of their key, and those
 //! acknowledged before or while rival rings were in use. Rival rings arise when two operators' commits
-//! collide or a stale disk brings back an old ring, and last until all nodes settle on one ring. Both
+//! collide or a node serves with the old ring of a restored disk, and last until all nodes settle on one ring. Both
 //! exemptions end once all homes hold the writes again, or the homes that lost them have [fetched their
 //! data](rebuilds).
 
@@ -45,9 +45,10 @@ pub struct OverlapOracle {
     /// Whether two commits collided or an old ring version reappeared, and the nodes have not yet settled on
     /// one ring.
     is_contested: bool,
-    /// The ring that each node has adopted last.
+    /// The latest ring that each node has adopted.
     adopted: BTreeMap<NodeId, RingVersion>,
-    /// The ring that each node had when it lost its disk. Its peers may still count on its report of that one.
+    /// That ring, for the nodes that run on a restored disk. They cannot tell it from a current one while they
+    /// hear no peer that knows better.
     forgotten: BTreeMap<NodeId, RingVersion>,
     acked: Lookup<Key, Arc<AckedWrites>>,
     /// The ring under which each node first received each put.
@@ -85,6 +86,7 @@ struct PendingGet {
 
 impl OverlapOracle {
     pub fn on_put(&mut self, snapshot: &ClusterSnapshot<'_>, node: NodeId, request: RequestId) {
+        self.note_forgotten_rings(snapshot);
         if let Some(ring) = snapshot.ring(node) {
             self.puts.get_or_insert_with((node, request), || ring.clone());
         }
@@ -130,6 +132,7 @@ impl OverlapOracle {
     }
 
     pub fn on_get(&mut self, snapshot: &ClusterSnapshot<'_>, node: NodeId, call: CallId, key: &Key) {
+        self.note_forgotten_rings(snapshot);
         self.end_exemptions(snapshot, key);
         let Some(ring) = snapshot.ring(node) else { return };
         let Some(acked) = self.acked.get(key) else { return };
@@ -229,20 +232,13 @@ impl OverlapOracle {
     }
 
     pub fn on_disk_lost(&mut self, node: NodeId) {
-        if let Some(version) = self.adopted.remove(&node) {
-            let forgotten = self.forgotten.entry(node).or_insert(version);
-            *forgotten = version.max(*forgotten);
-        }
+        self.forgotten.remove(&node);
     }
 
-    /// Called when a disk with the ring `saved` is restored. That is harmless only if it is the latest ring,
-    /// with no change in progress.
-    pub fn on_disk_restored(&mut self, saved: Option<&Ring>) {
-        let Some(latest) = self.rings.keys().next_back() else {
-            return;
-        };
-        let is_harmless = saved.is_some_and(|ring| ring.version() == *latest && ring.phase().is_none());
-        self.is_contested |= !is_harmless;
+    pub fn on_disk_restored(&mut self, node: NodeId) {
+        if let Some(version) = self.adopted.get(&node) {
+            self.forgotten.insert(node, *version);
+        }
     }
 
     /// Ends the exemptions for the writes to `key` that all its homes hold again, unless an in-flight get may

@@ -18,10 +18,9 @@ impl OverlapOracle {
     pub fn on_ring_changed(&mut self, snapshot: &ClusterSnapshot<'_>, node: NodeId, findings: &mut Findings) {
         let Some(ring) = snapshot.ring(node) else { return };
         self.add_ring(ring);
-        self.adopted.insert(node, ring.version());
-        self.is_contested |= snapshot.statuses().any(|status| {
-            status.serves() && self.has_forgotten_later_ring(status.node(), &status.cluster().ring)
-        });
+        let adopted = self.adopted.entry(node).or_default();
+        *adopted = ring.version().max(*adopted);
+        self.note_forgotten_rings(snapshot);
 
         let (readers, writers) = rings_in_use(snapshot);
         for reader in &readers {
@@ -31,8 +30,12 @@ impl OverlapOracle {
         }
     }
 
-    fn has_forgotten_later_ring(&self, node: NodeId, ring: &Ring) -> bool {
-        self.forgotten.get(&node) > Some(&ring.version())
+    /// Notes a rival if a node on a restored disk serves with an earlier ring than it has had.
+    pub(super) fn note_forgotten_rings(&mut self, snapshot: &ClusterSnapshot<'_>) {
+        self.is_contested |= self.forgotten.iter().any(|(node, forgotten)| {
+            let status = snapshot.status(*node);
+            status.is_some_and(|status| status.serves() && status.oldest_ring() < *forgotten)
+        });
     }
 
     fn add_ring(&mut self, ring: &Ring) {
@@ -124,21 +127,15 @@ mod tests {
     use super::*;
 
     #[test]
-    fn only_a_lost_disk_excuses_a_node_that_uses_an_earlier_ring_than_it_had() {
-        let [one, two] = [NodeId(1), NodeId(2)];
-        let first = Ring::new(&[one, two], 8, 1).unwrap();
-        let mut homes = first.homes_of_all(1);
-        homes.reverse();
-        let later = first.moving_to(homes);
-
+    fn only_a_restored_disk_excuses_an_earlier_ring() {
+        let node = NodeId(1);
+        let version = Ring::new(&[node], 8, 1).unwrap().version();
         let mut oracle = OverlapOracle::default();
-        oracle
-            .adopted
-            .extend([(one, later.version()), (two, later.version())]);
-        oracle.on_disk_lost(one);
+        oracle.adopted.insert(node, version);
 
-        assert!(oracle.has_forgotten_later_ring(one, &first));
-        assert!(!oracle.has_forgotten_later_ring(one, &later));
-        assert!(!oracle.has_forgotten_later_ring(two, &first));
+        oracle.on_disk_restored(node);
+        assert_eq!(oracle.forgotten.get(&node), Some(&version));
+        oracle.on_disk_lost(node);
+        assert_eq!(oracle.forgotten.get(&node), None);
     }
 }
