@@ -272,7 +272,7 @@ excuses! {
     Exemption, limit;
     RepeatedByClient = "repeated_by_client": "A write that its client retries may take effect twice",
     OneValueBucket = "one_value_bucket": "A bucket that keeps one value drops concurrent writes",
-    PrunedPast = "pruned_past": "With truncated histories, a version may return after later actors have written its key",
+    PrunedPast = "pruned_past": "A version may return after many later actors have written its key",
     LastCopyDestroyed = "last_copy_destroyed": "A write may be lost if its last readable copy is destroyed",
     RolledBack = "rolled_back": "Restoring the whole cluster undoes the writes since the backups",
     OldDataKept = "old_data_kept": "Deleted keys may return from a stale disk that may hold the last \

@@ -16,7 +16,7 @@ use crate::model::merkle_tree::{Leaf, TreeHash, TreeNode};
 use crate::model::record::{LastHintAction, Update};
 use crate::model::ring::{Partition, RingVersion};
 use crate::model::time::Instant;
-use crate::model::version::Digest;
+use crate::model::version::{Digest, VersionVector};
 
 /// The operation that is waiting for a storage request.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -39,6 +39,12 @@ pub(crate) enum Waiter {
     CopyCheck(OpId),
     /// A peer asks which versions this node's copy has.
     Dots { from: NodeId, op: OpId },
+    /// The same, but the answer waits for a sync. `dots` is set once the store has reported the versions.
+    DurableDots {
+        from: NodeId,
+        op: OpId,
+        dots: Option<VersionVector>,
+    },
     /// A peer writes to this node's copy.
     Write { from: NodeId, op: OpId },
     /// Hint delivery reads a page of keys that have a hint for `home`.

@@ -13,6 +13,7 @@ use crate::io::boundary::{Answer, Condition, QuorumKind, ReadOptions};
 use crate::io::message::envelope::DotsMessage;
 use crate::io::quorum::GetNeeds;
 use crate::machines::coordinator::copy_checks::{CheckedCopy, CopyChecks};
+use crate::machines::coordinator::history_checks::HistoryChecks;
 use crate::machines::coordinator::{
     ConditionalPut, GetCaller, GetResult, PutRequest, ReadPurpose, answer_caller,
 };
@@ -47,7 +48,10 @@ impl Machines {
     pub(super) fn on_dots(&mut self, cx: &mut Cx, from: NodeId, message: DotsMessage) {
         let is_trusted = cx.startup.is_serving() && self.gossip.ensure_compared_with(cx, from);
         match message {
-            DotsMessage::Ask { op, key } => CopyChecks::on_ask(cx, from, op, key, is_trusted),
+            DotsMessage::Ask { op, key, is_durable } if is_durable => {
+                HistoryChecks::on_ask(cx, from, op, key, is_trusted)
+            }
+            DotsMessage::Ask { op, key, .. } => CopyChecks::on_ask(cx, from, op, key, is_trusted),
             DotsMessage::Reply { op, dots } => {
                 let dots = if is_trusted { dots } else { None };
                 if self.history_checks.contains(op) {

@@ -15,6 +15,7 @@ use crate::io::storage::completion::StorageCompletion;
 use crate::io::storage::{RecordSummary, StorageError, Ticket};
 use crate::machines::anti_entropy::ExchangeServer;
 use crate::machines::coordinator::copy_checks::CopyChecks;
+use crate::machines::coordinator::history_checks::HistoryChecks;
 use crate::machines::reap::Reaper;
 use crate::machines::replica::ReplicaServer;
 use crate::model::flaw::Flaw;
@@ -234,6 +235,10 @@ impl Machines {
                 ReplicaServer::write_reply(cx, from, op, Err(ReplicaError::Differs));
             }
             (Ok(Ok(change)), Waiter::CopyCheck(op)) => self.on_own_copy(cx, op, Some(change.siblings)),
+            (Ok(Ok(change)), Waiter::DurableDots { from, op, .. }) => {
+                let dots = Some(change.siblings.dots());
+                await_sync(cx, ticket, Waiter::DurableDots { from, op, dots }, key, &change);
+            }
             (Ok(Err(_)), Waiter::HandoffDrop) => self.handoff.on_kept(cx, &key),
             (Ok(Ok(change)), Waiter::ReapStamp { ring }) => {
                 self.reaper.on_stamped(cx, &key, ring, &change);
@@ -250,26 +255,32 @@ impl Machines {
                 self.puts.on_applied(cx, op, &change);
             }
             (Ok(Ok(change)), waiter) => await_sync(cx, ticket, waiter, key, &change),
-            (Ok(Err(UpdateError::Mutation(refusal))), Waiter::Put(op)) => {
+            (Ok(Err(error)), waiter) => self.on_update_rejected(cx, waiter, error),
+        }
+    }
+
+    fn on_update_rejected(&mut self, cx: &mut Cx, waiter: Waiter, error: UpdateError) {
+        match (error, waiter) {
+            (UpdateError::Mutation(refusal), Waiter::Put(op)) => {
                 for (caller, put) in self.puts.on_refused(cx, op, refusal) {
                     self.read_for_refused_put(cx, caller, &put);
                 }
             }
-            (Ok(Err(UpdateError::SiblingsTooLarge { bytes })), Waiter::Put(op)) => {
+            (UpdateError::SiblingsTooLarge { bytes }, Waiter::Put(op)) => {
                 self.puts.on_siblings_too_large(cx, op, bytes);
             }
-            (Ok(Err(UpdateError::LongHistory)), Waiter::Put(op)) => {
+            (UpdateError::LongHistory, Waiter::Put(op)) => {
                 for (caller, put) in self.puts.on_long_history(cx, op) {
                     let checked = self.history_checks.start(cx, caller, put);
                     self.on_history_checked(cx, checked);
                 }
             }
-            (Ok(Err(UpdateError::NotFound)), Waiter::PutHint { op, home }) => {
+            (UpdateError::NotFound, Waiter::PutHint { op, home }) => {
                 self.puts.on_record_missing(cx, op, home);
             }
             // This includes a put whose new actor has no dots left (`UpdateError::Spent`). Another node can
             // coordinate it, because that node has different actors (the counters behind dots, or write IDs).
-            (Ok(Err(_)), waiter) => self.on_update_failed(cx, waiter, StorageError::Failed),
+            (_, waiter) => self.on_update_failed(cx, waiter, StorageError::Failed),
         }
     }
 
@@ -331,6 +342,7 @@ impl Machines {
             Waiter::Write { from, op } | Waiter::Confirm { from, op, .. } => {
                 ReplicaServer::on_write_durable(cx, from, op);
             }
+            Waiter::DurableDots { from, op, dots } => HistoryChecks::answer(cx, from, op, dots),
             Waiter::ExchangeMerge { op } => self.exchanges.on_merged(cx, op, Ok(())),
             Waiter::HandoffDrop => self.handoff.on_dropped(cx, key),
             Waiter::ReapDrop => {
@@ -366,6 +378,7 @@ impl Machines {
             Waiter::HandoffDrop => self.handoff.finish_deletion(cx, false),
             Waiter::Expiry => self.sweeper.on_applied(cx, false),
             Waiter::CopyCheck(op) => self.on_own_copy(cx, op, None),
+            Waiter::DurableDots { from, op, .. } => HistoryChecks::answer(cx, from, op, None),
             Waiter::ReapDrop | Waiter::ReapStamp { .. } => self.reaper.on_update_ended(cx),
             Waiter::Ignored | Waiter::Rebuild => {}
             other => unexpected("failed update", Some(&other)),

@@ -191,9 +191,8 @@ impl Oracle {
         before: &Siblings,
         change: &Change,
     ) {
-        let config = &snapshot.processes[node.position()].config;
         if let Some(write) = update.write() {
-            let pruned = pruned_dots(&write.context.0, config, before, change);
+            let pruned = pruned_dots(snapshot, node, key, &write.context.0, before, change);
             self.ledger.on_pruned(key, &pruned);
         }
 

@@ -144,7 +144,6 @@ fn with_variants(seed: u64, mut scenario: ScenarioFile) -> ScenarioFile {
         streams.of_swarm_subject(42),
         &mut scenario,
     );
-    small_limits::draw_pruning(&mut streams.of_swarm_subject(61), &mut scenario);
     reaping::avoid_idle_scans(&mut scenario);
     load::drop_changes_after_the_end(&mut scenario);
     allow_outage(&mut scenario);

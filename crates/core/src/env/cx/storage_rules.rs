@@ -12,6 +12,7 @@ impl Cx<'_> {
         match waiter {
             Waiter::Read { from, .. }
             | Waiter::Dots { from, .. }
+            | Waiter::DurableDots { from, .. }
             | Waiter::AnswerHashes { from, .. }
             | Waiter::AnswerKeys { from, .. } => {
                 assert!(

@@ -85,12 +85,11 @@ pub enum DotsMessage {
     Ask {
         op: OpId,
         key: Key,
+        /// Whether the answer must wait for a sync, so that no crash brings earlier versions back.
+        is_durable: bool,
     },
     /// `dots` is `None` if the replica cannot read the key, or may have lost it.
-    Reply {
-        op: OpId,
-        dots: Option<VersionVector>,
-    },
+    Reply { op: OpId, dots: Option<VersionVector> },
 }
 
 impl Callee {

@@ -46,7 +46,7 @@ pub(crate) struct CheckedCopy {
 }
 
 /// Returns whether this node can vouch for its copy of `key`.
-fn can_read(cx: &Cx, key: &Key) -> bool {
+pub(super) fn can_read(cx: &Cx, key: &Key) -> bool {
     let partition = cx.env.cluster.ring.partition(key.token());
     cx.storage_has_room()
         && !cx.storage_is_stalled()
@@ -81,7 +81,12 @@ impl CopyChecks {
 
         let op = cx.next_op();
         for &node in &pending {
-            cx.send(node, Message::Dots(DotsMessage::Ask { op, key: key.clone() }));
+            let ask = DotsMessage::Ask {
+                op,
+                key: key.clone(),
+                is_durable: false,
+            };
+            cx.send(node, Message::Dots(ask));
         }
         cx.storage(StorageOp::Read { key: key.clone() }, Waiter::CopyCheck(op));
 
@@ -114,7 +119,7 @@ impl CopyChecks {
     }
 
     pub fn answer(cx: &mut Cx, to: NodeId, op: OpId, copy: Option<Siblings>) {
-        let dots = copy.map(|copy| copy.versions().iter().map(|version| version.dot).collect());
+        let dots = copy.as_ref().map(Siblings::dots);
         cx.send(to, Message::Dots(DotsMessage::Reply { op, dots }));
     }
 

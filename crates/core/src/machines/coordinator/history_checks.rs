@@ -7,15 +7,19 @@ use alloc::sync::Arc;
 use alloc::vec::Vec;
 
 use super::PutRequest;
+use super::copy_checks::can_read;
 use crate::env::cx::{Caller, Cx};
 use crate::env::deadlines::Timer;
+use crate::env::pending_storage::Waiter;
 use crate::io::message::envelope::{DotsMessage, Message};
 use crate::model::deque_map::DequeMap;
 use crate::model::id::{NodeId, OpId};
+use crate::model::key::Key;
+use crate::model::record::Update;
 use crate::model::time::Instant;
 use crate::model::version::{Pruning, VersionVector};
 
-/// The running checks. Each method returns the put of a check that has ended.
+/// The running checks. One that ends returns its put, which must then be started again.
 #[derive(Debug, Default)]
 pub(crate) struct HistoryChecks(DequeMap<OpId, Check>);
 
@@ -43,8 +47,12 @@ impl HistoryChecks {
 
         let op = cx.next_op();
         for &peer in &pending {
-            let key = put.key.clone();
-            cx.send(peer, Message::Dots(DotsMessage::Ask { op, key }));
+            let ask = DotsMessage::Ask {
+                op,
+                key: put.key.clone(),
+                is_durable: true,
+            };
+            cx.send(peer, Message::Dots(ask));
         }
 
         let time_left = put.offered_until.unwrap_or(put.expires_at).since(cx.time());
@@ -60,6 +68,19 @@ impl HistoryChecks {
         };
         self.0.insert(op, check);
         self.end_if_complete(cx, op)
+    }
+
+    /// Starts answering `from`. `is_serving` is `false` if this node is not ready yet.
+    pub fn on_ask(cx: &mut Cx, from: NodeId, op: OpId, key: Key, is_serving: bool) {
+        if is_serving && can_read(cx, &key) {
+            cx.apply(key, Update::Confirm, Waiter::DurableDots { from, op, dots: None });
+        } else {
+            Self::answer(cx, from, op, None);
+        }
+    }
+
+    pub fn answer(cx: &mut Cx, to: NodeId, op: OpId, dots: Option<VersionVector>) {
+        cx.send(to, Message::Dots(DotsMessage::Reply { op, dots }));
     }
 
     pub fn on_reply(

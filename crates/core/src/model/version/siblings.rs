@@ -177,6 +177,11 @@ impl Siblings {
         &self.0
     }
 
+    /// Returns the dots of the versions, without their causal histories.
+    pub(crate) fn dots(&self) -> VersionVector {
+        self.0.iter().map(|version| version.dot).collect()
+    }
+
     /// Returns whether there are no versions, not even tombstones.
     pub fn is_empty(&self) -> bool {
         self.0.is_empty()

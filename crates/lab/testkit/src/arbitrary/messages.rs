@@ -264,6 +264,7 @@ pub(super) fn message(g: &mut Gen) -> Message {
         14 if any(g) => Message::Dots(DotsMessage::Ask {
             op: OpId(any(g)),
             key: key(g),
+            is_durable: any(g),
         }),
         14 => Message::Dots(DotsMessage::Reply {
             op: OpId(any(g)),

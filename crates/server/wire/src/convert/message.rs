@@ -107,12 +107,13 @@ impl From<&DotsMessage> for proto::CopyCheck {
         use proto::copy_check::Body;
 
         let (op, body) = match message {
-            DotsMessage::Ask { op, key } => (op, Body::Ask(key.into())),
+            DotsMessage::Ask { op, key, .. } => (op, Body::Ask(key.into())),
             DotsMessage::Reply { op, dots: Some(dots) } => (op, Body::Held(dots.into())),
             DotsMessage::Reply { op, dots: None } => (op, Body::Unknown(())),
         };
         Self {
             op: op.0,
+            is_durable: matches!(message, DotsMessage::Ask { is_durable: true, .. }),
             body: Some(body),
         }
     }
@@ -120,7 +121,7 @@ impl From<&DotsMessage> for proto::CopyCheck {
 
 impl TryFrom<proto::CopyCheck> for DotsMessage {
     type Error = DecodeError;
-    fn try_from(proto::CopyCheck { op, body }: proto::CopyCheck) -> Result<Self> {
+    fn try_from(proto::CopyCheck { op, is_durable, body }: proto::CopyCheck) -> Result<Self> {
         use proto::copy_check::Body;
 
         let op = OpId(op);
@@ -128,6 +129,7 @@ impl TryFrom<proto::CopyCheck> for DotsMessage {
             Body::Ask(key) => Self::Ask {
                 op,
                 key: key.try_into()?,
+                is_durable,
             },
             Body::Held(dots) => Self::Reply {
                 op,

@@ -763,6 +763,7 @@ fn dots() {
         Message::Dots(DotsMessage::Ask {
             op,
             key: Key::new(b"b", b"k"),
+            is_durable: false,
         }),
         "5a1109050000000000000012061201621a016b",
     );

@@ -9,6 +9,7 @@ use super::coordinator_time;
 use crate::oracles::Oracle;
 use crate::oracles::versions::dots::IssuedDot;
 use crate::oracles::versions::once_per_request::is_renewal;
+use crate::oracles::versions::siblings::pruned_dots;
 use crate::oracles::versions::version_with;
 use crate::util::node_index::NodeIndex;
 use crate::workload::Truth;
@@ -49,9 +50,8 @@ impl Oracle {
             self.known.losses.spent.get_or_default(key.clone()).join(&spent);
         }
 
-        let config = &snapshot.processes[node.position()].config;
-        self.siblings
-            .on_coordinated(&self.contexts, key, &write.context.0, config, before, change);
+        let pruned = pruned_dots(snapshot, node, key, &write.context.0, before, change);
+        self.siblings.on_pruned(&self.contexts, key, &pruned);
     }
 
     fn check_dot(&mut self, truth: &Truth, issued: IssuedDot<'_>, id: Option<WriteId>, write: &Write) {

@@ -1,14 +1,15 @@
 //! The `SiblingBound` invariant during a run: of two siblings on one disk, neither was written by a client
 //! that had seen the other. A key therefore never has more siblings than concurrent writes.
 //!
-//! A write is exempt if its own dot was pruned from a causal history in a study of truncation, or if it was
-//! retried and applied twice.
+//! A write is exempt if it was retried and applied twice, or if its own dot was pruned from a causal history.
+//! Unless histories are truncated for a study, no member's disk may have had it then, so that only a late message
+//! or a snapshot can bring it back.
 
 use std::collections::{BTreeMap, BTreeSet};
 
 use cartwheel_check::{Skip, ViolationKind, WriteId};
 use cartwheel_core::version::{Actor, Dot, Siblings, Version, VersionVector, first_lane};
-use cartwheel_core::{Change, Config, Key};
+use cartwheel_core::{Change, Key};
 
 use super::contexts::ContextOracle;
 use super::version_with;
@@ -30,15 +31,35 @@ pub struct SiblingOracle {
     pub revived: BTreeSet<WriteId>,
 }
 
-/// Returns the dots that a coordinator legitimately truncated from the causal history of a write with `context`.
-pub fn pruned_dots(context: &VersionVector, config: &Config, before: &Siblings, change: &Change) -> Vec<Dot> {
+/// Returns the dots that `node` legitimately pruned from the causal history of a write to `key` with `context`.
+pub fn pruned_dots(
+    snapshot: &ClusterSnapshot<'_>,
+    node: NodeIndex,
+    key: &Key,
+    context: &VersionVector,
+    before: &Siblings,
+    change: &Change,
+) -> Vec<Dot> {
     let Some(Version { past, .. }) = change.dot.and_then(|dot| version_with(&change.siblings, dot)) else {
         return Vec::new();
     };
-    let actors = past.entries().len() - past.attempt_entries().len();
-    if !config.truncates_histories || actors < config.past_entries_max as usize {
+    let config = &snapshot.processes[node.position()].config;
+    let entries_max = config.past_entries_max as usize;
+    let slack = if config.truncates_histories {
+        0
+    } else {
+        entries_max / 8
+    };
+    if past.entries().len() - past.attempt_entries().len() < entries_max - slack {
         return Vec::new();
     }
+
+    let is_stored = |actor: Actor| {
+        let mut copies = snapshot
+            .remaining()
+            .flat_map(|process| [process.disk.read(key), process.disk.durable(key)]);
+        copies.any(|copy| copy.versions().iter().any(|version| version.dot.actor == actor))
+    };
 
     // In a single-value bucket, a write also replaces versions that are not in its context.
     let replaced = before
@@ -51,6 +72,7 @@ pub fn pruned_dots(context: &VersionVector, config: &Config, before: &Siblings, 
         .chain(replaced.flat_map(|version| version.past.entries()));
     known
         .filter(|dot| !past.contains(**dot) && may_prune(dot.actor, past, before))
+        .filter(|dot| config.truncates_histories || !is_stored(dot.actor))
         .copied()
         .collect()
 }
@@ -75,17 +97,9 @@ fn may_prune(actor: Actor, kept: &VersionVector, record: &Siblings) -> bool {
 }
 
 impl SiblingOracle {
-    /// Called when a coordinator applies a write with `context`.
-    pub fn on_coordinated(
-        &mut self,
-        contexts: &ContextOracle,
-        key: &Key,
-        context: &VersionVector,
-        config: &Config,
-        before: &Siblings,
-        change: &Change,
-    ) {
-        for last in pruned_dots(context, config, before, change) {
+    /// Called with the [`pruned_dots`] of a write to `key`.
+    pub fn on_pruned(&mut self, contexts: &ContextOracle, key: &Key, dots: &[Dot]) {
+        for &last in dots {
             let through = self.pruned_through.entry((key.clone(), last.actor)).or_default();
             self.forgotten
                 .extend(contexts.writes_between(key, *through, last));

@@ -3,7 +3,6 @@
 
 use super::shapes::{has_rollback, write_busily};
 use super::{large_values, pick};
-use crate::scenario::faults::Fault;
 use crate::scenario::file::ScenarioFile;
 use crate::scenario::{KindSpec, Span, TypeSpec};
 use crate::streams::Stream;
@@ -15,34 +14,7 @@ pub(super) fn draw_limits(stream: &mut Stream, scenario: &mut ScenarioFile) {
     keys.deferred_removes_max = pick(stream, &[None, None, Some(1), Some(4)]);
     keys.puts_remembered_max = pick(stream, &[None, None, None, Some(8), Some(64)]);
     keys.keeps_inventory = pick(stream, &[None, Some(true)]);
-}
-
-/// Decides whether very short histories are truncated, or pruned as on real nodes. No member can answer for a
-/// snapshot, and with such a limit even a recent one has versions whose entries are gone.
-pub(super) fn draw_pruning(stream: &mut Stream, scenario: &mut ScenarioFile) {
-    if scenario.cluster.past_entries_max < 10 {
-        scenario.cluster.truncates_histories = Some(stream.below(4) == 0 || has_stale_disks(scenario));
-    }
-}
-
-fn has_stale_disks(scenario: &ScenarioFile) -> bool {
-    let is_random = scenario.nemesis.is_some_and(|nemesis| {
-        let copies = nemesis.restore_disk + nemesis.start_copy + nemesis.copy_beside;
-        copies + nemesis.lying_sync + nemesis.damage_disk + nemesis.restore_cluster + nemesis.roll_back > 0
-    });
-    is_random
-        || scenario.all_faults().any(|fault| {
-            matches!(
-                fault,
-                Fault::RestoreDisk { .. }
-                    | Fault::StartCopy { .. }
-                    | Fault::CopyBeside { .. }
-                    | Fault::LyingSync { .. }
-                    | Fault::DamageDisk { .. }
-                    | Fault::RestoreCluster { .. }
-                    | Fault::RollBack { .. }
-            )
-        })
+    keys.truncates_histories = Some(stream.below(8) == 0);
 }
 
 /// Sometimes makes sets and maps large. The threshold for a large value is part of the formats and cannot be

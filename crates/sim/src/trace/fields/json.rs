@@ -162,7 +162,7 @@ mod tests {
             Overloaded Recovering Differs Fenced Storage
         }
         pin! { UpdateError:
-            NotFound MovedOn Mutation Spent SiblingsTooLarge
+            NotFound MovedOn Mutation Spent LongHistory SiblingsTooLarge
         }
         pin! { MemberStatus:
             Joining Member Leaving Left Removed

@@ -40,6 +40,9 @@ pub mod envelope {
 pub struct CopyCheck {
     #[prost(fixed64, tag = "1")]
     pub op: u64,
+    /// The answer to `ask` must wait for a sync. Earlier releases ignore this.
+    #[prost(bool, tag = "5")]
+    pub is_durable: bool,
     #[prost(oneof = "copy_check::Body", tags = "2, 3, 4")]
     pub body: ::core::option::Option<copy_check::Body>,
 }
