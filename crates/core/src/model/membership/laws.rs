@@ -153,6 +153,7 @@ impl World {
         if own.status.is_active() {
             own.progress = Progress { seen, received };
             cluster.members.update(node_id(at), |member| *member = own);
+            cluster.report_step(node_id(at));
             let again = cluster.clone();
             cluster.merge(&again);
         }

@@ -169,6 +169,7 @@ mod tests {
                     member.progress.seen = seen;
                     member.progress.received = (0..8).map(Partition).collect();
                 });
+                cluster.report_step(node);
             }
             cluster.take_steps();
         }
