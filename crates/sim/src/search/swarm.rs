@@ -144,6 +144,7 @@ fn with_variants(seed: u64, mut scenario: ScenarioFile) -> ScenarioFile {
         streams.of_swarm_subject(42),
         &mut scenario,
     );
+    pressure::draw_full_disks(&mut streams.of_swarm_subject(61), &mut scenario);
     reaping::avoid_idle_scans(&mut scenario);
     load::drop_changes_after_the_end(&mut scenario);
     allow_outage(&mut scenario);

@@ -3,8 +3,9 @@
 use cartwheel_core::Quorum;
 
 use super::cluster::settle;
-use super::pick;
 use super::small_limits::is_light;
+use super::{add_within_budget, has_only_random_faults, pick};
+use crate::scenario::faults::Fault;
 use crate::scenario::file::ScenarioFile;
 use crate::scenario::{ArrivalSpec, KindSpec, Latency, QuorumSpec, Span};
 use crate::streams::Stream;
@@ -78,4 +79,21 @@ pub(super) fn draw_short_queues(stream: &mut Stream, scenario: &mut ScenarioFile
     scenario.disk.read = access.clone();
     scenario.disk.write = access;
     scenario.cluster.storage_wait_max = Some(Span::from_us(access_us * pick(stream, &[2, 3, 8])));
+}
+
+/// Sometimes fills the disks of two nodes at once, as happens when data grows evenly. A quorum of homes can then
+/// lack a write although all nodes are up.
+pub(super) fn draw_full_disks(stream: &mut Stream, scenario: &mut ScenarioFile) {
+    let nodes = scenario.cluster.nodes;
+    if stream.below(4) != 0 || nodes < 4 || !has_only_random_faults(scenario) || !is_light(scenario) {
+        return;
+    }
+
+    let lasts = Span::from_ns(scenario.duration.ns() / 4);
+    let at = Span::from_ns(stream.between(0, 2 * lasts.ns()));
+    let first = stream.between(1, nodes.into()) as u32;
+    for node in [first, first % nodes + 1] {
+        add_within_budget(scenario, Fault::DiskFull { at, lasts, node });
+    }
+    scenario.fault.sort_by_key(Fault::at);
 }
