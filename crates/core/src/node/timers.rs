@@ -4,6 +4,7 @@ use super::Machines;
 use crate::env::cx::Cx;
 use crate::env::deadlines::Timer;
 use crate::env::liveness;
+use crate::env::missed_writes::MissedWrites;
 use crate::env::reports::Reports;
 use crate::machines::coordinator::PutRequest;
 use crate::machines::gossip::WorkInProgress;
@@ -40,6 +41,10 @@ impl Machines {
             Timer::CopyCheck(op) => {
                 let checked = self.copy_checks.on_timer(cx, op);
                 self.on_copy_checked(cx, checked);
+            }
+            Timer::HistoryCheck(op) => {
+                let checked = self.history_checks.end(cx, op);
+                self.on_history_checked(cx, checked);
             }
             Timer::Hedge(op) => self.gets.on_hedge(cx, op),
             Timer::GetState(op) => {
@@ -100,6 +105,7 @@ impl Machines {
             is_drained: has_handed_over && cx.env.pending_storage.has_only_routine_scans(),
         };
         self.gossip.on_timer(cx, work);
+        MissedWrites::poll(cx);
 
         if self.gossip.serves(cx.env, cx.startup) && self.admit(cx).is_ok() {
             for key in self.recent_writes.take_orphans(cx) {
@@ -120,7 +126,8 @@ impl Machines {
         let puts = self.puts.running()
             + self.forwards.running()
             + self.offers.waiting()
-            + self.copy_checks.running();
+            + self.copy_checks.running()
+            + self.history_checks.running();
         puts > 0 || self.gets.conditional_puts().next().is_some()
     }
 
@@ -148,5 +155,6 @@ impl Machines {
             .chain(self.forwards.requests())
             .chain(self.gets.conditional_puts())
             .chain(self.copy_checks.requests())
+            .chain(self.history_checks.requests())
     }
 }

@@ -46,6 +46,8 @@ pub struct TestCluster {
     /// Nodes whose disks apply updates without syncing them, with the tickets of these updates.
     pub unsynced: BTreeMap<u64, Vec<Ticket>>,
     pub broken: BTreeSet<u64>,
+    /// Nodes whose disks fail updates, but serve reads.
+    pub full: BTreeSet<u64>,
     /// Nodes whose disks fail only to save the cluster state.
     pub cannot_save: BTreeSet<u64>,
     /// Nodes whose disks never complete an update, and report no error either.
@@ -62,6 +64,8 @@ pub struct TestCluster {
     /// The sibling limit of nodes started from now on.
     pub siblings_bytes_max: Option<u64>,
     pub data_type_bytes_max: Option<u64>,
+    /// This setting applies to nodes started from now on.
+    pub past_entries_max: u32,
     /// The address of nodes started from now on.
     pub address: &'static str,
     /// Nodes started with `None` behave like older releases, which do not support digests.
@@ -176,6 +180,7 @@ impl TestCluster {
             cut: BTreeSet::new(),
             unsynced: BTreeMap::new(),
             broken: BTreeSet::new(),
+            full: BTreeSet::new(),
             cannot_save: BTreeSet::new(),
             hung: BTreeSet::new(),
             can_cancel: true,
@@ -185,6 +190,7 @@ impl TestCluster {
             hint_bytes_max: 1 << 30,
             siblings_bytes_max: None,
             data_type_bytes_max: None,
+            past_entries_max: 256,
             address: "",
             digest_reply_bytes_min: Some(1_000),
             fallbacks_fill_reads: true,
@@ -297,6 +303,7 @@ impl TestCluster {
         config.tombstone_retention = self.tombstone_retention;
         config.keeps_inventory = self.keeps_inventory;
         config.leave_wait = self.leave_wait;
+        config.past_entries_max = self.past_entries_max;
         let started = Node::start(config, boot, self.clock(node), &mut outbox);
         self.nodes.insert(node, started);
         self.carry_out(node, &mut outbox);

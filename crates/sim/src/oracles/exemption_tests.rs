@@ -9,7 +9,7 @@ use cartwheel_core::replica::Write;
 use cartwheel_core::ring::Ring;
 use cartwheel_core::storage::{StorageOp, StorageRequest, Ticket};
 use cartwheel_core::time::WallTime;
-use cartwheel_core::version::{Context, Expiry, Policy, Value, Version};
+use cartwheel_core::version::{Context, Expiry, Policy, Pruning, Value, Version};
 use cartwheel_core::{Answer, Output, Update};
 
 use super::evidence::one_value::Missing;
@@ -415,21 +415,16 @@ fn a_node_may_delete_expired_values_only_once_it_has_read_most_clocks() {
 }
 
 #[test]
-fn a_restored_disk_with_the_latest_ring_is_no_rival() {
-    let excuse = |saved: fn(&Ring) -> Option<&Ring>| {
-        Fixture::new().excuse_of_stale_get(|fixture| {
-            fixture.at(20, |oracle, now| {
-                oracle
-                    .overlap
-                    .on_ring_changed(now, NodeId(1), &mut oracle.findings);
-            });
-            fixture.oracle.overlap.on_disk_restored(saved(&fixture.ring));
-        })
-    };
-    assert_eq!(
-        [excuse(|_| None), excuse(|ring| Some(ring))],
-        [Some(Exemption::RivalRings), None]
-    );
+fn a_restored_disk_that_serves_no_earlier_ring_is_no_rival() {
+    let excuse = Fixture::new().excuse_of_stale_get(|fixture| {
+        fixture.at(20, |oracle, now| {
+            oracle
+                .overlap
+                .on_ring_changed(now, NodeId(1), &mut oracle.findings);
+        });
+        fixture.oracle.overlap.on_disk_restored(NodeId(1));
+    });
+    assert_eq!(excuse, None);
 }
 
 #[test]
@@ -493,6 +488,7 @@ fn a_write_is_too_large_by_the_limit_of_the_scenario_and_not_by_that_of_its_node
             new_actor: dot(2, 1).actor,
             continuous_since: 1,
             past_entries_max: 10,
+            pruning: Pruning::Always,
             hint_home: None,
             policy: Policy::KeepSiblings,
             flaw: None,

@@ -12,6 +12,8 @@ pub enum Feature {
     PendingChanges,
     /// Deletes and removes keep the totals of the counters that they remove, and can be refused.
     ExactDeletes,
+    /// Members report a step of a ring change again after each start.
+    RenewedSteps,
 }
 
 impl Cluster {

@@ -8,7 +8,7 @@ use cartwheel_core::datatype::RemovedCounts;
 use cartwheel_core::id::{NodeId, RequestId, StoreId};
 use cartwheel_core::replica::{Write, WriteContent};
 use cartwheel_core::time::WallTime;
-use cartwheel_core::version::{Actor, Context, Expiry, Policy, Siblings, Value};
+use cartwheel_core::version::{Actor, Context, Expiry, Policy, Siblings, Value, Pruning};
 use cartwheel_core::{Answer, ClientOp, KeptIds, Limits, Record, Stamp, Update, WriteOptions};
 use cartwheel_spec::{Action, History, Seen};
 
@@ -285,6 +285,7 @@ impl World {
             },
             continuous_since: boot,
             past_entries_max: 256,
+            pruning: Pruning::Always,
             hint_home: None,
             policy: self.policy(),
             flaw: None,

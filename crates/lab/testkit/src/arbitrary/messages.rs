@@ -37,7 +37,11 @@ fn replica(g: &mut Gen) -> ReplicaMessage {
             } else {
                 Err(replica_error(g))
             };
-            ReplicaMessage::ReadReply { op, result }
+            ReplicaMessage::ReadReply {
+                op,
+                result,
+                is_behind: any(g),
+            }
         }
         2 => ReplicaMessage::Write {
             op,
@@ -262,6 +266,7 @@ pub(super) fn message(g: &mut Gen) -> Message {
         14 if any(g) => Message::Dots(DotsMessage::Ask {
             op: OpId(any(g)),
             key: key(g),
+            is_durable: any(g),
         }),
         14 => Message::Dots(DotsMessage::Reply {
             op: OpId(any(g)),

@@ -107,12 +107,13 @@ impl From<&DotsMessage> for proto::CopyCheck {
         use proto::copy_check::Body;
 
         let (op, body) = match message {
-            DotsMessage::Ask { op, key } => (op, Body::Ask(key.into())),
+            DotsMessage::Ask { op, key, .. } => (op, Body::Ask(key.into())),
             DotsMessage::Reply { op, dots: Some(dots) } => (op, Body::Held(dots.into())),
             DotsMessage::Reply { op, dots: None } => (op, Body::Unknown(())),
         };
         Self {
             op: op.0,
+            is_durable: matches!(message, DotsMessage::Ask { is_durable: true, .. }),
             body: Some(body),
         }
     }
@@ -120,7 +121,7 @@ impl From<&DotsMessage> for proto::CopyCheck {
 
 impl TryFrom<proto::CopyCheck> for DotsMessage {
     type Error = DecodeError;
-    fn try_from(proto::CopyCheck { op, body }: proto::CopyCheck) -> Result<Self> {
+    fn try_from(proto::CopyCheck { op, is_durable, body }: proto::CopyCheck) -> Result<Self> {
         use proto::copy_check::Body;
 
         let op = OpId(op);
@@ -128,6 +129,7 @@ impl TryFrom<proto::CopyCheck> for DotsMessage {
             Body::Ask(key) => Self::Ask {
                 op,
                 key: key.try_into()?,
+                is_durable,
             },
             Body::Held(dots) => Self::Reply {
                 op,
@@ -215,12 +217,20 @@ impl From<&ReplicaMessage> for proto::Replica {
                 key,
                 digest_reply_bytes_min,
             } => (op, Body::Read(encode_read(key, Some(*digest_reply_bytes_min)))),
-            ReplicaMessage::ReadReply { op, result } => {
+            ReplicaMessage::ReadReply {
+                op,
+                result,
+                is_behind,
+            } => {
                 let result = match result {
                     Ok(siblings) => read_reply::Result::Siblings(siblings.into()),
                     Err(error) => read_reply::Result::Error(encode_error(*error)),
                 };
-                (op, Body::ReadReply(proto::ReadReply { result: Some(result) }))
+                let reply = proto::ReadReply {
+                    result: Some(result),
+                    is_behind: *is_behind,
+                };
+                (op, Body::ReadReply(reply))
             }
             ReplicaMessage::DigestReply { op, digest } => {
                 let (high, low) = to_halves(digest.0);
@@ -290,12 +300,16 @@ impl TryFrom<proto::Replica> for ReplicaMessage {
                     },
                 }
             }
-            Body::ReadReply(proto::ReadReply { result }) => {
+            Body::ReadReply(proto::ReadReply { result, is_behind }) => {
                 let result = match choice("read_reply.result", result)? {
                     read_reply::Result::Siblings(siblings) => Ok(siblings.try_into()?),
                     read_reply::Result::Error(code) => Err(decode_error(code)?),
                 };
-                Self::ReadReply { op, result }
+                Self::ReadReply {
+                    op,
+                    result,
+                    is_behind,
+                }
             }
             Body::DigestReply(proto::Digest { high, low }) => Self::DigestReply {
                 op,

@@ -174,6 +174,7 @@ fn replica_messages() {
         Message::Replica(ReplicaMessage::ReadReply {
             op,
             result: Ok(siblings()),
+            is_behind: false,
         }),
         &format!("0a84010905000000000000001a790a77{SIBLINGS}"),
     );
@@ -181,6 +182,7 @@ fn replica_messages() {
         Message::Replica(ReplicaMessage::ReadReply {
             op,
             result: Err(ReplicaError::Overloaded),
+            is_behind: false,
         }),
         "0a0d0905000000000000001a021001",
     );
@@ -766,6 +768,7 @@ fn dots() {
         Message::Dots(DotsMessage::Ask {
             op,
             key: Key::new(b"b", b"k"),
+            is_durable: false,
         }),
         "5a1109050000000000000012061201621a016b",
     );

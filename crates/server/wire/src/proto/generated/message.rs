@@ -40,6 +40,9 @@ pub mod envelope {
 pub struct CopyCheck {
     #[prost(fixed64, tag = "1")]
     pub op: u64,
+    /// The answer to `ask` must wait for a sync. Earlier releases ignore this.
+    #[prost(bool, tag = "5")]
+    pub is_durable: bool,
     #[prost(oneof = "copy_check::Body", tags = "2, 3, 4")]
     pub body: ::core::option::Option<copy_check::Body>,
 }
@@ -165,6 +168,9 @@ pub struct Digest {
 }
 #[derive(Clone, PartialEq, ::prost::Message)]
 pub struct ReadReply {
+    /// The sender may have missed a write that other nodes hold for it. Earlier releases ignore this.
+    #[prost(bool, tag = "3")]
+    pub is_behind: bool,
     #[prost(oneof = "read_reply::Result", tags = "1, 2")]
     pub result: ::core::option::Option<read_reply::Result>,
 }
