@@ -29,6 +29,7 @@
 mod boot_log;
 mod detection;
 mod founding;
+pub(crate) mod replacement;
 pub(crate) mod rescue_order;
 mod survey;
 mod unreplicated;

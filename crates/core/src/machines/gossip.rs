@@ -391,7 +391,7 @@ impl Gossip {
                 }
 
                 // This message does not say whether the peer has all its data, but the cluster state does.
-                let is_lost = cx.env.cluster.is_lost(from);
+                let is_lost = cx.startup.latest_cluster(cx.env).is_lost(from);
                 self.on_digest(cx, from, digest, PeerData::reported(ready, !is_lost), None);
             }
             MembershipMessage::Greeting {

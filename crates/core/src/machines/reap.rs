@@ -37,6 +37,7 @@ use alloc::vec::Vec;
 use core::time::Duration;
 
 use self::member::Question;
+pub(crate) use self::retention::replicates_before_reaping;
 use crate::env::cx::Cx;
 use crate::env::deadlines::Timer;
 use crate::env::invariants::Inspection;

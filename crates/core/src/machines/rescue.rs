@@ -4,8 +4,8 @@
 //! A node can serve for a while before it learns that its disk is stale. With `w = 1`, or with only former
 //! members as peers, it then has the only copy of writes that it has acknowledged. It finds them by their
 //! dots, and sends them to their homes. The other versions may have been deleted and reaped since the disk
-//! was copied, so it sends them only if their bucket has an `n_val` of 1, or if they may be imported versions
-//! whose dots it has forgotten.
+//! was copied, so it sends them only if this disk may have their last copy and no complete one
+//! [replaces](crate::env::startup::replacement) it, or if they may be imported versions whose dots it has forgotten.
 //!
 //! A damaged store has a different ID than the one in its dots, and may have forgotten which of its writes
 //! had `w = 1`. It sends every record with a write from its node that is too recent to have been reaped.
@@ -19,6 +19,7 @@ use crate::env::cx::Cx;
 use crate::env::invariants::Inspection;
 use crate::env::peer_requests::Requester;
 use crate::env::pending_storage::Waiter;
+use crate::env::startup::replacement::Replacement;
 use crate::env::startup::rescue_order::RescueOrder;
 use crate::io::message::envelope::Message;
 use crate::io::message::{ReplicaMessage, rescued_write};
@@ -44,11 +45,22 @@ pub(crate) struct Rescue {
 }
 
 /// What a pass over the store covers. If this changes, a new pass is needed.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+#[derive(Debug, PartialEq, Eq)]
 struct Pass {
     /// The number of updates issued to the store when the pass started.
     updates: u64,
     first_boot: Option<u64>,
+    replacement: Option<Replacement>,
+}
+
+impl Pass {
+    fn of(cx: &Cx, order: &RescueOrder) -> Self {
+        Self {
+            updates: cx.env.pending_storage.updates_issued(),
+            first_boot: order.first_boot,
+            replacement: order.replacement.clone(),
+        }
+    }
 }
 
 #[derive(Clone, Copy, Debug)]
@@ -81,11 +93,8 @@ impl Rescue {
             Step::Sending { .. } | Step::Idle => cx.env.peer_requests.end_all(Requester::Rescue),
         }
 
-        let pass = Pass {
-            updates: cx.env.pending_storage.updates_issued(),
-            first_boot: order.first_boot,
-        };
-        if self.pass != Some(pass) {
+        let pass = Pass::of(cx, order);
+        if self.pass.as_ref() != Some(&pass) {
             self.start_pass(cx, order, pass);
         }
 
@@ -118,7 +127,7 @@ impl Rescue {
             .map(|(home, _)| Part::Hints(home));
         // The hints are scanned first, so a rescue that needs no partitions can stop at the first one.
         self.parts = partitions.chain(hints).collect();
-        self.foreign_dots = cx.startup.foreign_dots(cx.env);
+        self.foreign_dots = cx.startup.foreign_dots(cx.env, order);
         self.after = None;
     }
 
@@ -131,7 +140,10 @@ impl Rescue {
         result: Result<Page, StorageError>,
     ) -> bool {
         self.step = Step::Idle;
-        let Some(order) = order else { return false };
+        // The order can change while the page is read, and change back before the next step.
+        let Some(order) = order.filter(|order| self.pass == Some(Pass::of(cx, order))) else {
+            return false;
+        };
         let Ok(Page { records, next }) = result else {
             return false;
         };
@@ -170,7 +182,7 @@ impl Rescue {
         key: &Key,
         siblings: Siblings,
     ) -> Option<Siblings> {
-        if has_recent_own_write(cx, order, &siblings) || has_single_home(cx, order, key) {
+        if has_recent_own_write(cx, order, &siblings) || may_be_last_copy(cx, order, key) {
             return Some(siblings);
         }
 
@@ -183,9 +195,12 @@ impl Rescue {
         }
 
         let boots = first_boot..=cx.env.boot.number;
-        Some(new_versions(&siblings, |dot| {
-            let is_own = dot.actor.store == cx.env.boot.store && boots.contains(&dot.actor.boot);
-            is_own || self.foreign_dots.contains(dot)
+        let accepted_since = order.replacement.as_ref().and_then(|others| others.written_since);
+        Some(new_versions(&siblings, |version| {
+            let actor = version.dot.actor;
+            let is_own = actor.store == cx.env.boot.store && boots.contains(&actor.boot);
+            let is_recent = accepted_since.is_some_and(|since| version.written_at >= since);
+            is_own || is_recent || self.foreign_dots.contains(&version.dot)
         }))
     }
 
@@ -227,14 +242,21 @@ impl Rescue {
     /// Asserts that the last pass has seen all updates, and has nothing left to send.
     pub fn assert_complete(&self, cx: &Cx) {
         let storage = &cx.env.pending_storage;
-        let Pass { updates, first_boot } = self.pass.expect("a node quarantines its writes without a rescue");
-        assert_eq!(updates, storage.updates_issued(), "a rescue has missed an update");
+        let pass = self
+            .pass
+            .as_ref()
+            .expect("a node quarantines its writes without a rescue");
+        assert_eq!(
+            pass.updates,
+            storage.updates_issued(),
+            "a rescue has missed an update"
+        );
         assert!(
             storage.busy_since().is_none(),
             "a rescue ends while the store is writing"
         );
         assert!(
-            first_boot.is_none() || self.parts.is_empty(),
+            pass.first_boot.is_none() || self.parts.is_empty(),
             "a rescue skips a part of the store"
         );
     }
@@ -294,6 +316,16 @@ fn has_recent_own_write(cx: &Cx, order: &RescueOrder, siblings: &Siblings) -> bo
         .any(|version| version.dot.actor.node == cx.me() && version.written_at >= since)
 }
 
+/// Returns whether the other homes may lack `key` for another reason than a delete.
+fn may_be_last_copy(cx: &Cx, order: &RescueOrder, key: &Key) -> bool {
+    let partition = order.cluster.ring.partition(key.token());
+    match &order.replacement {
+        Some(others) if others.complete.contains(&partition) => false,
+        Some(others) if others.is_rest_needed => true,
+        _ => has_single_home(cx, order, key),
+    }
+}
+
 /// Returns whether `key` is rescued because its `n_val` is 1, now or on the stale disk. If the bucket has
 /// gained homes since the disk was copied, they may not have fetched its keys.
 fn has_single_home(cx: &Cx, order: &RescueOrder, key: &Key) -> bool {
@@ -301,14 +333,12 @@ fn has_single_home(cx: &Cx, order: &RescueOrder, key: &Key) -> bool {
         && (order.cluster.n_val_of(key) == Some(1) || cx.env.cluster.n_val_of(key) == Some(1))
 }
 
-/// Returns the versions whose dots satisfy `is_new`, or all versions if those alone would not be
+/// Returns the versions that satisfy `is_new`, or all versions if those alone would not be
 /// [closed](Siblings): another version has replaced an earlier write of one of their actors, which none of
 /// them has seen.
-fn new_versions(siblings: &Siblings, is_new: impl Fn(&Dot) -> bool) -> Siblings {
-    let (new, others): (Vec<&Version>, Vec<&Version>) = siblings
-        .versions()
-        .iter()
-        .partition(|version| is_new(&version.dot));
+fn new_versions(siblings: &Siblings, is_new: impl Fn(&Version) -> bool) -> Siblings {
+    let (new, others): (Vec<&Version>, Vec<&Version>) =
+        siblings.versions().iter().partition(|version| is_new(version));
 
     for version in &new {
         let actor = version.dot.actor;
@@ -359,7 +389,9 @@ mod tests {
         let replaced = write(&own, NodeId(2), 1, &own);
         let rescued_after_write = |boot, read| {
             let state = write(&replaced, ME, boot, read);
-            new_versions(&state, |dot| dot.actor.node == ME).versions().len()
+            new_versions(&state, |version| version.dot.actor.node == ME)
+                .versions()
+                .len()
         };
 
         assert_eq!(rescued_after_write(1, &empty), 2);

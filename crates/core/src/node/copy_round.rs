@@ -2,20 +2,25 @@
 
 use super::Machines;
 use crate::env::cx::Cx;
+use crate::machines::reap::replicates_before_reaping;
 use crate::model::membership::Cluster;
 use crate::model::membership::copy_round::CopyStage;
 
 impl Machines {
-    /// Reports the stage that the members are waiting for, if this node has reached it.
+    /// Opens a round if one is due, or reports the stage that the members are waiting for, if this node has
+    /// reached it.
     pub(super) fn advance_copy_round(&mut self, cx: &mut Cx) {
-        let Some(round) = cx.env.cluster.copy_round() else {
-            return;
-        };
         let me = cx.me();
         if !cx.startup.is_serving() || !cx.env.cluster.is_active(me) || cx.env.cluster.ring.phase().is_some()
         {
             return;
         }
+        let Some(round) = cx.env.cluster.copy_round() else {
+            if cx.env.cluster.has_fence_to_replicate() && replicates_before_reaping(cx.env) {
+                self.gossip.change(cx, Cluster::open_copy_round);
+            }
+            return;
+        };
 
         let Some(stage) = cx.env.cluster.open_copy_stage(round) else {
             self.gossip.change(cx, Cluster::close_copy_round);

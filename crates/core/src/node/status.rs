@@ -235,6 +235,9 @@ impl<'a> Status<'a> {
     /// Returns the number of exchanges that this node still has to lead before the keys that were written under
     /// an earlier `n_val` are known to be on all their homes.
     pub fn n_val_exchanges(&self) -> usize {
+        if self.cluster().open_n_val_changes().next().is_none() {
+            return 0;
+        }
         self.node.machines.exchanges.schedule.new_copies.exchanges_left()
     }
 

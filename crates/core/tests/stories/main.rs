@@ -22,6 +22,7 @@ mod puts;
 mod quorums;
 mod refills;
 mod repeated_requests;
+mod replaced_copies;
 mod retained_tombstones;
 mod schedules;
 mod script;

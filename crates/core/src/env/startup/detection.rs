@@ -83,7 +83,7 @@ impl Startup {
     /// ring, or the fence of a reaping. A node that was still joining may not have been asked for the fence.
     pub fn has_forgotten_saved_state(&self, env: &Env, theirs: &Cluster, saved_ring: RingVersion) -> bool {
         let Some(saved) = &env.boot.cluster else {
-            return false;
+            return self.has_recovered_from_stale_peers(env, theirs);
         };
         let Some(own) = theirs.members.get(&env.config.node) else {
             return false;
@@ -108,6 +108,17 @@ impl Startup {
         // A node leaves only once it has no hints. This evidence survives a restore, unlike its reports.
         let predates_leave = own.status == MemberStatus::Left && env.hint_totals.homes().next().is_some();
         has_forgotten || predates_leave
+    }
+
+    /// Returns whether this node has replaced a lost disk while it knew only peers that had missed a reaping. It may
+    /// have fetched deleted values from them.
+    fn has_recovered_from_stale_peers(&self, env: &Env, theirs: &Cluster) -> bool {
+        let fence = env.cluster.fence;
+        self.unreplicated.doubt.is_some()
+            && self.data == LocalData::NoConclusion
+            && theirs.is_active(env.config.node)
+            && theirs.fence_saved_by_all() > fence
+            && theirs.has_reaped_since(fence)
     }
 
     /// Returns whether the disk contains the remains of a damaged store: data, but no cluster state.

@@ -19,12 +19,14 @@
 //! the original disk, and their writes may have been deleted since. So if the cluster may also have reaped
 //! tombstones without this disk, only their records that still have hints are sent.
 //!
-//! Damaged stores, imports and buckets with a single replica have their own rules: see [`RescueOrder`].
+//! Damaged stores, imports, buckets with a single replica, and clusters in which other members lack data too have
+//! their own rules: see [`RescueOrder`].
 
 use alloc::sync::Arc;
 use alloc::vec::Vec;
 
 use crate::env::cx::Env;
+use crate::env::startup::replacement::Replacement;
 use crate::env::startup::{LocalData, Stage, Startup};
 use crate::model::flaw::Flaw;
 use crate::model::id::NodeId;
@@ -41,8 +43,10 @@ pub(crate) struct RescueOrder {
     /// The same for records with hints. It can be an earlier boot, whose other writes may have been deleted
     /// and reaped.
     pub first_hinted_boot: Option<u64>,
-    /// Whether some bucket has a single home, so that all its records must be rescued.
+    /// Whether some bucket has a single home, so that its records must be rescued unless they have a `replacement`.
     pub has_single_homes: bool,
+    /// Set if the disk may have more than its own writes that others lack, and complete copies narrow that down.
+    pub replacement: Option<Replacement>,
     /// The imports whose dots this node has forgotten.
     pub imports: Imports,
     /// A damaged store sends the records that its node has written at this time or later.
@@ -66,10 +70,15 @@ impl Startup {
         }
         let cluster = Arc::clone(self.latest_cluster(env));
         let is_member = !cluster.is_gone(env.config.node);
-        let FirstBoots {
-            any_record: first_boot,
-            hinted_record: first_hinted_boot,
-        } = self.first_boots(env, &cluster);
+        let has_single_homes = is_member && (has_single_homes(&cluster) || has_single_homes(&env.cluster));
+        let replacement = self
+            .replacement(env, now.monotonic)
+            .filter(|replacement| replacement.is_rest_needed || has_single_homes);
+
+        let boots = self.first_boots(env, &cluster);
+        let on_copy = replacement.as_ref().map(|replacement| replacement.first_boot);
+        let first_boot = boots.any_record.into_iter().chain(on_copy).min();
+        let first_hinted_boot = boots.hinted_record.into_iter().chain(on_copy).min();
 
         // A damaged store has another ID than the one in its dots, so it finds its writes by their age.
         let written_since = match self.data {
@@ -77,7 +86,6 @@ impl Startup {
             _ => None,
         };
 
-        let has_single_homes = is_member && (has_single_homes(&cluster) || has_single_homes(&env.cluster));
         if first_hinted_boot.is_none() && written_since.is_none() && !has_single_homes {
             return None;
         }
@@ -86,6 +94,7 @@ impl Startup {
             first_boot,
             first_hinted_boot,
             has_single_homes,
+            replacement,
             imports: self.unreplicated.earlier_imports.clone(),
             written_since,
             receivers: self.serving_members(env, now.monotonic),

@@ -19,7 +19,8 @@ use crate::model::time::Instant;
 pub(crate) const PEERS_ASKED_MAX: usize = 8;
 /// How many gossip intervals an answer or a rejection stays valid. Peers keep repeating them.
 const ANSWER_VALID_INTERVALS: u32 = 5;
-/// How many gossip intervals a node with a damaged store waits for the others to have all data.
+/// How many gossip intervals a node with a damaged store waits for the others to have all data, if the cluster has
+/// never reaped.
 const DAMAGED_STORE_WAIT_INTERVALS: u32 = 60;
 /// A peer that is not serving this many gossip intervals after [`Config::start_wait`](crate::Config) has a
 /// stale disk too.
@@ -42,9 +43,9 @@ pub(super) struct StaleDisk {
     /// The boot of this store that peers know instead of this one.
     pub seen_boot: u64,
     /// Whether another process has taken over this node's identity.
-    is_displaced: bool,
+    pub is_displaced: bool,
     /// When the other members turned out to need this disk.
-    needed_since: Option<Instant>,
+    pub needed_since: Option<Instant>,
     /// The fence of each peer that has sent its cluster state.
     pub peers_fences: BTreeMap<NodeId, u64>,
     /// The highest fence that all members have saved, according to the peers alone.
@@ -233,8 +234,9 @@ impl Startup {
     }
 
     fn assert_may_quarantine(&self, env: &Env, now: Instant) {
+        let is_replaced = self.replacement(env, now).is_some();
         assert!(
-            self.stale.needed_since.is_none(),
+            self.stale.needed_since.is_none() || is_replaced,
             "a node quarantines data that others need"
         );
         assert!(
@@ -245,6 +247,9 @@ impl Startup {
         let latest = self.latest_cluster(env);
         for node in latest.active().filter(|node| *node != env.config.node) {
             let data = self.survey.valid_answer(env, now, node).map(|answer| answer.data);
+            if is_replaced && data.is_some_and(|data| data != PeerData::Complete) {
+                continue;
+            }
             assert_eq!(
                 data,
                 Some(PeerData::Complete),
@@ -278,12 +283,16 @@ impl Startup {
 
         // Once they have all data, only the rescue remains, which takes as long as the store is large.
         let has_given_up = match self.data {
-            LocalData::Damaged { since } => !have_all_data && has_waited(since, DAMAGED_STORE_WAIT_INTERVALS),
+            LocalData::Damaged { since } if !self.latest_cluster(env).has_reaped_since(0) => {
+                !have_all_data && has_waited(since, DAMAGED_STORE_WAIT_INTERVALS)
+            }
             _ => false,
         };
 
-        if has_given_up || is_needed {
+        if has_given_up {
             OtherMembers::NeedThisDisk
+        } else if is_needed {
+            self.others_while_some_lack_data(env, now)
         } else if have_all_data && self.stale.needed_since.is_none() {
             OtherMembers::HaveAllData
         } else {
@@ -375,13 +384,23 @@ impl Startup {
     /// members were silent may be stale without knowing it, so it first compares states with each that turns
     /// up.
     ///
-    /// A majority's confirmation does not extend to a peer whose join this node has missed. The cluster may
-    /// have grown since the disks of that majority were copied.
+    /// Stale disks confirm each other, so a majority spares the comparison only in a large cluster. Even there, it
+    /// does not extend to a peer whose join this node has missed: the cluster may have grown since the disks of that
+    /// majority were copied.
     pub fn is_compared_with(&self, env: &Env, peer: NodeId) -> bool {
-        env.boot.cluster.is_none()
-            || (self.is_known_to_majority && env.cluster.has_joined(peer))
-            || self.survey.compared_with.contains(&peer)
-            || self.kept_after_hearing.contains(&peer)
+        (env.boot.cluster.is_none() && self.unreplicated.doubt.is_none()) || self.has_compared(env, peer)
+    }
+
+    fn has_compared(&self, env: &Env, peer: NodeId) -> bool {
+        let compared = &self.survey.compared_with;
+        let is_outvoted =
+            self.is_known_to_majority && compared.len() >= PEERS_ASKED_MAX && env.cluster.has_joined(peer);
+        is_outvoted || compared.contains(&peer) || self.kept_after_hearing.contains(&peer)
+    }
+
+    pub(super) fn has_compared_with_all(&self, env: &Env) -> bool {
+        let mut members = env.cluster.active();
+        members.all(|node| node == env.config.node || self.has_compared(env, node))
     }
 
     /// Returns whether the disk is new, or a majority has accepted it.
@@ -519,17 +538,23 @@ impl Startup {
             Some(Flaw::OldCopiesWaitForEachOther | Flaw::DamageCostsEverything)
         );
         let knows_members = !self.stale.peers_fences.is_empty();
-        let can_serve_again = !latest.is_gone(env.config.node) && self.rejecting_peer(env, now).is_none();
-        if has_planted_bug || !knows_members || !can_serve_again {
+        if has_planted_bug || !knows_members || !self.can_serve_again(env, now) {
             return false;
         }
 
-        let mut answers = latest
-            .active()
-            .filter_map(|node| self.survey.valid_answer(env, now, node));
         latest.homes_per_get() == 1
             || has_removed_home(latest)
-            || answers.any(|answer| answer.lacks_data(env))
+            || latest.active().any(|node| self.is_lacking(env, now, node))
+    }
+
+    pub(super) fn can_serve_again(&self, env: &Env, now: Instant) -> bool {
+        !self.latest_cluster(env).is_gone(env.config.node) && self.rejecting_peer(env, now).is_none()
+    }
+
+    /// Returns whether `node` has recently reported that it is recovering, or seems to have a stale disk too.
+    pub(super) fn is_lacking(&self, env: &Env, now: Instant, node: NodeId) -> bool {
+        let answer = self.survey.valid_answer(env, now, node);
+        answer.is_some_and(|answer| answer.lacks_data(env))
     }
 
     /// Counts the other members that have yet to report that they have all their data. A member whose fence
@@ -558,7 +583,7 @@ impl Startup {
 
     /// Returns whether `node` has recently reported that it has all its data, and has sent a cluster state
     /// with a fence of at least `fence_min`.
-    fn is_complete(&self, env: &Env, now: Instant, node: NodeId, fence_min: u64) -> bool {
+    pub(super) fn is_complete(&self, env: &Env, now: Instant, node: NodeId, fence_min: u64) -> bool {
         let answer = self.survey.valid_answer(env, now, node);
         answer.is_some_and(|answer| answer.data == PeerData::Complete)
             && self.stale.peers_fences.get(&node) >= Some(&fence_min)

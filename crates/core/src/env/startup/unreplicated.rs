@@ -9,6 +9,9 @@
 //! What sounds like a member's answer can be a late message to the previous process. So the node also waits
 //! for a majority to confirm its boot, which no such message can do.
 //!
+//! Several stale disks can also confirm each other, and acknowledge writes with any W. So the node saves a [`Doubt`]
+//! until it has compared cluster states with every member.
+//!
 //! A new disk is not stale, but needs that save too: after a crash, data without a cluster state would look like the
 //! remains of a damaged store.
 
@@ -16,12 +19,14 @@ use alloc::collections::BTreeSet;
 use alloc::vec::Vec;
 
 use super::Startup;
+use super::rescue_order::RescueOrder;
 use crate::env::cx::Env;
 use crate::io::import::ConfirmedBy;
 use crate::model::id::NodeId;
 use crate::model::key::Key;
 use crate::model::membership::Cluster;
-use crate::model::membership::boots::{Imports, RescueNotes, UnreplicatedBoots};
+use crate::model::membership::boots::{Doubt, Imports, RescueNotes, UnreplicatedBoots};
+use crate::model::time::WallTime;
 use crate::model::version::{Dot, Siblings};
 
 /// Enough for the seconds that it usually takes to detect a stale disk.
@@ -31,6 +36,7 @@ const INHERITED_DOTS_MAX: usize = 1 << 14;
 #[derive(Debug, Default)]
 pub(super) struct UnreplicatedWrites {
     pub boots: Option<UnreplicatedBoots>,
+    pub doubt: Option<Doubt>,
     imports: Imports,
     /// The dots of the versions that this boot has imported, since the list last overflowed.
     imported_dots: Vec<Dot>,
@@ -114,13 +120,11 @@ impl Startup {
         dots.extend(siblings.versions().iter().map(|version| version.dot).take(room));
     }
 
-    /// Returns the dots of other stores that this one must rescue.
-    ///
-    /// Members send nothing to a former member, so its writes came from another stale disk. A member needs no
-    /// such list, because it keeps its whole disk if the other homes are stale too.
-    pub fn foreign_dots(&self, env: &Env) -> BTreeSet<Dot> {
+    /// Returns the dots of other stores that this one must rescue. Inherited versions have no other copy only if the
+    /// other homes have left or lack data.
+    pub fn foreign_dots(&self, env: &Env, order: &RescueOrder) -> BTreeSet<Dot> {
         let mut dots = BTreeSet::from_iter(self.unreplicated.imported_dots.iter().copied());
-        if self.latest_cluster(env).is_gone(env.config.node) {
+        if order.cluster.is_gone(env.config.node) || order.replacement.is_some() {
             dots.extend(&self.unreplicated.inherited_dots);
         }
         dots
@@ -170,10 +174,25 @@ impl Startup {
         self.unreplicated.on_saved(saved);
     }
 
+    /// Call this when the node starts to serve on a disk that has, or replaces one that had, a cluster state.
+    pub fn doubt_unless_compared(&mut self, env: &Env, now: WallTime) {
+        if !self.has_compared_with_all(env) {
+            self.unreplicated.doubt.get_or_insert(Doubt {
+                first_boot: env.boot.number,
+                since: now,
+            });
+        }
+    }
+
     pub fn on_gossip_timer(&mut self, env: &Env) {
-        if self.is_known_to_majority {
-            self.unreplicated
-                .on_known_to_majority(!env.hint_totals.totals().is_empty());
+        if !self.is_known_to_majority {
+            return;
+        }
+
+        self.unreplicated
+            .on_known_to_majority(!env.hint_totals.totals().is_empty());
+        if self.unreplicated.doubt.is_some() && self.has_compared_with_all(env) {
+            self.unreplicated.doubt = None;
         }
     }
 }
@@ -182,6 +201,7 @@ impl UnreplicatedWrites {
     pub fn new(saved: RescueNotes) -> Self {
         Self {
             boots: saved.boots,
+            doubt: saved.doubt,
             imports: saved.imports.clone(),
             earlier_imports: saved.imports.clone(),
             must_be_saved: saved.boots.is_some(),
@@ -194,6 +214,7 @@ impl UnreplicatedWrites {
         RescueNotes {
             boots: if self.must_be_saved { self.boots } else { None },
             imports: self.imports.clone(),
+            doubt: self.doubt,
         }
     }
 

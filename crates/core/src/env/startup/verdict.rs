@@ -32,6 +32,8 @@ pub(super) enum OtherMembers {
     Undecided,
     /// All of them report that they have all the data that they should.
     HaveAllData,
+    /// Some of them lack data, but the others can [replace](super::replacement) this disk after a rescue.
+    CanReplaceDisk,
     /// This disk may have the last copy of an acknowledged write.
     NeedThisDisk,
 }
@@ -43,7 +45,7 @@ pub(super) enum OtherMembers {
 /// | `Current` | enough | | `Serve` |
 /// | `Behind` | enough | | `Keep` |
 /// | `Unsafe` | | need this disk | `KeepDespiteRisk` |
-/// | `Unsafe` | | have all data | `Quarantine` |
+/// | `Unsafe` | | have all data, or can replace this disk | `Quarantine` |
 /// | otherwise | | | `Wait` |
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Verdict {
@@ -63,7 +65,9 @@ impl Evidence {
             (Disk::Current, Answers::Enough, _) => Verdict::Serve,
             (Disk::Behind, Answers::Enough, _) => Verdict::Keep,
             (Disk::Unsafe, _, OtherMembers::NeedThisDisk) => Verdict::KeepDespiteRisk,
-            (Disk::Unsafe, _, OtherMembers::HaveAllData) => Verdict::Quarantine,
+            (Disk::Unsafe, _, OtherMembers::HaveAllData | OtherMembers::CanReplaceDisk) => {
+                Verdict::Quarantine
+            }
             _ => Verdict::Wait,
         }
     }
@@ -83,6 +87,7 @@ mod tests {
                         [
                             OtherMembers::Undecided,
                             OtherMembers::HaveAllData,
+                            OtherMembers::CanReplaceDisk,
                             OtherMembers::NeedThisDisk,
                         ]
                         .map(|members| Evidence {
@@ -97,7 +102,11 @@ mod tests {
     #[test]
     fn data_is_quarantined_only_if_it_is_unsafe_and_the_others_have_everything() {
         for case in all_cases() {
-            let is_expendable = case.disk == Disk::Unsafe && case.members == OtherMembers::HaveAllData;
+            let is_expendable = case.disk == Disk::Unsafe
+                && matches!(
+                    case.members,
+                    OtherMembers::HaveAllData | OtherMembers::CanReplaceDisk
+                );
             assert_eq!(case.verdict() == Verdict::Quarantine, is_expendable, "{case:?}");
         }
     }

@@ -94,7 +94,7 @@ pub enum Event {
     /// [`StorageError::Failed`](crate::io::storage::StorageError). Only then can another node coordinate the
     /// put.
     StoreStalled { ticket: Ticket },
-    /// This node keeps the data of a stale or damaged store, because other members lack data too, and fetches
+    /// This node keeps the data of a stale or damaged store, because no complete copy can replace it, and fetches
     /// the rest. Keys that were deleted and reaped in the meantime may reappear.
     OldDataKept,
     /// The write of this call has had no effect, even if the kind of its error leaves that open. The reply is

@@ -25,7 +25,7 @@ mod tests;
 use alloc::collections::{BTreeMap, BTreeSet, VecDeque};
 use alloc::vec::Vec;
 
-use super::schedule::{FETCH_DELAY, Purpose, Schedule, Task};
+use super::schedule::{Purpose, Schedule, Task};
 use crate::env::background::{Admission, IDLE_SCALE, LastStep, RejectionPause};
 use crate::env::cx::Cx;
 use crate::env::deadlines::Timer;
@@ -775,7 +775,7 @@ impl Exchanges {
         }
 
         if is_next_urgent {
-            let delay = FETCH_DELAY.min(cx.env.config.anti_entropy_interval);
+            let delay = self.schedule.delay_in_copy_round(cx);
             cx.rearm(&mut self.timer, cx.time() + delay, Timer::AntiEntropy);
         } else {
             self.schedule_next(cx);

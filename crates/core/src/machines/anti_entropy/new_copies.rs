@@ -1,6 +1,6 @@
-//! Tracks whether the keys that were written under a lower `n_val` have reached all their homes.
+//! Tracks whether earlier writes, such as those under a lower `n_val`, have reached all their homes.
 //!
-//! Only the routine exchanges copy them, so that is certain once every pair of homes has completed an exchange
+//! Only the routine exchanges copy every key, so that is certain once every pair of homes has completed an exchange
 //! that began after the last such write. The members agree on that moment in a
 //! [copy round](crate::model::membership::copy_round).
 
@@ -54,8 +54,8 @@ impl NewCopies {
         }
     }
 
-    /// Records that an exchange, which began in `round`, has repaired every key on both sides. Returns whether the
-    /// next should follow at once, because listings depend on every node until the last has ended.
+    /// Records that an exchange, which began in `round`, has repaired every key on both sides. Returns whether that
+    /// has brought the round closer to its end, and more exchanges have to follow.
     pub fn on_compared(&mut self, round: u64, partition: Partition, peer: NodeId) -> bool {
         let is_progress = round == self.round && self.unchecked.remove(&(partition, peer));
         is_progress && self.is_final() && !self.unchecked.is_empty()

@@ -13,7 +13,9 @@ use crate::model::id::NodeId;
 use crate::model::ring::{Partition, Phase};
 
 /// The delay between exchanges while this node has partitions to fetch, or keys to give more copies.
-pub(super) const FETCH_DELAY: Duration = Duration::from_millis(1);
+const FETCH_DELAY: Duration = Duration::from_millis(1);
+/// The delays between the exchanges of a copy round add up to at most this fraction of the tombstone retention.
+const COPY_ROUNDS_PER_RETENTION: u32 = 8;
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Purpose {
@@ -272,6 +274,19 @@ impl Schedule {
         if !receives && self.receiving.remove(&partition) {
             self.received.push(partition);
         }
+    }
+
+    /// Returns the time until the next exchange of a copy round. Listings wait for the keys of a lower `n_val`, but
+    /// reaping needs the result only when the retention is over.
+    pub fn delay_in_copy_round(&self, cx: &Cx) -> Duration {
+        let config = &cx.env.config;
+        let delay = match config.tombstone_retention {
+            Some(retention) if cx.env.cluster.open_n_val_changes().next().is_none() => {
+                retention / COPY_ROUNDS_PER_RETENTION / self.pairs.len().max(1) as u32
+            }
+            _ => Duration::ZERO,
+        };
+        delay.max(FETCH_DELAY).min(config.anti_entropy_interval)
     }
 
     /// Returns the time until the next exchange, or `None` if this node leads none.

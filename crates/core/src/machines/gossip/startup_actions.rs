@@ -25,6 +25,9 @@ impl Gossip {
         if cx.env.boot.cluster.is_some() {
             self.update_own_entry(cx);
         }
+        if cx.env.boot.cluster.is_some() || cx.env.cluster.is_lost(cx.me()) {
+            cx.startup.doubt_unless_compared(cx.env, cx.now.wall);
+        }
 
         // Others must not rely on the remains of a damaged store, even if no peer has heard of it under its
         // former ID.

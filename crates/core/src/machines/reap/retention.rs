@@ -4,12 +4,15 @@
 //! When all members have agreed, the first home gives the tombstone a [retention timestamp](Stamp) instead of
 //! deleting it. That hides it from the reaper's scans until the [sweeper](crate::machines::expire::Sweeper) releases
 //! it. When all have agreed again, the first home finds the timestamp, and the tombstone is deleted.
+//!
+//! Meanwhile, a [copy round](crate::model::membership::copy_round) replicates the timestamp's fence. The deletion waits
+//! for that too, so any disk that it makes unsafe has no write that a complete home lacks.
 
 use alloc::vec::Vec;
 use core::time::Duration;
 
-use super::{QueuedUpdate, Reaper, is_old};
-use crate::env::cx::Cx;
+use super::{QueuedUpdate, Reaper, is_old, planted_bugs};
+use crate::env::cx::{Cx, Env};
 use crate::env::pending_storage::Waiter;
 use crate::model::key::Key;
 use crate::model::record::{Change, Stamp, Update};
@@ -25,6 +28,14 @@ pub(super) const AGREEMENTS: u8 = 3;
 const VOID_FENCE: u64 = 0;
 /// A `valid_from` above every fence in use.
 const REPLACE_ANY_STAMP: u64 = u64::MAX;
+
+/// Returns whether reaping waits until its fence is replicated. Only anti-entropy can do that, and it needs the
+/// time of the retention.
+pub(crate) fn replicates_before_reaping(env: &Env) -> bool {
+    env.config.tombstone_retention.is_some()
+        && env.config.repair.anti_entropy
+        && env.cluster.replicates_fences()
+}
 
 impl Reaper {
     /// Queues a retention timestamp for `key`. An existing one stays if its fence is at least `valid_from`.
@@ -42,7 +53,11 @@ impl Reaper {
         let Some(Stamp { fence, due: None, .. }) = change.stamp else {
             return;
         };
-        if fence >= cx.env.cluster.stamps_valid_from() && ring == cx.env.cluster.ring.version() {
+        let cluster = &cx.env.cluster;
+        let awaits_copies = !cluster.has_replicated_disks_with(fence)
+            && replicates_before_reaping(cx.env)
+            && !planted_bugs::skips_members(cx);
+        if fence >= cluster.stamps_valid_from() && ring == cluster.ring.version() && !awaits_copies {
             self.drop_on_all_homes(cx, key, change.siblings.digest(), fence);
         }
     }

@@ -9,12 +9,14 @@ use crate::model::membership::{Contact, Feature};
 
 /// What this release announces. A node of 0.1.5 turns a rule off if a member lacks its field, and expects
 /// `ring=homes` last.
-const FIELDS: &str = "attempts=numbered,context=packed,tombstones=retained,leases=granted,leaves=cancellable,\
+const FIELDS: &str = "fences=replicated,\
+                      attempts=numbered,context=packed,tombstones=retained,leases=granted,leaves=cancellable,\
                       lags=reported,requests=logged,changes=pending,forward=offer,ring=homes";
 
 fn field(feature: Feature) -> &'static str {
     match feature {
         Feature::RetainedTombstones => "tombstones=retained",
+        Feature::ReplicatedFences => "fences=replicated",
         Feature::PendingChanges => "changes=pending",
     }
 }
@@ -47,7 +49,7 @@ mod tests {
         };
         assert_eq!(
             contact.with_features().address,
-            "host:1,attempts=numbered,context=packed,tombstones=retained,leases=granted,leaves=cancellable,lags=reported,requests=logged,changes=pending,forward=offer,ring=homes"
+            "host:1,fences=replicated,attempts=numbered,context=packed,tombstones=retained,leases=granted,leaves=cancellable,lags=reported,requests=logged,changes=pending,forward=offer,ring=homes"
         );
         assert_eq!(Contact::default().with_features().address, FIELDS);
 

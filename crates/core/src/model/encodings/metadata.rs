@@ -40,15 +40,21 @@ pub(crate) enum Watermark {
     RestoredEpoch,
     /// The lowest fence of a valid retention timestamp.
     ValidStamps,
+    /// The fence that the open or last [copy round](crate::model::membership::copy_round) is to replicate.
+    Replicating,
+    /// The fence that the last copy round has replicated.
+    Replicated,
 }
 
 impl Watermark {
-    const ALL: [Self; 5] = [
+    const ALL: [Self; 7] = [
         Self::Reaping,
         Self::Stamping,
         Self::UnsharedReaping,
         Self::RestoredEpoch,
         Self::ValidStamps,
+        Self::Replicating,
+        Self::Replicated,
     ];
 
     fn name(self) -> &'static [u8] {
@@ -58,6 +64,9 @@ impl Watermark {
             Self::UnsharedReaping => b"cluster-restored-reaping",
             Self::RestoredEpoch => b"cluster-restored-epoch",
             Self::ValidStamps => b"cluster-kept-copies",
+            // 0.1.5 takes names with this prefix for protocol state.
+            Self::Replicating => b"cluster#replicating",
+            Self::Replicated => b"cluster#replicated",
         }
     }
 }

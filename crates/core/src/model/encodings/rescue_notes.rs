@@ -10,8 +10,9 @@ use alloc::vec::Vec;
 
 use super::metadata::ANY_NODE;
 use crate::model::id::{NodeId, StoreId};
-use crate::model::membership::boots::{Imports, RescueNotes, UnreplicatedBoots};
+use crate::model::membership::boots::{Doubt, Imports, RescueNotes, UnreplicatedBoots};
 use crate::model::membership::{Cluster, MetadataValue, Register};
+use crate::model::time::WallTime;
 
 type Entry = Register<Option<MetadataValue>>;
 
@@ -22,8 +23,16 @@ const UNREPLICATED_BOOTS_ENTRY: &[u8] = b"cluster-lone-boots";
 const IMPORTS_ENTRY: &[u8] = b"cluster-imports";
 /// The count is the same, the writer is the store's ID, and the value lists each boot with its bits.
 const IMPORTS_BY_BOOT_ENTRY: &[u8] = b"cluster-imports-by-boot";
+/// The count is the first boot, the writer is the store's ID, and the value is the time. 0.1.5 takes names with
+/// this prefix for protocol state.
+const DOUBT_ENTRY: &[u8] = b"cluster#doubt";
 
-pub(super) const ENTRIES: [&[u8]; 3] = [UNREPLICATED_BOOTS_ENTRY, IMPORTS_ENTRY, IMPORTS_BY_BOOT_ENTRY];
+pub(super) const ENTRIES: [&[u8]; 4] = [
+    UNREPLICATED_BOOTS_ENTRY,
+    IMPORTS_ENTRY,
+    IMPORTS_BY_BOOT_ENTRY,
+    DOUBT_ENTRY,
+];
 
 const NO_W1: NodeId = NodeId(1);
 const BOOT_BYTES: usize = size_of::<u64>();
@@ -32,12 +41,13 @@ const BITS_BYTES: usize = size_of::<u128>();
 impl Cluster {
     /// Removes and returns the notes that a node has saved with this state in `store`.
     pub(crate) fn take_rescue_notes(self: &mut Arc<Self>, store: StoreId) -> RescueNotes {
-        let [boots, imports, imports_by_boot] = ENTRIES.map(|name| self.take_entry(name));
+        let [boots, imports, imports_by_boot, doubt] = ENTRIES.map(|name| self.take_entry(name));
         RescueNotes {
             boots: boots.map(|entry| decode_boots(&entry)),
             imports: imports
                 .and_then(|summary| decode_imports(summary, imports_by_boot, store))
                 .unwrap_or_default(),
+            doubt: doubt.and_then(|entry| decode_doubt(entry, store)),
         }
     }
 
@@ -48,6 +58,9 @@ impl Cluster {
 
         if let Some(boots) = notes.boots {
             self.put_entry(UNREPLICATED_BOOTS_ENTRY, encode_boots(boots));
+        }
+        if let Some(doubt) = notes.doubt {
+            self.put_entry(DOUBT_ENTRY, encode_doubt(doubt, store));
         }
 
         let bits_by_boot = &notes.imports.bits_by_boot;
@@ -101,6 +114,22 @@ fn decode_boots(entry: &Entry) -> UnreplicatedBoots {
         were_heard: entry.value.is_some(),
         first_with_w1: (entry.by != NO_W1).then_some(entry.by.0.max(entry.count)),
     }
+}
+
+fn encode_doubt(doubt: Doubt, store: StoreId) -> Entry {
+    Register {
+        count: doubt.first_boot,
+        by: NodeId(store.0),
+        value: Some(MetadataValue(doubt.since.0.to_be_bytes().into())),
+    }
+}
+
+fn decode_doubt(entry: Entry, store: StoreId) -> Option<Doubt> {
+    let since = WallTime(u64::from_be_bytes(entry.value?.0.try_into().ok()?));
+    (entry.by == NodeId(store.0)).then_some(Doubt {
+        first_boot: entry.count,
+        since,
+    })
 }
 
 /// Attributes all buckets to the last boot, unless `store` saved `by_boot` together with `summary`.
@@ -168,6 +197,10 @@ mod tests {
                 first: 1,
                 were_heard: first_with_w1.is_some(),
                 first_with_w1,
+            });
+            notes.doubt = first_with_w1.map(|first_boot| Doubt {
+                first_boot,
+                since: WallTime(9),
             });
 
             let mut cluster = saved(&notes);

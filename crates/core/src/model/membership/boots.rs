@@ -7,6 +7,7 @@ use xxhash_rust::xxh3::{xxh3_64, xxh3_64_with_seed};
 
 use crate::model::key::Key;
 use crate::model::membership::Register;
+use crate::model::time::WallTime;
 
 /// The buckets that a store has imported keys into. Imported versions keep their dots, so a rescue that
 /// does not know those cannot tell them from old ones, and has to send the buckets whole.
@@ -63,11 +64,20 @@ pub(crate) struct UnreplicatedBoots {
     pub first_with_w1: Option<u64>,
 }
 
+/// Since when a node has served without comparing cluster states with some member, which may know that its disk
+/// is stale.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) struct Doubt {
+    pub first_boot: u64,
+    pub since: WallTime,
+}
+
 /// What a node saves with its cluster state, so that a later boot can rescue its writes.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub(crate) struct RescueNotes {
     pub boots: Option<UnreplicatedBoots>,
     pub imports: Imports,
+    pub doubt: Option<Doubt>,
 }
 
 /// A boot in which a store has served as a member.

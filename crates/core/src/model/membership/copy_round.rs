@@ -1,17 +1,24 @@
-//! How the members establish that the keys of an earlier, lower `n_val` have reached all their homes. Until then,
-//! a majority of today's homes may lack such a key.
+//! How the members establish that all earlier writes have reached all their homes. They need to know that in two cases:
+//!
+//! - After a raise of `n_val`, a majority of today's homes may lack an older key.
+//! - A home cannot tell a key that it has reaped from one that it never received. So before tombstones are reaped, a
+//!   round *replicates* their fence: every home receives whatever was on a disk with a lower one. If a copy of such a
+//!   disk turns up later, a single complete home can replace it.
 //!
 //! Each member reports the [stages](CopyStage) of a *round* in turn, and starts on one only when all have
-//! reported the one before. After the last, the versions of the properties are recorded as copied. Any later
+//! reported the one before. After the last, the fence and the versions of the properties are recorded. Any later
 //! change of these properties starts another round, because a concurrent change that lost may have lowered `n_val`.
 
 use alloc::vec::Vec;
 
+use super::Feature;
 use super::cluster::Cluster;
 use crate::model::canonical;
+use crate::model::encodings::metadata::Watermark;
 use crate::model::id::NodeId;
 
-/// The hash of the ring's version and of the properties that a round is about. Reports count only for the same.
+/// The hash of the ring's version, and of the properties and the fence that a round is about. Reports count only
+/// for the same.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) struct CopyRound(pub u128);
 
@@ -33,7 +40,34 @@ impl Cluster {
     /// Returns `None` if no keys may be waiting for copies.
     pub(crate) fn copy_round(&self) -> Option<CopyRound> {
         let changes = Vec::from_iter(self.open_n_val_changes());
-        (!changes.is_empty()).then(|| CopyRound(canonical::digest(&(self.ring.version(), changes))))
+        let fence = self.watermark(Watermark::Replicating);
+        let is_open = !changes.is_empty() || !self.has_replicated(fence);
+        is_open.then(|| CopyRound(canonical::digest(&(self.ring.version(), changes, fence))))
+    }
+
+    /// Returns whether the members can replicate fences. A sole member has no need to.
+    pub(crate) fn replicates_fences(&self) -> bool {
+        self.are_fences_shared() && self.has_feature(Feature::ReplicatedFences)
+    }
+
+    fn has_replicated(&self, fence: u64) -> bool {
+        self.watermark(Watermark::Replicated) >= fence
+    }
+
+    /// Returns whether each write on a disk with `fence` has reached all its homes, or was superseded first.
+    pub(crate) fn has_replicated_disks_with(&self, fence: u64) -> bool {
+        self.watermark(Watermark::Replicated) > fence
+    }
+
+    /// Returns whether some retention timestamp has a fence that is not replicated yet.
+    pub(crate) fn has_fence_to_replicate(&self) -> bool {
+        !self.has_replicated(self.watermark(Watermark::Stamping))
+    }
+
+    /// Opens a round for the last fence that all members have saved. Any copy of a disk with a lower one
+    /// is therefore older than the round.
+    pub(crate) fn open_copy_round(&mut self) {
+        self.raise_watermark(Watermark::Replicating, self.watermark(Watermark::Stamping));
     }
 
     /// Returns the first stage that some active member has yet to report.
@@ -45,6 +79,11 @@ impl Cluster {
     }
 
     pub(crate) fn close_copy_round(&mut self) {
+        let fence = self.watermark(Watermark::Replicating);
+        if !self.has_replicated(fence) {
+            self.raise_watermark(Watermark::Replicated, fence);
+        }
+
         let versions: Vec<_> = self
             .open_n_val_changes()
             .map(|(bucket_type, bucket, props)| (bucket_type.to_vec(), bucket.to_vec(), props.count))

@@ -7,6 +7,8 @@ use super::Cluster;
 pub enum Feature {
     /// Tombstones can be retained, and reapings are recorded. The cluster state on an old disk may lack this.
     RetainedTombstones,
+    /// Members replicate a fence before they reap under it, and save since when they doubt their disks.
+    ReplicatedFences,
     /// Members record which staged changes they have committed or cleared. A release without this is too old
     /// to work with.
     PendingChanges,

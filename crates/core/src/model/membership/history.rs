@@ -34,7 +34,7 @@ impl Cluster {
     ///
     /// A node that seems to be the only member may be running on a snapshot from before the others joined.
     /// They have not saved its fences, and would take their own disks for stale if it claimed that they had.
-    fn are_fences_shared(&self) -> bool {
+    pub(super) fn are_fences_shared(&self) -> bool {
         self.active().nth(1).is_some()
     }
 
@@ -71,6 +71,10 @@ impl Cluster {
         if let Some(fence) = self.take_watermark(Watermark::Reaping) {
             self.raise_watermark(Watermark::UnsharedReaping, fence);
         }
+
+        // A home's backup may be older than the round in which it received a write.
+        self.take_watermark(Watermark::Replicating);
+        self.take_watermark(Watermark::Replicated);
 
         // A sole member does not record its retention timestamps, but it raises the fence for them.
         let stamping = self.take_watermark(Watermark::Stamping);

@@ -271,8 +271,8 @@ impl fmt::Display for NotReadyReason {
                     f,
                     "it is on a disk with less data than its peers remember; it quarantines that \
                     data and fetches everything again once {awaited} more {members} \
-                    data, or keeps it if it is newer than all reaped tombstones, or if other \
-                    members turn out to lack data too"
+                    data, or keeps it if it is newer than all reaped tombstones, or if no \
+                    complete copy can replace it"
                 )
             }
         }

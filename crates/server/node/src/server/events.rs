@@ -110,7 +110,7 @@ impl EventLog {
             }
             Event::OldDataKept => {
                 tracing::warn!(
-                    "other members lack data too, or keys have only one home, so this node \
+                    "no complete copy on the other members is known to have all its writes, so this node \
                     keeps its old or damaged data, and fetches the rest. Keys that were deleted since \
                     may return"
                 );

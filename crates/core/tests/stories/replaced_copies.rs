@@ -1,0 +1,207 @@
+//! Several members lose their data at once, and a complete copy replaces their stale disks.
+
+use std::time::Duration;
+
+use cartwheel_core::bucket::{Bucket, Props};
+use cartwheel_core::message::Message;
+use cartwheel_core::version::{Context, Value};
+use cartwheel_core::{AdminOp, Event, Key};
+
+use crate::LONG;
+use crate::lab::{DiskCopy, TestCluster, key, key_in};
+
+const RETENTION: Duration = Duration::from_secs(20);
+/// Enough time for the rounds before and after the retention.
+const REAPING: Duration = Duration::from_secs(130);
+
+fn cluster_with_milk(nodes: u64) -> TestCluster {
+    let mut cluster = TestCluster::new(nodes);
+    cluster.expiry_interval = Some(Duration::from_secs(1));
+    cluster.tombstone_retention = Some(RETENTION);
+    restart(&mut cluster, nodes, Vec::new());
+    cluster.put(1, "milk", Context::EMPTY);
+    cluster
+}
+
+fn restart(cluster: &mut TestCluster, nodes: u64, copies: Vec<DiskCopy>) {
+    cluster.restart_all(copies);
+    (1..=nodes).for_each(|node| cluster.read_clocks(node));
+    cluster.advance(2 * LONG);
+}
+
+fn delete(cluster: &mut TestCluster, key: &Key) {
+    let read = cluster.get_key(1, key.clone());
+    let context = cluster.reply(read).unwrap().as_ref().unwrap().context();
+    cluster.delete_key(1, key.clone(), context);
+    cluster.advance(REAPING);
+}
+
+fn copy_and_delete_milk(cluster: &mut TestCluster, nodes: &[u64]) -> Vec<DiskCopy> {
+    let copies = nodes.iter().map(|node| cluster.copy_disk(*node)).collect();
+    delete(cluster, &key());
+    assert!(cluster.disk(1).0.is_empty(), "the tombstone is reaped");
+    copies
+}
+
+fn read(cluster: &mut TestCluster, key: &Key) -> Vec<String> {
+    let read = cluster.get_key(3, key.clone());
+    cluster.advance(LONG);
+    cluster.values(read)
+}
+
+fn bread() -> Key {
+    key_in(Key::DEFAULT_TYPE, b"bread")
+}
+
+fn put_bread(cluster: &mut TestCluster, node: u64) {
+    let put = cluster.put_key(node, bread(), Value::Data("bread".into()));
+    cluster.advance(LONG);
+    assert!(cluster.reply(put).unwrap().is_ok());
+}
+
+/// Another key first takes the only room for a hint.
+fn put_bread_without_hint(cluster: &mut TestCluster) {
+    cluster.put_key(1, key_in(Key::DEFAULT_TYPE, b"tea"), Value::Data("tea".into()));
+    cluster.advance(LONG);
+    put_bread(cluster, 1);
+    assert_eq!(cluster.hint_count(1), 1);
+}
+
+fn assert_only_bread_remains(cluster: &mut TestCluster) {
+    cluster.advance(3 * LONG);
+    assert_eq!(
+        [key(), bread()].map(|key| read(cluster, &key)),
+        [vec![], vec!["bread"]]
+    );
+    assert_eq!(cluster.count_events(|event| *event == Event::OldDataKept), 0);
+    assert!((1..=3).all(|node| cluster.disk(node).0.is_empty() && cluster.recovering(node) == 0));
+}
+
+#[test]
+fn a_reaping_waits_until_every_home_has_the_writes_of_older_disks() {
+    let mut cluster = cluster_with_milk(3);
+    cluster.hint_bytes_max = 1;
+    restart(&mut cluster, 3, Vec::new());
+    cluster.is_delayed = |_, _, message| matches!(message, Message::AntiEntropy(_));
+    cluster.cut.insert(3);
+    put_bread_without_hint(&mut cluster);
+    let copies = vec![cluster.copy_disk(1), cluster.copy_disk(2)];
+    cluster.cut.clear();
+    cluster.advance(LONG);
+
+    delete(&mut cluster, &key());
+    assert_eq!(
+        (cluster.records(3), cluster.disk(3).0),
+        (2, vec!["deleted".to_owned()])
+    );
+    cluster.end_delays();
+    cluster.advance(REAPING);
+
+    restart(&mut cluster, 3, copies);
+    assert_only_bread_remains(&mut cluster);
+}
+
+#[test]
+fn two_stale_disks_rescue_what_they_accepted_while_the_complete_member_was_away() {
+    for restarts in 0..2 {
+        let mut cluster = cluster_with_milk(3);
+        let copies = copy_and_delete_milk(&mut cluster, &[1, 2]);
+        cluster.hint_bytes_max = 1;
+        cluster.cut.insert(3);
+        restart(&mut cluster, 3, copies);
+        put_bread_without_hint(&mut cluster);
+        for _ in 0..restarts {
+            restart(&mut cluster, 3, Vec::new());
+        }
+
+        cluster.cut.clear();
+        assert_only_bread_remains(&mut cluster);
+    }
+}
+
+#[test]
+fn a_write_on_stale_disks_outlives_the_disk_of_its_coordinator() {
+    let mut cluster = cluster_with_milk(3);
+    let copies = copy_and_delete_milk(&mut cluster, &[1, 2]);
+    cluster.cut.insert(3);
+    restart(&mut cluster, 3, copies);
+    put_bread(&mut cluster, 2);
+
+    cluster.cut = [1].into();
+    cluster.lose_disk(2);
+    restart(&mut cluster, 3, Vec::new());
+    cluster.cut.clear();
+    assert_only_bread_remains(&mut cluster);
+}
+
+#[test]
+fn a_new_disk_spreads_nothing_that_it_has_fetched_from_a_stale_one() {
+    let mut cluster = cluster_with_milk(3);
+    let copies = copy_and_delete_milk(&mut cluster, &[1]);
+    cluster.cut.extend([2, 3]);
+    restart(&mut cluster, 3, copies);
+    cluster.cut.remove(&2);
+    cluster.lose_disk(2);
+    cluster.read_clocks(2);
+    cluster.advance(3 * LONG);
+    assert_eq!(cluster.disk(2).0, ["milk"]);
+    put_bread(&mut cluster, 2);
+
+    cluster.cut.clear();
+    assert_only_bread_remains(&mut cluster);
+}
+
+#[test]
+fn only_partitions_without_a_complete_home_are_rescued_whole() {
+    // The homes of both keys are n1, n2 and n3. All other partitions have a home on n4 or n5.
+    for (stale, expected) in [(&[1, 2, 4][..], vec![]), (&[1, 2, 3], vec!["milk"])] {
+        let mut cluster = cluster_with_milk(5);
+        put_bread(&mut cluster, 1);
+        let copies = copy_and_delete_milk(&mut cluster, stale);
+        restart(&mut cluster, 5, copies);
+        cluster.advance(3 * LONG);
+
+        assert_eq!(
+            [key(), bread()].map(|key| read(&mut cluster, &key)),
+            [expected, vec!["bread"]]
+        );
+        assert_eq!(cluster.count_events(|event| *event == Event::OldDataKept), 0);
+    }
+}
+
+#[test]
+fn a_key_with_one_home_stays_deleted_if_another_has_the_partition() {
+    let mut cluster = cluster_with_milk(3);
+    for key in [key(), bread()] {
+        let props = Props {
+            n_val: Some(1),
+            ..Props::default()
+        };
+        let bucket = Bucket::of(&key);
+        cluster.administer(1, AdminOp::SetProps { bucket, props });
+    }
+    cluster.advance(LONG);
+    put_bread(&mut cluster, 1);
+
+    let copies = copy_and_delete_milk(&mut cluster, &[1, 2, 3]);
+    for copy in copies {
+        restart(&mut cluster, 3, vec![copy]);
+        assert_only_bread_remains(&mut cluster);
+    }
+}
+
+#[test]
+fn a_damaged_store_waits_for_an_absent_member_if_the_cluster_has_reaped() {
+    let mut cluster = cluster_with_milk(3);
+    put_bread(&mut cluster, 1);
+    let copies = copy_and_delete_milk(&mut cluster, &[1]);
+    cluster.cut.extend([1, 2]);
+    restart(&mut cluster, 3, copies);
+    cluster.cut.remove(&1);
+    cluster.damage(1);
+    cluster.advance(10 * LONG);
+    assert!(!cluster.status(1).serves());
+
+    cluster.cut.clear();
+    assert_only_bread_remains(&mut cluster);
+}
