@@ -19,6 +19,7 @@ mod forgetting;
 mod inputs;
 mod inspection;
 pub(crate) mod membership;
+mod old_data;
 mod outputs;
 mod repair;
 mod requests;
@@ -200,6 +201,7 @@ impl Oracle {
             commits: snapshot.disk(node.id()).log.written(),
         };
         self.old_copies.on_start(node.id(), mark);
+        self.stale_disks.on_start(snapshot, node.id(), start.boot);
         self.dots.on_start(node, start);
         self.once_per_request.on_start(node);
         self.ring_converge.on_start(start.store);

@@ -65,12 +65,21 @@ impl Oracle {
             };
 
             log.note_expired(state);
-            let history = log.history(&self.data_types.settings, state, undone);
+            let mut history = log.history(&self.data_types.settings, state, undone);
+            let mut problems = log.check(key, &history, state);
+            if !problems.is_empty() && log.excuse_undone_deletes() {
+                history = log.history(&self.data_types.settings, state, undone);
+                problems = log.check(key, &history, state);
+                if problems.is_empty() {
+                    self.findings.exempt(Exemption::OldDataKept);
+                }
+            }
+
             let certain = history.writes().iter().filter(|write| write.is_certain);
             self.findings.count(Invariant::Merged, certain.count());
             self.data_types.recounted.extend(log.recounted(&history));
 
-            for problem in log.check(key, &history, state) {
+            for problem in problems {
                 // Only a counter without a bucket type can lose its siblings through a change of bucket
                 // properties.
                 if key.bucket_type() == Key::DEFAULT_TYPE && self.findings.one_value.contains(key) {

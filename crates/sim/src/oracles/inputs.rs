@@ -5,9 +5,9 @@ use cartwheel_core::message::{ForwardMessage, Message, ReplicaError, ReplicaMess
 use cartwheel_core::storage::StorageCompletion;
 use cartwheel_core::{AdminOp, ClientOp, ClientRequest, Input};
 
-use super::Oracle;
 use super::evidence::facts::KeyFact;
 use super::requests::quorum::ReplicaReply;
+use super::{Oracle, requested_needs};
 use crate::util::node_index::NodeIndex;
 use crate::world::cluster_snapshot::ClusterSnapshot;
 
@@ -28,6 +28,12 @@ impl Oracle {
         self.watch_input(snapshot, node, input);
         self.stale_disks
             .on_input(node, snapshot.process(node).starts, self.settled_ring.n(), input);
+        self.stale_disks.note_gossip(snapshot, node, input);
+        if let Input::Client(request) = input
+            && is_write_with_w1(snapshot, node, request)
+        {
+            self.stale_disks.boots.on_write_with_w1();
+        }
 
         match input {
             Input::Clock(_) | Input::BackgroundLimits(_) => {
@@ -135,4 +141,13 @@ impl Oracle {
         self.quorums
             .on_replica_reply(node, from, read.at_ns, &read.key, reply);
     }
+}
+
+fn is_write_with_w1(snapshot: &ClusterSnapshot<'_>, node: NodeId, request: &ClientRequest) -> bool {
+    if matches!(request.op, ClientOp::Get(_)) {
+        return false;
+    }
+    let status = snapshot.status(node);
+    let needs = status.and_then(|status| requested_needs(&status, &request.key, &request.op));
+    needs.is_some_and(|needs| needs.total <= 1)
 }

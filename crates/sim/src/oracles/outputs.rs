@@ -59,9 +59,9 @@ impl Oracle {
                 _ => {}
             },
             Output::Event(Event::OldDataKept) => self.on_old_data_kept(snapshot, node),
-            Output::Event(Event::OldCopy { .. }) => self.on_old_copy(snapshot, node),
-            Output::Event(Event::MemberChanged { node, status }) if status.is_gone() => {
-                self.on_member_gone(snapshot, *node);
+            Output::Event(Event::OldCopy { .. }) if self.stale_disks.contains(node) => {
+                self.node_outages
+                    .on_old_copy(snapshot.at_ns, NodeIndex::from_id(node));
             }
             Output::Event(Event::HintRefused { home, key }) => {
                 self.on_hint_refused(snapshot, node, *home, key);
@@ -206,6 +206,7 @@ impl Oracle {
 
         if let ReplicaMessage::Write { key, siblings, .. } = message {
             self.hints.on_write_sent(snapshot, node, to, key, siblings);
+            self.on_record_sent(snapshot, node, key);
         }
 
         if let Some(op) = message.acknowledges()

@@ -145,7 +145,7 @@ impl Oracle {
         let merge = Merge {
             incoming,
             after,
-            stale_fence: self.stale_disks.contains(node).then(|| snapshot.fence(node)),
+            stale_fence: self.stale_disks.fence_of(snapshot, node),
         };
         let reaped = &mut self.known.reaped_tombstones;
         reaped.on_merge(snapshot, node, key, &merge, is_excused, &mut self.findings);

@@ -138,6 +138,11 @@ fn with_variants(seed: u64, mut scenario: ScenarioFile) -> ScenarioFile {
     );
     pressure::draw_short_queues(&mut streams.of_swarm_subject(36), &mut scenario);
     old_copies::draw_forgetting(&mut streams.of_swarm_subject(37), &mut scenario);
+    draw_if_valid(
+        old_copies::draw_beside_complete_copy,
+        streams.of_swarm_subject(133),
+        &mut scenario,
+    );
     lag::draw(&mut streams.of_swarm_subject(38), &mut scenario);
     draw_if_valid(
         workload::draw_anonymous_requests,

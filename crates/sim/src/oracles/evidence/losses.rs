@@ -84,6 +84,10 @@ impl Losses {
         Siblings::from_versions(state.versions().iter().filter(is_needed).cloned().collect())
     }
 
+    pub fn is_damaged(&self, node: NodeId) -> bool {
+        self.damaged.contains(&node)
+    }
+
     pub fn disk_lost_ns(&self, node: NodeId) -> Option<u64> {
         self.disks.get(&node).copied()
     }

@@ -5,9 +5,10 @@ use std::collections::{BTreeMap, BTreeSet};
 use cartwheel_check::WriteId;
 use cartwheel_core::bucket::Bucket;
 use cartwheel_core::id::NodeId;
-use cartwheel_core::message::{Message, ReplicaMessage};
+use cartwheel_core::message::{MembershipMessage, Message, ReplicaMessage};
 use cartwheel_core::{ClientOp, Input};
 
+use super::unchecked_boots::{Period, UncheckedBoots};
 use crate::world::cluster_snapshot::ClusterSnapshot;
 
 /// The disks that a fault restored from a snapshot, or on which it destroyed synced updates.
@@ -21,6 +22,11 @@ pub struct StaleDisks {
     first_imports: BTreeMap<(NodeId, DiskState, Bucket), u32>,
     /// The nodes whose restored disk has a ring with one home for each key.
     restored_with_one_home: BTreeSet<NodeId>,
+    pub boots: UncheckedBoots,
+    /// The restored disks that were copied before their node had checked them.
+    unchecked_copies: BTreeMap<NodeId, Period>,
+    /// The highest fence in the cluster states that each node on a stale disk has received since its start.
+    told_fences: BTreeMap<NodeId, u64>,
 }
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
@@ -46,6 +52,12 @@ impl StaleDisks {
         self.nodes.remove(&node);
         self.restored_writes.remove(&node);
         self.restored_with_one_home.remove(&node);
+        self.unchecked_copies.remove(&node);
+    }
+
+    pub fn on_start(&mut self, snapshot: &ClusterSnapshot<'_>, node: NodeId, boot: u64) {
+        self.told_fences.remove(&node);
+        self.boots.on_start(snapshot, node, boot);
     }
 
     pub fn on_disk_restored(&mut self, snapshot: &ClusterSnapshot<'_>, node: NodeId) {
@@ -54,11 +66,57 @@ impl StaleDisks {
         self.restored_writes.insert(node, writes.collect());
         self.nodes.insert(node);
 
-        let saved = snapshot.disk(node).cluster.as_ref();
+        let disk = snapshot.disk(node);
+        if let Some(period) = self.boots.period_of(disk) {
+            self.unchecked_copies.insert(node, period);
+        }
+
+        let saved = disk.cluster.as_ref();
         if saved.is_some_and(|cluster| cluster.homes_per_key() == 1) {
             self.restored_with_one_home.insert(node);
         } else {
             self.restored_with_one_home.remove(&node);
+        }
+    }
+
+    /// Returns the period in which the disk of `node` was copied, if its node had not checked it then.
+    pub fn unchecked_copy(&self, node: NodeId) -> Option<Period> {
+        self.unchecked_copies.get(&node).copied()
+    }
+
+    /// Returns the fence that `node` has to know, if its disk is stale. Once a peer has sent it a higher one, it must
+    /// adopt that or stop serving.
+    pub fn fence_of(&self, snapshot: &ClusterSnapshot<'_>, node: NodeId) -> Option<u64> {
+        if !self.contains(node) {
+            return None;
+        }
+        let serves = snapshot.status(node).is_some_and(|status| status.serves());
+        let told = self.told_fences.get(&node).filter(|_| serves);
+        Some(snapshot.fence(node).max(told.copied().unwrap_or(0)))
+    }
+
+    /// Records what `node` has heard from its peers.
+    pub fn note_gossip(&mut self, snapshot: &ClusterSnapshot<'_>, node: NodeId, input: &Input) {
+        let Input::Peer {
+            from,
+            message: Message::Membership(message),
+        } = input
+        else {
+            return self.boots.on_input(snapshot, node, None);
+        };
+
+        // Only a digest says what the peer remembers of the node's store.
+        let is_digest = matches!(
+            message,
+            MembershipMessage::Digest { .. } | MembershipMessage::Greeting { .. }
+        );
+        self.boots.on_input(snapshot, node, is_digest.then_some(*from));
+        if let MembershipMessage::State { cluster, .. } = message
+            && self.contains(node)
+            && !snapshot.process(*from).is_gone()
+        {
+            let told = self.told_fences.entry(node).or_default();
+            *told = cluster.fence.max(*told);
         }
     }
 

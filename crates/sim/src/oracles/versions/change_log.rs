@@ -34,9 +34,10 @@ struct LoggedWrite {
     /// `None` for a delete or a plain value, which have the same effect on a data type.
     mutation: Option<Arc<Mutation>>,
     is_acked: bool,
-    /// Whether a fault destroyed all copies of the write or brought back what it had deleted, or it is a plain
-    /// value with an expiry.
+    /// Whether a fault destroyed all copies of the write, or it is a plain value with an expiry.
     may_be_void: bool,
+    /// Whether this is a reaped delete, and a stale disk may have brought back something that it had seen.
+    may_be_undone: bool,
 }
 
 impl ChangeLog {
@@ -60,6 +61,7 @@ impl ChangeLog {
             mutation,
             is_acked: false,
             may_be_void,
+            may_be_undone: false,
         });
 
         // If different updates share a request ID, a node may treat one as a retry of another, or apply both.
@@ -83,17 +85,20 @@ impl ChangeLog {
         }
     }
 
-    /// Called when a node keeps an old version that no other disk knows of. The deletes that were reaped no
-    /// longer apply to it. Returns whether there are any.
-    pub fn on_old_version_kept(&mut self, is_held: impl Fn(Dot) -> bool) -> bool {
-        let mut has_reaped = false;
+    /// Called when a node keeps an old `version` that no other disk knows of.
+    pub fn on_old_version_kept(&mut self, version: &Version, is_held: impl Fn(Dot) -> bool) {
         for write in &mut self.writes {
-            if write.mutation.is_none() && write.is_acked && !is_held(write.execution.dot) {
-                write.may_be_void = true;
-                has_reaped = true;
-            }
+            let is_reaped = write.mutation.is_none() && write.is_acked && !is_held(write.execution.dot);
+            write.may_be_undone |= is_reaped && write.execution.has_seen_part_of(version);
         }
-        has_reaped
+    }
+
+    /// Stops requiring the deletes that a stale disk may have undone. Returns whether there are any.
+    pub fn excuse_undone_deletes(&mut self) -> bool {
+        for write in &mut self.writes {
+            write.may_be_void |= write.may_be_undone;
+        }
+        self.writes.iter().any(|write| write.may_be_undone)
     }
 
     /// Notes whether `state` has expired versions. The `Expires` oracle checks whether they were due.

@@ -6,6 +6,7 @@ use cartwheel_core::Quorum;
 use super::faults::ensure_nemesis;
 use super::service::draw_plain_cluster;
 use super::shapes::{keep_harmless_faults, resize, speed_up};
+use super::small_limits::is_light;
 use super::{pick, tenths};
 use crate::scenario::faults::{Fault, Trait, Trigger};
 use crate::scenario::file::ScenarioFile;
@@ -92,6 +93,63 @@ pub(super) fn draw_two_stale_disks(stream: &mut Stream, scenario: &mut ScenarioF
 
     scenario.fault.sort_by_key(Fault::at);
     scenario.nemesis = None;
+}
+
+/// Two nodes lose their data long after a copy of their disks, and one or both restart on that. Another node may have
+/// missed the last writes before the copy, and may be cut off while the two accept new ones.
+pub(super) fn draw_beside_complete_copy(stream: &mut Stream, scenario: &mut ScenarioFile) {
+    let has_deletes = matches!(scenario.workload.kind, KindSpec::Cart { .. });
+    if stream.below(20) != 0 || !has_deletes || !is_light(scenario) {
+        return;
+    }
+
+    draw_plain_cluster(stream, scenario, Span::from_ms(1_000));
+    let cluster = &mut scenario.cluster;
+    speed_up(cluster);
+    cluster.gossip_interval = Span::from_ms(100);
+    cluster.reap_after = Span::from_ms(100);
+    cluster.tombstone_retention = Some(Span::from_ms(300));
+    cluster.hints = stream.below(2) == 0;
+    scenario.workload.delete = tenths(3);
+    scenario.workload.keys = 60;
+
+    let lasts = Span::from_ms(100);
+    let mut nodes = vec![1, 2];
+    let cut_off_third = |from_ms, for_ms| Fault::Partition {
+        at: Span::from_ms(from_ms),
+        lasts: Span::from_ms(for_ms),
+        side: vec![3],
+    };
+    scenario.fault.push(Fault::CopyStopped {
+        at: Span::from_ms(2_000),
+        lasts,
+        nodes: nodes.clone(),
+    });
+    if stream.below(2) == 0 {
+        scenario.fault.push(cut_off_third(1_200, 1_000));
+    }
+
+    // Both disks are lost at once, so the writes before that need a third copy.
+    set_w(scenario, Span::from_ms(2_300), 3, 3);
+    let at_ms = stream.between(4_000, 7_000);
+    let at = Span::from_ms(at_ms);
+    if stream.below(3) == 0 {
+        nodes.pop();
+        scenario.fault.push(Fault::WipeDisk { at, lasts, node: 2 });
+    } else if stream.below(2) == 0 {
+        scenario
+            .fault
+            .push(cut_off_third(at_ms, stream.between(1_500, 3_000)));
+        for _ in 0..stream.below(2) {
+            let at = Span::from_ms(at_ms + stream.between(600, 2_000));
+            scenario.fault.push(draw_stop(stream, at, lasts, 1));
+        }
+    }
+    scenario.fault.push(Fault::RollBack { at, lasts, nodes });
+
+    scenario.fault.sort_by_key(Fault::at);
+    scenario.nemesis = None;
+    scenario.duration = Span::from_ms(at_ms + 3_000);
 }
 
 /// A node leaves the cluster after its disk was copied, and later accepts unreplicated writes on that copy.

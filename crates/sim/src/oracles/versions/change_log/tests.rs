@@ -210,20 +210,27 @@ fn different_updates_with_one_id_count_at_most_once_and_excuse_no_other() {
 }
 
 #[test]
-fn a_stale_disk_may_bring_back_a_value_only_if_its_delete_was_reaped() {
-    for is_held in [true, false] {
+fn a_stale_disk_may_bring_back_a_value_only_if_its_delete_was_reaped_and_had_seen_it() {
+    for (is_held, was_seen) in [(true, true), (false, true), (false, false)] {
         let mut forger = Forger::after(&Op::Counter(1));
+        let mut kept = forger.state.versions()[0].clone();
+        if !was_seen {
+            kept.dot.actor.node = NodeId(2);
+        }
         let tombstone = forger.tombstone();
         forger.record(Value::Tombstone.into(), &tombstone);
         forger.log.on_acknowledged(tombstone.dot);
-        assert_ne!(forger.problems(), "");
 
-        forger.log.on_old_version_kept(|_| is_held);
-        assert_eq!(forger.problems().is_empty(), !is_held);
+        forger.log.on_old_version_kept(&kept, |_| is_held);
+        assert_ne!(forger.problems(), "");
+        forger.log.excuse_undone_deletes();
+        assert_eq!(forger.problems().is_empty(), !is_held && was_seen);
     }
 
     let mut forger = Forger::after(&Op::Counter(1));
-    forger.log.on_old_version_kept(|_| false);
+    let kept = forger.state.versions()[0].clone();
+    forger.log.on_old_version_kept(&kept, |_| false);
+    forger.log.excuse_undone_deletes();
     assert_ne!(
         forger.problems_of(&Siblings::default()),
         "",

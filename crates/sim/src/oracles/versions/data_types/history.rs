@@ -62,6 +62,12 @@ impl Execution {
         dots.insert(self.dot);
     }
 
+    /// Returns whether the base includes `version`, or a write that it has built on.
+    pub fn has_seen_part_of(&self, version: &Version) -> bool {
+        let mut dots = version.past.entries().iter().chain([&version.dot]);
+        dots.any(|dot| self.base.counter(dot.actor) > 0)
+    }
+
     /// Returns whether this update's tombstone may have been reaped, leaving no trace of it or its base in
     /// `known`.
     pub fn may_be_reaped(&self, known: &VersionVector) -> bool {
