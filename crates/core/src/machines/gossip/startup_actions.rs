@@ -27,6 +27,9 @@ impl Gossip {
             self.update_own_entry(cx);
             MissedWrites::on_start(cx);
         }
+        if cx.env.boot.cluster.is_some() || cx.env.cluster.is_lost(cx.me()) {
+            cx.startup.doubt_unless_compared(cx.env, cx.now.wall);
+        }
 
         // Others must not rely on the remains of a damaged store, even if no peer has heard of it under its
         // former ID.
