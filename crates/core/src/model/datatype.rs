@@ -23,6 +23,8 @@ mod deferred;
 mod difference;
 mod dots;
 mod form;
+mod grow_only;
+mod gset;
 mod hll;
 mod imported_counts;
 mod large;
@@ -43,7 +45,6 @@ mod tests;
 
 use alloc::borrow::Cow;
 use alloc::boxed::Box;
-use alloc::collections::BTreeSet;
 use alloc::vec::Vec;
 
 use bytes::Bytes;
@@ -66,7 +67,8 @@ pub use self::deferred::{DeferredRemovals, Removal, RemovalTarget};
 pub use self::difference::Difference;
 pub use self::dots::DotSet;
 pub use self::form::SMALL_BYTES_MAX;
-pub use self::hll::{Hll, PRECISION_DEFAULT, PRECISION_MAX, PRECISION_MIN};
+pub use self::gset::GSet;
+pub use self::hll::{Hll, PRECISION_DEFAULT, PRECISION_MAX, PRECISION_MIN, RecentAdd, RecentAdds};
 pub use self::map::{Entry, Field, FieldKind, FieldValue, Map};
 pub use self::merged_value::MergedValue;
 pub use self::op::{FieldOp, FlagOp, Kind, MapOp, Mutation, Op, Refusal, SetOp};
@@ -99,7 +101,7 @@ pub enum State {
     Map(Map),
     Hll(Hll),
     /// A grow-only set.
-    GSet(BTreeSet<Bytes>),
+    GSet(GSet),
 }
 
 /// A mutation, with everything needed to apply it.
@@ -135,7 +137,7 @@ impl DataType {
             Kind::Set => State::Set(Set::default()),
             Kind::Map => State::Map(Map::default()),
             Kind::Hll => State::Hll(Hll::new(PRECISION_MAX)),
-            Kind::GSet => State::GSet(BTreeSet::new()),
+            Kind::GSet => State::GSet(GSet::default()),
         };
         Self {
             clock: VersionVector::EMPTY,
@@ -201,10 +203,8 @@ impl DataType {
     pub fn elements(&self) -> impl Iterator<Item = (&[u8], &[Dot])> {
         let elements: Box<dyn Iterator<Item = _>> = match &self.state {
             Form::Large(large) => Box::new(large.elements()),
-            Form::Small(State::Set(set)) => {
-                Box::new(set.0.iter().map(|(element, dots)| (&element[..], dots.dots())))
-            }
-            Form::Small(State::GSet(set)) => Box::new(set.iter().map(|element| (&element[..], &[][..]))),
+            Form::Small(State::Set(set)) => Box::new(set.elements_with_dots()),
+            Form::Small(State::GSet(set)) => Box::new(set.as_set().elements_with_dots()),
             Form::Small(_) => Box::new(core::iter::empty()),
         };
         elements
@@ -233,7 +233,8 @@ impl DataType {
             return self.clone();
         }
 
-        let state = self.state.merge(&self.clock, &other.state, &other.clock);
+        let [own, theirs] = [self.state_to_merge_with(other), other.state_to_merge_with(self)];
+        let state = own.merge(&self.clock, &theirs, &other.clock);
         let mut clock = self.clock.clone();
         clock.join(&other.clock);
         let mut merged = Self {
@@ -251,8 +252,7 @@ impl DataType {
         merged
     }
 
-    /// Removes everything written by the versions in `seen`, like a delete with that context. Grow-only
-    /// values keep their content.
+    /// Removes everything written by the versions in `seen`, like a delete with that context.
     pub(crate) fn delete(&mut self, seen: &VersionVector) {
         let seen = &seen.with_generations_of(&self.clock);
         self.state.change(
@@ -266,6 +266,9 @@ impl DataType {
     fn apply_siblings(&mut self, arrivals: &Arrivals<'_>, removed: &RemovedCounts) {
         self.delete(arrivals.deleted);
         self.state.subtract(removed);
+        if let Some(deferred) = removed.deferred() {
+            self.state.apply_removals(deferred);
+        }
         self.deferred.remove_arrived(&self.clock, arrivals);
     }
 
@@ -291,6 +294,10 @@ impl DataType {
     }
 
     fn edit(&mut self, edit: &Edit<'_>, arrivals: &Arrivals<'_>) -> Result<(), Refusal> {
+        if self.grow(edit) {
+            return Ok(());
+        }
+
         let op = &edit.mutation.op;
         if op.depth() > DEPTH_MAX {
             return Err(Refusal::TooDeep { max: DEPTH_MAX });
@@ -345,18 +352,7 @@ impl DataType {
             return;
         }
 
-        self.state.change(
-            |selection| {
-                for (_, removal) in self.deferred.removals() {
-                    selection.add_removal(removal);
-                }
-            },
-            |state| {
-                for (seen, removal) in self.deferred.removals() {
-                    state.remove_known(removal, &seen);
-                }
-            },
-        );
+        self.state.apply_removals(&self.deferred);
         self.deferred.remove_completed(&self.clock);
     }
 
@@ -368,7 +364,7 @@ impl DataType {
             Form::Small(State::Set(set)) => set.elements().map(|element| element.len() as u64).sum(),
             Form::Small(State::Map(map)) => map.value_bytes(),
             Form::Small(State::Hll(hll)) => hll.registers().len() as u64,
-            Form::Small(State::GSet(set)) => set.iter().map(|element| element.len() as u64).sum(),
+            Form::Small(State::GSet(set)) => set.elements().map(|element| element.len() as u64).sum(),
         }
     }
 
@@ -378,7 +374,7 @@ impl DataType {
         let state = match &*self.to_state() {
             State::Set(set) => State::Set(set.with_values(convert)),
             State::Map(map) => State::Map(map.with_values(convert)),
-            State::GSet(set) => State::GSet(set.iter().map(convert).collect()),
+            State::GSet(set) => State::GSet(GSet::new(set.as_set().with_values(convert))),
             state @ (State::Counter(_) | State::Hll(_)) => state.clone(),
         };
         Self {
@@ -404,8 +400,8 @@ impl State {
             (Self::Counter(a), Self::Counter(b)) => Self::Counter(a.merge(clock, b, other_clock)),
             (Self::Set(a), Self::Set(b)) => Self::Set(a.merge(clock, b, other_clock)),
             (Self::Map(a), Self::Map(b)) => Self::Map(a.merge(clock, b, other_clock)),
-            (Self::Hll(a), Self::Hll(b)) => Self::Hll(a.merge(b)),
-            (Self::GSet(a), Self::GSet(b)) => Self::GSet(a.union(b).cloned().collect()),
+            (Self::Hll(a), Self::Hll(b)) => Self::Hll(a.merge(clock, b, other_clock)),
+            (Self::GSet(a), Self::GSet(b)) => Self::GSet(a.merge(b)),
             _ => self.clone(),
         }
     }
@@ -415,7 +411,8 @@ impl State {
             Self::Counter(counter) => counter.remove_dots(seen),
             Self::Set(set) => set.remove_dots(seen),
             Self::Map(map) => map.remove_dots(seen),
-            Self::Hll(_) | Self::GSet(_) => {}
+            Self::Hll(hll) => hll.remove_dots(seen),
+            Self::GSet(set) => set.remove_dots(seen),
         }
     }
 

@@ -55,7 +55,7 @@ impl History {
     pub(crate) fn fates(&self, now: &Times) -> impl Fn(Id, Part<'_>) -> Fate {
         let withdrawable = self.withdrawable();
         let by_expiry = self.fates_by_expiry(now, &withdrawable);
-        let removers = self.removers(now, &withdrawable);
+        let removers = self.removers(&by_expiry, &withdrawable);
 
         move |id, part| {
             let own = [
@@ -72,32 +72,19 @@ impl History {
 
     /// **A write removes only what its client had seen**, and that stays removed.
     ///
-    /// There are two exceptions, both of which require a concurrent change to a value that still contained
-    /// the removed write:
-    ///
-    /// - Grow-only elements cannot be told apart once merged, so they can survive along with
-    ///   that change.
-    /// - A data type that expires forgets its removes. A [withdrawn](Self::withdrawable) attempt counts as
-    ///   expired.
+    /// The exceptions require a concurrent change to a value that still contained the removed write. A data
+    /// type that expires forgets its removes, and a change does not remove what has expired on its node. A
+    /// [withdrawn](Self::withdrawable) attempt counts as expired.
     fn fate_by_remover(&self, id: Id, part: Part<'_>, remover: &Remover<'_>, is_withdrawable: bool) -> Fate {
         if !has_seen(remover.write, remover.part, id) || !removes(remover.part, part) {
             return Fate::Live;
         }
 
-        let can_be_carried = part.is_some_and(|(_, change)| {
-            remover.may_be_forgotten || is_withdrawable || matches!(change, Change::Grow(_))
-        });
+        let has_expired = remover.may_be_forgotten || remover.lapsed.contains(id);
+        let can_be_carried = part.is_some() && (has_expired || is_withdrawable);
         let carries_write = |&other: &Id| self.includes(other, id);
         let may_survive = can_be_carried && remover.concurrent_changes.iter().any(carries_write);
-
-        // A remove that reaches a node before the write it removes is stored in the value, and is lost if
-        // that value is deleted.
-        let is_cancelled = !remover.write.base.contains(id)
-            && remover
-                .deletes
-                .iter()
-                .any(|&delete| !self.writes[delete].seen.contains(id));
-        Fate::gone_unless(may_survive || is_cancelled || !remover.is_certain)
+        Fate::gone_unless(may_survive || !remover.is_certain)
     }
 
     /// Returns whether `later` is write `id` itself, or was applied on top of it.

@@ -83,7 +83,7 @@ fn check_data_type(value: &DataType) -> Result<(), EncodeError> {
     }
     match &*value.to_state() {
         State::Set(set) => check_limit("elements", set.0.len(), ELEMENTS_MAX),
-        State::GSet(set) => check_limit("elements", set.len(), ELEMENTS_MAX),
+        State::GSet(set) => check_limit("elements", set.as_set().0.len(), ELEMENTS_MAX),
         State::Map(map) => check_map(map),
         State::Counter(_) | State::Hll(_) => Ok(()),
     }

@@ -60,7 +60,7 @@ pub fn value(value: &DataType) -> String {
             let used = hll.registers().iter().filter(|rank| **rank > 0).count();
             format!("{used} registers in use")
         }
-        State::GSet(set) => join_in_braces(set.iter().map(|element| text(element))),
+        State::GSet(set) => join_in_braces(set.elements().map(|element| text(element))),
     }
 }
 

@@ -176,7 +176,7 @@ pub fn foreign_export(kind: Option<Kind>, number: u8, now: WallTime) -> Siblings
         was_forwarded: false,
         expiry_cutoff: None,
         read_counts: None,
-        is_exact: false,
+        is_exact: true,
     };
 
     let update = Update::Coordinate {
@@ -279,7 +279,7 @@ pub fn of(state: &Siblings) -> Entries {
     match value.state() {
         State::Counter(counter) => counter.value() as Entries,
         State::Set(set) => of_elements(set.elements()),
-        State::GSet(set) => of_elements(set),
+        State::GSet(set) => of_elements(set.elements()),
         State::Map(map) => of_fields(map),
         State::Hll(hll) => {
             let is_added = |number: &u8| hll.registers()[hll_register(*number)] > 0;

@@ -11,7 +11,7 @@ use alloc::vec::Vec;
 
 use crate::model::datatype::request_log::{LoggedRequest, RequestEffect, RequestLog};
 use crate::model::datatype::{
-    Counter, DataType, DeferredRemovals, DotSet, Entry, FieldValue, Flag, Map, Register, Set, State,
+    Counter, DataType, DotSet, Entry, FieldValue, Flag, GSet, Map, Register, Set, State,
 };
 use crate::model::id::RequestId;
 use crate::model::version::{Actor, Context, Dot, Siblings, Value, Version, VersionVector};
@@ -108,21 +108,14 @@ impl Renaming {
             State::Counter(counter) => State::Counter(self.counter(counter)),
             State::Set(set) => State::Set(self.set(set)),
             State::Map(map) => State::Map(self.map(map)),
-            state @ (State::Hll(_) | State::GSet(_)) => state.clone(),
+            State::Hll(hll) => State::Hll(hll.clone().with_recent_adds(None)),
+            State::GSet(set) => State::GSet(GSet::new(self.set(set.as_set()))),
         };
-        let deferred = value
-            .deferred()
-            .0
-            .iter()
-            .map(|(dots, removals)| (self.dots(dots), removals.clone()));
+        let deferred = value.deferred().renamed(&|actor| self.actor(actor));
 
-        DataType::from_parts(
-            self.with_renamed(value.clock()),
-            state,
-            DeferredRemovals(deferred.collect()),
-        )
-        .with_request_log(self.log(value.request_log()))
-        .with_removed_counts(value.removed_counts().renamed(&|actor| self.actor(actor)))
+        DataType::from_parts(self.with_renamed(value.clock()), state, deferred)
+            .with_request_log(self.log(value.request_log()))
+            .with_removed_counts(value.removed_counts().renamed(&|actor| self.actor(actor)))
     }
 
     fn log(self, log: &RequestLog) -> RequestLog {

@@ -8,8 +8,10 @@ use alloc::vec::Vec;
 
 use bytes::Bytes;
 
+use super::DEFERRED_MAX;
+use super::form::Form;
 use super::map::Field;
-use crate::model::version::{Dot, VersionVector};
+use crate::model::version::{Actor, Dot, VersionVector};
 
 /// Removes whose clients had seen dots that this replica lacks, grouped by the missing dots. An element that
 /// arrives with one of those dots is removed on arrival. Once all missing dots have arrived, the remove is
@@ -104,6 +106,20 @@ impl DeferredRemovals {
         Self(waiting.collect())
     }
 
+    /// Returns these removes under other names of their actors, which must keep their order.
+    pub(crate) fn renamed(&self, rename: &impl Fn(Actor) -> Actor) -> Self {
+        let renamed = |dot: &Dot| Dot {
+            actor: rename(dot.actor),
+            ..*dot
+        };
+        let groups = self.0.iter();
+        Self(
+            groups
+                .map(|(dots, removals)| (dots.iter().map(renamed).collect(), removals.clone()))
+                .collect(),
+        )
+    }
+
     pub(super) fn add(&mut self, missing: &[Dot], removal: Removal) {
         self.0.entry(missing.to_vec()).or_default().insert(removal);
     }
@@ -117,7 +133,19 @@ impl DeferredRemovals {
         });
     }
 
-    pub(super) fn join(&mut self, other: &Self) {
+    /// Returns the removes that a delete with the context `seen` must keep: these, which are those of the value,
+    /// and the ones `inherited` from earlier deletes if there is room for them.
+    pub(crate) fn after_delete(mut self, inherited: Option<&Self>, seen: &VersionVector) -> Self {
+        let is_open = |dots: &Vec<Dot>, _: &mut _| !dots.iter().all(|&dot| seen.contains_version_of(dot));
+        self.0.retain(is_open);
+
+        let mut all = inherited.cloned().unwrap_or_default();
+        all.0.retain(is_open);
+        all.join(&self);
+        if all.len() <= DEFERRED_MAX { all } else { self }
+    }
+
+    pub(crate) fn join(&mut self, other: &Self) {
         for (dots, removals) in &other.0 {
             self.0
                 .entry(dots.clone())
@@ -137,5 +165,62 @@ impl DeferredRemovals {
     pub(super) fn remove_completed(&mut self, clock: &VersionVector) {
         self.0
             .retain(|dots, _| !dots.iter().all(|&dot| clock.contains(dot)));
+    }
+}
+
+impl Form {
+    /// Removes the content that the `deferred` removes were waiting for, as far as it has arrived.
+    pub(super) fn apply_removals(&mut self, deferred: &DeferredRemovals) {
+        self.change(
+            |selection| {
+                for (_, removal) in deferred.removals() {
+                    selection.add_removal(removal);
+                }
+            },
+            |state| {
+                for (seen, removal) in deferred.removals() {
+                    state.remove_known(removal, &seen);
+                }
+            },
+        );
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::model::id::{NodeId, StoreId};
+
+    fn waiting_for(counters: core::ops::RangeInclusive<u64>) -> (DeferredRemovals, VersionVector) {
+        let actor = Actor {
+            node: NodeId(1),
+            store: StoreId(1),
+            boot: 1,
+            sequence: 1,
+        };
+        let mut deferred = DeferredRemovals::default();
+        let mut awaited = VersionVector::EMPTY;
+        for dot in counters.map(|counter| Dot { actor, counter }) {
+            let removal = Removal {
+                path: Vec::new(),
+                removed: RemovalTarget::Element("milk".into()),
+            };
+            deferred.add(&[dot], removal);
+            awaited.insert(dot);
+        }
+        (deferred, awaited)
+    }
+
+    #[test]
+    fn a_delete_inherits_the_open_removes_that_it_has_room_for() {
+        let max = DEFERRED_MAX as u64;
+        let (inherited, _) = waiting_for(1..=max);
+        let (own, all) = waiting_for(max + 1..=max + 1);
+        let (_, first) = waiting_for(1..=1);
+
+        let kept = |seen: &VersionVector| own.clone().after_delete(Some(&inherited), seen);
+        assert_eq!(kept(&first), waiting_for(2..=max + 1).0);
+        assert_eq!(kept(&VersionVector::EMPTY), own);
+        assert!(kept(&all).is_empty());
     }
 }

@@ -3,7 +3,7 @@
 use alloc::vec::Vec;
 
 use super::form::Form;
-use super::{DataType, Removal};
+use super::{DataType, DotSet, Removal};
 use crate::model::canonical::digest;
 
 /// A compact encoding of a [large](DataType::is_large) value, for a reader that has the *base*. It is not an
@@ -14,6 +14,8 @@ use crate::model::canonical::digest;
 pub struct Difference {
     pub base_digest: u128,
     pub result_digest: u128,
+    /// A hash of the result's dots if it is a grow-only set, whose digest leaves them out. 0 if it has none.
+    pub dots_digest: u64,
     /// The result's clock and deferred removes, and those of its elements and fields that are new or differ
     /// from the base.
     pub changed: DataType,
@@ -22,10 +24,16 @@ pub struct Difference {
 }
 
 impl Difference {
-    pub fn new([base_digest, result_digest]: [u128; 2], changed: DataType, removed: Vec<Removal>) -> Self {
+    pub fn new(
+        [base_digest, result_digest]: [u128; 2],
+        dots_digest: u64,
+        changed: DataType,
+        removed: Vec<Removal>,
+    ) -> Self {
         Self {
             base_digest,
             result_digest,
+            dots_digest,
             changed,
             removed,
         }
@@ -49,6 +57,7 @@ impl DataType {
         let changed = self.with_state(changed);
         Some(Difference::new(
             [base.content_digest(), self.content_digest()],
+            new.dots_digest(),
             changed,
             removed,
         ))
@@ -82,6 +91,7 @@ impl DataType {
         let Difference {
             base_digest,
             result_digest,
+            dots_digest,
             changed,
             removed,
         } = difference;
@@ -92,15 +102,21 @@ impl DataType {
             return None;
         }
 
-        let mut state = Form::Large(base.with_changes(&changed.to_state(), removed)?);
+        let large = base.with_changes(&changed.to_state(), removed)?;
+        let has_all_dots = large.dots_digest() == *dots_digest;
+        let mut state = Form::Large(large);
         state.adapt();
-        let result = Self {
+        let mut result = Self {
             clock: changed.clock.clone(),
             state,
             deferred: changed.deferred.clone(),
             log: changed.log.clone(),
             removed: changed.removed.clone(),
         };
+        // Release 0.1.5 has written the base or the delta, so an element may lack the dot of its last add.
+        if !has_all_dots {
+            result.set_dots(&DotSet::default());
+        }
         (result.content_digest() == *result_digest).then_some(result)
     }
 }

@@ -114,7 +114,8 @@ impl PartialEq for Form {
         match (self, other) {
             (Self::Small(own), Self::Small(other)) => own == other,
             (Self::Large(own), Self::Large(other)) => {
-                (own.kind, own.digest()) == (other.kind, other.digest())
+                (own.kind, own.digest(), own.dots_digest())
+                    == (other.kind, other.digest(), other.dots_digest())
             }
             _ => false,
         }

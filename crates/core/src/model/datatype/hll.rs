@@ -4,11 +4,20 @@
 //! This module has only the registers and the exact operations. The estimate needs floating point, so it is
 //! computed outside the core when responding to the client.
 
+mod recent_adds;
+
+use alloc::borrow::Cow;
+use alloc::boxed::Box;
 use alloc::vec;
 use alloc::vec::Vec;
 use core::fmt;
+use core::hash::{Hash, Hasher};
 
+use bytes::Bytes;
 use xxhash_rust::xxh3::xxh3_64;
+
+pub use self::recent_adds::{RecentAdd, RecentAdds};
+use crate::model::version::{Dot, VersionVector};
 
 /// The lowest precision: 16 registers.
 pub const PRECISION_MIN: u8 = 4;
@@ -19,10 +28,12 @@ pub const PRECISION_DEFAULT: u8 = 14;
 
 /// The registers of a HyperLogLog. The hash of an element selects one of the 2^precision registers. A
 /// register contains the longest run of leading zeros in the remaining bits of any hash, plus one.
-#[derive(Clone, PartialEq, Eq, Hash)]
+#[derive(Clone, PartialEq, Eq)]
 pub struct Hll {
     precision: u8,
     registers: Vec<u8>,
+    /// `None` if all adds in the value's clock are forgotten.
+    recent: Option<Box<RecentAdds>>,
 }
 
 impl Hll {
@@ -32,6 +43,7 @@ impl Hll {
         Self {
             precision,
             registers: vec![0; 1 << precision],
+            recent: None,
         }
     }
 
@@ -43,7 +55,11 @@ impl Hll {
         let fits = registers.len() == 1 << precision
             && (PRECISION_MIN..=PRECISION_MAX).contains(&precision)
             && registers.iter().all(|&rank| rank <= 65 - precision);
-        fits.then_some(Self { precision, registers })
+        fits.then_some(Self {
+            precision,
+            registers,
+            recent: None,
+        })
     }
 
     /// Returns the number of bits of the hash that select the register.
@@ -55,36 +71,104 @@ impl Hll {
         &self.registers
     }
 
-    /// Adds an element. The first bits of its xxh3-64 hash select the register, and the remaining bits
-    /// determine the value. This must never change.
-    pub(super) fn add(&mut self, element: &[u8]) {
-        let hash = xxh3_64(element);
-        let index = (hash >> (64 - self.precision)) as usize;
-        let rank = (hash << self.precision)
-            .leading_zeros()
-            .min(64 - u32::from(self.precision))
-            + 1;
-        self.registers[index] = self.registers[index].max(rank as u8);
+    pub fn recent_adds(&self) -> Option<&RecentAdds> {
+        self.recent.as_deref()
     }
 
-    /// Returns the union of the two, at the lower of their precisions.
+    /// Replaces the list of recent adds. The value's clock must cover all its dots.
     #[must_use]
-    pub(super) fn merge(&self, other: &Self) -> Self {
+    pub fn with_recent_adds(self, recent: Option<RecentAdds>) -> Self {
+        let recent = recent.map(Box::new);
+        Self { recent, ..self }
+    }
+
+    fn recent_mut(&mut self, clock: &VersionVector) -> &mut RecentAdds {
+        self.recent
+            .get_or_insert_with(|| Box::new(RecentAdds::all_forgotten(clock)))
+    }
+
+    /// Prepares an update at `second` by a node that will soon learn of every delete.
+    pub(super) fn age_recent_adds(&mut self, clock: &VersionVector, second: u64) {
+        self.recent_mut(clock).advance(clock, second);
+    }
+
+    /// Prepares an update at `second` by a node that may be missing a delete.
+    pub(super) fn keep_recent_adds(&mut self, clock: &VersionVector, second: u64) {
+        self.recent_mut(clock).postpone(second);
+    }
+
+    /// Reduces the precision to at most `precision`, and adds `elements` under `dot`.
+    pub(super) fn add_all(&mut self, dot: Dot, precision: u8, elements: &[Bytes]) {
+        let mut recent = self.recent.take();
+        *self = self.reduced(precision);
+
+        let hashes: Vec<u64> = elements.iter().map(|element| xxh3_64(element)).collect();
+        for &hash in &hashes {
+            self.add_hash(hash);
+        }
+        if let Some(recent) = &mut recent {
+            recent.record(dot, &hashes, self.precision);
+        }
+        self.recent = recent;
+    }
+
+    fn add_hash(&mut self, hash: u64) {
+        let (register, rank) = locate(hash, self.precision);
+        self.registers[register] = self.registers[register].max(rank);
+    }
+
+    fn is_raised_by(&self, hash: u64) -> bool {
+        let (register, rank) = locate(hash, self.precision);
+        rank > self.registers[register]
+    }
+
+    /// Removes the adds in `seen`, provided that it has all forgotten ones.
+    pub(super) fn remove_dots(&mut self, seen: &VersionVector) {
+        let Some(mut recent) = self.recent.take_if(|recent| seen.covers(&recent.forgotten)) else {
+            return;
+        };
+
+        recent.remove_dots(seen);
+        self.registers.fill(0);
+        for add in recent.by_actor.values().flatten() {
+            self.add_hash(add.hash());
+        }
+        self.recent = Some(recent);
+    }
+
+    /// Returns the union of the two, at the lower of their precisions. The clocks are those of their values.
+    #[must_use]
+    pub(super) fn merge(&self, clock: &VersionVector, other: &Self, other_clock: &VersionVector) -> Self {
         let precision = self.precision.min(other.precision);
         let mut merged = self.reduced(precision);
-        let other = other.reduced(precision);
-        for (own, &theirs) in merged.registers.iter_mut().zip(&other.registers) {
+        for (own, theirs) in merged
+            .registers
+            .iter_mut()
+            .zip(other.reduced(precision).registers)
+        {
             *own = (*own).max(theirs);
         }
-        merged
+        if self.recent.is_none() && other.recent.is_none() {
+            return merged;
+        }
+
+        let [own, theirs] = [(self, clock), (other, other_clock)].map(|(hll, clock)| {
+            let all_forgotten = || Cow::Owned(RecentAdds::all_forgotten(clock));
+            hll.recent_adds().map_or_else(all_forgotten, Cow::Borrowed)
+        });
+        merged.with_recent_adds(Some(own.merge(clock, &theirs, other_clock)))
     }
 
-    /// Returns the HyperLogLog that the same elements would have produced with this lower `precision`.
+    /// Returns the registers that the same elements would have produced with this lower `precision`.
     #[must_use]
-    pub(super) fn reduced(&self, precision: u8) -> Self {
+    fn reduced(&self, precision: u8) -> Self {
         let precision = precision.max(PRECISION_MIN);
         if precision >= self.precision {
-            return self.clone();
+            return Self {
+                precision: self.precision,
+                registers: self.registers.clone(),
+                recent: None,
+            };
         }
 
         let spare = self.precision - precision;
@@ -107,6 +191,20 @@ impl Hll {
     }
 }
 
+/// Returns the register and the rank of an element with this xxh3-64 `hash`. The first bits select the
+/// register, and the remaining bits determine the rank. This must never change.
+fn locate(hash: u64, precision: u8) -> (usize, u8) {
+    let zeros = (hash << precision).leading_zeros().min(64 - u32::from(precision));
+    ((hash >> (64 - precision)) as usize, zeros as u8 + 1)
+}
+
+/// Leaves out the recent adds, so that digests are those of release 0.1.5.
+impl Hash for Hll {
+    fn hash<H: Hasher>(&self, hasher: &mut H) {
+        (self.precision, &self.registers).hash(hasher);
+    }
+}
+
 /// Prints only the number of used registers, because there can be tens of thousands.
 impl fmt::Debug for Hll {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
@@ -123,7 +221,7 @@ mod tests {
         let mut hll = Hll::new(precision);
         elements
             .iter()
-            .for_each(|element| hll.add(&element.to_le_bytes()));
+            .for_each(|element| hll.add_hash(xxh3_64(&element.to_le_bytes())));
         hll
     }
 
@@ -138,10 +236,17 @@ mod tests {
             of(from, &elements).reduced(to) == of(to, &elements)
         }
 
+        fn a_recent_add_has_the_effect_of_its_element(hash: u64, zeros: u8, precision: u8) -> bool {
+            let hash = (hash & !0 << 48) | (hash << 16 >> 16 >> (zeros % 49));
+            let precision = PRECISION_MIN + precision % 13;
+            locate(RecentAdd::new(1, hash).hash(), precision) == locate(hash, precision)
+        }
+
         fn order_and_repetition_do_not_matter(one: Vec<u32>, other: Vec<u32>, p: u8, q: u8) -> bool {
             let p = PRECISION_MIN + p % 13;
             let q = PRECISION_MIN + q % 13;
-            let merged = of(p, &one).merge(&of(q, &other));
+            let none = &VersionVector::EMPTY;
+            let merged = of(p, &one).merge(none, &of(q, &other), none);
             let together: Vec<u32> = other.iter().chain(&one).chain(&one).copied().collect();
             merged == of(p.min(q), &together)
         }

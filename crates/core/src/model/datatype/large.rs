@@ -56,6 +56,12 @@ impl LargeState {
         self.tree.digest()
     }
 
+    /// Returns a hash of the dots of a grow-only set, which [`digest`](Self::digest) leaves out. 0 if there
+    /// are none.
+    pub fn dots_digest(&self) -> u64 {
+        self.tree.dots_digest()
+    }
+
     pub fn totals(&self) -> Totals {
         self.tree.totals()
     }

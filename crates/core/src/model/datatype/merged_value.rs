@@ -13,7 +13,7 @@ use crate::model::version::{Dot, Siblings, Value, Version, VersionVector};
 /// had seen, and concurrent changes survive it. Plain values and data types of another kind remain siblings,
 /// as in Riak.
 ///
-/// The tombstone of an expired value removes nothing, because another home may have renewed that value in
+/// The tombstone of an expired data type removes nothing, because another home may have renewed that value in
 /// time.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct MergedValue {
@@ -31,6 +31,8 @@ pub struct MergedValue {
     /// The dots of the versions that remain siblings of the next change. These include deletes, which must
     /// outlast a value that expires.
     staying: Vec<Dot>,
+    /// The dots of the merged versions, if they are grow-only sets.
+    gset_versions: Vec<Dot>,
 }
 
 impl MergedValue {
@@ -38,17 +40,27 @@ impl MergedValue {
         let mut result = Self::default();
         for version in siblings.versions() {
             match &version.value {
-                Value::DataType(value) if value.kind() == kind => {
-                    result.merge(value);
+                Value::DataType(value) if value.kind() == kind => result.mark_replaced(version),
+                Value::Tombstone if version.has_expired() && !version.has_overwritten_data_type() => {
                     result.mark_replaced(version);
                 }
-                Value::Tombstone if version.has_expired() => result.mark_replaced(version),
                 Value::Tombstone | Value::Data(_) => {
                     result.deleted.join(&version.past);
                     result.removed.join(&version.removed);
                     result.staying.push(version.dot);
                 }
                 Value::DataType(_) => result.staying.push(version.dot),
+            }
+        }
+
+        for version in siblings.versions() {
+            if let Value::DataType(value) = &version.value
+                && value.kind() == kind
+            {
+                result.merge(value);
+                if kind == Kind::GSet {
+                    result.gset_versions.push(version.dot);
+                }
             }
         }
 
@@ -125,13 +137,16 @@ impl MergedValue {
     fn merge(&mut self, other: &Arc<DataType>) {
         self.value = Some(match &self.value {
             None => Arc::clone(other),
-            Some(value) => Arc::new(value.merge(other)),
+            Some(value) => Arc::new(value.merge_after_delete(other, &self.deleted)),
         });
     }
 
     /// Returns the value of the next version, whose dot is in `edit`.
     pub(crate) fn updated(&self, edit: Edit<'_>) -> Result<DataType, Refusal> {
         let mut value = self.value_to_edit(edit.mutation.op.kind());
+        if edit.is_exact() {
+            value.restore_dots(&self.gset_versions);
+        }
         let dot = self.content_dot(value.clock(), edit.dot);
         value.edit(&Edit { dot, ..edit }, &self.arrivals())?;
         Ok(value)
@@ -172,6 +187,13 @@ impl MergedValue {
     pub(crate) fn counts_seen_by(&self, seen: &VersionVector) -> Result<RemovedCounts, Refusal> {
         let value = self.with_all_counts.as_deref().or(self.value.as_deref());
         value.map_or(Ok(RemovedCounts::NONE), |value| value.counts_seen_by(seen))
+    }
+
+    /// Returns whether a delete with the context `seen` may fail to remove the adds to a HyperLogLog that its
+    /// client has seen.
+    pub(crate) fn is_too_late_to_delete(&self, seen: &VersionVector) -> bool {
+        let is_too_late = |value: &Arc<DataType>| value.is_too_late_to_delete(seen, &self.deleted);
+        self.value.as_ref().is_some_and(is_too_late)
     }
 
     /// Returns the causal histories of the deletes and plain values among the siblings.

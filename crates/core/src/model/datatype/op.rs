@@ -87,9 +87,9 @@ pub enum Refusal {
     /// [`Config::data_type_bytes_max`](crate::Config).
     TooLarge { bytes: u64, max: u64 },
     /// The write would remove a counter that has been incremented since its client's read, and the counter no
-    /// longer knows by how much.
+    /// longer knows by how much. Or the same holds for the adds to a HyperLogLog.
     Changed,
-    /// The write may remove a counter, and the versions that its client has read cannot be found.
+    /// The write may remove a counter or a deferred remove, and the versions that its client has read cannot be found.
     Unseen,
 }
 
@@ -266,11 +266,11 @@ impl fmt::Display for Refusal {
                 write!(f, "cannot remove the {kind:?} {name:?}: it is not present")
             }
             Self::Changed => f.write_str(
-                "a counter has changed since this context was read, so it cannot be removed exactly; read it \
+                "the value has changed since this context was read, so it cannot be removed exactly; read it \
                  again, or send no context",
             ),
             Self::Unseen => f.write_str(
-                "the versions in this context were not found, so their counters cannot be removed exactly; \
+                "the versions in this context were not found, so they cannot be removed exactly; \
                  read the key again, or send no context",
             ),
             Self::TooDeep { max } => write!(f, "maps are nested deeper than {max}"),

@@ -32,13 +32,6 @@ impl OpRun<'_> {
             }
             (State::Set(set), Op::Set(op)) => self.change_set(set, op)?,
             (State::Map(map), Op::Map(op)) => self.change_map(map, op)?,
-            (State::Hll(hll), Op::Hll { precision, adds }) => {
-                *hll = hll.reduced(*precision);
-                for element in adds {
-                    hll.add(element);
-                }
-            }
-            (State::GSet(set), Op::GSet(adds)) => set.extend(adds.iter().cloned()),
             _ => {}
         }
         Ok(())

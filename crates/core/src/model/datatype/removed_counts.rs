@@ -22,7 +22,9 @@ use core::cmp::Reverse;
 use core::hash::{Hash, Hasher};
 
 use super::counter::CountPrefix;
-use super::{Counter, DataType, Field, FieldValue, Form, Kind, Map, Refusal, RequestLog, State};
+use super::{
+    Counter, DataType, DeferredRemovals, Field, FieldValue, Form, Kind, Map, Refusal, RequestLog, State,
+};
 use crate::model::version::{Actor, Dot, VersionVector};
 
 /// The number of totals that a write inherits, beside those of the counts that it removes itself.
@@ -31,9 +33,10 @@ pub const INHERITED_TOTALS_MAX: usize = 1_024;
 /// An upper bound on the size of a total or a field without its name, both in memory and encoded.
 const PART_BYTES: u64 = 160;
 
-/// The totals of the counts that were removed from one key. It is cheap to clone.
+/// The totals of the counts that were removed from one key, and for a delete also the deferred removes of
+/// the value that it has replaced. It is cheap to clone.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
-pub struct RemovedCounts(Option<Arc<Totals>>);
+pub struct RemovedCounts(Option<Arc<Totals>>, Option<Arc<DeferredRemovals>>);
 
 /// The removed totals of one counter, or of all counters within a map.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Hash)]
@@ -44,7 +47,7 @@ pub struct Totals {
 
 impl From<Totals> for RemovedCounts {
     fn from(totals: Totals) -> Self {
-        Self((!totals.is_empty()).then(|| Arc::new(totals)))
+        Self((!totals.is_empty()).then(|| Arc::new(totals)), None)
     }
 }
 
@@ -54,21 +57,36 @@ impl Hash for RemovedCounts {
         if let Some(totals) = &self.0 {
             totals.hash(state);
         }
+        if let Some(deferred) = &self.1 {
+            deferred.hash(state);
+        }
     }
 }
 
 impl RemovedCounts {
-    pub const NONE: Self = Self(None);
+    pub const NONE: Self = Self(None, None);
 
     pub fn totals(&self) -> Option<&Totals> {
         self.0.as_deref()
     }
 
+    pub fn deferred(&self) -> Option<&DeferredRemovals> {
+        self.1.as_deref()
+    }
+
+    #[must_use]
+    pub fn with_deferred(self, deferred: DeferredRemovals) -> Self {
+        Self(self.0, (!deferred.is_empty()).then(|| Arc::new(deferred)))
+    }
+
     /// Keeps the later of two totals of one count.
     pub(crate) fn join(&mut self, other: &Self) {
+        if let Some(deferred) = other.deferred() {
+            Arc::make_mut(self.1.get_or_insert_default()).join(deferred);
+        }
         match (&mut self.0, &other.0) {
             (_, None) => {}
-            (None, Some(_)) => *self = other.clone(),
+            (None, Some(_)) => self.0.clone_from(&other.0),
             (Some(own), Some(added)) if own == added => {}
             (Some(own), Some(added)) => Arc::make_mut(own).join(added),
         }
@@ -76,7 +94,11 @@ impl RemovedCounts {
 
     /// Returns these totals under other names of their actors.
     pub(crate) fn renamed(&self, rename: &impl Fn(Actor) -> Actor) -> Self {
-        Self(self.totals().map(|totals| Arc::new(totals.renamed(rename))))
+        let deferred = self.deferred().map(|deferred| Arc::new(deferred.renamed(rename)));
+        Self(
+            self.totals().map(|totals| Arc::new(totals.renamed(rename))),
+            deferred,
+        )
     }
 
     pub(crate) fn bytes(&self) -> u64 {
@@ -121,7 +143,7 @@ impl RemovedCounts {
         {
             let mut kept = totals.clone();
             kept.retain(is_kept);
-            *self = kept.into();
+            self.0 = Self::from(kept).0;
         }
     }
 }
@@ -288,7 +310,7 @@ impl DataType {
 }
 
 impl Kind {
-    pub(crate) fn has_counts(self) -> bool {
+    fn has_counts(self) -> bool {
         matches!(self, Self::Counter | Self::Map)
     }
 }

@@ -13,7 +13,8 @@ impl DataType {
             State::Counter(counter) => counter.rewrite(dot),
             State::Set(set) => set.rewrite(dot),
             State::Map(map) => map.rewrite(dot),
-            State::Hll(_) | State::GSet(_) => {}
+            State::Hll(hll) => *hll = hll.clone().with_recent_adds(None),
+            State::GSet(set) => set.set_dots(&[dot].into_iter().collect()),
         }
 
         self.state = Form::of(state);

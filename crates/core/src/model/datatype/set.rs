@@ -17,6 +17,10 @@ impl Set {
         self.0.keys()
     }
 
+    pub(super) fn elements_with_dots(&self) -> impl Iterator<Item = (&[u8], &[Dot])> {
+        self.0.iter().map(|(element, dots)| (&element[..], dots.dots()))
+    }
+
     pub(super) fn with_values(&self, convert: &dyn Fn(&Bytes) -> Bytes) -> Self {
         Self(
             self.0

@@ -53,7 +53,7 @@ pub(super) fn of_state(state: &State) -> u64 {
         State::Set(set) => of_set(set),
         State::Map(map) => of_map(map),
         State::Hll(hll) => hll.registers().len() as u64,
-        State::GSet(set) => set.iter().map(|element| of_content(element)).sum(),
+        State::GSet(set) => of_set(set.as_set()),
     }
 }
 

@@ -254,7 +254,12 @@ impl Record {
         let unseen = versions.iter().filter(|version| !context.contains(version.dot));
         let mut staying = Vec::new();
         for version in unseen.clone() {
-            if !version.has_expired() || unseen.clone().any(|other| knows_content_of(version, other)) {
+            // A write without a context would not inherit what this tombstone keeps.
+            let keeps_removals = version.removed != RemovedCounts::NONE;
+            if !version.has_expired()
+                || keeps_removals
+                || unseen.clone().any(|other| knows_content_of(version, other))
+            {
                 staying.push(version.dot);
             }
         }

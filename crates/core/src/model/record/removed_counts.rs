@@ -1,7 +1,7 @@
 //! Decides which [totals](RemovedCounts) a delete or plain value keeps of the counters that it replaces.
 
 use super::{Record, Write};
-use crate::model::datatype::{Kind, MergedValue, Refusal, RemovedCounts};
+use crate::model::datatype::{DeferredRemovals, Kind, MergedValue, Refusal, RemovedCounts};
 use crate::model::version::{Siblings, Value, VersionVector};
 
 impl Record {
@@ -14,14 +14,17 @@ impl Record {
         if !write.is_exact {
             return Ok(RemovedCounts::NONE);
         }
+        if MergedValue::of(&self.siblings, Kind::Hll).is_too_late_to_delete(past) {
+            return Err(Refusal::Changed);
+        }
         if let Some(counts) = &write.read_counts {
             return Ok(counts.clone());
         }
 
-        // The versions that have not arrived may have counts, unless the key is known to be of another kind.
+        // The versions that have not arrived may have counts or deferred removes, unless the key is known to be of another kind.
         let mut kinds = self.siblings.kinds().peekable();
-        let may_have_counts = kinds.peek().is_none() || kinds.any(Kind::has_counts);
-        if may_have_counts && !self.siblings.has_received(&write.context.0) {
+        let may_matter = kinds.peek().is_none() || kinds.any(|kind| !matches!(kind, Kind::GSet | Kind::Hll));
+        if may_matter && !self.siblings.has_received(&write.context.0) {
             return Err(Refusal::Unseen);
         }
         self.siblings.counts_seen_by(past)
@@ -32,6 +35,7 @@ impl Siblings {
     /// Returns the totals that a write with the causal history `seen` must keep in place of these versions.
     pub(crate) fn counts_seen_by(&self, seen: &VersionVector) -> Result<RemovedCounts, Refusal> {
         let mut removed = RemovedCounts::NONE;
+        let mut deferred = DeferredRemovals::default();
         for version in self
             .versions()
             .iter()
@@ -40,9 +44,12 @@ impl Siblings {
             removed.join(&version.removed);
             if let Value::DataType(value) = &version.value {
                 removed.join(value.removed_counts());
+                deferred.join(value.deferred());
             }
         }
         removed.limit(seen);
+        let deferred = deferred.after_delete(removed.deferred(), seen);
+        removed = removed.with_deferred(deferred);
 
         for kind in [Kind::Counter, Kind::Map] {
             if self.kinds().any(|found| found == kind) {

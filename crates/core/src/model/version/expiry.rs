@@ -68,6 +68,13 @@ impl Version {
         self.expiry != Expiry::NEVER && self.is_tombstone()
     }
 
+    /// Returns whether this was written as a plain value or delete, by a client that had read a data type.
+    /// Unlike the value, the lanes still show that after an expiry.
+    pub(crate) fn has_overwritten_data_type(&self) -> bool {
+        let mut replaced = self.past.actor_entries().iter();
+        !self.dot.actor.is_change_lane() && replaced.any(|dot| dot.actor.is_change_lane())
+    }
+
     /// Returns everything in which two copies of a version can differ, apart from their causal histories.
     pub(super) fn expiry_state(&self) -> (Expiry, bool) {
         (self.expiry, self.has_expired())

@@ -14,7 +14,9 @@ mod world;
 use std::collections::BTreeMap;
 use std::ops::Range;
 
-use self::steps::{Setup, Source, Step, What};
+use cartwheel_core::datatype::Kind;
+
+use self::steps::{Setup, Source, Step, Subject, What};
 use self::world::{Failure, World};
 
 fn run(setup: &Setup, steps: &[Step]) -> Result<(), (usize, Failure)> {
@@ -130,6 +132,59 @@ fn a_retry_at_a_node_that_has_missed_an_expiry_does_not_bring_the_replaced_value
     run(&setup, &steps).unwrap();
 }
 
+fn check_set(steps: &[Step]) {
+    let setup = Setup {
+        subject: Subject::DataType(Kind::Set),
+        request_ids_max: 256,
+        steps_without_logs: 0,
+        retries_max: 32,
+    };
+    run(&setup, steps).unwrap();
+}
+
+fn write(at: usize, what: What, context: Source, ttl: Option<u64>) -> Step {
+    Step::Write {
+        client: 0,
+        at,
+        what,
+        context,
+        ttl,
+    }
+}
+
+const ADD_MILK: What = What::Usual(0);
+const ADD_TEA: What = What::Usual(1);
+const REMOVE_MILK: What = What::Usual(4);
+
+#[test]
+fn a_set_stays_replaced_after_the_plain_value_has_expired() {
+    check_set(&[
+        write(0, ADD_MILK, Source::None, None),
+        Step::Sync { from: 0, to: 1 },
+        write(0, What::Put, Source::NewRead, Some(1)),
+        write(1, ADD_TEA, Source::None, None),
+        write(0, ADD_TEA, Source::None, None),
+    ]);
+}
+
+#[test]
+fn a_deferred_remove_outlasts_deletes_whose_clients_have_not_seen_the_element() {
+    // Node 2 lacks the version with the remove.
+    for at in [1, 2] {
+        for context in [Source::NewRead, Source::LastRead] {
+            check_set(&[
+                write(0, ADD_MILK, Source::None, None),
+                Step::Read { client: 0, at: 0 },
+                write(1, REMOVE_MILK, Source::LastRead, None),
+                Step::Read { client: 0, at: 1 },
+                write(at, What::Delete, context, None),
+                write(1, What::Delete, Source::NewRead, None),
+                write(1, What::Delete, Source::NewRead, None),
+            ]);
+        }
+    }
+}
+
 /// Runs the short history of `seed`. The tests below name seeds whose cases are too rare for the default range.
 fn check_seed(seed: u64) {
     check_all(seed..seed + 1, steps::short_history);
@@ -162,13 +217,7 @@ fn a_retry_that_stands_for_another_add_is_not_withdrawn() {
 #[test]
 fn expired_values_do_not_pile_up_beside_content_that_stays() {
     const TTL: u64 = 20;
-    let write = |what, ttl| Step::Write {
-        client: 0,
-        at: 0,
-        what,
-        context: Source::None,
-        ttl,
-    };
+    let write = |what, ttl| write(0, what, Source::None, ttl);
     for subject in steps::SUBJECTS {
         for long_ttl in [None, Some(100 * TTL)] {
             let mut world = World::new(Setup {

@@ -53,6 +53,36 @@ fn a_deleted_count_returns_only_with_a_change_that_has_missed_the_delete() {
 }
 
 #[test]
+fn a_deleted_grow_only_element_returns_only_if_it_is_added_again() {
+    let history = &mut History::default();
+    let first = change(history, Change::Grow("milk".into()), &[], None);
+    write(history, Action::Delete, &[first], |_| {});
+    change(history, Change::Grow("tea".into()), &[first], None);
+    assert!(allows(history, &["tea"], 0) && !allows(history, &["milk", "tea"], 0));
+    change(history, Change::Grow("milk".into()), &[first], None);
+    assert!(allows(history, &["milk", "tea"], 0) && !allows(history, &["tea"], 0));
+}
+
+#[test]
+fn a_renewal_undoes_only_a_remove_that_has_expired_or_has_followed_an_expiry() {
+    let remove = Action::Change(Vec::new(), Change::Remove("milk".into()));
+    // The renewal is at time 1, and the remove at time 2.
+    for (action, add_expires, remove_expires, may_return) in [
+        (remove.clone(), 3, Some(NOW), true),
+        (remove.clone(), 2, None, true),
+        (remove, 3, Some(NOW + 1), false),
+        (Action::Put, 2, Some(NOW), false),
+    ] {
+        let history = &mut History::default();
+        let first = change(history, Change::Add("milk".into()), &[], Some(add_expires));
+        change(history, Change::Add("tea".into()), &[first], None);
+        write(history, action, &[first], |write| write.expires = remove_expires);
+        assert!(allows(history, &["tea"], 0));
+        assert_eq!(allows(history, &["milk", "tea"], 0), may_return);
+    }
+}
+
+#[test]
 fn a_register_shows_the_later_of_concurrent_assignments() {
     let history = &mut History::default();
     for value in ["second", "third"] {

@@ -5,9 +5,9 @@ use std::collections::{BTreeMap, BTreeSet};
 use bytes::Bytes;
 use cartwheel_core::datatype::{
     Count, CountPrefix, Counter, CounterPaths, DataType, DeferredRemovals, DotSet, Entry, Field, FieldKind,
-    FieldOp, FieldValue, Flag, FlagOp, Hll, LoggedRequest, Map, MapOp, Mutation, Op, Origin, RecentRequest,
-    Refusal, Register, Removal, RemovalTarget, RemovedCounts, RequestEffect, RequestLog, Set, SetOp, State,
-    Totals,
+    FieldOp, FieldValue, Flag, FlagOp, GSet, Hll, LoggedRequest, Map, MapOp, Mutation, Op, Origin, RecentAdd,
+    RecentAdds, RecentRequest, Refusal, Register, Removal, RemovalTarget, RemovedCounts, RequestEffect,
+    RequestLog, Set, SetOp, State, Totals,
 };
 use cartwheel_core::version::{Dot, VersionVector};
 use quickcheck::Gen;
@@ -20,8 +20,8 @@ pub fn data_type(g: &mut Gen) -> DataType {
         0 => State::Counter(counter(g, &clock)),
         1 => State::Set(set(g, &clock)),
         2 => State::Map(map(g, &clock, 3)),
-        3 => State::Hll(hll(g)),
-        _ => State::GSet(many(g, bytes).into_iter().collect()),
+        3 => State::Hll(hll(g).with_recent_adds(any::<bool>(g).then(|| recent_adds(g, &clock)))),
+        _ => State::GSet(GSet::new(set(g, &clock))),
     };
     let log = request_log(g, &clock);
     DataType::from_parts(clock, state, deferred(g))
@@ -34,7 +34,7 @@ pub fn removed_counts(g: &mut Gen) -> RemovedCounts {
     if depth == 0 {
         RemovedCounts::NONE
     } else {
-        totals(g, depth).into()
+        RemovedCounts::from(totals(g, depth)).with_deferred(deferred(g))
     }
 }
 
@@ -175,6 +175,25 @@ fn hll(g: &mut Gen) -> Hll {
         registers.fill(3);
     }
     Hll::from_registers(registers).expect("the registers are valid")
+}
+
+fn recent_adds(g: &mut Gen, clock: &VersionVector) -> RecentAdds {
+    let mut earlier_clock = || dots(g, clock).dots().iter().copied().collect();
+    let mut recent = RecentAdds {
+        forgotten: earlier_clock(),
+        required: earlier_clock(),
+        marked: earlier_clock(),
+        waiting_since: any(g),
+        by_actor: BTreeMap::new(),
+    };
+    for dot in dots(g, clock).dots() {
+        recent.by_actor.entry(dot.actor).or_default().push(RecentAdd {
+            counter: dot.counter,
+            register: any(g),
+            rank: 1 + any::<u8>(g) % RecentAdd::RANK_MAX,
+        });
+    }
+    recent
 }
 
 fn deferred(g: &mut Gen) -> DeferredRemovals {

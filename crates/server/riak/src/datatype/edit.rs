@@ -1,8 +1,5 @@
 //! Finds the operation that gives a data type another value.
 
-use std::collections::BTreeSet;
-
-use bytes::Bytes;
 use cartwheel_core::datatype::{Counter, FieldOp, FieldValue, FlagOp, Map, MapOp, Op, Set, SetOp, State};
 
 /// Why no operation leads to a value.
@@ -24,8 +21,8 @@ pub fn between(from: &State, to: &State) -> Result<Op, Unreachable> {
         (State::Counter(from), State::Counter(to)) => Ok(Op::Counter(counter(from, to)?)),
         (State::Set(from), State::Set(to)) => Ok(Op::Set(set(from, to))),
         (State::Map(from), State::Map(to)) => Ok(Op::Map(map(from, to)?)),
-        (State::GSet(from), State::GSet(to)) => gset(from, to),
-        (State::Hll(from), State::Hll(to)) if from == to => Ok(Op::Hll {
+        (State::GSet(from), State::GSet(to)) => gset(from.as_set(), to.as_set()),
+        (State::Hll(from), State::Hll(to)) if from.registers() == to.registers() => Ok(Op::Hll {
             precision: to.precision(),
             adds: Vec::new(),
         }),
@@ -61,9 +58,10 @@ fn set(from: &Set, to: &Set) -> SetOp {
     }
 }
 
-fn gset(from: &BTreeSet<Bytes>, to: &BTreeSet<Bytes>) -> Result<Op, Unreachable> {
-    if from.is_subset(to) {
-        Ok(Op::GSet(to.difference(from).cloned().collect()))
+fn gset(from: &Set, to: &Set) -> Result<Op, Unreachable> {
+    let SetOp { adds, removes } = set(from, to);
+    if removes.is_empty() {
+        Ok(Op::GSet(adds))
     } else {
         Err(Unreachable::GSet)
     }

@@ -1,13 +1,14 @@
 mod counter;
 mod op;
+mod recent_adds;
 mod request_log;
 
 use std::collections::{BTreeMap, BTreeSet};
 
 use bytes::Bytes;
 use cartwheel_core::datatype::{
-    DEPTH_MAX, DataType, DeferredRemovals, DotSet, Entry, Field, FieldKind, FieldValue, Flag, Hll, Kind, Map,
-    PRECISION_MAX, PRECISION_MIN, Register, Removal, RemovalTarget, Set, State,
+    DEPTH_MAX, DataType, DeferredRemovals, DotSet, Entry, Field, FieldKind, FieldValue, Flag, GSet, Hll,
+    Kind, Map, PRECISION_MAX, PRECISION_MIN, Register, Removal, RemovalTarget, Set, State,
 };
 use cartwheel_core::version::{Actor, Dot, VersionVector};
 
@@ -30,7 +31,12 @@ impl From<&DataType> for proto::DataType {
             Kind::Counter | Kind::Map | Kind::Hll => match &*value.to_state() {
                 State::Counter(counter) => data_type::State::Counter(positions.encode_counter(counter)),
                 State::Map(map) => data_type::State::Map(positions.encode_map(map)),
-                State::Hll(hll) => data_type::State::Hll(hll.into()),
+                State::Hll(hll) => data_type::State::Hll(proto::Hll {
+                    recent_adds: hll
+                        .recent_adds()
+                        .map(|recent| positions.encode_recent_adds(recent)),
+                    ..hll.into()
+                }),
                 State::Set(_) | State::GSet(_) => unreachable!("the kind matches the state"),
             },
         };
@@ -63,10 +69,14 @@ impl TryFrom<proto::DataType> for DataType {
             data_type::State::Counter(counter) => State::Counter(positions.decode_counter(counter)?),
             data_type::State::Set(set) => State::Set(positions.decode_set(set)?),
             data_type::State::Map(map) => State::Map(positions.decode_map(map, 1)?),
-            data_type::State::Hll(hll) => State::Hll(hll.try_into()?),
-            data_type::State::Gset(set) => {
-                State::GSet(decode_list("elements", set.decoded, |element| Ok(element.value))?)
+            data_type::State::Hll(hll) => {
+                let recent = hll
+                    .recent_adds
+                    .as_ref()
+                    .map(|recent| positions.decode_recent_adds(recent));
+                State::Hll(Hll::try_from(hll)?.with_recent_adds(recent.transpose()?))
             }
+            data_type::State::Gset(set) => State::GSet(GSet::new(positions.decode_set(set)?)),
         };
 
         let deferred = optional(deferred)?.unwrap_or_default();
@@ -210,6 +220,7 @@ impl ClockPositions<'_> {
     }
 }
 
+/// Encodes only the registers, because the recent adds need the clock.
 impl From<&Hll> for proto::Hll {
     fn from(hll: &Hll) -> Self {
         let precision = hll.precision().into();
@@ -222,6 +233,7 @@ impl From<&Hll> for proto::Hll {
                 precision,
                 dense: Bytes::copy_from_slice(registers),
                 sparse: Bytes::new(),
+                recent_adds: None,
             };
         }
 
@@ -233,6 +245,7 @@ impl From<&Hll> for proto::Hll {
             precision,
             dense: Bytes::new(),
             sparse: sparse.collect(),
+            recent_adds: None,
         }
     }
 }
@@ -244,6 +257,7 @@ impl TryFrom<proto::Hll> for Hll {
             precision,
             dense,
             sparse,
+            recent_adds: _,
         } = hll;
 
         if !(u32::from(PRECISION_MIN)..=u32::from(PRECISION_MAX)).contains(&precision) {

@@ -13,6 +13,7 @@ impl From<&Difference> for proto::Difference {
             base_digest_low,
             result_digest_high,
             result_digest_low,
+            dots_digest: difference.dots_digest,
             changed: Some((&difference.changed).into()),
             removed: Some(encode_all(&difference.removed)),
         }
@@ -30,6 +31,6 @@ impl TryFrom<proto::Difference> for Difference {
         let removed = present("difference.removed", difference.removed)?;
         let removed = decode_list("removed parts", removed, Removal::try_from)?;
         let changed = required("difference.changed", difference.changed)?;
-        Ok(Self::new(digests, changed, removed))
+        Ok(Self::new(digests, difference.dots_digest, changed, removed))
     }
 }

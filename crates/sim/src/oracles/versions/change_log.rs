@@ -34,8 +34,7 @@ struct LoggedWrite {
     /// `None` for a delete or a plain value, which have the same effect on a data type.
     mutation: Option<Arc<Mutation>>,
     is_acked: bool,
-    /// Whether a fault destroyed all copies of the write or brought back what it had deleted, or it is a plain
-    /// value with an expiry.
+    /// Whether a fault destroyed all copies of the write or brought back what it had deleted.
     may_be_void: bool,
 }
 
@@ -48,7 +47,6 @@ impl ChangeLog {
             WriteContent::Changed(mutation) => Some(mutation.clone()),
             WriteContent::Value(_) => None,
         };
-        let may_be_void = mutation.is_none() && version.expiry != Expiry::NEVER;
 
         let same_id = self.by_request.entry(version.request).or_default();
         if mutation.is_some() {
@@ -59,7 +57,7 @@ impl ChangeLog {
             execution,
             mutation,
             is_acked: false,
-            may_be_void,
+            may_be_void: false,
         });
 
         // If different updates share a request ID, a node may treat one as a retry of another, or apply both.

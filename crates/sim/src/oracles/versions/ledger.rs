@@ -69,6 +69,8 @@ struct Account {
     applied_apart: Entries,
     /// The entries that were written with a TTL.
     expiring: Entries,
+    /// The entries that a remove has targeted, and that no delete has seen since.
+    removed: Entries,
     /// The plain entries that each actor has written.
     written_by: BTreeMap<Actor, Entries>,
     /// The entries whose dots a coordinator has pruned from a causal history.
@@ -224,7 +226,7 @@ impl LedgerOracle {
         if write.expiry != Expiry::NEVER {
             account.on_expiring_update(entries::of(after), findings);
         }
-        if matches!(mutation.op, Op::Counter(_) | Op::GSet(_) | Op::Hll { .. }) {
+        if matches!(mutation.op, Op::Counter(_)) {
             account.on_grow_only_update(snapshot, node, key, before, findings);
         }
     }
@@ -439,6 +441,7 @@ impl Account {
         if !seen.is_empty() {
             self.claims.present &= !self.imported;
         }
+        self.removed &= !shown;
         self.pending.absent = if is_current { shown } else { 0 };
     }
 
@@ -454,6 +457,7 @@ impl Account {
             Intent::Write(entry) => self.pending.present = entry,
             Intent::Remove(entry) => {
                 self.claims.present &= !entry;
+                self.removed |= entry;
                 // An import can give the entry a second dot, which the coordinator may lack.
                 self.pending.absent = if is_current { entry & !self.imported } else { 0 };
             }
@@ -540,9 +544,9 @@ impl Account {
     }
 
     /// An expired data type forgets its removes, so a copy that has missed them and was renewed keeps those entries.
-    /// `stored` is the merge of all copies.
+    /// It does not forget deletes. `stored` is the merge of all copies.
     fn forget_expired_removes(&mut self, stored: &Siblings, findings: &mut Findings) {
-        let returning = self.claims.absent & entries::of(stored);
+        let returning = self.claims.absent & self.removed & entries::of(stored);
         if returning != 0 && stored.versions().iter().any(Version::has_expired) {
             findings.skip(Skip::MayReturn);
             self.claims.absent &= !returning;

@@ -4,6 +4,7 @@ use alloc::sync::Arc;
 use alloc::vec::Vec;
 
 use crate::env::cx::{Caller, Cx};
+use crate::env::reports::Reports;
 use crate::io::boundary::reply::ClientError;
 use crate::io::boundary::{Answer, QuorumKind, WriteOptions};
 use crate::io::quorum::Needs;
@@ -216,7 +217,7 @@ impl PutRequest {
         if matches!(write.value, WriteContent::Changed(_)) && cx.env.config.compares_clocks {
             Arc::make_mut(&mut write).expiry_cutoff = Some(cx.cluster_time().for_deletes());
         }
-        if may_remove_counts(cx, &self.key, &write) && cx.env.cluster.has_feature(Feature::ExactDeletes) {
+        if needs_exact_deletes(cx, &self.key, &write) && cx.env.cluster.has_feature(Feature::ExactDeletes) {
             Arc::make_mut(&mut write).is_exact = true;
         }
         let bytes_max = match self.write.value {
@@ -242,9 +243,10 @@ impl PutRequest {
     }
 }
 
-fn may_remove_counts(cx: &Cx, key: &Key, write: &Write) -> bool {
+/// Returns whether `write` needs the rules of [`Feature::ExactDeletes`].
+fn needs_exact_deletes(cx: &Cx, key: &Key, write: &Write) -> bool {
     if let WriteContent::Changed(mutation) = &write.value {
-        return mutation.op.removes_fields();
+        return mutation.op.removes_fields() || mutation.op.kind() == Kind::GSet;
     }
 
     let covers_change = write
@@ -253,11 +255,11 @@ fn may_remove_counts(cx: &Cx, key: &Key, write: &Write) -> bool {
         .actor_entries()
         .iter()
         .any(|dot| dot.actor.is_change_lane());
-    let is_of_sets = || {
+    let is_of_gsets = || {
         let of_type = cx.env.cluster.props_of_type(key.bucket_type());
-        of_type.is_some_and(|props| props.datatype == Some(Datatype::Set))
+        of_type.is_some_and(|props| props.datatype == Some(Datatype::Gset))
     };
-    write.read_counts.is_some() || (covers_change && !is_of_sets())
+    write.read_counts.is_some() || (covers_change && !is_of_gsets())
 }
 
 /// Returns the request IDs that a data type must keep, because another member may have applied the same
@@ -270,6 +272,10 @@ fn request_ids_to_keep(cx: &Cx, write: &Write, hint_home: Option<NodeId>) -> Opt
     let limit = request_ids_in_outage(cx, hint_home);
     if matches!(mutation.op.kind(), Kind::Set | Kind::Map) {
         return Some(KeptIds::Logged(limit));
+    }
+    // A HyperLogLog must keep its recent adds unless the read before this update has found every delete.
+    if mutation.op.kind() == Kind::Hll && !Reports::majority_suffices(cx) {
+        return Some(KeptIds::UpTo(KEPT_REQUESTS_MAX));
     }
     limit.map(KeptIds::UpTo)
 }
@@ -300,7 +306,7 @@ fn request_ids_in_outage(cx: &Cx, hint_home: Option<NodeId>) -> Option<usize> {
 /// decides, even for plain writes and deletes.
 ///
 /// Operations keep their full history too. Otherwise a stale replica could bring back the elements of a
-/// deleted HyperLogLog or gset, which have no dots. The clock inside the value has the same entries, and is
+/// deleted HyperLogLog or gset that has no dots. The clock inside the value has the same entries, and is
 /// never pruned either.
 fn past_entries_max(cx: &Cx, key: &Key, value: &WriteContent) -> u32 {
     let of_type = cx.env.cluster.props_of_type(key.bucket_type());

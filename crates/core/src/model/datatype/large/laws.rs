@@ -152,8 +152,9 @@ cartwheel_laws::laws! {
         run(kind(number), &steps, &pad).windows(3).all(|values| {
             let [(other, _), (base, _), (value, _)] = values else { return false };
             value.difference_from(base).is_none_or(|difference| {
+                // Digests leave out the dots of a grow-only set.
                 base.with_difference(&difference).as_ref() == Some(value)
-                    && (other == base || other.with_difference(&difference).is_none())
+                    && (digest(other) == digest(base) || other.with_difference(&difference).is_none())
             })
         })
     }

@@ -14,7 +14,9 @@ use xxhash_rust::xxh3::{xxh3_64, xxh3_128};
 
 use crate::model::canonical::CanonicalBytes;
 use crate::model::datatype::size::{of_content, of_field};
-use crate::model::datatype::{Counter, DotSet, Entry, Field, FieldValue, Kind, Map, Register, Set, State};
+use crate::model::datatype::{
+    Counter, DotSet, Entry, Field, FieldValue, GSet, Kind, Map, Register, Set, State,
+};
 use crate::model::version::Dot;
 
 /// The memory overhead of a part, including its share of the tree.
@@ -32,7 +34,7 @@ pub struct Place {
 
 #[derive(Debug, Hash)]
 enum Content {
-    /// The element's dots. Empty in a grow-only set.
+    /// The element's dots. A grow-only set may have none.
     Element(SmallVec<[Dot; 1]>),
     /// A nested set or map is stored empty here, because its content is in separate parts.
     Field(Box<Entry>),
@@ -44,6 +46,9 @@ pub struct Part {
     pub place: Place,
     content: Content,
     pub digest: u128,
+    /// For an element of a grow-only set, a hash that includes its dots, which `digest` leaves out. 0 if there
+    /// are no such dots.
+    pub dots_digest: u64,
     /// The part starts a new tree node at every height up to this one. One part in 16 reaches the next level.
     pub level: u8,
 }
@@ -189,11 +194,7 @@ pub fn split(state: &State) -> Vec<Arc<Part>> {
     match state {
         State::Set(set) => splitter.add_set(&root, set),
         State::Map(map) => splitter.add_map(&root, map),
-        State::GSet(set) => {
-            for element in set {
-                splitter.add(Place::element(&root, element), Content::Element(SmallVec::new()));
-            }
-        }
+        State::GSet(set) => splitter.add_gset(&root, set),
         State::Counter(_) | State::Hll(_) => {}
     }
     splitter.parts
@@ -207,18 +208,36 @@ struct Splitter {
 
 impl Splitter {
     fn add(&mut self, place: Place, content: Content) {
+        let part = self.part(place, content);
+        self.parts.push(Arc::new(part));
+    }
+
+    fn part(&mut self, place: Place, content: Content) -> Part {
         // The level depends only on the place, so a change of content does not reshape the tree.
         self.bytes.clear();
         place.hash(&mut self.bytes);
         let level = (xxh3_64(self.bytes.as_slice()).trailing_zeros() / 4) as u8;
 
         content.hash(&mut self.bytes);
-        self.parts.push(Arc::new(Part {
+        Part {
             place,
             content,
             digest: xxh3_128(self.bytes.as_slice()),
+            dots_digest: 0,
             level,
-        }));
+        }
+    }
+
+    fn add_gset(&mut self, path: &Arc<[Field]>, set: &GSet) {
+        for (element, dots) in set.as_set().elements_with_dots() {
+            let mut part = self.part(Place::element(path, element), Content::Element(SmallVec::new()));
+            if !dots.is_empty() {
+                dots.hash(&mut self.bytes);
+                part.dots_digest = xxh3_64(self.bytes.as_slice());
+                part.content = Content::Element(SmallVec::from_slice(dots));
+            }
+            self.parts.push(Arc::new(part));
+        }
     }
 
     fn add_set(&mut self, path: &Arc<[Field]>, set: &Set) {
@@ -270,7 +289,7 @@ pub fn join<'a>(kind: Kind, parts: impl Iterator<Item = &'a Part>) -> State {
     let mut parts = parts.peekable();
     let state = match kind {
         Kind::Map => State::Map(take_map(&mut parts, 1)),
-        Kind::GSet => State::GSet(take_elements(&mut parts).map(|(element, _)| element).collect()),
+        Kind::GSet => State::GSet(GSet::new(Set(take_elements(&mut parts).collect()))),
         _ => State::Set(Set(take_elements(&mut parts).collect())),
     };
     assert!(parts.next().is_none(), "a part lacks the field that contains it");

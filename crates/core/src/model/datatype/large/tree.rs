@@ -35,6 +35,8 @@ struct Node {
     first: Arc<Part>,
     level: u8,
     digest: u128,
+    /// The sum of [`Part::dots_digest`].
+    dots_digest: u64,
     totals: Totals,
     /// The earliest dot of each actor in the parts. Computed lazily, because only deletes need it.
     earliest: OnceBox<Vec<Dot>>,
@@ -68,6 +70,10 @@ impl Tree {
 
     pub fn digest(&self) -> u128 {
         self.0.as_ref().map_or(0, Child::digest)
+    }
+
+    pub fn dots_digest(&self) -> u64 {
+        self.0.as_ref().map_or(0, Child::dots_digest)
     }
 
     pub fn totals(&self) -> Totals {
@@ -132,6 +138,7 @@ impl Child {
             first: Arc::clone(children[0].first()),
             level: children[0].level(),
             digest: xxh3_128(digests.as_flattened()),
+            dots_digest: children.iter().map(Self::dots_digest).fold(0, u64::wrapping_add),
             totals: children
                 .iter()
                 .map(Self::totals)
@@ -166,6 +173,13 @@ impl Child {
         match self {
             Self::Part(part) => part.digest,
             Self::Node(node) => node.digest,
+        }
+    }
+
+    fn dots_digest(&self) -> u64 {
+        match self {
+            Self::Part(part) => part.dots_digest,
+            Self::Node(node) => node.dots_digest,
         }
     }
 
@@ -298,7 +312,7 @@ fn without_common<'a>(sides: &[Vec<&'a Child>; 2]) -> [Vec<&'a Child>; 2] {
     let mut only_right = Vec::new();
 
     while let (Some(a), Some(b)) = (left.peek(), right.peek()) {
-        if a.digest() == b.digest() {
+        if a.digest() == b.digest() && a.dots_digest() == b.dots_digest() {
             left.next();
             right.next();
         } else if a.first().place < b.first().place {

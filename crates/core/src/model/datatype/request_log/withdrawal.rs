@@ -56,7 +56,7 @@ impl DataType {
         }
         if matches!(self.kind(), Kind::GSet | Kind::Hll) {
             // This value may have expired since the retry, and begun again without its elements.
-            return self.merge(earlier).state == self.state;
+            return self.has_content_of(earlier);
         }
 
         let Some(attempt) = earlier.log.entry(dot) else {

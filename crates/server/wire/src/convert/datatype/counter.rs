@@ -6,7 +6,9 @@ use cartwheel_core::datatype::{
 use cartwheel_core::version::{Actor, VersionVector};
 
 use super::ClockPositions;
-use crate::convert::{Result, decode_list, from_halves, out_of_range, present, required, to_halves};
+use crate::convert::{
+    Result, decode_list, from_halves, optional, out_of_range, present, required, to_halves,
+};
 use crate::error::{DecodeError, check_limit};
 use crate::limits::RECENT_REQUESTS_MAX;
 use crate::proto;
@@ -175,31 +177,43 @@ impl ClockPositions<'_> {
 }
 
 pub(in crate::convert) fn encode_removed(removed: &RemovedCounts) -> Option<proto::RemovedCounts> {
-    removed.totals().map(|_| removed.into())
+    (*removed != RemovedCounts::NONE).then(|| removed.into())
 }
 
 impl From<&RemovedCounts> for proto::RemovedCounts {
     fn from(removed: &RemovedCounts) -> Self {
+        let deferred = removed.deferred().map(Into::into);
         let Some(totals) = removed.totals() else {
-            return Self::default();
+            return Self {
+                deferred,
+                ..Self::default()
+            };
         };
         let clock: VersionVector = totals.dots().into_iter().collect();
         Self {
             totals: Some(ClockPositions(&clock).encode_totals(None, totals)),
             clock: Some((&clock).into()),
+            deferred,
         }
     }
 }
 
 impl TryFrom<proto::RemovedCounts> for RemovedCounts {
     type Error = DecodeError;
-    fn try_from(proto::RemovedCounts { clock, totals }: proto::RemovedCounts) -> Result<Self> {
+    fn try_from(
+        proto::RemovedCounts {
+            clock,
+            totals,
+            deferred,
+        }: proto::RemovedCounts,
+    ) -> Result<Self> {
+        let deferred = optional(deferred)?.unwrap_or_default();
         let Some(clock) = clock else {
-            return Ok(Self::NONE);
+            return Ok(Self::NONE.with_deferred(deferred));
         };
         let clock = VersionVector::try_from(clock)?;
         let totals = present("removed_counts.totals", totals)?;
-        Ok(ClockPositions(&clock).decode_totals(totals, 0)?.into())
+        Ok(Self::from(ClockPositions(&clock).decode_totals(totals, 0)?).with_deferred(deferred))
     }
 }
 

@@ -26,7 +26,7 @@ pub mod data_type {
         Map(crate::proto::MapEntryList),
         #[prost(message, tag = "5")]
         Hll(super::Hll),
-        /// The elements have no dots.
+        /// Either all elements have dots, or none. Release 0.1.5 drops them.
         #[prost(message, tag = "6")]
         Gset(crate::proto::ElementList),
     }
@@ -39,6 +39,9 @@ pub struct RemovedCounts {
     pub clock: ::core::option::Option<crate::proto::VersionVector>,
     #[prost(message, optional, tag = "2")]
     pub totals: ::core::option::Option<RemovedTotals>,
+    /// The deferred removes of the value that a delete has replaced.
+    #[prost(message, optional, tag = "3")]
+    pub deferred: ::core::option::Option<crate::proto::RemovalGroupList>,
 }
 /// The totals of one counter, or of all counters within a map.
 #[derive(Clone, PartialEq, ::prost::Message)]
@@ -205,6 +208,32 @@ pub struct Hll {
     /// Empty if `dense` is used.
     #[prost(bytes = "bytes", tag = "3")]
     pub sparse: ::prost::bytes::Bytes,
+    /// Absent if all adds are forgotten. Release 0.1.5 drops this.
+    #[prost(message, optional, tag = "4")]
+    pub recent_adds: ::core::option::Option<RecentAdds>,
+}
+/// The adds of a HyperLogLog that a delete may not have seen, in the order of their dots.
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct RecentAdds {
+    /// The number of adds of each actor in the value's clock.
+    #[prost(uint64, repeated, tag = "1")]
+    pub lengths: ::prost::alloc::vec::Vec<u64>,
+    /// For each add, how far its counter is above that of its actor's previous add, or above 0.
+    #[prost(uint64, repeated, tag = "2")]
+    pub gaps: ::prost::alloc::vec::Vec<u64>,
+    /// Three bytes for each add: its register (low byte first) and its rank, at precision 16.
+    #[prost(bytes = "bytes", tag = "3")]
+    pub adds: ::prost::bytes::Bytes,
+    /// Three earlier clocks of the value.
+    #[prost(uint64, repeated, tag = "4")]
+    pub forgotten: ::prost::alloc::vec::Vec<u64>,
+    #[prost(uint64, repeated, tag = "5")]
+    pub required: ::prost::alloc::vec::Vec<u64>,
+    #[prost(uint64, repeated, tag = "6")]
+    pub marked: ::prost::alloc::vec::Vec<u64>,
+    /// In seconds since 1970.
+    #[prost(uint64, tag = "7")]
+    pub waiting_since: u64,
 }
 /// A client's removals, deferred until the replica has received everything that the client had read.
 #[derive(Clone, PartialEq, ::prost::Message)]

@@ -65,6 +65,9 @@ pub struct Difference {
     /// The elements and fields of the base that are not in the result.
     #[prost(message, optional, tag = "6")]
     pub removed: ::core::option::Option<crate::proto::RemovalList>,
+    /// A hash of the result's dots if it is a grow-only set, whose digests leave them out.
+    #[prost(fixed64, tag = "7")]
+    pub dots_digest: u64,
 }
 /// A value whose counters remember many of the same request IDs as its base. Sent only to peers that support
 /// protocol version 4.

@@ -135,7 +135,7 @@ pub fn reading(value: Option<&DataType>) -> Reading {
     match value.state() {
         State::Counter(counter) => whole.sum = counter.value(),
         State::Set(set) => whole.elements.extend(set.elements().map(text)),
-        State::GSet(set) => whole.elements.extend(set.iter().map(text)),
+        State::GSet(set) => whole.elements.extend(set.elements().map(text)),
         State::Map(map) => add_fields(&mut reading, &[], map),
         State::Hll(_) => {}
     }

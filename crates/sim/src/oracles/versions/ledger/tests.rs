@@ -193,7 +193,7 @@ fn a_deleted_count_may_return_only_if_too_few_homes_had_the_delete_or_they_were_
 #[test]
 fn a_removed_element_may_return_only_beside_an_expired_version() {
     let renewed = entries::foreign_export(Some(Kind::Set), 0, WallTime(1));
-    let stays_removed = |expiry| {
+    let stays_removed = |expiry, removed| {
         let tombstone = Version {
             value: Value::Tombstone,
             expiry,
@@ -203,11 +203,14 @@ fn a_removed_element_may_return_only_beside_an_expired_version() {
 
         let mut account = Account::default();
         account.claims.absent = entries::entry(0);
+        account.removed = removed;
         account.forget_expired_removes(&stored, &mut Findings::default());
         account.claims.absent != 0
     };
-    assert!(stays_removed(Expiry::NEVER));
-    assert!(!stays_removed(Expiry::after(WallTime(5), 1)));
+    let due = Expiry::after(WallTime(5), 1);
+    assert!(stays_removed(Expiry::NEVER, entries::entry(0)));
+    assert!(stays_removed(due, 0), "the entry was deleted with its key");
+    assert!(!stays_removed(due, entries::entry(0)));
 }
 
 #[test]
