@@ -55,7 +55,7 @@ impl History {
     pub(crate) fn fates(&self, now: &Times) -> impl Fn(Id, Part<'_>) -> Fate {
         let withdrawable = self.withdrawable();
         let by_expiry = self.fates_by_expiry(&self.ids().collect(), now, &withdrawable);
-        let removers = self.removers(now, &withdrawable);
+        let removers = self.removers(&by_expiry, &withdrawable);
 
         move |id, part| {
             let own = [
@@ -72,14 +72,11 @@ impl History {
 
     /// **A write removes only what its client had seen**, and that stays removed.
     ///
-    /// There are exceptions, all of which require a concurrent change to a value that still contained
-    /// the removed write:
+    /// The exceptions require a concurrent change to a value that still contained the removed write:
     ///
-    /// - Grow-only elements cannot be told apart once merged, so they can survive along with
-    ///   that change.
     /// - A data type that expires forgets its removes. A [withdrawn](Self::withdrawable) attempt counts as
     ///   expired.
-    /// - A remove cannot subtract increments that had already expired in the value that it removed.
+    /// - A change does not remove what has expired on its node, and no write can subtract expired increments.
     fn fate_by_remover(&self, id: Id, part: Part<'_>, remover: &Remover<'_>, withdrawable: &Seen) -> Fate {
         if !has_seen(remover.write, remover.part, id) || !removes(remover.part, part) {
             return Fate::Live;
@@ -89,22 +86,14 @@ impl History {
             let Write { seen, times, .. } = remover.write;
             let had_expired = || self.fates_by_expiry(seen, times, withdrawable)[id] != Fate::Live;
             remover.may_be_forgotten
+                || remover.lapsed.contains(id)
                 || withdrawable.contains(id)
-                || matches!(change, Change::Grow(_))
                 || (matches!(change, Change::Count(_)) && had_expired())
         };
         let carries_write = |&other: &Id| self.includes(other, id);
         let may_survive =
             remover.concurrent_changes.iter().any(carries_write) && part.is_some_and(can_be_carried);
-
-        // A remove that reaches a node before the write it removes is stored in the value, and is lost if
-        // that value is deleted.
-        let is_cancelled = !remover.write.base.contains(id)
-            && remover
-                .deletes
-                .iter()
-                .any(|&delete| !self.writes[delete].seen.contains(id));
-        Fate::gone_unless(may_survive || is_cancelled || !remover.is_certain)
+        Fate::gone_unless(may_survive || !remover.is_certain)
     }
 
     /// Returns whether `later` is write `id` itself, or was applied on top of it.

@@ -54,7 +54,6 @@ impl Oracle {
                 StorageOp::Read { key } => {
                     self.recovery.on_read(snapshot, node, request.ticket, key);
                     if !self.local_reads.is_serving_peer() {
-                        self.ledger.on_read(node, key);
                         self.local_reads
                             .on_submitted(snapshot.at_ns, node, request.ticket, key);
                     }

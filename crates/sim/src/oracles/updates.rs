@@ -221,7 +221,6 @@ impl Oracle {
 
         self.ledger.on_update(
             snapshot,
-            node.id(),
             key,
             update,
             (before, &change.siblings),

@@ -34,7 +34,7 @@ struct LoggedWrite {
     /// `None` for a delete or a plain value, which have the same effect on a data type.
     mutation: Option<Arc<Mutation>>,
     is_acked: bool,
-    /// Whether a fault destroyed all copies of the write, or it is a plain value with an expiry.
+    /// Whether a fault destroyed all copies of the write.
     may_be_void: bool,
     /// Whether this is a reaped delete, and a stale disk may have brought back something that it had seen.
     may_be_undone: bool,
@@ -49,7 +49,6 @@ impl ChangeLog {
             WriteContent::Changed(mutation) => Some(mutation.clone()),
             WriteContent::Value(_) => None,
         };
-        let may_be_void = mutation.is_none() && version.expiry != Expiry::NEVER;
 
         let same_id = self.by_request.entry(version.request).or_default();
         if mutation.is_some() {
@@ -60,7 +59,7 @@ impl ChangeLog {
             execution,
             mutation,
             is_acked: false,
-            may_be_void,
+            may_be_void: false,
             may_be_undone: false,
         });
 

@@ -9,8 +9,6 @@
 //! example, once a remove of entry 3 is sent, that entry need not be present. Once it is acknowledged, the
 //! entry must be absent, provided that the client had read all versions of the key.
 
-mod missed_deletes;
-
 use std::collections::{BTreeMap, BTreeSet};
 
 use cartwheel_check::{Exemption, Skip, Violation, ViolationKind};
@@ -21,7 +19,6 @@ use cartwheel_core::replica::WriteContent;
 use cartwheel_core::version::{Actor, Dot, Expiry, Policy, Siblings, Value, Version, VersionVector};
 use cartwheel_core::{Answer, ClientOp, Key, Update};
 
-use self::missed_deletes::SentUpdate;
 use super::merged;
 use crate::oracles::Findings;
 use crate::scenario::file::ScenarioFile;
@@ -69,6 +66,8 @@ struct Account {
     applied_apart: Entries,
     /// The entries that were written with a TTL.
     expiring: Entries,
+    /// The entries that a remove has targeted, and that no delete has seen since.
+    removed: Entries,
     /// The plain entries that each actor has written.
     written_by: BTreeMap<Actor, Entries>,
     /// The entries whose dots a coordinator has pruned from a causal history.
@@ -76,14 +75,8 @@ struct Account {
     was_reaped: bool,
     /// The entries on the stale disks that were kept after the key had been reaped.
     revived: Entries,
-    /// The nodes whose disks a fault has replaced with older ones.
-    stale_disks: BTreeSet<NodeId>,
     /// The context of the last write.
     seen: VersionVector,
-    /// The nodes that started a get since the in-flight write, or one of unknown outcome, was sent.
-    readers: BTreeSet<NodeId>,
-    /// The last write, unless an earlier one may still take effect.
-    sent: Option<SentUpdate>,
 }
 
 #[derive(Clone, Copy, Debug, Default)]
@@ -146,7 +139,6 @@ impl LedgerOracle {
         };
         account.begin_write(intent);
         account.pending = Claims::default();
-        account.sent = (!account.is_in_doubt).then(|| SentUpdate::new(snapshot, key));
 
         let seen = read.context().0;
         let mut stored = snapshot.all_copies(key).flat_map(Siblings::versions);
@@ -167,26 +159,10 @@ impl LedgerOracle {
         account.seen = seen;
     }
 
-    pub fn on_read(&mut self, node: NodeId, key: &Key) {
-        if let Some(account) = self.0.get_mut(key) {
-            account.readers.insert(node);
-        }
-    }
-
-    /// Called when a replica tells `node` that it cannot answer a read.
-    pub fn on_refusal(&mut self, node: NodeId) {
-        for sent in self.0.values_mut().filter_map(|account| account.sent.as_mut()) {
-            if !sent.refused.contains(&node) {
-                sent.refused.push(node);
-            }
-        }
-    }
-
-    /// Called when `node` has applied `update`.
+    /// Called when a node has applied `update`.
     pub fn on_update(
         &mut self,
         snapshot: &ClusterSnapshot<'_>,
-        node: NodeId,
         key: &Key,
         update: &Update,
         (before, after): (&Siblings, &Siblings),
@@ -218,14 +194,8 @@ impl LedgerOracle {
             account.claims.absent &= !applied_again;
         }
 
-        let WriteContent::Changed(mutation) = &write.value else {
-            return;
-        };
-        if write.expiry != Expiry::NEVER {
+        if matches!(write.value, WriteContent::Changed(_)) && write.expiry != Expiry::NEVER {
             account.on_expiring_update(entries::of(after), findings);
-        }
-        if matches!(mutation.op, Op::GSet(_) | Op::Hll { .. }) {
-            account.on_grow_only_update(snapshot, node, key, before, findings);
         }
     }
 
@@ -241,7 +211,6 @@ impl LedgerOracle {
     pub fn on_unknown_outcome(&mut self, key: &Key) {
         if let Some(account) = self.0.get_mut(key) {
             account.is_in_doubt = true;
-            account.sent = None;
             account.repeated |= account.written;
         }
     }
@@ -274,8 +243,6 @@ impl LedgerOracle {
         findings: &mut Findings,
     ) {
         for (key, account) in self.0.iter_mut().filter(|(key, _)| is_hit(key)) {
-            account.stale_disks.clone_from(stale_disks);
-
             let stored = merged(snapshot.readable_copies(key));
             let may_remain = entries_that_may_remain(&stored, snapshot.copies_in_flight(key));
             let must_remain =
@@ -328,10 +295,6 @@ impl LedgerOracle {
 
 impl Account {
     fn begin_write(&mut self, intent: Intent) {
-        if !self.is_in_doubt {
-            self.readers.clear();
-        }
-
         self.written = 0;
         match intent {
             Intent::Write(entry) => self.written = entry,
@@ -439,6 +402,7 @@ impl Account {
         if !seen.is_empty() {
             self.claims.present &= !self.imported;
         }
+        self.removed &= !shown;
         self.pending.absent = if is_current { shown } else { 0 };
     }
 
@@ -454,6 +418,7 @@ impl Account {
             Intent::Write(entry) => self.pending.present = entry,
             Intent::Remove(entry) => {
                 self.claims.present &= !entry;
+                self.removed |= entry;
                 // An import can give the entry a second dot, which the coordinator may lack.
                 self.pending.absent = if is_current { entry & !self.imported } else { 0 };
             }
@@ -500,49 +465,10 @@ impl Account {
         }
     }
 
-    /// If the coordinator's copy `own` had missed a delete, its entries survive along with a new increment or
-    /// grow-only element, unless the node [had to find the delete](missed_deletes). A home with a pending hint
-    /// must at least have tried to read the key, unless its stale disk says that there is no other member to ask.
-    fn on_grow_only_update(
-        &mut self,
-        snapshot: &ClusterSnapshot<'_>,
-        node: NodeId,
-        key: &Key,
-        own: &Siblings,
-        findings: &mut Findings,
-    ) {
-        let deleted = self.claims.absent & entries::of(own);
-        if deleted == 0 {
-            return;
-        }
-
-        let is_hinted = |disk: &Disk| disk.hint_index.get(&node).is_some_and(|keys| keys.contains(key));
-        let has_hint = snapshot.homes(key).contains(&node) && snapshot.disks().any(is_hinted);
-        let had_to_find = |sent: &SentUpdate| {
-            sent.must_find(own, deleted, has_hint, &sent.homes_in_reach(snapshot, node, key))
-        };
-        if self.sent.as_ref().is_some_and(had_to_find) {
-            return;
-        }
-
-        if has_hint && !self.readers.contains(&node) {
-            let is_alone = snapshot
-                .status(node)
-                .is_some_and(|status| status.cluster().ring.members() == [node]);
-            if !is_alone || !self.stale_disks.contains(&node) {
-                return;
-            }
-            findings.exempt(Exemption::OldDataKept);
-        } else {
-            findings.skip(Skip::MayReturn);
-        }
-        self.claims.absent &= !deleted;
-    }
-
     /// An expired data type forgets its removes, so a copy that has missed them and was renewed keeps those entries.
-    /// `stored` is the merge of all copies.
+    /// It does not forget deletes. `stored` is the merge of all copies.
     fn forget_expired_removes(&mut self, stored: &Siblings, findings: &mut Findings) {
-        let returning = self.claims.absent & entries::of(stored);
+        let returning = self.claims.absent & self.removed & entries::of(stored);
         if returning != 0 && stored.versions().iter().any(Version::has_expired) {
             findings.skip(Skip::MayReturn);
             self.claims.absent &= !returning;

@@ -59,7 +59,6 @@ fn a_deleted_entry_may_be_written_again_only_by_a_retried_request() {
         let history = TestHistory::new(3);
         oracle.on_update(
             &history.snapshot(0),
-            NodeId(1),
             &key(),
             &update,
             (&siblings(&[]), &after),
@@ -124,77 +123,9 @@ fn only_a_late_update_with_a_ttl_may_make_permanent_entries_expire() {
 }
 
 #[test]
-fn a_home_with_a_hint_may_skip_its_read_only_if_it_knows_no_other_member() {
-    let stays_deleted = |nodes: u8, stale: u64| {
-        let text = format!(
-            "name = 'ledger'\nabout = ''\nduration = '100ms'\nsettle = '60s'
-                cluster = {{ nodes = {nodes}, n = {nodes}, r = 1, w = 1 }}
-                workload.registers = {{ keys = 1, clients = 1, rate = 100 }}"
-        );
-        let scenario = ScenarioFile::parse("ledger", &text).unwrap();
-        let mut simulator = Simulator::new(&scenario, 1, Observers::default());
-        simulator.run();
-        let holder = simulator.nodes.iter_mut().last().unwrap();
-        holder.disk.hint_index.entry(NodeId(1)).or_default().insert(key());
-        let mut account = Account {
-            claims: Claims {
-                absent: 1,
-                ..Claims::default()
-            },
-            stale_disks: [NodeId(stale)].into(),
-            ..Account::default()
-        };
-        simulator.inform(|_, snapshot| {
-            let own = entries::foreign_export(Some(Kind::Counter), 0, WallTime(1));
-            account.on_grow_only_update(snapshot, NodeId(1), &key(), &own, &mut Findings::default());
-        });
-        account.claims.absent == 1
-    };
-    assert!(!stays_deleted(1, 1));
-    assert!(stays_deleted(1, 2), "its disk is not stale");
-    assert!(stays_deleted(2, 1));
-}
-
-#[test]
-fn a_deleted_count_may_return_only_if_too_few_homes_had_the_delete_or_they_were_out_of_reach() {
-    let own = entries::foreign_export(Some(Kind::Counter), 0, WallTime(1));
-    let delete = Update::Merge {
-        siblings: siblings(&[version(dot(2, 1), &[own.versions()[0].dot], 2)]),
-        hint_home: None,
-        policy: Policy::KeepSiblings,
-    };
-
-    let stays_deleted = |homes_with_delete: usize, stopped: usize, is_refused: bool| {
-        let scenario = crate::oracles::test_history::scenario();
-        let mut simulator = Simulator::new(&scenario, 1, Observers::default());
-        simulator.run();
-        for process in simulator.nodes.iter_mut().skip(1).take(homes_with_delete) {
-            process.disk.apply(Ticket(1 << 40), &key(), &delete).unwrap();
-        }
-        for process in simulator.nodes.iter_mut().skip(1).take(stopped) {
-            process.node = None;
-        }
-
-        let mut account = Account::default();
-        account.claims.absent = entries::entry(0);
-        simulator.inform(|_, snapshot| {
-            let sent = account.sent.insert(SentUpdate::new(snapshot, &key()));
-            sent.refused.extend(is_refused.then_some(NodeId(1)));
-            account.on_grow_only_update(snapshot, NodeId(1), &key(), &own, &mut Findings::default());
-        });
-        account.claims.absent != 0
-    };
-    assert!(stays_deleted(2, 0, false));
-    assert!(stays_deleted(2, 1, false), "one home that is down is no excuse");
-    assert!(!stays_deleted(2, 2, false));
-    assert!(!stays_deleted(1, 0, false));
-    assert!(!stays_deleted(2, 0, true));
-}
-
-#[test]
 fn a_removed_element_may_return_only_beside_an_expired_version() {
     let renewed = entries::foreign_export(Some(Kind::Set), 0, WallTime(1));
-    let stays_removed = |expiry| {
+    let stays_removed = |expiry, removed| {
         let tombstone = Version {
             value: Value::Tombstone,
             expiry,
@@ -204,11 +135,14 @@ fn a_removed_element_may_return_only_beside_an_expired_version() {
 
         let mut account = Account::default();
         account.claims.absent = entries::entry(0);
+        account.removed = removed;
         account.forget_expired_removes(&stored, &mut Findings::default());
         account.claims.absent != 0
     };
-    assert!(stays_removed(Expiry::NEVER));
-    assert!(!stays_removed(Expiry::after(WallTime(5), 1)));
+    let due = Expiry::after(WallTime(5), 1);
+    assert!(stays_removed(Expiry::NEVER, entries::entry(0)));
+    assert!(stays_removed(due, 0), "the entry was deleted with its key");
+    assert!(!stays_removed(due, entries::entry(0)));
 }
 
 #[test]
