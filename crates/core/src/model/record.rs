@@ -25,9 +25,10 @@ use xxhash_rust::xxh3::xxh3_128;
 pub use self::stamp::Stamp;
 pub use self::update::{Change, LastHintAction, Update, UpdateError};
 use crate::model::datatype::{MergedValue, Mutation};
+use crate::model::encodings::attempt::RequestHash;
 use crate::model::id::{NodeId, RequestId};
 use crate::model::time::WallTime;
-use crate::model::version::{Context, Digest, Dot, Expiry, Policy, Siblings, Value, Version};
+use crate::model::version::{Context, Digest, Dot, Expiry, Policy, Siblings, Value, Version, WriteHash};
 
 /// Everything that a store keeps for one key.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Hash)]
@@ -101,20 +102,43 @@ impl Write {
         state.versions().iter().find(|version| self.has_created(version))
     }
 
+    /// Returns the hash by which a receipt identifies this write, or `None` if no receipt applies to it.
+    fn hash_for_receipts(&self) -> Option<WriteHash> {
+        match &self.value {
+            WriteContent::Value(Value::Data(data)) => Some(WriteHash::of_put(self.request, data)),
+            WriteContent::Changed(_) if self.attempt() > 0 => {
+                Some(WriteHash::of_update(RequestHash::of(self.request)))
+            }
+            WriteContent::Value(_) | WriteContent::Changed(_) => None,
+        }
+    }
+
+    /// Returns a version whose causal history has the receipt of this write, unless the client has seen that
+    /// receipt too, and so wants the value stored again.
+    fn receipt_in<'a>(&self, state: &'a Siblings) -> Option<&'a Version> {
+        let mut versions = state.versions().iter();
+        if self.request.is_anonymous() || versions.clone().all(|version| version.past.receipts().is_empty()) {
+            return None;
+        }
+
+        let write = self.hash_for_receipts()?;
+        let holder = versions.find(|version| version.past.receipts().contains(write))?;
+        (!self.context.0.receipts().contains(write)).then_some(holder)
+    }
+
     /// Returns whether `state` shows an earlier attempt of this write, but not the one just before it. The
     /// attempts in between may have versions elsewhere, which would outlive a delete of the known one. So the
     /// write needs a new version, whose number supersedes them.
     pub(crate) fn has_unknown_attempts(&self, state: &Siblings, policy: Policy) -> bool {
-        let attempt = self.attempt();
-        if attempt <= 1 {
-            return false;
-        }
+        !self.knows_previous_attempt(state)
+            && (self.version_in(&state.visible(policy)).is_some() || self.is_logged_in(state))
+    }
 
-        let knows_previous = state
-            .versions()
-            .iter()
-            .any(|version| version.past.attempt_of(self.request) >= attempt - 1);
-        !knows_previous && (self.version_in(&state.visible(policy)).is_some() || self.is_logged_in(state))
+    /// Returns whether no attempt can lie between this one and those that `state` has seen, if it has seen any.
+    fn knows_previous_attempt(&self, state: &Siblings) -> bool {
+        let attempt = self.attempt();
+        let knows = |version: &Version| version.past.attempt_of(self.request) >= attempt - 1;
+        attempt <= 1 || state.versions().iter().any(knows)
     }
 
     /// Returns whether `state` is a set or map whose log has an attempt of this write.
@@ -139,7 +163,7 @@ impl Write {
     }
 
     /// Returns the dot of this write if it has already been applied: `state` contains its version, or covers
-    /// `earlier_dot`. If a numbered attempt of it has been replaced, returns the dot of the replacement.
+    /// `earlier_dot`. If an attempt of it has been replaced, returns the dot of the replacement.
     pub(crate) fn dot_in(&self, state: &Siblings, earlier_dot: Option<Dot>) -> Option<Dot> {
         if let Some(own) = self.version_in(state) {
             return Some(own.dot);
@@ -151,11 +175,27 @@ impl Write {
             return Some(dot);
         }
 
-        let successor = state
-            .versions()
+        let versions = state.versions();
+        let successor = versions
             .iter()
-            .find(|version| version.past.attempt_of(self.request) > 0)?;
+            .find(|version| version.past.attempt_of(self.request) > 0)
+            .or_else(|| self.successor_of_unnumbered(state))?;
         Some(successor.dot)
+    }
+
+    /// Returns a version that has replaced or built on an attempt of this write which left no attempt entry.
+    fn successor_of_unnumbered<'a>(&self, state: &'a Siblings) -> Option<&'a Version> {
+        let data_type = state.versions().iter().find(|version| version.is_data_type());
+        if data_type.is_none() || matches!(self.value, WriteContent::Value(_)) {
+            return self.receipt_in(state);
+        }
+
+        // The receipts of a data type withdraw nothing, so only a new version supersedes unknown attempts.
+        if self.attempt() == 0 || !self.knows_previous_attempt(state) {
+            return None;
+        }
+        self.receipt_in(state)
+            .or_else(|| data_type.filter(|_| self.is_logged_in(state)))
     }
 }
 

@@ -8,8 +8,8 @@ use crate::lab::{TestCluster, key};
 use crate::{LONG, SHORT};
 
 #[test]
-fn only_a_numbered_retry_keeps_a_first_attempt_from_returning_after_a_delete() {
-    for (number, returns) in [(0, true), (1, false)] {
+fn a_first_attempt_does_not_return_after_its_retry_is_deleted() {
+    for number in [0, 1] {
         let mut cluster = TestCluster::new(3);
         cluster.cut.insert(1);
         cluster.put_as(1, 77, "milk", Context::EMPTY);
@@ -21,7 +21,7 @@ fn only_a_numbered_retry_keeps_a_first_attempt_from_returning_after_a_delete() {
         cluster.cut.clear();
         cluster.advance(LONG);
         let get = cluster.get(3, Quorum::All);
-        assert_eq!(cluster.values(get).contains(&"milk".into()), returns);
+        assert!(!cluster.values(get).contains(&"milk".into()), "{number}");
     }
 }
 

@@ -53,6 +53,23 @@ const REAPING: Story = Story::new(
 );
 /// n2 sends its write to n3 last, and n3 is where the client retries.
 const RETRY: Story = Story::new("retry", 3, &[Then(2, Put("milk")), Meanwhile(1, Delete)]);
+const RETRY_REPLACED: Story = Story::new(
+    "retry, replaced",
+    3,
+    &[Then(2, Put("milk")), Meanwhile(1, Replace("eggs"))],
+);
+const RETRIED_INCREMENT: Story = Story::new(
+    "retried increment",
+    3,
+    &[Then(2, Increment("1")), Meanwhile(1, Delete)],
+)
+.of(Datatype::Counter);
+const RETRIED_ADD: Story = Story::new(
+    "retried add",
+    3,
+    &[Then(2, Add("milk")), Meanwhile(1, Remove("milk"))],
+)
+.of(Datatype::Set);
 const COUNTER: Story = Story::new(
     "counter",
     3,
@@ -83,10 +100,9 @@ const EXPIRY: Story = Story::new(
     ],
 );
 
-/// Asserts that no schedule violates a guarantee, and that a single fault needs no exemption other than
-/// `known`.
+/// Asserts that no schedule violates a guarantee, and that a single fault needs no exemption.
 #[expect(clippy::print_stdout, reason = "the docs take their counts from this output")]
-fn check(story: Story, known: Option<Exemption>) {
+fn check(story: Story) {
     let max: usize = std::env::var("CARTWHEEL_DEVIATIONS").map_or(2, |text| text.parse().unwrap());
     for (what, story, placement, max) in [
         ("main steps", story, Placement::MainSteps, max),
@@ -95,10 +111,8 @@ fn check(story: Story, known: Option<Exemption>) {
         let report = search(story, placement, max);
         println!("{}, {what}: {report}", story.name);
         for (&(verdict, faults), finding) in &report.findings {
-            let is_allowed =
-                matches!(verdict, Verdict::Exempt(case) if faults > 1 || faults == 1 && known == Some(case));
             assert!(
-                is_allowed,
+                matches!(verdict, Verdict::Exempt(_)) && faults > 1,
                 "{verdict:?} with {faults} fault(s):\n{}",
                 finding.shortest
             );
@@ -109,93 +123,95 @@ fn check(story: Story, known: Option<Exemption>) {
 #[test]
 #[ignore = "second tier: slow"]
 fn concurrent_puts_are_all_kept() {
-    check(PUTS, None);
+    check(PUTS);
 }
 
 #[test]
 #[ignore = "second tier: slow"]
 fn a_node_that_returns_loses_no_write() {
-    check(RETURN, None);
+    check(RETURN);
 }
 
 #[test]
 #[ignore = "second tier: slow"]
 fn a_deleted_value_stays_deleted() {
-    check(DELETE, None);
+    check(DELETE);
 }
 
 #[test]
 #[ignore = "second tier: slow"]
 fn a_retried_delete_spares_a_later_put() {
-    check(LATE_DELETE, None);
+    check(LATE_DELETE);
 }
 
 #[test]
 #[ignore = "second tier: slow"]
 fn a_forwarded_put_stays_deleted() {
-    check(FORWARD, None);
+    check(FORWARD);
 }
 
 #[test]
 #[ignore = "second tier: slow"]
 fn a_reaped_key_stays_deleted() {
-    check(REAPING, None);
+    check(REAPING);
 }
 
 #[test]
 #[ignore = "second tier: slow"]
-fn only_a_later_attempt_outlives_a_delete() {
-    check(RETRY, Some(Exemption::LaterAttempt));
+fn a_retried_put_stays_deleted_or_replaced() {
+    check(RETRY);
+    check(RETRY_REPLACED);
+}
+
+#[test]
+#[ignore = "second tier: slow"]
+fn a_retried_increment_stays_deleted() {
+    check(RETRIED_INCREMENT);
+}
+
+#[test]
+#[ignore = "second tier: slow"]
+fn a_retried_add_stays_removed() {
+    check(RETRIED_ADD);
 }
 
 #[test]
 #[ignore = "second tier: slow"]
 fn an_increment_counts_once() {
-    check(COUNTER, None);
+    check(COUNTER);
 }
 
 #[test]
 #[ignore = "second tier: slow"]
 fn a_deleted_counter_stays_deleted() {
-    check(DELETED_COUNTER, None);
+    check(DELETED_COUNTER);
 }
 
 #[test]
 #[ignore = "second tier: slow"]
 fn a_removed_element_stays_removed() {
-    check(SET, None);
+    check(SET);
 }
 
 #[test]
 #[ignore = "second tier: slow"]
 fn a_concurrent_add_and_remove_both_take_effect() {
-    check(SET_RACE, None);
+    check(SET_RACE);
 }
 
 #[test]
 #[ignore = "second tier: slow"]
 fn values_expire_on_time() {
-    check(EXPIRY, None);
+    check(EXPIRY);
 }
 
 #[test]
-fn the_docs_show_the_case_that_one_fault_causes() {
-    let page = std::fs::read_to_string(concat!(
-        env!("CARGO_MANIFEST_DIR"),
-        "/../../docs/design/schedules.md"
-    ))
-    .unwrap();
-    let report = search(RETRY, Placement::EveryStep, 1);
-    let finding = report
-        .findings
-        .get(&(Verdict::Exempt(Exemption::LaterAttempt), 1))
-        .expect("the case still exists");
-    assert!(
-        page.contains(&finding.shortest),
-        "the page lacks:\n{}",
-        finding.shortest
-    );
-    assert_eq!(finding.schedules, 5);
+fn no_single_fault_lets_a_retry_undo_another_clients_delete() {
+    for story in [RETRY, RETRIED_INCREMENT, RETRIED_ADD] {
+        let report = search(story, Placement::EveryStep, 1);
+        let finding = report.findings.values().next();
+        assert_eq!(finding.map(|finding| &finding.shortest), None, "{}", story.name);
+    }
 }
 
 /// Returns the verdict and the fault count of the shortest failing schedule.
@@ -204,14 +220,15 @@ fn first_failure(story: Story) -> Option<(Verdict, usize)> {
 }
 
 #[test]
-fn one_fault_brings_a_deleted_value_back_if_attempts_have_no_numbers() {
+fn one_fault_brings_a_removed_element_back_if_attempts_have_no_numbers() {
     let story = Story {
         has_numbered_attempts: false,
-        ..DELETE
+        ..RETRIED_ADD
     };
+    let report = search(story, Placement::EveryStep, 1);
     assert_eq!(
-        first_failure(story),
-        Some((Verdict::Broken(Guarantee::StaysDeleted), 1))
+        report.findings.into_keys().next(),
+        Some((Verdict::Exempt(Exemption::RepeatedAdd), 1))
     );
 }
 

@@ -5,7 +5,7 @@
 //! |---|---|
 //! | 1 | format, 1 or 2 |
 //! | 4 | crc32c of the format byte and the body, little-endian |
-//! | rest | body: the version vector and the time of its latest write; in protobuf (1), or [packed] by store (2) |
+//! | rest | body: the version vector, the time of its latest write and its receipts; in protobuf (1), or [packed] by store (2) |
 //!
 //! The checksum guards against accidents such as truncated headers or typos. Those are dangerous, because a
 //! context that covers too much makes a put overwrite versions that its writer never saw. It does not protect

@@ -46,6 +46,8 @@ impl OpRun<'_> {
         for element in &op.adds {
             if let Some(dots) = set.0.get(element) {
                 self.recorder.replace(dots.dots());
+            } else if self.is_renewal() {
+                continue;
             }
             set.add(self.edit.dot, element.clone());
         }
@@ -80,6 +82,9 @@ impl OpRun<'_> {
                 name: name.clone(),
                 kind: op.kind(),
             };
+            if self.is_renewal() && !map.0.contains_key(&field) {
+                continue;
+            }
             let value = map.touch(self.edit.dot, field.clone());
             self.path.push(field);
             self.change_field(value, op)?;
@@ -90,7 +95,7 @@ impl OpRun<'_> {
 
     fn change_field(&mut self, value: &mut FieldValue, op: &FieldOp) -> Result<(), Refusal> {
         match (value, op) {
-            (FieldValue::Counter(counter), FieldOp::Counter(amount)) => {
+            (FieldValue::Counter(counter), FieldOp::Counter(amount)) if !self.is_renewal() => {
                 self.recorder.increment(counter, &self.path, *amount);
             }
             (FieldValue::Register(register), FieldOp::Register(value)) => {
@@ -110,6 +115,7 @@ impl OpRun<'_> {
 
     fn change_flag(&mut self, flag: &mut Flag, op: FlagOp) {
         match (op, self.seen) {
+            (FlagOp::Enable, _) if self.is_renewal() && !flag.is_on() => {}
             (FlagOp::Enable, _) => {
                 self.recorder.replace(flag.0.dots());
                 flag.0.replace(self.edit.dot);
@@ -120,6 +126,12 @@ impl OpRun<'_> {
                 self.defer(RemovalTarget::Flag);
             }
         }
+    }
+
+    /// Returns whether this is a numbered retry of an operation that the value already contains. It only gives
+    /// the content a new dot, and must not restore what a client has removed since.
+    fn is_renewal(&self) -> bool {
+        self.edit.attempt > 0 && self.recorder.is_repeat()
     }
 
     /// Ignores that the target of a remove is missing, if an earlier attempt has removed it.

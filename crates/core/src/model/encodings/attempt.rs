@@ -107,6 +107,8 @@ impl VersionVector {
             .copied()
             .filter(|dot| dot.actor != actor)
             .collect();
-        others.with_latest(self.latest())
+        others
+            .with_latest(self.latest())
+            .with_receipts(self.receipts().clone())
     }
 }

@@ -8,8 +8,8 @@ use crate::model::datatype::{Edit, MergedValue, Mutation};
 use crate::model::limits::Limits;
 use crate::model::time::WallTime;
 use crate::model::version::{
-    Actor, CHANGE_LANE, Context, Dot, Expiry, Policy, Siblings, Value, Version, VersionVector, pruned,
-    with_newest_retries,
+    Actor, CHANGE_LANE, Context, Dot, Expiry, Policy, Receipts, Siblings, Value, Version, VersionVector,
+    pruned, with_newest_retries,
 };
 
 /// The settings with which a store coordinates a write. [`Update::Coordinate`](super::Update::Coordinate)
@@ -96,7 +96,7 @@ impl Record {
         let past = pruned(&winner.past, &actors(before), settings.past_entries_max);
         let past = with_newest_retries(past, settings.past_entries_max, settings.limits);
         self.siblings = Siblings::from_versions(alloc::vec![Version {
-            past,
+            past: past.with_receipts(winner.past.receipts().clone()),
             ..winner.clone()
         }]);
     }
@@ -108,6 +108,8 @@ impl Record {
         settings: Coordination<'_>,
     ) -> Result<Version, UpdateError> {
         let past = self.past_of(write, settings);
+        let receipts = self.receipts_of(write, &past);
+        let past = past.with_receipts(receipts);
         let is_free = |lane| self.is_lane_free(lane, write, &past);
 
         Ok(Version {
@@ -118,6 +120,22 @@ impl Record {
             value: value.clone(),
             expiry: write.expiry,
         })
+    }
+
+    /// Returns the receipts in the context of `write`, and those of the versions that its causal history `past`
+    /// replaces besides.
+    fn receipts_of(&self, write: &Write, past: &VersionVector) -> Receipts {
+        let context = &write.context.0;
+        let is_unread = |version: &Version| past.contains(version.dot) && !context.contains(version.dot);
+        let unread = self.siblings.receipts(is_unread);
+        if unread.is_empty() {
+            return context.receipts().clone();
+        }
+
+        // With its own receipt, a retry that replaces its earlier attempt would look deliberate.
+        let own = write.hash_for_receipts();
+        let others = unread.iter().filter(|receipt| Some(receipt.write) != own);
+        others.chain(context.receipts().iter()).collect()
     }
 
     /// Returns whether `write`, with the causal history `past`, replaces every version that blocks `lane`.
@@ -151,6 +169,9 @@ impl Record {
         let past = past.with_newest_attempt(write.request, &self.siblings);
         let past = with_newest_retries(past, settings.past_entries_max, settings.limits);
 
+        let receipts = self.siblings.receipts(|version| past.contains(version.dot));
+        let past = past.with_receipts(receipts);
+
         // A delete may be all that this record has seen of a retry.
         let attempts = past
             .attempt_entries()
@@ -170,7 +191,9 @@ impl Record {
 
         // A retry can need a new version, but its operation must not be applied twice. If the value's log
         // has the request, that is safe, and the new dot then supersedes those of all earlier attempts.
-        let value = if write.version_in(&self.siblings).is_some() && !write.is_logged_in(&self.siblings) {
+        let is_applied = write.version_in(&self.siblings).is_some()
+            || (merged.value.is_some() && write.receipt_in(&self.siblings).is_some());
+        let value = if is_applied && !write.is_logged_in(&self.siblings) {
             merged.unchanged(edit)
         } else {
             merged.updated(edit).map_err(UpdateError::Mutation)?

@@ -44,7 +44,7 @@ use crate::model::encodings::attempt::{Attempt, RequestHash};
 use crate::model::id::RequestId;
 use crate::model::time::WallTime;
 
-/// The expiry of an earlier attempt's tombstone: the earliest time that a record can represent.
+/// The expiry of a withdrawn attempt's tombstone: the earliest time that a record can represent.
 const LONG_AGO: Expiry = Expiry(WallTime(1));
 
 impl Context {
@@ -143,6 +143,11 @@ impl Version {
             return false;
         }
 
+        self.covers_other_writes_in(other)
+    }
+
+    /// Returns whether this version covers all that `other` contains besides its own write.
+    pub(super) fn covers_other_writes_in(&self, other: &Self) -> bool {
         let Value::DataType(value) = &other.value else {
             // In the change lane, this is the tombstone of a data type.
             return !other.dot.actor.is_change_lane();
@@ -188,7 +193,23 @@ impl Version {
         Attempt::of_entry(entry).is_some_and(|attempt| attempt.request == RequestHash::of(self.request))
     }
 
-    fn covers_past_of(&self, other: &Self) -> bool {
+    /// Returns the tombstone that stands for this attempt once another one has taken its place.
+    pub(super) fn withdrawn(&self) -> Self {
+        Self {
+            value: Value::Tombstone,
+            expiry: LONG_AGO,
+            // Without a timestamp, the tombstone never wins in a bucket that shows one value.
+            written_at: WallTime(0),
+            ..self.clone()
+        }
+    }
+
+    /// Returns whether this is all that is left of an attempt whose place another attempt has taken.
+    pub fn is_withdrawn(&self) -> bool {
+        self.is_tombstone() && self.expiry == LONG_AGO && self.written_at == WallTime(0)
+    }
+
+    pub(super) fn covers_past_of(&self, other: &Self) -> bool {
         other
             .past
             .actor_entries()
@@ -253,8 +274,12 @@ impl<'a> Retries<'a> {
     /// Returns the versions that are, or have replaced, a later attempt of the request that wrote `old`.
     fn successors(&self, old: &Version) -> impl Iterator<Item = &'a Version> {
         let is_last_write_wins = self.policy == Policy::LastWriteWins;
+        let shows_one_value = self.policy == Policy::OneValue;
         self.versions().filter(move |new| {
+            // If a late attempt has overwritten its successor, withdrawing it would leave no value at all.
+            let is_overwritten = shows_one_value && old.past.contains(new.dot);
             new.knows_later_attempt_of(old)
+                && !is_overwritten
                 && !(is_last_write_wins && old.must_compete_with(new))
                 && !new.absorbs(old)
         })
@@ -283,17 +308,7 @@ impl<'a> Retries<'a> {
             || !self
                 .successors(version)
                 .any(|successor| successor.covers_past_of(version));
-        if !needs_tombstone {
-            return None;
-        }
-
-        Some(Version {
-            value: Value::Tombstone,
-            expiry: LONG_AGO,
-            // Without a timestamp, the tombstone never wins in a bucket that shows one value.
-            written_at: WallTime(0),
-            ..version.clone()
-        })
+        needs_tombstone.then(|| version.withdrawn())
     }
 
     fn apply_to(&self, state: &Siblings) -> Siblings {

@@ -148,6 +148,7 @@ impl Siblings {
         }
 
         self.map(|ours| match other.by_dot(ours.dot) {
+            Some(theirs) if theirs.is_withdrawn() => ours.withdrawn(),
             Some(theirs) => Version {
                 expiry: ours.expiry.min(theirs.expiry),
                 value: if theirs.is_tombstone() {

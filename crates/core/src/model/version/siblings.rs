@@ -208,6 +208,7 @@ impl Siblings {
             }
         }
 
+        let seen = seen.with_receipts(self.receipts(|_| true));
         Context(seen.with_latest(self.latest_time().unwrap_or_default()))
     }
 
@@ -344,6 +345,10 @@ impl Siblings {
             return other.clone();
         }
 
+        if let Some(merged) = self.merge_by_receipts(other, policy) {
+            return merged;
+        }
+
         if let Some([ours, theirs]) = self.without_earlier_attempts(other, policy) {
             // An attempt may have gone only because the other copy of its successor has the longer history.
             let merged = ours.merge(&theirs, policy);
@@ -475,13 +480,15 @@ impl Siblings {
 
     /// Keeps only the latest of `versions`, and adds the others to its causal history. So they do not
     /// reappear from a node that was down, even if the bucket keeps siblings by then.
-    fn replaced_by_latest<'a>(versions: &(impl Iterator<Item = &'a Version> + Clone)) -> Self {
+    pub(super) fn replaced_by_latest<'a>(versions: &(impl Iterator<Item = &'a Version> + Clone)) -> Self {
         let Some(latest) = latest_of(versions.clone()) else {
             return Self::default();
         };
 
         let mut winner = latest.clone();
         for version in versions.clone() {
+            winner.past.join_receipts(&version.past);
+
             // If the latest version has replaced one with a long history, it may have pruned that history on
             // purpose.
             if version.past.entries().len() >= LONG_PAST_ENTRIES && latest.past.contains(version.dot) {

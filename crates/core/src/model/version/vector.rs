@@ -5,6 +5,7 @@ use core::fmt;
 use core::hash::{Hash, Hasher};
 
 use super::dot::{Actor, Dot};
+use super::receipts::Receipts;
 use crate::model::time::WallTime;
 
 /// A set of dots, stored as the highest dot of each actor.
@@ -17,6 +18,8 @@ pub struct VersionVector {
     dots: Vec<Dot>,
     /// The time of the latest write. It is not part of the set: vectors with the same dots are equal.
     latest: WallTime,
+    /// Not part of the set either. Release 0.1.5 drops them, and must still find two contexts equal.
+    receipts: Receipts,
 }
 
 impl VersionVector {
@@ -24,6 +27,7 @@ impl VersionVector {
     pub const EMPTY: Self = Self {
         dots: Vec::new(),
         latest: WallTime(0),
+        receipts: Receipts::NONE,
     };
 
     /// Returns whether the set contains `dot`.
@@ -71,7 +75,22 @@ impl VersionVector {
         Self { latest, ..self }
     }
 
-    /// Adds all dots of `other`, and takes the later of the two [`latest`](Self::latest) times.
+    /// Returns the receipts of the latest writes in the set, by which their retries are recognized.
+    pub fn receipts(&self) -> &Receipts {
+        &self.receipts
+    }
+
+    /// Returns this vector with different [`receipts`](Self::receipts).
+    #[must_use]
+    pub fn with_receipts(self, receipts: Receipts) -> Self {
+        Self { receipts, ..self }
+    }
+
+    pub(super) fn join_receipts(&mut self, other: &Self) {
+        self.receipts.join(&other.receipts);
+    }
+
+    /// Adds all dots and receipts of `other`, and takes the later of the two [`latest`](Self::latest) times.
     pub fn join(&mut self, other: &Self) {
         if self.dots.is_empty() {
             // One more dot usually follows.
@@ -85,6 +104,7 @@ impl VersionVector {
         }
 
         self.latest = self.latest.max(other.latest);
+        self.join_receipts(other);
     }
 
     /// Returns whether this set contains every dot of `other`.

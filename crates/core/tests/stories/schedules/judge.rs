@@ -2,7 +2,6 @@
 
 use std::time::Duration;
 
-use cartwheel_core::replica::Write;
 use cartwheel_core::time::Instant;
 
 use super::client::{Client, Read};
@@ -25,11 +24,8 @@ pub enum Guarantee {
 /// why they remain.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub enum Exemption {
-    /// A put was executed twice, and the client that removed it had read only the earlier attempt.
-    LaterAttempt,
-    /// An operation on a data type was executed twice, and the client that removed it had read only one
-    /// execution.
-    RepeatedChange,
+    /// An add was executed twice, and the client that removed its element had read only one execution.
+    RepeatedAdd,
     /// A value outlives its time to live, because its writer's or reader's node could not outvote a wrong
     /// clock.
     ClockInDoubt,
@@ -161,24 +157,11 @@ fn exemption(world: &World, writer: &Client, remover: &Client) -> Option<Exempti
         .iter()
         .filter(|(_, write)| write.request == writer.id)
         .collect();
-    if executions.len() > writer.attempts_run as usize {
-        return None;
-    }
-    if world.setting.story.datatype.is_some() {
-        let read = executions
-            .iter()
-            .filter(|(dot, _)| context.contains(*dot))
-            .count();
-        return (1..executions.len())
-            .contains(&read)
-            .then_some(Exemption::RepeatedChange);
-    }
-    let attempt =
-        |write: &Write| (0..writer.attempts_run).find(|earlier| writer.context(*earlier) == write.context);
-    let read = executions.iter().filter(|(dot, _)| context.contains(*dot));
-    let last_read = read.filter_map(|(_, write)| attempt(write)).max()?;
-    executions
+    let read = executions
         .iter()
-        .any(|(_, write)| attempt(write) > Some(last_read))
-        .then_some(Exemption::LaterAttempt)
+        .filter(|(dot, _)| context.contains(*dot))
+        .count();
+    let is_partly_read =
+        (1..executions.len()).contains(&read) && executions.len() <= writer.attempts_run as usize;
+    (is_partly_read && matches!(remover.action, Action::Remove(_))).then_some(Exemption::RepeatedAdd)
 }

@@ -6,7 +6,7 @@ use bytes::Bytes;
 use cartwheel_core::bucket::Props;
 use cartwheel_core::id::RequestId;
 use cartwheel_core::membership::PlanError;
-use cartwheel_core::version::Context;
+use cartwheel_core::version::{Context, Value};
 use cartwheel_core::{AdminOp, Answer, ClientError, ClientOp};
 use http::HeaderName;
 
@@ -77,12 +77,13 @@ pub async fn put(node: &impl Node, id: RequestId, put: &Put, body: Bytes) -> Res
             return Ok(found.mark(response));
         }
 
-        if let (Ok(found), ClientOp::Put { context, .. }) = (&found.result, &mut op)
+        if let (Ok(found), ClientOp::Put { context, value, .. }) = (&found.result, &mut op)
             && *context == Context::default()
             && !found.siblings.is_found()
+            && !matches!(value, Value::Data(data) if found.context().has_receipt_of(id, data))
         {
             // The conditions hold because of the tombstones that were read, so the write must replace them
-            // rather than become their sibling.
+            // rather than become their sibling. That is, unless they have deleted an earlier attempt of it.
             *context = found.context();
         }
     }

@@ -43,6 +43,10 @@ impl BitWriter {
         self.fixed(number, usual + excess.saturating_sub(1));
     }
 
+    pub fn whole_bytes(&self) -> usize {
+        self.bytes.len()
+    }
+
     /// Pads the last byte with zeros, and returns the bytes.
     pub fn finish(mut self) -> Vec<u8> {
         self.fixed(0, 7);

@@ -10,10 +10,13 @@
 //! | 3 times 6 | the usual widths of an entry's three numbers, minus [`WIDTHS_MIN`] |
 //! | variable | for each entry: its boot minus the previous entry's, its sequence, and its counter |
 //!
+//! A receipt is written as a store without entries, which release 0.1.5 skips. Its hash takes the place of
+//! the node, and its timestamp that of the store.
+//!
 //! With byte-aligned numbers, the longest context of a busy key would not fit in 4 KiB of HTTP headers.
 
 use cartwheel_core::time::WallTime;
-use cartwheel_core::version::{Dot, VersionVector};
+use cartwheel_core::version::{Dot, Receipt, VersionVector, WriteHash};
 
 use super::bits::{BitReader, BitWriter, width_of};
 use crate::error::DecodeError;
@@ -25,6 +28,8 @@ use crate::proto;
 const WIDTHS_MIN: [u32; 3] = [0, 47, 0];
 const WIDTH_BITS: u32 = 6;
 const USUAL_COUNT_WIDTH: u32 = 4;
+/// No receipt is added to a longer body, so that the context leaves 400 of 4,096 header bytes in base64.
+const BYTES_BEFORE_RECEIPT_MAX: usize = 2_746;
 
 pub fn encode(vector: &VersionVector) -> Vec<u8> {
     let mut out = BitWriter::default();
@@ -34,7 +39,19 @@ pub fn encode(vector: &VersionVector) -> Vec<u8> {
     for dots in vector.entries().chunk_by(|a, b| store_of(a) == store_of(b)) {
         encode_store(&mut out, dots);
     }
+    for receipt in vector.receipts().as_slice() {
+        if out.whole_bytes() <= BYTES_BEFORE_RECEIPT_MAX {
+            encode_receipt(&mut out, receipt);
+        }
+    }
     out.finish()
+}
+
+fn encode_receipt(out: &mut BitWriter, receipt: &Receipt) {
+    out.fixed(receipt.write.0, 64);
+    out.fixed(receipt.written_at.0, 64);
+    out.variable(0, USUAL_COUNT_WIDTH);
+    out.fixed(0, 3 * WIDTH_BITS);
 }
 
 /// Writes the entries of one store, which must be sorted. There must be at least one.
@@ -72,6 +89,7 @@ pub fn decode(body: &[u8]) -> Result<VersionVector, DecodeError> {
     let latest = WallTime(bits.fixed(64)?);
 
     let mut dots = Vec::new();
+    let mut receipts = Vec::new();
     while !bits.is_at_end() {
         let node = bits.fixed(64)?;
         let store = bits.fixed(64)?;
@@ -80,6 +98,13 @@ pub fn decode(body: &[u8]) -> Result<VersionVector, DecodeError> {
         let mut widths = WIDTHS_MIN;
         for width in &mut widths {
             *width += bits.fixed(WIDTH_BITS)? as u32;
+        }
+
+        if count == 0 {
+            receipts.push(Receipt {
+                written_at: WallTime(store),
+                write: WriteHash(node),
+            });
         }
 
         let mut boot = 0_u64;
@@ -103,5 +128,6 @@ pub fn decode(body: &[u8]) -> Result<VersionVector, DecodeError> {
 
     // In a sorted vector, each insertion is an append.
     dots.sort_unstable();
-    Ok(VersionVector::from_iter(dots).with_latest(latest))
+    let vector = VersionVector::from_iter(dots).with_latest(latest);
+    Ok(vector.with_receipts(receipts.into_iter().collect()))
 }

@@ -1,7 +1,9 @@
 use bytes::Bytes;
 use cartwheel_core::id::{NodeId, StoreId};
 use cartwheel_core::time::WallTime;
-use cartwheel_core::version::{Actor, Context, Dot, VersionVector};
+use cartwheel_core::version::{
+    Actor, Context, Dot, RECEIPTS_MAX, Receipt, Receipts, VersionVector, WriteHash,
+};
 use cartwheel_core::{Key, Quorum};
 
 use super::{Result, decode_list, encode_all, narrow, out_of_range};
@@ -91,18 +93,48 @@ impl From<&VersionVector> for proto::VersionVector {
         Self {
             dots: encode_all(vector.entries()),
             latest: vector.latest().0,
+            receipts: encode_receipts(vector.receipts()),
         }
     }
 }
 
 impl TryFrom<proto::VersionVector> for VersionVector {
     type Error = DecodeError;
-    fn try_from(proto::VersionVector { dots, latest }: proto::VersionVector) -> Result<Self> {
+    fn try_from(
+        proto::VersionVector {
+            dots,
+            latest,
+            receipts,
+        }: proto::VersionVector,
+    ) -> Result<Self> {
         let mut dots: Vec<Dot> = decode_list("entries of a version vector", dots, Dot::try_from)?;
         // The sender may use any order. Sorting first makes each insertion an append.
         dots.sort_unstable();
-        Ok(dots.into_iter().collect::<Self>().with_latest(WallTime(latest)))
+        let vector = dots.into_iter().collect::<Self>().with_latest(WallTime(latest));
+        Ok(vector.with_receipts(decode_receipts(&receipts)))
     }
+}
+
+const RECEIPT_BYTES: usize = 2 * size_of::<u64>();
+
+fn encode_receipts(receipts: &Receipts) -> Vec<u8> {
+    let mut bytes = Vec::with_capacity(RECEIPT_BYTES * receipts.as_slice().len());
+    for Receipt { written_at, write } in receipts.as_slice() {
+        bytes.extend_from_slice(&write.0.to_le_bytes());
+        bytes.extend_from_slice(&written_at.0.to_le_bytes());
+    }
+    bytes
+}
+
+/// Ignores the bytes after the first [`RECEIPTS_MAX`] receipts, so that a later release can keep more.
+fn decode_receipts(bytes: &[u8]) -> Receipts {
+    let (words, _) = bytes.as_chunks();
+    let (pairs, _) = words.as_chunks();
+    let receipt = |[write, written_at]: &[[u8; 8]; 2]| Receipt {
+        written_at: WallTime(u64::from_le_bytes(*written_at)),
+        write: WriteHash(u64::from_le_bytes(*write)),
+    };
+    pairs.iter().take(RECEIPTS_MAX).map(receipt).collect()
 }
 
 impl From<&Context> for proto::VersionVector {

@@ -337,7 +337,7 @@ impl From<&DeferredRemovals> for proto::RemovalGroupList {
         let group = |(seen, removals): (&Vec<Dot>, &BTreeSet<Removal>)| proto::RemovalGroup {
             seen: Some(proto::VersionVector {
                 dots: encode_all(seen),
-                latest: 0,
+                ..proto::VersionVector::default()
             }),
             removals: Some(removals.iter().map(Into::into).collect()),
         };

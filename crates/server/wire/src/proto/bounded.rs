@@ -8,7 +8,7 @@ use cartwheel_core::replica::REAP_BATCH_MAX;
 use prost::DecodeError;
 use prost::encoding::{self, DecodeContext, WireType};
 
-use super::tags::{LIST_ITEMS, VERSION_VECTOR_LATEST};
+use super::tags::{LIST_ITEMS, VERSION_VECTOR_LATEST, VERSION_VECTOR_RECEIPTS};
 use crate::limits::{
     BUCKETS_MAX, DEFERRED_CONTEXTS_MAX, DEFERRED_REMOVALS_MAX, ELEMENTS_MAX, KEYS_DIFFERING_MAX,
     KEYS_PER_STEP_MAX, LOGGED_REQUESTS_MAX, MEMBERS_MAX, METADATA_MAX, SIBLINGS_MAX, STORES_MAX, TYPES_MAX,
@@ -103,14 +103,22 @@ impl<T: prost::Message + Default, const MAX: usize> prost::Message for BoundedLi
 pub struct VersionVector {
     pub dots: BoundedList<super::Dot, VECTOR_ENTRIES_MAX>,
     pub latest: u64,
+    pub receipts: Vec<u8>,
 }
 
 impl prost::Message for VersionVector {
     fn encode_raw(&self, buf: &mut impl BufMut) {
-        let Self { dots, latest } = self;
+        let Self {
+            dots,
+            latest,
+            receipts,
+        } = self;
         dots.encode_raw(buf);
         if *latest != 0 {
             encoding::uint64::encode(VERSION_VECTOR_LATEST, latest, buf);
+        }
+        if !receipts.is_empty() {
+            encoding::bytes::encode(VERSION_VECTOR_RECEIPTS, receipts, buf);
         }
     }
 
@@ -121,18 +129,30 @@ impl prost::Message for VersionVector {
         buf: &mut impl Buf,
         ctx: DecodeContext,
     ) -> Result<(), DecodeError> {
-        let Self { dots, latest } = self;
+        let Self {
+            dots,
+            latest,
+            receipts,
+        } = self;
         match tag {
             VERSION_VECTOR_LATEST => encoding::uint64::merge(wire_type, latest, buf, ctx),
+            VERSION_VECTOR_RECEIPTS => encoding::bytes::merge(wire_type, receipts, buf, ctx),
             _ => dots.merge_field(tag, wire_type, buf, ctx),
         }
     }
 
     fn encoded_len(&self) -> usize {
-        let Self { dots, latest } = self;
+        let Self {
+            dots,
+            latest,
+            receipts,
+        } = self;
         let mut len = dots.encoded_len();
         if *latest != 0 {
             len += encoding::uint64::encoded_len(VERSION_VECTOR_LATEST, latest);
+        }
+        if !receipts.is_empty() {
+            len += encoding::bytes::encoded_len(VERSION_VECTOR_RECEIPTS, receipts);
         }
         len
     }

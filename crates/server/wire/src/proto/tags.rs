@@ -5,6 +5,7 @@ pub const LIST_ITEMS: u32 = 1;
 
 // common.proto
 pub const VERSION_VECTOR_LATEST: u32 = 2;
+pub const VERSION_VECTOR_RECEIPTS: u32 = 3;
 
 // datatype.proto
 pub const ELEMENT_VALUE: u32 = 1;

@@ -2,7 +2,9 @@
 
 use cartwheel_core::id::{NodeId, StoreId};
 use cartwheel_core::time::WallTime;
-use cartwheel_core::version::{Actor, Context, Dot, VersionVector};
+use cartwheel_core::version::{
+    Actor, Context, Dot, RECEIPTS_MAX, Receipt, Receipts, VersionVector, WriteHash,
+};
 use cartwheel_wire::{DecodeError, decode_context, encode_context, encode_plain_context};
 
 fn dot(store: u64, boot: u64, sequence: u64, counter: u64) -> Dot {
@@ -36,6 +38,14 @@ fn long(entries: Entries) -> Context {
     Context(random.chain((0..33).map(|boot| dot(9, boot, 7, 1))).collect())
 }
 
+fn receipts(pairs: impl IntoIterator<Item = (u64, u64)>) -> Receipts {
+    let receipt = |(time, write)| Receipt {
+        written_at: WallTime(time),
+        write: WriteHash(write),
+    };
+    pairs.into_iter().map(receipt).collect()
+}
+
 fn with_checksum(body: &[u8]) -> Vec<u8> {
     [
         &[2][..],
@@ -52,6 +62,14 @@ cartwheel_laws::laws! {
             bytes[0] == first
                 && decode_context(&bytes)
                     .is_ok_and(|decoded| decoded == context && decoded.0.latest().0 == latest)
+        })
+    }
+
+    fn both_formats_keep_the_receipts_apart_from_the_entries(pairs: Vec<(u64, u64)>) -> bool {
+        let context = Context(long(Vec::new()).0.with_receipts(receipts(pairs)));
+        [encode_plain_context(&context), encode_context(&context)].into_iter().all(|bytes| {
+            decode_context(&bytes)
+                .is_ok_and(|decoded| decoded == context && decoded.0.receipts() == context.0.receipts())
         })
     }
 
@@ -99,7 +117,8 @@ fn impossible_numbers_are_refused() {
     ));
 }
 
-/// A key has at most 256 actors, plus one for its last write, and attempt entries in whatever room remains.
+/// A key has at most 256 actors, plus one for its last write, and attempt entries and receipts in whatever room
+/// remains.
 #[test]
 fn the_longest_contexts_leave_400_of_4096_header_bytes() {
     let random = |seed: u64| seed.wrapping_mul(0x9e37_79b9_7f4a_7c15);
@@ -108,7 +127,8 @@ fn the_longest_contexts_leave_400_of_4096_header_bytes() {
             let real =
                 (0..actors).map(|n| dot(2 + n % stores, 500 + n / stores, random(n) >> 16, writes_per_boot));
             let attempts = (0..32.max((257 - actors) / 2)).map(|n| dot(0, 100_000 + n, random(n), 1 + n % 3));
-            let context = Context(VersionVector::from_iter(real.chain(attempts)));
+            let receipts = receipts((1..=RECEIPTS_MAX as u64).map(|n| (random(n), random(n))));
+            let context = Context(VersionVector::from_iter(real.chain(attempts)).with_receipts(receipts));
             let base64 = encode_context(&context).len().div_ceil(3) * 4;
             assert!(
                 base64 + 400 <= 4_096,

@@ -27,7 +27,7 @@ use crate::model::datatype::form::Form;
 use crate::model::datatype::{Counter, DataType, Field, FieldValue, Kind, Map, Set, State};
 use crate::model::encodings::attempt::RequestHash;
 use crate::model::id::RequestId;
-use crate::model::version::{Actor, Dot, VersionVector};
+use crate::model::version::{Actor, Dot, VersionVector, WriteHash};
 
 /// The latest known attempt of a request.
 #[derive(Clone, Copy)]
@@ -192,10 +192,20 @@ impl RequestLog {
             retries.insert(attempt.request.0, retry);
         }
         for entry in self.entries.iter().filter(|entry| entry.effect.attempt > 0) {
-            let retry = Retry {
-                attempt: entry.effect.attempt,
-                seen: &entry.effect.seen,
-                entry: Some(entry),
+            let write = WriteHash::of_update(RequestHash(entry.request));
+            let retry = if deleted.receipts().contains(write) {
+                // A delete that has seen one attempt supersedes them all.
+                Retry {
+                    attempt: u64::MAX,
+                    seen: deleted,
+                    entry: None,
+                }
+            } else {
+                Retry {
+                    attempt: entry.effect.attempt,
+                    seen: &entry.effect.seen,
+                    entry: Some(entry),
+                }
             };
             if retries
                 .get(&entry.request)

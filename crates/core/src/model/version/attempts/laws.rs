@@ -52,6 +52,7 @@ fn requests_in(state: &Siblings) -> Vec<usize> {
     state
         .versions()
         .iter()
+        .filter(|version| !version.is_withdrawn())
         .map(|version| version.request.0 as usize)
         .collect()
 }

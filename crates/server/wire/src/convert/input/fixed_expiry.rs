@@ -22,7 +22,8 @@ pub fn take_fixed_expiry(context: &mut Context) -> Option<Expiry> {
     }
 
     let others: VersionVector = others.iter().copied().collect();
-    context.0 = others.with_latest(context.0.latest());
+    let receipts = context.0.receipts().clone();
+    context.0 = others.with_latest(context.0.latest()).with_receipts(receipts);
     Some(expiry)
 }
 
