@@ -1,6 +1,7 @@
 //! What a simulator can tell the checkers beyond the clients' view. These are facts about links and disks,
 //! never the reason a node gives for an error.
 
+use std::collections::BTreeSet;
 use std::ops::RangeInclusive;
 
 use crate::observations::{Attempt, Outage};
@@ -31,6 +32,10 @@ pub struct Internals {
     pub disk_times: Peaks,
     /// Retried increments that may be counted again, because the counter had no room for their request IDs.
     pub recounted: Vec<crate::WriteId>,
+    /// Retried writes that were applied twice under one attempt number, as when a client counts no attempts.
+    pub duplicated: BTreeSet<crate::WriteId>,
+    /// Retried writes that were applied more than once, and whose key may have forgotten them.
+    pub repeated: BTreeSet<crate::WriteId>,
 }
 
 /// The longest duration observed in each time slice of a run. A slice is about 17 ms.

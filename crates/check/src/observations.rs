@@ -39,6 +39,21 @@ pub struct Observations {
     pub internals: Option<crate::Internals>,
 }
 
+impl Observations {
+    /// Returns whether a retry may have brought `write` back. Without [`Internals`](crate::Internals), that holds for
+    /// every retried write, because its client or its nodes may not support request IDs.
+    pub(crate) fn may_be_repeated(&self, write: &Write) -> bool {
+        let internals = self.internals.as_ref();
+        write.is_repeated() && internals.is_none_or(|internals| internals.repeated.contains(&write.id))
+    }
+
+    /// Returns whether two attempts of `write` may be siblings.
+    pub(crate) fn may_be_duplicated(&self, write: &Write) -> bool {
+        let internals = self.internals.as_ref();
+        write.is_repeated() && internals.is_none_or(|internals| internals.duplicated.contains(&write.id))
+    }
+}
+
 /// How long a cluster needs to deal with failures.
 #[derive(Clone, Copy, Debug, Default)]
 pub struct Delays {

@@ -325,16 +325,21 @@ fn check_removes(
         return;
     };
 
-    let sent_once = history.adds.iter().filter(|add| !add.is_repeated()).count();
+    let observations = checker.observations;
+    let applied_once = history
+        .adds
+        .iter()
+        .filter(|add| !observations.may_be_repeated(add))
+        .count();
     checker.count(Guarantee::StaysDeleted, history.adds.len());
-    checker.count(Guarantee::Once, sent_once);
+    checker.count(Guarantee::Once, applied_once);
     if !shown.contains(element) {
         return;
     }
 
     if let Some(exemption) = removes.iter().find_map(|remove| checker.undo_exemption(remove)) {
         checker.exempt(exemption);
-    } else if sent_once < history.adds.len() {
+    } else if applied_once < history.adds.len() {
         checker.exempt(Exemption::RepeatedByClient);
     } else {
         let facts = key.violation(Returned).write(add.id).successor(removes[0].id);

@@ -168,6 +168,29 @@ fn only_a_write_that_its_client_retried_may_come_back_as_a_second_version() {
 }
 
 #[test]
+fn a_simulator_must_name_the_retries_that_may_return() {
+    let writes = [
+        write(1, Change::Put, &[], &[Unknown, Acked]),
+        write(2, Change::Delete, &[1], &[Acked]),
+    ];
+    let mut observations = run(
+        KeyKind::Siblings,
+        &writes,
+        Reading::Versions(vec![(WriteId(1), 7)]),
+    );
+    observations.keys[0].reads = vec![read(versions(&[1]))];
+    observations.internals = Some(crate::Internals::default());
+    assert_eq!(result(&observations), (vec![StaysDeleted], vec![]));
+
+    observations
+        .internals
+        .get_or_insert_default()
+        .repeated
+        .insert(WriteId(1));
+    assert_eq!(result(&observations), (vec![], vec![Exemption::RepeatedByClient]));
+}
+
+#[test]
 fn an_earlier_attempt_needs_an_exemption_unless_its_read_is_merely_stale() {
     let exemptions = |shown: &[(u64, u64)]| {
         let writes = [write(1, Change::Put, &[], &[Unknown, Acked]), put(2, &[1])];

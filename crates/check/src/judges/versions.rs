@@ -235,10 +235,11 @@ impl<'a> Lineage<'a> {
         }
     }
 
-    /// Checks that a write that was sent once has at most one version, and that a refused write has none.
+    /// Checks that a write that was sent once has at most one version, that numbered attempts are never
+    /// siblings, and that a refused write has none.
     fn check_once(&self, checker: &mut HistoryChecker<'_>) {
         for (index, write) in self.key.writes.iter().enumerate() {
-            if write.is_repeated() {
+            if checker.observations.may_be_duplicated(write) {
                 // A read that shows an earlier attempt in place of its retry is merely stale.
                 if self.is_shown_twice[index] {
                     checker.exempt(Exemption::RepeatedByClient);
@@ -250,8 +251,13 @@ impl<'a> Lineage<'a> {
 
             checker.count(Guarantee::Once, 1);
             let facts = || self.key.violation(Other).write(write.id);
-            if self.is_applied_twice[index] {
-                let why = "was sent once, but clients got two versions of it";
+            let why = if write.is_repeated() {
+                self.is_shown_twice[index]
+                    .then_some("was retried with numbers, but a read returned two attempts")
+            } else {
+                self.is_applied_twice[index].then_some("was sent once, but clients got two versions of it")
+            };
+            if let Some(why) = why {
                 checker.report(Guarantee::Once, facts(), || {
                     format!("{} {why}", self.describe(index))
                 });
@@ -286,7 +292,7 @@ impl<'a> Lineage<'a> {
     fn excuse_return(&self, checker: &HistoryChecker<'_>, write: usize) -> Option<Exemption> {
         // A register's value does not reveal which attempt assigned it.
         let may_be_applied_twice = self.is_applied_twice[write] || self.key.kind == KeyKind::Register;
-        if may_be_applied_twice && self.key.writes[write].is_repeated() {
+        if may_be_applied_twice && checker.observations.may_be_repeated(&self.key.writes[write]) {
             return Some(Exemption::RepeatedByClient);
         }
 

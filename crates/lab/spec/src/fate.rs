@@ -8,9 +8,10 @@
 //! it again. The remove had seen only the first add, so that one is `Gone` and the second is `Live`. If the
 //! remove timed out, the first add is `Either`.
 //!
-//! The rules can be read without the two submodules: `removers` collects the writes that can remove others,
-//! and `retries` works out which attempts of a request a key still remembers.
+//! The rules can be read without the submodules: `removers` collects the writes that can remove others, and
+//! `retries` and `receipts` work out which attempts of a request a key still remembers.
 
+mod receipts;
 mod removers;
 mod retries;
 
@@ -112,9 +113,10 @@ impl History {
         if !self.has_one_value {
             return Fate::Live;
         }
+        let must_compete = |other: Id| self.writes[other].is_certain && !self.may_meet_receipt(other);
         let rivals = self
             .ids()
-            .map(|other| (other, Fate::live_if(self.writes[other].is_certain)));
+            .map(|other| (other, Fate::live_if(must_compete(other))));
         self.fate_among(id, rivals)
     }
 
@@ -197,17 +199,17 @@ impl History {
     /// **A request takes effect once, however often it is sent.**
     ///
     /// Returns the fate of the request whose executions are `attempts`. If only some of them were removed,
-    /// the request may or may not be returned. However, a numbered retry of a put supersedes its earlier
-    /// attempts for as long as the key remembers that retry.
+    /// the request may or may not be returned, unless the key still remembers it: see `retries` and `receipts`.
     pub(crate) fn fate_of_request(&self, attempts: &[Id], fate_of: impl Fn(Id) -> Fate) -> Fate {
         if let [only] = attempts {
             return fate_of(*only);
         }
 
         let must = attempts.iter().all(|&id| fate_of(id) == Fate::Live);
-        let may = attempts
-            .iter()
-            .any(|&id| self.may_return_attempt(id, attempts, &fate_of));
+        let may = attempts.iter().any(|&id| {
+            self.may_return_attempt(id, attempts, &fate_of)
+                && !self.is_gone_with_another(id, attempts, &fate_of)
+        });
         Fate::of(must, may)
     }
 }

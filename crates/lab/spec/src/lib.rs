@@ -166,6 +166,8 @@ pub struct History {
     pub names_remembered: usize,
     /// How many recent numbered retries a key remembers.
     pub retries_remembered: usize,
+    /// How many of the latest writes that it has replaced or built on a key recognises when they are retried.
+    pub receipts_remembered: usize,
     /// Whether a set or map is sure to remember its latest `names_remembered` requests.
     pub logs_requests: bool,
 }
@@ -177,6 +179,7 @@ impl Default for History {
             has_one_value: false,
             names_remembered: usize::MAX,
             retries_remembered: usize::MAX,
+            receipts_remembered: usize::MAX,
             logs_requests: false,
         }
     }

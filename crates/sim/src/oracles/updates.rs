@@ -105,8 +105,18 @@ impl Oracle {
             let writes = incoming_writes(truth, update)
                 .into_iter()
                 .chain(truth.of_siblings(before));
-            self.undo
-                .on_update(snapshot, node, key, writes, after, &mut self.findings);
+            let is_applied_twice = |version: &Version| {
+                let request = truth.own_request(version.request, &version.value);
+                self.once_per_request.is_applied_twice(request)
+            };
+            self.undo.on_update(
+                snapshot,
+                (node, key),
+                writes,
+                after,
+                is_applied_twice,
+                &mut self.findings,
+            );
         }
         self.check_attempts(snapshot, node, key, after);
         self.listing

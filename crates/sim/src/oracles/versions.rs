@@ -12,6 +12,7 @@ pub(crate) mod ledger;
 pub(crate) mod no_undo;
 pub(crate) mod once_per_request;
 pub(crate) mod reaped_tombstones;
+mod receipts;
 pub(crate) mod siblings;
 
 use cartwheel_core::version::{Dot, Policy, Siblings, Version};

@@ -276,6 +276,16 @@ impl Evidence<'_> {
         internals.recounted = recounted
             .filter_map(|request| self.clients.log.change_of(*request))
             .collect();
+        let duplicated = self.oracle.once_per_request.duplicated.iter();
+        internals.duplicated = duplicated
+            .filter_map(|request| self.clients.truth().of_request(*request))
+            .collect();
+        let puts = self.oracle.once_per_request.excused();
+        let updates = self.oracle.data_types.repeated();
+        internals.repeated = puts
+            .filter_map(|request| self.clients.truth().of_request(request))
+            .chain(updates.filter_map(|request| self.clients.log.change_of(request)))
+            .collect();
         internals.congestions = self
             .network
             .outages

@@ -202,9 +202,10 @@ impl Truth {
     }
 
     /// Returns the write that created `version`, identified by the ID in a plain value, or else by the
-    /// request.
+    /// request. A withdrawn attempt stands for no write, so a wrong withdrawal counts as a loss.
     pub(crate) fn of_version(&self, version: &Version) -> Option<WriteId> {
         match &version.value {
+            _ if version.is_withdrawn() => None,
             Value::Data(bytes) if !self.is_unknown => self.of_value(bytes),
             _ => self.of_request(version.request),
         }
@@ -224,6 +225,12 @@ impl Truth {
             return false;
         };
         by.key == write.key && by.place != write.place && by.known_writes.contains(write.place)
+    }
+
+    /// Returns whether the client of any other write had seen `write`.
+    pub(crate) fn is_seen_by_a_writer(&self, write: WriteId) -> bool {
+        let of_key = self.key_of(write).and_then(|key| self.writes_by_key.get(&key));
+        of_key.is_some_and(|of_key| of_key.ids.iter().any(|by| self.has_seen(*by, write)))
     }
 
     /// Returns the index of the key of `write`.

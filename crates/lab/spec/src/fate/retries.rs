@@ -41,6 +41,9 @@ impl History {
                 continue;
             }
 
+            if self.may_be_deleted_unseen(retry) {
+                found.insert(retry);
+            }
             for (id, earlier) in self.writes.iter().enumerate() {
                 if earlier.name != name || earlier.attempt >= attempt {
                     continue;
@@ -132,7 +135,7 @@ impl History {
             .any(|other| other.name == name && other.attempt > attempt)
     }
 
-    fn is_built_on(&self, id: Id) -> bool {
+    pub(super) fn is_built_on(&self, id: Id) -> bool {
         self.writes
             .iter()
             .any(|other| other.is_change() && other.base.contains(id))

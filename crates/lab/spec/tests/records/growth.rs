@@ -1,10 +1,12 @@
 //! Checks that the size of an empty key is bounded, whatever its history.
 
 use cartwheel_core::Record;
+use cartwheel_core::version::RECEIPTS_MAX;
 use cartwheel_wire::{encode_plain_context, encode_record};
 
 /// The maximum encoded size of a version vector entry.
 const ENTRY_BYTES: usize = 48;
+const RECEIPT_BYTES: usize = 16;
 /// A node needs a few actors per start, because siblings that outlive each other cannot share one.
 const ACTORS_PER_START: usize = 6;
 /// A tombstone with its request, its times and its dot.
@@ -20,7 +22,7 @@ pub fn check_empty_key(
     unread_deletes: usize,
     retries_max: usize,
 ) -> Result<(), String> {
-    let context_max = ENTRY_BYTES * (ACTORS_PER_START * starts + retries_max);
+    let context_max = ENTRY_BYTES * (ACTORS_PER_START * starts + retries_max) + RECEIPT_BYTES * RECEIPTS_MAX;
     let context_bytes = encode_plain_context(&record.siblings.context()).len();
     if context_bytes > context_max {
         return Err(format!(

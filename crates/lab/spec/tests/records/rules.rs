@@ -105,6 +105,7 @@ fn a_bucket_with_one_value_shows_the_latest() {
 fn only_a_numbered_retry_supersedes_its_first_attempt() {
     for attempt in [0, 1] {
         let history = &mut History::default();
+        history.receipts_remembered = 0;
         write(history, Action::Put, &[], |_| {});
         let retry = write(history, Action::Put, &[], |write| {
             write.name = 0;
@@ -112,6 +113,52 @@ fn only_a_numbered_retry_supersedes_its_first_attempt() {
         });
         write(history, Action::Delete, &[retry], |_| {});
         assert_eq!(allows_values(history, &[0]), attempt == 0);
+    }
+}
+
+#[test]
+fn a_deleted_put_returns_with_its_retry_only_if_later_writes_may_have_displaced_its_receipt() {
+    for (others, may_return) in [(1, false), (2, true)] {
+        let history = &mut History::default();
+        history.receipts_remembered = 2;
+        let mut seen = vec![write(history, Action::Put, &[], |_| {})];
+        for _ in 0..others {
+            seen.push(write(history, Action::Put, &seen, |_| {}));
+        }
+        write(history, Action::Delete, &seen, |_| {});
+        write(history, Action::Put, &[], |write| {
+            write.name = 0;
+            write.attempt = 1;
+        });
+        assert!(allows_values(history, &[]));
+        assert_eq!(allows_values(history, &[0]), may_return);
+    }
+}
+
+#[test]
+fn a_numbered_retry_restores_an_element_only_if_it_has_missed_a_remove_that_is_no_delete() {
+    let remove = Action::Change(Vec::new(), Change::Remove("milk".into()));
+    for (removal, is_known, attempt, may_return) in [
+        (&remove, true, 1, false),
+        (&remove, true, 0, true),
+        (&remove, false, 1, true),
+        (&Action::Delete, false, 1, false),
+    ] {
+        let history = &mut History::default();
+        let first = change(history, Change::Add("milk".into()), &[], None);
+        let removal = write(history, removal.clone(), &[first], |_| {});
+        let action = history.writes()[first].action.clone();
+        let base = if is_known {
+            vec![first, removal]
+        } else {
+            Vec::new()
+        };
+        write(history, action, &base, |write| {
+            write.name = 0;
+            write.attempt = attempt;
+        });
+        assert!(allows(history, &[], 0));
+        assert_eq!(allows(history, &["milk"], 0), may_return);
     }
 }
 

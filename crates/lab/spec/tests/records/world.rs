@@ -7,7 +7,7 @@ use cartwheel_core::datatype::Mutation;
 use cartwheel_core::id::{NodeId, RequestId, StoreId};
 use cartwheel_core::replica::{Write, WriteContent};
 use cartwheel_core::time::WallTime;
-use cartwheel_core::version::{Actor, Context, Expiry, Policy, Siblings, Value};
+use cartwheel_core::version::{Actor, Context, Expiry, Policy, RECEIPTS_MAX, Siblings, Value};
 use cartwheel_core::{KeptIds, Limits, Record, Stamp, Update};
 use cartwheel_spec::{Action, History, Seen};
 
@@ -71,6 +71,7 @@ impl World {
         history.names_remembered = setup.request_ids_max;
         history.logs_requests = setup.steps_without_logs == 0;
         history.retries_remembered = setup.retries_max;
+        history.receipts_remembered = RECEIPTS_MAX;
         Self {
             setup,
             nodes: Default::default(),

@@ -31,7 +31,7 @@ pub fn covers(truth: &Truth, held: &Siblings, state: &Siblings) -> bool {
         || state
             .versions()
             .iter()
-            .all(|version| has_seen(held, version.dot) || knows(version))
+            .all(|version| has_seen(held, version.dot) || knows(version) || version.is_withdrawn())
 }
 
 /// A claim that a node durably holds a state.

@@ -1,8 +1,10 @@
 //! Dispatches the updates in which a coordinator applies a client's write, and gives it a dot.
 
 use cartwheel_check::WriteId;
+use cartwheel_core::id::RequestId;
 use cartwheel_core::replica::{Write, WriteContent};
-use cartwheel_core::version::{Dot, Siblings, Value, Version};
+use cartwheel_core::time::WallTime;
+use cartwheel_core::version::{Dot, Expiry, Siblings, Value, Version};
 use cartwheel_core::{Change, Key};
 
 use super::coordinator_time;
@@ -165,11 +167,27 @@ impl Oracle {
         self.log_version(at_ns, key, write, before, &created);
         let written_at = stored.unwrap_or(&created).written_at;
         self.findings.one_value.on_version(key, id, dot, written_at);
+        if let Value::Data(_) = created.value {
+            self.note_put(key, request, write, written_at);
+        }
         if let Some(id) = id {
             self.applied.insert(id, request);
         }
         self.version_drops
             .record(snapshot.truth, at_ns, node, before, &[created], after);
+    }
+
+    fn note_put(&mut self, key: &Key, request: RequestId, write: &Write, written_at: WallTime) {
+        // A read of an expired value gets no receipt.
+        if !self.once_per_request.is_applied_twice(request) && write.expiry == Expiry::NEVER {
+            self.once_per_request.remembered.insert(request);
+        }
+
+        let remembered = &mut self.once_per_request.remembered;
+        remembered.on_attempt(key, request, written_at);
+        if self.findings.one_value.contains(key) {
+            remembered.forget(key);
+        }
     }
 }
 
@@ -201,9 +219,7 @@ mod tests {
     use std::sync::Arc;
 
     use cartwheel_core::datatype::{DataType, Kind, LoggedRequest, RequestLog};
-    use cartwheel_core::id::RequestId;
-    use cartwheel_core::time::WallTime;
-    use cartwheel_core::version::{Context, Expiry};
+    use cartwheel_core::version::Context;
     use xxhash_rust::xxh3::xxh3_64;
 
     use super::*;

@@ -123,6 +123,7 @@ impl Oracle {
             let may_return = self.applied.may_return(&self.once_per_request, &self.siblings);
             let stale_disks = self.stale_disks.nodes();
             HandoffOracle::on_reaped(snapshot, removal, may_return, stale_disks, &mut self.findings);
+            self.once_per_request.remembered.forget(key);
             self.retention.on_reaped(snapshot, removal, &mut self.findings);
             let fence = snapshot.fence(node);
             self.known

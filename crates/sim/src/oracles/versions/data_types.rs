@@ -19,7 +19,7 @@ use cartwheel_core::datatype::MergedValue;
 use cartwheel_core::id::RequestId;
 use cartwheel_core::replica::Write;
 use cartwheel_core::ring::Ring;
-use cartwheel_core::version::{Dot, RETRIES_MIN, Siblings, Value, Version, VersionVector};
+use cartwheel_core::version::{Dot, RECEIPTS_MAX, RETRIES_MIN, Siblings, Value, Version, VersionVector};
 use cartwheel_spec::{History, Wrong};
 
 use self::history::{Execution, HistoryBuilder};
@@ -62,6 +62,7 @@ impl DataTypeOracle {
         let mut settings = History::default();
         settings.names_remembered = limits.request_ids_max;
         settings.retries_remembered = limits.retries_max.min(RETRIES_MIN);
+        settings.receipts_remembered = RECEIPTS_MAX;
 
         Self {
             converges: scenario.cluster.converges(),
@@ -76,6 +77,12 @@ impl DataTypeOracle {
         self.executed += 1;
         let execution = Execution::new(self.executed, write, before, version);
         self.executions.entry(request).or_default().push(execution);
+    }
+
+    /// Returns the updates that were executed more than once. The specification decides which of them may return.
+    pub fn repeated(&self) -> impl Iterator<Item = RequestId> {
+        let repeated = self.executions.iter().filter(|(_, all)| all.len() > 1);
+        repeated.map(|(request, _)| *request)
     }
 
     /// Called when a fault destroys copies of the keys that satisfy `is_hit`.

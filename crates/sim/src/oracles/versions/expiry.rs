@@ -543,12 +543,14 @@ impl ExpiryOracle {
         early_ns: u64,
         findings: &mut Findings,
     ) {
-        // An attempt that a retry superseded can leave a tombstone without a timestamp.
-        let request = snapshot.truth.own_request(version.request, &version.value);
-        if version.written_at == WallTime(0) && snapshot.truth.is_repeated(request) {
+        // An attempt is withdrawn in favour of its retry, or because a client has replaced its write.
+        let truth = snapshot.truth;
+        let write = truth.of_request(version.request);
+        let is_replaced = || write.is_some_and(|write| truth.is_seen_by_a_writer(write));
+        if version.written_at == WallTime(0) && (truth.is_repeated(version.request) || is_replaced()) {
             return;
         }
-        let Some(write) = self.tracked_write(snapshot.truth.of_version(version), version.request) else {
+        let Some(write) = self.tracked_write(write, version.request) else {
             return;
         };
 

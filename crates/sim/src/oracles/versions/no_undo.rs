@@ -3,12 +3,12 @@
 //! If all clocks are exact, this also applies to two consecutive blind writes by one client, provided that
 //! the first was acknowledged before the second started.
 //!
-//! Retried writes are not checked, because the last attempt may arrive long after the first, and then wins
+//! Writes that were applied twice are not checked, because the last attempt may arrive long after the first, and then wins
 //! with its later timestamp.
 
 use cartwheel_check::{Skip, ViolationKind, WriteId};
 use cartwheel_core::Key;
-use cartwheel_core::version::{Policy, Siblings};
+use cartwheel_core::version::{Policy, Siblings, Version};
 
 use crate::oracles::Findings;
 use crate::oracles::findings::found;
@@ -39,10 +39,10 @@ impl UndoOracle {
     pub fn on_update(
         &self,
         snapshot: &ClusterSnapshot<'_>,
-        node: NodeIndex,
-        key: &Key,
+        (node, key): (NodeIndex, &Key),
         writes: impl Iterator<Item = WriteId>,
         after: &Siblings,
+        is_applied_twice: impl Fn(&Version) -> bool,
         findings: &mut Findings,
     ) {
         let truth = snapshot.truth;
@@ -53,7 +53,7 @@ impl UndoOracle {
         let Some(winner) = truth.of_version(shown) else {
             return;
         };
-        if truth.is_write_repeated(winner) {
+        if is_applied_twice(shown) {
             findings.skip(Skip::Retried);
             return;
         }
@@ -85,7 +85,6 @@ impl UndoOracle {
 #[cfg(test)]
 mod tests {
     use cartwheel_core::time::WallTime;
-    use cartwheel_core::version::Version;
 
     use super::*;
     use crate::oracles::test_history::{TestHistory, dot, key, siblings, version};
@@ -114,10 +113,10 @@ mod tests {
         let writes = [first, second].into_iter();
         UndoOracle { has_exact_clocks }.on_update(
             &snapshot,
-            NodeIndex::from_number(2),
-            &key(),
+            (NodeIndex::from_number(2), &key()),
             writes,
             &after,
+            |_| false,
             &mut findings,
         );
         findings.examples(Invariant::NoUndo).to_vec()

@@ -10,7 +10,7 @@
 //! A client may retry at a node that is unaware of the first attempt. The oracle counts such requests. If the
 //! client numbered its attempts, no state may hold an earlier attempt after it has seen a later one.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 
 use cartwheel_check::{Skip, ViolationKind};
 use cartwheel_core::id::{NodeId, RequestId};
@@ -18,6 +18,7 @@ use cartwheel_core::version::{Dot, RETRIES_MIN, Siblings};
 use cartwheel_core::{Key, PUTS_MIN};
 
 use super::dots::IssuedDot;
+use super::receipts::RememberedPuts;
 use crate::oracles::Findings;
 use crate::oracles::findings::found;
 use crate::scenario::file::ScenarioFile;
@@ -42,7 +43,11 @@ pub struct OncePerRequestOracle {
     puts: BTreeMap<NodeId, u64>,
     /// The requests with several dots, each with whether its client retried it.
     applied_twice: BTreeMap<RequestId, bool>,
-    /// The number of such requests that the oracle has forgotten.
+    /// Those of them that got two dots under one attempt number.
+    pub duplicated: BTreeSet<RequestId>,
+    /// The puts that get no excuse for that.
+    pub remembered: RememberedPuts,
+    /// The number of requests with several dots that the oracle has forgotten.
     applied_twice_earlier: u64,
     /// The dot and attempt number of each numbered retry that got a dot.
     numbered: Lookup<RequestId, Vec<(Dot, u64)>>,
@@ -203,6 +208,12 @@ impl OncePerRequestOracle {
             self.applied_twice.insert(request, is_retried);
         }
         dots.push(record);
+
+        let numbered = self.numbered.get(&request).map_or(&[][..], Vec::as_slice);
+        let numbers: BTreeSet<u64> = numbered.iter().map(|(_, number)| *number).collect();
+        if dots.len() > numbered.len() + 1 || numbers.len() < numbered.len() {
+            self.duplicated.insert(request);
+        }
     }
 
     /// A node may issue a dot only if it was asked to, and a request may get a second only if it was retried.
@@ -287,6 +298,15 @@ impl OncePerRequestOracle {
             return None;
         }
 
+        // Where a write replaces what its client has not read, each version can have replaced a retry of
+        // another. One of them must still be shown.
+        let versions = state.versions();
+        let is_earlier_attempt = |old| versions.iter().any(|new| new.knows_later_attempt_of(old));
+        if findings.one_value.contains(key) && versions.iter().all(is_earlier_attempt) {
+            findings.skip(Skip::OneValue);
+            return None;
+        }
+
         for version in state.versions().iter().filter(|version| !version.has_expired()) {
             let Some(attempts) = self.numbered.get(&version.request) else {
                 continue;
@@ -344,9 +364,20 @@ impl OncePerRequestOracle {
         versions.any(|version| version.past.attempt_entries().len() >= capacity)
     }
 
-    /// Returns whether `request` was applied twice because its client retried it.
+    /// Returns whether `request` was applied twice because its client retried it, and its key may have
+    /// forgotten it.
     pub fn is_excused(&self, request: RequestId) -> bool {
-        self.applied_twice.get(&request) == Some(&true)
+        self.applied_twice.get(&request) == Some(&true) && !self.remembered.contains(request)
+    }
+
+    /// Returns the requests that are [excused](Self::is_excused).
+    pub fn excused(&self) -> impl Iterator<Item = RequestId> {
+        let requests = self.applied_twice.keys().copied();
+        requests.filter(|request| self.is_excused(*request))
+    }
+
+    pub fn is_applied_twice(&self, request: RequestId) -> bool {
+        self.applied_twice.contains_key(&request)
     }
 
     pub fn applied_twice_count(&self) -> u64 {
@@ -367,6 +398,8 @@ impl OncePerRequestOracle {
             .applied_twice
             .extract_if(.., |request, _| is_old(*request) && !may_be_held(*request));
         self.applied_twice_earlier += forgotten.count() as u64;
+        self.duplicated
+            .retain(|request| self.applied_twice.contains_key(request));
     }
 }
 
@@ -566,5 +599,26 @@ mod tests {
         assert!(!is_reported(Policy::OneValue, &[dot(2, 1)]));
         assert!(is_reported(Policy::OneValue, &[]));
         assert!(is_reported(Policy::KeepSiblings, &[dot(2, 1)]));
+    }
+
+    #[test]
+    fn earlier_attempts_may_stay_if_each_has_replaced_the_retry_of_the_other_in_a_bucket_with_one_value() {
+        let is_reported = |policy, is_mutual| {
+            let mut oracle = OncePerRequestOracle::default();
+            oracle.on_numbered_attempt(RequestId(1), dot(2, 1), 1);
+            let mut first = version(dot(1, 1), &[], 1);
+            first.past = Context(first.past)
+                .with_attempt(RequestId(3), u32::from(is_mutual))
+                .0;
+            let mut other = version(dot(3, 1), &[dot(2, 1)], 3);
+            other.past = Context(other.past).with_attempt(RequestId(1), 1).0;
+            let state = siblings(&[first, other]);
+            let found = oracle.find_earlier_attempt(&key(), &state, &mut Findings::new(policy));
+            found.is_some()
+        };
+
+        assert!(!is_reported(Policy::OneValue, true));
+        assert!(is_reported(Policy::OneValue, false));
+        assert!(is_reported(Policy::KeepSiblings, true));
     }
 }

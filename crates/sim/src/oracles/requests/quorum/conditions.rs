@@ -34,11 +34,6 @@ pub(super) fn check(
     findings: &mut Findings,
 ) {
     let unmet = match result {
-        // The condition of a retry may have been checked for another attempt, at any node.
-        Ok(_) if get.retried.is_some() => {
-            findings.skip(Skip::Retried);
-            return;
-        }
         Ok(_) => None,
         Err(ClientError::Unfit(unmet)) => Some(*unmet),
         Err(_) => return,
@@ -52,6 +47,11 @@ pub(super) fn check(
     get.needs
         .relax_for(snapshot.replicas_of_get(node, &get.key), findings);
     if is_justified(&get, condition, times, unmet) {
+        return;
+    }
+    // The condition of a retry may have been checked for another attempt, at any node.
+    if unmet.is_none() && get.retried.is_some() {
+        findings.skip(Skip::Retried);
         return;
     }
 
