@@ -8,7 +8,7 @@ use cartwheel_core::datatype::RemovedCounts;
 use cartwheel_core::id::{NodeId, RequestId, StoreId};
 use cartwheel_core::replica::{Write, WriteContent};
 use cartwheel_core::time::WallTime;
-use cartwheel_core::version::{Actor, Context, Expiry, Policy, Siblings, Value, Pruning};
+use cartwheel_core::version::{Actor, Context, Expiry, Policy, Siblings, Value, Pruning, RECEIPTS_MAX};
 use cartwheel_core::{Answer, ClientOp, KeptIds, Limits, Record, Stamp, Update, WriteOptions};
 use cartwheel_spec::{Action, History, Seen};
 
@@ -74,6 +74,7 @@ impl World {
         history.names_remembered = setup.request_ids_max;
         history.logs_requests = setup.steps_without_logs == 0;
         history.retries_remembered = setup.retries_max;
+        history.receipts_remembered = RECEIPTS_MAX;
         Self {
             setup,
             nodes: Default::default(),
