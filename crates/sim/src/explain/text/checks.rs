@@ -2,10 +2,10 @@
 
 use std::collections::BTreeMap;
 
-use cartwheel_check::{CheckResult, Guarantee, Judgement};
+use cartwheel_check::{CheckResult, Exemption, Guarantee, Judgement};
 
 use super::{row, verdict};
-use crate::report::{Report, describe_copies};
+use crate::report::{NO_LOST_ACK, Quantity, Report, describe_copies};
 use crate::util::words::{join, plural};
 
 /// The number of examples that the details show for each check.
@@ -34,8 +34,10 @@ pub(super) fn share(result: &CheckResult) -> String {
 /// there are any.
 pub fn broken(report: &Report) -> Vec<String> {
     let leading = verdict::leading_check(report);
-    let others =
-        results(report).filter(|(name, result)| result.violations() > 0 && leading.as_ref() != Some(name));
+    let is_excused = |name: &str| name == NO_LOST_ACK && leading.is_some() && has_only_allowed_drops(report);
+    let others = results(report).filter(|(name, result)| {
+        result.violations() > 0 && leading.as_ref() != Some(name) && !is_excused(name)
+    });
     let others = join(
         others.map(|(name, result)| format!("{name} ({})", share(result))),
         ", ",
@@ -50,6 +52,17 @@ pub fn broken(report: &Report) -> Vec<String> {
         "broken"
     };
     vec![row(label, others)]
+}
+
+/// Returns whether the missing writes were all dropped by single-value buckets, as the scenario allows.
+fn has_only_allowed_drops(report: &Report) -> bool {
+    let mut losses = report.judgement.violations_of(NO_LOST_ACK);
+    let is_kept = report
+        .guarantee(Guarantee::Kept)
+        .is_none_or(|kept| kept.violations() == 0);
+    is_kept
+        && !report.misses(Quantity::LostWrites)
+        && losses.all(|loss| loss.exemption == Some(Exemption::OneValueBucket))
 }
 
 /// Returns a row with one violation, to show when a run has no cause.
@@ -209,5 +222,24 @@ impl Report {
             .iter()
             .map(|(why, names)| format!("{}: {why}", names.join(", ")))
             .collect()
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::scenario::file::ScenarioFile;
+
+    #[test]
+    fn the_drops_that_a_single_value_bucket_is_allowed_are_not_listed_as_broken() {
+        let text = "name = 'drops'\nabout = ''\nduration = '1s'\nsettle = '20s'
+            cluster = { nodes = 3, last_write_wins = true }
+            workload.cart = { clients = 4, carts = 1, retries = 0, think = { fixed = { value = '20ms' } } }
+            fault = [{ partition = { at = '500ms', lasts = '400ms', side = [1] } }]
+            expect = { lost_writes_max = 1000, availability_min = 1.0 }";
+        let report = text.parse::<ScenarioFile>().unwrap().run(1);
+
+        assert!(report.lost_writes > 0 && !report.expectations_hold, "{report}");
+        assert!(!broken(&report).concat().contains(NO_LOST_ACK), "{report}");
     }
 }
