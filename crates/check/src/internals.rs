@@ -29,6 +29,8 @@ pub struct Internals {
     pub message_times: Peaks,
     /// Disk operation latencies, excluding long queues.
     pub disk_times: Peaks,
+    /// How much faster than true time a node's clock may run, in parts per million.
+    pub drift_max_ppm: u32,
     /// Retried increments that may be counted again, because the counter had no room for their request IDs.
     pub recounted: Vec<crate::WriteId>,
 }

@@ -60,8 +60,8 @@ pub use internals::{FailedGet, Internals, Load, Peaks, ServiceLog};
 pub use judgement::{CheckResult, Checker, Exemption, Guarantee, Judgement, Service, Skip};
 pub use judges::{judge_guarantees, judge_service};
 pub use observations::{
-    Attempt, Change, Delays, Failure, KeyHistory, KeyKind, Listing, Observations, Outage, Part, Read,
-    Reading, Write,
+    Attempt, Change, Delays, ErrorKind, Failure, KeyHistory, KeyKind, Listing, Observations, Outage, Part,
+    Read, Reading, Write,
 };
 pub use supersession::{SupersededVersion, false_siblings, refused_but_done, resurrected};
 pub use verdict::{DivergedKey, Explanations, LostWrite, Verdict, check_history};

@@ -205,6 +205,8 @@ pub struct Attempt {
 pub struct Failure {
     /// The error, in a few words.
     pub error: String,
+    /// The kind of the error. It can rule an exemption out, but never proves one.
+    pub kind: ErrorKind,
     /// The documented limit that the attempt provably hit, if any.
     pub limit: Option<crate::Exemption>,
     /// The timeout that applied to the request.
@@ -219,8 +221,31 @@ pub struct Failure {
     pub homes: Vec<Vec<u32>>,
     /// The nodes known to have been asked to coordinate the write.
     pub offered_to: Vec<u32>,
-    /// The fallbacks known to have had no room for the write.
-    pub full_fallbacks: Vec<u32>,
+}
+
+/// How an attempt failed.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+#[non_exhaustive]
+pub enum ErrorKind {
+    /// The client cannot tell, so any exemption may apply.
+    #[default]
+    Unknown,
+    /// The connection broke.
+    Disconnected,
+    /// The node gave up waiting.
+    Timeout,
+    /// Too many nodes were down, or replied with an error.
+    QuorumUnmet,
+    /// A node had too much work.
+    Overloaded,
+    /// The coordinator's store failed.
+    StorageFailed,
+    /// The node was not serving.
+    NotServing,
+    /// The key would have become too large.
+    TooLarge,
+    /// The node rejected the request itself, for example as invalid.
+    Rejected,
 }
 
 /// A successful read.

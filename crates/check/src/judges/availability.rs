@@ -5,7 +5,8 @@
 //! nothing. The checker decides from the record of the faults, in two steps:
 //!
 //! 1. If the contacted node could not reach a quorum throughout the attempt, the attempt is skipped.
-//! 2. Otherwise it is a [`Case`], and a violation unless a documented limit [excuses](Case::excuse) it.
+//! 2. Otherwise it is a [`Case`], and a violation unless a documented limit [excuses](Case::excuse) it. The limit
+//!    must be one that can cause this kind of error.
 //!
 //! For example, a write with W = 2 times out, and one of its three homes (primary replicas) crashed in the
 //! meantime. A quorum was reachable, so this is a case. If the crashed node was the coordinator, the failure
@@ -20,7 +21,7 @@ use super::timetable::Timetable;
 use crate::history::Outcome;
 use crate::internals::{FailedGet, Internals};
 use crate::judgement::{Exemption, Skip};
-use crate::observations::{Attempt, Delays, Failure, Observations, Outage, Part, Write};
+use crate::observations::{Attempt, Delays, ErrorKind, Failure, Observations, Outage, Part, Write};
 use crate::verdict::seconds;
 
 /// A write needs two round trips to its coordinator, one to the replicas, one more after a new fence, and one
@@ -136,26 +137,59 @@ impl<'a> Case<'a> {
 
     /// Returns the first exemption that explains the failure, or `None` if the failure is a violation.
     pub fn excuse(&self) -> Option<Exemption> {
-        if let Some(limit) = self.failure.limit {
+        if let Some(limit) = self.failure.limit.filter(|limit| self.can_follow_from(*limit)) {
             return Some(limit);
         }
 
         let coordinators = self.coordinators();
-        let any_coordinator =
-            |test: fn(&Self, u32) -> bool| coordinators.iter().any(|node| test(self, *node));
-        if any_coordinator(Self::has_failed) {
+        let applies = |exemption, test: fn(&Self, u32) -> bool| {
+            self.can_follow_from(exemption) && coordinators.iter().any(|node| test(self, *node))
+        };
+        if applies(Exemption::CoordinatorFailed, Self::has_failed) {
             Some(Exemption::CoordinatorFailed)
-        } else if any_coordinator(Self::lacks_room) || any_coordinator(Self::is_overloaded) {
+        } else if applies(Exemption::Overloaded, Self::is_overloaded) {
             Some(Exemption::Overloaded)
-        } else if any_coordinator(Self::lacks_time) {
+        } else if applies(Exemption::ShortTimeout, Self::lacks_time) {
             Some(Exemption::ShortTimeout)
-        } else if any_coordinator(Self::may_not_have_detected_recovery) {
+        } else if applies(Exemption::DetectionTime, Self::may_not_have_detected_recovery) {
             Some(Exemption::DetectionTime)
-        } else if self.needs_congested_link() {
+        } else if self.can_follow_from(Exemption::Overloaded) && self.needs_congested_link() {
             Some(Exemption::Overloaded)
         } else {
             None
         }
+    }
+
+    /// Returns whether the limit behind `exemption` can cause the attempt's error, at the time when it came.
+    fn can_follow_from(&self, exemption: Exemption) -> bool {
+        use Exemption::{CoordinatorFailed, Overloaded, ShortTimeout, SizeLimit};
+        if exemption == ShortTimeout && !self.has_timed_out() {
+            return false;
+        }
+
+        match self.failure.kind {
+            // A quorum is also unmet if replicas refuse, or are all suspected when the time is up.
+            ErrorKind::Unknown | ErrorKind::QuorumUnmet => true,
+            ErrorKind::Timeout => exemption != SizeLimit,
+            ErrorKind::StorageFailed => matches!(exemption, CoordinatorFailed | SizeLimit),
+            ErrorKind::Disconnected | ErrorKind::NotServing => exemption == CoordinatorFailed,
+            ErrorKind::Overloaded => exemption == Overloaded,
+            ErrorKind::TooLarge => exemption == SizeLimit,
+            ErrorKind::Rejected => false,
+        }
+    }
+
+    /// Returns whether the attempt lasted for its whole timeout, on the fastest clock. Without [`Internals`], half
+    /// is enough, because a node gives up on a silent coordinator after that time.
+    fn has_timed_out(&self) -> bool {
+        let took_ns = self.attempt.ended_ns.saturating_sub(self.attempt.began_ns);
+        let margin_ns = match self.run.internals {
+            Some(internals) => took_ns
+                .div_ceil(1_000_000)
+                .saturating_mul(internals.drift_max_ppm.into()),
+            None => took_ns,
+        };
+        took_ns.saturating_add(margin_ns) >= self.failure.timeout_ns
     }
 
     pub fn explain(&self) -> String {
@@ -184,8 +218,13 @@ impl<'a> Case<'a> {
         )
     }
 
-    /// Keeps the case only if a quorum existed, and the contacted node could reach it.
+    /// Keeps the case only if a quorum existed, and the contacted node could reach it. No outage makes a key too
+    /// large, so that error always needs its proof.
     fn with_enough_nodes(self) -> Result<Self, Skip> {
+        if self.failure.kind == ErrorKind::TooLarge {
+            return Ok(self);
+        }
+
         let asked = self.attempt.node;
         if !self.failure.members.contains(&asked) || !self.has_quorum(|_| true) {
             return Err(Skip::TooFewVoters);
@@ -314,23 +353,40 @@ impl<'a> Case<'a> {
         nodes
     }
 
-    /// Returns whether the attempt depended on its coordinator's disk. A get, or a write that was definitely
-    /// not applied, could have used other nodes' disks instead.
-    fn needs_disk_of_coordinator(&self) -> bool {
-        self.get.is_none() && self.attempt.outcome != Outcome::Refused
+    /// Returns whether the attempt depended on a faulty disk at `coordinator`. A get, or a write that was definitely
+    /// not applied or was left to another node, could do without that disk.
+    fn needs_faulty_disk(&self, coordinator: u32) -> bool {
+        let Attempt {
+            node: asked,
+            began_ns,
+            ended_ns,
+            outcome,
+            ..
+        } = *self.attempt;
+        let has_delegated = coordinator == asked && !self.failure.offered_to.is_empty();
+        if self.get.is_some() || outcome == Outcome::Refused || has_delegated {
+            return false;
+        }
+
+        // A write moves on from a disk that fails, unless it is a retry to which another node might give a second dot.
+        let is_retry = self.first_ns < began_ns;
+        let faults = if is_retry {
+            &self.run.disk_faults
+        } else {
+            &self.run.disk_stalls
+        };
+        faults.touches(Part::Node(coordinator), began_ns, ended_ns)
     }
 
-    /// Returns whether `coordinator` was not a member, had a fault that matters to the attempt, or could not
-    /// reach a quorum.
+    /// Returns whether `coordinator` had a fault that matters to the attempt, or could not reach a quorum.
     fn has_failed(&self, coordinator: u32) -> bool {
         let Attempt {
             node: asked,
             began_ns,
             ..
         } = *self.attempt;
-        !self.failure.members.contains(&coordinator)
-            || !self.is_connected(asked, coordinator, began_ns)
-            || (self.needs_disk_of_coordinator() && !self.reaches(asked, coordinator))
+        !self.is_connected(asked, coordinator, began_ns)
+            || self.needs_faulty_disk(coordinator)
             || !self.has_quorum(|to| self.reaches(coordinator, to))
     }
 
@@ -338,11 +394,6 @@ impl<'a> Case<'a> {
     fn may_not_have_detected_recovery(&self, coordinator: u32) -> bool {
         !self.has_quorum(|to| self.relies_on(coordinator, to))
             || (self.run.internals.is_none() && !self.relies_on(self.attempt.node, coordinator))
-    }
-
-    /// Returns whether `coordinator` had no quorum without the fallbacks that were full.
-    fn lacks_room(&self, coordinator: u32) -> bool {
-        !self.has_quorum(|to| self.reaches(coordinator, to) && !self.failure.full_fallbacks.contains(&to))
     }
 
     /// Returns whether `node`'s disk had a long queue that the cluster did not cause itself.
@@ -365,10 +416,6 @@ impl<'a> Case<'a> {
 
     /// Returns whether the attempt needed a busy disk.
     fn is_overloaded(&self, coordinator: u32) -> bool {
-        if self.needs_disk_of_coordinator() && self.is_busy(coordinator) {
-            return true;
-        }
-
         let is_free = |to| self.reaches(coordinator, to) && !self.is_busy(to);
         if !self.has_quorum(is_free) {
             return true;
@@ -382,24 +429,10 @@ impl<'a> Case<'a> {
         busy_nodes > 1 && has_busy_home && !self.has_quorum(|to| is_free(to) && self.is_home(to))
     }
 
-    /// Returns whether the attempt timed out, and the timeout was too short for the work plus the unusable
-    /// nodes that `from` had to try.
+    /// Returns whether the timeout was too short for the work plus the unusable nodes that `from` had to try.
     fn lacks_time(&self, from: u32) -> bool {
-        let Attempt {
-            began_ns, ended_ns, ..
-        } = *self.attempt;
-        let has_timed_out = ended_ns.saturating_sub(began_ns) >= self.failure.timeout_ns / 2;
-
-        // A fallback gets a write only after the contacted node has tried the homes, and then tries them
-        // again itself.
-        let is_fallback = from != self.attempt.node && self.run.internals.is_some() && !self.is_home(from);
-        let mut tries = self.tries(from);
-        if is_fallback {
-            tries += self.tries(self.attempt.node);
-        }
-
-        let needed_ns = self.held_ns(from) + self.work_ns(from) + tries * self.run.delays.try_ns;
-        has_timed_out && needed_ns > self.failure.timeout_ns
+        let needed_ns = self.held_ns(from) + self.work_ns() + self.tries(from) * self.run.delays.try_ns;
+        needed_ns > self.failure.timeout_ns
     }
 
     /// Returns how long a stalled disk held a write before giving it back. Until then the write might still
@@ -415,7 +448,7 @@ impl<'a> Case<'a> {
     }
 
     /// Returns how long the attempt takes if every step is as slow as the slowest one at that time.
-    fn work_ns(&self, from: u32) -> u64 {
+    fn work_ns(&self) -> u64 {
         let Some(Internals {
             message_times,
             disk_times,
@@ -425,32 +458,30 @@ impl<'a> Case<'a> {
             return self.run.delays.write_ns;
         };
 
-        let round_trips = match self.get {
-            None => WRITE_ROUND_TRIPS + self.failure.full_fallbacks.len() as u64,
-            Some(_) if self.has_quorum(|to| self.is_home(to) && self.relies_on(from, to)) => GET_ROUND_TRIPS,
-            // The get asks the fallbacks for a copy one at a time.
-            Some(_) => GET_ROUND_TRIPS + self.failure.members.len() as u64,
+        let round_trips = if self.get.is_some() {
+            GET_ROUND_TRIPS
+        } else {
+            WRITE_ROUND_TRIPS
         };
         round_trips * (2 * message_times.during(self.attempt) + disk_times.during(self.attempt))
     }
 
-    /// Counts the unusable nodes that `from` may wait for. All those that it knows to be unreachable count as
-    /// a single try with [`Internals`], and as none without.
+    /// Counts the unusable nodes that `from` may wait for, because it need not know that they are unreachable.
     fn tries(&self, from: u32) -> u64 {
         let Failure { members, homes, .. } = self.failure;
-        let unusable_members = members
-            .iter()
-            .filter(|to| !self.relies_on(from, **to) || self.is_busy(**to));
+        let unusable_members = members.iter().filter(|to| !self.relies_on(from, **to));
         let absent_homes = homes.iter().flatten().filter(|home| !members.contains(home));
 
         // A suspected node can only be passed over if there is a quorum without the suspects.
         let can_skip_suspects = self.has_quorum(|to| self.reaches(from, to) && !self.suspects(from, to));
-        let (known, unknown): (BTreeSet<u32>, BTreeSet<u32>) =
-            unusable_members.chain(absent_homes).copied().partition(|&to| {
-                self.must_have_detected(from, to) || (can_skip_suspects && self.suspects_throughout(from, to))
-            });
-
-        unknown.len() as u64 + u64::from(self.run.internals.is_some() && !known.is_empty())
+        let is_known = |to| {
+            self.must_have_detected(from, to) || (can_skip_suspects && self.suspects_throughout(from, to))
+        };
+        let unknown: BTreeSet<&u32> = unusable_members
+            .chain(absent_homes)
+            .filter(|to| !is_known(**to))
+            .collect();
+        unknown.len() as u64
     }
 
     /// Returns whether `from` had been up, and cut off from `to`, for long enough to detect the failure

@@ -3,6 +3,7 @@
 pub(crate) mod destroyed_writes;
 pub(crate) mod disk_queues;
 pub mod facts;
+pub mod forwards;
 pub mod limits;
 pub(crate) mod local_reads;
 pub(crate) mod losses;

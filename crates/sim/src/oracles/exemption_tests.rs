@@ -112,9 +112,19 @@ impl Fixture {
         self.excuse(Invariant::HintsSuffice)
     }
 
-    /// Returns the exemption used when a get misses the write, although all homes acknowledged it before
-    /// `events`.
-    fn excuse_of_stale_get(mut self, events: impl FnOnce(&mut Self)) -> Option<Exemption> {
+    /// Returns the exemption used when a get of the last two homes misses the write, although the third home
+    /// acknowledged it before `events`.
+    fn excuse_of_stale_get(self, events: impl FnOnce(&mut Self)) -> Option<Exemption> {
+        self.excuse_of_stale_get_after(&[0, 2], events)
+    }
+
+    /// Like [`Self::excuse_of_stale_get`], after the homes at `places` have acknowledged the write.
+    fn excuse_of_stale_get_after(
+        mut self,
+        places: &[usize],
+        events: impl FnOnce(&mut Self),
+    ) -> Option<Exemption> {
+        let by = Vec::from_iter(places.iter().map(|place| self.nodes[*place]));
         let homes = self.nodes[..3].to_vec();
         let write = self.write;
         let call = cartwheel_core::id::CallId(1);
@@ -122,14 +132,14 @@ impl Fixture {
             oracle.overlap.on_put(now, homes[0], RequestId(1));
             oracle
                 .overlap
-                .on_put_acknowledged(now, homes[0], RequestId(1), &key(), write, &homes);
+                .on_put_acknowledged(now, homes[0], RequestId(1), &key(), write, &by);
         });
         events(&mut self);
         let answer = Answer {
             siblings: siblings(&[]),
             seen: None,
             dot: None,
-            by: homes.clone(),
+            by: homes[1..].to_vec(),
         };
         self.at(
             30,
@@ -169,20 +179,35 @@ impl Fixture {
 }
 
 #[test]
-fn a_refused_hint_needs_a_full_disk_during_the_put() {
-    let excuse = |hints, second| {
+fn a_refused_hint_needs_a_full_disk_during_the_put_and_no_other_hint() {
+    let excuse = |is_full: bool, second, has_hint: bool| {
         let mut fixture = Fixture::new();
         let home = fixture.nodes[2];
         let fallback = fixture.nodes[3];
-        (0..hints).for_each(|_| fixture.store(3, Some(home)));
+        if is_full {
+            fixture.store(3, Some(home));
+        }
         fixture.at(second, |oracle, now| {
             oracle.on_hint_refused(now, fallback, home, &key());
         });
+        let needless = fixture.oracle.findings.violations(Invariant::HintLive);
+        assert_eq!(needless.count, u64::from(!is_full));
+        if !has_hint {
+            fixture.processes[NodeIndex::from_id(fallback).position()]
+                .disk
+                .hint_index
+                .clear();
+        }
         fixture.excuse_of_missing_hint()
     };
+    assert_eq!(excuse(true, 20, false), Some(Exemption::HintRefused));
     assert_eq!(
-        [excuse(1, 20), excuse(0, 20), excuse(1, 19)],
-        [Some(Exemption::HintRefused), None, None]
+        [
+            excuse(false, 20, false),
+            excuse(true, 19, false),
+            excuse(true, 20, true)
+        ],
+        [None; 3]
     );
 }
 
@@ -202,6 +227,30 @@ fn a_lost_copy_must_have_mattered_and_excuses_nothing_after_its_repair() {
         (0..3).for_each(|place| fixture.store(place, None));
     };
     assert_eq!(Fixture::new().excuse_of_stale_get(lose_and_repair), None);
+}
+
+#[test]
+fn a_lost_copy_excuses_no_get_that_also_overlaps_the_write_in_an_intact_home() {
+    let excuse = Fixture::new().excuse_of_stale_get_after(&[0, 1, 2], |fixture| fixture.lose_key(2));
+    assert_eq!(excuse, None);
+}
+
+#[test]
+fn a_lost_copy_on_another_node_excuses_a_home_only_if_it_had_the_hint() {
+    let excuse = |hint_place: Option<usize>| {
+        Fixture::new().excuse_of_missing_hint_after(|fixture| {
+            let holder = fixture.nodes[1];
+            fixture.store(1, hint_place.map(|place| fixture.nodes[place]));
+            fixture.at(20, |oracle, now| {
+                oracle.hints_suffice.on_stored(now, holder, &key())
+            });
+            fixture.lose_key(1);
+        })
+    };
+    assert_eq!(
+        [None, Some(0), Some(2)].map(excuse),
+        [None, None, Some(Exemption::CopyLost)]
+    );
 }
 
 #[test]
@@ -567,7 +616,11 @@ fn only_an_operation_that_is_slow_itself_stalls_a_disk_and_only_until_it_ends() 
         let node = NodeIndex::from_number(1);
         let mut facts = Facts::new(&scenario);
         facts.on_disk_work(0, node, None, 2 * SECOND, takes_ns);
-        facts.had_disk_fault(second * SECOND, node)
+        facts
+            .internals(0)
+            .disk_faults
+            .iter()
+            .any(|fault| *fault.period.end() >= second * SECOND)
     };
 
     assert_eq!(

@@ -6,7 +6,6 @@ use cartwheel_core::storage::StorageCompletion;
 use cartwheel_core::{AdminOp, ClientOp, ClientRequest, Input};
 
 use super::Oracle;
-use super::evidence::facts::KeyFact;
 use super::requests::quorum::ReplicaReply;
 use crate::util::node_index::NodeIndex;
 use crate::world::cluster_snapshot::ClusterSnapshot;
@@ -38,7 +37,7 @@ impl Oracle {
             }
             Input::Client(request) => self.on_client_request(snapshot, node, request),
             Input::Peer { from, message } => match message {
-                Message::Replica(message) => self.on_replica_message(snapshot.at_ns, node, *from, message),
+                Message::Replica(message) => self.on_replica_message(node, *from, message),
                 Message::Forward(
                     ForwardMessage::Request { request, value, .. }
                     | ForwardMessage::Offer { request, value, .. },
@@ -97,19 +96,22 @@ impl Oracle {
         }
     }
 
-    pub(super) fn on_in_transit(&mut self, at_ns: u64, node: NodeId, ops: &[OpId]) {
-        self.deadlines.on_in_transit(at_ns, node);
+    pub(super) fn on_in_transit(&mut self, snapshot: &ClusterSnapshot<'_>, node: NodeId, ops: &[OpId]) {
         for op in ops {
-            if let Some(read) = self.known.replica_requests.get(node, *op)
-                && read.state.is_none()
+            let of_replica = self
+                .known
+                .replica_requests
+                .get(node, *op)
+                .map(|request| &request.key);
+            if let Some(key) =
+                of_replica.or_else(|| self.facts.forwards.key_of(NodeIndex::from_id(node), *op))
             {
-                let fact = KeyFact::ReadInTransit(NodeIndex::from_id(node));
-                self.facts.note(at_ns, &read.key, fact);
+                self.deadlines.on_in_transit(snapshot, node, key);
             }
         }
     }
 
-    fn on_replica_message(&mut self, at_ns: u64, node: NodeId, from: NodeId, message: &ReplicaMessage) {
+    fn on_replica_message(&mut self, node: NodeId, from: NodeId, message: &ReplicaMessage) {
         if let Some(op) = message.acknowledges() {
             self.known.replica_requests.on_acknowledgement(node, op, from);
         }
@@ -128,10 +130,6 @@ impl Oracle {
             return;
         };
 
-        if let ReplicaReply::Digest(_) = reply {
-            self.facts
-                .note(at_ns, &read.key, KeyFact::Digest(NodeIndex::from_id(node)));
-        }
         self.quorums
             .on_replica_reply(node, from, read.at_ns, &read.key, reply);
     }

@@ -11,7 +11,6 @@ use cartwheel_core::storage::StorageOp;
 use cartwheel_core::{Answer, ClientError, ClientReply, Event, InvalidRequest, Key, Output};
 
 use super::Oracle;
-use super::evidence::facts::KeyFact;
 use super::findings::found;
 use super::requests::durable::{self, Claim};
 use super::requests::quorum::needs::QuorumNeeds;
@@ -131,7 +130,7 @@ impl Oracle {
         }
     }
 
-    /// Records a refused hint as an excuse, but only if `node` really had no room for it.
+    /// Records a refused hint as an excuse if `node` really had no room for it, and otherwise as a violation.
     pub(super) fn on_hint_refused(
         &mut self,
         snapshot: &ClusterSnapshot<'_>,
@@ -140,10 +139,15 @@ impl Oracle {
         key: &Key,
     ) {
         if self.facts.hint_room.is_full(&snapshot.process(node).config, home) {
-            let node = NodeIndex::from_id(node);
-            self.facts.note(snapshot.at_ns, key, KeyFact::NoRoom(node));
             self.hints_suffice.on_hint_refused(snapshot.at_ns, home, key);
+            return;
         }
+
+        let facts = found(ViolationKind::Other, node, snapshot.at_ns).key(key);
+        self.findings.add(Invariant::HintLive, facts, || {
+            let at = seconds(snapshot.at_ns);
+            format!("{node} refused a hint with {key} for {home} at {at}, although it had room")
+        });
     }
 
     fn on_forward_message_sent(

@@ -99,6 +99,7 @@ impl Oracle {
         let truth = snapshot.truth;
         let after = &change.siblings;
         self.note_stored(snapshot.at_ns, node, key, before, change);
+        self.hints_suffice.on_stored(snapshot, node.id(), key);
         self.follow_hints(snapshot, node, key, update, after);
 
         if self.findings.one_value.contains(key) {
@@ -178,7 +179,6 @@ impl Oracle {
             log.note_expired(&change.siblings);
         }
         self.facts.hint_room.on_update(node, change);
-        self.hints_suffice.on_stored(at_ns, node.id(), key);
         self.retention.on_stored(at_ns, key, &change.siblings);
     }
 

@@ -83,7 +83,7 @@ impl Oracle {
             }
             Message::Replica(ReplicaMessage::ReadReply { result: Err(_), .. })
             | Message::Dots(DotsMessage::Reply { dots: None, .. }) => self.ledger.on_refusal(to),
-            Message::Link(LinkMessage::InTransit { ref ops }) => self.on_in_transit(snapshot.at_ns, to, ops),
+            Message::Link(LinkMessage::InTransit { ref ops }) => self.on_in_transit(snapshot, to, ops),
             Message::Reap(ReapMessage::Ask { op, fence, .. }) => self.fences.on_question(to, from, op, fence),
             Message::Membership(MembershipMessage::Greeting { mine, yours, .. })
                 if snapshot

@@ -360,7 +360,7 @@ impl Simulator<'_> {
         let segment = self.network.send_segment(now_ns, link.ends, bytes.len() as u64);
         connection.writable_ns = now_ns + self.time_until_writable_ns(segment, bytes.len() as u64);
 
-        link.oracle.on_latency(segment.latency_ns);
+        link.oracle.on_delay(now_ns, segment.latency_ns);
         for turn in sent.iter().filter_map(|tracked| tracked.turn) {
             link.oracle
                 .on_written(turn, now_ns + segment.queued_ns, &mut self.oracle.findings);
@@ -442,7 +442,6 @@ impl Simulator<'_> {
         connection.receiver.acknowledge(&mut bytes);
         if !bytes.is_empty() {
             let segment = self.network.send_segment(now_ns, (to, from), bytes.len() as u64);
-            link.oracle.on_latency(segment.queued_ns + segment.latency_ns);
             connection.backward.push(now_ns, segment, bytes);
         }
     }

@@ -283,6 +283,7 @@ impl Evidence<'_> {
             .iter()
             .map(Outage::from)
             .collect();
+        internals.drift_max_ppm = self.scenario.clock.drift_max_ppm;
         internals.message_times = self.network.outages.times.clone();
 
         observations.outages = self.oracle.node_outages.until(self.queue.now());

@@ -1,5 +1,5 @@
 use super::*;
-use crate::Exemption::{CoordinatorFailed, DetectionTime, Overloaded, ShortTimeout};
+use crate::Exemption::{CoordinatorFailed, DetectionTime, Overloaded, ShortTimeout, SizeLimit};
 use crate::{Change, CheckResult, Load, Service, ServiceLog, WriteId, judge_service};
 
 const MS: u64 = 1_000_000;
@@ -111,14 +111,62 @@ fn a_timeout_is_short_only_for_the_messages_and_disks_of_that_moment() {
 }
 
 #[test]
-fn only_a_fallback_that_coordinates_may_wait_for_a_dead_home_again() {
+fn a_timeout_is_short_only_if_the_attempt_has_used_all_of_it_on_the_fastest_clock() {
+    let excuse = |timeout_ms, drift_max_ppm| {
+        let mut fixture = Fixture::new();
+        fixture.internals.disk_times.note(4_990 * MS, 50 * MS);
+        fixture.internals.drift_max_ppm = drift_max_ppm;
+        fixture.failure.timeout_ns = timeout_ms * MS;
+        fixture.excuse_of_write()
+    };
+    assert_eq!([excuse(200, 0), excuse(220, 100_000)], [Some(ShortTimeout); 2]);
+    assert_eq!([excuse(201, 0), excuse(221, 100_000)], [None; 2]);
+}
+
+#[test]
+fn a_limit_excuses_only_the_errors_that_it_can_cause() {
+    let excused = |limit| {
+        let mut kinds = vec![
+            ErrorKind::Timeout,
+            ErrorKind::Overloaded,
+            ErrorKind::TooLarge,
+            ErrorKind::Disconnected,
+            ErrorKind::Rejected,
+        ];
+        kinds.retain(|kind| {
+            let mut fixture = Fixture::new();
+            fixture.failure.limit = Some(limit);
+            fixture.failure.kind = *kind;
+            fixture.excuse_of_write().is_some()
+        });
+        kinds
+    };
+    assert_eq!(excused(ShortTimeout), [ErrorKind::Timeout]);
+    assert_eq!(excused(Overloaded), [ErrorKind::Timeout, ErrorKind::Overloaded]);
+    assert_eq!(excused(SizeLimit), [ErrorKind::TooLarge]);
+}
+
+#[test]
+fn no_outage_excuses_a_write_that_is_refused_as_too_large() {
     let mut fixture = Fixture::new();
-    fixture.outages.push(outage(Part::Node(2), 4_900, 9_000));
-    fixture.failure.timeout_ns = 30 * MS;
-    fixture.failure.offered_to = vec![3];
+    fixture.outages.push(outage(Part::Network, 0, 9_000));
+    fixture.failure.kind = ErrorKind::TooLarge;
     assert_eq!(fixture.excuse_of_write(), None);
-    fixture.failure.offered_to = vec![5];
-    assert_eq!(fixture.excuse_of_write(), Some(ShortTimeout));
+}
+
+#[test]
+fn a_disk_excuses_a_first_attempt_only_if_it_stalls_at_the_coordinator() {
+    let excuse = |node, is_total| {
+        let mut fixture = Fixture::new();
+        fixture.failure.offered_to = vec![2];
+        fixture.internals.disk_faults.push(Outage {
+            is_total,
+            ..outage(Part::Node(node), 4_000, 9_000)
+        });
+        fixture.excuse_of_write()
+    };
+    assert_eq!(excuse(2, true), Some(CoordinatorFailed));
+    assert_eq!([excuse(1, true), excuse(2, false)], [None; 2]);
 }
 
 #[test]

@@ -232,10 +232,10 @@ mod tests {
 
     #[test]
     fn the_drops_that_a_single_value_bucket_is_allowed_are_not_listed_as_broken() {
-        let text = "name = 'drops'\nabout = ''\nduration = '1s'\nsettle = '20s'
+        let text = "name = 'drops'\nabout = ''\nduration = '2s'\nsettle = '20s'
             cluster = { nodes = 3, last_write_wins = true }
             workload.cart = { clients = 4, carts = 1, retries = 0, think = { fixed = { value = '20ms' } } }
-            fault = [{ partition = { at = '500ms', lasts = '400ms', side = [1] } }]
+            fault = [{ partition = { at = '200ms', lasts = '2s', side = [1] } }]
             expect = { lost_writes_max = 1000, availability_min = 1.0 }";
         let report = text.parse::<ScenarioFile>().unwrap().run(1);
 

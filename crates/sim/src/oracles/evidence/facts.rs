@@ -5,11 +5,12 @@ use std::ops::Range;
 
 use cartwheel_check::{Internals, Outage, Part};
 use cartwheel_core::id::RequestId;
-use cartwheel_core::message::{ForwardMessage, MembershipMessage, Message, ReplicaMessage};
+use cartwheel_core::message::Message;
 use cartwheel_core::storage::StorageOp;
 use cartwheel_core::{Event, Input, Key, Output};
 
 use super::disk_queues::{Access, DiskQueues};
+use super::forwards::Forwards;
 use super::limits::HintRoom;
 use super::service::ServiceRecord;
 use crate::scenario::faults::Fault;
@@ -21,6 +22,7 @@ use crate::world::cluster_snapshot::ClusterSnapshot;
 #[derive(Debug, Default)]
 pub(crate) struct Facts {
     pub queues: DiskQueues,
+    pub forwards: Forwards,
     pub hint_room: HintRoom,
     pub service: ServiceRecord,
     /// For each key, when each [`KeyFact`] last occurred.
@@ -37,16 +39,8 @@ pub(crate) struct Facts {
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum KeyFact {
-    /// The first node told the second to coordinate a write.
-    PassedOn(NodeIndex, NodeIndex),
-    /// The node refused a hint for which it had no room.
-    NoRoom(NodeIndex),
     /// The node's disk stored a copy of a key it did not have.
     NewCopy(NodeIndex),
-    /// The node received the digest of a copy.
-    Digest(NodeIndex),
-    /// A link told the node that a state which it had asked for was still being transferred.
-    ReadInTransit(NodeIndex),
     /// A record exceeded the limits of the scenario's disks.
     TooLarge,
 }
@@ -63,12 +57,6 @@ struct NodeFacts {
 #[derive(Clone, Copy, Debug, Default)]
 struct PeerFacts {
     suspected_since_ns: Option<u64>,
-    /// Whether the peer's cluster state has arrived since the node started. Until then, the node cannot rule
-    /// out that its disk is stale.
-    is_compared: bool,
-    /// The last time that a get at the peer could not use this node's copy. That happens if one of the two
-    /// has restarted and has not yet compared cluster states with the other, or if this node is not serving.
-    withheld_ns: Option<u64>,
 }
 
 impl Facts {
@@ -103,12 +91,6 @@ impl Facts {
         })
     }
 
-    pub fn had_disk_fault(&self, since_ns: u64, node: NodeIndex) -> bool {
-        self.disk_faults
-            .iter()
-            .any(|outage| outage.part == Part::Node(node.number()) && *outage.period.end() >= since_ns)
-    }
-
     /// Returns the start of a stall whose backlog the disk may still be processing, or `now_ns` if there is
     /// none.
     pub fn stall_began_ns(&self, now_ns: u64, node: NodeIndex) -> u64 {
@@ -125,12 +107,6 @@ impl Facts {
 
     pub fn was_recovering(&self, since_ns: u64, node: NodeIndex) -> bool {
         self.nodes[node.position()].recovering_ns >= Some(since_ns)
-    }
-
-    /// Returns whether, at some time since `since_ns`, a get at `coordinator` could not use the copy at
-    /// `replica` because one of them was still starting or the replica was not serving.
-    pub fn has_withheld(&self, since_ns: u64, replica: NodeIndex, coordinator: NodeIndex) -> bool {
-        self.nodes[replica.position()].peers[coordinator.position()].withheld_ns >= Some(since_ns)
     }
 
     /// Records a fault. `end_ns` is when all faults end at the latest.
@@ -222,7 +198,6 @@ impl Facts {
         self.queues.on_stop(now_ns, node);
         for peer in NodeIndex::all(self.nodes.len()) {
             self.end_suspicion(now_ns, node, peer);
-            self.peer(node, peer).is_compared = false;
         }
     }
 
@@ -244,34 +219,18 @@ impl Facts {
         if !matches!(message, Message::Link(_)) {
             self.end_suspicion(now_ns, node, from);
         }
-
-        // After a restart, a peer's reply cannot count until the node has compared their cluster states.
-        if let Message::Replica(ReplicaMessage::ReadReply { .. } | ReplicaMessage::DigestReply { .. }) =
-            message
-            && snapshot.processes[node.position()].starts > 1
-            && !self.peer(node, from).is_compared
-        {
-            // The two nodes swap places here, because this fact is kept with the one whose copy went unused.
-            self.peer(from, node).withheld_ns = Some(now_ns);
-        }
-
-        let Message::Membership(message) = message else {
-            return;
-        };
-        self.peer(node, from).is_compared |= match message {
-            MembershipMessage::State { cluster, .. } => cluster.is_same_cluster(status.cluster()),
-            MembershipMessage::Digest { digest, .. } | MembershipMessage::Greeting { digest, .. } => {
-                *digest == status.cluster_digest()
-            }
-            MembershipMessage::Occupied(_) => false,
-        };
     }
 
     pub fn on_output(&mut self, snapshot: &ClusterSnapshot<'_>, node: NodeIndex, output: &Output) {
         let now_ns = snapshot.at_ns;
         match output {
             Output::Storage(request) => self.queues.on_submitted(now_ns, node, request.ticket),
-            Output::Send { to, message } => self.on_sent(snapshot, node, NodeIndex::from_id(*to), message),
+            Output::Send {
+                to,
+                message: Message::Forward(message),
+            } => self
+                .forwards
+                .on_sent(now_ns, (node, NodeIndex::from_id(*to)), message),
             Output::Event(Event::Suspected { node: peer }) => {
                 self.peer(node, NodeIndex::from_id(*peer))
                     .suspected_since_ns
@@ -279,29 +238,6 @@ impl Facts {
             }
             Output::Event(Event::Alive { node: peer }) => {
                 self.end_suspicion(now_ns, node, NodeIndex::from_id(*peer));
-            }
-            // The node starts over, as after a restart.
-            Output::Event(Event::OldDataKept | Event::OldCopy { .. }) => {
-                for peer in &mut self.nodes[node.position()].peers {
-                    peer.is_compared = false;
-                }
-            }
-            _ => {}
-        }
-    }
-
-    fn on_sent(&mut self, snapshot: &ClusterSnapshot<'_>, node: NodeIndex, to: NodeIndex, message: &Message) {
-        let now_ns = snapshot.at_ns;
-        match message {
-            Message::Forward(ForwardMessage::Proceed { key, .. } | ForwardMessage::Request { key, .. }) => {
-                self.note(now_ns, key, KeyFact::PassedOn(node, to));
-            }
-            Message::Replica(ReplicaMessage::ReadReply { result: Err(_), .. }) => {
-                let process = &snapshot.processes[node.position()];
-                let peer = self.peer(node, to);
-                if (process.starts > 1 && !peer.is_compared) || !process.takes_part(now_ns) {
-                    peer.withheld_ns = Some(now_ns);
-                }
             }
             _ => {}
         }
@@ -342,6 +278,7 @@ impl Facts {
         self.keys
             .retain(|_, facts| facts.last().is_some_and(|(_, ns)| *ns >= at_ns));
         self.too_large.retain(|_, ns| *ns >= at_ns);
+        self.forwards.forget_before(at_ns);
         self.queues.forget_before(at_ns);
     }
 }

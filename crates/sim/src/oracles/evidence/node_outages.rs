@@ -89,7 +89,7 @@ impl NodeOutages {
         self.nodes[node.position()].starting_since_ns.get_or_insert(at_ns);
     }
 
-    pub fn is_starting(&self, node: NodeIndex) -> bool {
+    fn is_starting(&self, node: NodeIndex) -> bool {
         self.nodes[node.position()].starting_since_ns.is_some()
     }
 
@@ -129,7 +129,11 @@ impl NodeOutages {
             .monotonic_time(node.id())
             .since(process.clock.read(up_ns).monotonic);
         let own = status.cluster().members.get(&node.id());
-        let is_member = own.is_some_and(|own| own.status == MemberStatus::Member);
+        // A leaving member stops serving once it has handed over its partitions.
+        let is_home = status.cluster().ring.members().contains(&node.id());
+        let is_member = own.is_some_and(|own| {
+            own.status == MemberStatus::Member || (own.status == MemberStatus::Leaving && is_home)
+        });
         if is_member && waited > process.config.start_wait + process.config.gossip_interval {
             let facts = found(ViolationKind::Other, node.id(), snapshot.at_ns);
             findings.add(Invariant::RingConverge, facts, || {

@@ -65,8 +65,6 @@ impl OneValueBuckets {
     }
 
     pub fn on_request(&mut self, at_ns: u64, op: &AdminOp) {
-        self.keys.change_each(|versions| versions.safe.clear());
-
         match op {
             AdminOp::SetProps { bucket, props }
                 if asks_for_one_value(props) && bucket.bucket_type == Key::DEFAULT_TYPE =>
@@ -86,8 +84,9 @@ impl OneValueBuckets {
             {
                 self.types.entry(name.clone()).or_insert(at_ns);
             }
-            _ => {}
+            _ => return,
         }
+        self.keys.change_each(|versions| versions.safe.clear());
     }
 
     /// Ends the periods of buckets for which all nodes keep siblings again. A node that is down may not know
@@ -162,14 +161,22 @@ impl OneValueBuckets {
         }
     }
 
+    /// Returns the recent writes of `key` that no other write can have displaced.
+    pub fn safe_writes(&self, key: &Key) -> Vec<WriteId> {
+        let safe = self.keys.get(key).into_iter().flat_map(|versions| &versions.safe);
+        safe.filter_map(|(write, _)| *write).collect()
+    }
+
     /// Returns when `key`'s bucket was single-valued, or `None` if it has always kept siblings.
     pub fn period(&self, key: &Key) -> Option<RangeInclusive<u64>> {
         if self.is_default {
             Some(0..=OPEN_END)
         } else if let Some(since_ns) = self.types.get(key.bucket_type()) {
             Some(*since_ns..=OPEN_END)
-        } else {
+        } else if key.bucket_type() == Key::DEFAULT_TYPE {
             self.periods.get(key.bucket()).cloned()
+        } else {
+            None
         }
     }
 

@@ -17,7 +17,7 @@ use crate::oracles::Findings;
 use crate::oracles::evidence::losses::Losses;
 use crate::oracles::evidence::one_value::Missing;
 use crate::oracles::findings::{found, number};
-use crate::oracles::requests::durable::{Claim, covers};
+use crate::oracles::requests::durable::Claim;
 use crate::oracles::versions::ledger::LedgerOracle;
 use crate::scenario::invariant::Invariant;
 use crate::util::words::{join, seconds};
@@ -149,10 +149,6 @@ impl RingChange {
                 continue;
             }
             let state = &without_forgotten(snapshot.truth, state);
-            // A state that the old home no longer has may have gone before a new home could fetch it.
-            if !covers(snapshot.truth, snapshot.disk(*old).read(key), state) {
-                continue;
-            }
             if is_gone(snapshot, *old) {
                 findings.skip(Skip::ClusterChanged);
                 continue;

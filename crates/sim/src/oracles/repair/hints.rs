@@ -3,6 +3,8 @@
 //! The oracle inspects all disks periodically. A hint is deliverable while both its holder and its home are
 //! up, their disks work, and no fault affects the links between them. The oracle reports a hint that stays
 //! deliverable for longer than the limit. The timer restarts when the key's state changes.
+//!
+//! A node that refuses a hint although it has room for it breaks the invariant too.
 
 use std::collections::BTreeMap;
 
@@ -21,7 +23,7 @@ use crate::world::cluster_snapshot::ClusterSnapshot;
 
 /// The number of hints delivered to one home at a time (`hint_batch_max`, which no scenario sets).
 const PAGE_KEYS_MAX: u64 = 64;
-/// A pass waits one second longer for its replies for each this many bytes of values, in case the link is slow.
+/// A pass may wait one second longer for its replies for each this many bytes of values, in case the link is slow.
 const PAGE_BYTES_PER_SECOND: u64 = 256 << 10;
 
 /// How long a deliverable hint may wait.
@@ -35,6 +37,8 @@ pub struct DeliveryLimit {
     /// The time per record while background work is throttled to its minimum rate, or zero without
     /// throttling.
     record_ns: u64,
+    /// Whether a page can be lost or slow without a fault.
+    has_poor_links: bool,
 }
 
 /// While background work is throttled to its minimum rate, hint delivery shares that rate with anti-entropy
@@ -79,14 +83,15 @@ impl DeliveryLimit {
             page_ns: drifted(wait),
             second_ns: drifted(1_000_000_000),
             record_ns: drifted(record_ns),
+            has_poor_links: scenario.network.loss.value() > 0.0 || scenario.network.bandwidth_kib > 0,
         }
     }
 
     /// Returns the time limit for all hints of a home. The node stores `keys` hints for it, and `all` hints
-    /// in total. The values in the largest page that it has sent there had `page_bytes`.
+    /// in total. It may be waiting for the replies to a page whose values had `page_bytes`.
     pub fn ns(self, keys: usize, page_bytes: u64, all: usize) -> u64 {
         self.attempts * self.attempt_ns
-            + 10 * page_bytes / PAGE_BYTES_PER_SECOND * self.second_ns / 10
+            + page_bytes * self.second_ns / PAGE_BYTES_PER_SECOND
             + (keys as u64).div_ceil(PAGE_KEYS_MAX) * self.page_ns
             + (all as u64 * BACKGROUND_SHARE + BACKGROUND_QUEUE) * self.record_ns
     }
@@ -100,9 +105,10 @@ pub struct HintOracle {
     pages: BTreeMap<(NodeId, NodeId), SentPages>,
 }
 
-/// The hinted states that a node has sent to one home. Those of one instant form a page.
+/// The hinted states that a node has sent to one home since it last had no hint for it. Those of one instant form a page.
 #[derive(Debug, Default)]
 struct SentPages {
+    first_at_ns: Option<u64>,
     last_at_ns: u64,
     last_bytes: u64,
     largest_bytes: u64,
@@ -110,12 +116,24 @@ struct SentPages {
 
 impl SentPages {
     fn add(&mut self, at_ns: u64, bytes: u64) {
+        self.first_at_ns.get_or_insert(at_ns);
         if at_ns != self.last_at_ns {
             self.last_at_ns = at_ns;
             self.last_bytes = 0;
         }
         self.last_bytes += bytes;
         self.largest_bytes = self.largest_bytes.max(self.last_bytes);
+    }
+
+    /// Returns the size of the largest page, if a page may have gone unanswered. Over good links, that takes a fault
+    /// since the first one was sent.
+    fn delayed_bytes(&self, has_poor_links: bool, deliverable_since: Option<u64>) -> u64 {
+        let had_fault = deliverable_since.is_none() || deliverable_since >= self.first_at_ns;
+        if has_poor_links || had_fault {
+            self.largest_bytes
+        } else {
+            0
+        }
     }
 }
 
@@ -170,12 +188,19 @@ impl HintOracle {
     }
 
     pub fn inspect(&mut self, snapshot: &ClusterSnapshot<'_>, findings: &mut Findings) {
+        self.pages.retain(|(holder, home), _| {
+            let keys = snapshot.disk(*holder).hint_index.get(home);
+            keys.is_some_and(|keys| !keys.is_empty())
+        });
+
         let mut found = Vec::new();
         for (holder, process) in NodeIndex::all(snapshot.processes.len()).zip(snapshot.processes) {
             for (&home, keys) in &process.disk.hint_index {
                 let deliverable_since = deliverable_since(snapshot, holder, NodeIndex::from_id(home));
                 let pages = self.pages.get(&(holder.id(), home));
-                let page_bytes = pages.map_or(0, |pages| pages.largest_bytes);
+                let page_bytes = pages.map_or(0, |pages| {
+                    pages.delayed_bytes(self.limit.has_poor_links, deliverable_since)
+                });
                 let limit_ns = self.limit.ns(keys.len(), page_bytes, process.disk.hints());
                 for key in keys {
                     found.push(FoundHint {
@@ -277,6 +302,7 @@ mod tests {
         page_ns: 500_000_000,
         second_ns: 1_000_000_000,
         record_ns: 0,
+        has_poor_links: false,
     };
 
     fn found(state: u128, deliverable_since: Option<u64>) -> Vec<FoundHint> {
@@ -340,10 +366,14 @@ mod tests {
     }
 
     #[test]
-    fn only_large_values_get_more_time() {
-        assert_eq!(LIMIT.ns(1, 25 << 10, 1), 4_500_000_000);
-        assert_eq!(LIMIT.ns(1, (256 << 10) - 1, 1), 5_400_000_000);
+    fn a_large_page_gets_more_time_only_if_it_may_have_gone_unanswered() {
         assert_eq!(LIMIT.ns(1, 1 << 20, 1), 8_500_000_000);
+
+        let mut pages = SentPages::default();
+        pages.add(10, 100);
+        assert_eq!(pages.delayed_bytes(false, Some(9)), 0);
+        assert_eq!(pages.delayed_bytes(false, Some(11)), 100);
+        assert_eq!(pages.delayed_bytes(true, Some(9)), 100);
     }
 
     #[test]

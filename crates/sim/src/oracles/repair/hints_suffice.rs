@@ -5,15 +5,16 @@
 //! for it. Once all homes are up and no hint is left, every home must therefore hold the write or a later
 //! version.
 //!
-//! A write is exempt if a fault has since hit a home or a node that had stored it. A home is exempt if there was no
-//! room for its hint during the put, or if the coordinator stopped or had a failing disk before any disk had that hint.
+//! A home is exempt if a fault has since hit it, or a node with a hint for it. One that has become a home later
+//! depends on all nodes that stored the key. A home is also exempt if no disk had its hint when the put ended,
+//! because there was no room, or because the coordinator stopped or had a failing disk.
 
 use std::collections::BTreeMap;
 
 use cartwheel_check::{Exemption, ViolationKind, WriteId};
 use cartwheel_core::Key;
 use cartwheel_core::id::NodeId;
-use cartwheel_core::ring::Ring;
+use cartwheel_core::ring::{Ring, RingVersion};
 
 use crate::oracles::Findings;
 use crate::oracles::evidence::NodeKnowledge;
@@ -35,6 +36,8 @@ pub struct HintsSufficeOracle {
     refused_hints: BTreeMap<Key, BTreeMap<NodeId, u64>>,
     /// For each key, when each node last stored it or was a home for a put to it.
     holders: BTreeMap<Key, BTreeMap<NodeId, u64>>,
+    /// For each key and home, when each node last stored the key with a hint for that home.
+    hint_holders: BTreeMap<(Key, NodeId), BTreeMap<NodeId, u64>>,
 }
 
 #[derive(Clone, Debug)]
@@ -42,6 +45,9 @@ struct AckedPut {
     received_ns: u64,
     acknowledged_ns: u64,
     coordinator: NodeId,
+    /// The coordinator's ring at the acknowledgement, and the key's homes in it.
+    ring: Option<RingVersion>,
+    homes: Vec<NodeId>,
     key: Key,
     write: WriteId,
 }
@@ -76,9 +82,9 @@ impl AckedPut {
 struct FinishedPut {
     put: AckedPut,
     was_healthy: bool,
-    /// The homes that had a hint with the write when a fault at the coordinator ended the put.
+    /// The homes that had a hint with the write when the put ended, if that may have been too early.
     hinted: Vec<NodeId>,
-    /// The homes for which there was no room for a hint before the put finished.
+    /// The homes for which there was no room for a hint, and that had none when the put ended.
     unhinted: Vec<NodeId>,
 }
 
@@ -136,13 +142,14 @@ impl HintsSufficeOracle {
             return;
         }
 
-        for home in snapshot.homes(key) {
-            self.on_stored(snapshot.at_ns, *home, key);
-        }
+        let holders = self.holders.entry(key.clone()).or_default();
+        holders.extend(snapshot.homes(key).iter().map(|home| (*home, snapshot.at_ns)));
         self.running.push(AckedPut {
             received_ns,
             acknowledged_ns: snapshot.at_ns,
             coordinator,
+            ring: snapshot.ring(coordinator).map(Ring::version),
+            homes: snapshot.read_homes(coordinator, key).to_vec(),
             key: key.clone(),
             write,
         });
@@ -162,10 +169,32 @@ impl HintsSufficeOracle {
             .insert(home, at_ns);
     }
 
-    pub fn on_stored(&mut self, at_ns: u64, node: NodeId, key: &Key) {
-        if self.applies {
-            self.holders.entry(key.clone()).or_default().insert(node, at_ns);
+    pub fn on_stored(&mut self, snapshot: &ClusterSnapshot<'_>, node: NodeId, key: &Key) {
+        if !self.applies {
+            return;
         }
+
+        self.holders
+            .entry(key.clone())
+            .or_default()
+            .insert(node, snapshot.at_ns);
+        for (home, keys) in &snapshot.disk(node).hint_index {
+            if keys.contains(key) {
+                let holders = self.hint_holders.entry((key.clone(), *home)).or_default();
+                holders.insert(node, snapshot.at_ns);
+            }
+        }
+    }
+
+    /// Returns the nodes whose loss of the key can leave `home` without the write. `ring` is the final one.
+    fn sources(&self, put: &AckedPut, ring: &Ring, home: NodeId) -> Vec<NodeId> {
+        let was_home = put.ring == Some(ring.version()) && put.homes.contains(&home);
+        let holders = if was_home {
+            self.hint_holders.get(&(put.key.clone(), home))
+        } else {
+            self.holders.get(&put.key)
+        };
+        nodes_since(holders, put.received_ns).chain([home]).collect()
     }
 
     /// Finishes the puts whose coordinators have nothing left to do for them. A later fault there is no excuse.
@@ -179,15 +208,17 @@ impl HintsSufficeOracle {
             let process = snapshot.process(put.coordinator);
             let has_run = process.node.is_some() && process.started_ns <= put.received_ns;
             let was_healthy = has_run && put.has_working_disk(snapshot, process);
-            let hinted = if was_healthy {
+            let mut unhinted = Vec::from_iter(nodes_since(self.refused_hints.get(&put.key), put.received_ns));
+            let hinted = if was_healthy && unhinted.is_empty() {
                 Vec::new()
             } else {
                 put.hinted_homes(snapshot)
             };
+            unhinted.retain(|home| !hinted.contains(home));
             self.finished.push(FinishedPut {
                 was_healthy,
                 hinted,
-                unhinted: nodes_since(self.refused_hints.get(&put.key), put.received_ns).collect(),
+                unhinted,
                 put,
             });
         }
@@ -214,13 +245,14 @@ impl HintsSufficeOracle {
                 coordinator,
                 key,
                 write,
+                ..
             } = &finished.put;
 
-            let mut holders = nodes_since(self.holders.get(key), *received_ns);
+            let mut sources = self.sources(&finished.put, ring, home).into_iter();
             if finished.unhinted.contains(&home) {
                 findings.exempt(Exemption::HintRefused);
             } else if finished.has_abandoned(home)
-                || holders.any(|node| known.losses.is_hit_since(*received_ns, node, key))
+                || sources.any(|node| known.losses.is_hit_since(*received_ns, node, key))
             {
                 findings.exempt(Exemption::CopyLost);
             } else {

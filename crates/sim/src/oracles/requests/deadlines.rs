@@ -2,7 +2,8 @@
 //! is left.
 //!
 //! By then, the client may have retried the write and overwritten it. Each node measures the time on its own
-//! monotonic clock, from when the request or the offer to coordinate arrived.
+//! monotonic clock, from when the request or the offer to coordinate arrived. If the client has set no timeout, the
+//! default one starts again whenever a link reports that a message with the key is moving.
 
 use std::time::Duration;
 
@@ -23,8 +24,8 @@ const REMEMBERED_NS: u64 = 60_000_000_000;
 
 #[derive(Debug, Default)]
 pub struct DeadlineOracle {
-    /// When a link last told each node that a large message was moving, which extends deadlines.
-    in_transit_ns: Lookup<NodeId, u64>,
+    /// The last report to each node that a large message with a key was moving.
+    transfers: Lookup<(NodeId, Key), Transfer>,
     /// The latest deadline of any attempt that has reached the node.
     deadlines: Lookup<(NodeId, RequestId), Deadline>,
     /// When old deadlines were last removed.
@@ -41,9 +42,20 @@ struct Deadline {
     extensible_since_ns: Option<u64>,
 }
 
+#[derive(Clone, Copy, Debug)]
+struct Transfer {
+    reported_ns: u64,
+    /// The deadline that the report grants, on the node's monotonic clock.
+    deadline: Instant,
+}
+
 impl DeadlineOracle {
-    pub fn on_in_transit(&mut self, at_ns: u64, node: NodeId) {
-        self.in_transit_ns.insert(node, at_ns);
+    pub fn on_in_transit(&mut self, snapshot: &ClusterSnapshot<'_>, node: NodeId, key: &Key) {
+        let transfer = Transfer {
+            reported_ns: snapshot.at_ns,
+            deadline: snapshot.monotonic_time(node) + snapshot.process(node).config.request_timeout,
+        };
+        self.transfers.insert((node, key.clone()), transfer);
     }
 
     /// Called when a client or peer asks `node` to complete a write within `time_left`.
@@ -90,12 +102,15 @@ impl DeadlineOracle {
         };
         findings.count(Invariant::Deadline, 1);
 
-        let late = (snapshot.monotonic_time(node) + time_given).since(deadline.on_node);
+        let begins_by = snapshot.monotonic_time(node) + time_given;
+        let late = begins_by.since(deadline.on_node);
         if late.is_zero() {
             return;
         }
         if let Some(since_ns) = deadline.extensible_since_ns
-            && self.in_transit_ns.get(&node) >= Some(&since_ns)
+            && let Some(transfer) = self.transfers.get(&(node, key.clone()))
+            && transfer.reported_ns >= since_ns
+            && begins_by <= transfer.deadline
         {
             findings.skip(Skip::SlowTransfer);
             return;
@@ -118,6 +133,8 @@ impl DeadlineOracle {
             self.forgotten_ns = now_ns;
             self.deadlines
                 .retain(|_, deadline| deadline.true_ns.saturating_add(REMEMBERED_NS) > now_ns);
+            self.transfers
+                .retain(|_, transfer| transfer.reported_ns + REMEMBERED_NS > now_ns);
         }
     }
 }
@@ -157,7 +174,7 @@ mod tests {
             };
             for (transfer_ms, has_timeout, violations) in [(50, false, 1), (150, false, 0), (150, true, 1)] {
                 let mut oracle = DeadlineOracle::default();
-                oracle.on_in_transit(at(transfer_ms).at_ns, NodeId(1));
+                oracle.on_in_transit(&at(transfer_ms), NodeId(1), &key());
                 for ms in [100, 200] {
                     oracle.on_request(&at(ms), NodeId(1), RequestId(1), Duration::from_millis(100));
                     if !has_timeout {
@@ -175,6 +192,26 @@ mod tests {
                 );
                 assert_eq!(findings.violations(Invariant::Deadline).count, violations);
             }
+        });
+    }
+
+    #[test]
+    fn a_transfer_grants_one_more_timeout_and_only_to_its_own_key() {
+        with_running_cluster(|snapshot| {
+            let node = NodeId(1);
+            let timeout = snapshot.process(node).config.request_timeout;
+            let is_late = |moving: &Key, given| {
+                let mut oracle = DeadlineOracle::default();
+                oracle.on_request(snapshot, node, RequestId(1), Duration::ZERO);
+                oracle.allow_extension(snapshot.at_ns, node, RequestId(1));
+                oracle.on_in_transit(snapshot, node, moving);
+                let mut findings = Findings::default();
+                oracle.on_begun(snapshot, node, RequestId(1), &key(), given, &mut findings);
+                findings.violations(Invariant::Deadline).count > 0
+            };
+            assert!(!is_late(&key(), timeout));
+            assert!(is_late(&key(), timeout + Duration::from_millis(1)));
+            assert!(is_late(&Key::new(b"b", b"other"), timeout));
         });
     }
 }

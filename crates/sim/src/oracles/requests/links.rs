@@ -5,7 +5,7 @@
 //! - A queue drops no message for lack of space while it holds less than half its byte limit, not counting
 //!   its largest value.
 
-use cartwheel_check::{Skip, ViolationKind};
+use cartwheel_check::{Peaks, Skip, ViolationKind};
 use cartwheel_core::QueuedValues;
 use cartwheel_core::message::{Message, ReplicaMessage};
 use cartwheel_core::version::Siblings;
@@ -34,7 +34,8 @@ impl LinkOracle {
             limits,
             bandwidth_kib,
             free_ns: 0,
-            longest_delay_ns: 0,
+            delays: Peaks::default(),
+            released_ns: 0,
             blocked_until_ns: u64::MAX,
             background_reads: Vec::new(),
         }
@@ -72,7 +73,7 @@ impl LinkOracle {
 
         let due_ns = self.free_ns.max(now_ns);
         self.free_ns = due_ns + self.time_ns(bytes + OVERHEAD_BYTES);
-        self.on_latency(self.free_ns - now_ns);
+        self.on_delay(now_ns, self.free_ns - now_ns);
 
         // The link uses the size that counts towards a data type's limits, which can exceed its encoded size.
         let value_bytes = DeltaWriter::state_of(message).map_or(0, Siblings::value_bytes);
@@ -83,8 +84,12 @@ impl LinkOracle {
         })
     }
 
-    pub fn on_latency(&mut self, latency_ns: u64) {
-        self.longest_delay_ns = self.longest_delay_ns.max(latency_ns);
+    /// Records the network's latency for a write, or the backlog of small messages. Either excuses only the messages
+    /// that wait at the time.
+    pub fn on_delay(&mut self, now_ns: u64, delay_ns: u64) {
+        if self.bandwidth_kib > 0 {
+            self.delays.note(now_ns, delay_ns);
+        }
     }
 
     pub fn on_obstacle(&mut self, until_ns: u64) {
@@ -101,14 +106,15 @@ impl LinkOracle {
             findings.skip(Skip::Unreachable);
             // Later messages wait behind those that were held back.
             self.free_ns = self.free_ns.max(leaves_ns);
-            self.on_latency(leaves_ns - turn.queued_ns);
+            self.released_ns = leaves_ns;
             return;
         }
 
         findings.count(Invariant::LinksFlow, 1);
-        let allowed_ns =
-            OVERSHOOT * (2 * self.longest_delay_ns + DELAY_NS + self.time_ns(self.limits.small_bytes_max));
-        if leaves_ns > turn.due_ns + allowed_ns {
+        self.delays.forget_before(turn.queued_ns);
+        let delay_ns = self.delays.since(turn.queued_ns);
+        let allowed_ns = OVERSHOOT * (2 * delay_ns + DELAY_NS + self.time_ns(self.limits.small_bytes_max));
+        if leaves_ns > turn.due_ns.max(self.released_ns) + allowed_ns {
             let (from, to) = self.ends;
             let facts = found(ViolationKind::Other, from.id(), turn.queued_ns).peer(to.number());
             findings.add(Invariant::LinksFlow, facts, || {
@@ -185,5 +191,35 @@ mod tests {
                 is_checked
             );
         }
+    }
+
+    #[test]
+    fn a_delay_or_an_outage_excuses_no_wait_long_after_it() {
+        const SECOND: u64 = 1_000_000_000;
+        let is_late = |queued_ns, cause: fn(&mut LinkOracle)| {
+            let mut oracle = LinkOracle::new((NodeIndex::FIRST, NodeIndex::FIRST), Limits::default(), 1_000);
+            oracle.on_connected(0);
+            cause(&mut oracle);
+            let turn = Turn {
+                queued_ns,
+                due_ns: queued_ns,
+            };
+            let mut findings = Findings::default();
+            oracle.on_written(turn, queued_ns + SECOND, &mut findings);
+            findings.violations(Invariant::LinksFlow).count > 0
+        };
+        let delay = |oracle: &mut LinkOracle| oracle.on_delay(SECOND, SECOND);
+        let outage = |oracle: &mut LinkOracle| {
+            let held = Turn {
+                queued_ns: 0,
+                due_ns: 0,
+            };
+            oracle.on_written(held, 3 * SECOND, &mut Findings::default());
+        };
+
+        let short_delay = |oracle: &mut LinkOracle| oracle.on_delay(2 * SECOND, SECOND / 100);
+        assert!(!is_late(SECOND, delay) && is_late(3 * SECOND, delay));
+        assert!(is_late(SECOND, short_delay));
+        assert!(!is_late(2 * SECOND, outage) && is_late(3 * SECOND, outage));
     }
 }

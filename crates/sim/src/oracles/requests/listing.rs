@@ -7,7 +7,7 @@
 //! a key that another disk knows to be deleted.
 //!
 //! Only a listing that has asked for less than a majority may be marked as partial. That excuses it from the
-//! majority, and from the first homes that it could not ask.
+//! majority, and from the first homes that it could not ask. There must be a member that it could not ask.
 //!
 //! If a fault silently removed keys from a disk, the oracle stops requiring them. A home that is recovering a
 //! lost disk counts as holding what the other homes held at the time of the loss.
@@ -268,6 +268,7 @@ impl ListingOracle {
         }
 
         running.allow_for_expiry(snapshot, expiry, findings);
+        running.check_partial_mark(snapshot, node, self.patience_ns, findings);
         running.allow_for_unasked_homes(snapshot, self.patience_ns, findings);
 
         findings.count(Invariant::ListingTruth, 1);
@@ -422,17 +423,40 @@ impl ActiveListing {
             return;
         }
 
+        let mut required = std::mem::take(&mut self.required_of_first_homes);
+        let is_excused = |key: &Key| !self.could_ask(snapshot, &snapshot.first_homes(key, 1), patience_ns);
+        if required.extract_if(.., is_excused).count() > 0 {
+            findings.skip(Skip::Unreachable);
+        }
+        self.required_of_first_homes = required;
+    }
+
+    fn check_partial_mark(
+        &self,
+        snapshot: &ClusterSnapshot<'_>,
+        node: NodeId,
+        patience_ns: u64,
+        findings: &mut Findings,
+    ) {
+        if self.is_partial
+            && let Some(ring) = snapshot.ring(node)
+            && self.could_ask(snapshot, ring.members(), patience_ns)
+        {
+            let problem = "is partial, although it could ask every member";
+            self.report(snapshot.at_ns, node, None, problem, findings);
+        }
+    }
+
+    /// Returns whether the coordinator has had no reason to do without any of `homes`.
+    fn could_ask(&self, snapshot: &ClusterSnapshot<'_>, homes: &[NodeId], patience_ns: u64) -> bool {
         let may_miss_reply = snapshot.network.outages.last_disruption_ns >= Some(self.began_ns);
         let may_ask_others =
             self.is_replanned || may_miss_reply || snapshot.at_ns - self.began_ns >= patience_ns;
-        let could_ask = |home: &NodeId| {
+        let is_available = |home: &NodeId| {
             let up_since = snapshot.process(*home).up_since(snapshot.at_ns);
             !self.avoided.contains(home) && up_since.is_some_and(|since_ns| since_ns <= self.began_ns)
         };
-        let is_excused = |key: &Key| may_ask_others || !snapshot.first_homes(key, 1).iter().all(could_ask);
-        if self.required_of_first_homes.extract_if(.., is_excused).count() > 0 {
-            findings.skip(Skip::Unreachable);
-        }
+        !may_ask_others && homes.iter().all(is_available)
     }
 
     /// Stops permitting the keys that had certainly expired, and requiring those that may have.

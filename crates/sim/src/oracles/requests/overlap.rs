@@ -202,7 +202,16 @@ impl OverlapOracle {
         }
 
         let mut accounted_for = shown;
-        for (exemption, writes) in self.acked.get(&get.key).iter().flat_map(|acked| &acked.exempt) {
+        let acked = self.acked.get(&get.key);
+        for (exemption, writes) in acked.iter().flat_map(|acked| &acked.exempt) {
+            // Each lost copy takes only one home out of the overlap.
+            let intact_count = home_count.saturating_sub(acked.map_or(0, |acked| acked.losses.len()));
+            if *exemption == Exemption::CopyLost
+                && let Some(survivor) = get.acked.find_missing(truth, &accounted_for, intact_count)
+            {
+                return Some(survivor);
+            }
+
             accounted_for.join(writes);
             let Some(other) = get.acked.find_missing(truth, &accounted_for, home_count) else {
                 findings.exempt(*exemption);

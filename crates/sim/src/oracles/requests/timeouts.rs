@@ -13,7 +13,7 @@ use crate::scenario::invariant::Invariant;
 use crate::util::words::seconds;
 
 /// The error of a timer on a drifting clock.
-const ROUNDING: Duration = Duration::from_millis(1);
+const ROUNDING: Duration = Duration::from_micros(1);
 
 #[derive(Debug, Default)]
 pub struct TimeoutOracle {

@@ -147,14 +147,17 @@ impl ContextOracle {
             return;
         }
 
+        findings.count(Invariant::ContextTruth, 1);
+        let mut unknown = self.find_unknown_write(snapshot.truth, &key, answer, |_| true);
+
         // The context of a single-value bucket is meant to cover the versions it hides.
-        if findings.one_value.contains(&key) {
+        if unknown.is_some() && findings.one_value.contains(&key) {
             findings.skip(Skip::OneValue);
-            return;
+            let safe = findings.one_value.safe_writes(&key);
+            unknown = self.find_unknown_write(snapshot.truth, &key, answer, |write| safe.contains(&write));
         }
 
-        findings.count(Invariant::ContextTruth, 1);
-        if let Some((dot, write)) = self.find_unknown_write(snapshot.truth, &key, answer) {
+        if let Some((dot, write)) = unknown {
             let facts = found(ViolationKind::Other, node, snapshot.at_ns)
                 .key(&key)
                 .write(write);
@@ -168,9 +171,15 @@ impl ContextOracle {
         }
     }
 
-    /// Finds a write that the context covers, although the response contains neither it nor a version that
-    /// superseded it.
-    fn find_unknown_write(&self, truth: &Truth, key: &Key, answer: &Answer) -> Option<(Dot, WriteId)> {
+    /// Finds a write that `is_checked` and that the context covers, although the response contains neither it nor a
+    /// version that superseded it.
+    fn find_unknown_write(
+        &self,
+        truth: &Truth,
+        key: &Key,
+        answer: &Answer,
+        is_checked: impl Fn(WriteId) -> bool,
+    ) -> Option<(Dot, WriteId)> {
         let writes = self.writes.get(key)?;
         let mut known = truth.known_in(&answer.siblings);
         if let Some(spent) = self.spent.get(key) {
@@ -182,7 +191,7 @@ impl ContextOracle {
                 continue;
             };
             for &IssuedWrite { counter, id, place } in of_actor {
-                if counter <= covered.counter && !known.contains(place) {
+                if counter <= covered.counter && !known.contains(place) && is_checked(id) {
                     return Some((Dot { counter, ..*covered }, id));
                 }
             }

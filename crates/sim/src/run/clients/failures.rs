@@ -1,17 +1,17 @@
-//! What a failed attempt would have needed to succeed, as input for the availability checkers. They use the
-//! error itself only in their messages.
+//! What a failed attempt would have needed to succeed, as input for the availability checkers. The error itself
+//! proves nothing to them: its kind can only rule an exemption out.
 //!
 //! Within the documented limits, a request may fail only if too few of the nodes that it needed were
 //! available. For example, a put with W = 2 and a sloppy quorum needs any two members, but with PW = 2 it
 //! needs two of the key's homes. This file records the quorum and the nodes that could count towards it. The
 //! checkers compare them with the outages.
 
-use cartwheel_check::{Attempt, Exemption, FailedGet, Failure, Outcome, Violation, ViolationKind};
+use cartwheel_check::{Attempt, ErrorKind, Exemption, FailedGet, Failure, Outcome, Violation, ViolationKind};
+use cartwheel_core::datatype::Refusal;
 use cartwheel_core::id::NodeId;
-use cartwheel_core::membership::{Cluster, MemberStatus};
 use cartwheel_core::ring::{Ring, RingEpoch};
 use cartwheel_core::version::{Siblings, Value};
-use cartwheel_core::{ClientError, ClientOp, ClientRequest, Key, Needs, ReadOptions, Status};
+use cartwheel_core::{ClientError, ClientOp, ClientRequest, Key, Needs, Overload, ReadOptions, Status};
 
 use crate::oracles::evidence::disk_queues::Access;
 use crate::oracles::evidence::facts::KeyFact;
@@ -130,12 +130,10 @@ impl Simulator<'_> {
             return;
         }
 
-        // The node gives the get at most half of the put's time, to leave the rest for the write.
         let all = failure.homes.iter().map(Vec::len).max().unwrap_or(0);
         let failure = Failure {
             w: all,
             pw: all,
-            timeout_ns: failure.timeout_ns / 2,
             ..failure
         };
         self.clients.explain_failure(call.client, failure);
@@ -175,20 +173,18 @@ impl Simulator<'_> {
         // version.
         let needs_now = needs_of(&status, key, &request.op)?;
         let needs_on_arrival = call.needs.unwrap_or(needs_now);
-        let homes = self.possible_homes(call, key, &cluster.ring, needs_on_arrival.n);
+        let homes = possible_homes(call, &cluster.ring, needs_on_arrival.n);
 
+        // A peer that is down counts, because a request may wait for it.
         let members = self.select(|node| {
-            self.counts_as_member(call, cluster, node)
-                && !self.is_drained(call, key, cluster, needs_on_arrival.n, node)
+            cluster.is_active(node.id()) && nodes[node].status().is_none_or(|status| status.serves())
         });
-        let full_fallbacks = self.select(|node| {
-            let is_home = homes.iter().flatten().any(|home| *home == node.number());
-            !is_home && self.happened_during_write(call, key, KeyFact::NoRoom(node))
-        });
+        let kind = kind_of(error);
 
         Some(Failure {
             error: error.map_or_else(|| "the connection broke".into(), ToString::to_string),
-            limit: self.reached_limit(call, request),
+            kind,
+            limit: self.reached_limit(call, request, kind),
             timeout_ns: request
                 .timeout
                 .unwrap_or(self.scenario.cluster.request_timeout)
@@ -196,100 +192,43 @@ impl Simulator<'_> {
             w: needs_on_arrival.total.max(needs_now.total).into(),
             pw: homes_needed(needs_on_arrival).max(homes_needed(needs_now)).into(),
             members,
-            offered_to: self.select(|node| self.was_asked_to_coordinate(call, key, node)),
-            full_fallbacks,
+            offered_to: self.select(|node| self.was_asked_to_coordinate(call, request, node)),
             homes,
         })
     }
 
-    /// Returns the sets of homes in every ring that the attempt may have used.
-    fn possible_homes(&self, call: &Call, key: &Key, current_ring: &Ring, n: u8) -> Vec<Vec<u32>> {
-        // A coordinator may learn of new homes before the node that received the request.
-        let coordinator_rings = self
-            .nodes
-            .indexes()
-            .filter(|node| self.was_asked_to_coordinate(call, key, *node))
-            .filter_map(|node| self.nodes[node].status())
-            .map(|status| &status.cluster().ring);
-        let rings = call.ring.iter().chain([current_ring]).chain(coordinator_rings);
-
-        let partition = current_ring.partition(key.token());
-        if call.is_get {
-            rings.map(|ring| numbers(ring.read_homes(partition, n))).collect()
-        } else {
-            rings
-                .flat_map(|ring| ring.write_home_sets(partition, n))
-                .map(numbers)
-                .collect()
-        }
+    fn was_asked_to_coordinate(&self, call: &Call, request: &OutgoingRequest, node: NodeIndex) -> bool {
+        let forwards = &self.oracle.facts.forwards;
+        !call.is_get && forwards.has_delegated(call.sent_ns, request.request, (call.node, node))
     }
 
-    /// Returns whether `node` counts as a member. A peer that is down or starting does, because a request may
-    /// wait for it.
-    fn counts_as_member(&self, call: &Call, cluster: &Cluster, node: NodeIndex) -> bool {
-        let is_starting = node != call.node && self.oracle.node_outages.is_starting(node);
-        cluster.is_active(node.id())
-            && (is_starting || self.nodes[node].status().is_none_or(|status| status.serves()))
-    }
-
-    /// Returns whether `node` is leaving and has handed off the key, while the disk of the call's node had a
-    /// fault. Such a member does not accept new writes on behalf of a failing disk.
-    fn is_drained(&self, call: &Call, key: &Key, cluster: &Cluster, n: u8, node: NodeIndex) -> bool {
-        if cluster.status(node.id()) != Some(MemberStatus::Leaving) {
-            return false;
-        }
-        let list = cluster.ring.preference_list(key.token(), n);
-        !list.nodes().contains(&node.id()) && self.oracle.facts.had_disk_fault(call.sent_ns, call.node)
-    }
-
-    fn was_asked_to_coordinate(&self, call: &Call, key: &Key, node: NodeIndex) -> bool {
-        self.happened_during_write(call, key, KeyFact::PassedOn(call.node, node))
-    }
-
-    fn happened_during_write(&self, call: &Call, key: &Key, fact: KeyFact) -> bool {
-        !call.is_get && self.oracle.facts.has_happened(call.sent_ns, key, fact)
-    }
-
-    /// Returns the documented limit that excuses the failure, if any.
-    fn reached_limit(&self, call: &Call, request: &OutgoingRequest) -> Option<Exemption> {
+    /// Returns the documented limit that the attempt has reached, if that explains an error of this `kind`.
+    fn reached_limit(&self, call: &Call, request: &OutgoingRequest, kind: ErrorKind) -> Option<Exemption> {
         let facts = &self.oracle.facts;
-        if facts.too_large.get(&request.request) >= Some(&call.sent_ns)
-            || self.happened_during_write(call, &call.key, KeyFact::TooLarge)
-        {
-            return Some(Exemption::SizeLimit);
+        match kind {
+            ErrorKind::TooLarge => {
+                (facts.too_large.get(&request.request) >= Some(&call.sent_ns)).then_some(Exemption::SizeLimit)
+            }
+            ErrorKind::StorageFailed | ErrorKind::QuorumUnmet if !call.is_get => facts
+                .has_happened(call.sent_ns, &call.key, KeyFact::TooLarge)
+                .then_some(Exemption::SizeLimit),
+            ErrorKind::Timeout => {
+                is_too_large_for_timeout(&request.op, request.timeout, self.scenario.network.bandwidth_kib)
+                    .then_some(Exemption::ShortTimeout)
+            }
+            ErrorKind::Overloaded => {
+                // A request occupies both the node that received it and its coordinator.
+                let requests_max = self.nodes[call.node].config.requests_max as usize;
+                (2 * call.concurrent >= requests_max).then_some(Exemption::Overloaded)
+            }
+            _ => None,
         }
-
-        if is_too_large_for_timeout(&request.op, request.timeout, self.scenario.network.bandwidth_kib)
-            || self.was_still_receiving(call, request.timeout)
-        {
-            return Some(Exemption::ShortTimeout);
-        }
-
-        // A request occupies both the node that received it and its coordinator.
-        let requests_max = self.nodes[call.node].config.requests_max as usize;
-        (2 * call.concurrent >= requests_max).then_some(Exemption::Overloaded)
-    }
-
-    /// Returns whether a get was receiving a state in the second half of the client's own `timeout`. It does
-    /// not ask a fallback meanwhile, because two transfers would compete for the bandwidth.
-    fn was_still_receiving(&self, call: &Call, timeout: Option<Span>) -> bool {
-        let Some(timeout) = timeout.filter(|_| call.is_get) else {
-            return false;
-        };
-        let since_ns = call.sent_ns + timeout.ns() / 2;
-        let fact = KeyFact::ReadInTransit(call.node);
-        self.oracle.facts.has_happened(since_ns, &call.key, fact)
     }
 
     /// Describes a failed get by its *witnesses*, whose reply would have been authoritative, and its
     /// *fillers*, whose "not found" could have counted towards the quorum.
     fn failed_get(&self, call: &Call, options: &ReadOptions, failure: Failure) -> FailedGet {
         let Call { key, sent_ns, .. } = call;
-        // Once it has received a digest, the node knows that "not found" would be wrong.
-        let needs_copy = self
-            .oracle
-            .facts
-            .has_happened(*sent_ns, key, KeyFact::Digest(call.node));
         let fallbacks_fill_reads = self.nodes[call.node].config.fallbacks_fill_reads;
 
         let mut witnesses = Vec::new();
@@ -297,7 +236,7 @@ impl Simulator<'_> {
         for node in self.possible_responders(call) {
             let is_home = failure.homes.iter().all(|homes| homes.contains(&node.number()));
             let may_lack_key = options.notfound_ok == Some(true) && !self.was_recovering_data(call, node);
-            if self.had_copy(call, node) || (!needs_copy && is_home && may_lack_key) {
+            if self.had_copy(call, node) || (is_home && may_lack_key) {
                 witnesses.push(node.number());
             }
             if (fallbacks_fill_reads || is_home) && may_lack_key {
@@ -318,7 +257,7 @@ impl Simulator<'_> {
         get
     }
 
-    /// Returns the nodes of the call's preference list that [may answer](Self::may_answer).
+    /// Returns the nodes of the call's preference list that are running.
     fn possible_responders(&self, call: &Call) -> Vec<NodeIndex> {
         let (Some(ring), Some(needs)) = (&call.ring, call.needs) else {
             return Vec::new();
@@ -326,7 +265,7 @@ impl Simulator<'_> {
         let list = ring.preference_list(call.key.token(), needs.n);
         self.nodes
             .indexes()
-            .filter(|node| list.nodes().contains(&node.id()) && self.may_answer(call, *node))
+            .filter(|node| list.nodes().contains(&node.id()) && self.nodes[*node].status().is_some())
             .collect()
     }
 
@@ -337,14 +276,6 @@ impl Simulator<'_> {
         }
         let has_ring_changed = self.nodes.latest_ring().epoch() > RingEpoch::FIRST;
         has_ring_changed || self.oracle.may_lack_data(node.id())
-    }
-
-    /// Returns whether `node` is running, and its replies could count at the node that received `call`.
-    fn may_answer(&self, call: &Call, node: NodeIndex) -> bool {
-        !self.oracle.facts.has_withheld(call.sent_ns, node, call.node)
-            && self.nodes[node]
-                .status()
-                .is_some_and(|status| !status.cluster().is_gone(call.node.id()))
     }
 
     /// Returns whether `node` has an intact copy of the key, and already had one when `call` was sent.
@@ -362,6 +293,44 @@ impl Simulator<'_> {
             .filter(|node| is_selected(*node))
             .map(NodeIndex::number)
             .collect()
+    }
+}
+
+/// Returns the sets of homes in every ring that the attempt may have used.
+fn possible_homes(call: &Call, current_ring: &Ring, n: u8) -> Vec<Vec<u32>> {
+    let rings = call.ring.iter().chain([current_ring]);
+    let partition = current_ring.partition(call.key.token());
+    if call.is_get {
+        rings.map(|ring| numbers(ring.read_homes(partition, n))).collect()
+    } else {
+        rings
+            .flat_map(|ring| ring.write_home_sets(partition, n))
+            .map(numbers)
+            .collect()
+    }
+}
+
+fn kind_of(error: Option<&ClientError>) -> ErrorKind {
+    let Some(error) = error else {
+        return ErrorKind::Disconnected;
+    };
+    match error {
+        ClientError::Timeout { .. }
+        | ClientError::Overloaded {
+            cause: Overload::Waited,
+            ..
+        } => ErrorKind::Timeout,
+        ClientError::QuorumUnmet { .. } => ErrorKind::QuorumUnmet,
+        ClientError::Overloaded { .. } => ErrorKind::Overloaded,
+        ClientError::StorageFailed => ErrorKind::StorageFailed,
+        ClientError::NotAMember => ErrorKind::NotServing,
+        ClientError::SiblingsTooLarge { .. }
+        | ClientError::Refused(Refusal::TooLarge { .. } | Refusal::TooManyDeferred { .. }) => {
+            ErrorKind::TooLarge
+        }
+        ClientError::Invalid(_) | ClientError::Unfit(_) | ClientError::NoType | ClientError::Refused(_) => {
+            ErrorKind::Rejected
+        }
     }
 }
 
@@ -461,29 +430,6 @@ mod tests {
     }
 
     #[test]
-    fn a_transfer_excuses_only_a_get_that_it_occupied_for_half_of_an_explicit_timeout() {
-        let scenario = scenario();
-        let mut simulator = Simulator::new(&scenario, 1, Observers::default());
-        simulator.run();
-
-        let mut call = put_at_first_node(&mut simulator);
-        let reported_ns = call.sent_ns + Span::from_ms(100).ns();
-        let fact = KeyFact::ReadInTransit(call.node);
-        simulator.oracle.facts.note(reported_ns, &call.key, fact);
-
-        for (is_get, timeout_ms, is_excused) in [
-            (true, Some(200), true),
-            (true, Some(201), false),
-            (true, None, false),
-            (false, Some(200), false),
-        ] {
-            call.is_get = is_get;
-            let timeout = timeout_ms.map(Span::from_ms);
-            assert_eq!(simulator.was_still_receiving(&call, timeout), is_excused);
-        }
-    }
-
-    #[test]
     fn a_conditional_put_of_a_new_key_may_fail_only_if_it_began_without_notfound_ok() {
         let scenario = scenario();
         let mut simulator = Simulator::new(&scenario, 1, Observers::default());
@@ -495,15 +441,10 @@ mod tests {
         };
         let [with, without] = [true, false].map(call);
         let failure = Failure {
-            error: "timeout".into(),
-            limit: None,
-            timeout_ns: 1,
             w: 2,
-            pw: 0,
             members: vec![1, 2, 3],
-            offered_to: Vec::new(),
-            full_fallbacks: Vec::new(),
             homes: vec![vec![1, 2, 3]],
+            ..Failure::default()
         };
 
         assert!(simulator.can_all_homes_answer(&with, &failure));

@@ -4,6 +4,7 @@ use std::collections::{BTreeMap, VecDeque};
 use std::ops::Range;
 
 use bytes::BytesMut;
+use cartwheel_check::Peaks;
 use cartwheel_core::flaw::Flaw;
 use cartwheel_core::id::OpId;
 use cartwheel_core::message::Message;
@@ -135,8 +136,10 @@ pub struct LinkOracle {
     pub(crate) bandwidth_kib: u64,
     /// When the link would have finished sending all small messages so far.
     pub(crate) free_ns: u64,
-    /// The longest delay that the link did not cause.
-    pub(crate) longest_delay_ns: u64,
+    /// The recent delays that the link did not cause.
+    pub(crate) delays: Peaks,
+    /// When the last message that an obstacle had held back was sent.
+    pub(crate) released_ns: u64,
     /// Until this time, a pause, a cut or a missing connection may have held messages back.
     pub(crate) blocked_until_ns: u64,
     /// The peer's unanswered background reads, whose replies may wait too.

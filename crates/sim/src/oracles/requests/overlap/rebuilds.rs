@@ -79,7 +79,7 @@ impl Oracle {
         }
 
         let has_rival_rings = self.overlap.is_contested || acked.exempt.contains_key(&Exemption::RivalRings);
-        if has_rival_rings || ring.phase().is_some() {
+        if has_rival_rings {
             self.findings.skip(Skip::ClusterChanged);
             return;
         }

@@ -43,15 +43,19 @@ pub(super) fn check(
         Err(ClientError::Unfit(unmet)) => Some(*unmet),
         Err(_) => return,
     };
-    if findings.one_value.contains(&get.key) {
-        findings.skip(Skip::OneValue);
-        return;
-    }
 
     findings.count(Invariant::QuorumTruth, 1);
     get.needs
         .relax_for(snapshot.replicas_of_get(node, &get.key), findings);
     if is_justified(&get, condition, times, unmet) {
+        return;
+    }
+    let is_justified_by = |policy| is_justified_under(policy, &get, condition, times, unmet);
+    if findings.one_value.contains(&get.key)
+        && [Policy::OneValue, Policy::LastWriteWins]
+            .into_iter()
+            .any(is_justified_by)
+    {
         return;
     }
 
@@ -73,11 +77,21 @@ pub(super) fn is_justified(
     times: &Times,
     unmet: Option<UnmetCondition>,
 ) -> bool {
+    is_justified_under(Policy::KeepSiblings, get, condition, times, unmet)
+}
+
+fn is_justified_under(
+    policy: Policy,
+    get: &PendingGet,
+    condition: &Condition,
+    times: &Times,
+    unmet: Option<UnmetCondition>,
+) -> bool {
     // The merges of all subsets of the replies. Few differ, because most replies supersede each other.
     let mut merges = vec![Merge::default()];
     for (_, reply) in &get.answers {
         for index in 0..merges.len() {
-            let state = merges[index].state.merge(reply, Policy::KeepSiblings);
+            let state = merges[index].state.merge(reply, policy);
             let mut replies = merges[index].replies.clone();
             replies.insert(reply.digest());
 
@@ -89,9 +103,9 @@ pub(super) fn is_justified(
     }
 
     merges.iter().any(|merge| {
-        allows(condition, &merge.state, times, unmet)
+        allows(policy, condition, &merge.state, times, unmet)
             && !get.finds_own_attempt(&merge.state)
-            && has_quorum(get, merge)
+            && has_quorum(policy, get, merge)
     })
 }
 
@@ -104,20 +118,16 @@ struct Merge {
 }
 
 impl Merge {
-    fn includes(&self, reply: &Siblings) -> bool {
-        self.replies.contains(&reply.digest())
-            || self
-                .state
-                .merge(reply, Policy::KeepSiblings)
-                .is_same_set(&self.state)
+    fn includes(&self, policy: Policy, reply: &Siblings) -> bool {
+        self.replies.contains(&reply.digest()) || self.state.merge(reply, policy).is_same_set(&self.state)
     }
 }
 
 /// Returns whether enough nodes have sent a state that adds nothing to `merge`.
-fn has_quorum(get: &PendingGet, merge: &Merge) -> bool {
+fn has_quorum(policy: Policy, get: &PendingGet, merge: &Merge) -> bool {
     let mut nodes: BTreeSet<NodeId> = get.answers.iter().map(|(node, _)| *node).collect();
     nodes.extend(get.digests.iter().map(|(node, _)| *node));
-    nodes.retain(|node| get.states_of(*node).any(|held| merge.includes(held)));
+    nodes.retain(|node| get.states_of(*node).any(|held| merge.includes(policy, held)));
 
     // Without `notfound_ok`, R does not apply to a missing key.
     let needed = if merge.state.is_empty() && !get.notfound_ok {
@@ -129,9 +139,16 @@ fn has_quorum(get: &PendingGet, merge: &Merge) -> bool {
 }
 
 /// Returns whether a read of `state` can have this outcome, at one of `times`.
-fn allows(condition: &Condition, state: &Siblings, times: &Times, unmet: Option<UnmetCondition>) -> bool {
-    let may_be_found = state.expired(*times.start()).is_found();
-    let may_be_missing = !state.expired(*times.end()).is_found();
+fn allows(
+    policy: Policy,
+    condition: &Condition,
+    state: &Siblings,
+    times: &Times,
+    unmet: Option<UnmetCondition>,
+) -> bool {
+    let shown = state.visible(policy);
+    let may_be_found = shown.expired(*times.start()).is_found();
+    let may_be_missing = !shown.expired(*times.end()).is_found();
 
     match (condition, unmet) {
         (Condition::NoneMatch, None) | (Condition::NotModified(_), Some(UnmetCondition::NotFound)) => {

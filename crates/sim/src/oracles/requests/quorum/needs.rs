@@ -31,13 +31,14 @@ impl QuorumNeeds {
     }
 
     /// Relaxes the requirements if the number of homes has changed to `n` in the meantime, because the node
-    /// may have used either.
+    /// may have used either. No quorum shrinks by more than the number of homes does.
     pub(super) fn relax_for(&mut self, n: u8, findings: &mut Findings) {
         if n != self.n {
             findings.skip(Skip::ClusterChanged);
+            let fewer = usize::from(self.n.saturating_sub(n));
             self.n = self.n.max(n);
-            self.total = 1;
-            self.homes = 0;
+            self.total = self.total.saturating_sub(fewer).max(1);
+            self.homes = self.homes.saturating_sub(fewer);
         }
     }
 }
