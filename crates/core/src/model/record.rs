@@ -26,7 +26,7 @@ use xxhash_rust::xxh3::xxh3_128;
 pub use self::stamp::Stamp;
 pub use self::update::{Change, LastHintAction, Update, UpdateError};
 use crate::model::datatype::{MergedValue, Mutation, RemovedCounts};
-use crate::model::encodings::attempt::{RequestHash};
+use crate::model::encodings::attempt::RequestHash;
 use crate::model::id::{NodeId, RequestId};
 use crate::model::time::WallTime;
 use crate::model::version::{Context, Digest, Dot, Expiry, Policy, Siblings, Value, Version, WriteHash};

@@ -8,8 +8,8 @@ use crate::model::datatype::{CountRemoval, Edit, MergedValue, Mutation, RemovedC
 use crate::model::limits::Limits;
 use crate::model::time::WallTime;
 use crate::model::version::{
-    Actor, CHANGE_LANE, Context, Dot, Expiry, Policy, Pruning, Receipts, Siblings, Value, Version, VersionVector,
-    with_newest_retries,
+    Actor, CHANGE_LANE, Context, Dot, Expiry, Policy, Pruning, Receipts, Siblings, Value, Version,
+    VersionVector, with_newest_retries,
 };
 
 /// The settings with which a store coordinates a write. [`Update::Coordinate`](super::Update::Coordinate)

@@ -8,7 +8,7 @@ use cartwheel_core::datatype::RemovedCounts;
 use cartwheel_core::id::{NodeId, RequestId, StoreId};
 use cartwheel_core::replica::{Write, WriteContent};
 use cartwheel_core::time::WallTime;
-use cartwheel_core::version::{Actor, Context, Expiry, Policy, Siblings, Value, Pruning, RECEIPTS_MAX};
+use cartwheel_core::version::{Actor, Context, Expiry, Policy, Pruning, RECEIPTS_MAX, Siblings, Value};
 use cartwheel_core::{Answer, ClientOp, KeptIds, Limits, Record, Stamp, Update, WriteOptions};
 use cartwheel_spec::{Action, History, Seen};
 

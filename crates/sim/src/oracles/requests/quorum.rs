@@ -25,7 +25,7 @@ use cartwheel_core::{Answer, ClientError, ClientOp, ClientRequest, Key, Quorum, 
 
 use self::gets::{PendingGet, find_get_problem};
 use self::needs::{QuorumNeeds, default_w, find_quorum_problem, needs_of};
-use self::put_homes::{PutHomes};
+use self::put_homes::PutHomes;
 use self::refusals::{Refusals, find_missed_hint};
 use super::durable::Claim;
 use crate::oracles::Findings;
