@@ -44,7 +44,7 @@ fn generate(protos: &str, target: &str) -> Result<BTreeMap<PathBuf, String>> {
         // Generated code cannot limit a list's length while decoding, so these messages have handwritten
         // types.
         let numbers: &[i32] = match name {
-            "VersionVector" => &[1, 2],
+            "VersionVector" => &[1, 2, 3],
             _ if name.ends_with("List") => &[1],
             _ => continue,
         };

@@ -5,8 +5,6 @@ use cartwheel_core::message::{ForwardMessage, Message, ReplicaError, ReplicaMess
 use cartwheel_core::storage::StorageCompletion;
 use cartwheel_core::{AdminOp, ClientOp, ClientRequest, Input};
 
-use super::Oracle;
-use super::evidence::facts::KeyFact;
 use super::requests::quorum::ReplicaReply;
 use super::{Oracle, requested_needs};
 use crate::util::node_index::NodeIndex;
@@ -50,7 +48,7 @@ impl Oracle {
             }
             Input::Client(request) => self.on_client_request(snapshot, node, request),
             Input::Peer { from, message } => match message {
-                Message::Replica(message) => self.on_replica_message(node, *from, message),
+                Message::Replica(message) => self.on_replica_message(snapshot.at_ns, node, *from, message),
                 Message::Forward(
                     ForwardMessage::Request {
                         request,
@@ -147,7 +145,7 @@ impl Oracle {
         }
     }
 
-    fn on_replica_message(&mut self, node: NodeId, from: NodeId, message: &ReplicaMessage) {
+    fn on_replica_message(&mut self, at_ns: u64, node: NodeId, from: NodeId, message: &ReplicaMessage) {
         if let Some(op) = message.acknowledges() {
             self.known.replica_requests.on_acknowledgement(node, op, from);
         }

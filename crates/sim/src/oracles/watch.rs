@@ -6,7 +6,7 @@ use std::time::Duration;
 use cartwheel_core::id::NodeId;
 use cartwheel_core::membership::MemberStatus;
 use cartwheel_core::message::{
-    DotsMessage, ForwardMessage, LinkMessage, MembershipMessage, Message, ReapMessage, ReplicaMessage,
+    ForwardMessage, LinkMessage, MembershipMessage, Message, ReapMessage, ReplicaMessage,
 };
 use cartwheel_core::storage::StorageOp;
 use cartwheel_core::{ClientOp, ClientRequest, Event, Input, Output, Update};

@@ -92,6 +92,7 @@ mod tests {
                 },
                 time_left: Duration::from_secs(1),
                 expiry: Expiry::NEVER,
+                read_counts: None,
             };
             forwards.on_sent(10, ends, &offer);
         }

@@ -12,7 +12,6 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use cartwheel_check::{Exemption, Skip, Violation, ViolationKind};
-use cartwheel_core::datatype::Op;
 use cartwheel_core::id::NodeId;
 use cartwheel_core::import::Outcome;
 use cartwheel_core::replica::WriteContent;
@@ -25,7 +24,6 @@ use crate::scenario::file::ScenarioFile;
 use crate::scenario::invariant::Invariant;
 use crate::workload::entries::{self, DOUBLED, Entries};
 use crate::world::cluster_snapshot::ClusterSnapshot;
-use crate::world::disk::Disk;
 
 /// What the owner of a key means to do with a write.
 #[derive(Clone, Copy, Debug)]

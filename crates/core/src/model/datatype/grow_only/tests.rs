@@ -12,7 +12,7 @@ use crate::model::id::{NodeId, RequestId, StoreId};
 use crate::model::limits::KeptIds;
 use crate::model::record::{Record, Update, UpdateError, Write, WriteContent};
 use crate::model::time::WallTime;
-use crate::model::version::{Actor, Context, Dot, Expiry, Policy, Siblings, Value, Version};
+use crate::model::version::{Actor, Context, Dot, Expiry, Policy, Pruning, Siblings, Value, Version};
 
 const KINDS: [Kind; 2] = [Kind::GSet, Kind::Hll];
 const STORES: usize = 3;
@@ -69,6 +69,7 @@ impl Stores {
             flaw: None,
             bytes_max: None,
             kept_ids: self.is_in_outage.then_some(KeptIds::UpTo(1)),
+            pruning: Pruning::Always,
         };
         let (record, change) = update.apply(Some(&self.records[store]))?;
         self.records[store] = record.unwrap();

@@ -9,7 +9,7 @@ use crate::model::datatype::{
 use crate::model::id::{NodeId, StoreId};
 use crate::model::limits::KeptIds;
 use crate::model::record::{Record, Update, Write, WriteContent};
-use crate::model::version::{Actor, Expiry, VersionVector};
+use crate::model::version::{Actor, Expiry, Pruning, VersionVector};
 
 const POLICIES: [Policy; 3] = [Policy::KeepSiblings, Policy::OneValue, Policy::LastWriteWins];
 /// The request that is retried.
@@ -38,6 +38,8 @@ impl Key {
                 expiry: Expiry::NEVER,
                 was_forwarded: false,
                 expiry_cutoff: None,
+                is_exact: false,
+                read_counts: None,
             }),
             earlier_dot: None,
             new_actor: Actor {
@@ -53,6 +55,7 @@ impl Key {
             flaw: None,
             bytes_max: None,
             kept_ids: Some(KeptIds::Logged(None)),
+            pruning: Pruning::Always,
         };
         let record = Record {
             siblings: state.clone(),

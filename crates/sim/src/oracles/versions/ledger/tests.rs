@@ -1,7 +1,6 @@
-use cartwheel_core::datatype::{DataType, Kind, Mutation};
+use cartwheel_core::datatype::{DataType, Kind, Mutation, Op};
 use cartwheel_core::id::RequestId;
 use cartwheel_core::replica::Write;
-use cartwheel_core::storage::Ticket;
 use cartwheel_core::time::WallTime;
 use cartwheel_core::version::{Context, Pruning};
 
@@ -9,6 +8,7 @@ use super::*;
 use crate::oracles::test_history::{TestHistory, dot, key, siblings, version};
 use crate::run::{Observers, Simulator};
 use crate::scenario::file::ScenarioFile;
+use crate::world::disk::Disk;
 
 #[test]
 fn a_deleted_entry_may_be_written_again_only_by_a_retried_request() {
