@@ -12,6 +12,7 @@ mod clock_wait;
 mod copy_round;
 mod follow_up;
 mod forwards;
+mod held_reads;
 mod invariants;
 mod listings;
 mod peers;
@@ -26,6 +27,7 @@ use alloc::vec::Vec;
 use core::time::Duration;
 
 use self::admission::ClientCall;
+use self::held_reads::HeldReads;
 pub use self::status::Status;
 use crate::env::cx::{Cx, Env};
 use crate::env::deadlines::Timer;
@@ -92,6 +94,7 @@ struct Machines {
     waiting_clients: Vec<ClientCall>,
     /// When the first of those requests stops waiting.
     waiting_timer_at: Option<Instant>,
+    held_reads: HeldReads,
     /// The timers of background work that expired before this node was serving.
     postponed: Vec<Timer>,
     /// The version of the ring that the state machines have reacted to.
@@ -137,6 +140,7 @@ impl Node {
             failure_detector: FailureDetector::new(&env.config, env.boot.number, seed),
             waiting_clients: Vec::new(),
             waiting_timer_at: None,
+            held_reads: HeldReads::default(),
             postponed: Vec::new(),
             ring: env.cluster.ring.version(),
         };

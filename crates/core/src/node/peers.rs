@@ -92,6 +92,7 @@ impl Machines {
         if !was_compared && cx.startup.is_compared_with(cx.env, from) {
             self.gets.read_again_from(cx, from);
         }
+        self.release_held_reads(cx);
 
         self.quarantine_when_safe(cx);
         self.reject_waiting_clients(cx, &known);

@@ -85,11 +85,15 @@ impl Machines {
             // new data could end up in quarantine. A stale disk, such as a restored snapshot, shows when the
             // node compares cluster states with a peer, and may then be set aside.
             ReplicaMessage::Read { op, .. } | ReplicaMessage::ReadDigest { op, .. } => {
-                if is_serving && self.gossip.ensure_compared_with(cx, from) {
-                    return true;
+                if !is_serving {
+                    ReplicaServer::refuse_read(cx, from, op, cx.startup.reason_against_reads());
+                    return false;
                 }
-                ReplicaServer::refuse_read(cx, from, op, cx.startup.reason_against_reads());
-                false
+                let has_compared = self.gossip.ensure_compared_with(cx, from);
+                if !has_compared {
+                    self.held_reads.hold(from, message.clone());
+                }
+                has_compared
             }
             ReplicaMessage::Write { op, .. } | ReplicaMessage::Confirm { op, .. } if !is_serving => {
                 ReplicaServer::write_reply(cx, from, op, Err(ReplicaError::Overloaded));

@@ -82,6 +82,8 @@ impl Get {
         let may_vote = |read: &&ReplicaRead| {
             read.role == Role::Home && (self.tally.by().contains(&read.node) || read.may_reply(cx))
         };
-        self.reads.iter().filter(may_vote).count() >= total.max(homes).into() && !self.lacks_intact_homes(cx)
+        self.reads.iter().filter(may_vote).count() >= total.max(homes).into()
+            && !self.lacks_intact_homes(cx)
+            && !self.must_search(cx)
     }
 }
