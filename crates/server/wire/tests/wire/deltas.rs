@@ -49,7 +49,7 @@ fn changed(record: &Record, node: u64, request: RequestId, op: Op) -> Record {
     value.apply(&mutation, dot, request).expect("accepted");
     let version = Version {
         dot,
-        past: record.siblings.context().0.with_latest(WallTime(0)),
+        past: record.siblings.context().0.entries().iter().copied().collect(),
         request,
         written_at: WallTime(1),
         value: Value::DataType(Arc::new(value)),

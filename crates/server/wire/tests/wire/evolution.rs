@@ -53,7 +53,7 @@ struct OlderContext {
 }
 
 #[test]
-fn older_nodes_ignore_the_time_in_a_context() {
+fn older_nodes_ignore_the_time_and_the_receipts_in_a_context() {
     let context = Context(
         siblings()
             .context()
@@ -66,7 +66,7 @@ fn older_nodes_ignore_the_time_in_a_context() {
     let body = &bytes[5..];
     let older = OlderContext::decode(body).expect("readable");
     assert_eq!(older.dots.len(), context.0.entries().len());
-    let from_older = encode_context(&Context(context.0.with_latest(WallTime(0))));
+    let from_older = encode_context(&Context(context.0.entries().iter().copied().collect()));
     assert_eq!(
         decode_context(&from_older)
             .expect("encoded bytes can be decoded")
@@ -74,10 +74,7 @@ fn older_nodes_ignore_the_time_in_a_context() {
             .latest(),
         WallTime(0)
     );
-    assert!(
-        bytes[5..].starts_with(&from_older[5..]),
-        "the time is the last field"
-    );
+    assert!(bytes[5..].starts_with(&from_older[5..]), "the dots come first");
 }
 
 #[derive(Clone, PartialEq, prost::Message)]
