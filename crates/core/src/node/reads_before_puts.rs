@@ -49,7 +49,7 @@ impl Machines {
         let is_trusted = cx.startup.is_serving() && self.gossip.ensure_compared_with(cx, from);
         match message {
             DotsMessage::Ask { op, key, is_durable } if is_durable => {
-                HistoryChecks::on_ask(cx, from, op, key, is_trusted)
+                HistoryChecks::on_ask(cx, from, op, key, is_trusted);
             }
             DotsMessage::Ask { op, key, .. } => CopyChecks::on_ask(cx, from, op, key, is_trusted),
             DotsMessage::Reply { op, dots } => {

@@ -15,7 +15,6 @@ use crate::io::storage::completion::StorageCompletion;
 use crate::io::storage::{RecordSummary, StorageError, Ticket};
 use crate::machines::anti_entropy::ExchangeServer;
 use crate::machines::coordinator::copy_checks::CopyChecks;
-use crate::machines::coordinator::history_checks::HistoryChecks;
 use crate::machines::reap::Reaper;
 use crate::machines::replica::ReplicaServer;
 use crate::model::flaw::Flaw;
@@ -104,7 +103,7 @@ impl Machines {
             }
             (Read { result, .. }, Some(Waiter::CopyCheck(op))) => self.on_own_copy(cx, op, result.ok()),
             (Read { result, .. }, Some(Waiter::Dots { from, op })) => {
-                CopyChecks::answer(cx, from, op, result.ok());
+                CopyChecks::answer(cx, from, op, result.as_ref().ok().map(Siblings::dots));
             }
             (Read { result, .. }, Some(Waiter::ExchangeRead { op, key })) => {
                 self.rebuild_if_damaged(cx, &key, &result);
@@ -137,15 +136,7 @@ impl Machines {
                 let agreed = self.reapable_keys(cx, &keys, result);
                 self.reaper.answer(cx, from, op, agreed);
             }
-            (Saved { result, .. }, Some(Waiter::ClusterSaved)) => {
-                // A write that only this node has is not acknowledged until the node has saved that it has
-                // such writes, or it could not rescue them if its disk proves to be out of date.
-                let was_awaited = cx.startup.holds_back_unreplicated_writes();
-                self.gossip.on_saved(cx, result.is_ok());
-                if was_awaited {
-                    self.puts.on_unreplicated_writes_saved(cx);
-                }
-            }
+            (Saved { result, .. }, Some(Waiter::ClusterSaved)) => self.on_cluster_saved(cx, result.is_ok()),
             (Found { result, .. }, Some(Waiter::Listing(scan))) => {
                 self.listings.on_scanned(cx, &scan, result);
             }
@@ -153,6 +144,16 @@ impl Machines {
                 self.listings.on_index_match(cx, op, result);
             }
             (_, waiter) => unexpected("request", waiter.as_ref()),
+        }
+    }
+
+    /// A write that only this node has is not acknowledged until the node has saved that it has such writes, or it
+    /// could not rescue them if its disk proves to be out of date.
+    fn on_cluster_saved(&mut self, cx: &mut Cx, is_saved: bool) {
+        let was_awaited = cx.startup.holds_back_unreplicated_writes();
+        self.gossip.on_saved(cx, is_saved);
+        if was_awaited {
+            self.puts.on_unreplicated_writes_saved(cx);
         }
     }
 
@@ -342,7 +343,7 @@ impl Machines {
             Waiter::Write { from, op } | Waiter::Confirm { from, op, .. } => {
                 ReplicaServer::on_write_durable(cx, from, op);
             }
-            Waiter::DurableDots { from, op, dots } => HistoryChecks::answer(cx, from, op, dots),
+            Waiter::DurableDots { from, op, dots } => CopyChecks::answer(cx, from, op, dots),
             Waiter::ExchangeMerge { op } => self.exchanges.on_merged(cx, op, Ok(())),
             Waiter::HandoffDrop => self.handoff.on_dropped(cx, key),
             Waiter::ReapDrop => {
@@ -378,7 +379,7 @@ impl Machines {
             Waiter::HandoffDrop => self.handoff.finish_deletion(cx, false),
             Waiter::Expiry => self.sweeper.on_applied(cx, false),
             Waiter::CopyCheck(op) => self.on_own_copy(cx, op, None),
-            Waiter::DurableDots { from, op, .. } => HistoryChecks::answer(cx, from, op, None),
+            Waiter::DurableDots { from, op, .. } => CopyChecks::answer(cx, from, op, None),
             Waiter::ReapDrop | Waiter::ReapStamp { .. } => self.reaper.on_update_ended(cx),
             Waiter::Ignored | Waiter::Rebuild => {}
             other => unexpected("failed update", Some(&other)),

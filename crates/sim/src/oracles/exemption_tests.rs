@@ -242,7 +242,7 @@ fn a_lost_copy_on_another_node_excuses_a_home_only_if_it_had_the_hint() {
             let holder = fixture.nodes[1];
             fixture.store(1, hint_place.map(|place| fixture.nodes[place]));
             fixture.at(20, |oracle, now| {
-                oracle.hints_suffice.on_stored(now, holder, &key())
+                oracle.hints_suffice.on_stored(now, holder, &key());
             });
             fixture.lose_key(1);
         })

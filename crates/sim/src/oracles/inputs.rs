@@ -47,32 +47,7 @@ impl Oracle {
                 self.findings.one_value.on_use(snapshot, node, &request.key);
             }
             Input::Client(request) => self.on_client_request(snapshot, node, request),
-            Input::Peer { from, message } => match message {
-                Message::Replica(message) => self.on_replica_message(snapshot.at_ns, node, *from, message),
-                Message::Forward(
-                    ForwardMessage::Request {
-                        request,
-                        key,
-                        value,
-                        time_left,
-                        ..
-                    }
-                    | ForwardMessage::Offer {
-                        request,
-                        key,
-                        value,
-                        time_left,
-                        ..
-                    },
-                ) => {
-                    let request = snapshot.truth.own_request_of(*request, value);
-                    self.overlap.on_put(snapshot, node, request);
-                    self.quorums
-                        .put_homes
-                        .on_request(snapshot, (node, request), key, *time_left);
-                }
-                _ => {}
-            },
+            Input::Peer { from, message } => self.on_peer_message(snapshot, node, *from, message),
             Input::Storage(StorageCompletion::Read { ticket, result }) => {
                 if let Some(read) = self.local_reads.take(node, *ticket)
                     && let Ok(held) = result
@@ -100,6 +75,41 @@ impl Oracle {
                 self.findings.one_value.on_request(snapshot.at_ns, &request.op);
             }
             Input::Storage(_) | Input::Timeout => {}
+        }
+    }
+
+    fn on_peer_message(
+        &mut self,
+        snapshot: &ClusterSnapshot<'_>,
+        node: NodeId,
+        from: NodeId,
+        message: &Message,
+    ) {
+        match message {
+            Message::Replica(message) => self.on_replica_message(snapshot.at_ns, node, from, message),
+            Message::Forward(
+                ForwardMessage::Request {
+                    request,
+                    key,
+                    value,
+                    time_left,
+                    ..
+                }
+                | ForwardMessage::Offer {
+                    request,
+                    key,
+                    value,
+                    time_left,
+                    ..
+                },
+            ) => {
+                let request = snapshot.truth.own_request_of(*request, value);
+                self.overlap.on_put(snapshot, node, request);
+                self.quorums
+                    .put_homes
+                    .on_request(snapshot, (node, request), key, *time_left);
+            }
+            _ => {}
         }
     }
 

@@ -118,8 +118,7 @@ impl CopyChecks {
         }
     }
 
-    pub fn answer(cx: &mut Cx, to: NodeId, op: OpId, copy: Option<Siblings>) {
-        let dots = copy.as_ref().map(Siblings::dots);
+    pub fn answer(cx: &mut Cx, to: NodeId, op: OpId, dots: Option<VersionVector>) {
         cx.send(to, Message::Dots(DotsMessage::Reply { op, dots }));
     }
 

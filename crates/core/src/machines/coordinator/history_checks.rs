@@ -7,7 +7,7 @@ use alloc::sync::Arc;
 use alloc::vec::Vec;
 
 use super::PutRequest;
-use super::copy_checks::can_read;
+use super::copy_checks::{CopyChecks, can_read};
 use crate::env::cx::{Caller, Cx};
 use crate::env::deadlines::Timer;
 use crate::env::pending_storage::Waiter;
@@ -75,12 +75,8 @@ impl HistoryChecks {
         if is_serving && can_read(cx, &key) {
             cx.apply(key, Update::Confirm, Waiter::DurableDots { from, op, dots: None });
         } else {
-            Self::answer(cx, from, op, None);
+            CopyChecks::answer(cx, from, op, None);
         }
-    }
-
-    pub fn answer(cx: &mut Cx, to: NodeId, op: OpId, dots: Option<VersionVector>) {
-        cx.send(to, Message::Dots(DotsMessage::Reply { op, dots }));
     }
 
     pub fn on_reply(

@@ -57,7 +57,7 @@ impl Siblings {
     }
 
     /// Returns whether this state covers all the versions in `context`.
-    pub(super) fn has_received(&self, context: &VersionVector) -> bool {
+    pub fn has_received(&self, context: &VersionVector) -> bool {
         let known = self.context().0;
         context
             .actor_entries()

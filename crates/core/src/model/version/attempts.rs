@@ -278,10 +278,8 @@ impl<'a> Retries<'a> {
         self.versions().filter(move |new| {
             // If a late attempt has overwritten its successor, withdrawing it would leave no value at all.
             let is_overwritten = shows_one_value && old.past.contains(new.dot);
-            new.knows_later_attempt_of(old)
-                && !is_overwritten
-                && !(is_last_write_wins && old.must_compete_with(new))
-                && !new.absorbs(old)
+            let must_compete = is_last_write_wins && old.must_compete_with(new);
+            new.knows_later_attempt_of(old) && !(is_overwritten || must_compete || new.absorbs(old))
         })
     }
 

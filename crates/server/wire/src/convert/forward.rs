@@ -91,13 +91,7 @@ impl From<&ForwardMessage> for proto::Forward {
                 (op, Body::Ended(proto::Ended { dot }))
             }
             ForwardMessage::Accepted { op } => (op, Body::Accepted(())),
-            ForwardMessage::Reply { op, result } => {
-                let result = match result {
-                    Ok(answer) => forward_reply::Result::Answer(answer.into()),
-                    Err(error) => forward_reply::Result::Error(error.into()),
-                };
-                (op, Body::Reply(proto::ForwardReply { result: Some(result) }))
-            }
+            ForwardMessage::Reply { op, result } => (op, Body::Reply(encode_reply(result))),
         };
 
         Self {
@@ -105,6 +99,14 @@ impl From<&ForwardMessage> for proto::Forward {
             body: Some(body),
         }
     }
+}
+
+fn encode_reply(result: &Result<Answer, ClientError>) -> proto::ForwardReply {
+    let result = match result {
+        Ok(answer) => forward_reply::Result::Answer(answer.into()),
+        Err(error) => forward_reply::Result::Error(error.into()),
+    };
+    proto::ForwardReply { result: Some(result) }
 }
 
 impl TryFrom<proto::Forward> for ForwardMessage {

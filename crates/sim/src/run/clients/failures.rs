@@ -7,7 +7,7 @@
 //! checkers compare them with the outages.
 
 use cartwheel_check::{Attempt, ErrorKind, Exemption, FailedGet, Failure, Outcome, Violation, ViolationKind};
-use cartwheel_core::datatype::Refusal;
+use cartwheel_core::datatype::{Op, Refusal};
 use cartwheel_core::id::NodeId;
 use cartwheel_core::ring::{Ring, RingEpoch};
 use cartwheel_core::version::{Siblings, Value};
@@ -108,6 +108,7 @@ impl Simulator<'_> {
             shows_load &= homes.iter().all(|home| get.witnesses.contains(home));
             self.oracle.facts.service.log.failed_gets.push(get);
         } else {
+            let failure = self.with_homes_for_remove(call, &request, failure);
             self.clients.explain_failure(call.client, failure);
         }
 
@@ -121,6 +122,37 @@ impl Simulator<'_> {
             self.oracle.facts.service.log.last_failure = Some(facts);
             self.oracle.facts.service.count(call.sent_ns, Err(()));
         }
+    }
+
+    /// A coordinator must find the versions that a client has read before it removes a map, which may have counters.
+    /// If it lacks them, the attempt needs a majority of the homes that have them.
+    fn with_homes_for_remove(&self, call: &Call, request: &OutgoingRequest, mut failure: Failure) -> Failure {
+        let ClientOp::Update {
+            op: Op::Map(op),
+            context: Some(context),
+            ..
+        } = &request.op
+        else {
+            return failure;
+        };
+        let has_versions = |node: &u32| {
+            let held = self.nodes[NodeIndex::from_number(*node)].disk.read(&call.key);
+            held.has_received(&context.0)
+        };
+
+        let asked = [call.node.number()];
+        let coordinators = if failure.offered_to.is_empty() {
+            &asked[..]
+        } else {
+            &failure.offered_to
+        };
+        if !op.removes.is_empty() && !coordinators.iter().all(has_versions) {
+            for homes in &mut failure.homes {
+                failure.pw = failure.pw.max(homes.len() / 2 + 1);
+                homes.retain(has_versions);
+            }
+        }
+        failure
     }
 
     /// Records a failed conditional put. It starts with a get that cannot be a sloppy read, so it must

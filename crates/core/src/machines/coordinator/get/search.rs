@@ -12,7 +12,7 @@ use alloc::vec::Vec;
 
 use super::next_step::Step;
 use super::replica_read::ReplicaRead;
-use super::{Get, GetCaller, Gets};
+use super::{Get, GetCaller, Gets, SloppyReads};
 use crate::env::cx::Cx;
 use crate::io::boundary::reply::Overload;
 use crate::io::message::ReplicaError;
@@ -72,7 +72,7 @@ impl Get {
             Step::AskAllFallbacks
         } else if self.reads.iter().any(is_missing) || self.awaits_repeated_reads(cx) {
             Step::Wait
-        } else if self.may_be_on_overloaded_nodes(cx) {
+        } else if self.is_for_write() && self.may_be_on_overloaded_nodes(cx) {
             Step::Fail(cx.overloaded_error(Overload::Storage))
         } else if self.search.repeated_at.is_none()
             && self.reads.iter().any(|read| read.role == Role::Fallback)
@@ -86,6 +86,11 @@ impl Get {
     fn awaits_repeated_reads(&self, cx: &Cx) -> bool {
         let is_recent = |at| cx.time().since(at) < cx.env.config.replica_timeout;
         !self.search.pending.is_empty() && self.search.repeated_at.is_some_and(is_recent)
+    }
+
+    /// A write that relies on this get would be acknowledged without effect, whereas a client expects stale reads.
+    fn is_for_write(&self) -> bool {
+        !matches!(self.caller, Some(GetCaller::Client(_, SloppyReads::Allowed)))
     }
 
     /// Returns whether enough nodes for a write quorum have rejected the read.
