@@ -61,6 +61,7 @@ fn next_record(before: Option<&Record>) -> Record {
         flaw: None,
         bytes_max: None,
         kept_ids: None,
+        doubt: None,
     };
     update
         .apply(before)

@@ -540,6 +540,7 @@ impl Cx<'_> {
             siblings: self.received(siblings),
             hint_home,
             policy: self.policy(&key),
+            doubt: self.startup.doubt(),
         };
         self.apply(key, update, waiter);
     }

@@ -85,6 +85,8 @@ pub(crate) enum Waiter {
     HintRelease { home: NodeId },
     /// A rescue reads a page of records or hints.
     RescueScan,
+    /// A rescue deletes the reaped content of a data type, before it sends that.
+    RescueDelete(OpId),
     /// Reaping reads a page of tombstones.
     ReapScan,
     /// The reaper `from`, which may be this node, asks whether it may reap these keys.
@@ -381,6 +383,7 @@ mod tests {
                 siblings,
                 hint_home: None,
                 policy: Policy::KeepSiblings,
+                doubt: None,
             };
             pending.issue(Waiter::Ignored, Some((&Key::new(b"b", b"k"), &update)))
         };

@@ -10,11 +10,15 @@
 //! A damaged store has a different ID than the one in its dots, and may have forgotten which of its writes
 //! had `w = 1`. It sends every record with a write from its node that is too recent to have been reaped.
 //!
-//! A rescue changes nothing on the disk. After a crash, the next boot repeats it.
+//! A rescue changes nothing on the disk, except to delete what the cluster has reaped of a data type. After a crash, the
+//! next boot repeats it.
 
-use alloc::collections::BTreeSet;
+mod home_reads;
+
+use alloc::collections::{BTreeMap, BTreeSet};
 use alloc::vec::Vec;
 
+use self::home_reads::HomeRead;
 use crate::env::cx::Cx;
 use crate::env::invariants::Inspection;
 use crate::env::peer_requests::Requester;
@@ -42,6 +46,8 @@ pub(crate) struct Rescue {
     step: Step,
     /// The versions that this boot had imported or inherited when the pass started.
     foreign_dots: BTreeSet<Dot>,
+    /// The data types of the current page that have not been sent yet.
+    home_reads: BTreeMap<OpId, HomeRead>,
 }
 
 /// What a pass over the store covers. If this changes, a new pass is needed.
@@ -92,6 +98,8 @@ impl Rescue {
             Step::Sending { expires_at, .. } if cx.time() < *expires_at => return false,
             Step::Sending { .. } | Step::Idle => cx.env.peer_requests.end_all(Requester::Rescue),
         }
+
+        self.home_reads.clear();
 
         let pass = Pass::of(cx, order);
         if self.pass.as_ref() != Some(&pass) {
@@ -150,7 +158,6 @@ impl Rescue {
 
         let mut unacknowledged = BTreeSet::new();
         let mut bytes = 0;
-        let hint_home = rescued_write::mark(&order.cluster, cx.me());
         for (key, siblings) in records {
             let Some(siblings) = self.versions_to_rescue(cx, order, &key, siblings) else {
                 continue;
@@ -160,7 +167,11 @@ impl Rescue {
             }
 
             bytes += siblings.value_bytes();
-            let op = send_to_receivers(cx, order, &key, &siblings, hint_home);
+            let op = cx.next_request(Requester::Rescue);
+            match HomeRead::start(cx, order, op, &key, &siblings) {
+                Some(read) => _ = self.home_reads.insert(op, read),
+                None => send_to_receivers(cx, order, op, &key, &siblings),
+            }
             unacknowledged.insert(op);
         }
 
@@ -202,6 +213,39 @@ impl Rescue {
             let is_recent = accepted_since.is_some_and(|since| version.written_at >= since);
             is_own || is_recent || self.foreign_dots.contains(&version.dot)
         }))
+    }
+
+    pub fn on_read_reply(
+        &mut self,
+        cx: &mut Cx,
+        order: &RescueOrder,
+        from: NodeId,
+        op: OpId,
+        state: &Siblings,
+    ) {
+        if self.pass == Some(Pass::of(cx, order))
+            && let Some(read) = self.home_reads.get_mut(&op)
+            && read.on_reply(cx, order, from, op, state)
+        {
+            // This update adds nothing that the rest of the pass could miss.
+            self.pass = Some(Pass::of(cx, order));
+        }
+    }
+
+    /// Sends a data type, whose record now has the versions `siblings`.
+    pub fn on_reaped_content_deleted(
+        &mut self,
+        cx: &mut Cx,
+        order: &RescueOrder,
+        op: OpId,
+        siblings: Siblings,
+    ) {
+        if self.pass == Some(Pass::of(cx, order))
+            && let Some(HomeRead { key, .. }) = self.home_reads.remove(&op)
+            && let Some(siblings) = self.versions_to_rescue(cx, order, &key, siblings)
+        {
+            send_to_receivers(cx, order, op, &key, &siblings);
+        }
     }
 
     /// Returns whether the next step is due.
@@ -284,14 +328,8 @@ impl Rescue {
     }
 }
 
-fn send_to_receivers(
-    cx: &mut Cx,
-    order: &RescueOrder,
-    key: &Key,
-    siblings: &Siblings,
-    hint_home: Option<NodeId>,
-) -> OpId {
-    let op = cx.next_request(Requester::Rescue);
+fn send_to_receivers(cx: &mut Cx, order: &RescueOrder, op: OpId, key: &Key, siblings: &Siblings) {
+    let hint_home = rescued_write::mark(&order.cluster, cx.me());
     let fence = order.cluster.fence;
     for to in order.receivers_of(key) {
         let write = ReplicaMessage::Write {
@@ -303,7 +341,6 @@ fn send_to_receivers(
         };
         cx.send(to, Message::Replica(write));
     }
-    op
 }
 
 fn has_recent_own_write(cx: &Cx, order: &RescueOrder, siblings: &Siblings) -> bool {
@@ -320,7 +357,7 @@ fn has_recent_own_write(cx: &Cx, order: &RescueOrder, siblings: &Siblings) -> bo
 fn may_be_last_copy(cx: &Cx, order: &RescueOrder, key: &Key) -> bool {
     let partition = order.cluster.ring.partition(key.token());
     match &order.replacement {
-        Some(others) if others.complete.contains(&partition) => false,
+        Some(others) if others.complete.contains_key(&partition) => false,
         Some(others) if others.is_rest_needed => true,
         _ => has_single_home(cx, order, key),
     }

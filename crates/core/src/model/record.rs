@@ -9,6 +9,7 @@ mod forwarded_write_laws;
 #[cfg(test)]
 mod laws;
 mod limits;
+mod old_content;
 mod planted_bugs;
 mod removed_counts;
 #[cfg(test)]
@@ -23,6 +24,7 @@ use alloc::vec::Vec;
 
 use xxhash_rust::xxh3::xxh3_128;
 
+pub use self::old_content::{OldContent, RescuedKey};
 pub use self::stamp::Stamp;
 pub use self::update::{Change, LastHintAction, Update, UpdateError};
 use crate::model::datatype::{MergedValue, Mutation, RemovedCounts};
@@ -44,6 +46,8 @@ pub struct Record {
     pub stamp: Option<Stamp>,
     /// The homes that still lack the state of this record, sorted and without duplicates.
     pub hints: Vec<NodeId>,
+    /// Set if the last write was to a data type, and the node did not know yet whether its disk is stale.
+    pub old_content: Option<Arc<OldContent>>,
 }
 
 /// A client's write, which the coordinator sends to its store.

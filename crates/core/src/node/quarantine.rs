@@ -10,7 +10,7 @@ use crate::env::startup::Verdict;
 use crate::io::boundary::output::Output;
 use crate::io::storage::{Page, StorageError};
 use crate::model::flaw::Flaw;
-use crate::model::id::OpId;
+use crate::model::id::{NodeId, OpId};
 use crate::model::key::Key;
 use crate::model::version::Siblings;
 
@@ -64,6 +64,18 @@ impl Machines {
             records,
         });
         self.on_rescue_page(cx, page);
+    }
+
+    pub(super) fn on_rescue_read(&mut self, cx: &mut Cx, from: NodeId, op: OpId, state: &Siblings) {
+        if let Some(order) = cx.startup.rescue_order(cx.env, cx.now) {
+            self.rescue.on_read_reply(cx, &order, from, op, state);
+        }
+    }
+
+    pub(super) fn on_rescue_delete(&mut self, cx: &mut Cx, op: OpId, state: Siblings) {
+        if let Some(order) = cx.startup.rescue_order(cx.env, cx.now) {
+            self.rescue.on_reaped_content_deleted(cx, &order, op, state);
+        }
     }
 
     pub(super) fn on_write_rescued(&mut self, cx: &mut Cx, op: OpId) {

@@ -163,6 +163,11 @@ impl Machines {
             }
             Some(Requester::Exchange(exchange)) => self.exchanges.on_read_reply(cx, exchange, op, result),
             Some(Requester::Rebuilder) => self.rebuilder.on_read_reply(cx, from, op, result),
+            Some(Requester::Rescue) => {
+                if let Ok(state) = result {
+                    self.on_rescue_read(cx, from, op, &state);
+                }
+            }
             None => self.gets.on_late_reply(cx, from),
             _ => {}
         }

@@ -240,6 +240,7 @@ impl Machines {
                 let dots = Some(change.siblings.dots());
                 await_sync(cx, ticket, Waiter::DurableDots { from, op, dots }, key, &change);
             }
+            (Ok(Ok(change)), Waiter::RescueDelete(op)) => self.on_rescue_delete(cx, op, change.siblings),
             (Ok(Err(_)), Waiter::HandoffDrop) => self.handoff.on_kept(cx, &key),
             (Ok(Ok(change)), Waiter::ReapStamp { ring }) => {
                 self.reaper.on_stamped(cx, &key, ring, &change);
@@ -381,7 +382,7 @@ impl Machines {
             Waiter::CopyCheck(op) => self.on_own_copy(cx, op, None),
             Waiter::DurableDots { from, op, .. } => CopyChecks::answer(cx, from, op, None),
             Waiter::ReapDrop | Waiter::ReapStamp { .. } => self.reaper.on_update_ended(cx),
-            Waiter::Ignored | Waiter::Rebuild => {}
+            Waiter::Ignored | Waiter::Rebuild | Waiter::RescueDelete(_) => {}
             other => unexpected("failed update", Some(&other)),
         }
     }

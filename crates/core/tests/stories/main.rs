@@ -31,6 +31,7 @@ mod schedules;
 mod script;
 mod siblings;
 mod slow_peers;
+mod stale_data_types;
 mod starts;
 mod types;
 

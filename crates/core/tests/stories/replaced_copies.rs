@@ -14,22 +14,27 @@ const RETENTION: Duration = Duration::from_secs(20);
 /// Enough time for the rounds before and after the retention.
 const REAPING: Duration = Duration::from_secs(130);
 
-fn cluster_with_milk(nodes: u64) -> TestCluster {
+pub fn cluster_that_reaps(nodes: u64) -> TestCluster {
     let mut cluster = TestCluster::new(nodes);
     cluster.expiry_interval = Some(Duration::from_secs(1));
     cluster.tombstone_retention = Some(RETENTION);
     restart(&mut cluster, nodes, Vec::new());
+    cluster
+}
+
+fn cluster_with_milk(nodes: u64) -> TestCluster {
+    let mut cluster = cluster_that_reaps(nodes);
     cluster.put(1, "milk", Context::EMPTY);
     cluster
 }
 
-fn restart(cluster: &mut TestCluster, nodes: u64, copies: Vec<DiskCopy>) {
+pub fn restart(cluster: &mut TestCluster, nodes: u64, copies: Vec<DiskCopy>) {
     cluster.restart_all(copies);
     (1..=nodes).for_each(|node| cluster.read_clocks(node));
     cluster.advance(2 * LONG);
 }
 
-fn delete(cluster: &mut TestCluster, key: &Key) {
+pub fn delete(cluster: &mut TestCluster, key: &Key) {
     let read = cluster.get_key(1, key.clone());
     let context = cluster.reply(read).unwrap().as_ref().unwrap().context();
     cluster.delete_key(1, key.clone(), context);
@@ -49,11 +54,11 @@ fn read(cluster: &mut TestCluster, key: &Key) -> Vec<String> {
     cluster.values(read)
 }
 
-fn bread() -> Key {
+pub fn bread() -> Key {
     key_in(Key::DEFAULT_TYPE, b"bread")
 }
 
-fn put_bread(cluster: &mut TestCluster, node: u64) {
+pub fn put_bread(cluster: &mut TestCluster, node: u64) {
     let put = cluster.put_key(node, bread(), Value::Data("bread".into()));
     cluster.advance(LONG);
     assert!(cluster.reply(put).unwrap().is_ok());

@@ -124,7 +124,8 @@ fn redact_update(update: &mut Update) {
         | Update::Drop { .. }
         | Update::DeleteHint { .. }
         | Update::Expire { .. }
-        | Update::Stamp { .. } => {}
+        | Update::Stamp { .. }
+        | Update::DeleteReaped(_) => {}
     }
 }
 

@@ -6,7 +6,8 @@
 //!
 //! In a larger cluster, some partitions may have no complete home. Those are rescued whole.
 
-use alloc::collections::BTreeSet;
+use alloc::collections::{BTreeMap, BTreeSet};
+use alloc::vec::Vec;
 
 use super::verdict::OtherMembers;
 use super::{LocalData, Startup};
@@ -19,8 +20,8 @@ use crate::model::time::{Instant, WallTime};
 /// What the other members have in place of a stale disk.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) struct Replacement {
-    /// The partitions of which some home has every write from before the disk was copied.
-    pub complete: BTreeSet<Partition>,
+    /// The homes that have every write from before the disk was copied, for each partition that has any.
+    pub complete: BTreeMap<Partition, Vec<NodeId>>,
     /// Whether other members lack data, so that this disk may have the last copy of the remaining partitions.
     pub is_rest_needed: bool,
     /// The first boot that may have accepted writes on the copy.
@@ -43,14 +44,17 @@ impl Startup {
         }
 
         let mut homes = self.latest_cluster(env).complete_homes();
-        homes.retain(|_, homes| homes.iter().any(|home| members.contains(home)));
+        homes.retain(|_, homes| {
+            homes.retain(|home| members.contains(home));
+            !homes.is_empty()
+        });
 
         // A reaped value is a whole retention older than the start on the copy. Half of that leaves the same margin
         // for clocks that are ahead as for those that are behind.
         let margin_us = env.config.tombstone_retention?.as_micros() as u64 / 2;
         let doubt = self.unreplicated.doubt;
         Some(Replacement {
-            complete: homes.into_keys().collect(),
+            complete: homes,
             is_rest_needed: self.stale.needed_since.is_some(),
             first_boot: doubt.map_or(env.boot.number, |doubt| doubt.first_boot),
             written_since: doubt.map(|doubt| WallTime(doubt.since.0.saturating_sub(margin_us))),

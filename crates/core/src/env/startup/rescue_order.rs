@@ -47,6 +47,8 @@ pub(crate) struct RescueOrder {
     pub has_single_homes: bool,
     /// Set if the disk may have more than its own writes that others lack, and complete copies narrow that down.
     pub replacement: Option<Replacement>,
+    /// Like `replacement`, but also set if the other members need only this disk's own writes.
+    pub complete_copies: Option<Replacement>,
     /// The imports whose dots this node has forgotten.
     pub imports: Imports,
     /// A damaged store sends the records that its node has written at this time or later.
@@ -71,8 +73,9 @@ impl Startup {
         let cluster = Arc::clone(self.latest_cluster(env));
         let is_member = !cluster.is_gone(env.config.node);
         let has_single_homes = is_member && (has_single_homes(&cluster) || has_single_homes(&env.cluster));
-        let replacement = self
-            .replacement(env, now.monotonic)
+        let complete_copies = self.replacement(env, now.monotonic);
+        let replacement = complete_copies
+            .clone()
             .filter(|replacement| replacement.is_rest_needed || has_single_homes);
 
         let boots = self.first_boots(env, &cluster);
@@ -95,6 +98,7 @@ impl Startup {
             first_hinted_boot,
             has_single_homes,
             replacement,
+            complete_copies,
             imports: self.unreplicated.earlier_imports.clone(),
             written_since,
             receivers: self.serving_members(env, now.monotonic),
@@ -128,6 +132,16 @@ impl RescueOrder {
     /// Returns whether the rescue must also scan the records that have no hints.
     pub(crate) fn needs_partitions(&self) -> bool {
         self.first_boot.is_some() || self.has_single_homes || self.written_since.is_some()
+    }
+
+    /// Returns the homes that have `key` unless it was reaped. While partitions move, a home may have handed it off.
+    pub(crate) fn complete_homes_of(&self, key: &Key) -> Vec<NodeId> {
+        let ring = &self.cluster.ring;
+        let copies = self.complete_copies.as_ref().filter(|_| ring.phase().is_none());
+        let homes = copies.and_then(|copies| copies.complete.get(&ring.partition(key.token())));
+        let mut homes = homes.cloned().unwrap_or_default();
+        homes.retain(|home| ring.is_home(*home, key.token(), self.cluster.homes_per_key()));
+        homes
     }
 
     /// Returns the homes of `key` that are reachable, or else any one receiver, which then hands the record

@@ -130,6 +130,16 @@ impl Startup {
         dots
     }
 
+    /// Returns whether `first_boot` or a later one may have imported `key`.
+    pub fn may_have_imported(&self, key: &Key, first_boot: u64) -> bool {
+        self.unreplicated.imports.may_include(key, first_boot)
+    }
+
+    /// Returns the boot since which some member may know that the disk is stale.
+    pub fn doubt(&self) -> Option<u64> {
+        self.unreplicated.doubt.map(|doubt| doubt.first_boot)
+    }
+
     /// Returns whether this store has recorded a put with W = 1.
     pub fn has_unreplicated_writes(&self) -> bool {
         self.unreplicated

@@ -50,13 +50,17 @@ impl Cluster {
         self.are_fences_shared() && self.has_feature(Feature::ReplicatedFences)
     }
 
+    pub(crate) fn replicated_fence(&self) -> u64 {
+        self.watermark(Watermark::Replicated)
+    }
+
     fn has_replicated(&self, fence: u64) -> bool {
-        self.watermark(Watermark::Replicated) >= fence
+        self.replicated_fence() >= fence
     }
 
     /// Returns whether each write on a disk with `fence` has reached all its homes, or was superseded first.
     pub(crate) fn has_replicated_disks_with(&self, fence: u64) -> bool {
-        self.watermark(Watermark::Replicated) > fence
+        self.replicated_fence() > fence
     }
 
     /// Returns whether some retention timestamp has a fence that is not replicated yet.

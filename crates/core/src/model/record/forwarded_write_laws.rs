@@ -143,6 +143,7 @@ impl World {
                         siblings,
                         hint_home: None,
                         policy: self.policy,
+                        doubt: None,
                     },
                 )
             }
@@ -169,6 +170,7 @@ impl World {
             write: Arc::new(write.clone()),
             bytes_max: None,
             kept_ids: None,
+            doubt: None,
         };
         self.apply(at, [write.request].into(), &update)
     }

@@ -52,6 +52,7 @@ impl Store {
             flaw: None,
             bytes_max,
             kept_ids: None,
+            doubt: None,
         };
         (coordinate(None), coordinate(Some(LIMIT)))
     }
@@ -89,6 +90,7 @@ impl Store {
             siblings,
             hint_home,
             policy,
+            doubt: None,
         }
         .apply(Some(&self.record));
         self.record = merged.expect("a merge is never refused").0.expect("a record");

@@ -5,7 +5,7 @@ use alloc::vec::Vec;
 
 use super::coordinate::Coordination;
 use super::limits::check_growth;
-use super::{Record, Stamp, Write};
+use super::{Record, RescuedKey, Stamp, Write};
 use crate::model::datatype::Refusal;
 use crate::model::flaw::Flaw;
 use crate::model::id::NodeId;
@@ -42,6 +42,8 @@ pub enum Update {
         /// The request IDs that a data type keeps beyond the usual ones, because an unreachable node may have
         /// applied the same requests.
         kept_ids: Option<KeptIds>,
+        /// The boot since which the disk may be stale, for the record's [`OldContent`](super::OldContent).
+        doubt: Option<u64>,
     },
     /// Merges a state from another node into the record. Adds a hint for the home `hint_home`, if this node is its
     /// fallback.
@@ -49,6 +51,8 @@ pub enum Update {
         siblings: Siblings,
         hint_home: Option<NodeId>,
         policy: Policy,
+        /// As for `Coordinate`.
+        doubt: Option<u64>,
     },
     /// Adds a hint for `home` to an existing record.
     AddHint { home: NodeId },
@@ -72,13 +76,19 @@ pub enum Update {
     ///
     /// This is the only update that a store applies to a record that fails its checksum, which it then treats
     /// as missing. If the record has become readable again, the state is merged into it.
-    Rebuild { siblings: Siblings, policy: Policy },
+    Rebuild {
+        siblings: Siblings,
+        policy: Policy,
+        doubt: Option<u64>,
+    },
     /// Replaces the values of an existing record that have expired at `now` with tombstones. Also makes
     /// retained tombstones reapable again.
     Expire { now: WallTime, policy: Policy },
     /// Sets the retention timestamp of the record's tombstones. An existing one with a fence of at least
     /// `valid_from` stays, and only adopts the new retention period.
     Stamp { stamp: Stamp, valid_from: u64 },
+    /// Deletes the [old content](super::OldContent) of an existing record again, if the cluster has reaped it.
+    DeleteReaped(Arc<RescuedKey>),
 }
 
 /// What happens to a record when its last hint has been delivered.
@@ -140,6 +150,7 @@ impl Update {
             Self::Rebuild { .. } => "rebuild",
             Self::Expire { .. } => "expire",
             Self::Stamp { .. } => "stamp",
+            Self::DeleteReaped(_) => "delete reaped content",
         }
     }
 
@@ -153,7 +164,8 @@ impl Update {
             | Self::Drop { .. }
             | Self::DeleteHint { .. }
             | Self::Expire { .. }
-            | Self::Stamp { .. } => 0,
+            | Self::Stamp { .. }
+            | Self::DeleteReaped(_) => 0,
         }
     }
 
@@ -208,13 +220,18 @@ impl Update {
                 }
             }
             Self::Stamp { stamp, valid_from } => new_stamp = Some(record.set_stamp(*stamp, *valid_from)?),
-            Self::Merge { siblings, policy, .. } | Self::Rebuild { siblings, policy } => {
+            Self::Merge { siblings, policy, .. } | Self::Rebuild { siblings, policy, .. } => {
                 record.merge(siblings, *policy);
             }
             Self::Redirect { home, .. } => record.hints.retain(|hint| hint != home),
             Self::DeleteHint { home, delivered, .. } => record.delete_hint(*home, *delivered),
             Self::Expire { now, policy } => record.expire(*now, *policy),
+            Self::DeleteReaped(key) => record.delete_reaped_content(key),
             Self::AddHint { .. } | Self::Confirm | Self::Drop { .. } => {}
+        }
+        if let Self::Coordinate { doubt, .. } | Self::Merge { doubt, .. } | Self::Rebuild { doubt, .. } = self
+        {
+            record.remember_old_content(stored.map(|record| &record.siblings), *doubt);
         }
 
         let new_hints = record.add_hints(self.hinted_homes().iter().copied());
@@ -233,7 +250,7 @@ impl Update {
     /// Checks that the record or hint that this update refers to exists, and that a drop is still safe.
     fn check_preconditions(&self, stored: Option<&Record>) -> Result<(), UpdateError> {
         match self {
-            Self::AddHint { .. } | Self::Expire { .. } => {
+            Self::AddHint { .. } | Self::Expire { .. } | Self::DeleteReaped(_) => {
                 stored.ok_or(UpdateError::NotFound)?;
             }
             Self::Redirect { home, .. } | Self::DeleteHint { home, .. } => {

@@ -195,6 +195,7 @@ impl World {
                     siblings,
                     hint_home: None,
                     policy: self.policy(),
+                    doubt: None,
                 },
             );
         }
@@ -292,6 +293,7 @@ impl World {
             flaw: None,
             bytes_max: None,
             kept_ids: has_logs.then_some(KeptIds::Logged(None)),
+            doubt: None,
         };
         self.apply(at, &update);
         if last_dot(&self.nodes[at]) == dot_before {

@@ -142,9 +142,12 @@ impl AllowedUpdates {
     /// Returns the lowest level at which `update` is allowed.
     pub fn needed_by(update: &Update) -> Self {
         match update {
-            Update::Drop { .. } | Update::DeleteHint { .. } | Update::Stamp { .. } | Update::Confirm => {
-                Self::Removals
-            }
+            // A stale disk is set aside only after its rescue.
+            Update::Drop { .. }
+            | Update::DeleteHint { .. }
+            | Update::Stamp { .. }
+            | Update::Confirm
+            | Update::DeleteReaped(_) => Self::Removals,
             _ if update.value_bytes() == 0 => Self::Deletes,
             _ => Self::Everything,
         }

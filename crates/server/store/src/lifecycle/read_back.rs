@@ -83,7 +83,14 @@ impl OpenedStore {
             let policy = policy(&key);
             if takes(&key, novelty(&held, &siblings, policy)) {
                 // Unlike a merge, this update also replaces a damaged record.
-                let applied = batch.apply(&key, &Update::Rebuild { siblings, policy });
+                let applied = batch.apply(
+                    &key,
+                    &Update::Rebuild {
+                        siblings,
+                        policy,
+                        doubt: None,
+                    },
+                );
                 if !matches!(applied, Ok(Ok(_))) {
                     unreadable += 1;
                 }

@@ -1,9 +1,9 @@
 use std::sync::Arc;
 
-use cartwheel_core::Record;
 use cartwheel_core::id::RequestId;
 use cartwheel_core::time::WallTime;
 use cartwheel_core::version::{Expiry, Siblings, Value, Version, VersionVector};
+use cartwheel_core::{OldContent, Record};
 
 use super::stamp::{join_dot_and_stamp, split_dot_and_stamp};
 use super::{
@@ -33,7 +33,29 @@ impl proto::Record {
             hints: encode_nodes(&record.hints),
             dot_beside_stamp: stamp.and(record.last_dot).as_ref().map(Into::into),
             stamped_at: stamped_at.map(|time| time.0),
+            old_content: record.old_content.as_deref().map(Into::into),
         }
+    }
+}
+
+impl From<&OldContent> for proto::OldContent {
+    fn from(old: &OldContent) -> Self {
+        Self {
+            first_boot: old.first_boot,
+            dots: Some((&old.dots).into()),
+            written_at: old.written_at.0,
+        }
+    }
+}
+
+impl TryFrom<proto::OldContent> for OldContent {
+    type Error = DecodeError;
+    fn try_from(old: proto::OldContent) -> Result<Self> {
+        Ok(Self {
+            first_boot: old.first_boot,
+            dots: required("old_content.dots", old.dots)?,
+            written_at: WallTime(old.written_at),
+        })
     }
 }
 
@@ -55,6 +77,7 @@ impl TryFrom<proto::Record> for Record {
             hints,
             dot_beside_stamp,
             stamped_at,
+            old_content,
         } = record;
         let siblings = required("record.siblings", siblings)?;
 
@@ -74,6 +97,7 @@ impl TryFrom<proto::Record> for Record {
             last_dot,
             stamp,
             hints,
+            old_content: optional(old_content)?.map(Arc::new),
         })
     }
 }

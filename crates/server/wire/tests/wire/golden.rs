@@ -90,6 +90,7 @@ fn a_record() {
         last_dot: Some(dot(1, 2)),
         stamp: None,
         hints: vec![NodeId(7), NodeId(8)],
+        old_content: None,
     };
     let bytes = encode_record(&record).expect("the value is within the limits");
     assert_eq!(

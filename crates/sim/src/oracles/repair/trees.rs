@@ -41,6 +41,7 @@ mod tests {
                 siblings,
                 hint_home: None,
                 policy,
+                doubt: None,
             }
         };
         let mut disk = Disk::new(StoreId(1), 8);

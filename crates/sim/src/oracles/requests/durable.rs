@@ -163,6 +163,7 @@ mod tests {
             siblings: state.clone(),
             hint_home: None,
             policy: Policy::KeepSiblings,
+            doubt: None,
         };
         disk.apply(Ticket(1), &key(), &merge).unwrap();
         let mut findings = Findings::new(Policy::KeepSiblings);

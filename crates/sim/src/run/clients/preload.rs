@@ -30,6 +30,7 @@ impl Simulator<'_> {
                 siblings: siblings.clone(),
                 hint_home: None,
                 policy,
+                doubt: None,
             };
             for home in &homes[1..] {
                 self.load_record(NodeIndex::from_id(*home), key, &merge);
@@ -83,6 +84,7 @@ impl Simulator<'_> {
             flaw: None,
             bytes_max: None,
             kept_ids: None,
+            doubt: None,
         }
     }
 

@@ -105,6 +105,7 @@ impl Get {
                 siblings,
                 hint_home: None,
                 policy: self.policy,
+                doubt: cx.startup.doubt(),
             };
             cx.apply(key, update, Waiter::Ignored);
         } else {

@@ -72,6 +72,7 @@ impl Put {
                     siblings: siblings.clone(),
                     hint_home: (home != me).then_some(home),
                     policy: cx.policy(&self.request.key),
+                    doubt: cx.startup.doubt(),
                 }
             }
             _ => Update::AddHint { home },
@@ -91,13 +92,25 @@ impl Put {
     /// While ownership moves, replaces unavailable homes immediately. Homes of the other set can then count
     /// in their place, so the client does not have to wait for a timeout. The two sets are the old and the
     /// new homes, and a *joint* tally needs a quorum in each.
+    ///
+    /// Likewise if W needs a leaving member in place of such a home.
     pub fn replace_unavailable_homes(&mut self, cx: &mut Cx, op: OpId) {
-        if !self.request.needs.sloppy || !self.tally.is_joint() {
+        if !self.request.needs.sloppy {
+            return;
+        }
+        let unavailable = self.slots.unavailable_nodes(|node| cx.env.is_unavailable(node));
+        if unavailable.is_empty() {
             return;
         }
 
-        for node in self.slots.pending_nodes(cx.me()) {
-            if cx.env.is_unavailable(node) {
+        let lacks_nodes =
+            usize::from(self.request.needs.n.saturating_sub(self.request.needs.total)) < unavailable.len();
+        if lacks_nodes {
+            self.add_leaving_fallbacks(cx);
+        }
+        for node in unavailable {
+            let has_fallback = self.slots.has_fallback(|node| cx.env.is_unavailable(node));
+            if node != cx.me() && (self.tally.is_joint() || (lacks_nodes && has_fallback)) {
                 self.replace_node(cx, op, node);
             }
         }
@@ -164,6 +177,7 @@ impl Puts {
             siblings: siblings.clone(),
             hint_home: Some(home),
             policy: cx.policy(&put.request.key),
+            doubt: cx.startup.doubt(),
         };
         cx.apply(put.request.key.clone(), merge, Waiter::PutHint { op, home });
     }

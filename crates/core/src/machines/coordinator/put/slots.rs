@@ -312,6 +312,15 @@ impl Slots {
             .collect()
     }
 
+    /// Returns the nodes that must still store the write, although they are `suspected`.
+    pub fn unavailable_nodes(&self, suspected: impl Fn(NodeId) -> bool) -> Vec<NodeId> {
+        let waiting = self
+            .slots
+            .iter()
+            .filter(|slot| !slot.is_settled && suspected(slot.node));
+        waiting.map(|slot| slot.node).collect()
+    }
+
     /// Assigns the slot of `home` to the next fallback, and returns that fallback. If none is left, assigns
     /// the slot to `me` and returns `None`.
     pub fn next_fallback(

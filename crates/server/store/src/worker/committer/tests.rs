@@ -46,6 +46,7 @@ fn put(n: u64, value: &[u8]) -> Update {
         flaw: None,
         bytes_max: None,
         kept_ids: None,
+        doubt: None,
     }
 }
 
@@ -209,6 +210,7 @@ fn a_merge_that_changes_nothing_is_durable_without_another_commit() {
         siblings,
         hint_home: None,
         policy: Policy::KeepSiblings,
+        doubt: None,
     };
     assert_eq!(
         watermarks(&run_committer(&opened, vec![(key("alice"), merge)])),

@@ -51,4 +51,17 @@ pub struct Record {
     /// When the retention of the tombstones started.
     #[prost(uint64, optional, tag = "5")]
     pub stamped_at: ::core::option::Option<u64>,
+    /// Earlier releases drop this field.
+    #[prost(message, optional, tag = "6")]
+    pub old_content: ::core::option::Option<OldContent>,
+}
+/// The data types that a record had before its node began to serve on a disk that may be stale.
+#[derive(Clone, PartialEq, ::prost::Message)]
+pub struct OldContent {
+    #[prost(uint64, tag = "1")]
+    pub first_boot: u64,
+    #[prost(message, optional, tag = "2")]
+    pub dots: ::core::option::Option<crate::proto::VersionVector>,
+    #[prost(uint64, tag = "3")]
+    pub written_at: u64,
 }
