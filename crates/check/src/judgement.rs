@@ -264,7 +264,6 @@ excuses! {
     Retried = "retried": "The client had sent the write more than once",
     MayReturn = "may_return": "An exemption allowed a replaced version to return",
     SlowTransfer = "slow_transfer": "A large message had extended the request's timeout",
-    Sampled = "sampled": "Only a sample of an application's listings is checked",
 }
 
 excuses! {

@@ -112,11 +112,18 @@ impl HistoryChecker<'_> {
     /// Returns the exemption under which `write` may have been undone even if it was acknowledged.
     fn undo_exemption(&self, write: &Write) -> Option<Exemption> {
         let Observations {
-            rollbacks, destroyed, ..
+            rollbacks,
+            destroyed,
+            internals,
+            ..
         } = self.observations;
-        if rollbacks.iter().any(|period| write.overlaps(period)) {
+        let is_destroyed = destroyed.contains(&write.id);
+
+        // Only a simulator knows whether the backups had the write.
+        let may_be_missing = is_destroyed || internals.is_none();
+        if may_be_missing && rollbacks.iter().any(|period| write.last_attempt_overlaps(period)) {
             Some(Exemption::RolledBack)
-        } else if destroyed.contains(&write.id) {
+        } else if is_destroyed {
             Some(Exemption::LastCopyDestroyed)
         } else {
             None

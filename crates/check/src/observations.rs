@@ -172,6 +172,12 @@ impl Write {
         self.ended_ns() >= *period.start() && self.began_ns() <= *period.end()
     }
 
+    /// Returns whether the last attempt overlaps `period`. If it was acknowledged, the earlier ones do not matter.
+    pub(crate) fn last_attempt_overlaps(&self, period: &RangeInclusive<u64>) -> bool {
+        let began_ns = self.attempts.last().map_or(0, |attempt| attempt.began_ns);
+        self.overlaps(period) && began_ns <= *period.end()
+    }
+
     /// Returns the end of the last attempt.
     pub fn ended_ns(&self) -> u64 {
         self.attempts.last().map_or(0, |attempt| attempt.ended_ns)
@@ -226,6 +232,8 @@ pub struct Failure {
     pub limit: Option<crate::Exemption>,
     /// The timeout that applied to the request.
     pub timeout_ns: u64,
+    /// How much of the timeout even idle links needed to carry the write's values.
+    pub transfer_ns: u64,
     /// The number of nodes that had to store the write.
     pub w: usize,
     /// How many of them had to be homes (primary replicas).

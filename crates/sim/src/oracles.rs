@@ -36,6 +36,7 @@ use cartwheel_core::Key;
 use cartwheel_core::id::NodeId;
 use cartwheel_core::membership::StoreMark;
 use cartwheel_core::ring::Ring;
+use cartwheel_core::version::Siblings;
 
 use self::codecs::CodecOracle;
 use self::evidence::NodeKnowledge;
@@ -208,6 +209,9 @@ impl Oracle {
         self.once_per_request.on_start(node);
         self.ring_converge.on_start(start.store);
         self.recovery.on_start(snapshot, node.id(), &mut self.findings);
+        if self.may_lack_data(node.id()) {
+            self.inventory.on_start_after_loss(snapshot);
+        }
     }
 
     /// Called once `node`'s disk is already in its post-crash state.
@@ -298,6 +302,15 @@ impl Oracle {
                 format!("at {}, the journal of {node} {problem}", seconds(snapshot.at_ns))
             });
         }
+    }
+
+    /// Called with each state of a record that `node`'s disk loses.
+    pub fn on_state_destroyed(&mut self, at_ns: u64, node: NodeIndex, key: &Key, state: &Siblings) {
+        self.known.losses.on_state_destroyed(at_ns, node.id(), key, state);
+    }
+
+    pub fn on_cluster_state_lost(&mut self, at_ns: u64, node: NodeIndex) {
+        self.known.losses.on_cluster_state_lost(at_ns, node.id());
     }
 
     /// Called when a fault removes a synced record, or its latest state, from `node`'s disk.

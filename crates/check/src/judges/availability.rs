@@ -432,7 +432,7 @@ impl<'a> Case<'a> {
     /// Returns whether the timeout was too short for the work plus the unusable nodes that `from` had to try.
     fn lacks_time(&self, from: u32) -> bool {
         let needed_ns = self.held_ns(from) + self.work_ns() + self.tries(from) * self.run.delays.try_ns;
-        needed_ns > self.failure.timeout_ns
+        needed_ns + self.failure.transfer_ns > self.failure.timeout_ns
     }
 
     /// Returns how long a stalled disk held a write before giving it back. Until then the write might still

@@ -592,11 +592,15 @@ fn a_dropped_copy_is_excused_only_if_a_home_has_since_lost_its_own() {
 
     fixture.at(9, |oracle, snapshot| {
         let losses = &mut oracle.known.losses;
-        losses.on_key_lost(SECOND, home, &key);
+        losses.on_state_destroyed(SECOND, home, &key, &state);
         losses.on_copy_dropped(3 * SECOND, fallback, &key);
         assert!(!claim.holds(snapshot, losses), "the loss came before the write");
 
-        losses.on_key_lost(5 * SECOND, home, &key);
+        let other = siblings(&[version(dot(2, 1), &[], 2)]);
+        losses.on_state_destroyed(4 * SECOND, home, &key, &other);
+        assert!(!claim.holds(snapshot, losses), "the home never had the write");
+
+        losses.on_state_destroyed(5 * SECOND, home, &key, &state);
         assert!(claim.holds(snapshot, losses));
 
         let never_stored = Claim {

@@ -128,10 +128,8 @@ impl Oracle {
                     key,
                     update: Update::Merge { .. },
                 } => {
-                    let may_have_forgotten =
-                        || self.known.losses.has_lost(node) || self.in_doubt.contains(node);
                     self.fences
-                        .on_merge(snapshot.at_ns, node, key, may_have_forgotten, findings);
+                        .on_merge(snapshot.at_ns, node, key, &self.known.losses, findings);
                 }
                 StorageOp::Apply {
                     key,
@@ -147,6 +145,11 @@ impl Oracle {
                 status: MemberStatus::Left,
             }) if *member == node => {
                 self.on_left(snapshot, node);
+            }
+            Output::Event(Event::MemberChanged { node: member, status })
+                if *status >= MemberStatus::Leaving =>
+            {
+                self.known.losses.on_leaving(snapshot.at_ns, *member);
             }
             Output::Event(Event::Suspected { node: peer }) => {
                 self.listing.on_suspicion(node, *peer);
@@ -174,7 +177,7 @@ impl Oracle {
                 durable::check_mark(snapshot, from, mark.commits, findings);
             }
             Message::Reap(ReapMessage::Agree { op, keys, .. }) => {
-                self.fences.on_agreement(from, to, *op, keys);
+                self.fences.on_agreement(snapshot.at_ns, from, to, *op, keys);
             }
             Message::Membership(MembershipMessage::Greeting { yours, .. }) => {
                 self.old_copies.on_greeting_sent(from, to, *yours);

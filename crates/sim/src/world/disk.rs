@@ -97,6 +97,8 @@ pub struct Loss {
     /// The keys whose lost updates had been reported as synced, excluding those with a later update that
     /// survived.
     pub synced: BTreeSet<Key>,
+    /// The states that had been reported as synced, and are gone.
+    pub states: Vec<(Key, Siblings)>,
     /// Whether only part of the last batch was in the journal.
     pub is_torn: bool,
     /// Whether the journal reported that synced batches are missing.
@@ -415,6 +417,9 @@ impl Disk {
                 loss.updates += 1;
                 if update.number <= synced {
                     loss.synced.insert(update.key.clone());
+                    if let Some(record) = &update.after {
+                        loss.states.push((update.key.clone(), record.siblings.clone()));
+                    }
                 }
             }
         }

@@ -80,7 +80,7 @@ impl VersionVector {
     }
 
     /// Returns the entries that are real dots.
-    pub(crate) fn actor_entries(&self) -> &[Dot] {
+    pub fn actor_entries(&self) -> &[Dot] {
         &self.entries()[self.attempt_entries().len()..]
     }
 

@@ -9,6 +9,7 @@ use cartwheel_core::id::NodeId;
 use cartwheel_core::version::{Siblings, Version};
 
 use crate::util::lookup::Lookup;
+use crate::workload::changes::has_seen;
 use crate::workload::{Truth, WriteSet};
 
 /// The time of the latest loss of each copy.
@@ -16,11 +17,17 @@ use crate::workload::{Truth, WriteSet};
 pub struct Losses {
     keys: Lookup<(NodeId, Key), u64>,
     disks: BTreeMap<NodeId, u64>,
+    /// What each node's copy of a key contained when it was destroyed, and when that was.
+    contents: Lookup<(NodeId, Key), Vec<(u64, Siblings)>>,
+    /// When a fault last destroyed the saved cluster state of each node, but not its records.
+    cluster_states: BTreeMap<NodeId, u64>,
     drops: Lookup<(NodeId, Key), u64>,
     /// The nodes whose disks have lost some records.
     damaged: BTreeSet<NodeId>,
     /// When each node was permanently destroyed.
     destroyed: BTreeMap<NodeId, u64>,
+    /// When each node began to leave the cluster.
+    leaving: BTreeMap<NodeId, u64>,
     /// The spent tombstones (expired, or with a retention timestamp) that writes replaced without reading
     /// them, and everything they superseded.
     pub spent: Lookup<Key, WriteSet>,
@@ -32,6 +39,42 @@ impl Losses {
     pub fn on_key_lost(&mut self, at_ns: u64, node: NodeId, key: &Key) {
         self.keys.insert((node, key.clone()), at_ns);
         self.damaged.insert(node);
+    }
+
+    pub fn on_state_destroyed(&mut self, at_ns: u64, node: NodeId, key: &Key, state: &Siblings) {
+        let is_included = |earlier: &Siblings| {
+            let mut versions = earlier.versions().iter();
+            versions.all(|version| has_seen(state, version.dot))
+        };
+        let contents = self.contents.get_or_default((node, key.clone()));
+        contents.retain(|(_, earlier)| !is_included(earlier));
+        contents.push((at_ns, state.clone()));
+    }
+
+    /// Returns the states of `key` that `node` has lost at or after `since_ns`.
+    pub fn destroyed_since(&self, since_ns: u64, node: NodeId, key: &Key) -> impl Iterator<Item = &Siblings> {
+        let contents = self.contents.get(&(node, key.clone())).into_iter().flatten();
+        contents.filter_map(move |(at_ns, state)| (*at_ns >= since_ns).then_some(state))
+    }
+
+    pub fn on_cluster_state_lost(&mut self, at_ns: u64, node: NodeId) {
+        self.cluster_states.insert(node, at_ns);
+    }
+
+    /// Returns whether the cluster state that `node` had saved at `since_ns` is gone, alone or with the disk.
+    pub fn is_cluster_state_lost_since(&self, since_ns: u64, node: NodeId) -> bool {
+        self.cluster_states.get(&node).max(self.disks.get(&node)) >= Some(&since_ns)
+    }
+
+    pub fn on_leaving(&mut self, at_ns: u64, node: NodeId) {
+        self.leaving.entry(node).or_insert(at_ns);
+    }
+
+    /// Returns whether a fault has replaced `node`'s copy of `key` since the node began to leave. It may then
+    /// have handed over another copy than it has now.
+    pub fn is_lost_while_leaving(&self, node: NodeId, key: &Key) -> bool {
+        let since_ns = self.leaving.get(&node);
+        since_ns.is_some_and(|since_ns| self.is_lost_since(*since_ns, node, key))
     }
 
     pub fn on_disk_damaged(&mut self, node: NodeId) {

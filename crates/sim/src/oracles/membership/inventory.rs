@@ -17,6 +17,8 @@ use crate::world::cluster_snapshot::ClusterSnapshot;
 pub struct InventoryOracle {
     /// The partitions that lacked a complete copy on all homes at once, each with a key that lost a write then.
     lost: BTreeMap<Partition, Key>,
+    /// Whether faults have at some time left no disk that knew the cluster.
+    is_cluster_forgotten: bool,
 }
 
 impl InventoryOracle {
@@ -33,6 +35,13 @@ impl InventoryOracle {
         if homes.all(|&home| !snapshot.process(home).exists || is_refilling(home, partition)) {
             self.lost.insert(partition, key.clone());
         }
+    }
+
+    /// Called when a node starts after a fault gave it reason to doubt its disk.
+    pub fn on_start_after_loss(&mut self, snapshot: &ClusterSnapshot<'_>) {
+        let existing = snapshot.processes.iter().filter(|process| process.exists);
+        let mut saved = existing.filter_map(|process| process.disk.cluster.as_deref());
+        self.is_cluster_forgotten |= saved.all(|cluster| cluster.id().is_none());
     }
 
     /// A backup or snapshot brings its complete copies back.
@@ -70,8 +79,7 @@ impl InventoryOracle {
             else {
                 continue;
             };
-            if cluster.active().all(&is_hit) {
-                // No disk may remember the earlier cluster.
+            if self.is_cluster_forgotten && cluster.active().all(&is_hit) {
                 findings.skip(Skip::DataLost);
             } else {
                 findings.add(Invariant::RingConverge, facts().key(key), || {

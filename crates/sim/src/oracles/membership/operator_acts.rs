@@ -1,7 +1,7 @@
 //! Part of `RingConverge`: an operator action that a node acknowledged takes effect, unless that node loses
 //! its disk or a later action overrides it.
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeSet;
 use std::sync::Arc;
 
 use cartwheel_check::{Skip, ViolationKind};
@@ -25,8 +25,6 @@ pub struct OperatorActOracle {
     was_cancel_tried: bool,
     /// The epoch of the latest ring change that an operator has tried to cancel.
     cancelled_epoch: RingEpoch,
-    /// When a fault last destroyed the saved cluster state of each node.
-    state_lost_ns: BTreeMap<NodeId, u64>,
     second_leaves: Vec<SecondLeave>,
 }
 
@@ -45,6 +43,7 @@ struct SecondLeave {
     node: NodeId,
     call: CallId,
     member: NodeId,
+    requested_ns: u64,
 }
 
 impl OperatorActOracle {
@@ -55,7 +54,7 @@ impl OperatorActOracle {
             AdminOp::Cancel { .. } => self.on_cancel(cluster),
             AdminOp::Commit { .. } => {
                 if let Some(cluster) = cluster {
-                    self.on_commit(node, *call, cluster);
+                    self.on_commit(snapshot.at_ns, node, *call, cluster);
                 }
             }
             _ => {}
@@ -81,7 +80,7 @@ impl OperatorActOracle {
         }
     }
 
-    fn on_commit(&mut self, node: NodeId, call: CallId, cluster: &Cluster) {
+    fn on_commit(&mut self, requested_ns: u64, node: NodeId, call: CallId, cluster: &Cluster) {
         // A node that has not heard of a cancelled change may commit it again. The cancel applies to that too.
         if cluster.ring.phase().is_some() || cluster.ring.epoch() < self.cancelled_epoch {
             return;
@@ -89,7 +88,12 @@ impl OperatorActOracle {
 
         for (&member, change) in &cluster.staged.value {
             if *change == Change::Leave && has_begun_to_leave(cluster, member) {
-                self.second_leaves.push(SecondLeave { node, call, member });
+                self.second_leaves.push(SecondLeave {
+                    node,
+                    call,
+                    member,
+                    requested_ns,
+                });
             }
         }
     }
@@ -108,11 +112,6 @@ impl OperatorActOracle {
         }
     }
 
-    pub fn on_saved_state_lost(&mut self, at_ns: u64, node: NodeId) {
-        self.state_lost_ns.insert(node, at_ns);
-        self.second_leaves.retain(|leave| leave.node != node);
-    }
-
     pub fn finish(&self, snapshot: &ClusterSnapshot<'_>, losses: &Losses, findings: &mut Findings) {
         // A run that did not settle is reported elsewhere.
         let Some(status) = snapshot.statuses().find(|status| status.serves()) else {
@@ -123,7 +122,9 @@ impl OperatorActOracle {
             return;
         }
 
-        let is_lost = |node: NodeId| losses.has_lost(node) || !snapshot.process(node).exists;
+        let is_lost = |node: NodeId, since_ns| {
+            losses.is_cluster_state_lost_since(since_ns, node) || !snapshot.process(node).exists
+        };
         self.check_second_leaves(snapshot.at_ns, last, is_lost, findings);
         self.check_acknowledged(last, is_lost, findings);
     }
@@ -132,12 +133,21 @@ impl OperatorActOracle {
         &self,
         at_ns: u64,
         last: &Cluster,
-        is_lost: impl Fn(NodeId) -> bool,
+        is_lost: impl Fn(NodeId, u64) -> bool,
         findings: &mut Findings,
     ) {
-        for &SecondLeave { node, call, member } in &self.second_leaves {
+        for &SecondLeave {
+            node,
+            call,
+            member,
+            requested_ns,
+        } in &self.second_leaves
+        {
             let is_acknowledged = !self.calls.contains(&(node, call));
-            if is_acknowledged && !is_lost(node) && last.status(member) == Some(MemberStatus::Member) {
+            if is_acknowledged
+                && !is_lost(node, requested_ns)
+                && last.status(member) == Some(MemberStatus::Member)
+            {
                 let facts = found(ViolationKind::Other, node, at_ns);
                 findings.add(Invariant::RingConverge, facts, || {
                     format!(
@@ -149,27 +159,27 @@ impl OperatorActOracle {
         }
     }
 
-    fn check_acknowledged(&self, last: &Cluster, is_lost: impl Fn(NodeId) -> bool, findings: &mut Findings) {
+    fn check_acknowledged(
+        &self,
+        last: &Cluster,
+        is_lost: impl Fn(NodeId, u64) -> bool,
+        findings: &mut Findings,
+    ) {
         for AcknowledgedAction { node, at_ns, saved } in &self.acknowledged {
-            let has_lost_state = self
-                .state_lost_ns
-                .get(node)
-                .is_some_and(|lost_ns| lost_ns >= at_ns);
-            if is_lost(*node) || has_lost_state {
+            findings.count(Invariant::RingConverge, 1);
+            let Some(what) = self.find_lost_action(saved, last) else {
+                continue;
+            };
+            if is_lost(*node, *at_ns) {
                 findings.skip(Skip::DataLost);
                 continue;
             }
 
-            findings.count(Invariant::RingConverge, 1);
-            if let Some(what) = self.find_lost_action(saved, last) {
-                let facts = found(ViolationKind::Other, *node, *at_ns);
-                findings.add(Invariant::RingConverge, facts, || {
-                    let at = seconds(*at_ns);
-                    format!(
-                        "{node} acknowledged {what} to an operator at {at}, but at the end it has no effect"
-                    )
-                });
-            }
+            let facts = found(ViolationKind::Other, *node, *at_ns);
+            findings.add(Invariant::RingConverge, facts, || {
+                let at = seconds(*at_ns);
+                format!("{node} acknowledged {what} to an operator at {at}, but at the end it has no effect")
+            });
         }
     }
 
@@ -267,7 +277,7 @@ mod tests {
         for (cluster, checked) in [(unaware, 0), (aware, 1)] {
             let mut oracle = OperatorActOracle::default();
             oracle.on_cancel(Some(&copying));
-            oracle.on_commit(NodeId(1), CallId(1), &cluster);
+            oracle.on_commit(0, NodeId(1), CallId(1), &cluster);
             assert_eq!(oracle.second_leaves.len(), checked);
         }
     }
@@ -286,9 +296,12 @@ mod tests {
                     at_ns: 10,
                     saved: Arc::new(saved.clone()),
                 });
-                oracle.on_saved_state_lost(lost_ns, NodeId(node));
+                let mut losses = Losses::default();
+                losses.on_cluster_state_lost(lost_ns, NodeId(node));
+                losses.on_disk_lost(5, NodeId(1));
+                losses.on_disk_damaged(NodeId(1));
                 let mut findings = Findings::default();
-                oracle.finish(snapshot, &Losses::default(), &mut findings);
+                oracle.finish(snapshot, &losses, &mut findings);
                 assert_eq!(findings.violations(Invariant::RingConverge).count, violations);
             }
         });

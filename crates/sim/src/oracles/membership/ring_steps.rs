@@ -17,7 +17,7 @@ use crate::oracles::Findings;
 use crate::oracles::evidence::losses::Losses;
 use crate::oracles::evidence::one_value::Missing;
 use crate::oracles::findings::{found, number};
-use crate::oracles::requests::durable::Claim;
+use crate::oracles::requests::durable::{Claim, covers};
 use crate::oracles::versions::ledger::LedgerOracle;
 use crate::scenario::invariant::Invariant;
 use crate::util::words::{join, seconds};
@@ -136,6 +136,19 @@ impl RingChange {
         }
     }
 
+    /// Returns whether `old` lost `state` during the change, and so perhaps before the new homes could fetch it.
+    fn is_lost_by_old_home(
+        &self,
+        snapshot: &ClusterSnapshot<'_>,
+        losses: &Losses,
+        old: NodeId,
+        key: &Key,
+        state: &Siblings,
+    ) -> bool {
+        let mut destroyed = losses.destroyed_since(self.began_ns, old, key);
+        destroyed.any(|held| covers(snapshot.truth, held, state))
+    }
+
     fn check(&self, snapshot: &ClusterSnapshot<'_>, losses: &Losses, node: NodeId, findings: &mut Findings) {
         let since_ns = self.began_ns;
         for OldRecord {
@@ -144,10 +157,6 @@ impl RingChange {
             state,
         } in &self.records
         {
-            if losses.is_lost_since(since_ns, *old, key) {
-                findings.skip(Skip::DataLost);
-                continue;
-            }
             let state = &without_forgotten(snapshot.truth, state);
             if is_gone(snapshot, *old) {
                 findings.skip(Skip::ClusterChanged);
@@ -165,6 +174,11 @@ impl RingChange {
                 !claim.holds(snapshot, losses) && !is_gone(snapshot, *new)
             };
             if let Some(new) = self.new_homes(snapshot, *old, key).into_iter().find(lacks) {
+                if self.is_lost_by_old_home(snapshot, losses, *old, key, state) {
+                    findings.skip(Skip::DataLost);
+                    continue;
+                }
+
                 let facts = found(ViolationKind::Other, node, snapshot.at_ns).peer(number(new));
                 findings.add_missing(
                     Invariant::NewHomesWhole,

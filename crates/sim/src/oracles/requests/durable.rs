@@ -46,7 +46,7 @@ pub struct Claim<'a> {
 }
 
 impl Claim<'_> {
-    /// Returns whether the node holds the state durably or lost it to a fault. If it has dropped its copy,
+    /// Returns whether the node holds the state durably, or held it until a fault destroyed it. If it has dropped its copy,
     /// the same goes for a home.
     pub fn holds(&self, snapshot: &ClusterSnapshot<'_>, losses: &Losses) -> bool {
         let Self {
@@ -72,7 +72,10 @@ impl Claim<'_> {
             return true;
         }
 
-        let is_lost_by = |holder: &NodeId| losses.is_lost_since(since_ns, *holder, key);
+        let is_lost_by = |holder: &NodeId| {
+            let mut destroyed = losses.destroyed_since(since_ns, *holder, key);
+            destroyed.any(|held| covers(snapshot.truth, held, state))
+        };
         let is_destroyed = is_lost_by(&node) || heirs.iter().any(is_lost_by);
         if is_destroyed {
             losses.excused.update(|count| count + 1);

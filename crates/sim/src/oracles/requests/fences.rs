@@ -9,6 +9,7 @@ use cartwheel_core::Key;
 use cartwheel_core::id::{NodeId, OpId};
 
 use crate::oracles::Findings;
+use crate::oracles::evidence::losses::Losses;
 use crate::oracles::findings::found;
 use crate::scenario::invariant::Invariant;
 use crate::util::lookup::Lookup;
@@ -18,8 +19,8 @@ use crate::util::words::seconds;
 pub struct FenceOracle {
     /// The last reap request that the first node received from the second, and its fence.
     questions: Lookup<(NodeId, NodeId), (OpId, u64)>,
-    /// The highest fence under which a node has agreed to reap a key.
-    agreed: Lookup<Key, Vec<(NodeId, u64)>>,
+    /// The agreements to reap a key, oldest first. A node's later one replaces those without a higher fence.
+    agreed: Lookup<Key, Vec<Agreement>>,
     /// The current input, if it is a write whose fence is too low.
     barred_write: Option<BarredWrite>,
 }
@@ -27,8 +28,15 @@ pub struct FenceOracle {
 #[derive(Clone, Copy, Debug)]
 struct BarredWrite {
     fence: u64,
-    /// The higher fence under which the node has agreed to reap the key.
-    agreed: u64,
+    /// The node's latest agreement to reap the key under a higher fence.
+    agreed: Agreement,
+}
+
+#[derive(Clone, Copy, Debug)]
+struct Agreement {
+    node: NodeId,
+    fence: u64,
+    at_ns: u64,
 }
 
 impl FenceOracle {
@@ -41,38 +49,30 @@ impl FenceOracle {
         self.questions.insert((node, from), (op, fence));
     }
 
-    pub fn on_agreement(&mut self, node: NodeId, to: NodeId, op: OpId, keys: &[Key]) {
+    pub fn on_agreement(&mut self, at_ns: u64, node: NodeId, to: NodeId, op: OpId, keys: &[Key]) {
         let Some(&(_, fence)) = self.questions.get(&(node, to)).filter(|(asked, _)| *asked == op) else {
             return;
         };
 
         for key in keys {
             let agreed = self.agreed.get_or_default(key.clone());
-            agreed.retain(|(other, earlier)| *other != node || *earlier > fence);
-            agreed.push((node, fence));
+            agreed.retain(|earlier| earlier.node != node || earlier.fence > fence);
+            agreed.push(Agreement { node, fence, at_ns });
         }
     }
 
     pub fn on_write(&mut self, node: NodeId, key: &Key, fence: u64) {
         let mut agreed = self.agreed.get(key).into_iter().flatten();
-        let higher = agreed.find(|(other, agreed)| *other == node && fence < *agreed);
-        self.barred_write = higher.map(|&(_, agreed)| BarredWrite { fence, agreed });
+        let higher = agreed.rfind(|agreed| agreed.node == node && fence < agreed.fence);
+        self.barred_write = higher.map(|&agreed| BarredWrite { fence, agreed });
     }
 
-    /// Called when `node` merges a state into its record of `key`. A node `may_have_forgotten` if it lost its
-    /// disk or its saved state.
-    pub fn on_merge(
-        &self,
-        at_ns: u64,
-        node: NodeId,
-        key: &Key,
-        may_have_forgotten: impl FnOnce() -> bool,
-        findings: &mut Findings,
-    ) {
+    /// Called when `node` merges a state into its record of `key`.
+    pub fn on_merge(&self, at_ns: u64, node: NodeId, key: &Key, losses: &Losses, findings: &mut Findings) {
         let Some(BarredWrite { fence, agreed }) = self.barred_write else {
             return;
         };
-        if may_have_forgotten() {
+        if losses.is_cluster_state_lost_since(agreed.at_ns, node) {
             findings.skip(Skip::DataLost);
             return;
         }
@@ -82,7 +82,8 @@ impl FenceOracle {
             let at = seconds(at_ns);
             format!(
                 "{node} stored a write of {key} with fence {fence} at {at}, after it had agreed to \
-                 reap that key under fence {agreed}"
+                 reap that key under fence {}",
+                agreed.fence
             )
         });
     }
@@ -102,14 +103,17 @@ mod tests {
     fn only_the_node_that_has_agreed_must_refuse_a_lower_fence() {
         let mut oracle = FenceOracle::default();
         oracle.on_question(NodeId(1), NodeId(2), OpId(7), 5);
-        oracle.on_agreement(NodeId(1), NodeId(2), OpId(7), &[key()]);
-        let mut is_reported = |node, fence| {
+        oracle.on_agreement(10, NodeId(1), NodeId(2), OpId(7), &[key()]);
+        let mut is_reported = |node, fence, disk_lost_ns| {
+            let mut losses = Losses::default();
+            losses.on_disk_lost(disk_lost_ns, NodeId(node));
             let mut findings = Findings::default();
             oracle.on_write(NodeId(node), &key(), fence);
-            oracle.on_merge(0, NodeId(node), &key(), || false, &mut findings);
+            oracle.on_merge(20, NodeId(node), &key(), &losses, &mut findings);
             findings.violations(Invariant::DurableAck).count > 0
         };
-        assert!(is_reported(1, 4));
-        assert!(!is_reported(1, 5) && !is_reported(2, 4));
+        assert!(is_reported(1, 4, 9));
+        assert!(!is_reported(1, 4, 11));
+        assert!(!is_reported(1, 5, 9) && !is_reported(2, 4, 9));
     }
 }

@@ -44,18 +44,10 @@ use crate::util::words::{readable, seconds};
 use crate::world::cluster_snapshot::ClusterSnapshot;
 use crate::world::disk::indexer;
 
-/// A check costs more than the listing itself. In an application's run, the oracle therefore checks this many
-/// listings during the faults and as many after them, and beyond those only one in [`SAMPLE_EVERY`].
-const FIRST_LISTINGS: u64 = 64;
-const SAMPLE_EVERY: u64 = 11;
-
 #[derive(Debug, Default)]
 pub struct ListingOracle {
     /// `None` unless this is an application's run.
     application_indexer: Option<Indexer>,
-    faults_end_ns: u64,
-    begun_during_faults: u64,
-    begun_after_faults: u64,
     running: BTreeMap<(NodeId, CallId), ActiveListing>,
     /// The minimum time a listing's coordinator waits for a node before asking another one.
     patience_ns: u64,
@@ -128,7 +120,6 @@ impl ListingOracle {
         let patience_ns = 3 * scenario.cluster.replica_timeout.ns();
         Self {
             patience_ns,
-            faults_end_ns: scenario.duration.ns(),
             has_expiry: scenario.expiry.is_some(),
             to_recover: scenario.listing.map(|_| BTreeMap::new()),
             ..Self::default()
@@ -138,17 +129,6 @@ impl ListingOracle {
     pub fn serve_application(&mut self, indexer: Indexer) {
         self.application_indexer = Some(indexer);
         self.has_expiry = true;
-    }
-
-    /// Counts a new listing, and returns whether to check it.
-    fn sample(&mut self, at_ns: u64) -> bool {
-        let begun = if at_ns < self.faults_end_ns {
-            &mut self.begun_during_faults
-        } else {
-            &mut self.begun_after_faults
-        };
-        *begun += 1;
-        self.application_indexer.is_none() || *begun <= FIRST_LISTINGS || begun.is_multiple_of(SAMPLE_EVERY)
     }
 
     pub fn on_request(
@@ -161,12 +141,8 @@ impl ListingOracle {
     ) {
         match op {
             ListingOp::Begin(listing) => {
-                if self.sample(snapshot.at_ns) {
-                    let running = self.begin(snapshot, node, listing, recovery, findings);
-                    self.running.insert((node, *call), running);
-                } else {
-                    findings.skip(Skip::Sampled);
-                }
+                let running = self.begin(snapshot, node, listing, recovery, findings);
+                self.running.insert((node, *call), running);
             }
             ListingOp::Cancel => {
                 self.running.remove(&(node, *call));

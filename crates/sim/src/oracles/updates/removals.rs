@@ -83,7 +83,7 @@ impl Oracle {
     pub(in crate::oracles) fn on_left(&mut self, snapshot: &ClusterSnapshot<'_>, node: NodeId) {
         let disk = snapshot.disk(node);
         for key in disk.keys().filter(|key| !self.ledger.owns(key)) {
-            if self.may_lack_data(node) {
+            if self.known.losses.is_lost_while_leaving(node, key) {
                 self.findings.skip(Skip::DataLost);
                 continue;
             }

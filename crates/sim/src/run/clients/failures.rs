@@ -7,7 +7,7 @@
 //! checkers compare them with the outages.
 
 use cartwheel_check::{Attempt, ErrorKind, Exemption, FailedGet, Failure, Outcome, Violation, ViolationKind};
-use cartwheel_core::datatype::{Op, Refusal};
+use cartwheel_core::datatype::{Field, FieldKind, Op, Refusal};
 use cartwheel_core::id::NodeId;
 use cartwheel_core::ring::{Ring, RingEpoch};
 use cartwheel_core::version::{Siblings, Value};
@@ -21,6 +21,7 @@ use crate::run::clients::calls::Call;
 use crate::scenario::Span;
 use crate::util::node_index::NodeIndex;
 use crate::workload::OutgoingRequest;
+use crate::workload::changes::has_seen;
 
 impl Simulator<'_> {
     /// Records what a request needs, according to the node at which it has just arrived.
@@ -108,7 +109,11 @@ impl Simulator<'_> {
             shows_load &= homes.iter().all(|home| get.witnesses.contains(home));
             self.oracle.facts.service.log.failed_gets.push(get);
         } else {
-            let failure = self.with_homes_for_remove(call, &request, failure);
+            let failure = if may_follow_from_missing_versions(error) {
+                self.with_homes_for_remove(call, &request, failure)
+            } else {
+                failure
+            };
             self.clients.explain_failure(call.client, failure);
         }
 
@@ -124,7 +129,7 @@ impl Simulator<'_> {
         }
     }
 
-    /// A coordinator must find the versions that a client has read before it removes a map, which may have counters.
+    /// A coordinator must find the versions that a client has read before it removes a counter or a map from a map.
     /// If it lacks them, the attempt needs a majority of the homes that have them.
     fn with_homes_for_remove(&self, call: &Call, request: &OutgoingRequest, mut failure: Failure) -> Failure {
         let ClientOp::Update {
@@ -137,7 +142,9 @@ impl Simulator<'_> {
         };
         let has_versions = |node: &u32| {
             let held = self.nodes[NodeIndex::from_number(*node)].disk.read(&call.key);
-            held.has_received(&context.0)
+            let mut read = context.0.actor_entries().iter();
+            // The coordinator decides by `has_received`, so that alone must not excuse it.
+            read.all(|dot| has_seen(held, *dot)) || held.has_received(&context.0)
         };
 
         let asked = [call.node.number()];
@@ -146,7 +153,8 @@ impl Simulator<'_> {
         } else {
             &failure.offered_to
         };
-        if !op.removes.is_empty() && !coordinators.iter().all(has_versions) {
+        let may_have_counts = |field: &Field| matches!(field.kind, FieldKind::Counter | FieldKind::Map);
+        if op.removes.iter().any(may_have_counts) && !coordinators.iter().all(has_versions) {
             for homes in &mut failure.homes {
                 failure.pw = failure.pw.max(homes.len() / 2 + 1);
                 homes.retain(has_versions);
@@ -221,6 +229,11 @@ impl Simulator<'_> {
                 .timeout
                 .unwrap_or(self.scenario.cluster.request_timeout)
                 .ns(),
+            transfer_ns: transfer_ns(
+                self.bytes_on_path(call, request),
+                request.timeout,
+                self.scenario.network.bandwidth_kib,
+            ),
             w: needs_on_arrival.total.max(needs_now.total).into(),
             pw: homes_needed(needs_on_arrival).max(homes_needed(needs_now)).into(),
             members,
@@ -244,16 +257,35 @@ impl Simulator<'_> {
             ErrorKind::StorageFailed | ErrorKind::QuorumUnmet if !call.is_get => facts
                 .has_happened(call.sent_ns, &call.key, KeyFact::TooLarge)
                 .then_some(Exemption::SizeLimit),
-            ErrorKind::Timeout => {
-                is_too_large_for_timeout(&request.op, request.timeout, self.scenario.network.bandwidth_kib)
-                    .then_some(Exemption::ShortTimeout)
-            }
             ErrorKind::Overloaded => {
                 // A request occupies both the node that received it and its coordinator.
                 let requests_max = self.nodes[call.node].config.requests_max as usize;
                 (2 * call.concurrent >= requests_max).then_some(Exemption::Overloaded)
             }
             _ => None,
+        }
+    }
+
+    /// Returns the bytes that must cross links, one after the other, before a write can have two copies. A put
+    /// travels to its coordinator, which replicates it together with the siblings that it does not replace.
+    fn bytes_on_path(&self, call: &Call, request: &OutgoingRequest) -> u64 {
+        let written = bytes_written(&request.op);
+        let ClientOp::Put { context, .. } = &request.op else {
+            return written;
+        };
+
+        let replicated_by = |node: NodeIndex| {
+            let mut versions = self.nodes[node].disk.read(&call.key).versions().to_vec();
+            versions.retain(|version| !context.0.contains(version.dot));
+            Siblings::from_versions(versions).value_bytes()
+        };
+        let delegates = self
+            .nodes
+            .indexes()
+            .filter(|node| self.was_asked_to_coordinate(call, request, *node));
+        match delegates.map(replicated_by).max() {
+            Some(replicated) => written + replicated,
+            None => written.max(replicated_by(call.node)),
         }
     }
 
@@ -366,6 +398,12 @@ fn kind_of(error: Option<&ClientError>) -> ErrorKind {
     }
 }
 
+/// Returns whether a coordinator can report `error` because its get has failed, or has not found a context's versions.
+fn may_follow_from_missing_versions(error: Option<&ClientError>) -> bool {
+    matches!(error, Some(ClientError::Refused(Refusal::Unseen)))
+        || matches!(kind_of(error), ErrorKind::Timeout | ErrorKind::QuorumUnmet)
+}
+
 fn bytes_written(op: &ClientOp) -> u64 {
     match op {
         ClientOp::Put {
@@ -377,13 +415,11 @@ fn bytes_written(op: &ClientOp) -> u64 {
     }
 }
 
-/// Returns whether even an idle link cannot carry what `op` writes within the client's own `timeout`. The default
-/// timeout is extended while a transfer makes progress.
-fn is_too_large_for_timeout(op: &ClientOp, timeout: Option<Span>, bandwidth_kib: u64) -> bool {
-    let takes_ns = (bytes_written(op) * 1_000_000_000).checked_div(bandwidth_kib * 1_024);
-    timeout
-        .zip(takes_ns)
-        .is_some_and(|(timeout, takes_ns)| takes_ns > timeout.ns())
+/// Returns how much of the client's own `timeout` an idle link needs for `bytes`. The default timeout is extended while
+/// a transfer makes progress.
+fn transfer_ns(bytes: u64, timeout: Option<Span>, bandwidth_kib: u64) -> u64 {
+    let takes_ns = (bytes * 1_000_000_000).checked_div(bandwidth_kib * 1_024);
+    timeout.and(takes_ns).unwrap_or(0)
 }
 
 /// Returns the size of the values that `request` must move to or from a home that holds `state`.
@@ -431,9 +467,6 @@ fn needs_of(status: &Status<'_>, key: &Key, op: &ClientOp) -> Option<Needs> {
 
 #[cfg(test)]
 mod tests {
-    use cartwheel_core::WriteOptions;
-    use cartwheel_core::version::Context;
-
     use super::*;
     use crate::oracles::test_history::{key, scenario};
     use crate::run::Observers;
@@ -484,19 +517,10 @@ mod tests {
     }
 
     #[test]
-    fn a_large_value_excuses_only_an_explicit_timeout_that_is_too_short_for_an_idle_link() {
-        let put = ClientOp::Put {
-            value: Value::Data(vec![0; 100 << 10].into()),
-            context: Context::EMPTY,
-            options: WriteOptions::default(),
-        };
-        let is_excused = |timeout_ms: Option<u64>, bandwidth_kib| {
-            is_too_large_for_timeout(&put, timeout_ms.map(Span::from_ms), bandwidth_kib)
-        };
-
-        assert!(is_excused(Some(999), 100));
-        assert!(!is_excused(Some(1_000), 100));
-        assert!(!is_excused(None, 100));
-        assert!(!is_excused(Some(1), 0));
+    fn a_transfer_uses_up_only_an_explicit_timeout() {
+        let timeout = Some(Span::from_ms(500));
+        assert_eq!(transfer_ns(100 << 10, timeout, 100), 1_000_000_000);
+        assert_eq!(transfer_ns(100 << 10, None, 100), 0);
+        assert_eq!(transfer_ns(100 << 10, timeout, 0), 0);
     }
 }

@@ -76,7 +76,10 @@ impl Simulator<'_> {
             let Some(key) = self.clients.keys().get(*key as usize).cloned() else {
                 continue;
             };
+            let held = self.nodes[node].disk.read(&key).clone();
             if lose(&mut self.nodes[node].disk, &key) {
+                self.oracle
+                    .on_state_destroyed(self.queue.now(), node, &key, &held);
                 self.meter.count(counter);
                 strike = Ok(());
             }
@@ -87,9 +90,17 @@ impl Simulator<'_> {
 
     pub fn wipe_disk(&mut self, node: NodeIndex, lasts: Span) {
         _ = self.crash(node, lasts);
+        self.note_lost_contents(node);
         self.nodes[node].wipe_disk();
         self.inform(|oracle, snapshot| oracle.on_disk_lost(snapshot, node));
         self.meter.count(Counter::DiskWipes);
+    }
+
+    /// Tells the oracles what is on a disk that is about to be replaced.
+    fn note_lost_contents(&mut self, node: NodeIndex) {
+        for (key, state) in self.nodes[node].disk.states() {
+            self.oracle.on_state_destroyed(self.queue.now(), node, key, state);
+        }
     }
 
     /// Crashes the node, and restores the copy of its disk from `back` ago, as if that copy had been started
@@ -110,6 +121,7 @@ impl Simulator<'_> {
 
     /// Replaces the node's disk with a stale copy.
     pub fn replace_disk(&mut self, node: NodeIndex, disk: Disk) {
+        self.note_lost_contents(node);
         self.nodes[node].disk = disk;
         self.nodes[node].disk.is_unnoticed_copy = true;
         self.meter.features.note_disk(node, Feature::OldCopy);
@@ -119,11 +131,12 @@ impl Simulator<'_> {
 
     /// Restarts a node on an empty disk after it has detected that its disk is a stale copy.
     pub fn start_over(&mut self, node: NodeIndex, start: u32) {
-        let process = &mut self.nodes[node];
-        if !process.runs_since(start) {
+        if !self.nodes[node].runs_since(start) {
             return;
         }
 
+        self.note_lost_contents(node);
+        let process = &mut self.nodes[node];
         process.node = None;
         process.wipe_disk();
         self.finish_stop(node);
@@ -185,9 +198,7 @@ impl Simulator<'_> {
         let loss = self.apply_damage(node, what, &mut draws);
 
         if what == DiskDamage::ClusterFile {
-            self.oracle
-                .operator_acts
-                .on_saved_state_lost(self.queue.now(), node.id());
+            self.oracle.on_cluster_state_lost(self.queue.now(), node);
         }
         self.meter.count(Counter::DamagedDisks);
         self.report_loss(node, &loss);

@@ -200,6 +200,9 @@ impl Simulator<'_> {
         if disk.is_sound && (disk.has_lost_data || !loss.synced.is_empty()) {
             self.inform(|oracle, snapshot| oracle.on_unexplained_loss(snapshot, node, loss));
         }
+        for (key, state) in &loss.states {
+            self.oracle.on_state_destroyed(self.queue.now(), node, key, state);
+        }
         for key in &loss.synced {
             self.meter.count(Counter::SyncedUpdatesLost);
             self.inform(|oracle, snapshot| oracle.on_key_lost(snapshot, node, key));

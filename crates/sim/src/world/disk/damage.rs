@@ -105,6 +105,7 @@ impl Disk {
             if self.record(&key) == older {
                 continue;
             }
+            loss.states.push((key.clone(), self.read(&key).clone()));
             self.replace_record(&key, older);
             self.log.forget(&key);
             self.damaged.remove(&key);
