@@ -34,7 +34,7 @@ use crate::model::id::{NodeId, OpId};
 use crate::model::key::Key;
 use crate::model::ring::Partition;
 use crate::model::time::Instant;
-use crate::model::version::{Dot, Siblings, Version};
+use crate::model::version::{Actor, Dot, Siblings, Version};
 
 #[derive(Debug, Default)]
 pub(crate) struct Rescue {
@@ -46,6 +46,7 @@ pub(crate) struct Rescue {
     step: Step,
     /// The versions that this boot had imported or inherited when the pass started.
     foreign_dots: BTreeSet<Dot>,
+    imported_actors: BTreeSet<Actor>,
     /// The data types of the current page that have not been sent yet.
     home_reads: BTreeMap<OpId, HomeRead>,
 }
@@ -136,6 +137,7 @@ impl Rescue {
         // The hints are scanned first, so a rescue that needs no partitions can stop at the first one.
         self.parts = partitions.chain(hints).collect();
         self.foreign_dots = cx.startup.foreign_dots(cx.env, order);
+        self.imported_actors = cx.startup.imported_actors();
         self.after = None;
     }
 
@@ -168,9 +170,12 @@ impl Rescue {
 
             bytes += siblings.value_bytes();
             let op = cx.next_request(Requester::Rescue);
-            match HomeRead::start(cx, order, op, &key, &siblings) {
-                Some(read) => _ = self.home_reads.insert(op, read),
-                None => send_to_receivers(cx, order, op, &key, &siblings),
+            if self.may_revive_content(order, &key, &siblings)
+                && let Some(read) = HomeRead::start(cx, order, op, &key)
+            {
+                self.home_reads.insert(op, read);
+            } else {
+                send_to_receivers(cx, order, op, &key, &siblings);
             }
             unacknowledged.insert(op);
         }
@@ -213,6 +218,15 @@ impl Rescue {
             let is_recent = accepted_since.is_some_and(|since| version.written_at >= since);
             is_own || is_recent || self.foreign_dots.contains(&version.dot)
         }))
+    }
+
+    /// Returns whether `rescued` is a data type, and no import may have asked for its old content to return.
+    fn may_revive_content(&self, order: &RescueOrder, key: &Key, rescued: &Siblings) -> bool {
+        let is_imported = |dot: &Dot| self.imported_actors.contains(&dot.actor);
+        let has_no_import = |first_boot| !order.imports.may_include(key, first_boot);
+        rescued.versions().iter().any(Version::is_data_type)
+            && order.first_hinted_boot.is_some_and(has_no_import)
+            && !rescued.context().0.entries().iter().any(is_imported)
     }
 
     pub fn on_read_reply(
@@ -395,7 +409,7 @@ mod tests {
     use super::*;
     use crate::model::id::{RequestId, StoreId};
     use crate::model::time::WallTime;
-    use crate::model::version::{Actor, Expiry, Policy, Value};
+    use crate::model::version::{Expiry, Policy, Value};
 
     const ME: NodeId = NodeId(1);
 

@@ -19,6 +19,7 @@ impl Oracle {
         if self.is_rolled_back(snapshot) {
             self.known.reaped_tombstones.on_rollback();
             self.stale_disks.on_rollback();
+            self.ledger.on_rollback();
         }
 
         let is_hit = |key: &Key| hit.contains(key);

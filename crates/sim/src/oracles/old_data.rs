@@ -9,7 +9,7 @@
 use cartwheel_core::Key;
 use cartwheel_core::bucket::Bucket;
 use cartwheel_core::id::NodeId;
-use cartwheel_core::version::{Actor, Siblings, Version};
+use cartwheel_core::version::{Actor, Siblings, Value, Version};
 
 use super::Oracle;
 use super::evidence::stale_disks::DiskState;
@@ -38,7 +38,7 @@ impl Oracle {
         self.in_doubt.insert(node);
         if self.stale_disks.contains(node) {
             for key in snapshot.disk(node).keys() {
-                self.excuse_versions(snapshot, node, key, |_| true);
+                self.excuse_record(snapshot, node, key);
             }
         }
     }
@@ -71,6 +71,16 @@ impl Oracle {
             let is_rescued = |actor: Actor| actor.node == node && actor.boot >= first_boot;
             let has_gap = has_gap_without_others(snapshot.disk(node).read(key), is_rescued);
             self.excuse_versions(snapshot, node, key, |actor| has_gap || is_rescued(actor));
+        }
+
+        // An update of a data type includes the old content, unless a complete home shows that it was deleted.
+        let is_moving = snapshot
+            .statuses()
+            .any(|status| status.cluster().ring.phase().is_some());
+        let keeps_content = has_data_type(snapshot.disk(node).read(key)) && (!is_replaced || is_moving);
+        if keeps_content || first_boot.is_some() {
+            self.ledger
+                .on_old_data_kept(snapshot, node, |other| other == key, &mut self.findings);
         }
     }
 
@@ -154,6 +164,11 @@ impl Oracle {
 fn replicates_fences(snapshot: &ClusterSnapshot<'_>, node: NodeId) -> bool {
     let config = &snapshot.process(node).config;
     config.tombstone_retention.is_some() && config.repair.anti_entropy
+}
+
+fn has_data_type(state: &Siblings) -> bool {
+    let mut versions = state.versions().iter();
+    versions.any(|version| matches!(version.value, Value::DataType(_)))
 }
 
 /// Returns whether a rescued version of `state` cannot be sent without its siblings, because only they account

@@ -27,7 +27,7 @@ use crate::model::key::Key;
 use crate::model::membership::Cluster;
 use crate::model::membership::boots::{Doubt, Imports, RescueNotes, UnreplicatedBoots};
 use crate::model::time::WallTime;
-use crate::model::version::{Dot, Siblings};
+use crate::model::version::{Actor, Dot, Siblings};
 
 /// Enough for the seconds that it usually takes to detect a stale disk.
 const IMPORTED_DOTS_MAX: usize = 1 << 16;
@@ -130,9 +130,10 @@ impl Startup {
         dots
     }
 
-    /// Returns whether `first_boot` or a later one may have imported `key`.
-    pub fn may_have_imported(&self, key: &Key, first_boot: u64) -> bool {
-        self.unreplicated.imports.may_include(key, first_boot)
+    /// Returns the actors of the versions that this boot has imported.
+    pub fn imported_actors(&self) -> BTreeSet<Actor> {
+        let dots = self.unreplicated.imported_dots.iter();
+        dots.map(|dot| dot.actor).collect()
     }
 
     /// Returns the boot since which some member may know that the disk is stale.

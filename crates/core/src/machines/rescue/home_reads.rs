@@ -12,7 +12,7 @@ use crate::io::message::envelope::Message;
 use crate::model::id::{NodeId, OpId};
 use crate::model::key::Key;
 use crate::model::record::{RescuedKey, Update};
-use crate::model::version::{Siblings, Version, VersionVector};
+use crate::model::version::{Siblings, VersionVector};
 
 #[derive(Debug)]
 pub(super) struct HomeRead {
@@ -22,14 +22,8 @@ pub(super) struct HomeRead {
 }
 
 impl HomeRead {
-    /// Returns `None` if the homes cannot tell whether any of `rescued` was deleted.
-    pub fn start(cx: &mut Cx, order: &RescueOrder, op: OpId, key: &Key, rescued: &Siblings) -> Option<Self> {
-        // An import may have asked for the old content to return.
-        let is_imported = cx.startup.may_have_imported(key, order.first_hinted_boot?);
-        if is_imported || !rescued.versions().iter().any(Version::is_data_type) {
-            return None;
-        }
-
+    /// Returns `None` if the homes cannot tell whether `key` was deleted.
+    pub fn start(cx: &mut Cx, order: &RescueOrder, op: OpId, key: &Key) -> Option<Self> {
         let pending = order.complete_homes_of(key);
         for &home in &pending {
             let key = key.clone();

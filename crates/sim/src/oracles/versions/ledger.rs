@@ -71,6 +71,8 @@ struct Account {
     /// The entries whose dots a coordinator has pruned from a causal history.
     pruned: Entries,
     was_reaped: bool,
+    /// The absent entries whose tombstones have been reaped. A stale disk that has them is no reason for their return.
+    reaped: Entries,
     /// The entries on the stale disks that were kept after the key had been reaped.
     revived: Entries,
     /// The context of the last write.
@@ -155,6 +157,7 @@ impl LedgerOracle {
         account.claims.latest = 0;
         account.pending.latest = if is_latest { added } else { 0 };
         account.seen = seen;
+        account.reaped &= account.claims.absent;
     }
 
     /// Called when a node has applied `update`.
@@ -217,7 +220,13 @@ impl LedgerOracle {
         if let Some(account) = self.0.get_mut(key) {
             account.is_in_doubt = false;
             account.was_reaped = true;
+            account.reaped = account.claims.absent;
         }
+    }
+
+    /// Called when all nodes go back to a time that may precede a reaping.
+    pub fn on_rollback(&mut self) {
+        self.0.values_mut().for_each(|account| account.reaped = 0);
     }
 
     pub fn on_acknowledged(&mut self, key: &Key) {
@@ -242,7 +251,8 @@ impl LedgerOracle {
     ) {
         for (key, account) in self.0.iter_mut().filter(|(key, _)| is_hit(key)) {
             let stored = merged(snapshot.readable_copies(key));
-            let may_remain = entries_that_may_remain(&stored, snapshot.copies_in_flight(key));
+            let may_remain =
+                entries_that_may_remain(&stored, snapshot.copies_in_flight(key)) & !account.reaped;
             let must_remain =
                 entries_that_must_remain(&snapshot.usable_copies(key, stale_disks), account.imported);
             if account.claims.present & !must_remain != 0 && !findings.one_value.contains(key) {
