@@ -28,6 +28,7 @@
 
 mod boot_log;
 mod detection;
+mod doubt;
 mod founding;
 pub(crate) mod replacement;
 pub(crate) mod rescue_order;
@@ -37,6 +38,7 @@ mod verdict;
 
 use alloc::collections::BTreeSet;
 use alloc::sync::Arc;
+use alloc::vec::Vec;
 
 use self::boot_log::Fork;
 pub(crate) use self::founding::is_empty_founder;
@@ -48,7 +50,7 @@ use crate::env::cx::Env;
 use crate::io::config::{Boot, Config};
 use crate::io::message::ReplicaError;
 use crate::model::flaw::Flaw;
-use crate::model::id::NodeId;
+use crate::model::id::{NodeId, OpId};
 use crate::model::membership::boots::RescueNotes;
 use crate::model::membership::{Cluster, LastBoot, NotReadyReason, StoreMark};
 use crate::model::time::{Instant, Now};
@@ -96,6 +98,8 @@ pub(crate) struct Startup {
     /// The peers whose cluster states have shown that a stale disk is safe to keep.
     kept_after_hearing: BTreeSet<NodeId>,
     unreplicated: UnreplicatedWrites,
+    /// The replica writes that are durable, and wait for a save of the [`doubt`].
+    held_acks: Vec<(NodeId, OpId)>,
 
     /// This boot, as the other members know it.
     boot: LastBoot,
@@ -145,6 +149,7 @@ impl Startup {
             kept_fork: None,
             kept_after_hearing: BTreeSet::new(),
             unreplicated: UnreplicatedWrites::new(notes),
+            held_acks: Vec::new(),
             boot: LastBoot::new(number, boot.nonce()),
             confirmed_by: BTreeSet::new(),
             is_known_to_majority: false,

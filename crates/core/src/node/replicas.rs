@@ -145,6 +145,7 @@ impl Machines {
         }
 
         self.puts.record_remote(cx, &key, &siblings);
+        self.gossip.note_replica_write(cx, from, &siblings);
         ReplicaServer::on_write(cx, from, op, key, siblings, hint_home);
     }
 

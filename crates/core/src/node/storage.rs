@@ -155,6 +155,14 @@ impl Machines {
         if was_awaited {
             self.puts.on_unreplicated_writes_saved(cx);
         }
+
+        for (to, op) in cx.startup.take_held_acks() {
+            if is_saved {
+                ReplicaServer::on_write_durable(cx, to, op);
+            } else {
+                ReplicaServer::write_reply(cx, to, op, Err(ReplicaError::Storage(StorageError::Failed)));
+            }
+        }
     }
 
     fn rebuild_if_damaged(&mut self, cx: &mut Cx, key: &Key, result: &Result<Siblings, StorageError>) {

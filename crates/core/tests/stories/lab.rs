@@ -386,6 +386,19 @@ impl TestCluster {
         self.deliver_messages();
     }
 
+    /// Takes a snapshot of a node's memory and disk. The node continues with a restart.
+    pub fn suspend(&mut self, node: u64) -> (Node, DiskCopy) {
+        let snapshot = (self.nodes.remove(&node).unwrap(), self.copy_disk(node));
+        self.restart(node);
+        snapshot
+    }
+
+    pub fn resume(&mut self, (process, copy): (Node, DiskCopy)) {
+        self.nodes.insert(copy.node, process);
+        self.disks.insert(copy.node, copy.records);
+        self.clusters.insert(copy.node, copy.cluster);
+    }
+
     /// Restarts one node on a copy of its disk.
     pub fn roll_back(&mut self, copy: DiskCopy) {
         self.disks.insert(copy.node, copy.records);

@@ -119,19 +119,60 @@ fn two_stale_disks_rescue_what_they_accepted_while_the_complete_member_was_away(
     }
 }
 
-#[test]
-fn a_write_on_stale_disks_outlives_the_disk_of_its_coordinator() {
+/// Returns a cluster in which n1 and n2 serve on stale disks, and the clock of n2 is behind by `lag`.
+fn two_stale_disks(lag: Duration) -> TestCluster {
     let mut cluster = cluster_with_milk(3);
     let copies = copy_and_delete_milk(&mut cluster, &[1, 2]);
     cluster.cut.insert(3);
+    cluster.clock_leads = [(1, lag), (3, lag)].into();
     restart(&mut cluster, 3, copies);
+    cluster
+}
+
+#[test]
+fn a_write_on_stale_disks_outlives_the_disk_of_its_coordinator_whatever_its_clock_says() {
+    for lag in [Duration::ZERO, 10 * RETENTION] {
+        let mut cluster = two_stale_disks(lag);
+        put_bread(&mut cluster, 2);
+
+        cluster.cut = [1].into();
+        cluster.lose_disk(2);
+        restart(&mut cluster, 3, Vec::new());
+        cluster.cut.clear();
+        assert_only_bread_remains(&mut cluster);
+    }
+}
+
+#[test]
+fn a_replica_in_doubt_acknowledges_no_write_that_it_would_not_rescue_after_a_crash() {
+    let mut cluster = two_stale_disks(10 * RETENTION);
+    cluster.cannot_save.insert(1);
+    let put = cluster.put_key(2, bread(), Value::Data("bread".into()));
+    cluster.advance(LONG);
+    assert!(cluster.reply(put).unwrap().is_err());
+
+    cluster.cannot_save.clear();
+    put_bread(&mut cluster, 2);
+}
+
+#[test]
+fn a_write_on_resumed_machines_outlives_the_disk_of_its_coordinator() {
+    let mut cluster = cluster_with_milk(3);
+    let snapshots = [1, 2].map(|node| cluster.suspend(node));
+    restart(&mut cluster, 3, Vec::new());
+    copy_and_delete_milk(&mut cluster, &[]);
+    cluster.cut.insert(3);
+    for snapshot in snapshots {
+        cluster.resume(snapshot);
+    }
+    cluster.advance(LONG);
     put_bread(&mut cluster, 2);
 
     cluster.cut = [1].into();
     cluster.lose_disk(2);
-    restart(&mut cluster, 3, Vec::new());
     cluster.cut.clear();
-    assert_only_bread_remains(&mut cluster);
+    cluster.advance(5 * LONG);
+    assert_eq!(read(&mut cluster, &bread()), ["bread"]);
 }
 
 #[test]

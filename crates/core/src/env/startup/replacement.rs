@@ -45,15 +45,12 @@ impl Startup {
         let mut homes = self.latest_cluster(env).complete_homes();
         homes.retain(|_, homes| homes.iter().any(|home| members.contains(home)));
 
-        // A reaped value is a whole retention older than the start on the copy. Half of that leaves the same margin
-        // for clocks that are ahead as for those that are behind.
-        let margin_us = env.config.tombstone_retention?.as_micros() as u64 / 2;
         let doubt = self.unreplicated.doubt;
         Some(Replacement {
             complete: homes.into_keys().collect(),
             is_rest_needed: self.stale.needed_since.is_some(),
             first_boot: doubt.map_or(env.boot.number, |doubt| doubt.first_boot),
-            written_since: doubt.map(|doubt| WallTime(doubt.since.0.saturating_sub(margin_us))),
+            written_since: doubt.map(|doubt| doubt.written_since),
         })
     }
 
@@ -75,6 +72,7 @@ impl Startup {
             && !self.is_store_damaged
             && !self.stale.is_displaced;
         is_plain_copy
+            && env.config.tombstone_retention.is_some()
             && self.can_serve_again(env, now)
             && latest.homes_per_get() > 1
             && latest.has_replicated_disks_with(env.cluster.fence)

@@ -9,8 +9,7 @@
 //! What sounds like a member's answer can be a late message to the previous process. So the node also waits
 //! for a majority to confirm its boot, which no such message can do.
 //!
-//! Several stale disks can also confirm each other, and acknowledge writes with any W. So the node saves a [`Doubt`]
-//! until it has compared cluster states with every member.
+//! Writes with a higher W are covered by a [doubt](super::doubt), which is saved with these notes.
 //!
 //! A new disk is not stale, but needs that save too: after a crash, data without a cluster state would look like the
 //! remains of a damaged store.
@@ -26,7 +25,6 @@ use crate::model::id::NodeId;
 use crate::model::key::Key;
 use crate::model::membership::Cluster;
 use crate::model::membership::boots::{Doubt, Imports, RescueNotes, UnreplicatedBoots};
-use crate::model::time::WallTime;
 use crate::model::version::{Dot, Siblings};
 
 /// Enough for the seconds that it usually takes to detect a stale disk.
@@ -174,16 +172,6 @@ impl Startup {
         self.unreplicated.on_saved(saved);
     }
 
-    /// Call this when the node starts to serve on a disk that has, or replaces one that had, a cluster state.
-    pub fn doubt_unless_compared(&mut self, env: &Env, now: WallTime) {
-        if !self.has_compared_with_all(env) {
-            self.unreplicated.doubt.get_or_insert(Doubt {
-                first_boot: env.boot.number,
-                since: now,
-            });
-        }
-    }
-
     pub fn on_gossip_timer(&mut self, env: &Env) {
         if !self.is_known_to_majority {
             return;
@@ -263,6 +251,17 @@ impl UnreplicatedWrites {
             self.awaits_save = true;
             self.needs_save = true;
         }
+    }
+
+    pub fn save_doubt(&mut self) {
+        if self.saved.doubt != self.doubt {
+            self.awaits_save = true;
+            self.needs_save = true;
+        }
+    }
+
+    pub fn is_saving_doubt(&self) -> bool {
+        self.awaits_save && self.doubt.is_some() && self.saved.doubt != self.doubt
     }
 
     pub fn on_saved(&mut self, saved: RescueNotes) {

@@ -14,6 +14,7 @@ use crate::io::message::envelope::Message;
 use crate::model::flaw::Flaw;
 use crate::model::id::NodeId;
 use crate::model::membership::Cluster;
+use crate::model::version::{Actor, Siblings};
 
 impl Gossip {
     pub(super) fn serve_if_cleared(&mut self, cx: &mut Cx, trigger: Option<PeerData>) {
@@ -109,6 +110,7 @@ impl Gossip {
         }
 
         let was_on_new_disk = cx.startup.is_checking_new_disk(cx.env);
+        cx.startup.doubt_everything_if_surprised(cx.env);
         cx.startup.declare_stale(cx.now.monotonic, seen);
         // Another boot may have agreed to reap keys that this one does not know about.
         cx.env.write_barrier = WriteBarrier::new(cx.time());
@@ -173,6 +175,32 @@ impl Gossip {
             }
         }
         has_compared
+    }
+
+    /// Extends this node's doubt to the versions in a write from `from` that a put may be waiting for. The others
+    /// may come from another stale disk, and have been deleted since.
+    pub fn note_replica_write(&self, cx: &mut Cx, from: NodeId, siblings: &Siblings) {
+        if !cx.startup.has_doubt() {
+            return;
+        }
+        for version in siblings.versions() {
+            if self.may_be_running(cx, from, version.dot.actor) {
+                cx.startup.record_replica_write(version.written_at);
+            }
+        }
+    }
+
+    /// Returns whether `actor` may belong to the current process of its node. `from` is known to be up.
+    fn may_be_running(&self, cx: &Cx, from: NodeId, actor: Actor) -> bool {
+        match self.marks.current(actor.node) {
+            Some(mark) if mark.store == actor.store => actor.boot >= mark.boot,
+            // The node may have replaced its disk since that mark.
+            Some(_) => {
+                let member = cx.env.cluster.members.get(&actor.node);
+                actor.node == from && member.is_none_or(|member| !member.boots.contains_key(&actor.store))
+            }
+            None => actor.node == from,
+        }
     }
 
     pub fn detect_former_peer(&mut self, cx: &mut Cx, from: NodeId, message: &Message) {

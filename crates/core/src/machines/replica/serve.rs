@@ -141,6 +141,9 @@ impl ReplicaServer {
     /// Both replies count towards W. `Held` also says how much this node's store contains (its mark), so that
     /// peers can tell it after a restart if it has lost data.
     pub fn on_write_durable(cx: &mut Cx, from: NodeId, op: OpId) {
+        if cx.startup.hold_ack(from, op) {
+            return;
+        }
         match cx.startup.own_mark() {
             Some(mark) => cx.send(from, Message::Replica(ReplicaMessage::Held { op, mark })),
             None => Self::write_reply(cx, from, op, Ok(())),

@@ -23,7 +23,7 @@ const UNREPLICATED_BOOTS_ENTRY: &[u8] = b"cluster-lone-boots";
 const IMPORTS_ENTRY: &[u8] = b"cluster-imports";
 /// The count is the same, the writer is the store's ID, and the value lists each boot with its bits.
 const IMPORTS_BY_BOOT_ENTRY: &[u8] = b"cluster-imports-by-boot";
-/// The count is the first boot, the writer is the store's ID, and the value is the time. 0.1.5 takes names with
+/// The count is the first boot, the writer is the store's ID, and the value is the timestamp. 0.1.5 takes names with
 /// this prefix for protocol state.
 const DOUBT_ENTRY: &[u8] = b"cluster#doubt";
 
@@ -120,15 +120,15 @@ fn encode_doubt(doubt: Doubt, store: StoreId) -> Entry {
     Register {
         count: doubt.first_boot,
         by: NodeId(store.0),
-        value: Some(MetadataValue(doubt.since.0.to_be_bytes().into())),
+        value: Some(MetadataValue(doubt.written_since.0.to_be_bytes().into())),
     }
 }
 
 fn decode_doubt(entry: Entry, store: StoreId) -> Option<Doubt> {
-    let since = WallTime(u64::from_be_bytes(entry.value?.0.try_into().ok()?));
+    let written_since = WallTime(u64::from_be_bytes(entry.value?.0.try_into().ok()?));
     (entry.by == NodeId(store.0)).then_some(Doubt {
         first_boot: entry.count,
-        since,
+        written_since,
     })
 }
 
@@ -200,7 +200,7 @@ mod tests {
             });
             notes.doubt = first_with_w1.map(|first_boot| Doubt {
                 first_boot,
-                since: WallTime(9),
+                written_since: WallTime(9),
             });
 
             let mut cluster = saved(&notes);

@@ -69,7 +69,8 @@ pub(crate) struct UnreplicatedBoots {
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) struct Doubt {
     pub first_boot: u64,
-    pub since: WallTime,
+    /// No write that the node has acknowledged as a replica since then has an earlier timestamp.
+    pub written_since: WallTime,
 }
 
 /// What a node saves with its cluster state, so that a later boot can rescue its writes.
