@@ -145,7 +145,7 @@ impl Machines {
         }
 
         self.puts.record_remote(cx, &key, &siblings);
-        self.gossip.note_replica_write(cx, from, &siblings);
+        self.gossip.note_replica_write(cx, from, &key, &siblings);
         ReplicaServer::on_write(cx, from, op, key, siblings, hint_home);
     }
 

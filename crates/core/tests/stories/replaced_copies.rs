@@ -156,6 +156,28 @@ fn a_replica_in_doubt_acknowledges_no_write_that_it_would_not_rescue_after_a_cra
 }
 
 #[test]
+fn a_write_that_stale_fallbacks_have_handed_off_is_rescued_whatever_its_timestamp() {
+    let mut cluster = cluster_with_milk(5);
+    let copies = copy_and_delete_milk(&mut cluster, &[1, 2, 4, 5]);
+    cluster.cut = [1, 2, 3].into();
+    cluster.clock_leads = [1, 2, 3].map(|node| (node, 10 * RETENTION)).into();
+    restart(&mut cluster, 5, copies);
+    put_bread(&mut cluster, 4);
+    cluster.cut.insert(4);
+    cluster.lose_disk(4);
+
+    for _ in 0..2 {
+        restart(&mut cluster, 5, Vec::new());
+        cluster.cut = [3, 4].into();
+        cluster.advance(LONG);
+    }
+    cluster.cut.insert(5);
+    cluster.lose_disk(5);
+    cluster.cut.clear();
+    assert_only_bread_remains(&mut cluster);
+}
+
+#[test]
 fn a_write_on_resumed_machines_outlives_the_disk_of_its_coordinator() {
     let mut cluster = cluster_with_milk(3);
     let snapshots = [1, 2].map(|node| cluster.suspend(node));

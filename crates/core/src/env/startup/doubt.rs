@@ -52,7 +52,7 @@ impl Startup {
         self.unreplicated.doubt.is_some()
     }
 
-    /// Extends the doubt to a version that a put may be waiting for, and has it saved.
+    /// Extends the doubt to a version whose other copies may be lost, and has it saved.
     pub fn record_replica_write(&mut self, written_at: WallTime) {
         if let Some(doubt) = &mut self.unreplicated.doubt {
             doubt.written_since = doubt.written_since.min(written_at);

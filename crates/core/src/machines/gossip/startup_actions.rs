@@ -13,6 +13,7 @@ use crate::io::message::MembershipMessage;
 use crate::io::message::envelope::Message;
 use crate::model::flaw::Flaw;
 use crate::model::id::NodeId;
+use crate::model::key::Key;
 use crate::model::membership::Cluster;
 use crate::model::version::{Actor, Siblings};
 
@@ -177,14 +178,16 @@ impl Gossip {
         has_compared
     }
 
-    /// Extends this node's doubt to the versions in a write from `from` that a put may be waiting for. The others
-    /// may come from another stale disk, and have been deleted since.
-    pub fn note_replica_write(&self, cx: &mut Cx, from: NodeId, siblings: &Siblings) {
+    /// Extends this node's doubt to the versions in a write from `from` that a put may be waiting for, or that a
+    /// fallback hands off. The others may come from another stale disk, and have been deleted since.
+    pub fn note_replica_write(&self, cx: &mut Cx, from: NodeId, key: &Key, siblings: &Siblings) {
         if !cx.startup.has_doubt() {
             return;
         }
+
+        let will_drop_copy = !cx.env.cluster.ring.is_home(from, key.token(), cx.n());
         for version in siblings.versions() {
-            if self.may_be_running(cx, from, version.dot.actor) {
+            if will_drop_copy || self.may_be_running(cx, from, version.dot.actor) {
                 cx.startup.record_replica_write(version.written_at);
             }
         }
