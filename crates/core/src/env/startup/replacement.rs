@@ -49,15 +49,12 @@ impl Startup {
             !homes.is_empty()
         });
 
-        // A reaped value is a whole retention older than the start on the copy. Half of that leaves the same margin
-        // for clocks that are ahead as for those that are behind.
-        let margin_us = env.config.tombstone_retention?.as_micros() as u64 / 2;
         let doubt = self.unreplicated.doubt;
         Some(Replacement {
             complete: homes,
             is_rest_needed: self.stale.needed_since.is_some(),
             first_boot: doubt.map_or(env.boot.number, |doubt| doubt.first_boot),
-            written_since: doubt.map(|doubt| WallTime(doubt.since.0.saturating_sub(margin_us))),
+            written_since: doubt.map(|doubt| doubt.written_since),
         })
     }
 
@@ -79,6 +76,7 @@ impl Startup {
             && !self.is_store_damaged
             && !self.stale.is_displaced;
         is_plain_copy
+            && env.config.tombstone_retention.is_some()
             && self.can_serve_again(env, now)
             && latest.homes_per_get() > 1
             && latest.has_replicated_disks_with(env.cluster.fence)

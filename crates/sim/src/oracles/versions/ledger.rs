@@ -446,6 +446,8 @@ impl Account {
                 self.imported |= entry;
                 self.pending.present = entry;
             }
+            // A stale disk still has what was reaped, and must keep it now that an import has confirmed it.
+            Intent::Import(exported, Outcome::Unchanged) => self.claims.absent &= !(exported & self.reaped),
             Intent::Import(..) | Intent::Delete => {}
         }
     }
