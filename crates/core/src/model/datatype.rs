@@ -317,14 +317,21 @@ impl DataType {
         self.state
             .change(|selection| selection.add_op(op), |state| run.change(state, op))?;
 
+        let removals = run.deferred;
+        let removed = run.removed.finish();
+        let log = run.recorder.finish(&self.clock);
+        if let Some(seen) = &removable {
+            self.remove_missed_attempts(&removals, seen);
+        }
+
         let max = edit.limits.deferred_max;
         self.deferred.remove_arrived(&self.clock, arrivals);
         if let Some(seen) = seen
-            && !run.deferred.is_empty()
+            && !removals.is_empty()
             && let Some(awaited) = arrivals.awaited(seen, &self.clock)
         {
             let before = self.deferred.len();
-            for removal in run.deferred {
+            for removal in removals {
                 self.deferred.add(&awaited, removal);
             }
             // A merge can exceed the limit, which is no reason to reject an operation that defers no
@@ -334,13 +341,12 @@ impl DataType {
             }
         }
 
-        let removed = run.removed.finish();
         self.state.subtract(&removed);
         self.removed.limit(&self.clock);
         self.removed.join(&removed);
         self.removed.forget(edit.dot.actor);
 
-        self.log = run.recorder.finish(&self.clock);
+        self.log = log;
         self.forget_requests(edit);
         self.clock.insert(edit.dot);
         Ok(())

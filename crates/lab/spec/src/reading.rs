@@ -161,7 +161,12 @@ impl Field<'_> {
                 continue;
             }
             let mut fate = self.fate(id, change);
-            if fate == Fate::Live && (withdrawable.contains(id) || self.history.has_later_attempt(id)) {
+            let mut removers = self.history.removers_of_request(id, Some((self.path, change)));
+            if fate == Fate::Live
+                && (withdrawable.contains(id)
+                    || self.history.has_later_attempt(id)
+                    || removers.next().is_some())
+            {
                 fate = Fate::Either;
             }
             if fate != Fate::Gone {

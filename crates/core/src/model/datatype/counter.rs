@@ -189,6 +189,24 @@ impl Counter {
         })
     }
 
+    /// Subtracts `requests` from the counts that remember them. Any node may do this without a new dot, because each
+    /// copy of a count shows whether it still includes a request.
+    pub(super) fn subtract_requests(&mut self, requests: &BTreeSet<u64>) {
+        for (actor, count) in &mut self.0 {
+            // An import or undelete gives a count a new dot in order to outlive its tombstone.
+            if *actor != actor.before_renaming() {
+                continue;
+            }
+            for index in 0..count.recent.len() {
+                let RecentRequest { request, counter, .. } = count.recent[index];
+                if counter > 0 && requests.contains(&request) {
+                    let amount = core::mem::take(&mut count.recent[index].amount);
+                    count.subtract(amount, counter);
+                }
+            }
+        }
+    }
+
     /// Collapses all counts into one. It remembers the latest requests of each, because a home may still
     /// continue an old count.
     pub(super) fn rewrite(&mut self, dot: Dot) {

@@ -8,7 +8,8 @@ use alloc::borrow::Cow;
 use bytes::Bytes;
 
 use super::form::Form;
-use super::{CountRemoval, DataType, DotSet, Edit, Kind, Op, State};
+use super::request_log::Recorder;
+use super::{CountRemoval, DataType, DotSet, Edit, Kind, Op, RequestLog, State};
 use crate::model::limits::KeptIds;
 use crate::model::version::{Dot, VersionVector};
 
@@ -42,16 +43,28 @@ impl DataType {
     fn add_elements(&mut self, edit: &Edit<'_>, adds: &[Bytes]) {
         // Until all members keep the dots, each update of a large set would have to restore them.
         let has_dots = self.has_dots().unwrap_or(edit.is_exact());
+        let mut recorder = Recorder::new(self, edit);
+        // A retry of what the set already contains must not restore what a client has deleted since.
+        let is_renewal = edit.attempt > 0 && recorder.is_repeat();
         self.state.change(
             |selection| selection.add_op(&edit.mutation.op),
             |state| {
-                if let State::GSet(set) = state {
-                    for element in adds {
-                        set.add(has_dots.then_some(edit.dot), element.clone());
+                let State::GSet(set) = state else { return };
+                for element in adds {
+                    if let Some(dots) = set.as_set().0.get(element) {
+                        recorder.replace(dots.dots());
+                    } else if is_renewal {
+                        continue;
                     }
+                    set.add(has_dots.then_some(edit.dot), element.clone());
                 }
             },
         );
+
+        if has_dots {
+            self.log = recorder.finish(&self.clock);
+        }
+        self.forget_requests(edit);
     }
 
     /// Returns whether the elements of a grow-only set have dots, or `None` if there are no such elements.
@@ -76,6 +89,8 @@ impl DataType {
         };
         let dots: Option<DotSet> = versions.iter().map(content_dot).collect();
         self.set_dots(&dots.unwrap_or_else(|| self.clock.entries().iter().copied().collect()));
+        // Those dots now stand for more than the logged requests.
+        self.log = RequestLog::default();
     }
 
     /// Gives all elements of a grow-only set the same `dots`.

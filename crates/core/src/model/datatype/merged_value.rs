@@ -1,11 +1,13 @@
 //! Merges the siblings of a key into the one data type that clients read and modify.
 
+use alloc::collections::BTreeSet;
 use alloc::sync::Arc;
 use alloc::vec::Vec;
 
 use super::deferred::Arrivals;
-use super::{DataType, Edit, Kind, Refusal, RemovedCounts};
-use crate::model::version::{Dot, Siblings, Value, Version, VersionVector};
+use super::form::Form;
+use super::{DataType, Edit, Kind, Refusal, RemovedCounts, State};
+use crate::model::version::{Dot, Siblings, Value, Version, VersionVector, WriteHash};
 
 /// The result of merging all siblings of one kind of data type.
 ///
@@ -65,6 +67,8 @@ impl MergedValue {
         }
 
         result.apply_staying_siblings();
+        result.remove_missed_attempts(siblings, kind);
+        result.subtract_deleted_requests();
         result.withdraw_earlier_attempts();
         result.correct_counts();
         result
@@ -78,6 +82,50 @@ impl MergedValue {
         {
             Arc::make_mut(&mut value).apply_siblings(&self.arrivals(), &self.removed);
             self.value = Some(value);
+        }
+    }
+
+    /// Applies the removes in each sibling to the attempts in the others.
+    fn remove_missed_attempts(&mut self, siblings: &Siblings, kind: Kind) {
+        let Some(merged) = &mut self.value else { return };
+        if siblings.versions().len() < 2 || merged.log.is_empty() {
+            return;
+        }
+
+        let merged = Arc::make_mut(merged);
+        if kind == Kind::GSet {
+            return merged.delete_missed_attempts(&self.deleted);
+        }
+        for version in siblings.versions() {
+            if let Value::DataType(value) = &version.value
+                && value.kind() == kind
+            {
+                merged.remove_attempts_missed_by(value);
+            }
+        }
+        for (awaited, removal) in self.removed.deferred().iter().flat_map(|all| all.removals()) {
+            merged.remove_missed_attempts(core::slice::from_ref(removal), &awaited);
+        }
+    }
+
+    /// Takes out of a counter all attempts of the numbered increments of which a delete has seen one.
+    fn subtract_deleted_requests(&mut self) {
+        let Some(value) = &mut self.value else { return };
+        // A delete keeps totals only once no member would drop the record of what a count has subtracted.
+        if self.removed.totals().is_none() || value.kind() != Kind::Counter {
+            return;
+        }
+
+        let has_receipt = |request| self.deleted.receipts().contains(WriteHash::of_update(request));
+        let missed = self.replaced.attempts().iter().map(|attempt| attempt.request);
+        let seen = self.deleted.attempts().iter().map(|attempt| attempt.request);
+        let requests: BTreeSet<u64> = missed
+            .filter(|request| has_receipt(*request))
+            .chain(seen)
+            .map(|request| request.0)
+            .collect();
+        if let Form::Small(State::Counter(counter)) = &mut Arc::make_mut(value).state {
+            counter.subtract_requests(&requests);
         }
     }
 

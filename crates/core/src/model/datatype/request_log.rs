@@ -1,13 +1,14 @@
-//! The recent requests of a set or map, by which a retried request takes effect once.
+//! The recent requests of a set, grow-only set or map, by which a retried request takes effect once.
 //!
 //! A node can apply a request and be cut off before anybody hears of it. The client retries at another node,
 //! and both attempts meet when the first node returns. By then, other requests have built on each of them, so
 //! neither version can simply be dropped.
 //!
 //! A value therefore has one *log*, with an entry for each recent request: its ID, its dot, and what it did.
-//! Two rules use it:
+//! Three rules use it:
 //!
 //! - What an earlier attempt wrote is [withdrawn](withdrawal) in favour of its numbered retry.
+//! - A remove that has seen one attempt also covers those that it has [missed](missed_attempts).
 //! - An [increment](increments) that two nodes have counted is read once.
 //!
 //! Entries merge like the elements of a set: one is gone if the other copy has seen its dot, but has
@@ -15,6 +16,7 @@
 //! else.
 
 mod increments;
+mod missed_attempts;
 mod recorder;
 mod retention;
 #[cfg(test)]

@@ -1,8 +1,8 @@
 //! What removing one attempt of a request does to its other attempts, even later ones.
 
-use super::Fate;
 use super::removers::removing_parts;
-use crate::{Action, Change, History, Id, Write};
+use super::{Fate, Part, removes};
+use crate::{Action, Change, History, Id, Seen, Write};
 
 impl History {
     /// Returns whether `id` must be gone because another of its request's `attempts` was removed.
@@ -13,9 +13,69 @@ impl History {
         }
 
         // An expired data type forgets its requests.
-        write.attempt > 0
-            && self.writes.iter().all(|other| other.expires.is_none())
-            && (self.is_deleted_change(id, attempts) || self.repeats_removed_change(id, attempts, fate_of))
+        if self.writes.iter().any(|other| other.expires.is_some()) {
+            return false;
+        }
+        let is_undone_retry = write.attempt > 0
+            && (self.is_deleted_change(id, attempts) || self.repeats_removed_change(id, attempts, fate_of));
+        is_undone_retry || self.is_removed_add(id, attempts) || self.is_deleted_growth(id, attempts)
+    }
+
+    /// **A remove that has seen one attempt of a numbered add or assignment removes them all**, whatever was built
+    /// on them.
+    ///
+    /// That takes the log, and that no other request has written the same element or register.
+    fn is_removed_add(&self, id: Id, attempts: &[Id]) -> bool {
+        let write = &self.writes[id];
+        let Action::Change(path, change @ (Change::Add(_) | Change::Assign(_))) = &write.action else {
+            return false;
+        };
+        let is_rival = |other: &Write| other.name != write.name && write_same_part(write, other);
+        let is_certain = |remove: Id| self.writes[remove].is_certain && !self.has_later_attempt(remove);
+        self.logs_requests
+            && self.remembers_all(attempts)
+            && self
+                .writes
+                .iter()
+                .all(|other| other.is_change() && !is_rival(other))
+            && self.removers_of_request(id, Some((path, change))).any(is_certain)
+    }
+
+    /// Returns the writes that remove `part` from some attempt of the request of `id`, if that is numbered.
+    pub(crate) fn removers_of_request(&self, id: Id, part: Part<'_>) -> impl Iterator<Item = Id> {
+        let name = self.writes[id].name;
+        let attempts: Seen = self.ids().filter(|&id| self.writes[id].name == name).collect();
+        let is_numbered = attempts.ones().any(|id| self.writes[id].attempt > 0);
+        self.ids().filter(move |&other| {
+            let remove = &self.writes[other];
+            is_numbered
+                && remove.name != name
+                && !remove.seen.is_disjoint(&attempts)
+                && removing_parts(remove).any(|removing| removes(removing, part))
+        })
+    }
+
+    /// **A put or delete that has seen one numbered attempt on a counter or grow-only set removes them all**,
+    /// whatever was built on them.
+    ///
+    /// For an element, that takes the log, and that no other request has added it.
+    fn is_deleted_growth(&self, id: Id, attempts: &[Id]) -> bool {
+        let write = &self.writes[id];
+        let is_rival = |other: &Write| other.name != write.name && other.action == write.action;
+        let is_separable = match &write.action {
+            Action::Change(path, Change::Count(_)) => path.is_empty(),
+            Action::Change(_, Change::Grow(_)) => self.logs_requests && !self.writes.iter().any(is_rival),
+            _ => false,
+        };
+        is_separable && self.remembers_all(attempts) && self.deletes_of(attempts).next().is_some()
+    }
+
+    /// Returns whether the value knows all `attempts` of a request, and that they are numbered.
+    fn remembers_all(&self, attempts: &[Id]) -> bool {
+        let is_remembered = |&id: &Id| {
+            self.writes[id].is_certain && self.is_retry_remembered(id, &self.writes_not_before(id))
+        };
+        self.writes.len() <= self.names_remembered && attempts.iter().any(is_remembered)
     }
 
     /// **A put or delete that has seen one attempt of a put removes them all**, as long as the key remembers

@@ -186,12 +186,12 @@ impl History {
     }
 
     /// Returns whether `retry` is numbered and cannot have been evicted by the numbered retries in `between`.
-    fn is_retry_remembered(&self, retry: Id, between: &[Id]) -> bool {
+    pub(super) fn is_retry_remembered(&self, retry: Id, between: &[Id]) -> bool {
         let retries = between.iter().filter(|&&id| self.writes[id].attempt > 0);
         self.writes[retry].attempt > 0 && retries.count() < self.retries_remembered
     }
 
-    fn writes_not_before(&self, write: Id) -> Vec<Id> {
+    pub(super) fn writes_not_before(&self, write: Id) -> Vec<Id> {
         self.ids()
             .filter(|&id| id != write && !self.writes[write].base.contains(id))
             .collect()

@@ -185,6 +185,34 @@ fn a_deferred_remove_outlasts_deletes_whose_clients_have_not_seen_the_element() 
     }
 }
 
+#[test]
+fn a_delete_covers_an_attempt_on_which_another_update_has_built() {
+    for kind in [Kind::Counter, Kind::GSet, Kind::Set] {
+        for (deleted_at, built_at) in [(0, 1), (1, 0)] {
+            let setup = Setup {
+                subject: Subject::DataType(kind),
+                request_ids_max: 256,
+                steps_without_logs: 0,
+                retries_max: 32,
+            };
+            let add = Step::Write {
+                client: 1,
+                at: 0,
+                what: ADD_MILK,
+                context: Source::None,
+                ttl: None,
+            };
+            let steps = [
+                add,
+                Step::Retry { client: 1, at: 1 },
+                write(built_at, ADD_TEA, Source::None, None),
+                write(deleted_at, What::Delete, Source::NewRead, None),
+            ];
+            run(&setup, &steps).unwrap_or_else(|failure| panic!("{kind:?}: {failure:?}"));
+        }
+    }
+}
+
 /// Runs the short history of `seed`. The tests below name seeds whose cases are too rare for the default range.
 fn check_seed(seed: u64) {
     check_all(seed..seed + 1, steps::short_history);

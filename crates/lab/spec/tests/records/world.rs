@@ -3,8 +3,7 @@
 use std::sync::Arc;
 use std::time::Duration;
 
-use cartwheel_core::datatype::Mutation;
-use cartwheel_core::datatype::RemovedCounts;
+use cartwheel_core::datatype::{Kind, Mutation, RemovedCounts};
 use cartwheel_core::id::{NodeId, RequestId, StoreId};
 use cartwheel_core::replica::{Write, WriteContent};
 use cartwheel_core::time::WallTime;
@@ -72,7 +71,8 @@ impl World {
         history.has_one_value =
             matches!(setup.subject, Subject::Values(policy) if policy != Policy::KeepSiblings);
         history.names_remembered = setup.request_ids_max;
-        history.logs_requests = setup.steps_without_logs == 0;
+        history.logs_requests =
+            setup.steps_without_logs == 0 && setup.subject != Subject::DataType(Kind::Hll);
         history.retries_remembered = setup.retries_max;
         history.receipts_remembered = RECEIPTS_MAX;
         Self {

@@ -123,7 +123,8 @@ impl<'a> Recorder<'a> {
         let writes_content = match &edit.mutation.op {
             Op::Set(op) => !op.adds.is_empty(),
             Op::Map(op) => !op.updates.is_empty(),
-            Op::Counter(_) | Op::Hll { .. } | Op::GSet(_) => false,
+            Op::GSet(adds) => !adds.is_empty(),
+            Op::Counter(_) | Op::Hll { .. } => false,
         };
         if !writes_content || !edit.limits.logs_requests || edit.request.is_anonymous() {
             return RequestLog::new(self.entries);

@@ -168,6 +168,65 @@ fn a_removed_element_stays_removed_although_others_built_on_its_first_attempt() 
 }
 
 #[test]
+fn a_removed_element_stays_removed_although_its_retry_was_concurrent() {
+    for padding in [0, 2_000] {
+        let [mut a, mut b, mut c] = replicas();
+        let adds = (0..padding).map(|number| format!("a{number}").into()).collect();
+        let removes = Vec::new();
+        a.apply(9, 0, Op::Set(SetOp { adds, removes }));
+        let adds = vec!["milk".into(), "rice".into()];
+        let removes = Vec::new();
+        let both = Op::Set(SetOp { adds, removes });
+        a.apply(1, 0, both.clone());
+        b.apply(1, 1, both);
+        b.apply(2, 0, add("tea"));
+
+        // This node withdraws the first attempt before it learns of the remove.
+        c.receive(&a);
+        c.receive(&b);
+        c.apply(3, 0, add("tea"));
+        a.apply(4, 0, remove("milk"));
+
+        for other in [&mut b, &mut c] {
+            other.receive(&a);
+            assert_eq!(other.elements()[padding..], ["rice", "tea"]);
+        }
+    }
+}
+
+#[test]
+fn a_concurrent_retry_outlives_a_remove_if_it_is_unnumbered_or_stands_for_another_add() {
+    for (attempt, overwrites) in [(0, false), (1, true)] {
+        let [mut a, mut b] = replicas();
+        a.apply(1, 0, add("milk"));
+        a.apply(2, 0, remove("milk"));
+        if overwrites {
+            b.apply(3, 0, add("milk"));
+        }
+        b.apply(1, attempt, add("milk"));
+
+        b.receive(&a);
+        assert_eq!(b.elements(), ["milk"]);
+    }
+}
+
+#[test]
+fn a_removed_counter_stays_removed_if_a_concurrent_retry_is_all_that_its_count_has() {
+    for (has_other, expected) in [(false, &[][..]), (true, &[15])] {
+        let [mut a, mut b] = replicas();
+        a.apply(1, 0, increment(0..1, 5));
+        a.apply(2, 0, remove_counter("f0"));
+        if has_other {
+            b.apply(3, 0, increment(0..1, 10));
+        }
+        b.apply(1, 1, increment(0..1, 5));
+
+        b.receive(&a);
+        assert_eq!(b.counts(), expected);
+    }
+}
+
+#[test]
 fn a_delete_that_saw_the_retry_removes_the_first_attempt() {
     let [mut a, mut b] = replicas();
     a.apply(1, 0, add("milk"));

@@ -249,7 +249,7 @@ impl RequestLog {
 
     /// Returns whether no add is lost if `attempt` gives way to a later one. An add `is_covered` if that one has
     /// seen it, or if it was deleted.
-    fn may_withdraw(
+    pub(super) fn may_withdraw(
         &self,
         attempt: &LoggedRequest,
         is_covered: impl Fn(Dot) -> bool,
