@@ -23,6 +23,7 @@ use cartwheel_core::id::{CallId, NodeId, OpId, RequestId};
 use cartwheel_core::version::{Digest, Dot, Policy, Siblings};
 use cartwheel_core::{Answer, ClientError, ClientOp, ClientRequest, Key, Quorum, Status};
 
+use self::conditions::ConditionOracle;
 use self::gets::{PendingGet, find_get_problem};
 use self::needs::{QuorumNeeds, default_w, find_quorum_problem, needs_of};
 use self::put_homes::PutHomes;
@@ -73,6 +74,7 @@ pub struct QuorumOracle {
     responses: Lookup<RequestId, Vec<(Dot, Vec<NodeId>)>>,
     /// The gets, including those with which conditional puts start.
     gets: BTreeMap<(NodeId, CallId), PendingGet>,
+    conditions: ConditionOracle,
     /// The lowest `n_val` below N with which each running node has received a request for a bucket.
     fewest_homes: BTreeMap<(NodeId, Bucket), u8>,
     refusals: Refusals,
@@ -103,6 +105,9 @@ impl QuorumOracle {
         let fewest_homes = self.note_homes(&status, &key);
         if let Some(mut get) = PendingGet::of(at_ns, timeout.as_nanos() as u64, &request.op, &status, &key) {
             get.fewest_homes = fewest_homes;
+            if get.condition.is_some() {
+                self.conditions.on_attempt((node, request.call), id);
+            }
             self.gets.insert((node, request.call), get);
         }
         if !matches!(request.op, ClientOp::Get(_)) {
@@ -322,7 +327,14 @@ impl QuorumOracle {
         };
         if let Some(condition) = get.condition.take() {
             let times = expiry.earliest_wall(get.at_ns)..=expiry.latest_wall;
-            conditions::check(snapshot, node, get, (&condition, &times), result, findings);
+            self.conditions.check(
+                snapshot,
+                (node, call),
+                get,
+                (&condition, &times),
+                result,
+                findings,
+            );
             return;
         }
         let Ok(answer) = result else { return };

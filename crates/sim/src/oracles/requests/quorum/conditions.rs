@@ -3,14 +3,15 @@
 //! A condition is not atomic. It promises only that the merged replies of R nodes met it, or for a rejection,
 //! that they did not. The response does not name those nodes, so any R will do.
 //!
-//! A retry that finds its own earlier attempt has succeeded, so such replies justify no rejection.
+//! A retry that finds its own earlier attempt has succeeded, so such replies justify no rejection. A retry may also
+//! be accepted without such replies, unless all other attempts were rejected.
 
 use std::collections::BTreeSet;
 use std::ops::RangeInclusive;
 
 use cartwheel_check::{Skip, ViolationKind};
 use cartwheel_core::boundary::UnmetCondition;
-use cartwheel_core::id::NodeId;
+use cartwheel_core::id::{CallId, NodeId, RequestId};
 use cartwheel_core::time::WallTime;
 use cartwheel_core::version::{Digest, Policy, Siblings};
 use cartwheel_core::{Answer, ClientError, Condition};
@@ -19,55 +20,80 @@ use super::gets::PendingGet;
 use crate::oracles::Findings;
 use crate::oracles::findings::found;
 use crate::scenario::invariant::Invariant;
+use crate::util::lookup::Lookup;
 use crate::util::words::seconds;
 use crate::world::cluster_snapshot::ClusterSnapshot;
 
 /// The times that the majority's clocks may have shown during a put.
 type Times = RangeInclusive<WallTime>;
 
-pub(super) fn check(
-    snapshot: &ClusterSnapshot<'_>,
-    node: NodeId,
-    mut get: PendingGet,
-    (condition, times): (&Condition, &Times),
-    result: &Result<Answer, ClientError>,
-    findings: &mut Findings,
-) {
-    let unmet = match result {
-        Ok(_) => None,
-        Err(ClientError::Unfit(unmet)) => Some(*unmet),
-        Err(_) => return,
-    };
+#[derive(Debug, Default)]
+pub(super) struct ConditionOracle {
+    requests: Lookup<(NodeId, CallId), RequestId>,
+    /// How many attempts of each request have reached a node, and were not rejected.
+    unrefuted: Lookup<RequestId, u64>,
+}
 
-    findings.count(Invariant::QuorumTruth, 1);
-    get.needs
-        .relax_for(snapshot.replicas_of_get(node, &get.key), findings);
-    if is_justified(&get, condition, times, unmet) {
-        return;
-    }
-    // The condition of a retry may have been checked for another attempt, at any node.
-    if unmet.is_none() && get.retried.is_some() {
-        findings.skip(Skip::Retried);
-        return;
-    }
-    let is_justified_by = |policy| is_justified_under(policy, &get, condition, times, unmet);
-    if findings.one_value.contains(&get.key)
-        && [Policy::OneValue, Policy::LastWriteWins]
-            .into_iter()
-            .any(is_justified_by)
-    {
-        return;
+impl ConditionOracle {
+    pub fn on_attempt(&mut self, call: (NodeId, CallId), request: RequestId) {
+        self.requests.insert(call, request);
+        *self.unrefuted.get_or_default(request) += 1;
     }
 
-    let facts = found(ViolationKind::Other, node, snapshot.at_ns).key(&get.key);
-    findings.add(Invariant::QuorumTruth, facts, || {
-        let at = seconds(snapshot.at_ns);
-        let outcome = unmet.map_or("accepted".into(), |unmet| format!("rejected ({unmet:?})"));
-        format!(
-            "{node} {outcome} a conditional put of {} at {at}, but no quorum of replies gives that result",
-            get.key
-        )
-    });
+    pub fn check(
+        &mut self,
+        snapshot: &ClusterSnapshot<'_>,
+        (node, call): (NodeId, CallId),
+        mut get: PendingGet,
+        (condition, times): (&Condition, &Times),
+        result: &Result<Answer, ClientError>,
+        findings: &mut Findings,
+    ) {
+        let unmet = match result {
+            Ok(_) => None,
+            Err(ClientError::Unfit(unmet)) => Some(*unmet),
+            Err(_) => return,
+        };
+        let request = self.requests.get(&(node, call)).copied();
+        let other_attempts = request.map_or(0, |request| {
+            let attempts = self.unrefuted.get_or_default(request);
+            let others = attempts.saturating_sub(1);
+            if unmet.is_some() {
+                *attempts = others;
+            }
+            others
+        });
+
+        findings.count(Invariant::QuorumTruth, 1);
+        get.needs
+            .relax_for(snapshot.replicas_of_get(node, &get.key), findings);
+        if is_justified(&get, condition, times, unmet) {
+            return;
+        }
+        // The condition of a retry may have been met by another attempt, at any node.
+        if unmet.is_none() && get.retried.is_some() && other_attempts > 0 {
+            findings.skip(Skip::Retried);
+            return;
+        }
+        let is_justified_by = |policy| is_justified_under(policy, &get, condition, times, unmet);
+        if findings.one_value.contains(&get.key)
+            && [Policy::OneValue, Policy::LastWriteWins]
+                .into_iter()
+                .any(is_justified_by)
+        {
+            return;
+        }
+
+        let facts = found(ViolationKind::Other, node, snapshot.at_ns).key(&get.key);
+        findings.add(Invariant::QuorumTruth, facts, || {
+            let at = seconds(snapshot.at_ns);
+            let outcome = unmet.map_or("accepted".into(), |unmet| format!("rejected ({unmet:?})"));
+            format!(
+                "{node} {outcome} a conditional put of {} at {at}, but no quorum of replies gives that result",
+                get.key
+            )
+        });
+    }
 }
 
 /// Returns whether some quorum of the replies violates `condition` in this way, or for `None`, meets it.
