@@ -32,7 +32,7 @@ use crate::io::storage::{Page, StorageError};
 use crate::machines::hinted_handoff::transfer_time;
 use crate::model::id::{NodeId, OpId};
 use crate::model::key::Key;
-use crate::model::ring::Partition;
+use crate::model::ring::{Partition, Token};
 use crate::model::time::Instant;
 use crate::model::version::{Actor, Dot, Siblings, Version};
 
@@ -45,8 +45,8 @@ pub(crate) struct Rescue {
     after: Option<Key>,
     step: Step,
     /// The versions that this boot had imported or inherited when the pass started.
-    foreign_dots: BTreeSet<Dot>,
-    imported_actors: BTreeSet<Actor>,
+    foreign_dots: BTreeSet<(Token, Dot)>,
+    imported_actors: BTreeSet<(Token, Actor)>,
     /// The data types of the current page that have not been sent yet.
     home_reads: BTreeMap<OpId, HomeRead>,
 }
@@ -170,9 +170,7 @@ impl Rescue {
 
             bytes += siblings.value_bytes();
             let op = cx.next_request(Requester::Rescue);
-            if self.may_revive_content(order, &key, &siblings)
-                && let Some(read) = HomeRead::start(cx, order, op, &key)
-            {
+            if let Some(read) = HomeRead::start(cx, order, op, &key, &siblings, &self.imported_actors) {
                 self.home_reads.insert(op, read);
             } else {
                 send_to_receivers(cx, order, op, &key, &siblings);
@@ -216,17 +214,8 @@ impl Rescue {
             let actor = version.dot.actor;
             let is_own = actor.store == cx.env.boot.store && boots.contains(&actor.boot);
             let is_recent = accepted_since.is_some_and(|since| version.written_at >= since);
-            is_own || is_recent || self.foreign_dots.contains(&version.dot)
+            is_own || is_recent || self.foreign_dots.contains(&(key.token(), version.dot))
         }))
-    }
-
-    /// Returns whether `rescued` is a data type, and no import may have asked for its old content to return.
-    fn may_revive_content(&self, order: &RescueOrder, key: &Key, rescued: &Siblings) -> bool {
-        let is_imported = |dot: &Dot| self.imported_actors.contains(&dot.actor);
-        let has_no_import = |first_boot| !order.imports.may_include(key, first_boot);
-        rescued.versions().iter().any(Version::is_data_type)
-            && order.first_hinted_boot.is_some_and(has_no_import)
-            && !rescued.context().0.entries().iter().any(is_imported)
     }
 
     pub fn on_read_reply(

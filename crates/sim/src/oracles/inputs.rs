@@ -33,6 +33,7 @@ impl Oracle {
         self.stale_disks
             .on_input(node, snapshot.process(node).starts, self.settled_ring.n(), input);
         self.stale_disks.note_gossip(snapshot, node, input);
+        self.stale_disks.note_write(snapshot, node, input);
         if let Input::Client(request) = input
             && is_write_with_w1(snapshot, node, request)
         {

@@ -78,7 +78,9 @@ impl Oracle {
             .statuses()
             .any(|status| status.cluster().ring.phase().is_some());
         let keeps_content = has_data_type(snapshot.disk(node).read(key)) && (!is_replaced || is_moving);
-        if keeps_content || first_boot.is_some() {
+        // A replica cannot tell such a version from a write on a new disk with a wrong clock, and rescues all later ones.
+        let is_widened = lacks_homes && self.stale_disks.with_namesakes_version.contains(&node);
+        if keeps_content || is_widened || first_boot.is_some() {
             self.ledger
                 .on_old_data_kept(snapshot, node, |other| other == key, &mut self.findings);
         }

@@ -25,11 +25,15 @@ use crate::model::id::NodeId;
 use crate::model::key::Key;
 use crate::model::membership::Cluster;
 use crate::model::membership::boots::{Doubt, Imports, RescueNotes, UnreplicatedBoots};
+use crate::model::ring::Token;
 use crate::model::version::{Actor, Dot, Siblings};
 
 /// Enough for the seconds that it usually takes to detect a stale disk.
 const IMPORTED_DOTS_MAX: usize = 1 << 16;
 const INHERITED_DOTS_MAX: usize = 1 << 14;
+
+/// A dot in the record of a key. An import can give several keys the same one.
+type KeyDot = (Token, Dot);
 
 #[derive(Debug, Default)]
 pub(super) struct UnreplicatedWrites {
@@ -37,12 +41,12 @@ pub(super) struct UnreplicatedWrites {
     pub doubt: Option<Doubt>,
     imports: Imports,
     /// The dots of the versions that this boot has imported, since the list last overflowed.
-    imported_dots: Vec<Dot>,
+    imported_dots: Vec<KeyDot>,
     /// The imports that `imported_dots` does not cover: those of earlier boots, or from before an overflow.
     pub earlier_imports: Imports,
     /// The dots of versions that this boot has received from nodes that are not their homes, and so keep no
     /// copy. Only the first [`INHERITED_DOTS_MAX`] are kept.
-    inherited_dots: Vec<Dot>,
+    inherited_dots: Vec<KeyDot>,
     /// Whether the saved cluster state must contain `boots`.
     must_be_saved: bool,
     /// What the saved cluster state contains.
@@ -101,8 +105,16 @@ impl Startup {
 
     /// Records that this node coordinates an import of `key` in `boot`.
     pub fn record_import(&mut self, boot: u64, key: &Key, siblings: &Siblings) {
-        self.unreplicated
-            .record_import(boot, key, siblings.versions().iter().map(|version| version.dot));
+        // A data type includes the content of the versions that it has replaced.
+        let dots = siblings.versions().iter().flat_map(|version| {
+            let included = if version.is_data_type() {
+                version.past.actor_entries()
+            } else {
+                &[]
+            };
+            included.iter().chain([&version.dot])
+        });
+        self.unreplicated.record_import(boot, key, dots.copied());
     }
 
     /// Records a write from a node that will drop its own copy. With one home per key, this store then has
@@ -115,12 +127,13 @@ impl Startup {
 
         let dots = &mut self.unreplicated.inherited_dots;
         let room = INHERITED_DOTS_MAX - dots.len();
-        dots.extend(siblings.versions().iter().map(|version| version.dot).take(room));
+        let versions = siblings.versions().iter().take(room);
+        dots.extend(versions.map(|version| (key.token(), version.dot)));
     }
 
     /// Returns the dots of other stores that this one must rescue. Inherited versions have no other copy only if the
     /// other homes have left or lack data.
-    pub fn foreign_dots(&self, env: &Env, order: &RescueOrder) -> BTreeSet<Dot> {
+    pub fn foreign_dots(&self, env: &Env, order: &RescueOrder) -> BTreeSet<KeyDot> {
         let mut dots = BTreeSet::from_iter(self.unreplicated.imported_dots.iter().copied());
         if order.cluster.is_gone(env.config.node) || order.replacement.is_some() {
             dots.extend(&self.unreplicated.inherited_dots);
@@ -129,9 +142,9 @@ impl Startup {
     }
 
     /// Returns the actors of the versions that this boot has imported.
-    pub fn imported_actors(&self) -> BTreeSet<Actor> {
+    pub fn imported_actors(&self) -> BTreeSet<(Token, Actor)> {
         let dots = self.unreplicated.imported_dots.iter();
-        dots.map(|dot| dot.actor).collect()
+        dots.map(|(token, dot)| (*token, dot.actor)).collect()
     }
 
     /// Returns the boot since which some member may know that the disk is stale.
@@ -249,7 +262,7 @@ impl UnreplicatedWrites {
     fn record_import(&mut self, boot: u64, key: &Key, dots: impl Iterator<Item = Dot>) {
         let before = self.to_save();
         self.imports.record(boot, key);
-        self.imported_dots.extend(dots);
+        self.imported_dots.extend(dots.map(|dot| (key.token(), dot)));
         if self.imported_dots.len() > IMPORTED_DOTS_MAX {
             self.imported_dots = Vec::new();
             self.earlier_imports = self.imports.clone();

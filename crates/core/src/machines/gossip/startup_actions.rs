@@ -196,6 +196,8 @@ impl Gossip {
     /// Returns whether `actor` may belong to the current process of its node. `from` is known to be up.
     fn may_be_running(&self, cx: &Cx, from: NodeId, actor: Actor) -> bool {
         match self.marks.current(actor.node) {
+            // An import has renamed this actor, and kept its old timestamps.
+            _ if actor != actor.before_renaming() => false,
             Some(mark) if mark.store == actor.store => actor.boot >= mark.boot,
             // The node may have replaced its disk since that mark.
             Some(_) => {

@@ -1,6 +1,7 @@
 //! Reads a data type from the complete homes before it is rescued, to find its
 //! [old content](crate::model::record::OldContent) that they have reaped.
 
+use alloc::collections::BTreeSet;
 use alloc::sync::Arc;
 use alloc::vec::Vec;
 
@@ -12,7 +13,8 @@ use crate::io::message::envelope::Message;
 use crate::model::id::{NodeId, OpId};
 use crate::model::key::Key;
 use crate::model::record::{RescuedKey, Update};
-use crate::model::version::{Siblings, VersionVector};
+use crate::model::ring::Token;
+use crate::model::version::{Actor, Siblings, Version, VersionVector};
 
 #[derive(Debug)]
 pub(super) struct HomeRead {
@@ -22,8 +24,27 @@ pub(super) struct HomeRead {
 }
 
 impl HomeRead {
-    /// Returns `None` if the homes cannot tell whether `key` was deleted.
-    pub fn start(cx: &mut Cx, order: &RescueOrder, op: OpId, key: &Key) -> Option<Self> {
+    /// Returns `None` if `rescued` has no data type, or if it is unknown whether its old content should stay deleted.
+    pub fn start(
+        cx: &mut Cx,
+        order: &RescueOrder,
+        op: OpId,
+        key: &Key,
+        rescued: &Siblings,
+        imported: &BTreeSet<(Token, Actor)>,
+    ) -> Option<Self> {
+        let has_data_type = rescued.versions().iter().any(Version::is_data_type);
+        if !has_data_type || order.imports.may_include(key, order.first_hinted_boot?) {
+            return None;
+        }
+
+        // An import may have asked for old content to return, so its actors count as known.
+        let context = rescued.context().0;
+        let dots = context.entries().iter().copied();
+        let known = dots
+            .filter(|dot| imported.contains(&(key.token(), dot.actor)))
+            .collect();
+
         let pending = order.complete_homes_of(key);
         for &home in &pending {
             let key = key.clone();
@@ -32,7 +53,7 @@ impl HomeRead {
         (!pending.is_empty()).then(|| Self {
             key: key.clone(),
             pending,
-            known: VersionVector::EMPTY,
+            known,
         })
     }
 

@@ -20,6 +20,8 @@ pub struct StaleDisks {
     /// How often each node had been started when it first received an import into a bucket. Imports to a stale
     /// disk and to a current one are tracked separately.
     first_imports: BTreeMap<(NodeId, DiskState, Bucket), u32>,
+    /// The stale disks to which a peer has sent a version by another store of its own name, as an import can have.
+    pub with_namesakes_version: BTreeSet<NodeId>,
     /// The nodes whose restored disk has a ring with one home for each key.
     restored_with_one_home: BTreeSet<NodeId>,
     pub boots: UncheckedBoots,
@@ -154,6 +156,22 @@ impl StaleDisks {
         self.first_imports
             .entry((node, disk, Bucket::of(key)))
             .or_insert(start);
+    }
+
+    pub fn note_write(&mut self, snapshot: &ClusterSnapshot<'_>, node: NodeId, input: &Input) {
+        if let Input::Peer {
+            from,
+            message: Message::Replica(ReplicaMessage::Write { siblings, .. }),
+        } = input
+            && self.contains(node)
+        {
+            // An import renames an actor in the upper half of its boot.
+            let mut actors = siblings.versions().iter().map(|version| version.dot.actor);
+            let store = snapshot.disk(*from).store;
+            if actors.any(|actor| actor.node == *from && actor.store != store && actor.boot >> 32 == 0) {
+                self.with_namesakes_version.insert(node);
+            }
+        }
     }
 
     /// Returns the buckets into which `node` has imported before this `start`, on a disk in this `state`.
