@@ -172,7 +172,7 @@ pub struct Report {
 
 impl Report {
     /// The maximum length of `lost` and `diverged`. Additional cases are only counted.
-    pub(crate) const EXAMPLES_MAX: usize = 20;
+    pub const EXAMPLES_MAX: usize = 20;
 
     /// Adds the checker's result to the measurements of a run, and compares them with the expectations.
     pub(crate) fn judge(

@@ -131,7 +131,7 @@ impl Probability {
         Chance::from_probability(value).map(|chance| Self(value, chance))
     }
 
-    /// Returns the original value, without the rounding of [`Self::chance`].
+    /// Returns the original value, without rounding.
     pub const fn value(self) -> f64 {
         self.0
     }
