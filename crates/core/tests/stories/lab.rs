@@ -288,8 +288,9 @@ impl TestCluster {
         };
         let boot = Boot {
             store: self.store_id(node),
-            number: self.now.0,
-            continuous_since: self.now.0,
+            // Milliseconds leave the bits alone in which an import renames an actor.
+            number: self.now.0 / 1_000_000,
+            continuous_since: self.now.0 / 1_000_000,
             hint_totals: store::hint_totals(&self.disks[&node]),
             cluster: self.clusters.get(&node).cloned(),
             seed: [node as u8; 32],
