@@ -7,6 +7,9 @@
 //! Pruning never loses a write. But if a replica still has a version whose entry is gone, that version
 //! reappears, even after a delete. So an entry goes only once every member has shown that it has no version
 //! of that actor. Until then the history grows, up to a [bound](without_middle).
+//!
+//! A snapshot can still have such a version. It must not be dropped for its age, because it looks exactly like an
+//! acknowledged write whose other copies were lost.
 
 use alloc::collections::{BTreeMap, BTreeSet};
 use alloc::sync::Arc;
