@@ -14,7 +14,7 @@ use super::codecs::Origin;
 use super::evidence::facts::KeyFact;
 use super::findings::found;
 use super::repair::handoff::Removal;
-use super::versions::siblings::pruned_dots;
+use super::versions::siblings::{has_stray_copy, pruned_dots};
 use super::versions::version_with;
 use crate::oracles::versions::reaped_tombstones::Merge;
 use crate::scenario::invariant::Invariant;
@@ -202,7 +202,8 @@ impl Oracle {
         change: &Change,
     ) {
         if let Some(write) = update.write() {
-            let pruned = pruned_dots(snapshot, node, key, &write.context.0, before, change);
+            let mut pruned = pruned_dots(snapshot, node, key, &write.context.0, before, change);
+            pruned.retain(|dot| has_stray_copy(snapshot, node, key, dot.actor));
             self.ledger.on_pruned(key, &pruned);
         }
 

@@ -11,7 +11,7 @@ use super::coordinator_time;
 use crate::oracles::Oracle;
 use crate::oracles::versions::dots::IssuedDot;
 use crate::oracles::versions::once_per_request::is_renewal;
-use crate::oracles::versions::siblings::pruned_dots;
+use crate::oracles::versions::siblings::{has_stray_copy, pruned_dots};
 use crate::oracles::versions::version_with;
 use crate::util::node_index::NodeIndex;
 use crate::workload::Truth;
@@ -53,7 +53,9 @@ impl Oracle {
         }
 
         let pruned = pruned_dots(snapshot, node, key, &write.context.0, before, change);
-        self.siblings.on_pruned(&self.contexts, key, &pruned);
+        let has_stray_copy = |actor| has_stray_copy(snapshot, node, key, actor);
+        self.siblings
+            .on_pruned(&self.contexts, key, &pruned, has_stray_copy);
     }
 
     fn check_dot(&mut self, truth: &Truth, issued: IssuedDot<'_>, id: Option<WriteId>, write: &Write) {
@@ -109,7 +111,7 @@ impl Oracle {
         let is_forgotten = |since_ns| {
             self.known.losses.is_lost_since(since_ns, node, key)
                 || self.known.losses.is_dropped_since(since_ns, node, key)
-                || id.is_some_and(|id| self.siblings.may_return(id))
+                || id.is_some_and(|id| self.siblings.may_be_unknown(id))
                 || keeps_one_value
                 || is_renewal
                 || has_overtaken

@@ -2,8 +2,8 @@
 //! that had seen the other. A key therefore never has more siblings than concurrent writes.
 //!
 //! A write is exempt if it was retried and applied twice, or if its own dot was pruned from a causal history.
-//! Unless histories are truncated for a study, no member's disk may have had it then, so that only a late message
-//! or a snapshot can bring it back.
+//! Unless histories are truncated for a study, no member's disk may have had it then, and a snapshot or a message
+//! must have had it.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -20,10 +20,13 @@ use crate::util::node_index::NodeIndex;
 use crate::util::words::seconds;
 use crate::workload::Truth;
 use crate::world::cluster_snapshot::ClusterSnapshot;
+use crate::world::copies::Payload;
 
 #[derive(Debug, Default)]
 pub struct SiblingOracle {
     /// The writes whose dots a coordinator legitimately pruned from a causal history.
+    pruned: BTreeSet<WriteId>,
+    /// Those of them that [had a copy left](has_stray_copy).
     forgotten: BTreeSet<WriteId>,
     /// The highest pruned counter of each actor.
     pruned_through: BTreeMap<(Key, Actor), u64>,
@@ -58,7 +61,7 @@ pub fn pruned_dots(
         let mut copies = snapshot
             .remaining()
             .flat_map(|process| [process.disk.read(key), process.disk.durable(key)]);
-        copies.any(|copy| copy.versions().iter().any(|version| version.dot.actor == actor))
+        copies.any(|copy| has_version_of(copy, actor))
     };
 
     // In a single-value bucket, a write also replaces versions that are not in its context.
@@ -77,12 +80,32 @@ pub fn pruned_dots(
         .collect()
 }
 
+/// Returns whether a version of the pruned `actor` may be where `node` could not ask for it: on a snapshot, on the disk
+/// of a former member, or in flight. A node that truncates histories has asked nobody.
+pub fn has_stray_copy(snapshot: &ClusterSnapshot<'_>, node: NodeIndex, key: &Key, actor: Actor) -> bool {
+    if snapshot.processes[node.position()].config.truncates_histories {
+        return true;
+    }
+
+    let disks = snapshot.processes.iter().flat_map(|process| process.disks());
+    let in_flight = snapshot.payloads().filter_map(|payload| match payload {
+        Payload::State(of, state) if of.is_none_or(|of| of == key) => Some(state),
+        _ => None,
+    });
+    let mut copies = disks.map(|disk| disk.read(key)).chain(in_flight);
+    copies.any(|copy| has_version_of(copy, actor))
+}
+
+fn has_version_of(state: &Siblings, actor: Actor) -> bool {
+    state.versions().iter().any(|version| version.dot.actor == actor)
+}
+
 /// Returns whether a coordinator that holds `record` may prune `actor` from a causal history, leaving `kept`.
 ///
 /// It must not prune a store's newest actor, an actor with a version in the record, or any actor while it
 /// keeps an older one that has no version in the record.
 fn may_prune(actor: Actor, kept: &VersionVector, record: &Siblings) -> bool {
-    let has_version = |actor| record.versions().iter().any(|version| version.dot.actor == actor);
+    let has_version = |actor| has_version_of(record, actor);
     let mut of_store = kept
         .entries()
         .iter()
@@ -98,13 +121,28 @@ fn may_prune(actor: Actor, kept: &VersionVector, record: &Siblings) -> bool {
 
 impl SiblingOracle {
     /// Called with the [`pruned_dots`] of a write to `key`.
-    pub fn on_pruned(&mut self, contexts: &ContextOracle, key: &Key, dots: &[Dot]) {
+    pub fn on_pruned(
+        &mut self,
+        contexts: &ContextOracle,
+        key: &Key,
+        dots: &[Dot],
+        has_stray_copy: impl Fn(Actor) -> bool,
+    ) {
         for &last in dots {
             let through = self.pruned_through.entry((key.clone(), last.actor)).or_default();
-            self.forgotten
-                .extend(contexts.writes_between(key, *through, last));
+            let writes = Vec::from_iter(contexts.writes_between(key, *through, last));
             *through = last.counter.max(*through);
+
+            if !writes.is_empty() && has_stray_copy(last.actor) {
+                self.forgotten.extend(&writes);
+            }
+            self.pruned.extend(writes);
         }
+    }
+
+    /// Returns whether its key may not recognize a retry of `write`.
+    pub fn may_be_unknown(&self, write: WriteId) -> bool {
+        self.pruned.contains(&write) || self.revived.contains(&write)
     }
 
     pub fn forgotten(&self) -> &BTreeSet<WriteId> {
@@ -112,6 +150,7 @@ impl SiblingOracle {
     }
 
     pub fn retain(&mut self, keep: impl Fn(&WriteId) -> bool) {
+        self.pruned.retain(&keep);
         self.forgotten.retain(&keep);
         self.revived.retain(keep);
     }
