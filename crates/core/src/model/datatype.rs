@@ -311,7 +311,7 @@ impl DataType {
             seen: removable.as_ref(),
             path: Vec::new(),
             deferred: Vec::new(),
-            recorder: Recorder::new(self, edit),
+            recorder: Recorder::new(self, edit, arrivals.deleted),
             removed: Collector::new(removable.as_ref(), &self.log),
         };
         self.state
@@ -347,7 +347,7 @@ impl DataType {
         self.removed.forget(edit.dot.actor);
 
         self.log = log;
-        self.forget_requests(edit);
+        self.forget_requests(edit, arrivals.deleted);
         self.clock.insert(edit.dot);
         Ok(())
     }

@@ -17,7 +17,7 @@ pub struct Limits {
     /// The request IDs that a count keeps beyond the usual ones, as requested by
     /// [`Update::Coordinate`](crate::Update::Coordinate).
     pub(crate) kept_ids: Option<KeptIds>,
-    /// Whether sets and maps keep a log of their requests.
+    /// Whether data types other than counters keep a log of their requests.
     pub(crate) logs_requests: bool,
 }
 
@@ -57,7 +57,7 @@ impl Default for Limits {
 pub enum KeptIds {
     /// The oldest ones, until a count has this many.
     UpTo(usize),
-    /// Those of all updates of a set or map, in its log. The limit, if any, is that of [`UpTo`](Self::UpTo).
+    /// Those of all updates of any data type but a counter, in its log. The limit, if any, is that of [`UpTo`](Self::UpTo).
     Logged(Option<usize>),
 }
 

@@ -168,7 +168,7 @@ pub struct History {
     pub retries_remembered: usize,
     /// How many of the latest writes that it has replaced or built on a key recognises when they are retried.
     pub receipts_remembered: usize,
-    /// Whether a set, grow-only set or map is sure to remember its latest `names_remembered` requests.
+    /// Whether a set, grow-only set, HyperLogLog or map is sure to remember its latest `names_remembered` requests.
     pub logs_requests: bool,
 }
 

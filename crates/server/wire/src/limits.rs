@@ -39,7 +39,7 @@ pub const ELEMENTS_MAX: usize = 1 << 25;
 /// The maximum number of recent requests that one actor remembers for a counter.
 pub(crate) const RECENT_REQUESTS_MAX: usize = cartwheel_core::datatype::KEPT_REQUESTS_MAX;
 
-/// The entries in the request log of a set or map: the most that one node keeps, for 256 nodes.
+/// The entries in the request log of a data type: the most that one node keeps, for 256 nodes.
 pub(crate) const LOGGED_REQUESTS_MAX: usize = 256 * 4 * RECENT_REQUESTS_MAX;
 
 /// The maximum number of contexts that a value's deferred removals are waiting for. It exceeds a single

@@ -11,7 +11,7 @@ use alloc::vec::Vec;
 
 use crate::model::datatype::request_log::{LoggedRequest, RequestEffect, RequestLog};
 use crate::model::datatype::{
-    Counter, DataType, DotSet, Entry, FieldValue, Flag, GSet, Map, Register, Set, State,
+    Counter, DataType, DotSet, Entry, FieldValue, Flag, GSet, Hll, Map, Register, Set, State,
 };
 use crate::model::id::RequestId;
 use crate::model::version::{Actor, Context, Dot, Siblings, Value, Version, VersionVector};
@@ -62,7 +62,7 @@ impl Renaming {
         let mut past = self.with_renamed(&version.past);
         past.insert(version.dot);
         let value = match &version.value {
-            Value::DataType(value) => Value::DataType(Arc::new(self.data_type(value))),
+            Value::DataType(value) => Value::DataType(Arc::new(self.data_type(value, version.dot))),
             other => other.clone(),
         };
 
@@ -103,12 +103,12 @@ impl Renaming {
         both
     }
 
-    fn data_type(self, value: &DataType) -> DataType {
+    fn data_type(self, value: &DataType, version: Dot) -> DataType {
         let state = match &*value.to_state() {
             State::Counter(counter) => State::Counter(self.counter(counter)),
             State::Set(set) => State::Set(self.set(set)),
             State::Map(map) => State::Map(self.map(map)),
-            State::Hll(hll) => State::Hll(hll.clone().with_recent_adds(None)),
+            State::Hll(hll) => State::Hll(self.hll(hll, value.clock(), version)),
             State::GSet(set) => State::GSet(GSet::new(self.set(set.as_set()))),
         };
         let deferred = value.deferred().renamed(&|actor| self.actor(actor));
@@ -136,6 +136,17 @@ impl Renaming {
             }));
         }
         RequestLog::new(renamed)
+    }
+
+    /// Lists all registers under the new dot of their `version`, which is in `clock`. Under a dot that is not new,
+    /// another copy could list other adds.
+    fn hll(self, hll: &Hll, clock: &VersionVector, version: Dot) -> Hll {
+        let is_own = |dot: &&Dot| dot.actor == version.actor || dot.actor.is_generation_of(version.actor);
+        let mut own = clock.actor_entries().iter().filter(is_own);
+        match own.find(|dot| dot.counter == version.counter) {
+            Some(&dot) if self != Self::NONE => hll.listed_under(self.dot(dot)),
+            _ => hll.clone().with_recent_adds(None),
+        }
     }
 
     fn counter(self, Counter(counts): &Counter) -> Counter {

@@ -207,6 +207,13 @@ impl Counter {
         }
     }
 
+    /// Subtracts a logged `attempt`. The caller must set its amount in the log to 0.
+    pub(super) fn subtract_attempt(&mut self, attempt: &CountedRequest) {
+        if let Some(count) = self.0.get_mut(&attempt.actor) {
+            count.subtract(attempt.amount, attempt.counter);
+        }
+    }
+
     /// Collapses all counts into one. It remembers the latest requests of each, because a home may still
     /// continue an old count.
     pub(super) fn rewrite(&mut self, dot: Dot) {

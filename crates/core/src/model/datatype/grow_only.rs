@@ -8,7 +8,7 @@ use alloc::borrow::Cow;
 use bytes::Bytes;
 
 use super::form::Form;
-use super::request_log::Recorder;
+use super::request_log::{PlaceHash, Recorder};
 use super::{CountRemoval, DataType, DotSet, Edit, Kind, Op, RequestLog, State};
 use crate::model::limits::KeptIds;
 use crate::model::version::{Dot, VersionVector};
@@ -23,27 +23,39 @@ impl Edit<'_> {
 impl DataType {
     /// Applies `edit` if it adds to a grow-only set or a HyperLogLog. Returns whether it does.
     pub(super) fn grow(&mut self, edit: &Edit<'_>) -> bool {
-        match (&edit.mutation.op, &mut self.state) {
-            (Op::GSet(adds), _) => self.add_elements(edit, adds),
-            (Op::Hll { precision, adds }, Form::Small(State::Hll(hll))) => {
-                let is_in_outage = matches!(edit.limits.kept_ids, Some(KeptIds::UpTo(_)));
-                if is_in_outage {
-                    hll.keep_recent_adds(&self.clock, edit.second);
-                } else {
-                    hll.age_recent_adds(&self.clock, edit.second);
-                }
-                hll.add_all(edit.dot, *precision, adds);
-            }
+        match &edit.mutation.op {
+            Op::GSet(adds) => self.add_elements(edit, adds),
+            Op::Hll { precision, adds } => self.add_to_registers(edit, *precision, adds),
             _ => return false,
         }
+        self.forget_requests(edit, &VersionVector::EMPTY);
         self.clock.insert(edit.dot);
         true
+    }
+
+    fn add_to_registers(&mut self, edit: &Edit<'_>, precision: u8, adds: &[Bytes]) {
+        let mut recorder = Recorder::new(self, edit, &VersionVector::EMPTY);
+        let Form::Small(State::Hll(hll)) = &mut self.state else {
+            return;
+        };
+
+        let is_in_outage = matches!(edit.limits.kept_ids, Some(KeptIds::UpTo(_)));
+        if is_in_outage {
+            hll.keep_recent_adds(&self.clock, edit.second);
+        } else {
+            hll.age_recent_adds(&self.clock, edit.second);
+        }
+        recorder.replace(&hll.add_all(edit.dot, precision, adds));
+
+        if edit.is_exact() {
+            self.log = recorder.finish(&self.clock);
+        }
     }
 
     fn add_elements(&mut self, edit: &Edit<'_>, adds: &[Bytes]) {
         // Until all members keep the dots, each update of a large set would have to restore them.
         let has_dots = self.has_dots().unwrap_or(edit.is_exact());
-        let mut recorder = Recorder::new(self, edit);
+        let mut recorder = Recorder::new(self, edit, &VersionVector::EMPTY);
         // A retry of what the set already contains must not restore what a client has deleted since.
         let is_renewal = edit.attempt > 0 && recorder.is_repeat();
         self.state.change(
@@ -51,11 +63,12 @@ impl DataType {
             |state| {
                 let State::GSet(set) = state else { return };
                 for element in adds {
-                    if let Some(dots) = set.as_set().0.get(element) {
-                        recorder.replace(dots.dots());
-                    } else if is_renewal {
+                    let dots = set.as_set().0.get(element);
+                    if dots.is_none() && is_renewal {
                         continue;
                     }
+                    let place = || PlaceHash::ROOT.element(element);
+                    recorder.write(place, dots.into_iter().flat_map(DotSet::dots));
                     set.add(has_dots.then_some(edit.dot), element.clone());
                 }
             },
@@ -64,7 +77,6 @@ impl DataType {
         if has_dots {
             self.log = recorder.finish(&self.clock);
         }
-        self.forget_requests(edit);
     }
 
     /// Returns whether the elements of a grow-only set have dots, or `None` if there are no such elements.
@@ -108,8 +120,10 @@ impl DataType {
             return self.merge(other);
         }
         let [mut own, mut other] = [self.clone(), other.clone()];
-        own.delete(deleted);
-        other.delete(deleted);
+        for value in [&mut own, &mut other] {
+            value.delete(deleted);
+            value.delete_missed_attempts(deleted);
+        }
         own.merge(&other)
     }
 

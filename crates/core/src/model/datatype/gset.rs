@@ -8,7 +8,7 @@
 //! - Two replicas can thus give one add different dots. A merge therefore never concludes that an element
 //!   was removed, as that of a [`Set`] does. It takes the union, and the sibling deletes are applied again.
 
-use alloc::collections::{BTreeMap, BTreeSet};
+use alloc::collections::BTreeMap;
 use core::fmt;
 use core::hash::{Hash, Hasher};
 
@@ -66,11 +66,11 @@ impl GSet {
         Self(Set(merged))
     }
 
-    /// Removes `dots`, and the elements that had no others.
-    pub(super) fn remove_attempts(&mut self, dots: &BTreeSet<Dot>) {
-        self.0.0.retain(|_, own| {
+    /// Applies `remove` to the dots of each element, and removes the elements that had no others.
+    pub(super) fn remove_attempts(&mut self, remove: impl Fn(&[u8], &mut DotSet)) {
+        self.0.0.retain(|element, own| {
             let had_dots = !own.is_empty();
-            own.remove_all(dots);
+            remove(element, own);
             !had_dots || !own.is_empty()
         });
     }

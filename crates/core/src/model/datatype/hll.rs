@@ -8,6 +8,7 @@ mod recent_adds;
 
 use alloc::borrow::Cow;
 use alloc::boxed::Box;
+use alloc::collections::BTreeSet;
 use alloc::vec;
 use alloc::vec::Vec;
 use core::fmt;
@@ -82,6 +83,21 @@ impl Hll {
         Self { recent, ..self }
     }
 
+    /// Returns a copy whose registers are all listed as recent adds of the update `dot`, so that a delete which has
+    /// not seen that update can still remove other content.
+    #[must_use]
+    pub(crate) fn listed_under(&self, dot: Dot) -> Self {
+        let rest_bits = 64 - self.precision;
+        let used = (0_u64..).zip(&self.registers).filter(|(_, rank)| **rank > 0);
+        let hashes: Vec<u64> = used
+            .map(|(register, rank)| (register << rest_bits) | (1 << rest_bits >> rank))
+            .collect();
+
+        let mut recent = RecentAdds::default();
+        recent.record(dot, &hashes, self.precision);
+        self.clone().with_recent_adds(Some(recent))
+    }
+
     fn recent_mut(&mut self, clock: &VersionVector) -> &mut RecentAdds {
         self.recent
             .get_or_insert_with(|| Box::new(RecentAdds::all_forgotten(clock)))
@@ -97,8 +113,9 @@ impl Hll {
         self.recent_mut(clock).postpone(second);
     }
 
-    /// Reduces the precision to at most `precision`, and adds `elements` under `dot`.
-    pub(super) fn add_all(&mut self, dot: Dot, precision: u8, elements: &[Bytes]) {
+    /// Reduces the precision to at most `precision`, and adds `elements` under `dot`. Returns the dots of the
+    /// recent adds that they have displaced.
+    pub(super) fn add_all(&mut self, dot: Dot, precision: u8, elements: &[Bytes]) -> Vec<Dot> {
         let mut recent = self.recent.take();
         *self = self.reduced(precision);
 
@@ -106,10 +123,11 @@ impl Hll {
         for &hash in &hashes {
             self.add_hash(hash);
         }
-        if let Some(recent) = &mut recent {
-            recent.record(dot, &hashes, self.precision);
-        }
+        let displaced = recent
+            .as_mut()
+            .map(|recent| recent.record(dot, &hashes, self.precision));
         self.recent = recent;
+        displaced.unwrap_or_default()
     }
 
     fn add_hash(&mut self, hash: u64) {
@@ -124,11 +142,21 @@ impl Hll {
 
     /// Removes the adds in `seen`, provided that it has all forgotten ones.
     pub(super) fn remove_dots(&mut self, seen: &VersionVector) {
-        let Some(mut recent) = self.recent.take_if(|recent| seen.covers(&recent.forgotten)) else {
+        self.rebuild(seen, |recent| recent.remove_dots(seen));
+    }
+
+    /// Removes the adds of `attempts`, provided that all forgotten ones are `deleted`.
+    pub(super) fn remove_attempts(&mut self, attempts: &BTreeSet<Dot>, deleted: &VersionVector) {
+        self.rebuild(deleted, |recent| recent.retain(|dot, _| !attempts.contains(&dot)));
+    }
+
+    /// Sets the registers to the recent adds that `remove` leaves, provided that all forgotten ones are `deleted`.
+    fn rebuild(&mut self, deleted: &VersionVector, remove: impl FnOnce(&mut RecentAdds)) {
+        let Some(mut recent) = self.recent.take_if(|recent| deleted.covers(&recent.forgotten)) else {
             return;
         };
 
-        recent.remove_dots(seen);
+        remove(&mut recent);
         self.registers.fill(0);
         for add in recent.by_actor.values().flatten() {
             self.add_hash(add.hash());
@@ -216,6 +244,8 @@ impl fmt::Debug for Hll {
 #[cfg(test)]
 mod tests {
     use super::*;
+    use crate::model::id::{NodeId, StoreId};
+    use crate::model::version::Actor;
 
     fn of(precision: u8, elements: &[u32]) -> Hll {
         let mut hll = Hll::new(precision);
@@ -240,6 +270,15 @@ mod tests {
             let hash = (hash & !0 << 48) | (hash << 16 >> 16 >> (zeros % 49));
             let precision = PRECISION_MIN + precision % 13;
             locate(RecentAdd::new(1, hash).hash(), precision) == locate(hash, precision)
+        }
+
+        fn a_copy_listed_under_a_new_dot_outlives_a_delete_of_other_content(elements: Vec<u32>, p: u8) -> bool {
+            let hll = of(PRECISION_MIN + p % 13, &elements);
+            let actor = Actor { node: NodeId(1), store: StoreId(1), boot: 1, sequence: 0 };
+            let mut copy = hll.listed_under(Dot { actor, counter: 2 });
+            copy.add_hash(0);
+            copy.remove_dots(&[Dot { actor, counter: 1 }].into_iter().collect());
+            copy.registers == hll.registers
         }
 
         fn order_and_repetition_do_not_matter(one: Vec<u32>, other: Vec<u32>, p: u8, q: u8) -> bool {

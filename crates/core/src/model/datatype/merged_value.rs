@@ -93,8 +93,11 @@ impl MergedValue {
         }
 
         let merged = Arc::make_mut(merged);
-        if kind == Kind::GSet {
-            return merged.delete_missed_attempts(&self.deleted);
+        if !self.staying.is_empty() {
+            merged.delete_missed_attempts(&self.deleted);
+        }
+        if matches!(kind, Kind::GSet | Kind::Hll) {
+            return;
         }
         for version in siblings.versions() {
             if let Value::DataType(value) = &version.value
@@ -138,11 +141,16 @@ impl MergedValue {
     }
 
     /// Keeps readers from counting an increment twice: one that two nodes have applied, or that an
-    /// [import](super::imported_counts) has copied. The next change needs the uncorrected value, which moves
-    /// to `with_all_counts`.
+    /// [import](super::imported_counts) has copied. Nor do they count the other attempts of one that was removed.
+    /// The next change needs the uncorrected value, which moves to `with_all_counts`.
     fn correct_counts(&mut self) {
         let Some(value) = &self.value else { return };
-        let with_disputes = value.with_disputes_in_counts();
+        let without_removed = value.without_removed_increments(&self.deleted, self.replaced.attempts());
+        let with_disputes = without_removed
+            .as_ref()
+            .unwrap_or(value)
+            .with_disputes_in_counts()
+            .or(without_removed);
         let without_copies = with_disputes
             .as_ref()
             .unwrap_or(value)

@@ -4,9 +4,9 @@ use alloc::vec::Vec;
 
 use super::dots::DotStore;
 use super::removed_counts::Collector;
-use super::request_log::Recorder;
+use super::request_log::{PlaceHash, Recorder};
 use super::{
-    CountRemoval, Edit, Field, FieldKind, FieldOp, FieldValue, Flag, FlagOp, Map, MapOp, Op, Refusal,
+    CountRemoval, DotSet, Edit, Field, FieldKind, FieldOp, FieldValue, Flag, FlagOp, Map, MapOp, Op, Refusal,
     Removal, RemovalTarget, Set, SetOp, State,
 };
 use crate::model::version::VersionVector;
@@ -39,11 +39,13 @@ impl OpRun<'_> {
 
     fn change_set(&mut self, set: &mut Set, op: &SetOp) -> Result<(), Refusal> {
         for element in &op.adds {
-            if let Some(dots) = set.0.get(element) {
-                self.recorder.replace(dots.dots());
-            } else if self.is_renewal() {
+            let dots = set.0.get(element);
+            if dots.is_none() && self.is_renewal() {
                 continue;
             }
+            let place = || PlaceHash::of(&self.path).element(element);
+            self.recorder
+                .write(place, dots.into_iter().flat_map(DotSet::dots));
             set.add(self.edit.dot, element.clone());
         }
 
@@ -103,7 +105,8 @@ impl OpRun<'_> {
                 self.recorder.increment(counter, &self.path, *amount);
             }
             (FieldValue::Register(register), FieldOp::Register(value)) => {
-                self.recorder.replace(register.0.keys());
+                self.recorder
+                    .write(|| PlaceHash::of(&self.path), register.0.keys());
                 register.assign(self.edit.dot, value.clone());
                 // The client may have read values that have not arrived here yet. They must not win when they
                 // do.
@@ -121,7 +124,7 @@ impl OpRun<'_> {
         match (op, self.seen) {
             (FlagOp::Enable, _) if self.is_renewal() && !flag.is_on() => {}
             (FlagOp::Enable, _) => {
-                self.recorder.replace(flag.0.dots());
+                self.recorder.write(|| PlaceHash::of(&self.path), flag.0.dots());
                 flag.0.replace(self.edit.dot);
             }
             (FlagOp::Disable, None) => *flag = Flag::default(),

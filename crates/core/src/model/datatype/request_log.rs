@@ -1,4 +1,4 @@
-//! The recent requests of a set, grow-only set or map, by which a retried request takes effect once.
+//! The recent requests of a set, grow-only set, HyperLogLog or map, by which a retried request takes effect once.
 //!
 //! A node can apply a request and be cut off before anybody hears of it. The client retries at another node,
 //! and both attempts meet when the first node returns. By then, other requests have built on each of them, so
@@ -8,7 +8,8 @@
 //! Three rules use it:
 //!
 //! - What an earlier attempt wrote is [withdrawn](withdrawal) in favour of its numbered retry.
-//! - A remove that has seen one attempt also covers those that it has [missed](missed_attempts).
+//! - A remove that has seen one attempt also covers those that it has [missed](missed_attempts), and their
+//!   [increments](removed_increments).
 //! - An [increment](increments) that two nodes have counted is read once.
 //!
 //! Entries merge like the elements of a set: one is gone if the other copy has seen its dot, but has
@@ -17,7 +18,9 @@
 
 mod increments;
 mod missed_attempts;
+mod places;
 mod recorder;
+mod removed_increments;
 mod retention;
 #[cfg(test)]
 mod tests;
@@ -29,6 +32,7 @@ use core::hash::{Hash, Hasher};
 
 use bytes::Bytes;
 
+pub(super) use self::places::PlaceHash;
 pub(super) use self::recorder::Recorder;
 use super::Field;
 use crate::model::encodings::attempt::RequestHash;
@@ -74,6 +78,9 @@ pub struct RequestEffect {
     pub replaced: Vec<Dot>,
     /// Covers the overwritten dots that are too old to be in `replaced`.
     pub replaced_earlier: VersionVector,
+    /// Where it overwrote the `replaced` dots: for each overwrite, 24 bits of the place's hash above 8 bits for the
+    /// dot's index. If this is empty, each dot may have been anywhere.
+    pub overwrites: Vec<u32>,
     /// The counters that it incremented.
     pub counters: Arc<CounterPaths>,
     /// What it added to each of those. An amount becomes 0 when its actor subtracts it again, and `None` when
@@ -170,7 +177,7 @@ impl RequestLog {
         let effect = &entry.effect;
         let dots =
             effect.seen.entries().len() + effect.replaced.len() + effect.replaced_earlier.entries().len();
-        self.bytes += ENTRY_BYTES + DOT_BYTES * dots as u64;
+        self.bytes += ENTRY_BYTES + DOT_BYTES * dots as u64 + size_of_val(&effect.overwrites[..]) as u64;
         self.increments_bytes += AMOUNT_BYTES * effect.amounts.len() as u64;
         self.increments_bytes += effect.count_gaps.len().saturating_sub(1) as u64;
 

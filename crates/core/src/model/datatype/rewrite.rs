@@ -13,7 +13,7 @@ impl DataType {
             State::Counter(counter) => counter.rewrite(dot),
             State::Set(set) => set.rewrite(dot),
             State::Map(map) => map.rewrite(dot),
-            State::Hll(hll) => *hll = hll.clone().with_recent_adds(None),
+            State::Hll(hll) => *hll = hll.listed_under(dot),
             State::GSet(set) => set.set_dots(&[dot].into_iter().collect()),
         }
 

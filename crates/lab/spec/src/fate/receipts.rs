@@ -21,23 +21,29 @@ impl History {
         is_undone_retry || self.is_removed_add(id, attempts) || self.is_deleted_growth(id, attempts)
     }
 
-    /// **A remove that has seen one attempt of a numbered add or assignment removes them all**, whatever was built
-    /// on them.
+    /// **A remove that has seen one attempt of a numbered add, assignment or increment removes them all**, whatever
+    /// was built on them.
     ///
-    /// That takes the log, and that no other request has written the same element or register.
+    /// That takes the log, and that no attempt was applied on top of another request for its element or register, or
+    /// the other way round.
     fn is_removed_add(&self, id: Id, attempts: &[Id]) -> bool {
         let write = &self.writes[id];
-        let Action::Change(path, change @ (Change::Add(_) | Change::Assign(_))) = &write.action else {
+        let Action::Change(path, change @ (Change::Add(_) | Change::Assign(_) | Change::Count(_))) =
+            &write.action
+        else {
             return false;
         };
-        let is_rival = |other: &Write| other.name != write.name && write_same_part(write, other);
+        let is_rival = |other: Id| {
+            let rival = &self.writes[other];
+            let is_stacked = |&id: &Id| self.writes[id].base.contains(other) || rival.base.contains(id);
+            rival.name != write.name && write_same_part(write, rival) && attempts.iter().any(is_stacked)
+        };
         let is_certain = |remove: Id| self.writes[remove].is_certain && !self.has_later_attempt(remove);
         self.logs_requests
             && self.remembers_all(attempts)
             && self
-                .writes
-                .iter()
-                .all(|other| other.is_change() && !is_rival(other))
+                .ids()
+                .all(|other| self.writes[other].is_change() && !is_rival(other))
             && self.removers_of_request(id, Some((path, change))).any(is_certain)
     }
 
@@ -55,15 +61,15 @@ impl History {
         })
     }
 
-    /// **A put or delete that has seen one numbered attempt on a counter or grow-only set removes them all**,
+    /// **A put or delete that has seen one numbered attempt on a counter or grow-only value removes them all**,
     /// whatever was built on them.
     ///
-    /// For an element, that takes the log, and that no other request has added it.
+    /// Except for a counter on its own, that takes the log. No other request may have added the same element.
     fn is_deleted_growth(&self, id: Id, attempts: &[Id]) -> bool {
         let write = &self.writes[id];
         let is_rival = |other: &Write| other.name != write.name && other.action == write.action;
         let is_separable = match &write.action {
-            Action::Change(path, Change::Count(_)) => path.is_empty(),
+            Action::Change(path, Change::Count(_)) => path.is_empty() || self.logs_requests,
             Action::Change(_, Change::Grow(_)) => self.logs_requests && !self.writes.iter().any(is_rival),
             _ => false,
         };

@@ -187,7 +187,7 @@ fn a_deferred_remove_outlasts_deletes_whose_clients_have_not_seen_the_element() 
 
 #[test]
 fn a_delete_covers_an_attempt_on_which_another_update_has_built() {
-    for kind in [Kind::Counter, Kind::GSet, Kind::Set] {
+    for kind in [Kind::Counter, Kind::GSet, Kind::Set, Kind::Map, Kind::Hll] {
         for (deleted_at, built_at) in [(0, 1), (1, 0)] {
             let setup = Setup {
                 subject: Subject::DataType(kind),

@@ -3,7 +3,7 @@
 use std::sync::Arc;
 use std::time::Duration;
 
-use cartwheel_core::datatype::{Kind, Mutation, RemovedCounts};
+use cartwheel_core::datatype::{Mutation, RemovedCounts};
 use cartwheel_core::id::{NodeId, RequestId, StoreId};
 use cartwheel_core::replica::{Write, WriteContent};
 use cartwheel_core::time::WallTime;
@@ -71,8 +71,7 @@ impl World {
         history.has_one_value =
             matches!(setup.subject, Subject::Values(policy) if policy != Policy::KeepSiblings);
         history.names_remembered = setup.request_ids_max;
-        history.logs_requests =
-            setup.steps_without_logs == 0 && setup.subject != Subject::DataType(Kind::Hll);
+        history.logs_requests = setup.steps_without_logs == 0;
         history.retries_remembered = setup.retries_max;
         history.receipts_remembered = RECEIPTS_MAX;
         Self {

@@ -69,6 +69,7 @@ fn request_log(g: &mut Gen, clock: &VersionVector) -> RequestLog {
             seen: clock.clone(),
             replaced: vec![Dot { counter: 1, ..dot }],
             replaced_earlier: any::<bool>(g).then_some(dot).into_iter().collect(),
+            overwrites: vec![dot.counter as u32],
             count_gaps: paths.iter().map(|_| any(g)).collect(),
             amounts: paths.iter().map(|_| any(g)).collect(),
             counters: CounterPaths::new(paths).into(),

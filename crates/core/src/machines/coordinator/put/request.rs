@@ -280,14 +280,12 @@ fn request_ids_to_keep(cx: &Cx, write: &Write, hint_home: Option<NodeId>) -> Opt
     };
 
     let limit = request_ids_in_outage(cx, hint_home);
-    if matches!(mutation.op.kind(), Kind::Set | Kind::Map) {
-        return Some(KeptIds::Logged(limit));
+    match mutation.op.kind() {
+        Kind::Counter => limit.map(KeptIds::UpTo),
+        // A HyperLogLog must keep its recent adds unless the read before this update has found every delete.
+        Kind::Hll if !Reports::majority_suffices(cx) => Some(KeptIds::Logged(Some(KEPT_REQUESTS_MAX))),
+        Kind::Set | Kind::Map | Kind::GSet | Kind::Hll => Some(KeptIds::Logged(limit)),
     }
-    // A HyperLogLog must keep its recent adds unless the read before this update has found every delete.
-    if mutation.op.kind() == Kind::Hll && !Reports::majority_suffices(cx) {
-        return Some(KeptIds::UpTo(KEPT_REQUESTS_MAX));
-    }
-    limit.map(KeptIds::UpTo)
 }
 
 /// Returns how many request IDs this node keeps in a value, or `None` if it is in contact with all members.

@@ -233,6 +233,24 @@ fn a_hyperloglog_refuses_a_delete_well_before_it_forgets_an_add_that_the_delete_
 }
 
 #[test]
+fn a_delete_removes_the_old_content_of_a_hyperloglog_that_was_merged_with_a_restored_one() {
+    let mut stores = Stores::new(Kind::Hll);
+    stores.add_slowly(0, 0..20);
+    let dot = stores.add(1, 100..120);
+    let old = stores.value(0);
+    let mut restored = stores.value(1);
+    restored.rewrite(Dot { counter: 2, ..dot });
+
+    let mut merged = old.merge(&restored);
+    merged.delete(old.clock());
+    let registers = |value: &DataType| match value.state() {
+        State::Hll(hll) => hll.registers().to_vec(),
+        _ => panic!("a HyperLogLog"),
+    };
+    assert!(registers(&merged) == registers(&stores.value(1)));
+}
+
+#[test]
 fn a_hyperloglog_lists_few_adds() {
     let mut stores = Stores::new(Kind::Hll);
     stores.add_slowly(0, 0..50);

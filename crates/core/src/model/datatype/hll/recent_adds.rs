@@ -96,13 +96,21 @@ impl RecentAdds {
         self.waiting_since = self.waiting_since.max(second);
     }
 
-    /// Lists the `hashes` that the update `dot` has added to a value with `precision`.
-    pub(super) fn record(&mut self, dot: Dot, hashes: &[u64], precision: u8) {
+    /// Lists the `hashes` that the update `dot` has added to a value with `precision`. Returns the dots of the
+    /// adds that they displace.
+    pub(super) fn record(&mut self, dot: Dot, hashes: &[u64], precision: u8) -> Vec<Dot> {
         let mut added = Hll::new(precision);
         for &hash in hashes {
             added.add_hash(hash);
         }
-        self.retain(|_, add| added.is_raised_by(add.hash()));
+        let mut displaced = Vec::new();
+        self.retain(|dot, add| {
+            let stays = added.is_raised_by(add.hash());
+            if !stays {
+                displaced.push(dot);
+            }
+            stays
+        });
 
         let is_highest = |hash: &&u64| {
             let (register, rank) = locate(**hash, precision);
@@ -115,6 +123,7 @@ impl RecentAdds {
         if !adds.is_empty() {
             self.by_actor.entry(dot.actor).or_default().extend(adds);
         }
+        displaced
     }
 
     /// Merges two lists, given the clocks of their values. An add stays unless one value has seen it and no
@@ -149,7 +158,7 @@ impl RecentAdds {
         });
     }
 
-    fn retain(&mut self, stays: impl Fn(Dot, RecentAdd) -> bool) {
+    pub(super) fn retain(&mut self, mut stays: impl FnMut(Dot, RecentAdd) -> bool) {
         self.by_actor.retain(|&actor, adds| {
             adds.retain(|&add| {
                 let counter = add.counter;

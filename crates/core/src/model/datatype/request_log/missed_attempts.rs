@@ -9,19 +9,31 @@
 //! A merge would keep `B:1`, like any add that is concurrent with a remove. But the logs show that it repeats
 //! `A:1`. So **what was removed from one attempt is removed from all**. A remove with a context shows that by the
 //! attempts that its client had seen. Once a remove has been applied, its version shows it by having logged an
-//! attempt, and lacking the element, flag or field.
+//! attempt that is no longer in the element, flag or field.
 //!
-//! As in a [withdrawal](super::withdrawal), an attempt stays if it has overwritten an add that the remove had not
-//! seen, because it stands for that add.
+//! As in a [withdrawal](super::withdrawal), an attempt stays where it has overwritten an add that the remove had
+//! not seen, because it stands for that add. That is decided for each [place](super::places).
 
 use alloc::collections::BTreeSet;
 use alloc::vec::Vec;
 
-use super::{LoggedRequest, RequestLog};
+use super::{LoggedRequest, PlaceHash, RequestLog};
 use crate::model::datatype::dots::DotStore;
-use crate::model::datatype::{DataType, Entry, Field, FieldValue, Map, Removal, RemovalTarget, Set, State};
+use crate::model::datatype::{
+    DataType, DotSet, Entry, Field, FieldValue, Map, Register, Removal, RemovalTarget, Set, State,
+};
 use crate::model::encodings::attempt::RequestHash;
 use crate::model::version::{Dot, VersionVector, WriteHash};
+
+/// The attempts that a remove has not seen, of the requests that it has.
+struct MissedAttempts<'a> {
+    entries: Vec<&'a LoggedRequest>,
+    dots: BTreeSet<Dot>,
+    /// What the remove has seen.
+    covered: VersionVector,
+    /// The log that has the attempts within `covered`.
+    known: &'a RequestLog,
+}
 
 impl DataType {
     /// Applies `removals` to the attempts that their context `seen` has missed.
@@ -33,16 +45,15 @@ impl DataType {
         if removals.is_empty() {
             return;
         }
-        let dots = self.log.attempts_missed_by(seen, &self.log);
-        if dots.is_empty() {
+        let Some(missed) = self.log.attempts_missed_by(seen, &self.log) else {
             return;
-        }
+        };
 
         self.state.change(
             |selection| removals.iter().for_each(|removal| selection.add_removal(removal)),
             |state| {
                 for removal in removals {
-                    state.remove_attempts_from(removal, &dots);
+                    missed.apply(removal, state);
                 }
             },
         );
@@ -54,36 +65,40 @@ impl DataType {
             self.remove_missed_attempts(core::slice::from_ref(removal), &awaited);
         }
 
-        let dots = self.log.attempts_missed_by(&version.clock, &version.log);
-        if dots.is_empty() {
+        let Some(missed) = self.log.attempts_missed_by(&version.clock, &version.log) else {
             return;
-        }
+        };
         let kept = version.to_state();
         self.state.change(
-            |selection| selection.add_with_dots(&dots),
+            |selection| selection.add_with_dots(&missed.dots),
             |state| match (state, &*kept) {
-                (State::Set(set), State::Set(kept)) => set.remove_attempts(&dots, Some(kept)),
-                (State::Map(map), State::Map(kept)) => map.remove_attempts(&dots, Some(kept)),
+                (State::Set(set), State::Set(kept)) => {
+                    missed.remove_from_set(set, PlaceHash::ROOT, Some(kept))
+                }
+                (State::Map(map), State::Map(kept)) => {
+                    missed.remove_from_map(map, PlaceHash::ROOT, Some(kept))
+                }
                 _ => {}
             },
         );
     }
 
-    /// Removes from a grow-only set the attempts that the deletes among its siblings have missed. Its merge is a
-    /// union, so they can return with each one.
+    /// Removes the attempts that the deletes among this value's siblings have missed.
     pub(in crate::model::datatype) fn delete_missed_attempts(&mut self, deleted: &VersionVector) {
-        let dots = self
-            .log
-            .attempts_missed_by(&deleted.with_generations_of(&self.clock), &self.log);
-        if dots.is_empty() {
+        let deleted = deleted.with_generations_of(&self.clock);
+        let Some(missed) = self.log.attempts_missed_by(&deleted, &self.log) else {
             return;
-        }
+        };
         self.state.change(
-            |selection| selection.add_with_dots(&dots),
-            |state| {
-                if let State::GSet(set) = state {
-                    set.remove_attempts(&dots);
-                }
+            |selection| selection.add_with_dots(&missed.dots),
+            |state| match state {
+                State::GSet(set) => set.remove_attempts(|element, dots| {
+                    missed.remove_adds(dots, PlaceHash::ROOT.element(element), &[]);
+                }),
+                State::Hll(hll) => hll.remove_attempts(&missed.removable(None), &deleted),
+                State::Set(set) => missed.remove_from_set(set, PlaceHash::ROOT, None),
+                State::Map(map) => missed.remove_from_map(map, PlaceHash::ROOT, None),
+                State::Counter(_) => {}
             },
         );
     }
@@ -91,15 +106,15 @@ impl DataType {
 
 impl RequestLog {
     /// Returns the attempts outside `seen` whose requests are within it, by its receipts, its attempt entries or
-    /// the log `known`. Leaves out those that stand for another add.
-    fn attempts_missed_by(&self, seen: &VersionVector, known: &Self) -> BTreeSet<Dot> {
+    /// the log `known`, or `None` if there are none.
+    fn attempts_missed_by<'a>(&'a self, seen: &VersionVector, known: &'a Self) -> Option<MissedAttempts<'a>> {
         let retries = self.entries.iter().chain(known.entries());
         let retries = retries.filter(|entry| entry.effect.attempt > 0);
         let mut requests: BTreeSet<u64> = seen.attempts().iter().map(|attempt| attempt.request.0).collect();
         let mut numbered = requests.clone();
         numbered.extend(retries.map(|entry| entry.request));
         if numbered.is_empty() {
-            return BTreeSet::new();
+            return None;
         }
 
         // A deferred remove keeps only a part of its context, but has also seen what those attempts overwrote.
@@ -107,7 +122,7 @@ impl RequestLog {
         for entry in known.entries() {
             if numbered.contains(&entry.request) && seen.contains(entry.dot) {
                 requests.insert(entry.request);
-                entry.overwritten().for_each(|dot| covered.insert(dot));
+                entry.overwritten(None).for_each(|dot| covered.insert(dot));
             }
         }
 
@@ -118,15 +133,34 @@ impl RequestLog {
             let is_imported = entry.dot.actor != entry.dot.actor.before_renaming();
             (requests.contains(&entry.request) || has_receipt) && !seen.contains(entry.dot) && !is_imported
         };
-        let entries = self.entries.iter().map(|entry| &**entry);
-        let missed: Vec<&LoggedRequest> = entries.filter(is_missed).collect();
+        let entries: Vec<&LoggedRequest> = self
+            .entries
+            .iter()
+            .map(|entry| &**entry)
+            .filter(is_missed)
+            .collect();
+        let dots: BTreeSet<Dot> = entries.iter().map(|entry| entry.dot).collect();
+        (!dots.is_empty()).then_some(MissedAttempts {
+            entries,
+            dots,
+            covered,
+            known,
+        })
+    }
+}
 
+impl MissedAttempts<'_> {
+    /// Returns the attempts that stand for no other add at `place`, or in any place if that is `None`.
+    fn removable(&self, place: Option<PlaceHash>) -> BTreeSet<Dot> {
         // One attempt can have overwritten another.
         let mut dots = BTreeSet::new();
         loop {
             let count = dots.len();
-            for entry in &missed {
-                if self.may_withdraw(entry, |dot| covered.contains(dot), &dots) {
+            for entry in &self.entries {
+                if entry
+                    .overwritten(place)
+                    .all(|dot| self.covered.contains(dot) || dots.contains(&dot))
+                {
                     dots.insert(entry.dot);
                 }
             }
@@ -135,97 +169,131 @@ impl RequestLog {
             }
         }
     }
-}
 
-impl LoggedRequest {
-    fn overwritten(&self) -> impl Iterator<Item = Dot> {
-        let earlier = self.effect.replaced_earlier.entries();
-        self.effect.replaced.iter().chain(earlier).copied()
-    }
-}
-
-impl State {
-    fn remove_attempts_from(&mut self, Removal { path, removed }: &Removal, dots: &BTreeSet<Dot>) {
-        match self {
-            Self::Set(set) => set.remove_attempts_from(removed, dots),
-            Self::Map(map) => map.remove_attempts_from(path, removed, dots),
-            Self::Counter(_) | Self::Hll(_) | Self::GSet(_) => {}
+    /// Returns the attempts to take out of `place`, in which the remove's version has the dots `kept`.
+    fn removable_beside(&self, place: PlaceHash, kept: &[Dot]) -> BTreeSet<Dot> {
+        let stands_for_kept =
+            |entry: &&LoggedRequest| kept.iter().any(|dot| entry.has_overwritten(*dot, place));
+        if self.entries.iter().any(stands_for_kept) {
+            return BTreeSet::new();
         }
-    }
-}
 
-impl Set {
-    fn remove_attempts_from(&mut self, removed: &RemovalTarget, dots: &BTreeSet<Dot>) {
-        if let RemovalTarget::Element(element) = removed
-            && let Some(own) = self.0.get_mut(element)
-        {
-            own.remove_all(dots);
-            if own.is_empty() {
-                self.0.remove(element);
+        let mut dots = self.removable(Some(place));
+        for entry in &self.entries {
+            if !kept.is_empty() && self.is_not_removed(entry.request, place, kept) {
+                dots.remove(&entry.dot);
             }
         }
+        dots
     }
 
-    /// Removes `dots` from the elements that `kept` lacks.
-    fn remove_attempts(&mut self, dots: &BTreeSet<Dot>, kept: Option<&Self>) {
-        self.0.retain(|element, own| {
-            if kept.is_none_or(|kept| !kept.0.contains_key(element)) {
-                own.remove_all(dots);
-            }
-            !own.is_empty()
+    /// Returns whether an attempt of `request` is among the dots `kept` at `place`, or was only overwritten there.
+    /// Two requests can each overwrite an attempt of the other, so to take that for a remove could lose both.
+    fn is_not_removed(&self, request: u64, place: PlaceHash, kept: &[Dot]) -> bool {
+        let entries = self.known.entries();
+        let is_overwritten = |dot| entries.iter().any(|other| other.has_overwritten(dot, place));
+        let mut attempts = entries.iter().filter(|entry| entry.request == request);
+        attempts.any(|attempt| kept.contains(&attempt.dot) || is_overwritten(attempt.dot))
+    }
+
+    fn remove_adds(&self, adds: &mut DotSet, place: PlaceHash, kept: &[Dot]) {
+        if adds.dots().iter().any(|dot| self.dots.contains(dot)) {
+            adds.remove_all(&self.removable_beside(place, kept));
+        }
+    }
+
+    fn remove_assignments(&self, register: &mut Register, place: PlaceHash, kept: Option<&Register>) {
+        if register.0.keys().any(|dot| self.dots.contains(dot)) {
+            let kept: Vec<Dot> = kept.into_iter().flat_map(|kept| kept.0.keys()).copied().collect();
+            let dots = self.removable_beside(place, &kept);
+            register.0.retain(|dot, _| !dots.contains(dot));
+        }
+    }
+
+    /// Removes these attempts from the elements in which `kept` no longer has their requests.
+    fn remove_from_set(&self, set: &mut Set, place: PlaceHash, kept: Option<&Set>) {
+        set.0.retain(|element, adds| {
+            let kept = kept.and_then(|kept| kept.0.get(element));
+            self.remove_adds(adds, place.element(element), kept.map_or(&[], DotSet::dots));
+            !adds.is_empty()
         });
     }
-}
 
-impl Map {
-    fn remove_attempts_from(&mut self, path: &[Field], removed: &RemovalTarget, dots: &BTreeSet<Dot>) {
-        let Some((field, rest)) = path.split_first() else {
-            return;
-        };
-        let Some(entry) = self.0.get_mut(field) else {
-            return;
-        };
-
-        match (rest, removed, &mut entry.value) {
-            ([], RemovalTarget::Field, _) => entry.remove_attempts(dots, None),
-            ([], RemovalTarget::Flag, FieldValue::Flag(flag)) => flag.0.remove_all(dots),
-            ([], _, FieldValue::Set(set)) => set.remove_attempts_from(removed, dots),
-            (rest, _, FieldValue::Map(map)) => map.remove_attempts_from(rest, removed, dots),
-            _ => {}
-        }
-        if entry.is_empty() {
-            self.0.remove(field);
-        }
-    }
-
-    /// Removes `dots` from the fields, flags and elements that `kept` lacks.
-    fn remove_attempts(&mut self, dots: &BTreeSet<Dot>, kept: Option<&Self>) {
-        self.0.retain(|field, entry| {
+    /// Removes these attempts from the fields, flags and elements in which `kept` no longer has their requests.
+    fn remove_from_map(&self, map: &mut Map, place: PlaceHash, kept: Option<&Map>) {
+        map.0.retain(|field, entry| {
             let kept = kept.and_then(|kept| kept.0.get(field));
-            entry.remove_attempts(dots, kept.map(|kept| &kept.value));
+            self.remove_from_field(entry, place.field(field), kept.map(|kept| &kept.value));
             !entry.is_empty()
         });
     }
-}
 
-impl Entry {
-    fn remove_attempts(&mut self, dots: &BTreeSet<Dot>, kept: Option<&FieldValue>) {
+    fn remove_from_field(&self, entry: &mut Entry, place: PlaceHash, kept: Option<&FieldValue>) {
         if kept.is_none() {
-            self.presence.remove_all(dots);
+            self.remove_adds(&mut entry.presence, place, &[]);
         }
-        match (&mut self.value, kept) {
-            (FieldValue::Map(map), Some(FieldValue::Map(kept))) => map.remove_attempts(dots, Some(kept)),
-            (FieldValue::Map(map), None) => map.remove_attempts(dots, None),
-            (FieldValue::Set(set), Some(FieldValue::Set(kept))) => set.remove_attempts(dots, Some(kept)),
-            (FieldValue::Set(set), None) => set.remove_attempts(dots, None),
-            (FieldValue::Flag(_), Some(FieldValue::Flag(kept))) if kept.is_on() => {}
-            (FieldValue::Flag(flag), _) => flag.0.remove_all(dots),
-            (FieldValue::Register(register), None) => register.0.retain(|dot, _| !dots.contains(dot)),
-            // A count is a sum, so it can go only if the attempt is all that it has.
+        match (&mut entry.value, kept) {
+            (FieldValue::Map(map), Some(FieldValue::Map(kept))) => {
+                self.remove_from_map(map, place, Some(kept))
+            }
+            (FieldValue::Map(map), None) => self.remove_from_map(map, place, None),
+            (FieldValue::Set(set), Some(FieldValue::Set(kept))) => {
+                self.remove_from_set(set, place, Some(kept))
+            }
+            (FieldValue::Set(set), None) => self.remove_from_set(set, place, None),
+            (FieldValue::Flag(flag), Some(FieldValue::Flag(kept))) => {
+                self.remove_adds(&mut flag.0, place, kept.0.dots())
+            }
+            (FieldValue::Flag(flag), None) => self.remove_adds(&mut flag.0, place, &[]),
+            (FieldValue::Register(register), Some(FieldValue::Register(kept))) => {
+                self.remove_assignments(register, place, Some(kept));
+            }
+            (FieldValue::Register(register), None) => self.remove_assignments(register, place, None),
+            // A count that has other increments too stays, and readers subtract the attempt.
             (FieldValue::Counter(counter), None) => counter.0.retain(|&actor, count| {
-                count.origin.first != count.counter || !dots.contains(&count.dot(actor))
+                count.origin.first != count.counter || !self.dots.contains(&count.dot(actor))
             }),
             _ => {}
+        }
+    }
+
+    fn apply(&self, Removal { path, removed }: &Removal, state: &mut State) {
+        match state {
+            State::Set(set) => self.apply_to_set(removed, set, PlaceHash::ROOT),
+            State::Map(map) => self.apply_to_map(path, removed, map, PlaceHash::ROOT),
+            State::Counter(_) | State::Hll(_) | State::GSet(_) => {}
+        }
+    }
+
+    fn apply_to_set(&self, removed: &RemovalTarget, set: &mut Set, place: PlaceHash) {
+        if let RemovalTarget::Element(element) = removed
+            && let Some(adds) = set.0.get_mut(element)
+        {
+            self.remove_adds(adds, place.element(element), &[]);
+            if adds.is_empty() {
+                set.0.remove(element);
+            }
+        }
+    }
+
+    fn apply_to_map(&self, path: &[Field], removed: &RemovalTarget, map: &mut Map, place: PlaceHash) {
+        let Some((field, rest)) = path.split_first() else {
+            return;
+        };
+        let Some(entry) = map.0.get_mut(field) else {
+            return;
+        };
+
+        let place = place.field(field);
+        match (rest, removed, &mut entry.value) {
+            ([], RemovalTarget::Field, _) => self.remove_from_field(entry, place, None),
+            ([], RemovalTarget::Flag, FieldValue::Flag(flag)) => self.remove_adds(&mut flag.0, place, &[]),
+            ([], _, FieldValue::Set(set)) => self.apply_to_set(removed, set, place),
+            (rest, _, FieldValue::Map(map)) => self.apply_to_map(rest, removed, map, place),
+            _ => {}
+        }
+        if entry.is_empty() {
+            map.0.remove(field);
         }
     }
 }

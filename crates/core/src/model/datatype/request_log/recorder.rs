@@ -4,6 +4,8 @@ use alloc::collections::{BTreeMap, BTreeSet};
 use alloc::sync::Arc;
 use alloc::vec::Vec;
 
+use super::places::{OVERWRITES_MAX, PlaceHash};
+use super::removed_increments::RemovedIncrement;
 use super::{CounterPaths, LoggedRequest, RequestEffect, RequestLog};
 use crate::model::datatype::counter::{CountedRequest, Memory};
 use crate::model::datatype::{Counter, DataType, Edit, Field, Op};
@@ -11,7 +13,7 @@ use crate::model::encodings::attempt::RequestHash;
 use crate::model::version::{Dot, VersionVector};
 
 /// The most overwritten dots of one actor that an entry lists one by one.
-const REPLACED_MAX: usize = 64;
+const REPLACED_MAX: usize = OVERWRITES_MAX;
 
 pub(in crate::model::datatype) struct Recorder<'a> {
     edit: &'a Edit<'a>,
@@ -19,8 +21,13 @@ pub(in crate::model::datatype) struct Recorder<'a> {
     entries: Vec<Arc<LoggedRequest>>,
     /// The entries that counters must know: the disputed ones, and the earlier attempts of this request.
     relevant: Vec<Arc<LoggedRequest>>,
+    /// The increments that the editing actor has yet to subtract.
+    removed: Vec<RemovedIncrement>,
     memory: Memory,
     replaced: BTreeSet<Dot>,
+    /// The replaced dots with their places. Stops growing once there are too many to record.
+    overwrites: Vec<(Dot, PlaceHash)>,
+    places_written: usize,
     increments: BTreeMap<Vec<Field>, Increment>,
 }
 
@@ -32,13 +39,17 @@ struct Increment {
 }
 
 impl<'a> Recorder<'a> {
-    pub fn new(value: &DataType, edit: &'a Edit<'a>) -> Self {
+    /// Starts the entry of `edit`. `deleted` is what the siblings of `value` have deleted.
+    pub fn new(value: &DataType, edit: &'a Edit<'a>, deleted: &VersionVector) -> Self {
         let RequestHash(request) = RequestHash::of(edit.request);
         let entries = value.log.entries.to_vec();
 
         let mut relevant = value.disputed_requests();
         relevant.retain(|entry| entry.request != request);
         relevant.extend(entries.iter().filter(|entry| entry.request == request).cloned());
+
+        let mut removed = value.removed_increments(deleted, edit.retries);
+        removed.retain(|increment| increment.attempt.actor == edit.dot.actor);
 
         let memory = if edit.limits.logs_requests {
             let own = entries
@@ -56,8 +67,11 @@ impl<'a> Recorder<'a> {
             request,
             entries,
             relevant,
+            removed,
             memory,
             replaced: BTreeSet::new(),
+            overwrites: Vec::new(),
+            places_written: 0,
             increments: BTreeMap::new(),
         }
     }
@@ -67,7 +81,18 @@ impl<'a> Recorder<'a> {
         self.relevant.iter().any(|entry| entry.request == self.request)
     }
 
-    /// Records that the operation overwrites `dots`.
+    /// Records that the operation writes to `place`, which had `dots`.
+    pub fn write<'b>(&mut self, place: impl Fn() -> PlaceHash, dots: impl IntoIterator<Item = &'b Dot>) {
+        self.places_written += 1;
+        for &dot in dots.into_iter().filter(|dot| **dot != self.edit.dot) {
+            self.replaced.insert(dot);
+            if self.overwrites.len() <= OVERWRITES_MAX {
+                self.overwrites.push((dot, place()));
+            }
+        }
+    }
+
+    /// Records that the operation overwrites `dots`, if it has no places.
     pub fn replace<'b>(&mut self, dots: impl IntoIterator<Item = &'b Dot>) {
         self.replaced
             .extend(dots.into_iter().filter(|dot| **dot != self.edit.dot));
@@ -82,9 +107,16 @@ impl<'a> Recorder<'a> {
             .iter()
             .filter_map(|entry| entry.counted_in(counter, path))
             .collect();
-        let Some(subtracted) = counter.increment_in_map(self.edit, amount, &logged, self.memory) else {
+        let Some(mut subtracted) = counter.increment_in_map(self.edit, amount, &logged, self.memory) else {
             return;
         };
+
+        for RemovedIncrement { attempt, .. } in self.removed.extract_if(.., |removed| removed.path == path) {
+            if previous.is_some() && !subtracted.contains(&attempt.request) {
+                counter.subtract_attempt(&attempt);
+                subtracted.push(attempt.request);
+            }
+        }
 
         if previous.is_none() {
             self.revise(path, None, |_| true);
@@ -123,8 +155,8 @@ impl<'a> Recorder<'a> {
         let writes_content = match &edit.mutation.op {
             Op::Set(op) => !op.adds.is_empty(),
             Op::Map(op) => !op.updates.is_empty(),
-            Op::GSet(adds) => !adds.is_empty(),
-            Op::Counter(_) | Op::Hll { .. } => false,
+            Op::GSet(adds) | Op::Hll { adds, .. } => !adds.is_empty(),
+            Op::Counter(_) => false,
         };
         if !writes_content || !edit.limits.logs_requests || edit.request.is_anonymous() {
             return RequestLog::new(self.entries);
@@ -136,6 +168,14 @@ impl<'a> Recorder<'a> {
         }
 
         let (replaced, replaced_earlier) = split_latest(self.replaced);
+        let mut overwrites = Vec::new();
+        if self.places_written + self.increments.len() > 1 && self.overwrites.len() <= OVERWRITES_MAX {
+            for (dot, place) in self.overwrites {
+                let index = replaced.binary_search(&dot).expect("so few dots are all listed");
+                overwrites.push(place.overwrite(index));
+            }
+        }
+
         let effect = RequestEffect {
             attempt: edit.attempt,
             seen: if edit.attempt > 0 {
@@ -145,6 +185,7 @@ impl<'a> Recorder<'a> {
             },
             replaced,
             replaced_earlier,
+            overwrites,
             amounts: self
                 .increments
                 .values()

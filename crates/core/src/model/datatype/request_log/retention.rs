@@ -20,7 +20,7 @@ use super::{LoggedRequest, RequestLog};
 use crate::model::datatype::counter::KEPT_REQUESTS_MAX;
 use crate::model::datatype::{DataType, Edit};
 use crate::model::limits::KeptIds;
-use crate::model::version::Dot;
+use crate::model::version::{Dot, VersionVector};
 
 const RECENT_SECONDS: u64 = 3;
 
@@ -28,8 +28,8 @@ const RECENT_SECONDS: u64 = 3;
 const ENTRIES_MAX: usize = 2 * KEPT_REQUESTS_MAX;
 
 impl DataType {
-    /// Forgets the requests that are no longer needed after `edit`.
-    pub(in crate::model::datatype) fn forget_requests(&mut self, edit: &Edit<'_>) {
+    /// Forgets the requests that are no longer needed after `edit`. `deleted` is what the siblings have deleted.
+    pub(in crate::model::datatype) fn forget_requests(&mut self, edit: &Edit<'_>, deleted: &VersionVector) {
         if self.log.is_empty() {
             return;
         }
@@ -37,7 +37,7 @@ impl DataType {
             Some(KeptIds::UpTo(limit)) => Some(limit),
             _ => None,
         };
-        let pinned = self.pinned_dots(edit);
+        let pinned = self.pinned_dots(edit, deleted);
         let latest = edit.limits.request_ids_max;
 
         let (counted, others): (Vec<_>, Vec<_>) = self
@@ -87,10 +87,12 @@ impl DataType {
     }
 
     /// Returns the entries that stay however old they are: the attempts of numbered retries, and the
-    /// increments that are still counted twice.
-    fn pinned_dots(&self, edit: &Edit<'_>) -> BTreeSet<Dot> {
+    /// increments that are still counted twice, or despite their removal.
+    fn pinned_dots(&self, edit: &Edit<'_>, deleted: &VersionVector) -> BTreeSet<Dot> {
         let is_out_of_contact = matches!(edit.limits.kept_ids, Some(KeptIds::UpTo(_)));
-        let retried: BTreeSet<u64> = edit.retries.iter().map(|attempt| attempt.request.0).collect();
+        let mut retried: BTreeSet<u64> = edit.retries.iter().map(|attempt| attempt.request.0).collect();
+        let removed = self.removed_increments(deleted, edit.retries);
+        retried.extend(removed.iter().map(|increment| increment.attempt.request));
 
         let mut pinned = BTreeSet::new();
         for entry in self.log.entries() {

@@ -212,8 +212,8 @@ fn a_concurrent_retry_outlives_a_remove_if_it_is_unnumbered_or_stands_for_anothe
 }
 
 #[test]
-fn a_removed_counter_stays_removed_if_a_concurrent_retry_is_all_that_its_count_has() {
-    for (has_other, expected) in [(false, &[][..]), (true, &[15])] {
+fn a_removed_increment_stays_removed_although_its_retry_was_concurrent() {
+    for (has_other, expected) in [(false, &[][..]), (true, &[10])] {
         let [mut a, mut b] = replicas();
         a.apply(1, 0, increment(0..1, 5));
         a.apply(2, 0, remove_counter("f0"));
@@ -224,7 +224,76 @@ fn a_removed_counter_stays_removed_if_a_concurrent_retry_is_all_that_its_count_h
 
         b.receive(&a);
         assert_eq!(b.counts(), expected);
+
+        // The actor subtracts the amount for good, and only once.
+        let before: i128 = expected.iter().sum();
+        for added in 1..=2 * REQUESTS_MAX as i128 {
+            b.apply(100 + added as u128, 0, increment(0..1, 1));
+            assert_eq!(b.counts(), [before + added]);
+        }
     }
+}
+
+#[test]
+fn an_attempt_outlives_a_remove_only_in_the_elements_where_it_stands_for_another_add() {
+    for deletes in [false, true] {
+        let [mut a, mut b] = replicas();
+        let adds = vec!["milk".into(), "tea".into()];
+        let removes = Vec::new();
+        let both = Op::Set(SetOp { adds, removes });
+        a.apply(1, 0, both.clone());
+        b.apply(2, 0, add("tea"));
+        b.apply(1, 1, both);
+        if deletes {
+            a.write(3, a.record.siblings.context(), Value::Tombstone.into());
+        } else {
+            a.apply(3, 0, remove("milk"));
+            a.apply(4, 0, remove("tea"));
+        }
+
+        b.receive(&a);
+        assert_eq!(b.elements(), ["tea"]);
+    }
+}
+
+#[test]
+fn a_register_keeps_a_value_if_two_requests_overwrite_attempts_of_each_other() {
+    let assign = |value: &'static str| {
+        let updates = vec![("name".into(), FieldOp::Register(value.into()))];
+        let removes = Vec::new();
+        Op::Map(MapOp { removes, updates })
+    };
+    let [mut a, mut b] = replicas();
+    a.apply(1, 0, assign("Ann"));
+    b.apply(2, 0, assign("Bob"));
+    a.apply(2, 1, assign("Bob"));
+    b.apply(1, 1, assign("Ann"));
+
+    b.receive(&a);
+    let State::Map(map) = b.value().state().clone() else {
+        panic!("not a map")
+    };
+    let has_value =
+        |value: &FieldValue| matches!(value, FieldValue::Register(name) if name.value().is_some());
+    assert!(map.0.values().any(|entry| has_value(&entry.value)));
+}
+
+#[test]
+fn a_missed_attempt_does_not_hide_behind_another_add_of_its_element() {
+    let [mut a, mut b, mut c] = replicas();
+    a.apply(1, 0, add("milk"));
+    a.apply(2, 0, remove("milk"));
+    c.apply(3, 0, add("milk"));
+    a.receive(&c);
+    a.apply(4, 0, add("tea"));
+    b.apply(1, 1, add("milk"));
+    b.receive(&a);
+    b.apply(5, 0, add("tea"));
+    assert_eq!(b.elements(), ["milk", "tea"]);
+
+    c.apply(6, 0, remove("milk"));
+    b.receive(&c);
+    assert_eq!(b.elements(), ["tea"]);
 }
 
 #[test]
@@ -311,8 +380,8 @@ fn two_retries_are_not_withdrawn_in_favour_of_each_other() {
 }
 
 #[test]
-fn a_removed_counter_stays_removed_unless_the_retry_missed_one_of_its_increments() {
-    for (has_seen_earlier, expected) in [(true, &[1][..]), (false, &[17, 1])] {
+fn a_removed_counter_keeps_only_the_increments_that_the_remove_has_not_seen() {
+    for (has_seen_earlier, expected) in [(true, &[1][..]), (false, &[10, 1])] {
         let [mut a, mut b] = replicas();
         a.apply(1, 0, increment(0..1, 10));
         if has_seen_earlier {

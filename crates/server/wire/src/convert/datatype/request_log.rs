@@ -111,6 +111,7 @@ impl ClockPositions<'_> {
             replaced_earlier: self
                 .encode_recent_dots(effect.replaced_earlier.entries())
                 .collect(),
+            overwrites: effect.overwrites.clone(),
             counters,
             amounts: effect.amounts.iter().map(|amount| amount.unwrap_or(0)).collect(),
             removed: removed.map(|(index, _)| index).collect(),
@@ -145,6 +146,7 @@ impl ClockPositions<'_> {
                 .decode_recent_dots(&effect.replaced_earlier)?
                 .into_iter()
                 .collect(),
+            overwrites: effect.overwrites,
             counters,
             amounts,
             count_gaps: effect.count_gaps,

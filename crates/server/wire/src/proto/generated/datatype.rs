@@ -90,6 +90,9 @@ pub struct RequestEffect {
     pub replaced: ::prost::alloc::vec::Vec<u64>,
     #[prost(uint64, repeated, tag = "11")]
     pub replaced_earlier: ::prost::alloc::vec::Vec<u64>,
+    /// Where the `replaced` dots were: 24 bits of a place's hash, above 8 bits for the dot's index. Empty if not known.
+    #[prost(fixed32, repeated, tag = "12")]
+    pub overwrites: ::prost::alloc::vec::Vec<u32>,
     /// An index into `RequestLog.counters`.
     #[prost(uint32, tag = "5")]
     pub counters: u32,
