@@ -61,7 +61,7 @@ fn next_record(before: Option<&Record>) -> Record {
         flaw: None,
         bytes_max: None,
         kept_ids: None,
-        doubt: None,
+        writer: None,
     };
     update
         .apply(before)

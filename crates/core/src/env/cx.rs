@@ -540,7 +540,7 @@ impl Cx<'_> {
             siblings: self.received(siblings),
             hint_home,
             policy: self.policy(&key),
-            doubt: self.startup.doubt(),
+            writer: Some(self.startup.writer(self.env, &key)),
         };
         self.apply(key, update, waiter);
     }

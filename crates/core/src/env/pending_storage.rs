@@ -87,6 +87,8 @@ pub(crate) enum Waiter {
     RescueScan,
     /// A rescue deletes the reaped content of a data type, before it sends that.
     RescueDelete(OpId),
+    /// A rescue checks whether it must send a whole record.
+    RescueCheck(OpId),
     /// Reaping reads a page of tombstones.
     ReapScan,
     /// The reaper `from`, which may be this node, asks whether it may reap these keys.
@@ -383,7 +385,7 @@ mod tests {
                 siblings,
                 hint_home: None,
                 policy: Policy::KeepSiblings,
-                doubt: None,
+                writer: None,
             };
             pending.issue(Waiter::Ignored, Some((&Key::new(b"b", b"k"), &update)))
         };

@@ -30,6 +30,7 @@ mod boot_log;
 mod detection;
 mod doubt;
 mod founding;
+mod late_writes;
 pub(crate) mod replacement;
 pub(crate) mod rescue_order;
 mod survey;
@@ -51,7 +52,7 @@ use crate::io::config::{Boot, Config};
 use crate::io::message::ReplicaError;
 use crate::model::flaw::Flaw;
 use crate::model::id::{NodeId, OpId};
-use crate::model::membership::boots::RescueNotes;
+use crate::model::membership::boots::{LateWrites, RescueNotes};
 use crate::model::membership::{Cluster, LastBoot, NotReadyReason, StoreMark};
 use crate::model::time::{Instant, Now};
 
@@ -247,6 +248,17 @@ impl Startup {
         } else {
             self.data = LocalData::KeptDespiteRisk;
         }
+
+        // Without a complete home, this disk may have the last copy of any record.
+        let is_safe = verdict == Verdict::Keep;
+        self.expect_late_writes(LateWrites {
+            fence_min: if is_safe {
+                late_writes::fence_at_start(env)
+            } else {
+                0
+            },
+            covered_by: latest.fence.saturating_add(1),
+        });
 
         self.stage = Stage::Checking;
         self.survey = Survey::new(now);

@@ -5,10 +5,11 @@
 //! members as peers, it then has the only copy of writes that it has acknowledged. It finds them by their
 //! dots, and sends them to their homes. The other versions may have been deleted and reaped since the disk
 //! was copied, so it sends them only if this disk may have their last copy and no complete one
-//! [replaces](crate::env::startup::replacement) it, or if they may be imported versions whose dots it has forgotten.
+//! [replaces](crate::env::startup::replacement) it, or if it has imported the key and forgotten the dots.
 //!
 //! A damaged store has a different ID than the one in its dots, and may have forgotten which of its writes
-//! had `w = 1`. It sends every record with a write from its node that is too recent to have been reaped.
+//! had `w = 1`. It sends every record with a write from its node that is too recent to have been reaped. If other
+//! members lack data, it also sends those whose [provenance](crate::model::record::Provenance) has a recent fence.
 //!
 //! A rescue changes nothing on the disk, except to delete what the cluster has reaped of a data type. After a crash, the
 //! next boot repeats it.
@@ -32,6 +33,7 @@ use crate::io::storage::{Page, StorageError};
 use crate::machines::hinted_handoff::transfer_time;
 use crate::model::id::{NodeId, OpId};
 use crate::model::key::Key;
+use crate::model::record::{Cutoff, Update};
 use crate::model::ring::{Partition, Token};
 use crate::model::time::Instant;
 use crate::model::version::{Actor, Dot, Siblings, Version};
@@ -49,6 +51,15 @@ pub(crate) struct Rescue {
     imported_actors: BTreeSet<(Token, Actor)>,
     /// The data types of the current page that have not been sent yet.
     home_reads: BTreeMap<OpId, HomeRead>,
+    /// The records of the current page whose age the store is checking.
+    age_checks: BTreeMap<OpId, (Key, Siblings)>,
+}
+
+/// The result of [`Update::CheckAge`].
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) enum Age {
+    Old,
+    PossiblyNew,
 }
 
 /// What a pass over the store covers. If this changes, a new pass is needed.
@@ -101,6 +112,7 @@ impl Rescue {
         }
 
         self.home_reads.clear();
+        self.age_checks.clear();
 
         let pass = Pass::of(cx, order);
         if self.pass.as_ref() != Some(&pass) {
@@ -161,22 +173,20 @@ impl Rescue {
         let mut unacknowledged = BTreeSet::new();
         let mut bytes = 0;
         for (key, siblings) in records {
-            let Some(siblings) = self.versions_to_rescue(cx, order, &key, siblings) else {
-                continue;
-            };
-            if siblings.is_empty() {
-                continue;
-            }
-
-            bytes += siblings.value_bytes();
             let op = cx.next_request(Requester::Rescue);
-            if let Some(read) = HomeRead::start(cx, order, op, &key, &siblings, &self.imported_actors) {
-                self.home_reads.insert(op, read);
-            } else {
-                send_to_receivers(cx, order, op, &key, &siblings);
+            let record_bytes = siblings.value_bytes();
+            if let Some(cutoff) = self.cutoff(order, &key) {
+                cx.apply(key.clone(), Update::CheckAge(cutoff), Waiter::RescueCheck(op));
+                self.age_checks.insert(op, (key, siblings));
+            } else if !self.send_versions(cx, order, op, &key, siblings) {
+                cx.env.peer_requests.end(op);
+                continue;
             }
+            bytes += record_bytes;
             unacknowledged.insert(op);
         }
+        // The checks change nothing that the rest of the pass could miss.
+        self.pass = Some(Pass::of(cx, order));
 
         let expires_at = cx.time() + cx.env.config.request_timeout + transfer_time(bytes);
         self.step = Step::Sending {
@@ -185,6 +195,58 @@ impl Rescue {
             expires_at,
         };
         self.finish_page_if_done()
+    }
+
+    /// Returns `None` if the record of `key` need not be sent whole, however new it is.
+    fn cutoff(&self, order: &RescueOrder, key: &Key) -> Option<Cutoff> {
+        let fence = order.replacement.as_ref().and_then(|others| others.covered_fence);
+        let import_boot = self
+            .first_boot(order)
+            .filter(|boot| order.imports.may_include(key, *boot));
+        fence.or(import_boot).map(|_| Cutoff { fence, import_boot })
+    }
+
+    /// Returns the first boot to rescue from the current part of the store.
+    fn first_boot(&self, order: &RescueOrder) -> Option<u64> {
+        match self.parts.last() {
+            Some(Part::Hints(_)) => order.first_hinted_boot,
+            _ => order.first_boot,
+        }
+    }
+
+    /// Returns whether the next step is due. A record that the store could not check counts as new.
+    pub fn on_age_checked(&mut self, cx: &mut Cx, order: &RescueOrder, op: OpId, age: Age) -> bool {
+        let is_current = self.pass == Some(Pass::of(cx, order));
+        let Some((key, siblings)) = self.age_checks.remove(&op).filter(|_| is_current) else {
+            return false;
+        };
+        if age == Age::PossiblyNew {
+            send_to_receivers(cx, order, op, &key, &siblings);
+            return false;
+        }
+        !self.send_versions(cx, order, op, &key, siblings) && self.on_acknowledged(cx, op)
+    }
+
+    /// Starts to send the versions of a record that need a rescue. Returns `false` if there are none.
+    fn send_versions(
+        &mut self,
+        cx: &mut Cx,
+        order: &RescueOrder,
+        op: OpId,
+        key: &Key,
+        siblings: Siblings,
+    ) -> bool {
+        let rescued = self.versions_to_rescue(cx, order, key, siblings);
+        let Some(siblings) = rescued.filter(|siblings| !siblings.is_empty()) else {
+            return false;
+        };
+
+        if let Some(read) = HomeRead::start(cx, order, op, key, &siblings, &self.imported_actors) {
+            self.home_reads.insert(op, read);
+        } else {
+            send_to_receivers(cx, order, op, key, &siblings);
+        }
+        true
     }
 
     /// Returns the versions of a record that must be sent, or `None` if no boot has to be rescued from the
@@ -200,15 +262,7 @@ impl Rescue {
             return Some(siblings);
         }
 
-        let first_boot = match self.parts.last() {
-            Some(Part::Hints(_)) => order.first_hinted_boot?,
-            _ => order.first_boot?,
-        };
-        if order.imports.may_include(key, first_boot) {
-            return Some(siblings);
-        }
-
-        let boots = first_boot..=cx.env.boot.number;
+        let boots = self.first_boot(order)?..=cx.env.boot.number;
         let accepted_since = order.replacement.as_ref().and_then(|others| others.written_since);
         Some(new_versions(&siblings, |version| {
             let actor = version.dot.actor;

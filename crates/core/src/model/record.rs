@@ -11,6 +11,7 @@ mod laws;
 mod limits;
 mod old_content;
 mod planted_bugs;
+mod provenance;
 mod removed_counts;
 #[cfg(test)]
 mod siblings_limit_tests;
@@ -25,6 +26,7 @@ use alloc::vec::Vec;
 use xxhash_rust::xxh3::xxh3_128;
 
 pub use self::old_content::{OldContent, RescuedKey};
+pub use self::provenance::{Cutoff, Provenance, Writer};
 pub use self::stamp::Stamp;
 pub use self::update::{Change, LastHintAction, Update, UpdateError};
 use crate::model::datatype::{MergedValue, Mutation, RemovedCounts};
@@ -48,6 +50,8 @@ pub struct Record {
     pub hints: Vec<NodeId>,
     /// Set if the last write was to a data type, and the node did not know yet whether its disk is stale.
     pub old_content: Option<Arc<OldContent>>,
+    /// `None` if an earlier release last wrote the record.
+    pub provenance: Option<Provenance>,
 }
 
 /// A client's write, which the coordinator sends to its store.

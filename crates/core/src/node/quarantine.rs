@@ -9,6 +9,7 @@ use crate::env::cx::Cx;
 use crate::env::startup::Verdict;
 use crate::io::boundary::output::Output;
 use crate::io::storage::{Page, StorageError};
+use crate::machines::rescue::Age;
 use crate::model::flaw::Flaw;
 use crate::model::id::{NodeId, OpId};
 use crate::model::key::Key;
@@ -75,6 +76,14 @@ impl Machines {
     pub(super) fn on_rescue_delete(&mut self, cx: &mut Cx, op: OpId, state: Siblings) {
         if let Some(order) = cx.startup.rescue_order(cx.env, cx.now) {
             self.rescue.on_reaped_content_deleted(cx, &order, op, state);
+        }
+    }
+
+    pub(super) fn on_rescue_check(&mut self, cx: &mut Cx, op: OpId, age: Age) {
+        if let Some(order) = cx.startup.rescue_order(cx.env, cx.now)
+            && self.rescue.on_age_checked(cx, &order, op, age)
+        {
+            self.quarantine_when_safe(cx);
         }
     }
 

@@ -17,6 +17,7 @@ use crate::machines::anti_entropy::ExchangeServer;
 use crate::machines::coordinator::copy_checks::CopyChecks;
 use crate::machines::reap::Reaper;
 use crate::machines::replica::ReplicaServer;
+use crate::machines::rescue::Age;
 use crate::model::flaw::Flaw;
 use crate::model::key::Key;
 use crate::model::record::{Change, Update, UpdateError};
@@ -249,6 +250,10 @@ impl Machines {
                 await_sync(cx, ticket, Waiter::DurableDots { from, op, dots }, key, &change);
             }
             (Ok(Ok(change)), Waiter::RescueDelete(op)) => self.on_rescue_delete(cx, op, change.siblings),
+            (Ok(Err(UpdateError::MovedOn)), Waiter::RescueCheck(op)) => {
+                self.on_rescue_check(cx, op, Age::Old)
+            }
+            (Ok(_), Waiter::RescueCheck(op)) => self.on_rescue_check(cx, op, Age::PossiblyNew),
             (Ok(Err(_)), Waiter::HandoffDrop) => self.handoff.on_kept(cx, &key),
             (Ok(Ok(change)), Waiter::ReapStamp { ring }) => {
                 self.reaper.on_stamped(cx, &key, ring, &change);
@@ -390,6 +395,7 @@ impl Machines {
             Waiter::CopyCheck(op) => self.on_own_copy(cx, op, None),
             Waiter::DurableDots { from, op, .. } => CopyChecks::answer(cx, from, op, None),
             Waiter::ReapDrop | Waiter::ReapStamp { .. } => self.reaper.on_update_ended(cx),
+            Waiter::RescueCheck(op) => self.on_rescue_check(cx, op, Age::PossiblyNew),
             Waiter::Ignored | Waiter::Rebuild | Waiter::RescueDelete(_) => {}
             other => unexpected("failed update", Some(&other)),
         }

@@ -361,6 +361,22 @@ impl TestCluster {
         self.deliver_messages();
     }
 
+    /// Restarts the node under a new store ID and without its removal log, so that the records of `older` reappear.
+    pub fn uncover(&mut self, older: DiskCopy) {
+        let node = older.node;
+        for (key, record) in older.records {
+            self.disks.get_mut(&node).unwrap().entry(key).or_insert(record);
+        }
+        *self.disks_lost.entry(node).or_default() += 1;
+        self.start(node);
+        let damage = StorageCompletion::Damaged {
+            partitions: (0..PARTITIONS).map(Partition).collect(),
+            may_hold_reaped: true,
+        };
+        self.handle(node, Input::Storage(damage));
+        self.deliver_messages();
+    }
+
     pub fn copy_disk(&self, node: u64) -> DiskCopy {
         DiskCopy {
             node,
@@ -662,6 +678,10 @@ impl TestCluster {
             self.handle(node, Input::Storage(StorageCompletion::Synced { through }));
         }
         self.deliver_messages();
+    }
+
+    pub fn siblings(&self, node: u64, key: &Key) -> Siblings {
+        self.disks[&node][key].siblings.clone()
     }
 
     pub fn records(&self, node: u64) -> usize {

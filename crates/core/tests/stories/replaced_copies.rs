@@ -5,7 +5,7 @@ use std::time::Duration;
 use cartwheel_core::bucket::{Bucket, Props};
 use cartwheel_core::message::Message;
 use cartwheel_core::version::{Context, Value};
-use cartwheel_core::{AdminOp, Event, Key};
+use cartwheel_core::{AdminOp, ClientOp, Event, Key, WriteOptions};
 
 use crate::LONG;
 use crate::lab::{DiskCopy, TestCluster, key, key_in};
@@ -272,4 +272,80 @@ fn a_damaged_store_waits_for_an_absent_member_if_the_cluster_has_reaped() {
 
     cluster.cut.clear();
     assert_only_bread_remains(&mut cluster);
+}
+
+/// Destroys the disk of n2 and damages that of n1, while they are cut off.
+fn damage_beside_a_lost_disk(cluster: &mut TestCluster, older: DiskCopy) {
+    cluster.cut = [1, 2, 3].into();
+    cluster.lose_disk(2);
+    cluster.uncover(older);
+    cluster.cut.clear();
+    (1..=2).for_each(|node| cluster.read_clocks(node));
+    cluster.advance(3 * LONG);
+}
+
+#[test]
+fn a_damaged_store_rescues_only_the_records_that_no_copy_round_has_covered() {
+    let mut cluster = cluster_with_milk(3);
+    let older = copy_and_delete_milk(&mut cluster, &[1]).remove(0);
+    cluster.cut.insert(3);
+    put_bread(&mut cluster, 2);
+
+    damage_beside_a_lost_disk(&mut cluster, older);
+    assert_only_bread_remains(&mut cluster);
+}
+
+#[test]
+fn a_damaged_store_rescues_what_it_has_accepted_under_an_outdated_fence() {
+    let mut cluster = cluster_with_milk(3);
+    let copies = vec![cluster.copy_disk(1), cluster.copy_disk(2)];
+    // The fence is replicated during the retention, but nothing is reaped, so the copies are kept.
+    cluster.tombstone_retention = Some(10 * REAPING);
+    restart(&mut cluster, 3, Vec::new());
+    delete(&mut cluster, &key());
+    cluster.advance(5 * REAPING);
+
+    cluster.hint_bytes_max = 1;
+    cluster.cut.insert(3);
+    restart(&mut cluster, 3, copies);
+    put_bread(&mut cluster, 2);
+    cluster.is_delayed = |_, _, message| matches!(message, Message::AntiEntropy(_) | Message::Replica(_));
+    cluster.cut.clear();
+    cluster.advance(3 * LONG);
+    assert!(cluster.status(1).serves());
+    assert_eq!(cluster.records(3), 1, "n3 has only the tombstone");
+
+    cluster.is_delayed = |_, _, _| false;
+    let same = cluster.copy_disk(1);
+    damage_beside_a_lost_disk(&mut cluster, same);
+    assert_eq!(read(&mut cluster, &bread()), ["bread"]);
+}
+
+#[test]
+fn an_import_on_a_stale_disk_brings_back_no_other_key_of_its_bucket_after_a_restart() {
+    let mut cluster = cluster_with_milk(3);
+    let imported = Key::new(key().bucket(), b"imported");
+    cluster.put_key(1, imported.clone(), Value::Data("tea".into()));
+    cluster.advance(LONG);
+    let siblings = cluster.siblings(1, &imported);
+    let copies = copy_and_delete_milk(&mut cluster, &[1, 2]);
+    delete(&mut cluster, &imported);
+
+    cluster.cut.insert(3);
+    restart(&mut cluster, 3, copies);
+    let options = WriteOptions::default();
+    let import = cluster.ask_key(1, imported.clone(), ClientOp::Merge { siblings, options });
+    cluster.advance(LONG);
+    assert!(cluster.reply(import).unwrap().is_ok());
+    let put = cluster.put(1, "bread", Context::EMPTY);
+    cluster.advance(LONG);
+    assert!(cluster.reply(put).unwrap().is_ok());
+    restart(&mut cluster, 3, Vec::new());
+
+    cluster.cut.clear();
+    cluster.advance(5 * LONG);
+    assert_eq!(
+        [key(), imported].map(|key| read(&mut cluster, &key)),
+        [["bread"], ["tea"]]
+    );
 }

@@ -204,5 +204,6 @@ fn record(g: &mut Gen) -> Record {
         stamp: option(g, stamp),
         hints,
         old_content: None,
+        provenance: None,
     }
 }

@@ -209,6 +209,7 @@ impl Summarizer {
             }) => {
                 let kind = match update {
                     Update::Confirm
+                    | Update::CheckAge(_)
                     | Update::Stamp { .. }
                     | Update::AddHint { .. }
                     | Update::Redirect { .. }

@@ -80,7 +80,7 @@ impl Fixture {
             siblings: siblings(&[version(dot(1, 1), &[], 1)]),
             hint_home,
             policy: Policy::KeepSiblings,
-            doubt: None,
+            writer: None,
         };
         let disk = &mut self.processes[node.position()].disk;
         self.oracle
@@ -517,7 +517,7 @@ fn a_write_is_too_large_by_the_limit_of_the_scenario_and_not_by_that_of_its_node
         siblings: siblings(&[empty]),
         hint_home: None,
         policy: Policy::KeepSiblings,
-        doubt: None,
+        writer: None,
     };
     disk.apply(Ticket(1 << 40), &key(), &merge).unwrap();
     let is_excused = |bytes| {
@@ -545,7 +545,7 @@ fn a_write_is_too_large_by_the_limit_of_the_scenario_and_not_by_that_of_its_node
             flaw: None,
             bytes_max: Some(1),
             kept_ids: None,
-            doubt: None,
+            writer: None,
         };
         is_too_large(&fixture.scenario.cluster, disk, &key(), &coordinate)
     };

@@ -105,20 +105,18 @@ impl Oracle {
         let is_intact = |home: &NodeId| {
             snapshot.process(*home).exists && !self.may_lack_data(*home) && saved.is_active(*home)
         };
-        replicates_fences(snapshot, node)
-            && !self.known.losses.is_damaged(node)
-            && snapshot.homes(key).iter().any(is_intact)
+        // Damage erases the ID by which a node tells its writes on a snapshot from others under the same fence.
+        let is_damaged_snapshot = self.known.losses.is_damaged(node) && self.stale_disks.is_restored(node);
+        replicates_fences(snapshot, node) && !is_damaged_snapshot && snapshot.homes(key).iter().any(is_intact)
     }
 
     /// Returns whether `node` may have imported `key` since its disk was copied. After a restart, it knows only the
-    /// buckets of its imports.
+    /// keys of its imports, not the versions.
     fn may_be_imported(&self, snapshot: &ClusterSnapshot<'_>, node: NodeId, key: &Key) -> bool {
         let start = snapshot.process(node).starts;
-        let mut buckets = self.stale_disks.earlier_imports(node, start, DiskState::Stale);
-        if self.stale_disks.unchecked_copy(node).is_some() {
-            buckets.extend(self.stale_disks.earlier_imports(node, start, DiskState::Current));
-        }
-        buckets.iter().any(|bucket| bucket.contains(key))
+        let has_imported = |state| self.stale_disks.has_imported(node, key, start, state);
+        has_imported(DiskState::Stale)
+            || (self.stale_disks.unchecked_copy(node).is_some() && has_imported(DiskState::Current))
     }
 
     fn excuse_record(&mut self, snapshot: &ClusterSnapshot<'_>, node: NodeId, key: &Key) {

@@ -177,6 +177,7 @@ fn action(update: &Update, truth: &Truth) -> String {
             format!("replaces the hint for {home} with hints for [{}]", join(to, " "))
         }
         Update::Expire { .. } => "deletes what has expired".into(),
+        Update::CheckAge(_) => "checks when it was written".into(),
         Update::Confirm => "confirms".into(),
         Update::Drop { .. } => "drops it".into(),
         Update::DeleteHint { home, .. } => format!("deletes the hint for {home}"),

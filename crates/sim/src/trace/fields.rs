@@ -199,7 +199,7 @@ pub(crate) fn update(update: &Update, result: &Result<Change, UpdateError>, trut
         Update::AddHint { .. } => UpdateKind::StoreHint,
         Update::Redirect { .. } => UpdateKind::RedirectHint,
         Update::Expire { .. } => UpdateKind::Expire,
-        Update::Confirm => UpdateKind::Confirm,
+        Update::Confirm | Update::CheckAge(_) => UpdateKind::Confirm,
         Update::Drop { .. } => UpdateKind::Drop,
         Update::DeleteHint { .. } => UpdateKind::DeleteHint,
         Update::Rebuild { .. } => UpdateKind::Mend,

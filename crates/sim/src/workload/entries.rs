@@ -197,7 +197,7 @@ pub fn foreign_export(kind: Option<Kind>, number: u8, now: WallTime) -> Siblings
         flaw: None,
         bytes_max: None,
         kept_ids: None,
-        doubt: None,
+        writer: None,
     };
     let (_, change) = update.apply(None).expect("an empty record accepts any entry");
     change.siblings

@@ -277,7 +277,7 @@ mod tests {
             siblings: one_version(),
             hint_home: None,
             policy: Policy::KeepSiblings,
-            doubt: None,
+            writer: None,
         };
         recorded.on_output(&request(
             5,

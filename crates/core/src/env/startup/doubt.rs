@@ -10,9 +10,10 @@
 use alloc::vec::Vec;
 
 use super::Startup;
+use super::late_writes::fence_at_start;
 use crate::env::cx::Env;
 use crate::model::id::{NodeId, OpId};
-use crate::model::membership::boots::Doubt;
+use crate::model::membership::boots::{Doubt, LateWrites};
 use crate::model::time::WallTime;
 
 /// Bounds the memory if a save hangs. The coordinators of further writes time out.
@@ -31,21 +32,26 @@ impl Startup {
             .config
             .tombstone_retention
             .map_or(u64::MAX, |retention| retention.as_micros() as u64 / 2);
-        self.unreplicated.doubt.get_or_insert(Doubt {
-            first_boot: env.boot.number,
-            written_since: WallTime(now.0.saturating_sub(margin_us)),
-        });
+        self.start_doubt(env, WallTime(now.0.saturating_sub(margin_us)));
     }
 
     /// Call this when the disk turns out to be stale. A node that was serving without a doubt, as on a snapshot that
     /// includes its memory, may have accepted any version since.
     pub fn doubt_everything_if_surprised(&mut self, env: &Env) {
         if self.is_serving() {
-            self.unreplicated.doubt.get_or_insert(Doubt {
-                first_boot: env.boot.number,
-                written_since: WallTime(0),
-            });
+            self.start_doubt(env, WallTime(0));
         }
+    }
+
+    fn start_doubt(&mut self, env: &Env, written_since: WallTime) {
+        self.unreplicated.doubt.get_or_insert(Doubt {
+            first_boot: env.boot.number,
+            written_since,
+        });
+        self.expect_late_writes(LateWrites {
+            fence_min: fence_at_start(env),
+            covered_by: 0,
+        });
     }
 
     pub fn has_doubt(&self) -> bool {

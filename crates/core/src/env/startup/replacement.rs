@@ -29,6 +29,8 @@ pub(crate) struct Replacement {
     /// Versions with this or a later timestamp may have been accepted on the copy, and their coordinators may have
     /// lost or handed off their own. `None` if this node has not served in doubt.
     pub written_since: Option<WallTime>,
+    /// Set for a damaged store, which is no copy from one moment. The homes only have its records with lower fences.
+    pub covered_fence: Option<u64>,
 }
 
 impl Startup {
@@ -55,6 +57,7 @@ impl Startup {
             is_rest_needed: self.stale.needed_since.is_some(),
             first_boot: doubt.map_or(env.boot.number, |doubt| doubt.first_boot),
             written_since: doubt.map(|doubt| doubt.written_since),
+            covered_fence: self.is_damaged().then(|| self.covered_fence(env)),
         })
     }
 
@@ -68,19 +71,26 @@ impl Startup {
         }
     }
 
-    /// Returns whether the homes have received all that was on the disk when it was copied, and this node can tell
-    /// what it has accepted since. A damaged store is no copy from one moment, and so has no such proof.
+    /// Returns whether the homes have received all that was on the disk up to some moment, and this node can tell
+    /// what it has accepted since.
     fn is_replaceable(&self, env: &Env, now: Instant) -> bool {
         let latest = self.latest_cluster(env);
-        let is_plain_copy = matches!(self.data, LocalData::NoConclusion | LocalData::Kept)
-            && !self.is_store_damaged
-            && !self.stale.is_displaced;
-        is_plain_copy
+        let is_covered = if self.is_damaged() {
+            self.covered_fence(env) > 0
+        } else {
+            latest.has_replicated_disks_with(env.cluster.fence)
+        };
+        is_covered
+            && self.data != LocalData::KeptDespiteRisk
+            && !self.stale.is_displaced
             && env.config.tombstone_retention.is_some()
             && self.can_serve_again(env, now)
             && latest.homes_per_get() > 1
-            && latest.has_replicated_disks_with(env.cluster.fence)
             && env.cluster.has_feature(Feature::ReplicatedFences)
+    }
+
+    fn is_damaged(&self) -> bool {
+        self.is_store_damaged || matches!(self.data, LocalData::Damaged { .. })
     }
 
     /// Returns the other members that have all their data, or `None` while it is unknown whether one has.

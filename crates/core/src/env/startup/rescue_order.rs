@@ -137,7 +137,9 @@ impl RescueOrder {
     /// Returns the homes that have `key` unless it was reaped. While partitions move, a home may have handed it off.
     pub(crate) fn complete_homes_of(&self, key: &Key) -> Vec<NodeId> {
         let ring = &self.cluster.ring;
-        let copies = self.complete_copies.as_ref().filter(|_| ring.phase().is_none());
+        // A damaged store cannot tell its own new actors from reaped ones, because its ID has changed.
+        let is_usable = |copies: &&Replacement| ring.phase().is_none() && copies.covered_fence.is_none();
+        let copies = self.complete_copies.as_ref().filter(is_usable);
         let homes = copies.and_then(|copies| copies.complete.get(&ring.partition(key.token())));
         let mut homes = homes.cloned().unwrap_or_default();
         homes.retain(|home| ring.is_home(*home, key.token(), self.cluster.homes_per_key()));

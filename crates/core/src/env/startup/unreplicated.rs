@@ -24,7 +24,8 @@ use crate::io::import::ConfirmedBy;
 use crate::model::id::NodeId;
 use crate::model::key::Key;
 use crate::model::membership::Cluster;
-use crate::model::membership::boots::{Doubt, Imports, RescueNotes, UnreplicatedBoots};
+use crate::model::membership::boots::{Doubt, Imports, LateWrites, RescueNotes, UnreplicatedBoots};
+use crate::model::record::Writer;
 use crate::model::ring::Token;
 use crate::model::version::{Actor, Dot, Siblings};
 
@@ -39,9 +40,12 @@ type KeyDot = (Token, Dot);
 pub(super) struct UnreplicatedWrites {
     pub boots: Option<UnreplicatedBoots>,
     pub doubt: Option<Doubt>,
+    pub late_writes: Option<LateWrites>,
     imports: Imports,
     /// The dots of the versions that this boot has imported, since the list last overflowed.
     imported_dots: Vec<KeyDot>,
+    /// The keys in `imported_dots`.
+    imported_keys: BTreeSet<Token>,
     /// The imports that `imported_dots` does not cover: those of earlier boots, or from before an overflow.
     pub earlier_imports: Imports,
     /// The dots of versions that this boot has received from nodes that are not their homes, and so keep no
@@ -147,9 +151,15 @@ impl Startup {
         dots.map(|(token, dot)| (*token, dot.actor)).collect()
     }
 
-    /// Returns the boot since which some member may know that the disk is stale.
-    pub fn doubt(&self) -> Option<u64> {
-        self.unreplicated.doubt.map(|doubt| doubt.first_boot)
+    /// Returns what an update tells the record of `key` about this node.
+    pub fn writer(&self, env: &Env, key: &Key) -> Writer {
+        let boot = env.boot.number;
+        Writer {
+            boot,
+            fence: env.cluster.fence,
+            doubt: self.unreplicated.doubt.map(|doubt| doubt.first_boot),
+            has_imported: self.unreplicated.may_have_imported(boot, key),
+        }
     }
 
     /// Returns whether this store has recorded a put with W = 1.
@@ -206,6 +216,7 @@ impl Startup {
         if self.unreplicated.doubt.is_some() && self.has_compared_with_all(env) {
             self.unreplicated.doubt = None;
         }
+        self.forget_covered_writes(env);
     }
 }
 
@@ -214,6 +225,7 @@ impl UnreplicatedWrites {
         Self {
             boots: saved.boots,
             doubt: saved.doubt,
+            late_writes: saved.late_writes,
             imports: saved.imports.clone(),
             earlier_imports: saved.imports.clone(),
             must_be_saved: saved.boots.is_some(),
@@ -227,6 +239,7 @@ impl UnreplicatedWrites {
             boots: if self.must_be_saved { self.boots } else { None },
             imports: self.imports.clone(),
             doubt: self.doubt,
+            late_writes: self.late_writes,
         }
     }
 
@@ -263,11 +276,20 @@ impl UnreplicatedWrites {
         let before = self.to_save();
         self.imports.record(boot, key);
         self.imported_dots.extend(dots.map(|dot| (key.token(), dot)));
+        self.imported_keys.insert(key.token());
         if self.imported_dots.len() > IMPORTED_DOTS_MAX {
             self.imported_dots = Vec::new();
+            self.imported_keys.clear();
             self.earlier_imports = self.imports.clone();
         }
         self.save_if_changed(&before);
+    }
+
+    fn may_have_imported(&self, boot: u64, key: &Key) -> bool {
+        // The test of the boot spares most writes the hashing.
+        let has_overflowed = self.earlier_imports.bits_by_boot.contains_key(&boot);
+        self.imported_keys.contains(&key.token())
+            || (has_overflowed && self.earlier_imports.may_include(key, boot))
     }
 
     fn save_if_changed(&mut self, before: &RescueNotes) {

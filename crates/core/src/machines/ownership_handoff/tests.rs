@@ -164,7 +164,7 @@ fn a_partition_is_checked_again_if_a_write_still_waits_for_the_disk() {
         siblings,
         hint_home: None,
         policy: Policy::KeepSiblings,
-        doubt: None,
+        writer: None,
     };
     node.run(|cx| cx.apply(key, merge, Waiter::Ignored));
     node.take_updates();
@@ -193,7 +193,7 @@ fn a_partition_whose_first_write_still_waits_for_the_disk_is_checked_after_a_rin
         siblings,
         hint_home: None,
         policy: Policy::KeepSiblings,
-        doubt: None,
+        writer: None,
     };
     node.run(|cx| cx.apply(key, merge, Waiter::Ignored));
     node.take_updates();

@@ -34,7 +34,10 @@ impl HomeRead {
         imported: &BTreeSet<(Token, Actor)>,
     ) -> Option<Self> {
         let has_data_type = rescued.versions().iter().any(Version::is_data_type);
-        if !has_data_type || order.imports.may_include(key, order.first_hinted_boot?) {
+        // The record's provenance has ruled out only imports since `first_boot`.
+        let may_be_imported = order.first_boot != order.first_hinted_boot
+            && order.imports.may_include(key, order.first_hinted_boot?);
+        if !has_data_type || may_be_imported || order.first_hinted_boot.is_none() {
             return None;
         }
 

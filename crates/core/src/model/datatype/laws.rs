@@ -81,7 +81,7 @@ impl World {
             flaw: None,
             bytes_max: None,
             kept_ids: None,
-            doubt: None,
+            writer: None,
         };
         let (record, change) = update.apply(Some(&self.records[store])).ok()?;
         self.records[store] = record.unwrap();
@@ -106,7 +106,7 @@ impl World {
             siblings,
             hint_home: None,
             policy: Policy::KeepSiblings,
-            doubt: None,
+            writer: None,
         };
         let (record, _) = update.apply(Some(&self.records[to])).unwrap();
         self.records[to] = record.unwrap();

@@ -10,7 +10,7 @@ use alloc::vec::Vec;
 
 use super::metadata::ANY_NODE;
 use crate::model::id::{NodeId, StoreId};
-use crate::model::membership::boots::{Doubt, Imports, RescueNotes, UnreplicatedBoots};
+use crate::model::membership::boots::{Doubt, Imports, LateWrites, RescueNotes, UnreplicatedBoots};
 use crate::model::membership::{Cluster, MetadataValue, Register};
 use crate::model::time::WallTime;
 
@@ -26,12 +26,16 @@ const IMPORTS_BY_BOOT_ENTRY: &[u8] = b"cluster-imports-by-boot";
 /// The count is the first boot, the writer is the store's ID, and the value is the timestamp. 0.1.5 takes names with
 /// this prefix for protocol state.
 const DOUBT_ENTRY: &[u8] = b"cluster#doubt";
+/// The count is the lowest fence, and the value is the one that covers the writes. It names no store, because it must
+/// outlive the new ID of a damaged one.
+const LATE_WRITES_ENTRY: &[u8] = b"cluster#late-writes";
 
-pub(super) const ENTRIES: [&[u8]; 4] = [
+pub(super) const ENTRIES: [&[u8]; 5] = [
     UNREPLICATED_BOOTS_ENTRY,
     IMPORTS_ENTRY,
     IMPORTS_BY_BOOT_ENTRY,
     DOUBT_ENTRY,
+    LATE_WRITES_ENTRY,
 ];
 
 const NO_W1: NodeId = NodeId(1);
@@ -41,13 +45,14 @@ const BITS_BYTES: usize = size_of::<u128>();
 impl Cluster {
     /// Removes and returns the notes that a node has saved with this state in `store`.
     pub(crate) fn take_rescue_notes(self: &mut Arc<Self>, store: StoreId) -> RescueNotes {
-        let [boots, imports, imports_by_boot, doubt] = ENTRIES.map(|name| self.take_entry(name));
+        let [boots, imports, imports_by_boot, doubt, late_writes] = ENTRIES.map(|name| self.take_entry(name));
         RescueNotes {
             boots: boots.map(|entry| decode_boots(&entry)),
             imports: imports
                 .and_then(|summary| decode_imports(summary, imports_by_boot, store))
                 .unwrap_or_default(),
             doubt: doubt.and_then(|entry| decode_doubt(entry, store)),
+            late_writes: late_writes.and_then(decode_late_writes),
         }
     }
 
@@ -61,6 +66,9 @@ impl Cluster {
         }
         if let Some(doubt) = notes.doubt {
             self.put_entry(DOUBT_ENTRY, encode_doubt(doubt, store));
+        }
+        if let Some(late) = notes.late_writes {
+            self.put_entry(LATE_WRITES_ENTRY, encode_late_writes(late));
         }
 
         let bits_by_boot = &notes.imports.bits_by_boot;
@@ -129,6 +137,21 @@ fn decode_doubt(entry: Entry, store: StoreId) -> Option<Doubt> {
     (entry.by == NodeId(store.0)).then_some(Doubt {
         first_boot: entry.count,
         written_since,
+    })
+}
+
+fn encode_late_writes(late: LateWrites) -> Entry {
+    Register {
+        count: late.fence_min,
+        by: ANY_NODE,
+        value: Some(MetadataValue(late.covered_by.to_be_bytes().into())),
+    }
+}
+
+fn decode_late_writes(entry: Entry) -> Option<LateWrites> {
+    Some(LateWrites {
+        fence_min: entry.count,
+        covered_by: u64::from_be_bytes(entry.value?.0.try_into().ok()?),
     })
 }
 

@@ -10,7 +10,7 @@ use crate::model::membership::Register;
 use crate::model::time::WallTime;
 
 /// The buckets that a store has imported keys into. Imported versions keep their dots, so a rescue that
-/// does not know those cannot tell them from old ones, and has to send the buckets whole.
+/// does not know those has to check the [provenance](crate::model::record::Provenance) of each record in these buckets.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub(crate) struct Imports {
     /// A Bloom filter of buckets, in which each bit belongs to the last boot that has set it. The fixed number
@@ -73,12 +73,21 @@ pub(crate) struct Doubt {
     pub written_since: WallTime,
 }
 
+/// Writes that a node may have made under an outdated fence.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) struct LateWrites {
+    pub fence_min: u64,
+    /// The homes have them once this fence is replicated. 0 unless the disk has turned out to be stale.
+    pub covered_by: u64,
+}
+
 /// What a node saves with its cluster state, so that a later boot can rescue its writes.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub(crate) struct RescueNotes {
     pub boots: Option<UnreplicatedBoots>,
     pub imports: Imports,
     pub doubt: Option<Doubt>,
+    pub late_writes: Option<LateWrites>,
 }
 
 /// A boot in which a store has served as a member.

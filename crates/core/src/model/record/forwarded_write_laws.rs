@@ -143,7 +143,7 @@ impl World {
                         siblings,
                         hint_home: None,
                         policy: self.policy,
-                        doubt: None,
+                        writer: None,
                     },
                 )
             }
@@ -170,7 +170,7 @@ impl World {
             write: Arc::new(write.clone()),
             bytes_max: None,
             kept_ids: None,
-            doubt: None,
+            writer: None,
         };
         self.apply(at, [write.request].into(), &update)
     }

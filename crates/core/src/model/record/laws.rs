@@ -135,7 +135,7 @@ impl World {
                     siblings: self.state(from),
                     hint_home: None,
                     policy: Policy::KeepSiblings,
-                    doubt: None,
+                    writer: None,
                 };
                 self.apply(to, &update);
             }
@@ -201,7 +201,7 @@ impl World {
             flaw: None,
             bytes_max: None,
             kept_ids: None,
-            doubt: None,
+            writer: None,
         };
         self.known_by_client
             .insert(request, self.known_by_reader[usize::from(context)].clone());
@@ -362,7 +362,7 @@ is_exact: false,
             flaw,
 bytes_max: None,
 kept_ids: None,
-doubt: None,
+writer: None,
 };
         let before = Record { siblings: here.clone(), ..Record::default() };
         let (_, change) = update.apply(Some(&before)).expect("the update is valid");

@@ -52,7 +52,7 @@ impl Store {
             flaw: None,
             bytes_max,
             kept_ids: None,
-            doubt: None,
+            writer: None,
         };
         (coordinate(None), coordinate(Some(LIMIT)))
     }
@@ -90,7 +90,7 @@ impl Store {
             siblings,
             hint_home,
             policy,
-            doubt: None,
+            writer: None,
         }
         .apply(Some(&self.record));
         self.record = merged.expect("a merge is never refused").0.expect("a record");

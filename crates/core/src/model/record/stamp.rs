@@ -261,7 +261,7 @@ mod tests {
             flaw: None,
             bytes_max: None,
             kept_ids: None,
-            doubt: None,
+            writer: None,
         };
         let written = after(&record, &put).siblings;
 
@@ -275,7 +275,7 @@ mod tests {
             siblings: tombstone(2),
             hint_home: None,
             policy: Policy::KeepSiblings,
-            doubt: None,
+            writer: None,
         };
         let changed = after(&stamped(7, 5), &merge);
         assert!(!changed.is_stamped() && changed.is_reapable());

@@ -29,7 +29,7 @@ fn a_rebuilt_record_contains_only_the_state_of_the_other_homes() {
     let rebuild = |siblings: &Siblings| Update::Rebuild {
         siblings: siblings.clone(),
         policy: Policy::KeepSiblings,
-        doubt: None,
+        writer: None,
     };
     let rebuilt = rebuild(&elsewhere).apply(None).unwrap().0.unwrap();
     assert_eq!(
@@ -83,7 +83,7 @@ fn put_with_earlier_dot(request: u128, context: Context, new_actor: u64, earlier
         flaw: None,
         bytes_max: None,
         kept_ids: None,
-        doubt: None,
+        writer: None,
     }
 }
 
@@ -113,7 +113,7 @@ fn a_record_that_was_created_by_a_merge_starts_a_new_actor() {
         siblings: first.siblings,
         hint_home: None,
         policy: Policy::KeepSiblings,
-        doubt: None,
+        writer: None,
     };
     let (copy, _) = apply_update(&merge, None);
     assert_eq!(copy.last_dot, None);
@@ -316,7 +316,7 @@ fn a_pruned_past_can_cause_one_false_sibling() {
             siblings: siblings.clone(),
             hint_home: None,
             policy: Policy::KeepSiblings,
-            doubt: None,
+            writer: None,
         };
         let (copy, _) = apply_update(&merge, None);
         let write = Write {
@@ -345,7 +345,7 @@ fn a_pruned_past_can_cause_one_false_sibling() {
             flaw: None,
             bytes_max: None,
             kept_ids: None,
-            doubt: None,
+            writer: None,
         };
         siblings = apply_update(&put, Some(&copy)).1.siblings;
         assert_eq!(siblings.versions().len(), 1);
@@ -403,7 +403,7 @@ fn check_that_elements_stay_deleted_after(last: Value) {
             flaw: None,
             bytes_max: None,
             kept_ids: None,
-            doubt: None,
+            writer: None,
         };
         apply_update(&put, Some(&copy)).0
     };
@@ -473,7 +473,7 @@ fn pasts_stay_short_under_last_write_wins() {
             flaw: None,
             bytes_max: None,
             kept_ids: None,
-            doubt: None,
+            writer: None,
         };
         let (record, Change { siblings, .. }) = put.apply(coordinator.as_ref()).unwrap();
         coordinator = record;
@@ -481,7 +481,7 @@ fn pasts_stay_short_under_last_write_wins() {
             siblings,
             hint_home,
             policy,
-            doubt: None,
+            writer: None,
         }
         .apply(replica.as_ref())
         .unwrap()

@@ -5,7 +5,7 @@ use alloc::vec::Vec;
 
 use super::coordinate::Coordination;
 use super::limits::check_growth;
-use super::{Record, RescuedKey, Stamp, Write};
+use super::{Cutoff, Provenance, Record, RescuedKey, Stamp, Write, Writer};
 use crate::model::datatype::Refusal;
 use crate::model::flaw::Flaw;
 use crate::model::id::NodeId;
@@ -42,8 +42,8 @@ pub enum Update {
         /// The request IDs that a data type keeps beyond the usual ones, because an unreachable node may have
         /// applied the same requests.
         kept_ids: Option<KeptIds>,
-        /// The boot since which the disk may be stale, for the record's [`OldContent`](super::OldContent).
-        doubt: Option<u64>,
+        /// If set, the record keeps what a rescue needs to know about this update.
+        writer: Option<Writer>,
     },
     /// Merges a state from another node into the record. Adds a hint for the home `hint_home`, if this node is its
     /// fallback.
@@ -52,7 +52,7 @@ pub enum Update {
         hint_home: Option<NodeId>,
         policy: Policy,
         /// As for `Coordinate`.
-        doubt: Option<u64>,
+        writer: Option<Writer>,
     },
     /// Adds a hint for `home` to an existing record.
     AddHint { home: NodeId },
@@ -79,7 +79,7 @@ pub enum Update {
     Rebuild {
         siblings: Siblings,
         policy: Policy,
-        doubt: Option<u64>,
+        writer: Option<Writer>,
     },
     /// Replaces the values of an existing record that have expired at `now` with tombstones. Also makes
     /// retained tombstones reapable again.
@@ -89,6 +89,8 @@ pub enum Update {
     Stamp { stamp: Stamp, valid_from: u64 },
     /// Deletes the [old content](super::OldContent) of an existing record again, if the cluster has reaped it.
     DeleteReaped(Arc<RescuedKey>),
+    /// Changes nothing, but fails with [`UpdateError::MovedOn`] unless the cutoff selects the record.
+    CheckAge(Cutoff),
 }
 
 /// What happens to a record when its last hint has been delivered.
@@ -120,7 +122,7 @@ pub enum UpdateError {
     /// hint from being subtracted from the totals twice.
     NotFound,
     /// The state of the record has changed since the update was issued, or the record was to be deleted but
-    /// has hints.
+    /// has hints, or is older than a [`Cutoff`].
     MovedOn,
     /// The data type rejects the operation.
     Mutation(Refusal),
@@ -151,6 +153,7 @@ impl Update {
             Self::Expire { .. } => "expire",
             Self::Stamp { .. } => "stamp",
             Self::DeleteReaped(_) => "delete reaped content",
+            Self::CheckAge(_) => "check the age",
         }
     }
 
@@ -165,7 +168,8 @@ impl Update {
             | Self::DeleteHint { .. }
             | Self::Expire { .. }
             | Self::Stamp { .. }
-            | Self::DeleteReaped(_) => 0,
+            | Self::DeleteReaped(_)
+            | Self::CheckAge(_) => 0,
         }
     }
 
@@ -227,11 +231,11 @@ impl Update {
             Self::DeleteHint { home, delivered, .. } => record.delete_hint(*home, *delivered),
             Self::Expire { now, policy } => record.expire(*now, *policy),
             Self::DeleteReaped(key) => record.delete_reaped_content(key),
-            Self::AddHint { .. } | Self::Confirm | Self::Drop { .. } => {}
+            Self::AddHint { .. } | Self::Confirm | Self::Drop { .. } | Self::CheckAge(_) => {}
         }
-        if let Self::Coordinate { doubt, .. } | Self::Merge { doubt, .. } | Self::Rebuild { doubt, .. } = self
-        {
-            record.remember_old_content(stored.map(|record| &record.siblings), *doubt);
+        if let Some(writer) = self.writer().filter(|_| !record.siblings.is_empty()) {
+            record.remember_old_content(stored.map(|record| &record.siblings), writer.doubt);
+            record.provenance = Some(Provenance::after_write(stored, writer));
         }
 
         let new_hints = record.add_hints(self.hinted_homes().iter().copied());
@@ -247,6 +251,15 @@ impl Update {
         Ok((updated, change))
     }
 
+    fn writer(&self) -> Option<Writer> {
+        match self {
+            Self::Coordinate { writer, .. } | Self::Merge { writer, .. } | Self::Rebuild { writer, .. } => {
+                *writer
+            }
+            _ => None,
+        }
+    }
+
     /// Checks that the record or hint that this update refers to exists, and that a drop is still safe.
     fn check_preconditions(&self, stored: Option<&Record>) -> Result<(), UpdateError> {
         match self {
@@ -258,6 +271,9 @@ impl Update {
                 if !record.has_hint(*home) {
                     return Err(UpdateError::NotFound);
                 }
+            }
+            Self::CheckAge(cutoff) if !cutoff.selects(stored.ok_or(UpdateError::NotFound)?) => {
+                return Err(UpdateError::MovedOn);
             }
             Self::Drop { held } => {
                 let record = stored.ok_or(UpdateError::NotFound)?;

@@ -195,7 +195,7 @@ impl World {
                     siblings,
                     hint_home: None,
                     policy: self.policy(),
-                    doubt: None,
+                    writer: None,
                 },
             );
         }
@@ -293,7 +293,7 @@ impl World {
             flaw: None,
             bytes_max: None,
             kept_ids: has_logs.then_some(KeptIds::Logged(None)),
-            doubt: None,
+            writer: None,
         };
         self.apply(at, &update);
         if last_dot(&self.nodes[at]) == dot_before {

@@ -337,7 +337,7 @@ fn apply_change(siblings: &Siblings, value: WriteContent, write: u64) -> Result<
         flaw: None,
         bytes_max: None,
         kept_ids: None,
-        doubt: None,
+        writer: None,
     };
     match update.apply(Some(&record)) {
         Ok((_, change)) => Ok(change),

@@ -147,7 +147,8 @@ impl AllowedUpdates {
             | Update::DeleteHint { .. }
             | Update::Stamp { .. }
             | Update::Confirm
-            | Update::DeleteReaped(_) => Self::Removals,
+            | Update::DeleteReaped(_)
+            | Update::CheckAge(_) => Self::Removals,
             _ if update.value_bytes() == 0 => Self::Deletes,
             _ => Self::Everything,
         }

@@ -381,7 +381,7 @@ fn a_start_looks_for_damage_that_a_commit_has_hit() {
     let update = Update::Rebuild {
         siblings: Siblings::default(),
         policy: Policy::KeepSiblings,
-        doubt: None,
+        writer: None,
     };
     store.submit(StorageRequest {
         ticket: Ticket(1),

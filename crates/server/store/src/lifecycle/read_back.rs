@@ -88,7 +88,7 @@ impl OpenedStore {
                     &Update::Rebuild {
                         siblings,
                         policy,
-                        doubt: None,
+                        writer: None,
                     },
                 );
                 if !matches!(applied, Ok(Ok(_))) {

@@ -46,7 +46,7 @@ fn a_corrupt_record_is_reported_and_not_overwritten() {
         siblings,
         hint_home: None,
         policy: Policy::KeepSiblings,
-        doubt: None,
+        writer: None,
     };
     assert_eq!(store.apply(&key("alice"), merge), Err(StorageError::Corrupt));
     assert_eq!(
@@ -75,7 +75,7 @@ fn a_corrupt_record_is_replaced_only_by_the_state_of_the_other_homes() {
         let update = Update::Rebuild {
             siblings: siblings.unwrap_or_default(),
             policy: Policy::KeepSiblings,
-            doubt: None,
+            writer: None,
         };
         store.write(&key("alice"), update);
         let held = store.read(&key("alice")).expect("readable again");

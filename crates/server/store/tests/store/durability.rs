@@ -157,7 +157,7 @@ fn the_siblings_of_many_coordinators_fit_into_one_record() {
                     siblings,
                     hint_home,
                     policy,
-                    doubt: None,
+                    writer: None,
                 },
             )
             .expect("stored")

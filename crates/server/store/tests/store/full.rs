@@ -105,7 +105,7 @@ fn the_last_write_before_a_start_on_a_full_disk_does_not_count_as_durable() {
         siblings: written,
         hint_home: None,
         policy: Policy::KeepSiblings,
-        doubt: None,
+        writer: None,
     };
     // The journal writes each new segment under this name first.
     symlink("/dev/full", engine.join("next")).expect("created");

@@ -80,7 +80,7 @@ fn a_merge_can_add_a_hint() {
         siblings,
         hint_home: Some(HOME),
         policy: Policy::KeepSiblings,
-        doubt: None,
+        writer: None,
     };
     store.write(&key("bob"), merge);
     assert_eq!(store.keys_with_hint_for(HOME), [key("bob")]);

@@ -346,7 +346,7 @@ fn a_rebuilt_record_has_exactly_its_new_index_entries() {
     let rebuild = Update::Rebuild {
         siblings: copy.clone(),
         policy: cartwheel_core::version::Policy::KeepSiblings,
-        doubt: None,
+        writer: None,
     };
     store.write(&key, rebuild);
     records.extend([(key, copy), (typed("b", "2"), other)]);

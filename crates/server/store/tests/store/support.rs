@@ -109,7 +109,7 @@ pub fn put_with_hint(request: u64, value: &str, hint_home: Option<NodeId>) -> Up
         flaw: None,
         bytes_max: None,
         kept_ids: None,
-        doubt: None,
+        writer: None,
     }
 }
 

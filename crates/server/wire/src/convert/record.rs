@@ -3,7 +3,7 @@ use std::sync::Arc;
 use cartwheel_core::id::RequestId;
 use cartwheel_core::time::WallTime;
 use cartwheel_core::version::{Expiry, Siblings, Value, Version, VersionVector};
-use cartwheel_core::{OldContent, Record};
+use cartwheel_core::{OldContent, Provenance, Record};
 
 use super::stamp::{join_dot_and_stamp, split_dot_and_stamp};
 use super::{
@@ -34,6 +34,8 @@ impl proto::Record {
             dot_beside_stamp: stamp.and(record.last_dot).as_ref().map(Into::into),
             stamped_at: stamped_at.map(|time| time.0),
             old_content: record.old_content.as_deref().map(Into::into),
+            fence: record.provenance.map(|provenance| provenance.fence),
+            import_boot: record.provenance.map_or(0, |provenance| provenance.import_boot),
         }
     }
 }
@@ -78,6 +80,8 @@ impl TryFrom<proto::Record> for Record {
             dot_beside_stamp,
             stamped_at,
             old_content,
+            fence,
+            import_boot,
         } = record;
         let siblings = required("record.siblings", siblings)?;
 
@@ -98,6 +102,7 @@ impl TryFrom<proto::Record> for Record {
             stamp,
             hints,
             old_content: optional(old_content)?.map(Arc::new),
+            provenance: fence.map(|fence| Provenance { fence, import_boot }),
         })
     }
 }

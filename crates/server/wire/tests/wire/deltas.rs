@@ -250,7 +250,7 @@ fn with_increments(record: &Record, request: RequestId, fields: u32) -> Record {
         flaw: None,
         bytes_max: None,
         kept_ids: Some(KeptIds::Logged(None)),
-        doubt: None,
+        writer: None,
     };
     update.apply(Some(record)).expect("accepted").0.expect("a record")
 }

@@ -91,6 +91,7 @@ fn a_record() {
         stamp: None,
         hints: vec![NodeId(7), NodeId(8)],
         old_content: None,
+        provenance: None,
     };
     let bytes = encode_record(&record).expect("the value is within the limits");
     assert_eq!(

@@ -3,10 +3,9 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use cartwheel_check::WriteId;
-use cartwheel_core::bucket::Bucket;
 use cartwheel_core::id::NodeId;
 use cartwheel_core::message::{MembershipMessage, Message, ReplicaMessage};
-use cartwheel_core::{ClientOp, Input};
+use cartwheel_core::{ClientOp, Input, Key};
 
 use super::unchecked_boots::{Period, UncheckedBoots};
 use crate::world::cluster_snapshot::ClusterSnapshot;
@@ -17,9 +16,9 @@ pub struct StaleDisks {
     nodes: BTreeSet<NodeId>,
     /// The writes that each restored disk held when it was restored.
     restored_writes: BTreeMap<NodeId, BTreeSet<WriteId>>,
-    /// How often each node had been started when it first received an import into a bucket. Imports to a stale
+    /// How often each node had been started when it first received an import of a key. Imports to a stale
     /// disk and to a current one are tracked separately.
-    first_imports: BTreeMap<(NodeId, DiskState, Bucket), u32>,
+    first_imports: BTreeMap<(NodeId, DiskState, Key), u32>,
     /// The stale disks to which a peer has sent a version by another store of its own name, as an import can have.
     pub with_namesakes_version: BTreeSet<NodeId>,
     /// The nodes whose restored disk has a ring with one home for each key.
@@ -154,7 +153,7 @@ impl StaleDisks {
             DiskState::Current
         };
         self.first_imports
-            .entry((node, disk, Bucket::of(key)))
+            .entry((node, disk, key.clone()))
             .or_insert(start);
     }
 
@@ -174,13 +173,14 @@ impl StaleDisks {
         }
     }
 
-    /// Returns the buckets into which `node` has imported before this `start`, on a disk in this `state`.
-    pub fn earlier_imports(&self, node: NodeId, start: u32, state: DiskState) -> Vec<Bucket> {
-        self.first_imports
-            .iter()
-            .filter(|((importer, disk, _), first)| *importer == node && *disk == state && **first < start)
-            .map(|((_, _, bucket), _)| bucket.clone())
-            .collect()
+    /// Returns whether `node` has imported `key` before this `start`, on a disk in this `state`.
+    pub fn has_imported(&self, node: NodeId, key: &Key, start: u32, state: DiskState) -> bool {
+        let first = self.first_imports.get(&(node, state, key.clone()));
+        first.is_some_and(|first| *first < start)
+    }
+
+    pub fn is_restored(&self, node: NodeId) -> bool {
+        self.restored_writes.contains_key(&node)
     }
 }
 
@@ -242,11 +242,11 @@ mod tests {
                     message,
                 },
             );
-            disks.earlier_imports(NodeId(1), 2, DiskState::Stale)
+            disks.has_imported(NodeId(1), &key(), 2, DiskState::Stale)
         };
 
-        assert_eq!(excused(1, &[]), [Bucket::of(&key())]);
-        assert_eq!(excused(3, &[1, 2]), [Bucket::of(&key())]);
-        assert_eq!(excused(3, &[1]), []);
+        assert!(excused(1, &[]));
+        assert!(excused(3, &[1, 2]));
+        assert!(!excused(3, &[1]));
     }
 }

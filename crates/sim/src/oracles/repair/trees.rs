@@ -41,7 +41,7 @@ mod tests {
                 siblings,
                 hint_home: None,
                 policy,
-                doubt: None,
+                writer: None,
             }
         };
         let mut disk = Disk::new(StoreId(1), 8);

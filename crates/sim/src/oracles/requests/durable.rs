@@ -166,7 +166,7 @@ mod tests {
             siblings: state.clone(),
             hint_home: None,
             policy: Policy::KeepSiblings,
-            doubt: None,
+            writer: None,
         };
         disk.apply(Ticket(1), &key(), &merge).unwrap();
         let mut findings = Findings::new(Policy::KeepSiblings);

@@ -169,7 +169,7 @@ mod tests {
                 flaw: None,
                 bytes_max: None,
                 kept_ids: None,
-                doubt: None,
+                writer: None,
             };
             let (after, change) = update.apply(Some(&record)).unwrap();
             oracle.on_update(

@@ -5,7 +5,7 @@ use std::sync::Arc;
 use cartwheel_core::replica::Write;
 use cartwheel_core::time::WallTime;
 use cartwheel_core::version::{Actor, Expiry, Pruning, Siblings};
-use cartwheel_core::{Answer, Change, ClientOp, Key, Update};
+use cartwheel_core::{Answer, Change, ClientOp, Key, Update, Writer};
 
 use crate::run::Simulator;
 use crate::util::node_index::NodeIndex;
@@ -13,6 +13,13 @@ use crate::workload::OutgoingRequest;
 
 /// The timestamp of loaded values, which is in the past of even the slowest clock.
 const LOADED_AT: WallTime = WallTime(1);
+/// The records predate every boot and fence of the run.
+const LOADER: Writer = Writer {
+    boot: 0,
+    fence: 0,
+    doubt: None,
+    has_imported: false,
+};
 
 impl Simulator<'_> {
     pub fn load_keys(&mut self) {
@@ -30,7 +37,7 @@ impl Simulator<'_> {
                 siblings: siblings.clone(),
                 hint_home: None,
                 policy,
-                doubt: None,
+                writer: Some(LOADER),
             };
             for home in &homes[1..] {
                 self.load_record(NodeIndex::from_id(*home), key, &merge);
@@ -84,7 +91,7 @@ impl Simulator<'_> {
             flaw: None,
             bytes_max: None,
             kept_ids: None,
-            doubt: None,
+            writer: Some(LOADER),
         }
     }
 

@@ -145,7 +145,7 @@ fn put_as(request: u64, key: Key, value: Value, hint_for: Option<NodeId>) -> Sto
         flaw: None,
         bytes_max: None,
         kept_ids: None,
-        doubt: None,
+        writer: None,
     };
     StorageOp::Apply { key, update }
 }

@@ -105,7 +105,7 @@ impl Get {
                 siblings,
                 hint_home: None,
                 policy: self.policy,
-                doubt: cx.startup.doubt(),
+                writer: Some(cx.startup.writer(cx.env, &key)),
             };
             cx.apply(key, update, Waiter::Ignored);
         } else {

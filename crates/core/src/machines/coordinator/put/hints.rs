@@ -72,7 +72,7 @@ impl Put {
                     siblings: siblings.clone(),
                     hint_home: (home != me).then_some(home),
                     policy: cx.policy(&self.request.key),
-                    doubt: cx.startup.doubt(),
+                    writer: Some(cx.startup.writer(cx.env, &self.request.key)),
                 }
             }
             _ => Update::AddHint { home },
@@ -177,7 +177,7 @@ impl Puts {
             siblings: siblings.clone(),
             hint_home: Some(home),
             policy: cx.policy(&put.request.key),
-            doubt: cx.startup.doubt(),
+            writer: Some(cx.startup.writer(cx.env, &put.request.key)),
         };
         cx.apply(put.request.key.clone(), merge, Waiter::PutHint { op, home });
     }

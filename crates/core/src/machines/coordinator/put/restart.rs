@@ -79,7 +79,7 @@ impl Puts {
             siblings: state.siblings.clone(),
             hint_home,
             policy: put.policy,
-            doubt: cx.startup.doubt(),
+            writer: Some(cx.startup.writer(cx.env, &put.request.key)),
         };
         cx.apply(put.request.key.clone(), update, Waiter::Put(op));
         put.send_state(cx, op, state);

@@ -70,7 +70,7 @@ impl Stores {
             bytes_max: None,
             kept_ids: self.is_in_outage.then_some(KeptIds::UpTo(1)),
             pruning: Pruning::Always,
-            doubt: None,
+            writer: None,
         };
         let (record, change) = update.apply(Some(&self.records[store]))?;
         self.records[store] = record.unwrap();

@@ -68,7 +68,7 @@ impl Replica {
             flaw: None,
             bytes_max: None,
             kept_ids: Some(self.kept),
-            doubt: None,
+            writer: None,
         };
         self.record = update.apply(Some(&self.record)).unwrap().0.unwrap();
     }

@@ -43,7 +43,7 @@ fn coordinate(record: &mut Record, node: u64, request: usize, context: Context, 
         flaw: None,
         bytes_max: None,
         kept_ids: None,
-        doubt: None,
+        writer: None,
     };
     *record = update
         .apply(Some(record))

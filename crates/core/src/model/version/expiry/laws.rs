@@ -41,7 +41,7 @@ impl History {
                     siblings: other,
                     hint_home: None,
                     policy,
-                    doubt: None,
+                    writer: None,
                 },
                 kind => {
                     let (value, expiry) = write(step, random);
@@ -137,7 +137,7 @@ fn coordinate(write: Write, node: u64, policy: Policy) -> Update {
         flaw: None,
         bytes_max: None,
         kept_ids: None,
-        doubt: None,
+        writer: None,
     }
 }
 

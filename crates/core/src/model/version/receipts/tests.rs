@@ -56,7 +56,7 @@ impl Key {
             bytes_max: None,
             kept_ids: Some(KeptIds::Logged(None)),
             pruning: Pruning::Always,
-            doubt: None,
+            writer: None,
         };
         let record = Record {
             siblings: state.clone(),

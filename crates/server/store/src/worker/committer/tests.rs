@@ -46,7 +46,7 @@ fn put(n: u64, value: &[u8]) -> Update {
         flaw: None,
         bytes_max: None,
         kept_ids: None,
-        doubt: None,
+        writer: None,
     }
 }
 
@@ -210,7 +210,7 @@ fn a_merge_that_changes_nothing_is_durable_without_another_commit() {
         siblings,
         hint_home: None,
         policy: Policy::KeepSiblings,
-        doubt: None,
+        writer: None,
     };
     assert_eq!(
         watermarks(&run_committer(&opened, vec![(key("alice"), merge)])),

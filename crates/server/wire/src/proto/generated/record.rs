@@ -54,6 +54,12 @@ pub struct Record {
     /// Earlier releases drop this field.
     #[prost(message, optional, tag = "6")]
     pub old_content: ::core::option::Option<OldContent>,
+    /// The node's fence when the record last received versions. Earlier releases drop this field.
+    #[prost(uint64, optional, tag = "7")]
+    pub fence: ::core::option::Option<u64>,
+    /// If `fence` is set, no later boot has imported the key.
+    #[prost(uint64, tag = "8")]
+    pub import_boot: u64,
 }
 /// The data types that a record had before its node began to serve on a disk that may be stale.
 #[derive(Clone, PartialEq, ::prost::Message)]

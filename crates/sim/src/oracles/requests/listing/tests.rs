@@ -109,7 +109,7 @@ fn an_expired_sibling_excuses_a_missing_key_only_if_a_disk_has_deleted_the_other
             siblings: siblings(&[version(dot(3, 1), deleted, 3)]),
             hint_home: None,
             policy: Policy::KeepSiblings,
-            doubt: None,
+            writer: None,
         };
         let disk = &mut simulator.nodes[NodeIndex::FIRST].disk;
         disk.apply(Ticket(1 << 40), &key(), &merge).unwrap();

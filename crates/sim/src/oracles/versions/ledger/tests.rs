@@ -55,7 +55,7 @@ fn a_deleted_entry_may_be_written_again_only_by_a_retried_request() {
             flaw: None,
             bytes_max: None,
             kept_ids: None,
-            doubt: None,
+            writer: None,
         };
         let history = TestHistory::new(3);
         oracle.on_update(
