@@ -219,7 +219,7 @@ mod tests {
     use crate::oracles::test_history::{key, siblings};
 
     #[test]
-    fn a_replicated_write_excuses_only_its_bucket_and_only_if_both_nodes_had_one_home() {
+    fn a_replicated_write_excuses_only_its_key_and_only_if_both_nodes_had_one_home() {
         let excused = |n, restored: &[u64]| {
             let mut disks = StaleDisks {
                 nodes: [NodeId(1)].into(),
