@@ -120,7 +120,10 @@ impl HistoryChecker<'_> {
         let is_destroyed = destroyed.contains(&write.id);
 
         // Only a simulator knows whether the backups had the write.
-        let may_be_missing = is_destroyed || internals.is_none();
+        let may_be_missing = is_destroyed
+            || internals
+                .as_ref()
+                .is_none_or(|known| known.reaped.contains(&write.id));
         if may_be_missing && rollbacks.iter().any(|period| write.last_attempt_overlaps(period)) {
             Some(Exemption::RolledBack)
         } else if is_destroyed {

@@ -29,9 +29,9 @@ mod updates;
 pub(crate) mod versions;
 mod watch;
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 
-use cartwheel_check::{Violation, ViolationKind};
+use cartwheel_check::{Violation, ViolationKind, WriteId};
 use cartwheel_core::Key;
 use cartwheel_core::id::NodeId;
 use cartwheel_core::membership::StoreMark;
@@ -109,6 +109,8 @@ pub(crate) struct Oracle {
 
     // Evidence
     destroyed: DestroyedWrites,
+    /// The writes that a fault left on no disk, after gets had ceased to need them.
+    pub reaped_before_loss: BTreeSet<WriteId>,
     pub facts: Facts,
     pub in_doubt: NodesInDoubt,
     known: NodeKnowledge,

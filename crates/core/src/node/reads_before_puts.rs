@@ -22,7 +22,7 @@ use crate::model::flaw::Flaw;
 use crate::model::id::{NodeId, OpId};
 use crate::model::record::WriteContent;
 use crate::model::time::Instant;
-use crate::model::version::Siblings;
+use crate::model::version::{Siblings, VersionVector};
 
 impl Machines {
     /// Coordinates a put on this node. A data type operation reads the key first, because this node's copy
@@ -62,6 +62,22 @@ impl Machines {
                     self.on_copy_checked(cx, checked);
                 }
             }
+        }
+    }
+
+    /// Answers the history check `op` of `asker`, which may be this node.
+    pub(super) fn on_durable_dots(
+        &mut self,
+        cx: &mut Cx,
+        asker: NodeId,
+        op: OpId,
+        dots: Option<VersionVector>,
+    ) {
+        if asker == cx.me() {
+            let checked = self.history_checks.on_reply(cx, asker, op, dots);
+            self.on_history_checked(cx, checked);
+        } else {
+            CopyChecks::answer(cx, asker, op, dots);
         }
     }
 

@@ -5,6 +5,7 @@ use core::time::Duration;
 
 use super::Machines;
 use crate::env::cx::Cx;
+use crate::env::missed_writes::MissedWrites;
 use crate::env::peer_requests::Requester;
 use crate::io::message::{ReplicaError, ReplicaMessage};
 use crate::machines::replica::ReplicaServer;
@@ -95,7 +96,10 @@ impl Machines {
                 }
                 has_compared
             }
-            ReplicaMessage::Write { op, .. } | ReplicaMessage::Confirm { op, .. } if !is_serving => {
+            ReplicaMessage::Write { op, ref key, .. } | ReplicaMessage::Confirm { op, ref key, .. }
+                if !is_serving =>
+            {
+                MissedWrites::on_refusal(cx, key);
                 ReplicaServer::write_reply(cx, from, op, Err(ReplicaError::Overloaded));
                 false
             }

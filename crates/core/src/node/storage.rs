@@ -357,7 +357,7 @@ impl Machines {
             Waiter::Write { from, op } | Waiter::Confirm { from, op, .. } => {
                 ReplicaServer::on_write_durable(cx, from, op);
             }
-            Waiter::DurableDots { from, op, dots } => CopyChecks::answer(cx, from, op, dots),
+            Waiter::DurableDots { from, op, dots } => self.on_durable_dots(cx, from, op, dots),
             Waiter::ExchangeMerge { op } => self.exchanges.on_merged(cx, op, Ok(())),
             Waiter::HandoffDrop => self.handoff.on_dropped(cx, key),
             Waiter::ReapDrop => {
@@ -393,7 +393,7 @@ impl Machines {
             Waiter::HandoffDrop => self.handoff.finish_deletion(cx, false),
             Waiter::Expiry => self.sweeper.on_applied(cx, false),
             Waiter::CopyCheck(op) => self.on_own_copy(cx, op, None),
-            Waiter::DurableDots { from, op, .. } => CopyChecks::answer(cx, from, op, None),
+            Waiter::DurableDots { from, op, .. } => self.on_durable_dots(cx, from, op, None),
             Waiter::ReapDrop | Waiter::ReapStamp { .. } => self.reaper.on_update_ended(cx),
             Waiter::RescueCheck(op) => self.on_rescue_check(cx, op, Age::PossiblyNew),
             Waiter::Ignored | Waiter::Rebuild | Waiter::RescueDelete(_) => {}

@@ -66,9 +66,15 @@ impl Oracle {
         let truth = snapshot.truth;
         for (key, acked) in self.handoff.acked().filter(|(key, _)| hit.contains(key)) {
             let mut kept = WriteSet::default();
+            let mut stored = WriteSet::default();
             for held in snapshot.readable_copies(key) {
+                stored.join(&truth.known_in(held));
                 kept.join(&self.known.reaped_tombstones.shown_by(truth, key, held));
             }
+
+            let reaped = kept.without(&stored);
+            self.reaped_before_loss
+                .extend(reaped.filter_map(|place| truth.write_at(acked.latest, place)));
 
             let missing = acked
                 .writes

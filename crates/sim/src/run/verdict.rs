@@ -272,6 +272,7 @@ impl Evidence<'_> {
         let internals = observations
             .internals
             .insert(self.oracle.facts.internals(self.queue.now()));
+        internals.reaped.clone_from(&self.oracle.reaped_before_loss);
         let recounted = self.oracle.data_types.recounted.iter();
         internals.recounted = recounted
             .filter_map(|request| self.clients.log.change_of(*request))

@@ -10,6 +10,7 @@ use crate::model::record::{LastHintAction, Update};
 impl Cx<'_> {
     pub(super) fn assert_allowed(&self, op: &StorageOp, waiter: &Waiter) {
         match waiter {
+            Waiter::DurableDots { from, .. } if *from == self.me() => {}
             Waiter::Read { from, .. }
             | Waiter::Dots { from, .. }
             | Waiter::DurableDots { from, .. }

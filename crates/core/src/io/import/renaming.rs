@@ -11,7 +11,7 @@ use alloc::vec::Vec;
 
 use crate::model::datatype::request_log::{LoggedRequest, RequestEffect, RequestLog};
 use crate::model::datatype::{
-    Counter, DataType, DotSet, Entry, FieldValue, Flag, GSet, Hll, Map, Register, Set, State,
+    Counter, DataType, DotSet, Entry, FieldValue, Flag, GSet, Hll, Map, RecentAdds, Register, Set, State,
 };
 use crate::model::id::RequestId;
 use crate::model::version::{Actor, Context, Dot, Siblings, Value, Version, VersionVector};
@@ -54,15 +54,21 @@ impl Renaming {
     /// Renames `state`. Each renamed version supersedes its original, which a home may have from another
     /// import.
     pub fn apply(self, state: &Siblings) -> Siblings {
-        let renamed = state.versions().iter().map(|version| self.version(version));
+        let has_delete = state.versions().iter().any(|version| !version.is_data_type());
+        let renamed = state
+            .versions()
+            .iter()
+            .map(|version| self.version(version, has_delete));
         Siblings::from_versions(renamed.collect())
     }
 
-    fn version(self, version: &Version) -> Version {
+    fn version(self, version: &Version, has_delete: bool) -> Version {
         let mut past = self.with_renamed(&version.past);
         past.insert(version.dot);
         let value = match &version.value {
-            Value::DataType(value) => Value::DataType(Arc::new(self.data_type(value, version.dot))),
+            Value::DataType(value) => {
+                Value::DataType(Arc::new(self.data_type(value, version.dot, has_delete)))
+            }
             other => other.clone(),
         };
 
@@ -103,11 +109,16 @@ impl Renaming {
         both
     }
 
-    fn data_type(self, value: &DataType, version: Dot) -> DataType {
+    fn data_type(self, value: &DataType, version: Dot, has_delete: bool) -> DataType {
         let state = match &*value.to_state() {
             State::Counter(counter) => State::Counter(self.counter(counter)),
             State::Set(set) => State::Set(self.set(set)),
             State::Map(map) => State::Map(self.map(map)),
+            // The exported delete must still find the adds that it had removed.
+            State::Hll(hll) if has_delete => {
+                let recent = hll.recent_adds().map(|recent| self.recent_adds(recent));
+                State::Hll(hll.clone().with_recent_adds(recent))
+            }
             State::Hll(hll) => State::Hll(self.hll(hll, value.clock(), version)),
             State::GSet(set) => State::GSet(GSet::new(self.set(set.as_set()))),
         };
@@ -146,6 +157,19 @@ impl Renaming {
         match own.find(|dot| dot.counter == version.counter) {
             Some(&dot) if self != Self::NONE => hll.listed_under(self.dot(dot)),
             _ => hll.clone().with_recent_adds(None),
+        }
+    }
+
+    fn recent_adds(self, recent: &RecentAdds) -> RecentAdds {
+        let by_actor = recent.by_actor.iter();
+        RecentAdds {
+            by_actor: by_actor
+                .map(|(actor, adds)| (self.actor(*actor), adds.clone()))
+                .collect(),
+            forgotten: self.dots(recent.forgotten.entries()),
+            required: self.dots(recent.required.entries()),
+            marked: self.dots(recent.marked.entries()),
+            waiting_since: recent.waiting_since,
         }
     }
 

@@ -40,7 +40,7 @@ impl HistoryChecks {
         mut put: PutRequest,
     ) -> Option<(Caller, PutRequest)> {
         put.pruning = Pruning::Postponed;
-        let pending = Vec::from_iter(cx.active_peers());
+        let mut pending = Vec::from_iter(cx.active_peers());
         if pending.iter().any(|peer| cx.env.is_unavailable(*peer)) {
             return Some((caller, put));
         }
@@ -54,6 +54,15 @@ impl HistoryChecks {
             };
             cx.send(peer, Message::Dots(ask));
         }
+
+        // The pruned history goes to the peers before it is durable here, so a crash must not uncover old versions.
+        let from = cx.me();
+        cx.apply(
+            put.key.clone(),
+            Update::Confirm,
+            Waiter::DurableDots { from, op, dots: None },
+        );
+        pending.push(from);
 
         let time_left = put.offered_until.unwrap_or(put.expires_at).since(cx.time());
         let timer_at = cx.time() + (2 * cx.env.config.replica_timeout).min(time_left / 8);

@@ -82,6 +82,11 @@ pub struct QuorumOracle {
 
 impl QuorumOracle {
     /// Registers a request. `id` is unique to it, even if the client reused a request ID.
+    /// Returns whether a get of `key` is running, which may hold any version that it has read.
+    pub fn is_reading(&self, key: &Key) -> bool {
+        self.gets.values().any(|get| get.key == *key)
+    }
+
     pub fn on_request(
         &mut self,
         snapshot: &ClusterSnapshot<'_>,

@@ -53,7 +53,8 @@ impl Oracle {
         }
 
         let pruned = pruned_dots(snapshot, node, key, &write.context.0, before, change);
-        let has_stray_copy = |actor| has_stray_copy(snapshot, node, key, actor);
+        let has_stray_copy =
+            |actor| self.quorums.is_reading(key) || has_stray_copy(snapshot, node, key, actor);
         self.siblings
             .on_pruned(&self.contexts, key, &pruned, has_stray_copy);
     }

@@ -88,9 +88,9 @@ impl Get {
         !self.search.pending.is_empty() && self.search.repeated_at.is_some_and(is_recent)
     }
 
-    /// A write that relies on this get would be acknowledged without effect, whereas a client expects stale reads.
+    /// A delete that relies on this get would be acknowledged without effect, whereas other requests expect stale reads.
     fn is_for_write(&self) -> bool {
-        !matches!(self.caller, Some(GetCaller::Client(_, SloppyReads::Allowed)))
+        matches!(self.caller, Some(GetCaller::Client(_, SloppyReads::Forbidden)))
     }
 
     /// Returns whether enough nodes for a write quorum have rejected the read.
