@@ -436,7 +436,8 @@ impl Cx<'_> {
         self.out.push(Output::Send { to, message });
     }
 
-    /// Asks `to` to store `siblings` durably, with a hint for `hint_home` if there is one.
+    /// Asks `to` to store `siblings` durably, with a hint for `hint_home` if there is one. `put_at` is the timestamp of
+    /// the version that a put waits for.
     pub fn send_write(
         &mut self,
         to: NodeId,
@@ -444,6 +445,7 @@ impl Cx<'_> {
         key: Key,
         siblings: Siblings,
         hint_home: Option<NodeId>,
+        put_at: Option<WallTime>,
     ) {
         let write = ReplicaMessage::Write {
             op,
@@ -451,6 +453,7 @@ impl Cx<'_> {
             siblings,
             hint_home,
             fence: self.env.cluster.fence,
+            put_at,
         };
         self.send(to, Message::Replica(write));
     }
@@ -459,7 +462,7 @@ impl Cx<'_> {
         if self.has(Flaw::RepairTreatsMissingAsStale) {
             self.send(to, planted_bugs::unfenced_write(op, key, siblings));
         } else {
-            self.send_write(to, op, key, siblings, None);
+            self.send_write(to, op, key, siblings, None, None);
         }
     }
 

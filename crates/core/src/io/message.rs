@@ -16,6 +16,7 @@ use crate::model::key::Key;
 use crate::model::membership::{BootConflict, Cluster, ClusterDigest, StoreMark};
 use crate::model::merkle_tree::{Leaf, TreeHash, TreeNode};
 use crate::model::ring::Partition;
+use crate::model::time::WallTime;
 use crate::model::version::{Digest, Siblings};
 
 /// A message between a coordinator and a replica. The replica echoes the coordinator's `op` in its reply.
@@ -41,6 +42,8 @@ pub enum ReplicaMessage {
         siblings: Siblings,
         hint_home: Option<NodeId>,
         fence: u64,
+        /// The timestamp of the version that a put acknowledges on the strength of this copy.
+        put_at: Option<WallTime>,
     },
     /// Asks whether the receiver durably holds exactly this state. The reply is `WriteReply` or `Held`.
     Confirm { op: OpId, key: Key, digest: Digest },

@@ -33,6 +33,7 @@ use crate::io::storage::{Page, StorageError};
 use crate::machines::hinted_handoff::transfer_time;
 use crate::model::id::{NodeId, OpId};
 use crate::model::key::Key;
+use crate::model::membership::boots::Doubt;
 use crate::model::record::{Cutoff, Update};
 use crate::model::ring::{Partition, Token};
 use crate::model::time::Instant;
@@ -68,6 +69,7 @@ struct Pass {
     /// The number of updates issued to the store when the pass started.
     updates: u64,
     first_boot: Option<u64>,
+    doubt: Option<Doubt>,
     replacement: Option<Replacement>,
 }
 
@@ -76,6 +78,7 @@ impl Pass {
         Self {
             updates: cx.env.pending_storage.updates_issued(),
             first_boot: order.first_boot,
+            doubt: order.doubt,
             replacement: order.replacement.clone(),
         }
     }
@@ -266,7 +269,9 @@ impl Rescue {
         let accepted_since = order.replacement.as_ref().and_then(|others| others.written_since);
         Some(new_versions(&siblings, |version| {
             let actor = version.dot.actor;
-            let is_own = actor.store == cx.env.boot.store && boots.contains(&actor.boot);
+            let is_own = actor.store == cx.env.boot.store
+                && boots.contains(&actor.boot)
+                && !order.doubt.is_some_and(|doubt| doubt.is_from_original(version));
             let is_recent = accepted_since.is_some_and(|since| version.written_at >= since);
             is_own || is_recent || self.foreign_dots.contains(&(key.token(), version.dot))
         }))
@@ -395,6 +400,7 @@ fn send_to_receivers(cx: &mut Cx, order: &RescueOrder, op: OpId, key: &Key, sibl
             siblings: siblings.clone(),
             hint_home,
             fence,
+            put_at: None,
         };
         cx.send(to, Message::Replica(write));
     }

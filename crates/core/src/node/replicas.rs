@@ -38,6 +38,7 @@ impl Machines {
                 siblings,
                 hint_home,
                 fence,
+                put_at,
             } => {
                 // The *fence* is a cluster-wide number that rises before tombstones are *reaped* (removed for
                 // good). A write with a lower one could restore a deleted value.
@@ -48,6 +49,8 @@ impl Machines {
                     self.gossip.adopt_fence_of_request(cx, from, fence);
                 }
 
+                cx.startup
+                    .note_replica_write(cx.env, from, &key, &siblings, put_at);
                 self.on_write(cx, from, op, key, siblings, hint_home);
             }
             ReplicaMessage::Confirm { op, key, digest } => {
@@ -149,7 +152,6 @@ impl Machines {
         }
 
         self.puts.record_remote(cx, &key, &siblings);
-        self.gossip.note_replica_write(cx, from, &key, &siblings);
         ReplicaServer::on_write(cx, from, op, key, siblings, hint_home);
     }
 

@@ -251,7 +251,7 @@ impl Machines {
             }
             (Ok(Ok(change)), Waiter::RescueDelete(op)) => self.on_rescue_delete(cx, op, change.siblings),
             (Ok(Err(UpdateError::MovedOn)), Waiter::RescueCheck(op)) => {
-                self.on_rescue_check(cx, op, Age::Old)
+                self.on_rescue_check(cx, op, Age::Old);
             }
             (Ok(_), Waiter::RescueCheck(op)) => self.on_rescue_check(cx, op, Age::PossiblyNew),
             (Ok(Err(_)), Waiter::HandoffDrop) => self.handoff.on_kept(cx, &key),

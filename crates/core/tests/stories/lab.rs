@@ -80,6 +80,8 @@ pub struct TestCluster {
     pub tombstone_retention: Option<Duration>,
     /// How far ahead each node's wall clock is.
     pub clock_leads: BTreeMap<u64, Duration>,
+    /// The next boot of each of these nodes repeats this number, as one on a copy of its disk does.
+    pub repeated_boots: BTreeMap<u64, u64>,
     /// Nodes whose outgoing messages are dropped.
     pub silent: BTreeSet<u64>,
     /// Everything that happened, one line per event, except messages for anti-entropy, membership and failure
@@ -199,6 +201,7 @@ impl TestCluster {
             expiry_interval: None,
             tombstone_retention: None,
             clock_leads: BTreeMap::new(),
+            repeated_boots: BTreeMap::new(),
             silent: BTreeSet::new(),
             log: Vec::new(),
         };
@@ -286,14 +289,15 @@ impl TestCluster {
             },
             ..Config::new(NodeId(node), self.founding_ring.clone())
         };
+        let repeated = self.repeated_boots.remove(&node);
+        let number = repeated.unwrap_or(self.next_boot_number());
         let boot = Boot {
             store: self.store_id(node),
-            // Milliseconds leave the bits alone in which an import renames an actor.
-            number: self.now.0 / 1_000_000,
-            continuous_since: self.now.0 / 1_000_000,
+            number,
+            continuous_since: number,
             hint_totals: store::hint_totals(&self.disks[&node]),
             cluster: self.clusters.get(&node).cloned(),
-            seed: [node as u8; 32],
+            seed: [node as u8 + repeated.map_or(0, |_| 100); 32],
         };
         let mut outbox = Outbox::new();
         config.n = self.founding_n.unwrap_or(config.n);
@@ -308,6 +312,11 @@ impl TestCluster {
         let started = Node::start(config, boot, self.clock(node), &mut outbox);
         self.nodes.insert(node, started);
         self.carry_out(node, &mut outbox);
+    }
+
+    /// Milliseconds leave the bits alone in which an import renames an actor.
+    pub fn next_boot_number(&self) -> u64 {
+        self.now.0 / 1_000_000
     }
 
     fn store_id(&self, node: u64) -> StoreId {

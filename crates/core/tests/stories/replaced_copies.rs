@@ -124,6 +124,33 @@ fn two_stale_disks_rescue_what_they_accepted_while_the_complete_member_was_away(
     }
 }
 
+#[test]
+fn a_stale_disk_does_not_take_the_writes_of_its_original_for_its_own() {
+    for restarts in 0..2 {
+        let mut cluster = cluster_that_reaps(3);
+        let older = cluster.copy_disk(1);
+        let boot = cluster.next_boot_number();
+        restart(&mut cluster, 3, Vec::new());
+        cluster.put(1, "milk", Context::EMPTY);
+        let mut copies = copy_and_delete_milk(&mut cluster, &[2]);
+        copies.push(older);
+
+        cluster.cut.insert(3);
+        cluster.repeated_boots.insert(1, boot);
+        restart(&mut cluster, 3, copies);
+        put_bread(&mut cluster, 1);
+        cluster.get_key(1, key());
+        cluster.advance(LONG);
+        assert_eq!(cluster.disk(1).0, ["milk"], "n1 has fetched it from n2");
+        for _ in 0..restarts {
+            restart(&mut cluster, 3, Vec::new());
+        }
+
+        cluster.cut.clear();
+        assert_only_bread_remains(&mut cluster);
+    }
+}
+
 /// Returns a cluster in which n1 and n2 serve on stale disks, and the clock of n2 is behind by `lag`.
 fn two_stale_disks(lag: Duration) -> TestCluster {
     let mut cluster = cluster_with_milk(3);

@@ -334,6 +334,7 @@ fn the_last_copy_may_be_dropped_only_if_its_receiver_has_acknowledged_it_and_los
             siblings: state.clone(),
             hint_home: None,
             fence: 0,
+            put_at: None,
         };
         let requests = &mut fixture.oracle.known.replica_requests;
         requests.on_message(sent_second * SECOND, node, &message);

@@ -1,8 +1,8 @@
 //! Remembers which versions a node may have accepted on a stale disk, at any W.
 //!
 //! Several stale disks can confirm each other. So a node saves a [`Doubt`] until it has compared cluster states with
-//! every member. It finds its own writes by their boot. Those of other coordinators, which may lose their copies, it
-//! finds by a threshold on their timestamps.
+//! every member. It finds the versions by a threshold on their timestamps. Their dots would not do: a boot on the copy has
+//! the same number as one on the original, whose versions can arrive from another stale disk.
 //!
 //! No write depends on a clock for that. The node's clock only suggests the threshold. A write with an earlier timestamp
 //! lowers it, and is acknowledged once that is saved.
@@ -13,8 +13,11 @@ use super::Startup;
 use super::late_writes::fence_at_start;
 use crate::env::cx::Env;
 use crate::model::id::{NodeId, OpId};
+use crate::model::key::Key;
+use crate::model::membership::Feature;
 use crate::model::membership::boots::{Doubt, LateWrites};
 use crate::model::time::WallTime;
+use crate::model::version::Siblings;
 
 /// Bounds the memory if a save hangs. The coordinators of further writes time out.
 const HELD_ACKS_MAX: usize = 1 << 14;
@@ -54,21 +57,47 @@ impl Startup {
         });
     }
 
-    pub fn has_doubt(&self) -> bool {
-        self.unreplicated.doubt.is_some()
+    /// Extends the doubt to the version that a put waits for, and to all that a fallback hands off. The others may come
+    /// from another stale disk, and have been deleted since.
+    pub fn note_replica_write(
+        &mut self,
+        env: &Env,
+        from: NodeId,
+        key: &Key,
+        siblings: &Siblings,
+        put_at: Option<WallTime>,
+    ) {
+        if self.unreplicated.doubt.is_none() {
+            return;
+        }
+
+        let will_drop_copy = !env
+            .cluster
+            .ring
+            .is_home(from, key.token(), env.cluster.homes_per_key());
+        // 0.1.5 does not say which version a put waits for.
+        let needs_all = will_drop_copy || !env.cluster.has_feature(Feature::ReplicatedFences);
+        let all = siblings.versions().iter().filter(|_| needs_all);
+        if let Some(earliest) = all.map(|version| version.written_at).chain(put_at).min() {
+            self.extend_doubt_to(earliest);
+        }
     }
 
     /// Extends the doubt to a version whose other copies may be lost, and has it saved.
-    pub fn record_replica_write(&mut self, written_at: WallTime) {
+    pub fn extend_doubt_to(&mut self, written_at: WallTime) {
         if let Some(doubt) = &mut self.unreplicated.doubt {
             doubt.written_since = doubt.written_since.min(written_at);
             self.unreplicated.save_doubt();
         }
     }
 
+    pub fn is_saving_doubt(&self) -> bool {
+        self.unreplicated.is_saving_doubt()
+    }
+
     /// Holds back the acknowledgement of a replica write while the doubt is being saved. Returns `true` if so.
     pub fn hold_ack(&mut self, to: NodeId, op: OpId) -> bool {
-        let must_wait = self.unreplicated.is_saving_doubt();
+        let must_wait = self.is_saving_doubt();
         if must_wait && self.held_acks.len() < HELD_ACKS_MAX {
             self.held_acks.push((to, op));
         }

@@ -31,7 +31,7 @@ use crate::env::startup::{LocalData, Stage, Startup};
 use crate::model::flaw::Flaw;
 use crate::model::id::NodeId;
 use crate::model::key::Key;
-use crate::model::membership::boots::Imports;
+use crate::model::membership::boots::{Doubt, Imports};
 use crate::model::membership::{Cluster, Feature};
 use crate::model::time::{Now, WallTime};
 
@@ -43,6 +43,8 @@ pub(crate) struct RescueOrder {
     /// The same for records with hints. It can be an earlier boot, whose other writes may have been deleted
     /// and reaped.
     pub first_hinted_boot: Option<u64>,
+    /// Tells the versions of those boots from those of the original's boots with the same numbers.
+    pub doubt: Option<Doubt>,
     /// Whether some bucket has a single home, so that its records must be rescued unless they have a `replacement`.
     pub has_single_homes: bool,
     /// Set if the disk may have more than its own writes that others lack, and complete copies narrow that down.
@@ -96,6 +98,7 @@ impl Startup {
         Some(RescueOrder {
             first_boot,
             first_hinted_boot,
+            doubt: self.unreplicated.doubt,
             has_single_homes,
             replacement,
             complete_copies,

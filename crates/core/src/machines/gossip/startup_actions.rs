@@ -13,9 +13,7 @@ use crate::io::message::MembershipMessage;
 use crate::io::message::envelope::Message;
 use crate::model::flaw::Flaw;
 use crate::model::id::NodeId;
-use crate::model::key::Key;
 use crate::model::membership::Cluster;
-use crate::model::version::{Actor, Siblings};
 
 impl Gossip {
     pub(super) fn serve_if_cleared(&mut self, cx: &mut Cx, trigger: Option<PeerData>) {
@@ -176,36 +174,6 @@ impl Gossip {
             }
         }
         has_compared
-    }
-
-    /// Extends this node's doubt to the versions in a write from `from` that a put may be waiting for, or that a
-    /// fallback hands off. The others may come from another stale disk, and have been deleted since.
-    pub fn note_replica_write(&self, cx: &mut Cx, from: NodeId, key: &Key, siblings: &Siblings) {
-        if !cx.startup.has_doubt() {
-            return;
-        }
-
-        let will_drop_copy = !cx.env.cluster.ring.is_home(from, key.token(), cx.n());
-        for version in siblings.versions() {
-            if will_drop_copy || self.may_be_running(cx, from, version.dot.actor) {
-                cx.startup.record_replica_write(version.written_at);
-            }
-        }
-    }
-
-    /// Returns whether `actor` may belong to the current process of its node. `from` is known to be up.
-    fn may_be_running(&self, cx: &Cx, from: NodeId, actor: Actor) -> bool {
-        match self.marks.current(actor.node) {
-            // An import has renamed this actor, and kept its old timestamps.
-            _ if actor != actor.before_renaming() => false,
-            Some(mark) if mark.store == actor.store => actor.boot >= mark.boot,
-            // The node may have replaced its disk since that mark.
-            Some(_) => {
-                let member = cx.env.cluster.members.get(&actor.node);
-                actor.node == from && member.is_none_or(|member| !member.boots.contains_key(&actor.store))
-            }
-            None => actor.node == from,
-        }
     }
 
     pub fn detect_former_peer(&mut self, cx: &mut Cx, from: NodeId, message: &Message) {

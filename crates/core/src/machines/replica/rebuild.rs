@@ -149,7 +149,7 @@ impl RecordRebuilder {
             let update = Update::Rebuild {
                 siblings: rebuild.merged.clone(),
                 policy: cx.policy(key),
-                writer: Some(cx.startup.writer(cx.env, &key)),
+                writer: Some(cx.startup.writer(cx.env, key)),
             };
             cx.apply(key.clone(), update, Waiter::Rebuild);
             return;

@@ -8,6 +8,7 @@ use xxhash_rust::xxh3::{xxh3_64, xxh3_64_with_seed};
 use crate::model::key::Key;
 use crate::model::membership::Register;
 use crate::model::time::WallTime;
+use crate::model::version::Version;
 
 /// The buckets that a store has imported keys into. Imported versions keep their dots, so a rescue that
 /// does not know those has to check the [provenance](crate::model::record::Provenance) of each record in these buckets.
@@ -69,8 +70,15 @@ pub(crate) struct UnreplicatedBoots {
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) struct Doubt {
     pub first_boot: u64,
-    /// No write that the node has acknowledged as a replica since then has an earlier timestamp.
+    /// No write that the node has acknowledged since then has an earlier timestamp.
     pub written_since: WallTime,
+}
+
+impl Doubt {
+    /// Returns whether `version`, which has this store's ID in its dot, is from a boot of the original disk.
+    pub fn is_from_original(&self, version: &Version) -> bool {
+        version.dot.actor.boot >= self.first_boot && version.written_at < self.written_since
+    }
 }
 
 /// Writes that a node may have made under an outdated fence.

@@ -117,12 +117,6 @@ impl StoreMarks {
         }
     }
 
-    /// Returns the last mark of `node`, unless it has started again since.
-    pub fn current(&self, node: NodeId) -> Option<StoreMark> {
-        let known = self.0.get(&node)?;
-        (!known.has_restarted).then_some(known.last)
-    }
-
     /// Returns the mark that can prove to `node` that its disk is stale: the highest from before its current
     /// boot, or else the highest of all.
     pub fn of(&self, node: NodeId) -> Option<StoreMark> {

@@ -59,10 +59,6 @@ impl RescuedKey {
         !self.is_known(actor) || self.known.counter(witness(actor)) > self.disk_fence
     }
 
-    fn is_own_and_new(&self, actor: Actor) -> bool {
-        actor.store == self.new_actor.store && actor.boot >= self.first_boot
-    }
-
     fn is_from_before_the_copy(&self, old: &OldContent) -> bool {
         old.first_boot <= self.first_boot && self.written_since.is_none_or(|since| old.written_at < since)
     }
@@ -111,7 +107,7 @@ impl Record {
         let mut past: VersionVector = old.filter(|dot| key.was_reaped(dot.actor)).collect();
 
         for &dot in data_types(&self.siblings).context().0.actor_entries() {
-            if !(key.is_known(dot.actor) || key.is_own_and_new(dot.actor) || past.contains(dot)) {
+            if !(key.is_known(dot.actor) || past.contains(dot)) {
                 past.insert(Dot {
                     actor: witness(dot.actor),
                     counter: key.replicated_fence,

@@ -49,6 +49,7 @@ fn replica(g: &mut Gen) -> ReplicaMessage {
             siblings: siblings(g),
             hint_home: option(g, node),
             fence: u64::arbitrary(g),
+            put_at: Option::arbitrary(g).map(cartwheel_core::time::WallTime),
         },
         _ => {
             let result = if any(g) { Ok(()) } else { Err(replica_error(g)) };

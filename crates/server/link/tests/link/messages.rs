@@ -45,6 +45,7 @@ fn write_of(op: u64, siblings: Siblings) -> Message {
         siblings,
         hint_home: None,
         fence: 0,
+        put_at: None,
     })
 }
 

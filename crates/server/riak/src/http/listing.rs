@@ -54,8 +54,8 @@ pub struct ListRequest {
     /// Riak's Python client raises the error in a stream's body. After an error status, it never releases
     /// the stream's connection, and hangs when it closes.
     reads_error_from_body: bool,
-    /// If set, the response also contains the bucket's properties. [`all`](Self::all) and
-    /// [`opening`](Self::opening) then need the result of this request.
+    /// If set, the response also contains the bucket's properties, which must be
+    /// fetched with this request first.
     pub props: Option<BucketProps>,
 }
 

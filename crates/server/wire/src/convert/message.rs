@@ -11,6 +11,7 @@ use cartwheel_core::message::{
 };
 use cartwheel_core::ring::Partition;
 use cartwheel_core::storage::StorageError;
+use cartwheel_core::time::WallTime;
 use cartwheel_core::version::Digest;
 use prost::Message as _;
 
@@ -242,12 +243,14 @@ impl From<&ReplicaMessage> for proto::Replica {
                 siblings,
                 hint_home: hint,
                 fence,
+                put_at,
             } => {
                 let write = proto::Write {
                     key: Some(key.into()),
                     siblings: Some(siblings.into()),
                     hint: hint.map(|home| home.0),
                     fence: *fence,
+                    put_at: put_at.map(|time| time.0),
                 };
                 (op, Body::Write(write))
             }
@@ -320,12 +323,14 @@ impl TryFrom<proto::Replica> for ReplicaMessage {
                 siblings,
                 hint,
                 fence,
+                put_at,
             }) => Self::Write {
                 op,
                 key: required("write.key", key)?,
                 siblings: required("write.siblings", siblings)?,
                 hint_home: hint.map(NodeId),
                 fence,
+                put_at: put_at.map(WallTime),
             },
             Body::Confirm(named) => {
                 let (key, digest) = named.try_into()?;

@@ -76,6 +76,7 @@ fn message(record: &Record) -> Message {
         siblings,
         hint_home: None,
         fence: 0,
+        put_at: None,
     })
 }
 

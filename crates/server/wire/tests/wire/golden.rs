@@ -195,6 +195,7 @@ fn replica_messages() {
         siblings: Siblings::default(),
         hint_home: Some(NodeId(9)),
         fence: 0,
+        put_at: None,
     };
     assert_message(
         Message::Replica(write),

@@ -183,6 +183,7 @@ fn values_are_slices_of_the_message_they_came_in() {
         siblings: golden::siblings(),
         hint_home: None,
         fence: 0,
+        put_at: None,
     };
     let bytes = encode_message(&Message::Replica(write));
     let frame = bytes.as_ptr_range();

@@ -198,6 +198,7 @@ mod tests {
             siblings: state.clone(),
             hint_home: None,
             fence: 0,
+            put_at: None,
         }
     }
 

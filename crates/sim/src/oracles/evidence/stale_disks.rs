@@ -232,6 +232,7 @@ mod tests {
                 siblings: siblings(&[]),
                 hint_home: None,
                 fence: 0,
+                put_at: None,
             });
             disks.on_input(
                 NodeId(1),

@@ -44,7 +44,9 @@ impl Put {
 
         // A node with the only copy must first record that on disk, so that it never discards the disk as stale
         // without sending the write to its peers.
-        let awaits_rescue_note = self.tally.by() == [cx.me()] && cx.startup.holds_back_unreplicated_writes();
+        let awaits_rescue_note = (self.tally.by() == [cx.me()]
+            && cx.startup.holds_back_unreplicated_writes())
+            || (self.tally.by().contains(&cx.me()) && cx.startup.is_saving_doubt());
 
         if self.request.has_lower_n(cx) || !serves_caller {
             Step::Restart

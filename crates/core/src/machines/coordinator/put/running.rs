@@ -15,7 +15,7 @@ use crate::io::quorum::{HomeSet, Needs, Role, Shortfall, Tally};
 use crate::model::flaw::Flaw;
 use crate::model::id::{NodeId, OpId, RequestId};
 use crate::model::ring::{Placement, RingVersion};
-use crate::model::time::Instant;
+use crate::model::time::{Instant, WallTime};
 use crate::model::version::{Dot, Policy, Siblings};
 
 #[derive(Debug)]
@@ -59,6 +59,16 @@ pub(super) struct NewState {
     pub siblings: Siblings,
     /// The dot of the write. `None` for an import.
     pub dot: Option<Dot>,
+}
+
+impl NewState {
+    fn written_at(&self) -> Option<WallTime> {
+        let mut versions = self.siblings.versions().iter();
+        let version = versions.find(|version| Some(version.dot) == self.dot);
+        // A later write may have replaced the version, and then stands in for it.
+        let replacing = || self.dot.and(self.siblings.latest_time());
+        version.map(|version| version.written_at).or_else(replacing)
+    }
 }
 
 #[derive(Clone, Copy, Debug)]
@@ -129,6 +139,9 @@ impl Put {
     }
 
     pub fn send_state(&mut self, cx: &mut Cx, op: OpId, state: NewState) {
+        if let Some(written_at) = state.written_at() {
+            cx.startup.extend_doubt_to(written_at);
+        }
         self.resend = Backoff::after_sending(cx, &state.siblings);
         self.new_state = Some(state);
         self.sent_at = cx.time();
@@ -146,14 +159,15 @@ impl Put {
     }
 
     pub fn send(&self, cx: &mut Cx, op: OpId, to: NodeId, hint_home: Option<NodeId>) {
-        let Some(NewState { siblings, .. }) = &self.new_state else {
+        let Some(state) = &self.new_state else {
             return;
         };
         assert!(
             hint_home.is_some() || self.slots.may_omit_hint(to),
             "a fallback gets no hint"
         );
-        cx.send_write(to, op, self.request.key.clone(), siblings.clone(), hint_home);
+        let key = self.request.key.clone();
+        cx.send_write(to, op, key, state.siblings.clone(), hint_home, state.written_at());
     }
 
     /// Counts the durable copy on `node` towards W.

@@ -73,10 +73,10 @@ impl DataType {
             |selection| selection.add_with_dots(&missed.dots),
             |state| match (state, &*kept) {
                 (State::Set(set), State::Set(kept)) => {
-                    missed.remove_from_set(set, PlaceHash::ROOT, Some(kept))
+                    missed.remove_from_set(set, PlaceHash::ROOT, Some(kept));
                 }
                 (State::Map(map), State::Map(kept)) => {
-                    missed.remove_from_map(map, PlaceHash::ROOT, Some(kept))
+                    missed.remove_from_map(map, PlaceHash::ROOT, Some(kept));
                 }
                 _ => {}
             },
@@ -234,15 +234,15 @@ impl MissedAttempts<'_> {
         }
         match (&mut entry.value, kept) {
             (FieldValue::Map(map), Some(FieldValue::Map(kept))) => {
-                self.remove_from_map(map, place, Some(kept))
+                self.remove_from_map(map, place, Some(kept));
             }
             (FieldValue::Map(map), None) => self.remove_from_map(map, place, None),
             (FieldValue::Set(set), Some(FieldValue::Set(kept))) => {
-                self.remove_from_set(set, place, Some(kept))
+                self.remove_from_set(set, place, Some(kept));
             }
             (FieldValue::Set(set), None) => self.remove_from_set(set, place, None),
             (FieldValue::Flag(flag), Some(FieldValue::Flag(kept))) => {
-                self.remove_adds(&mut flag.0, place, kept.0.dots())
+                self.remove_adds(&mut flag.0, place, kept.0.dots());
             }
             (FieldValue::Flag(flag), None) => self.remove_adds(&mut flag.0, place, &[]),
             (FieldValue::Register(register), Some(FieldValue::Register(kept))) => {

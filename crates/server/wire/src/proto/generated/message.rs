@@ -197,6 +197,9 @@ pub struct Write {
     /// The receiver rejects the write if its own fence is higher.
     #[prost(uint64, tag = "4")]
     pub fence: u64,
+    /// The timestamp of the version that a put acknowledges on the strength of this copy, in microseconds.
+    #[prost(fixed64, optional, tag = "5")]
+    pub put_at: ::core::option::Option<u64>,
 }
 #[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct WriteReply {
