@@ -43,7 +43,7 @@ pub struct Record {
     /// The last dot that *this store* issued for the key, from which it continues counting. `None` if a merge
     /// created the record.
     pub last_dot: Option<Dot>,
-    /// The latest retention timestamp since `last_dot` was issued. It is only [valid](Self::is_stamped) while
+    /// The latest retention timestamp since `last_dot` was issued. It is only valid while
     /// the state is unchanged.
     pub stamp: Option<Stamp>,
     /// The homes that still lack the state of this record, sorted and without duplicates.

@@ -122,7 +122,7 @@ pub enum UpdateError {
     /// hint from being subtracted from the totals twice.
     NotFound,
     /// The state of the record has changed since the update was issued, or the record was to be deleted but
-    /// has hints, or is older than a [`Cutoff`].
+    /// has hints, or is older than the cutoff of an age check.
     MovedOn,
     /// The data type rejects the operation.
     Mutation(Refusal),

@@ -25,6 +25,7 @@ const LAG_MAX: Duration = Duration::from_millis(4);
 pub type Claim = Arc<OnceLock<()>>;
 
 /// An item in the queue of a reading thread.
+#[expect(clippy::large_enum_variant, reason = "most tasks are requests")]
 pub enum Task {
     Request(StorageRequest),
     /// Loads a record into the caches, for a [`ReadAhead`].
