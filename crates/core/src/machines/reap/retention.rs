@@ -6,7 +6,7 @@
 //! it. When all have agreed again, the first home finds the timestamp, and the tombstone is deleted.
 //!
 //! Meanwhile, a [copy round](crate::model::membership::copy_round) replicates the timestamp's fence. The deletion waits
-//! for that too, so any disk that it makes unsafe has no write that a complete home lacks.
+//! for that too, so any disk that it makes too old to keep has no write that a complete home lacks.
 
 use alloc::vec::Vec;
 use core::time::Duration;
