@@ -207,6 +207,7 @@ impl Gossip {
         }
 
         cx.env.cluster_digest = changed.digest();
+        cx.env.drops_receipts = changed.drops_receipts();
         let before = core::mem::replace(&mut cx.env.cluster, Arc::new(changed));
         let after = Arc::clone(&cx.env.cluster);
         self.on_changed(cx, &before, &after);

@@ -128,7 +128,7 @@ impl Write {
     }
 
     /// Returns a version whose causal history has the receipt of this write, unless the client has seen that
-    /// receipt too, and so wants the value stored again.
+    /// receipt or that version, and so wants the value stored again.
     fn receipt_in<'a>(&self, state: &'a Siblings) -> Option<&'a Version> {
         let mut versions = state.versions().iter();
         if self.request.is_anonymous() || versions.clone().all(|version| version.past.receipts().is_empty()) {
@@ -137,7 +137,8 @@ impl Write {
 
         let write = self.hash_for_receipts()?;
         let holder = versions.find(|version| version.past.receipts().contains(write))?;
-        (!self.context.0.receipts().contains(write)).then_some(holder)
+        let has_seen = self.context.0.receipts().contains(write) || self.context.0.contains(holder.dot);
+        (!has_seen).then_some(holder)
     }
 
     /// Returns whether `state` shows an earlier attempt of this write, but not the one just before it. The

@@ -314,3 +314,21 @@ fn a_retry_that_a_disk_rejects_is_in_doubt_but_no_timeout() {
         Some(Err(ClientError::QuorumUnmet { .. }))
     ));
 }
+
+#[test]
+fn a_put_whose_client_has_seen_its_delete_is_stored_again_even_without_the_receipt() {
+    let mut cluster = TestCluster::new(3);
+    let read = |cluster: &mut TestCluster| {
+        let read = cluster.get(1, Quorum::All);
+        cluster.reply(read).unwrap().as_ref().unwrap().context()
+    };
+    cluster.put_as(1, 77, "milk", Context::EMPTY);
+    let context = read(&mut cluster);
+    cluster.delete_key(1, crate::lab::key(), context);
+
+    let Context(seen) = read(&mut cluster);
+    cluster.put_as(2, 77, "milk", Context(seen.with_receipts(Default::default())));
+    cluster.advance(LONG);
+    let read = cluster.get(3, Quorum::All);
+    assert_eq!(cluster.values(read), ["milk"]);
+}

@@ -19,6 +19,14 @@ pub enum Feature {
 }
 
 impl Cluster {
+    /// Returns whether an active member is known to run a release that drops receipts.
+    pub(crate) fn drops_receipts(&self) -> bool {
+        self.active().any(|node| {
+            let contact = &self.members[&node].contact.value;
+            contact.announces(Feature::PendingChanges) && !contact.announces(Feature::ExactDeletes)
+        })
+    }
+
     /// Returns whether all active members have announced `feature`. This reads all their addresses.
     pub(crate) fn has_feature(&self, feature: Feature) -> bool {
         let announces = |node| self.members[&node].contact.value.announces(feature);

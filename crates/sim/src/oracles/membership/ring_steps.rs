@@ -125,7 +125,9 @@ impl RingChange {
         for old in self.ring.members() {
             let disk = snapshot.disk(*old);
             for key in disk.keys() {
-                if !self.new_homes(snapshot, *old, key).is_empty() {
+                // A fetch no longer finds a reaped tombstone whose removal waits for its sync.
+                let is_current = covers(snapshot.truth, disk.read(key), disk.durable(key));
+                if is_current && !self.new_homes(snapshot, *old, key).is_empty() {
                     self.records.push(OldRecord {
                         home: *old,
                         key: key.clone(),

@@ -57,7 +57,8 @@ impl RememberedPuts {
                 self.remembered.remove(&put.request);
             }
         }
-        puts.truncate(RECEIPTS_MAX);
+        // A retry under a slower clock can move one of these behind all the others.
+        puts.truncate(RECEIPTS_MAX + 1);
     }
 
     /// Excuses all puts of `key` so far, because it has been reaped or has kept only one value.

@@ -288,7 +288,7 @@ impl Put {
     }
 
     /// Waits for a store that has not applied the write yet. Asks the driver to cancel the update if no
-    /// caller is left, or if the store hangs and another node could coordinate the put.
+    /// caller is left, or if the store hangs or has used up half of the put's time, and another node could coordinate it.
     fn wait_for_store(&mut self, cx: &mut Cx, op: OpId) -> Vec<(Caller, PutRequest)> {
         self.rearm(cx, op, cx.time() + cx.env.config.forward_timeout);
 
@@ -313,7 +313,7 @@ impl Put {
     fn needs_other_coordinator(&self, cx: &Cx) -> bool {
         let is_available = |node: &NodeId| *node != cx.me() && !cx.env.is_unavailable(*node);
         !self.request.is_last_resort
-            && cx.storage_is_stalled()
+            && (cx.storage_is_stalled() || self.is_urgent(cx))
             && cx
                 .preference_list(&self.request.key, self.request.needs.n)
                 .nodes()
