@@ -327,6 +327,9 @@ fn a_put_whose_client_has_seen_its_delete_is_stored_again_even_without_the_recei
     cluster.delete_key(1, crate::lab::key(), context);
 
     let Context(seen) = read(&mut cluster);
+    // Running nodes remember the request itself.
+    cluster.restart_all(Vec::new());
+    cluster.advance(LONG);
     cluster.put_as(2, 77, "milk", Context(seen.with_receipts(Default::default())));
     cluster.advance(LONG);
     let read = cluster.get(3, Quorum::All);

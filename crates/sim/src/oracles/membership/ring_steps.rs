@@ -165,6 +165,11 @@ impl RingChange {
                 continue;
             }
 
+            // The old home has reaped this tombstone, perhaps before the fetch.
+            if !state.is_found() && losses.is_dropped_since(since_ns, *old, key) {
+                continue;
+            }
+
             findings.count(Invariant::NewHomesWhole, 1);
             let lacks = |new: &NodeId| {
                 let claim = Claim {
