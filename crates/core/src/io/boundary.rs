@@ -180,6 +180,9 @@ pub struct ReadOptions {
     /// Whether the result determines a write, as in a precondition check. Such a get is never a [sloppy
     /// read](crate::Config::fallbacks_fill_reads): fallbacks without the key do not count towards its quorum.
     pub is_for_write: bool,
+    /// The most [memory](Siblings::memory_bytes) that the result may take. The get drops a larger one, and fails with
+    /// [`Overload::Memory`](crate::Overload::Memory).
+    pub bytes_max: Option<u32>,
 }
 
 impl Default for ReadOptions {
@@ -193,6 +196,7 @@ impl Default for ReadOptions {
             sloppy: true,
             n: None,
             is_for_write: false,
+            bytes_max: None,
         }
     }
 }

@@ -76,7 +76,11 @@ impl Machines {
                 } else {
                     SloppyReads::Allowed
                 };
-                let caller = GetCaller::Client(call, sloppy_reads);
+                let caller = GetCaller::Client {
+                    call,
+                    sloppy_reads,
+                    bytes_max: options.bytes_max,
+                };
                 self.gets.start(cx, caller, key, needs, expires_at);
                 return Ok(());
             }

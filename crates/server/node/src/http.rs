@@ -10,6 +10,7 @@ mod header_names;
 pub(crate) mod health;
 mod listings;
 mod pages;
+mod read_buffer;
 mod recipient;
 pub mod simulated;
 mod stream;
@@ -37,11 +38,13 @@ use tokio::time::timeout;
 
 use self::body::RequestBody;
 use self::half_closed::HalfClosedStream;
+use self::read_buffer::ReadBuffer;
 use self::stream::{ApiResponse, ResponseBody};
 use crate::admin::error::AdminError;
 use crate::clients::api::{ClientApi, new_request_id};
 use crate::clients::connection::ClientConnection;
 use crate::clients::linger::discard_input;
+use crate::clients::memory::NoMemory;
 use crate::clients::write_timeout::{WriteTimeout, WriteTimeoutStream};
 use crate::runtime;
 use crate::security::{Access, Action, Denial, Origin, Principal, Reauthorization};
@@ -51,6 +54,8 @@ use crate::util::socket::ClientSocket;
 
 /// How long an evicted client has to read its last response.
 const LAST_RESPONSE_TIMEOUT: Duration = Duration::from_secs(1);
+
+const USUAL_HOMES: usize = 3;
 
 enum RequestFailure {
     Refused(Box<Response>),
@@ -72,6 +77,12 @@ impl From<Response> for RequestFailure {
 impl From<Refusal> for RequestFailure {
     fn from(refusal: Refusal) -> Self {
         refused(&refusal).into()
+    }
+}
+
+impl From<NoMemory> for RequestFailure {
+    fn from(error: NoMemory) -> Self {
+        Refusal::from(error).into()
     }
 }
 
@@ -154,7 +165,11 @@ async fn serve_requests(
         .max_buf_size(client.api.header_bytes_max)
         .max_headers(HEADERS_MAX)
         .serve_connection(
-            TokioIo::new(HalfClosedStream::new(stream, &client.permit)),
+            TokioIo::new(HalfClosedStream::new(
+                stream,
+                &client.permit,
+                ReadBuffer::new(&client.api.bodies.budget),
+            )),
             service,
         );
     let mut connection = std::pin::pin!(connection);
@@ -186,7 +201,7 @@ async fn serve_request(
     let asks_for_id = request.headers().contains_key(recipient::HEADER);
     let (response, state) = client.api.handle_request(request, client).await;
 
-    let mut response = response.into_http(&client.permit, state);
+    let mut response = response.into_http(client, state);
     if asks_for_id {
         response
             .headers_mut()
@@ -279,6 +294,11 @@ impl ClientApi {
 
         if let Some(action) = pages::action(head) {
             principal.authorize(&pages::access(head, action))?;
+            if action == Action::ReadObject {
+                // Each home sends its record.
+                let bytes = USUAL_HOMES * self.bodies.body_bytes_max;
+                client.memory.reserve(bytes).await?;
+            }
             return Ok(self.page(head, origin).await.into());
         }
 
@@ -302,11 +322,11 @@ impl ClientApi {
             }
             Call::List(list) => {
                 let call = ListingCall::of_names(client, list).await?;
-                return self.list(call, reauthorization()).await;
+                return client.list(call, reauthorization()).await;
             }
             Call::Index(index) => {
                 let call = ListingCall::of_index(index, u128::from_le_bytes(runtime::random()))?;
-                return self.list(call, reauthorization()).await;
+                return client.list(call, reauthorization()).await;
             }
             Call::Put(put) => {
                 let body = self.bodies.read(body).await?;

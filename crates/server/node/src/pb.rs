@@ -18,6 +18,7 @@ use std::io;
 use cartwheel_riak::pb::Refusal;
 
 use crate::clients::connection::ClientConnection;
+use crate::clients::memory::NoMemory;
 use crate::security::Denial;
 use crate::tls::{Stream, Transport};
 
@@ -30,6 +31,12 @@ enum RequestFailure {
     Denied(#[from] Denial),
     /// The client has disconnected or stopped reading.
     Disconnected(#[from] io::Error),
+}
+
+impl From<NoMemory> for RequestFailure {
+    fn from(error: NoMemory) -> Self {
+        Self::Refused(error.into())
+    }
 }
 
 /// Serves one connection. `tls` is used if the client starts TLS.

@@ -12,6 +12,7 @@ pub(crate) mod flight;
 mod health;
 pub(crate) mod hint_log;
 mod inquiries;
+pub(crate) mod large_reads;
 mod listings;
 mod pause;
 mod plans;
@@ -49,6 +50,7 @@ use tokio::sync::{mpsc, oneshot};
 use self::events::EventLog;
 use self::flight::Flight;
 use self::hint_log::HintLog;
+use self::large_reads::LargeReads;
 use self::stopped::Stopped;
 use crate::admin::cluster::ClusterReport;
 use crate::admin::data::PropsLine;
@@ -184,6 +186,7 @@ pub(crate) struct Server {
     /// The results of reads that were served without a store thread. The core receives them after the input
     /// that caused them.
     pub cached_reads: VecDeque<StorageCompletion>,
+    pub large_reads: LargeReads,
     pub stop_reason: Option<RunError>,
     pub has_logged_ready: bool,
     /// Whether the disk has no cluster state, and the core has not yet asked to save one.
@@ -270,6 +273,8 @@ impl Server {
         let mut has_sync_failed = false;
         for completion in round.completions.drain(..).flatten() {
             has_sync_failed |= completion == StorageCompletion::SyncFailed;
+            self.storage_requests
+                .extend(self.large_reads.on_completion(&completion));
             self.input(Input::Storage(completion));
         }
         if has_sync_failed || self.store.displaced_path().is_some() || self.store.has_lost_a_thread() {
@@ -341,6 +346,7 @@ impl Server {
                 message,
                 bytes,
                 priority,
+                slot: _slot,
             } => {
                 self.has_heard_peer = true;
                 if priority == Priority::Background {
@@ -544,6 +550,9 @@ impl Server {
 
         match self.store.read_cached(&request) {
             Some(completion) => self.cached_reads.push_back(completion),
+            None if self.store.may_read_large(&request) => {
+                self.storage_requests.extend(self.large_reads.admit(request))
+            }
             None => self.storage_requests.push(request),
         }
     }

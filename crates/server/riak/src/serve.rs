@@ -82,6 +82,15 @@ impl Step {
         self
     }
 
+    /// Sets the [`bytes_max`](ReadOptions::bytes_max) of a get.
+    #[must_use]
+    pub fn reading_at_most(mut self, bytes: usize) -> Self {
+        if let ClientOp::Get(options) = &mut self.op {
+            options.bytes_max = u32::try_from(bytes).ok();
+        }
+        self
+    }
+
     fn after_attempts(self, earlier: u32) -> Self {
         Self {
             op: after_attempts(self.op, self.request, earlier),

@@ -54,6 +54,7 @@ use self::snapshot::View;
 pub use self::snapshot::{Entries, Snapshot, Writes, end_of_prefix};
 use self::sweep::Sweeps;
 pub use self::sweep::{Filter, Layer, Sweep};
+pub use self::token_filter::LARGE_BYTES as LARGE_RECORD_BYTES;
 use self::token_filter::TokenFilter;
 use crate::database::disk_space::{AllowedUpdates, DiskSpace};
 use crate::error::EngineError;

@@ -211,6 +211,13 @@ impl StoreHandle {
         })
     }
 
+    /// Returns whether `request` may read a large record. After a start, that holds for every read from when the store
+    /// finds the first such record until it has found all.
+    pub fn may_read_large(&self, request: &StorageRequest) -> bool {
+        let is_large = |key| self.engine.may_be_large(key) || self.engine.db.token_filter.may_lack_large();
+        matches!(&request.op, StorageOp::Read { key } if is_large(key))
+    }
+
     /// Queues a request without blocking. The core limits the number of queued requests.
     pub fn submit(&self, request: StorageRequest) {
         self.submit_all([request]);

@@ -43,6 +43,7 @@ mod system;
 mod testing;
 mod worker;
 
+pub use crate::database::LARGE_RECORD_BYTES;
 pub use backup::catalog::{BackupScope, StoredBackup, size_of_tree};
 pub use backup::download::{Download, DownloadError, VerifiedDownload};
 pub use backup::pages::Page as BackupPage;

@@ -26,7 +26,7 @@ pub enum ClientError {
     /// A node has more work than it can do. The request was not applied.
     Overloaded {
         /// The limit that was reached, for `Requests` and `Retries`. For `Storage` and `Offers`, this node's
-        /// storage operations in flight, or their limit. 0 for `Waited`.
+        /// storage operations in flight, or their limit. 0 for `Waited`. For `Memory`, the size of a get's result, if known.
         limit: u32,
         cause: Overload,
     },
@@ -82,6 +82,8 @@ pub enum Overload {
     Retries,
     /// The request's time was up before the node could start it.
     Waited,
+    /// The request needs more memory than is free.
+    Memory,
     /// The error has passed through a protocol that carries no cause.
     Unknown,
 }
@@ -109,6 +111,7 @@ impl fmt::Display for ClientError {
                     Overload::Offers => write!(f, "too many bytes of forwarded puts are waiting")?,
                     Overload::Retries => write!(f, "{limit} attempts of this request are already waiting")?,
                     Overload::Waited => write!(f, "the request has waited too long")?,
+                    Overload::Memory => write!(f, "the requests in flight take all of bodies_bytes_max")?,
                     Overload::Unknown => write!(f, "too many requests in flight, or the disk is too slow")?,
                 }
                 write!(f, "; nothing was done")

@@ -53,7 +53,7 @@ use crate::env::peer_requests::Requester;
 use crate::env::pending_storage::Waiter;
 use crate::io::boundary::Answer;
 use crate::io::boundary::event::Event;
-use crate::io::boundary::reply::ClientError;
+use crate::io::boundary::reply::{ClientError, Overload};
 use crate::io::message::ReplicaError;
 use crate::io::message::envelope::Message;
 use crate::io::quorum::{GetNeeds, NotFoundRules, Role, Tally};
@@ -105,7 +105,11 @@ struct Get {
 /// The recipient of a get's result.
 #[derive(Clone, Debug)]
 pub(crate) enum GetCaller {
-    Client(CallId, SloppyReads),
+    Client {
+        call: CallId,
+        sloppy_reads: SloppyReads,
+        bytes_max: Option<u32>,
+    },
     /// A put that has to read the key first.
     Put(Box<ConditionalPut>),
     /// The check of an entry on which the homes of a listing disagree.
@@ -116,7 +120,13 @@ pub(crate) enum GetCaller {
 
 impl GetCaller {
     fn accepts_sloppy_read(&self) -> bool {
-        matches!(self, Self::Client(_, SloppyReads::Allowed) | Self::Listing(_))
+        matches!(
+            self,
+            Self::Client {
+                sloppy_reads: SloppyReads::Allowed,
+                ..
+            } | Self::Listing(_)
+        )
     }
 }
 
@@ -143,7 +153,7 @@ impl Gets {
         let GetNeeds { needs, not_found } = get_needs;
         let list = cx.preference_list(&key, needs.n);
         let other_homes = OtherHomes::of(cx, &key, needs.n);
-        let hedging = if matches!(caller, GetCaller::Client(..)) && other_homes.is_empty() {
+        let hedging = if matches!(caller, GetCaller::Client { .. }) && other_homes.is_empty() {
             Hedging::plan(cx, op, list.homes(), needs)
         } else {
             Hedging::default()
@@ -219,7 +229,13 @@ impl Gets {
             return None;
         }
 
-        let result = get.take_steps(cx, op)?;
+        let result = match get.excess() {
+            Some(error) => {
+                get.merged = Siblings::default();
+                Err(error)
+            }
+            None => get.take_steps(cx, op)?,
+        };
         if let Ok(answer) = &result {
             get.report_siblings(cx, answer);
         }
@@ -259,6 +275,22 @@ impl Gets {
 }
 
 impl Get {
+    /// Returns an error if the replies so far take more memory than the client has reserved.
+    fn excess(&self) -> Option<ClientError> {
+        let Some(GetCaller::Client {
+            bytes_max: Some(bytes_max),
+            ..
+        }) = self.caller
+        else {
+            return None;
+        };
+        let limit = u32::try_from(self.merged.memory_bytes()).unwrap_or(u32::MAX);
+        (limit > bytes_max).then_some(ClientError::Overloaded {
+            limit,
+            cause: Overload::Memory,
+        })
+    }
+
     /// Returns the result for the caller, or `None` if the get has to wait.
     fn take_steps(&mut self, cx: &mut Cx, op: OpId) -> Option<Result<Answer, ClientError>> {
         loop {
@@ -424,7 +456,7 @@ impl Get {
             .min(cx.time() + cx.env.config.request_timeout);
 
         match self.caller.take()? {
-            GetCaller::Client(call, _) => {
+            GetCaller::Client { call, .. } => {
                 cx.reply(call, result);
                 None
             }

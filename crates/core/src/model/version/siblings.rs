@@ -38,6 +38,17 @@ pub enum Value {
     DataType(Arc<DataType>),
 }
 
+impl Value {
+    /// Returns the size of the content, in bytes.
+    pub fn bytes(&self) -> u64 {
+        match self {
+            Self::Data(data) => data.len() as u64,
+            Self::Tombstone => 0,
+            Self::DataType(value) => value.value_bytes(),
+        }
+    }
+}
+
 /// The result of one write.
 ///
 /// A version is immutable, with two exceptions: its causal history absorbs the versions that lose to it by
@@ -270,14 +281,18 @@ impl Siblings {
         Self(latest_of(self.0.iter()).cloned().into_iter().collect())
     }
 
-    /// Returns the total size of the values, in bytes.
-    pub fn value_bytes(&self) -> u64 {
+    /// Estimates the memory that the values take, in bytes.
+    pub fn memory_bytes(&self) -> u64 {
         let bytes = |version: &Version| match &version.value {
-            Value::Data(data) => data.len() as u64,
-            Value::Tombstone => 0,
-            Value::DataType(value) => value.value_bytes(),
+            Value::DataType(value) => value.memory_bytes(),
+            value => value.bytes(),
         };
         self.versions().iter().map(bytes).sum()
+    }
+
+    /// Returns the total size of the values, in bytes.
+    pub fn value_bytes(&self) -> u64 {
+        self.versions().iter().map(|version| version.value.bytes()).sum()
     }
 
     /// Returns whether there are several values, and their total size exceeds both `bytes_max` and `before`,

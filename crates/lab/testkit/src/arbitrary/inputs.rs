@@ -26,6 +26,7 @@ fn client_op(g: &mut Gen) -> ClientOp {
             sloppy: any(g),
             n: option(g, any),
             is_for_write: any(g),
+            bytes_max: any(g),
         });
     }
     let condition = |g: &mut Gen| {

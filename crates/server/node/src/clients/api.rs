@@ -9,17 +9,18 @@ use std::time::Duration;
 
 use cartwheel_core::id::RequestId;
 use cartwheel_core::version::Value;
-use cartwheel_core::{AdminOp, ClientError, ClientOp, Overload};
+use cartwheel_core::{AdminOp, ClientOp};
 use cartwheel_riak::http::Defaults;
 use cartwheel_riak::props::{Owner, OwnerProps};
 use cartwheel_riak::serve::{self, Reply, Step, Unavailable};
 use cartwheel_store::Inspector;
-use tokio::sync::{OwnedSemaphorePermit, Semaphore, mpsc, oneshot};
+use tokio::sync::{Semaphore, mpsc, oneshot};
 use tokio::time::timeout;
 
 use crate::admin::cluster::AdminAnswer;
 use crate::admin::error::{AdminError, AdminErrorKind};
 use crate::clients::connection::ClientConnection;
+use crate::clients::memory::{COPIES, MemoryBudget, NoMemory, Reservation};
 use crate::config::FlightValues;
 use crate::config::live::Reloader;
 use crate::config::web_origin::WebOrigin;
@@ -74,14 +75,13 @@ pub(crate) struct ClientApi {
     pub header_timeout: Duration,
 }
 
-/// Limits on HTTP request bodies and protocol buffers messages: the size and time of each, and their total
-/// memory.
+/// Limits on HTTP request bodies and protocol buffers messages: the size and time of each, and the memory that they
+/// share with responses.
 #[derive(Debug)]
 pub(crate) struct BodyLimits {
     pub body_bytes_max: usize,
     pub timeout: Duration,
-    memory: Arc<Semaphore>,
-    total_bytes_max: usize,
+    pub budget: Arc<MemoryBudget>,
 }
 
 impl BodyLimits {
@@ -89,32 +89,20 @@ impl BodyLimits {
         Self {
             body_bytes_max,
             timeout,
-            memory: Arc::new(Semaphore::new(total_bytes_max)),
-            total_bytes_max,
+            budget: MemoryBudget::new(total_bytes_max),
         }
     }
 
-    /// Reserves `bytes` more for a request that already holds `held_bytes`.
-    pub fn reserve(&self, bytes: usize, held_bytes: usize) -> Result<OwnedSemaphorePermit, NoMemory> {
-        let limit = self.total_bytes_max;
-        if held_bytes.saturating_add(bytes) > limit {
-            return Err(NoMemory::Ever { limit });
-        }
-
-        let bytes = u32::try_from(bytes).unwrap_or(u32::MAX);
-        Arc::clone(&self.memory)
-            .try_acquire_many_owned(bytes)
-            .map_err(|_| NoMemory::Now { limit })
+    /// Grows `reserved` for a body of `bytes`, whose lists take `decoded_bytes` more once they are decoded.
+    pub async fn admit(
+        &self,
+        reserved: &mut Reservation,
+        bytes: usize,
+        decoded_bytes: usize,
+    ) -> Result<(), NoMemory> {
+        self.budget.check_input(bytes + decoded_bytes)?;
+        reserved.grow(COPIES * bytes + decoded_bytes).await
     }
-}
-
-/// Why memory could not be reserved for a request. `limit` is the total for all requests.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) enum NoMemory {
-    /// Other requests are using the memory, so a retry can succeed.
-    Now { limit: usize },
-    /// The request alone needs more than the limit.
-    Ever { limit: usize },
 }
 
 impl ClientApi {
@@ -215,7 +203,6 @@ impl serve::Node for ClientConnection {
         new_request_id()
     }
 
-    /// Fails immediately if too many requests are queued.
     async fn execute(&self, step: Step) -> Result<Reply, serve::Failure> {
         let request = step.request;
         let operation = Operation::of(&step.op);
@@ -230,28 +217,7 @@ impl serve::Node for ClientConnection {
 
         // If the client disconnects, the HTTP server drops this future.
         let running = self.api.metrics.begin_request(operation, value_bytes);
-        let (answer, response) = oneshot::channel();
-        let call = ClientCall {
-            step,
-            socket: self.socket.clone(),
-            answer,
-            received_at: running.began,
-        };
-
-        // If the node is stopping, a timeout tells the client that a put may or may not have happened.
-        let stopping = Err(ClientError::Timeout { needed: 1, got: 0 }.into());
-        let result = match self.api.client_calls.try_send(call) {
-            Ok(()) => response.await.unwrap_or(stopping),
-            Err(mpsc::error::TrySendError::Closed(_)) => stopping,
-            Err(mpsc::error::TrySendError::Full(_)) => {
-                let limit = u32::try_from(self.api.client_calls.max_capacity()).unwrap_or(u32::MAX);
-                Err(ClientError::Overloaded {
-                    limit,
-                    cause: Overload::Requests,
-                }
-                .into())
-            }
-        };
+        let result = self.admit(step, running.began).await;
 
         let homes = result.as_ref().map_or(0, |reply| reply.homes);
         let is_not_applied = result.as_ref().is_err_and(|failure| failure.is_not_applied);
@@ -291,7 +257,7 @@ pub(crate) fn new_request_id() -> RequestId {
 mod tests {
     use bytes::Bytes;
     use cartwheel_core::datatype::{DEPTH_MAX, FieldOp, MapOp, Op, Refusal};
-    use cartwheel_core::{Key, ReadOptions, WriteOptions};
+    use cartwheel_core::{ClientError, Key, Overload, ReadOptions, WriteOptions};
 
     use super::*;
     use crate::security::in_process::{Node, connection};
@@ -368,17 +334,5 @@ mod tests {
             answer,
             Err(ClientError::Refused(Refusal::TooDeep { max: DEPTH_MAX }).into())
         );
-    }
-
-    #[test]
-    fn bodies_share_a_memory_limit_and_release_their_memory() {
-        let bodies = BodyLimits::new(8, 10, Duration::from_secs(1));
-        let first = bodies.reserve(8, 0).expect("the memory is reserved");
-        assert_eq!(bodies.reserve(8, 0).map(drop), Err(NoMemory::Now { limit: 10 }));
-        assert_eq!(bodies.reserve(3, 8).map(drop), Err(NoMemory::Ever { limit: 10 }));
-        let second = bodies.reserve(2, 0).expect("the memory is reserved");
-        drop(first);
-        assert!(bodies.reserve(8, 0).is_ok());
-        drop(second);
     }
 }

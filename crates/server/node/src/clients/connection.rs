@@ -6,6 +6,7 @@ use std::sync::Arc;
 
 use tokio::time::timeout;
 
+use crate::clients::admission::ResponseMemory;
 use crate::clients::api::ClientApi;
 use crate::clients::write_timeout::WriteTimeout;
 use crate::security::Origin;
@@ -20,6 +21,7 @@ pub(crate) struct ClientConnection {
     pub origin: Origin,
     pub socket: SocketView,
     pub permit: Arc<ConnectionPermit>,
+    pub memory: Arc<ResponseMemory>,
     pub stop: StopSignal,
 }
 

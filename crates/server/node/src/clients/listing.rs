@@ -6,10 +6,17 @@ use cartwheel_riak::TermFilter;
 use cartwheel_riak::limits::UNSTREAMED_BYTES_MAX;
 use tokio::sync::{mpsc, oneshot};
 
+use crate::clients::admission::ResponseMemory;
 use crate::clients::api::ClientApi;
+use crate::clients::memory::NoMemory;
 use crate::metrics::ListingMetrics;
 use crate::security::{Denial, Reauthorization};
 use crate::server::{ListingCall, ListingPart, NodeRequest};
+
+/// A collected name exists in its part, as text and in the response.
+const ENTRY_COPIES: usize = 3;
+/// The memory of an entry besides its names, in the growing list and in the response's own.
+const ENTRY_BYTES: usize = 3 * size_of::<Entry>();
 
 pub(crate) struct ListingParts {
     /// Aborts the listing if its user loses the permission.
@@ -113,8 +120,9 @@ impl ListingParts {
 
     /// Collects all entries for a response that is not streamed. `failed` and `too_long` construct the
     /// errors.
-    pub async fn collect<E: From<Denial>>(
+    pub async fn collect<E: From<Denial> + From<NoMemory>>(
         &mut self,
+        memory: &ResponseMemory,
         failed: impl Fn(ListingError) -> E,
         too_long: impl FnOnce() -> E,
     ) -> Result<Vec<Entry>, E> {
@@ -126,6 +134,8 @@ impl ListingParts {
             if bytes > UNSTREAMED_BYTES_MAX {
                 return Err(too_long());
             }
+            let count = all.len() + entries.len();
+            memory.grow(ENTRY_COPIES * bytes + ENTRY_BYTES * count).await?;
             all.extend(entries);
         }
         Ok(all)

@@ -33,6 +33,14 @@ impl Pace {
         timeout(time_left, read).await.map_err(|_| TooSlow(self.timeout))
     }
 
+    /// Waits for `work`, during which the node reads nothing, so that time does not count.
+    pub async fn pause<T>(&mut self, work: impl Future<Output = T>) -> T {
+        let began = Instant::now();
+        let result = work.await;
+        self.step_began += began.elapsed();
+        result
+    }
+
     /// Counts received bytes towards the next restart of the timeout.
     pub fn count(&mut self, bytes: usize) {
         self.step_bytes += bytes;

@@ -8,10 +8,10 @@ use http::header::EXPECT;
 use http::request::Parts;
 use http_body_util::BodyExt;
 use hyper::body::{Body, Incoming};
-use tokio::sync::OwnedSemaphorePermit;
 use tokio::time::timeout;
 
-use crate::clients::api::{BodyLimits, NoMemory};
+use crate::clients::api::BodyLimits;
+use crate::clients::memory::{COPIES, Reservation, UNCHARGED_BYTES};
 use crate::clients::pace::{Pace, TooSlow};
 
 /// The maximum size of an unwanted body that is still drained. `DISCARD_TIMEOUT` limits the time.
@@ -37,7 +37,7 @@ impl RequestBody {
 /// A complete body, which holds its memory reservation until dropped.
 pub(super) struct BufferedBody {
     pub bytes: Bytes,
-    reserved: OwnedSemaphorePermit,
+    reserved: Reservation,
 }
 
 impl AsRef<Bytes> for BufferedBody {
@@ -55,8 +55,8 @@ impl BodyLimits {
     /// be far larger than their text.
     pub(super) async fn read_json(&self, body: &mut RequestBody) -> Result<BufferedBody, Refusal> {
         let mut body = self.read(body).await?;
-        let for_values = self.reserve_body(json_memory(&body.bytes), body.bytes.len())?;
-        body.reserved.merge(for_values);
+        self.admit(&mut body.reserved, body.bytes.len(), json_memory(&body.bytes))
+            .await?;
         Ok(body)
     }
 
@@ -98,21 +98,28 @@ impl BodyLimits {
         timeout(time_max, reaches_end).await.unwrap_or(false)
     }
 
-    /// Reads a body, reserving memory as bytes arrive, so a client that announces a large body but sends
-    /// nothing holds none. Fails immediately if memory runs out, so two bodies never wait for each other.
+    /// Reads a body. Its announced size is reserved only once its first bytes have arrived, so a client that sends
+    /// nothing holds no memory.
     async fn collect(&self, body: &mut RequestBody, limit: usize) -> Result<BufferedBody, Refusal> {
+        let announced = body.incoming.size_hint().lower() as usize;
         let mut bytes = BytesMut::new();
-        let mut reserved = self.reserve_body(0, 0)?;
+        let mut reserved = self.budget.nothing();
+        let mut admitted = UNCHARGED_BYTES / COPIES;
         let mut pace = Pace::new(self.timeout);
         let too_slow = |why: TooSlow| Refusal::Body(why.to_string());
 
         while let Some(frame) = pace.wait(body.incoming.frame()).await.map_err(too_slow)? {
             let frame = frame.map_err(|error| Refusal::Body(error.to_string()))?;
             let Ok(data) = frame.into_data() else { continue };
-            if bytes.len() + data.len() > limit {
+            let received = bytes.len() + data.len();
+            if received > limit {
                 return Err(Refusal::BodyTooLarge { limit });
             }
-            reserved.merge(self.reserve_body(data.len(), bytes.len())?);
+            if received > admitted {
+                admitted = received.max(announced);
+                pace.pause(self.admit(&mut reserved, admitted, 0)).await?;
+                bytes.reserve(admitted - bytes.len());
+            }
             pace.count(data.len());
             bytes.extend_from_slice(&data);
         }
@@ -120,13 +127,6 @@ impl BodyLimits {
         Ok(BufferedBody {
             bytes: bytes.freeze(),
             reserved,
-        })
-    }
-
-    fn reserve_body(&self, bytes: usize, held_bytes: usize) -> Result<OwnedSemaphorePermit, Refusal> {
-        self.reserve(bytes, held_bytes).map_err(|error| match error {
-            NoMemory::Now { limit } => Refusal::BodiesTooLarge { limit },
-            NoMemory::Ever { limit } => Refusal::NeedsTooMuchMemory { limit },
         })
     }
 }

@@ -2,6 +2,7 @@
 //! between pages, so a caller can retry any page on any node.
 
 mod import;
+mod reads;
 mod replace;
 
 use std::collections::VecDeque;
@@ -15,7 +16,7 @@ use cartwheel_core::version::Value;
 use cartwheel_core::{Answer, ClientError, ClientOp, Key, Quorum, ReadOptions, WriteOptions};
 use cartwheel_riak::ErrorCode;
 use cartwheel_riak::content::Content;
-use cartwheel_riak::serve::{Failure, Step};
+use cartwheel_riak::serve::{Failure, Reply, Step};
 use http::Method;
 use http::request::Parts;
 use tokio::sync::oneshot;
@@ -31,13 +32,16 @@ use crate::admin::error::{AdminError, AdminErrorKind};
 use crate::clients::api::new_request_id;
 use crate::clients::connection::ClientConnection;
 use crate::clients::listing::ListingParts;
+use crate::clients::memory::COPIES;
 use crate::security::{Access, Action, Principal, Reauthorization};
 use crate::server::ClientCall;
 
 /// Large enough for the longest names, even if JSON escapes every byte.
 const PAGE_REQUEST_BYTES_MAX: usize = 512 << 10;
 /// A page is full once its values reach this size.
-const PAGE_BYTES_MAX: u64 = 4 << 20;
+const PAGE_BYTES_MAX: usize = 4 << 20;
+/// A page of names is full once they reach this size.
+const NAMES_BYTES_MAX: usize = 1 << 20;
 /// The maximum number of concurrent gets or puts per request.
 const CALLS_MAX: usize = 256;
 /// The number of keys that a page of values lists first, to learn their size.
@@ -108,6 +112,7 @@ impl ClientConnection {
             "backup-page" => {
                 principal.authorize(&Access::to(action))?;
                 let (request, _) = parse_up_to(bodies, head, body, PAGE_REQUEST_BYTES_MAX).await?;
+                self.memory.reserve(COPIES * bodies.body_bytes_max).await?;
                 Ok(self.api.backup_page(request).await?)
             }
             _ => {
@@ -207,12 +212,17 @@ impl ClientConnection {
             .await
             .map_err(failed)?;
         let mut found: Vec<UserBytes> = Vec::new();
-        while let Some(part) = parts.next().await? {
-            found.extend(part.map_err(failed)?.iter().map(|entry| entry.key[..].into()));
+        let mut bytes = 0;
+        while bytes < NAMES_BYTES_MAX
+            && let Some(part) = parts.next().await?
+        {
+            let entries = part.map_err(failed)?;
+            bytes += entries.iter().map(Entry::bytes).sum::<usize>();
+            found.extend(entries.iter().map(|entry| entry.key[..].into()));
         }
 
         // The listing runs past the prefix, so a full page is still the last if no more names can match.
-        let is_full = found.len() == limit;
+        let is_full = found.len() == limit || bytes >= NAMES_BYTES_MAX;
         let next = match found.last() {
             Some(last) if is_full && may_follow(last, &prefix) => Some(last.clone()),
             _ => None,
@@ -231,6 +241,7 @@ impl ClientConnection {
         pr: Option<Quorum>,
         reauthorization: impl Fn() -> Reauthorization,
     ) -> Result<Page<Vec<(Key, Answer)>>, RequestFailure> {
+        self.reserve_page().await?;
         let began = tokio::time::Instant::now();
         let mut found = Vec::new();
         let mut listed = VecDeque::new();
@@ -238,6 +249,7 @@ impl ClientConnection {
         let mut partial = false;
         let mut keys_read = 0;
         let mut bytes = 0;
+        let mut last = None;
 
         loop {
             if listed.is_empty() && has_more_names {
@@ -254,62 +266,74 @@ impl ClientConnection {
                 request.after = names.next;
             }
 
-            let batch: Vec<Key> = listed
-                .drain(..next_batch_size(keys_read, bytes).min(listed.len()))
-                .collect();
-            let answers = match self.read_all(&batch).await {
-                Err(_) if partial => self.read_any_copies(&batch).await?,
-                answers => answers?,
-            };
-            for (key, mut answer) in batch.iter().zip(answers) {
-                if answer.siblings.is_empty() {
-                    // The home that listed the key may be the only one that has it so far.
-                    answer = self.read_any_copies(std::slice::from_ref(key)).await?.remove(0);
-                }
-                bytes += answer.siblings.value_bytes() + key.key().len() as u64;
+            let count = next_batch_size(keys_read, bytes).min(listed.len());
+            let room = (keys_read > 0).then(|| PAGE_BYTES_MAX - bytes);
+            let answers = self
+                .read_listed(&listed.make_contiguous()[..count], room, partial)
+                .await?;
+            let has_no_room = answers.is_empty() && count > 0;
+            for (key, answer) in listed.drain(..answers.len()).zip(answers) {
+                bytes += answer.siblings.memory_bytes() as usize + key.key().len();
+                keys_read += 1;
+                last = Some(key.key().into());
                 if answer.siblings.is_found() {
-                    found.push((key.clone(), answer));
+                    found.push((key, answer));
                 }
             }
-            keys_read += batch.len();
 
-            let is_full =
-                bytes >= PAGE_BYTES_MAX || keys_read >= PAGE_KEYS_MAX || began.elapsed() >= PAGE_TIME;
-            if listed.is_empty() && (is_full || !has_more_names) {
-                return Ok(Page {
-                    found,
-                    partial,
-                    next: request.after,
-                });
-            }
-            if is_full {
-                return Ok(Page {
-                    found,
-                    partial,
-                    next: batch.last().map(|key| key.key().into()),
-                });
+            let is_full = has_no_room
+                || bytes >= PAGE_BYTES_MAX
+                || keys_read >= PAGE_KEYS_MAX
+                || began.elapsed() >= PAGE_TIME;
+            if is_full || (listed.is_empty() && !has_more_names) {
+                let next = if listed.is_empty() { request.after } else { last };
+                return Ok(Page { found, next, partial });
             }
         }
     }
 
-    /// Reads each key from at least a majority of its homes.
-    async fn read_all(&self, keys: &[Key]) -> Result<Vec<Answer>, AdminError> {
-        let gets = keys
-            .iter()
-            .map(|key| (key.clone(), ClientOp::Get(Homes::Majority.read_options())));
-        self.run_all(gets.collect()).await
-    }
-
-    /// Reads each key from the first replica that has it.
-    async fn read_any_copies(&self, keys: &[Key]) -> Result<Vec<Answer>, AdminError> {
-        let get = ClientOp::Get(ReadOptions {
+    /// Reads the first of `keys`, as many as fit in `room`, or in an empty page if that is `None`.
+    async fn read_listed(
+        &self,
+        keys: &[Key],
+        room: Option<usize>,
+        is_partial: bool,
+    ) -> Result<Vec<Answer>, AdminError> {
+        if keys.is_empty() {
+            return Ok(Vec::new());
+        }
+        let read = async |keys: &[Key], options, room| {
+            let gets = gets_of(keys, options);
+            match room {
+                Some(room) => self.read_more(&gets, room).await,
+                None => self.read_first(&gets).await,
+            }
+        };
+        let any_copy = ReadOptions {
             r: Quorum::One,
             pr: None,
             notfound_ok: Some(false),
             ..Homes::Majority.read_options()
-        });
-        let gets = keys.iter().map(|key| (key.clone(), get.clone()));
-        self.run_all(gets.collect()).await
+        };
+
+        let mut answers = match read(keys, Homes::Majority.read_options(), room).await {
+            Err(_) if is_partial => return read(keys, any_copy, room).await,
+            answers => answers?,
+        };
+        for index in 0..answers.len() {
+            if answers[index].siblings.is_empty() {
+                // The home that listed the key may be the only one that has it so far.
+                let held: u64 = answers.iter().map(|answer| answer.siblings.memory_bytes()).sum();
+                let left = room.unwrap_or(PAGE_BYTES_MAX).saturating_sub(held as usize);
+                let left = if index == 0 { room } else { Some(left) };
+                let Some(answer) = read(&keys[index..=index], any_copy, left).await?.pop() else {
+                    answers.truncate(index);
+                    break;
+                };
+                answers[index] = answer;
+            }
+        }
+        Ok(answers)
     }
 
     /// Deletes each key with the context of its read, so later writes survive.
@@ -333,10 +357,16 @@ impl ClientConnection {
 
     /// Like [`Self::run_all`], but returns the result of each step.
     async fn run_each(&self, steps: Vec<Step>) -> Result<Vec<Result<Answer, AdminError>>, AdminError> {
+        let keys: Vec<Key> = steps.iter().map(|step| step.key.clone()).collect();
+        let results = keys.iter().zip(self.call_each(steps).await?);
+        Ok(results.map(|(key, result)| answer_of(key, result)).collect())
+    }
+
+    async fn call_each(&self, steps: Vec<Step>) -> Result<Vec<Result<Reply, Failure>>, AdminError> {
         let mut responses = Vec::new();
         for step in steps {
             let (answer, response) = oneshot::channel();
-            responses.push((step.key.clone(), response));
+            responses.push(response);
             let call = ClientCall {
                 // A sloppy read could miss a key, which would then be neither exported nor deleted.
                 step: step.without_sloppy_read(),
@@ -351,17 +381,22 @@ impl ClientConnection {
                 .map_err(|_| AdminError::stopping())?;
         }
 
-        let mut answers = Vec::new();
-        for (key, response) in responses {
-            let answer = match response.await.map_err(|_| AdminError::stopping())? {
-                Ok(reply) => Ok(reply.answer),
-                Err(Failure { error, .. }) => {
-                    Err(AdminError::new(kind_of(&error), format!("{key}: {error}")))
-                }
-            };
-            answers.push(answer);
+        let mut results = Vec::new();
+        for response in responses {
+            results.push(response.await.map_err(|_| AdminError::stopping())?);
         }
-        Ok(answers)
+        Ok(results)
+    }
+}
+
+fn gets_of(keys: &[Key], options: ReadOptions) -> Vec<(Key, ReadOptions)> {
+    keys.iter().map(|key| (key.clone(), options)).collect()
+}
+
+fn answer_of(key: &Key, result: Result<Reply, Failure>) -> Result<Answer, AdminError> {
+    match result {
+        Ok(reply) => Ok(reply.answer),
+        Err(Failure { error, .. }) => Err(AdminError::new(kind_of(&error), format!("{key}: {error}"))),
     }
 }
 
@@ -402,16 +437,16 @@ fn page_listing(request: &PageRequest, prefix: &[u8], limit: usize, pr: Option<Q
 /// Returns how many keys to read next for a page that is not full yet. Value sizes are unknown until they are
 /// read, so each batch at most quadruples the number of keys read so far: the batches have 1, 3, 12 and then
 /// 48 keys if the values are small.
-fn next_batch_size(keys_read: usize, bytes_read: u64) -> usize {
+fn next_batch_size(keys_read: usize, bytes_read: usize) -> usize {
     keys_that_fit(keys_read, bytes_read)
         .min(3 * keys_read)
         .clamp(1, CALLS_MAX)
 }
 
 /// Returns how many more keys a page can take, if they have the average size of those so far.
-fn keys_that_fit(keys_read: usize, bytes_read: u64) -> usize {
-    let by_size = ((PAGE_BYTES_MAX - bytes_read) * keys_read as u64).div_ceil(bytes_read.max(1));
-    (by_size as usize).min(PAGE_KEYS_MAX.saturating_sub(keys_read))
+fn keys_that_fit(keys_read: usize, bytes_read: usize) -> usize {
+    let by_size = ((PAGE_BYTES_MAX - bytes_read) * keys_read).div_ceil(bytes_read.max(1));
+    by_size.min(PAGE_KEYS_MAX.saturating_sub(keys_read))
 }
 
 fn check_name_lengths(request: &PageRequest) -> Result<(), AdminError> {

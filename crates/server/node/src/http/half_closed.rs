@@ -12,6 +12,7 @@ use std::time::Duration;
 use tokio::io::{AsyncRead, AsyncWrite, ReadBuf};
 use tokio::time::Sleep;
 
+use super::read_buffer::ReadBuffer;
 use crate::clients::write_timeout::WriteTimeoutStream;
 use crate::util::connection_limiter::{ConnectionPermit, ConnectionState};
 
@@ -21,16 +22,22 @@ pub(crate) const RESPONSE_TIME_MAX: Duration = Duration::from_secs(1);
 pub(crate) struct HalfClosedStream<'a> {
     stream: &'a mut WriteTimeoutStream,
     permit: &'a ConnectionPermit,
+    read_buffer: ReadBuffer,
     has_received: bool,
     /// When to report the end of input to the reader.
     deadline: Option<Pin<Box<Sleep>>>,
 }
 
 impl<'a> HalfClosedStream<'a> {
-    pub fn new(stream: &'a mut WriteTimeoutStream, permit: &'a ConnectionPermit) -> Self {
+    pub fn new(
+        stream: &'a mut WriteTimeoutStream,
+        permit: &'a ConnectionPermit,
+        read_buffer: ReadBuffer,
+    ) -> Self {
         Self {
             stream,
             permit,
+            read_buffer,
             has_received: false,
             deadline: None,
         }
@@ -44,7 +51,14 @@ impl AsyncRead for HalfClosedStream<'_> {
         buffer: &mut ReadBuf<'_>,
     ) -> Poll<io::Result<()>> {
         let before = buffer.filled().len();
-        ready!(Pin::new(&mut *self.stream).poll_read(cx, buffer))?;
+        let Self {
+            stream,
+            permit,
+            read_buffer,
+            ..
+        } = &mut *self;
+        let is_head = permit.state() != ConnectionState::Busy;
+        ready!(read_buffer.poll_fill(Pin::new(&mut **stream), cx, buffer, is_head))?;
 
         let is_end_of_input = buffer.filled().len() == before && buffer.remaining() > 0;
         if !is_end_of_input {
@@ -62,6 +76,7 @@ impl AsyncRead for HalfClosedStream<'_> {
 
 impl AsyncWrite for HalfClosedStream<'_> {
     fn poll_write(mut self: Pin<&mut Self>, cx: &mut Context<'_>, bytes: &[u8]) -> Poll<io::Result<usize>> {
+        self.read_buffer.on_response();
         Pin::new(&mut *self.stream).poll_write(cx, bytes)
     }
 
@@ -70,6 +85,7 @@ impl AsyncWrite for HalfClosedStream<'_> {
         cx: &mut Context<'_>,
         slices: &[io::IoSlice<'_>],
     ) -> Poll<io::Result<usize>> {
+        self.read_buffer.on_response();
         Pin::new(&mut *self.stream).poll_write_vectored(cx, slices)
     }
 

@@ -7,21 +7,28 @@ use http::Response;
 
 use super::RequestFailure;
 use super::stream::{ApiResponse, CutOff, stream_chunks};
-use crate::clients::api::ClientApi;
+use crate::clients::connection::ClientConnection;
 use crate::clients::listing::ListingParts;
 use crate::security::Reauthorization;
 
-impl ClientApi {
+impl ClientConnection {
     pub(super) async fn list(
         &self,
         mut call: ListingCall,
         reauthorization: Reauthorization,
     ) -> Result<ApiResponse, RequestFailure> {
-        let parts = ListingParts::begin(self, reauthorization, call.listing.clone(), call.filter.take());
+        let parts = ListingParts::begin(
+            &self.api,
+            reauthorization,
+            call.listing.clone(),
+            call.filter.take(),
+        );
         let failed = |error: ListingError| RequestFailure::from(call.failed(&error));
         let mut parts = parts.await.map_err(failed)?;
         if !call.is_streamed() {
-            let all = parts.collect(failed, || ListingCall::too_long().into()).await?;
+            let all = parts
+                .collect(&self.memory, failed, || ListingCall::too_long().into())
+                .await?;
             call.is_partial = parts.is_partial;
             return Ok(call.whole(&all).into());
         }

@@ -19,6 +19,8 @@ use hyper::body::{Body, Frame};
 use tokio::sync::mpsc;
 
 use super::Response;
+use crate::clients::connection::ClientConnection;
+use crate::clients::memory::Reservation;
 use crate::security::Denial;
 use crate::tasks::Task;
 use crate::util::connection_limiter::{ConnectionPermit, ConnectionState};
@@ -121,13 +123,22 @@ impl ApiResponse {
     /// response, or when a streamed body ends.
     pub fn into_http(
         self,
-        permit: &Arc<ConnectionPermit>,
+        ClientConnection { permit, memory, .. }: &ClientConnection,
         state: ConnectionState,
     ) -> http::Response<ResponseBody> {
         match self {
             Self::Whole(response) => {
                 permit.set_state(state);
-                response.map(|body| Either::Left(Full::new(body)))
+                response.map(|body| {
+                    let body = match memory.hand_over(body.len()) {
+                        Some(reserved) => Bytes::from_owner(ReservedBody {
+                            body,
+                            _reserved: reserved,
+                        }),
+                        None => body,
+                    };
+                    Either::Left(Full::new(body))
+                })
             }
             Self::Streamed(response) => response.map(|chunks| {
                 Either::Right(StreamedBody {
@@ -139,6 +150,18 @@ impl ApiResponse {
                 })
             }),
         }
+    }
+}
+
+/// A body that holds its memory until hyper has sent it.
+struct ReservedBody {
+    body: Bytes,
+    _reserved: Reservation,
+}
+
+impl AsRef<[u8]> for ReservedBody {
+    fn as_ref(&self) -> &[u8] {
+        &self.body
     }
 }
 

@@ -5,6 +5,7 @@ use std::sync::Arc;
 use tokio::net::{TcpListener, TcpStream};
 use tokio::sync::{Mutex, Semaphore};
 
+use crate::clients::admission::ResponseMemory;
 use crate::clients::api::ClientApi;
 use crate::clients::connection::ClientConnection;
 use crate::security::Origin;
@@ -74,6 +75,7 @@ impl ClientPort {
 
                 let stream = ClientSocket::new(stream, accepted_at);
                 let client = ClientConnection {
+                    memory: ResponseMemory::new(&api.bodies.budget),
                     api,
                     from,
                     origin: Origin {

@@ -40,6 +40,7 @@ use crate::server::current_defaults::CurrentDefaults;
 use crate::server::events::EventLog;
 use crate::server::flight::Flight;
 use crate::server::hint_log::HintLog;
+use crate::server::large_reads::LargeReads;
 use crate::server::{self, ClientCall, Inputs, MESSAGES_MAX, NodeRequest, PauseDetector, Server};
 use crate::surveys::SURVEYS_MAX;
 use crate::tasks::{Supervisor, Task};
@@ -445,6 +446,7 @@ fn server(
         next_call: 0,
         storage_requests: Vec::new(),
         cached_reads: VecDeque::new(),
+        large_reads: LargeReads::default(),
         stop_reason: None,
         has_logged_ready: false,
         awaits_first_save: is_disk_new,

@@ -59,7 +59,9 @@ async fn list(
     let mut parts = parts.await.map_err(|error| call.failed(&error))?;
     if !call.is_streamed() {
         let failed = |error: ListingError| RequestFailure::from(call.failed(&error));
-        let entries = parts.collect(failed, || list_too_long().into()).await?;
+        let entries = parts
+            .collect(&client.memory, failed, || list_too_long().into())
+            .await?;
         call.is_partial = parts.is_partial;
         call.put_whole(&entries, &mut out.buffer);
         return Ok(());

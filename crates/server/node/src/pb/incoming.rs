@@ -5,20 +5,20 @@ use bytes::BytesMut;
 use cartwheel_riak::pb::frame::{self, Frame, LENGTH_BYTES};
 use cartwheel_riak::pb::{Refusal, list_memory};
 use tokio::io::{AsyncRead, AsyncReadExt};
-use tokio::sync::OwnedSemaphorePermit;
 
-use crate::clients::api::{BodyLimits, NoMemory};
+use crate::clients::api::BodyLimits;
+use crate::clients::memory::{COPIES, Reservation, UNCHARGED_BYTES};
 use crate::clients::pace::{Pace, TooSlow};
 use crate::tls::describe_io_error;
 
-/// The buffer's initial capacity. It only grows as bytes arrive.
-const CHUNK_BYTES: usize = 16 << 10;
+/// The buffer's capacity between frames.
+const IDLE_BYTES: usize = 4 << 10;
 
 pub(super) struct FrameReceiver<'a> {
     bodies: &'a BodyLimits,
     buffer: BytesMut,
-    /// The memory reserved for the bytes in `buffer`.
-    reserved: OwnedSemaphorePermit,
+    /// The memory for the first frame in `buffer`.
+    reserved: Reservation,
     /// `None` between frames.
     pace: Option<Pace>,
 }
@@ -26,7 +26,7 @@ pub(super) struct FrameReceiver<'a> {
 /// A frame that holds a memory reservation, for its bytes and its decoded lists, until dropped.
 pub(super) struct ReceivedFrame {
     pub frame: Frame,
-    _reserved: OwnedSemaphorePermit,
+    _reserved: Reservation,
 }
 
 #[derive(Debug)]
@@ -46,13 +46,10 @@ impl From<Refusal> for ReceiveError {
 
 impl<'a> FrameReceiver<'a> {
     pub fn new(bodies: &'a BodyLimits) -> Self {
-        let reserved = bodies
-            .reserve(0, 0)
-            .expect("a reservation of 0 bytes always succeeds");
         Self {
             bodies,
             buffer: BytesMut::new(),
-            reserved,
+            reserved: bodies.budget.nothing(),
             pace: None,
         }
     }
@@ -61,14 +58,14 @@ impl<'a> FrameReceiver<'a> {
         self.buffer.is_empty()
     }
 
-    /// Reads the next frame, failing if it exceeds `max` bytes. Cancel-safe: no bytes are lost.
+    /// Reads the next frame, failing if it exceeds `max` bytes. If this is cancelled, the connection must end.
     pub async fn next(
         &mut self,
         stream: &mut (impl AsyncRead + Unpin),
         max: usize,
     ) -> Result<ReceivedFrame, ReceiveError> {
         loop {
-            if let Some(received) = self.take(max)? {
+            if let Some(received) = self.take(max).await? {
                 return Ok(received);
             }
 
@@ -85,8 +82,6 @@ impl<'a> FrameReceiver<'a> {
                     self.pace
                         .get_or_insert_with(|| Pace::new(self.bodies.timeout))
                         .count(bytes);
-                    let received = self.reserve(bytes)?;
-                    self.reserved.merge(received);
                 }
                 Err(error) => return Err(ReceiveError::Broken(describe_io_error(&error))),
             }
@@ -94,45 +89,46 @@ impl<'a> FrameReceiver<'a> {
     }
 
     /// Takes a complete frame from the buffer, or else makes room for more of it.
-    fn take(&mut self, max: usize) -> Result<Option<ReceivedFrame>, Refusal> {
-        let missing = match frame::announced(&self.buffer, max)? {
-            None => CHUNK_BYTES,
-            Some(size) => (LENGTH_BYTES + size).saturating_sub(self.buffer.len()),
-        };
+    async fn take(&mut self, max: usize) -> Result<Option<ReceivedFrame>, Refusal> {
+        let announced = frame::announced(&self.buffer, max)?;
         let Some(frame) = frame::take(&mut self.buffer, max)? else {
-            // Grow the buffer as bytes arrive, so that a client that announces a large frame but sends
-            // nothing uses no memory.
-            self.buffer
-                .reserve(missing.min(self.buffer.len().max(CHUNK_BYTES)));
+            self.make_room(announced.map_or(0, |size| LENGTH_BYTES + size))
+                .await?;
             return Ok(None);
         };
 
-        // Any bytes that are left belong to the next frame, whose time starts now.
-        self.pace = if self.buffer.is_empty() {
-            None
-        } else {
-            Some(Pace::new(self.bodies.timeout))
-        };
-
-        // The frame takes over the reservation for its bytes: the length, the code and the body.
-        let size = LENGTH_BYTES + 1 + frame.body.len();
-        let mut reserved = self.reserve(list_memory(&frame))?;
-        if let Some(read) = self.reserved.split(size) {
-            reserved.merge(read);
+        let bytes = frame.body.len();
+        self.bodies
+            .admit(&mut self.reserved, bytes, list_memory(&frame))
+            .await?;
+        if bytes > IDLE_BYTES {
+            // The rest of the buffer would keep the frame's memory.
+            self.buffer = BytesMut::from(&self.buffer[..]);
         }
+
+        // Any bytes that are left belong to the next frame, whose time starts now.
+        self.pace = (!self.buffer.is_empty()).then(|| Pace::new(self.bodies.timeout));
         Ok(Some(ReceivedFrame {
             frame,
-            _reserved: reserved,
+            _reserved: self.reserved.take(),
         }))
     }
 
-    fn reserve(&self, bytes: usize) -> Result<OwnedSemaphorePermit, Refusal> {
-        self.bodies
-            .reserve(bytes, self.reserved.num_permits())
-            .map_err(|error| match error {
-                NoMemory::Now { limit } => Refusal::Overloaded { limit },
-                NoMemory::Ever { limit } => Refusal::NeedsTooMuchMemory { limit },
-            })
+    /// A large frame gets its memory only once its first bytes have arrived, so a client that sends nothing holds none.
+    async fn make_room(&mut self, frame_bytes: usize) -> Result<(), Refusal> {
+        let received = self.buffer.len();
+        let is_large = COPIES * frame_bytes > UNCHARGED_BYTES;
+        let capacity = match &mut self.pace {
+            Some(pace) if is_large && received >= IDLE_BYTES => {
+                pace.pause(self.bodies.admit(&mut self.reserved, frame_bytes, 0))
+                    .await?;
+                frame_bytes
+            }
+            _ if is_large => IDLE_BYTES,
+            _ => frame_bytes.max(IDLE_BYTES),
+        };
+        self.buffer.reserve(capacity - received);
+        Ok(())
     }
 }
 
@@ -206,21 +202,24 @@ mod tests {
         ));
     }
 
-    #[tokio::test]
-    async fn a_frame_reserves_memory_until_it_is_dropped() {
-        let bodies = BodyLimits::new(20, 30, TIMEOUT);
+    #[tokio::test(start_paused = true)]
+    async fn a_frame_reserves_memory_until_it_is_dropped_and_leaves_no_buffer() {
+        const LIMIT: usize = 500_000;
+        let bodies = BodyLimits::new(LIMIT, LIMIT, TIMEOUT);
         let (mut client, mut node) = pair();
         let mut incoming = FrameReceiver::new(&bodies);
-        let frame = [[0, 0, 0, 16].as_slice(), &[9; 16]].concat();
+        let frame = [200_000_u32.to_be_bytes().as_slice(), &vec![9; 200_000]].concat();
         client.write_all(&frame).await.expect("the write succeeds");
-        let first = incoming.next(&mut node, 20).await.expect("a frame");
+        let first = incoming.next(&mut node, LIMIT).await.expect("a frame");
+        assert!(!incoming.buffer.try_reclaim(2 * IDLE_BYTES));
+
         client.write_all(&frame).await.expect("the write succeeds");
-        let Err(ReceiveError::Refused(refusal)) = incoming.next(&mut node, 20).await else {
+        let Err(ReceiveError::Refused(refusal)) = incoming.next(&mut node, LIMIT).await else {
             panic!("expected a refusal for lack of memory")
         };
-        assert_eq!(refusal, Refusal::Overloaded { limit: 30 });
+        assert_eq!(refusal, Refusal::Overloaded { limit: LIMIT });
         drop((first, incoming));
-        assert!(bodies.reserve(30, 0).is_ok(), "all reserved memory is released");
+        assert_eq!(bodies.budget.used(), 0);
     }
 
     #[tokio::test]

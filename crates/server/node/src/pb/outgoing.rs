@@ -10,6 +10,7 @@ use cartwheel_riak::pb::frame;
 use cartwheel_riak::pb::message::CodedMessage;
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
 
+use crate::clients::admission::ResponseMemory;
 use crate::clients::write_timeout::WriteTimeoutStream;
 
 /// The buffer is written to the connection once it reaches this size.
@@ -19,13 +20,15 @@ const BATCH_BYTES: usize = 64 << 10;
 /// responses. Sending fails if the client reads nothing for too long.
 pub(super) struct ResponseWriter<'a> {
     stream: &'a mut WriteTimeoutStream,
+    memory: &'a ResponseMemory,
     pub buffer: BytesMut,
 }
 
 impl<'a> ResponseWriter<'a> {
-    pub fn new(stream: &'a mut WriteTimeoutStream) -> Self {
+    pub fn new(stream: &'a mut WriteTimeoutStream, memory: &'a ResponseMemory) -> Self {
         Self {
             stream,
+            memory,
             buffer: BytesMut::new(),
         }
     }
@@ -62,11 +65,13 @@ impl<'a> ResponseWriter<'a> {
     }
 
     async fn write(&mut self) -> io::Result<()> {
+        let mut buffer = std::mem::take(&mut self.buffer);
+        let _reserved = self.memory.hand_over(buffer.len());
         // `write_all_buf` would use `writev`, which costs more than `send`.
-        while !self.buffer.is_empty() {
-            match self.stream.write(&self.buffer).await? {
+        while !buffer.is_empty() {
+            match self.stream.write(&buffer).await? {
                 0 => return Err(io::ErrorKind::WriteZero.into()),
-                written => self.buffer.advance(written),
+                written => buffer.advance(written),
             }
         }
         Ok(())
@@ -78,6 +83,7 @@ mod tests {
     use std::time::Duration;
 
     use super::*;
+    use crate::clients::memory::MemoryBudget;
     use crate::clients::write_timeout::WriteTimeout;
     use bytes::Bytes;
     use cartwheel_riak::pb::message::RpbListKeysResp;
@@ -107,7 +113,8 @@ mod tests {
             }
             client
         });
-        let mut out = ResponseWriter::new(&mut node);
+        let memory = ResponseMemory::new(&MemoryBudget::new(1 << 20));
+        let mut out = ResponseWriter::new(&mut node, &memory);
         for _ in 0..3 {
             out.send(&keys())
                 .await

@@ -138,7 +138,7 @@ impl<'a> Session<'a> {
         let why = refusal.to_string();
         // Riak closes the connection without an error message if a frame has no code.
         if !matches!(refusal, Refusal::Frame(FrameError::Empty)) {
-            let mut out = ResponseWriter::new(stream);
+            let mut out = ResponseWriter::new(stream, &self.client.memory);
             if out.send(&self.refuse(&refusal, true)).await.is_ok() && out.flush().await.is_ok() {
                 self.shut_down(stream).await;
             }
@@ -172,8 +172,9 @@ impl<'a> Session<'a> {
 
     /// Responds to one frame, and shuts the connection down if that response was the last.
     async fn serve(&mut self, received: ReceivedFrame, stream: &mut WriteTimeoutStream) -> NextAction {
+        let memory = Arc::clone(&self.client.memory);
         let next = self
-            .respond(&received.frame, &mut ResponseWriter::new(stream))
+            .respond(received, &mut ResponseWriter::new(stream, &memory))
             .await;
         if let Ok(NextAction::End(_)) = next {
             self.shut_down(stream).await;
@@ -181,9 +182,15 @@ impl<'a> Session<'a> {
         next.unwrap_or_else(|error| NextAction::End(error.into()))
     }
 
-    async fn respond(&mut self, frame: &Frame, out: &mut ResponseWriter<'_>) -> io::Result<NextAction> {
-        self.wants_error_codes = self.wants_error_codes || frame.asks_for_error_codes();
-        let next = match self.handle_frame(frame, out).await {
+    async fn respond(
+        &mut self,
+        received: ReceivedFrame,
+        out: &mut ResponseWriter<'_>,
+    ) -> io::Result<NextAction> {
+        self.wants_error_codes = self.wants_error_codes || received.frame.asks_for_error_codes();
+        let result = self.handle_frame(&received.frame, out).await;
+        drop(received);
+        let next = match result {
             Ok(next) => next,
             Err(failure) => self.report_failure(failure, out).await?,
         };

@@ -12,7 +12,7 @@ use cartwheel_core::message::Message;
 use cartwheel_link::{HANDSHAKE_TIMEOUT, Priority, Received, Receiver};
 use tokio::io::AsyncReadExt;
 use tokio::net::{TcpListener, TcpStream};
-use tokio::sync::{OwnedSemaphorePermit, mpsc};
+use tokio::sync::{OwnedSemaphorePermit, Semaphore, mpsc};
 use tokio::time::timeout;
 
 use crate::peers::callers::CallerConnection;
@@ -34,6 +34,10 @@ const PEER_CONNECTIONS_MAX: u32 = 1024;
 /// so that a flood of them cannot lock peers out.
 const PENDING_MAX: usize = 256;
 
+/// The channel to the server task counts messages, so each connection may have only a few large ones in it.
+const LARGE_MESSAGES_MAX: usize = 4;
+const LARGE_MESSAGE_BYTES: usize = 32 << 10;
+
 #[derive(Debug)]
 pub(crate) enum PeerInput {
     /// A peer has connected from `ip`. Its messages follow.
@@ -44,6 +48,8 @@ pub(crate) enum PeerInput {
         /// The encoded message, or `None` if it was generated locally or received as a delta.
         bytes: Option<Bytes>,
         priority: Priority,
+        /// Held by a large message until the server task has taken it.
+        slot: Option<OwnedSemaphorePermit>,
     },
     /// Another process has connected under the name of `node`. The server pings the process that is currently
     /// accepted as `node`, to find out whether it is still alive.
@@ -64,6 +70,7 @@ impl PeerInput {
             message,
             bytes: None,
             priority: Priority::Foreground,
+            slot: None,
         }
     }
 }
@@ -220,6 +227,7 @@ async fn read_messages(
     let clock = Clock::start();
     let mut inputs = Vec::new();
     let mut acknowledgement = BytesMut::new();
+    let large_slots = Arc::new(Semaphore::new(LARGE_MESSAGES_MAX));
 
     loop {
         decode_messages(&mut receiver, from, callee, &mut inputs)?;
@@ -249,7 +257,16 @@ async fn read_messages(
                 unknown_permit = None;
             }
         }
-        for input in inputs.drain(..) {
+        for mut input in inputs.drain(..) {
+            if let PeerInput::Message {
+                bytes: Some(bytes),
+                slot,
+                ..
+            } = &mut input
+                && bytes.len() >= LARGE_MESSAGE_BYTES
+            {
+                *slot = Arc::clone(&large_slots).acquire_owned().await.ok();
+            }
             if inbox.peer_inputs.send(input).await.is_err() {
                 return Ok(End::Stopping);
             }
@@ -283,6 +300,7 @@ fn decode_messages(
                         message,
                         bytes: encoding,
                         priority,
+                        slot: None,
                     });
                 }
             }

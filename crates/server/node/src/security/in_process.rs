@@ -17,6 +17,7 @@ use tokio::sync::{Semaphore, mpsc, watch};
 
 use super::gate::{Gate, Origin};
 use super::policy::{Grantee, Method, Policy, Source, User};
+use crate::clients::admission::ResponseMemory;
 use crate::clients::api::{BodyLimits, ClientApi};
 use crate::clients::connection::ClientConnection;
 use crate::http::serve_connection;
@@ -182,6 +183,7 @@ pub fn connection(api: &Arc<ClientApi>, permit: ConnectionPermit) -> (watch::Sen
     };
     let (stop_sender, stop) = StopSignal::channel();
     let client = ClientConnection {
+        memory: ResponseMemory::new(&api.bodies.budget),
         api: Arc::clone(api),
         from,
         origin,

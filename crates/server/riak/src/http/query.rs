@@ -94,6 +94,7 @@ impl<'a> Query<'a> {
             sloppy: self.switch("sloppy_quorum")?.unwrap_or(true),
             n: self.n()?,
             is_for_write: false,
+            bytes_max: None,
         })
     }
 
@@ -295,6 +296,7 @@ mod tests {
             sloppy: false,
             n: Some(2),
             is_for_write: false,
+            bytes_max: None,
         };
         assert_eq!(asks.read_options(), Ok(options));
         let asks = query("w=1&pw=one&dw=all&node_confirms=2").write_options();

@@ -101,7 +101,7 @@ pub enum Refusal {
     #[error("{}", .0.json())]
     Property(PropertyError),
     #[error(
-        "the bodies of all requests together are too large: bodies_bytes_max is {limit} bytes; try \
+        "the requests in flight are too large together: bodies_bytes_max is {limit} bytes; try \
          again later\n"
     )]
     BodiesTooLarge { limit: usize },

@@ -76,6 +76,7 @@ impl DtFetch {
                 sloppy: request.sloppy_quorum.unwrap_or(true),
                 n: quorum::homes(request.n_val, n)?,
                 is_for_write: false,
+                bytes_max: None,
             },
             timeout: timeout(non_zero(request.timeout))?,
             wants_context: request.include_context != Some(false),

@@ -36,6 +36,7 @@ impl Get {
             sloppy: request.sloppy_quorum.unwrap_or(true),
             n: quorum::homes(request.n_val, n)?,
             is_for_write: false,
+            bytes_max: None,
         };
 
         Ok(Self {

@@ -13,12 +13,13 @@ const WORDS: usize = (4 << 20) / size_of::<u64>();
 const PAGE_WORDS: usize = 512;
 
 /// The size from which a record is large.
-const LARGE_BYTES: usize = 512 << 10;
+pub const LARGE_BYTES: usize = 512 << 10;
 
 pub struct TokenFilter {
     words: Box<[AtomicU64]>,
     /// A second filter, for the keys that have had a large record.
     large: Box<[AtomicU64]>,
+    has_large: AtomicBool,
     is_complete: AtomicBool,
 }
 
@@ -34,6 +35,7 @@ impl Default for TokenFilter {
         Self {
             words: pages.into_flattened().into(),
             large,
+            has_large: AtomicBool::new(false),
             is_complete: AtomicBool::new(false),
         }
     }
@@ -44,11 +46,17 @@ impl TokenFilter {
         insert(&self.words, key);
         if record_bytes >= LARGE_BYTES {
             insert(&self.large, key);
+            self.has_large.store(true, Ordering::Relaxed);
         }
     }
 
     pub fn may_be_large(&self, key: &[u8]) -> bool {
         contains(&self.large, key)
+    }
+
+    /// Returns whether a key may have a large record that this filter has not seen yet.
+    pub fn may_lack_large(&self) -> bool {
+        self.has_large.load(Ordering::Relaxed) && !self.is_complete.load(Ordering::Acquire)
     }
 
     /// Enables the filter. The caller must have added the key of every record that existed when the database

@@ -45,6 +45,11 @@ impl Engine {
             && self.recent.get(key).is_none()
     }
 
+    /// Returns whether `key` has had a large record. Rarely, that is wrongly `true`.
+    pub fn may_be_large(&self, key: &Key) -> bool {
+        self.db.token_filter.may_be_large(&key.token().0.to_be_bytes())
+    }
+
     /// Reads a record as of the last commit, even if that commit is not synced yet.
     pub fn read(&self, key: &Key) -> Result<Option<Record>, StorageError> {
         self.check_not_fenced()?;

@@ -29,6 +29,12 @@ impl Inspector {
         self.0.upgrade().ok_or(StorageError::Failed)?.read(key)
     }
 
+    /// Returns whether `key` is known to have had a record of at least [`LARGE_RECORD_BYTES`](crate::LARGE_RECORD_BYTES),
+    /// without reading the disk. Rarely, that is wrongly `true`.
+    pub fn may_be_large(&self, key: &Key) -> bool {
+        self.0.upgrade().is_some_and(|engine| engine.may_be_large(key))
+    }
+
     /// Returns the key counts without reading the disk, or `None` until the store has built its Merkle trees.
     pub fn key_counts(&self) -> Option<KeyCounts> {
         self.0.upgrade()?.key_counts()

@@ -23,6 +23,7 @@ const OVERLOAD_CAUSES: &Codes<Overload, proto::OverloadCause> = &[
     (Overload::Offers, proto::OverloadCause::Offers),
     (Overload::Retries, proto::OverloadCause::Retries),
     (Overload::Waited, proto::OverloadCause::Waited),
+    (Overload::Memory, proto::OverloadCause::Memory),
 ];
 
 impl From<&ForwardMessage> for proto::Forward {

@@ -248,6 +248,7 @@ impl From<&ReadOptions> for proto::ReadOptions {
             n,
             // The kind of the input records this.
             is_for_write: _,
+            bytes_max,
         } = *options;
 
         Self {
@@ -258,6 +259,7 @@ impl From<&ReadOptions> for proto::ReadOptions {
             basic_quorum,
             strict: !sloppy,
             n: n.map(u32::from),
+            bytes_max,
         }
     }
 }
@@ -273,6 +275,7 @@ impl TryFrom<proto::ReadOptions> for ReadOptions {
             basic_quorum,
             strict,
             n,
+            bytes_max,
         } = options;
 
         Ok(Self {
@@ -284,6 +287,7 @@ impl TryFrom<proto::ReadOptions> for ReadOptions {
             sloppy: !strict,
             n: narrow_optional("get.n", n)?,
             is_for_write: false,
+            bytes_max,
         })
     }
 }

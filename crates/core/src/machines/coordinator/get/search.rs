@@ -53,7 +53,7 @@ impl Get {
         };
         // Listings, and the read before an update, have their own rules.
         !self.search.behind.is_empty()
-            && matches!(self.caller, Some(GetCaller::Client(..) | GetCaller::Put(_)))
+            && matches!(self.caller, Some(GetCaller::Client { .. } | GetCaller::Put(_)))
             && !self.is_read_before_update()
             && !self.reads.iter().any(is_current)
     }
@@ -90,7 +90,13 @@ impl Get {
 
     /// A delete that relies on this get would be acknowledged without effect, whereas other requests expect stale reads.
     fn is_for_write(&self) -> bool {
-        matches!(self.caller, Some(GetCaller::Client(_, SloppyReads::Forbidden)))
+        matches!(
+            self.caller,
+            Some(GetCaller::Client {
+                sloppy_reads: SloppyReads::Forbidden,
+                ..
+            })
+        )
     }
 
     /// Returns whether enough nodes for a write quorum have rejected the read.

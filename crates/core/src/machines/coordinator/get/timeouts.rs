@@ -188,7 +188,7 @@ impl Get {
 
     fn extend_for_transit(&mut self, cx: &mut Cx) {
         let caller = match &self.caller {
-            Some(GetCaller::Client(call, _)) => Caller::Client(*call),
+            Some(GetCaller::Client { call, .. }) => Caller::Client(*call),
             Some(GetCaller::Put(waiting)) => waiting.caller,
             Some(GetCaller::Repair | GetCaller::Listing(_)) | None => return,
         };

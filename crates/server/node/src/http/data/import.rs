@@ -9,7 +9,7 @@ use cartwheel_core::{Answer, ClientOp, Key, WriteOptions};
 use cartwheel_riak::props::Owner;
 use tokio::time::{Instant, sleep};
 
-use super::{CALLS_MAX, no_type};
+use super::{CALLS_MAX, gets_of, no_type};
 use crate::admin::data::{ImportOutcome, ImportRequest, KeyLine};
 use crate::admin::error::{AdminError, AdminErrorKind};
 use crate::clients::connection::ClientConnection;
@@ -34,9 +34,14 @@ impl ClientConnection {
             Deletes::Keep
         };
 
+        self.reserve_page().await?;
         let mut outcomes = Vec::new();
-        for batch in incoming.chunks(CALLS_MAX) {
-            outcomes.extend(self.import_batch(batch, deletes).await?);
+        let mut count = CALLS_MAX;
+        while outcomes.len() < incoming.len() {
+            let rest = &incoming[outcomes.len()..];
+            let done = self.import_batch(&rest[..count.min(rest.len())], deletes).await?;
+            count = CALLS_MAX.min(2 * done.len());
+            outcomes.extend(done);
             if ends_with_refusal(&outcomes) {
                 return Ok(outcomes);
             }
@@ -48,7 +53,7 @@ impl ClientConnection {
         Ok(outcomes)
     }
 
-    /// Imports keys up to the first one that is refused.
+    /// Imports the first keys, as many as have their stored values fit in a page, up to the first one that is refused.
     async fn import_batch(
         &self,
         batch: &[Incoming],
@@ -95,21 +100,23 @@ impl ClientConnection {
         Err(AdminError::new(AdminErrorKind::Unavailable, message.to_owned()))
     }
 
-    /// Reads the keys, and returns with each answer whether it is from all homes or from a majority.
+    /// Reads the first keys, and returns with each answer whether it is from all homes or from a majority.
     async fn read_targets(
         &self,
         keys: &[Key],
         targets: &[Target],
     ) -> Result<Vec<(Answer, Homes)>, AdminError> {
         let homes = targets.iter().map(Target::homes_to_read);
-        let get = |target: &Target| ClientOp::Get(target.homes_to_read().read_options());
-        let gets = keys.iter().cloned().zip(targets.iter().map(get)).collect();
+        let options = homes.clone().map(Homes::read_options);
+        let gets: Vec<_> = keys.iter().cloned().zip(options).collect();
 
-        match self.run_all(gets).await {
+        match self.read_first(&gets).await {
             Ok(answers) => Ok(answers.into_iter().zip(homes).collect()),
             // If not all homes reply, a majority will do.
             Err(_) if homes.clone().any(|homes| homes == Homes::All) => {
-                let answers = self.read_all(keys).await?;
+                let answers = self
+                    .read_first(&gets_of(keys, Homes::Majority.read_options()))
+                    .await?;
                 Ok(answers.into_iter().map(|held| (held, Homes::Majority)).collect())
             }
             Err(error) => Err(error),

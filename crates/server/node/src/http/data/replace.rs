@@ -5,6 +5,7 @@ use std::time::UNIX_EPOCH;
 
 use cartwheel_core::Answer;
 use cartwheel_core::id::RequestId;
+use cartwheel_core::import::Homes;
 use cartwheel_core::time::WallTime;
 use cartwheel_core::version::Value;
 use cartwheel_riak::content::Content;
@@ -12,7 +13,7 @@ use cartwheel_riak::serve::Step;
 use xxhash_rust::xxh3::Xxh3Default;
 
 use super::import::Incoming;
-use super::{CALLS_MAX, ClientConnection};
+use super::{CALLS_MAX, ClientConnection, gets_of};
 use crate::admin::data::replace::{ReplaceOutcome, ReplaceRequest, Replacement};
 use crate::admin::error::{AdminError, AdminErrorKind};
 
@@ -27,9 +28,16 @@ impl ClientConnection {
             refusal = Some(format!("the value is too large: body_bytes_max is {limit}"));
         }
 
+        self.reserve_page().await?;
         let mut outcomes = Vec::new();
-        for batch in incoming.chunks(CALLS_MAX) {
-            outcomes.extend(self.replace_batch(request, batch).await?);
+        let mut count = CALLS_MAX;
+        while outcomes.len() < incoming.len() {
+            let rest = &incoming[outcomes.len()..];
+            let done = self
+                .replace_batch(request, &rest[..count.min(rest.len())])
+                .await?;
+            count = CALLS_MAX.min(2 * done.len());
+            outcomes.extend(done);
         }
         if let Some(why) = refusal {
             outcomes.push(ReplaceOutcome::Refused(why));
@@ -37,13 +45,17 @@ impl ClientConnection {
         Ok(outcomes)
     }
 
+    /// Replaces the first keys, as many as have their stored values fit in a page.
     async fn replace_batch(
         &self,
         request: &ReplaceRequest,
         batch: &[Incoming],
     ) -> Result<Vec<ReplaceOutcome>, AdminError> {
         let keys: Vec<_> = batch.iter().map(|line| line.key.clone()).collect();
-        let answers = self.read_all(&keys).await?;
+        let answers = self
+            .read_first(&gets_of(&keys, Homes::Majority.read_options()))
+            .await?;
+        let batch = &batch[..answers.len()];
 
         let now = WallTime(UNIX_EPOCH.elapsed().unwrap_or_default().as_micros() as u64);
         let plans = batch.iter().zip(&answers).map(|(line, held)| {

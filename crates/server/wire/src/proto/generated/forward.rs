@@ -203,6 +203,7 @@ pub enum OverloadCause {
     Offers = 3,
     Retries = 4,
     Waited = 5,
+    Memory = 6,
 }
 impl OverloadCause {
     /// String value of the enum field names used in the ProtoBuf definition.
@@ -217,6 +218,7 @@ impl OverloadCause {
             Self::Offers => "OVERLOAD_CAUSE_OFFERS",
             Self::Retries => "OVERLOAD_CAUSE_RETRIES",
             Self::Waited => "OVERLOAD_CAUSE_WAITED",
+            Self::Memory => "OVERLOAD_CAUSE_MEMORY",
         }
     }
     /// Creates an enum from field names used in the ProtoBuf definition.
@@ -228,6 +230,7 @@ impl OverloadCause {
             "OVERLOAD_CAUSE_OFFERS" => Some(Self::Offers),
             "OVERLOAD_CAUSE_RETRIES" => Some(Self::Retries),
             "OVERLOAD_CAUSE_WAITED" => Some(Self::Waited),
+            "OVERLOAD_CAUSE_MEMORY" => Some(Self::Memory),
             _ => None,
         }
     }

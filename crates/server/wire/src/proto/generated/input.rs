@@ -126,6 +126,9 @@ pub struct ReadOptions {
     pub strict: bool,
     #[prost(uint32, optional, tag = "7")]
     pub n: ::core::option::Option<u32>,
+    /// The most memory that the result may take.
+    #[prost(uint32, optional, tag = "8")]
+    pub bytes_max: ::core::option::Option<u32>,
 }
 #[derive(Clone, PartialEq, ::prost::Message)]
 pub struct Put {

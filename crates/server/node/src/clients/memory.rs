@@ -1,0 +1,365 @@
+//! The node's budget of memory for client requests, `bodies_bytes_max`.
+//!
+//! A request reserves bytes before it reads a body or a value, and keeps them until its response is sent. If
+//! they are not free, it waits for its turn, and is then refused as overloaded.
+
+use std::sync::Arc;
+use std::sync::atomic::{AtomicUsize, Ordering};
+use std::time::Duration;
+
+use cartwheel_riak::{http, pb};
+use tokio::sync::{Mutex, Notify};
+use tokio::time::timeout;
+
+use crate::admin::error::{AdminError, AdminErrorKind};
+
+/// A connection runs one request at a time, so `connections_max` bounds what is not charged. Requests of this size
+/// never wait.
+pub(crate) const UNCHARGED_BYTES: usize = 16 << 10;
+/// Reservations up to this size have an eighth of the budget to themselves.
+const SMALL_BYTES_MAX: usize = 256 << 10;
+/// Bytes in flight take twice their size, because they are decoded or encoded once.
+pub(crate) const COPIES: usize = 2;
+/// Leaves a client time to try another node.
+const WAIT_MAX: Duration = Duration::from_secs(2);
+
+#[derive(Debug)]
+pub(crate) struct MemoryBudget {
+    small: Pool,
+    large: Pool,
+    /// Held by the request that has waited longest.
+    turn: Mutex<()>,
+    waiting: AtomicUsize,
+    freed: Notify,
+}
+
+#[derive(Debug)]
+struct Pool {
+    total: usize,
+    used: AtomicUsize,
+}
+
+impl Pool {
+    fn new(total: usize) -> Self {
+        Self {
+            total,
+            used: AtomicUsize::new(0),
+        }
+    }
+
+    fn try_take(&self, bytes: usize) -> bool {
+        let add = |used: usize| Some(used + bytes).filter(|used| *used <= self.total);
+        self.used
+            .fetch_update(Ordering::SeqCst, Ordering::SeqCst, add)
+            .is_ok()
+    }
+}
+
+/// Why memory could not be reserved. `limit` is the whole budget.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) enum NoMemory {
+    /// Other requests are using the memory, so a retry can succeed.
+    Now { limit: usize },
+    /// The request alone needs more than the limit.
+    Ever { limit: usize },
+}
+
+impl From<NoMemory> for http::Refusal {
+    fn from(error: NoMemory) -> Self {
+        match error {
+            NoMemory::Now { limit } => Self::BodiesTooLarge { limit },
+            NoMemory::Ever { limit } => Self::NeedsTooMuchMemory { limit },
+        }
+    }
+}
+
+impl From<NoMemory> for pb::Refusal {
+    fn from(error: NoMemory) -> Self {
+        match error {
+            NoMemory::Now { limit } => Self::Overloaded { limit },
+            NoMemory::Ever { limit } => Self::NeedsTooMuchMemory { limit },
+        }
+    }
+}
+
+impl From<NoMemory> for AdminError {
+    fn from(error: NoMemory) -> Self {
+        Self::new(
+            AdminErrorKind::Overloaded,
+            http::Refusal::from(error).to_string().trim_end(),
+        )
+    }
+}
+
+impl MemoryBudget {
+    pub fn new(total: usize) -> Arc<Self> {
+        Arc::new(Self {
+            small: Pool::new(total / 8),
+            large: Pool::new(total - total / 8),
+            turn: Mutex::new(()),
+            waiting: AtomicUsize::new(0),
+            freed: Notify::new(),
+        })
+    }
+
+    pub fn total(&self) -> usize {
+        self.small.total + self.large.total
+    }
+
+    pub fn used(&self) -> usize {
+        self.small.used.load(Ordering::Relaxed) + self.large.used.load(Ordering::Relaxed)
+    }
+
+    /// Returns how much a read may take without knowing its size. All such reads together take at most a quarter of
+    /// the budget, and nothing from requests that are waiting.
+    pub fn spare(&self) -> usize {
+        if self.waiting.load(Ordering::Relaxed) > 0 {
+            return 0;
+        }
+        (self.total() / 4).saturating_sub(self.used()) / 64
+    }
+
+    /// Fails if a client's input of this size could never be admitted.
+    pub fn check_input(&self, bytes: usize) -> Result<(), NoMemory> {
+        let limit = self.total();
+        if bytes > limit {
+            Err(NoMemory::Ever { limit })
+        } else {
+            Ok(())
+        }
+    }
+
+    pub fn nothing(self: &Arc<Self>) -> Reservation {
+        Reservation {
+            budget: Arc::clone(self),
+            bytes: 0,
+            is_small: true,
+        }
+    }
+}
+
+/// Bytes of the budget, which are returned when this is dropped.
+#[derive(Debug)]
+pub(crate) struct Reservation {
+    budget: Arc<MemoryBudget>,
+    bytes: usize,
+    is_small: bool,
+}
+
+impl Reservation {
+    pub fn bytes(&self) -> usize {
+        self.bytes
+    }
+
+    /// Changes the size, unless the bytes are not free. What is stored must stay readable, so a size beyond the
+    /// budget takes all that large requests may have.
+    pub fn try_resize(&mut self, bytes: usize) -> bool {
+        let bytes = self.charge_for(bytes);
+        if bytes <= self.bytes {
+            self.release(self.bytes - bytes);
+            return true;
+        }
+
+        let fits_pool = !self.is_small || bytes <= SMALL_BYTES_MAX;
+        if !(fits_pool && self.pool().try_take(bytes - self.bytes)) {
+            if !(self.is_small && self.budget.large.try_take(bytes)) {
+                return false;
+            }
+            self.release(self.bytes);
+            self.is_small = false;
+        }
+        self.bytes = bytes;
+        true
+    }
+
+    /// Changes the size, and waits if the bytes are not free. A request that waits gives up what it has, so that no two
+    /// wait for each other. So the caller must not be using that any more.
+    pub async fn resize(&mut self, bytes: usize) -> Result<(), NoMemory> {
+        let must_queue =
+            bytes > SMALL_BYTES_MAX.max(self.bytes) && self.budget.waiting.load(Ordering::SeqCst) > 0;
+        if !must_queue && self.try_resize(bytes) {
+            return Ok(());
+        }
+
+        self.release(self.bytes);
+        let waited = Box::pin(timeout(WAIT_MAX, self.wait_for(bytes))).await;
+        waited.map_err(|_| self.refusal())
+    }
+
+    /// Like [`Self::resize`], for bytes that are still in use. Waits only if there are none yet.
+    pub async fn grow(&mut self, bytes: usize) -> Result<(), NoMemory> {
+        if self.bytes == 0 {
+            self.resize(bytes).await
+        } else if bytes <= self.bytes || self.try_resize(bytes) {
+            Ok(())
+        } else {
+            Err(self.refusal())
+        }
+    }
+
+    /// Charges bytes that exist already, even beyond the budget. Other requests then wait until they are gone.
+    pub fn force_resize(&mut self, bytes: usize) {
+        if !self.try_resize(bytes) {
+            self.release(self.bytes);
+            self.is_small = false;
+            self.bytes = bytes;
+            self.budget.large.used.fetch_add(bytes, Ordering::SeqCst);
+        }
+    }
+
+    pub fn take(&mut self) -> Self {
+        let nothing = self.budget.nothing();
+        std::mem::replace(self, nothing)
+    }
+
+    async fn wait_for(&mut self, bytes: usize) {
+        let budget = Arc::clone(&self.budget);
+        let _waiting = Waiting::begin(&budget.waiting);
+        let _turn = if bytes > SMALL_BYTES_MAX {
+            Some(budget.turn.lock().await)
+        } else {
+            None
+        };
+        loop {
+            let freed = budget.freed.notified();
+            if self.try_resize(bytes) {
+                return;
+            }
+            freed.await;
+        }
+    }
+
+    fn charge_for(&self, bytes: usize) -> usize {
+        if bytes <= UNCHARGED_BYTES {
+            0
+        } else {
+            bytes.min(self.budget.large.total)
+        }
+    }
+
+    fn pool(&self) -> &Pool {
+        if self.is_small {
+            &self.budget.small
+        } else {
+            &self.budget.large
+        }
+    }
+
+    fn refusal(&self) -> NoMemory {
+        let limit = self.budget.total();
+        NoMemory::Now { limit }
+    }
+
+    fn release(&mut self, bytes: usize) {
+        if bytes == 0 {
+            return;
+        }
+        self.pool().used.fetch_sub(bytes, Ordering::SeqCst);
+        self.bytes -= bytes;
+        self.is_small |= self.bytes == 0;
+        if self.budget.waiting.load(Ordering::SeqCst) > 0 {
+            self.budget.freed.notify_waiters();
+        }
+    }
+}
+
+impl Drop for Reservation {
+    fn drop(&mut self) {
+        self.release(self.bytes);
+    }
+}
+
+/// Counts a waiting request until it is served or cancelled.
+struct Waiting<'a>(&'a AtomicUsize);
+
+impl<'a> Waiting<'a> {
+    fn begin(count: &'a AtomicUsize) -> Self {
+        count.fetch_add(1, Ordering::SeqCst);
+        Self(count)
+    }
+}
+
+impl Drop for Waiting<'_> {
+    fn drop(&mut self) {
+        self.0.fetch_sub(1, Ordering::SeqCst);
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use futures_util::FutureExt;
+    use tokio::time::Instant;
+
+    use super::*;
+
+    const MIB: usize = 1 << 20;
+
+    fn holding(budget: &Arc<MemoryBudget>, bytes: usize) -> Reservation {
+        let mut reservation = budget.nothing();
+        assert!(reservation.try_resize(bytes));
+        reservation
+    }
+
+    #[tokio::test(start_paused = true)]
+    async fn large_requests_are_refused_after_a_wait_while_small_ones_pass() {
+        let budget = MemoryBudget::new(8 * MIB);
+        let _all = holding(&budget, 100 * MIB);
+        let began = Instant::now();
+
+        let small: Vec<_> = (0..4).map(|_| holding(&budget, SMALL_BYTES_MAX)).collect();
+        assert_eq!(budget.nothing().resize(UNCHARGED_BYTES).await, Ok(()));
+        assert_eq!(began.elapsed(), Duration::ZERO);
+        drop(small);
+
+        let refused = budget.nothing().resize(MIB).await;
+        assert_eq!(refused, Err(NoMemory::Now { limit: 8 * MIB }));
+        assert_eq!(began.elapsed(), WAIT_MAX);
+    }
+
+    #[tokio::test(start_paused = true)]
+    async fn waiting_requests_are_served_in_order() {
+        let budget = MemoryBudget::new(8 * MIB);
+        let held = holding(&budget, 5 * MIB);
+        let [mut first, mut second] = [budget.nothing(), budget.nothing()];
+        let mut first = Box::pin(first.resize(4 * MIB));
+        let mut second = Box::pin(second.resize(MIB));
+
+        assert_eq!((&mut first).now_or_never(), None);
+        assert_eq!((&mut second).now_or_never(), None, "it would fit");
+        assert_eq!(budget.spare(), 0);
+        drop(held);
+        assert_eq!([first.await, second.await], [Ok(()), Ok(())]);
+    }
+
+    #[tokio::test(start_paused = true)]
+    async fn a_request_that_uses_its_bytes_does_not_wait_for_more() {
+        let budget = MemoryBudget::new(8 * MIB);
+        let _other = holding(&budget, 4 * MIB);
+        let mut own = holding(&budget, 2 * MIB);
+        let refused = own.grow(4 * MIB).now_or_never();
+        assert_eq!(refused, Some(Err(NoMemory::Now { limit: 8 * MIB })));
+        assert_eq!(own.bytes(), 2 * MIB);
+    }
+
+    cartwheel_laws::laws! {
+        fn only_forced_bytes_exceed_the_budget_and_all_are_returned(steps: Vec<(u8, u8, bool)>) -> bool {
+            let budget = MemoryBudget::new(MIB);
+            let mut held: Vec<_> = (0..8).map(|_| budget.nothing()).collect();
+            let mut has_forced = false;
+            let is_exact = steps.into_iter().all(|(index, size, is_forced)| {
+                let reservation = &mut held[usize::from(index % 8)];
+                let bytes = usize::from(size).pow(2) * 20;
+                if is_forced && index > 240 {
+                    has_forced = true;
+                    reservation.force_resize(bytes);
+                } else {
+                    reservation.try_resize(bytes);
+                }
+                let used = budget.used();
+                used == held.iter().map(Reservation::bytes).sum::<usize>() && (has_forced || used <= MIB)
+            });
+            drop(held);
+            is_exact && budget.used() == 0
+        }
+    }
+}
