@@ -176,7 +176,7 @@ fn all_bodies_share_a_limit() {
     let head = "PUT /buckets/b/keys/k HTTP/1.1\r\nHost: n1\r\nContent-Type: text/plain\r\nContent-Length: \
          1000000\r\n\r\n";
     let mut slow = Vec::new();
-    let body = "b".repeat(20);
+    let body = "b".repeat(200_000);
     wait_until("there is no room for another", || {
         let mut one = TcpStream::connect(node.http).expect("connected");
         drop(
@@ -188,6 +188,8 @@ fn all_bodies_share_a_limit() {
             response.status == 503 && response.body.contains("bodies_bytes_max is 1000000 bytes")
         })
     });
+    let small = put(node.http, "/buckets/b/keys/m", None, "milk");
+    assert_eq!(small.expect("answered").status, 204);
     drop(slow);
     wait_until("there is room again", || {
         put(node.http, "/buckets/b/keys/l", None, &body).is_ok_and(|response| response.status == 204)

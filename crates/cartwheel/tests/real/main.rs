@@ -44,6 +44,7 @@ mod listings;
 mod log;
 mod lost_data;
 mod membership;
+mod memory_budget;
 mod monitoring;
 mod object;
 mod old_copy;
