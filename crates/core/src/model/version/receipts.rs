@@ -227,10 +227,10 @@ impl Siblings {
     fn decides_without_receipts(&self, version: &Version, policy: Policy) -> bool {
         // An import or undelete gives a write new dots in order to outlive its tombstone.
         let is_restored = version.dot.actor != version.dot.actor.before_renaming();
-        let decides = |ours: &Version| {
+        let replaces = |ours: &Version| {
             let wins = policy != Policy::LastWriteWins || ours.written_at > version.written_at;
-            ours.dot == version.dot || (wins && ours.past.contains(version.dot))
+            wins && ours.past.contains(version.dot)
         };
-        is_restored || self.versions().iter().any(decides)
+        is_restored || self.by_dot(version.dot).is_some() || self.versions().iter().any(replaces)
     }
 }

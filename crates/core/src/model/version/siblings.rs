@@ -166,12 +166,25 @@ impl Siblings {
         versions.sort_by_key(|version| version.dot);
         versions.dedup_by_key(|version| version.dot);
 
-        let keep: Vec<bool> = versions
+        // The highest dot of each of their actors in any causal history.
+        let mut replaced: Vec<Dot> = versions
             .iter()
-            .map(|version| !is_superseded(version.dot, &versions))
+            .map(|version| Dot {
+                counter: 0,
+                ..version.dot
+            })
             .collect();
-        let mut keep = keep.into_iter();
-        versions.retain(|_| keep.next().unwrap_or(false));
+        replaced.dedup();
+        for dot in versions.iter().flat_map(|version| version.past.entries()) {
+            if let Ok(index) = replaced.binary_search_by_key(&dot.actor, |highest| highest.actor) {
+                replaced[index].counter = replaced[index].counter.max(dot.counter);
+            }
+        }
+
+        versions.retain(|Version { dot, .. }| {
+            let index = replaced.partition_point(|highest| highest.actor < dot.actor);
+            dot.counter > replaced[index].counter
+        });
         Self(Arc::from(versions))
     }
 
@@ -416,12 +429,7 @@ impl Siblings {
             return self.merge_last_write_wins(other);
         }
 
-        let equals_other = kept + added == other.0.len()
-            && (kept == 0
-                || self
-                    .kept_by(other)
-                    .all(|ours| other.by_dot(ours.dot) == Some(ours)));
-        if equals_other {
+        if kept == 0 && added == other.0.len() {
             return other.clone();
         }
 
@@ -450,6 +458,9 @@ impl Siblings {
     /// against B. Only the history of that copy of A shows that B has lost, so without it B would reappear.
     fn with_pasts_of<'a>(mut self, versions: impl Iterator<Item = &'a Version>) -> Self {
         for replaced in versions.filter(|version| version.past.entries().len() < LONG_PAST_ENTRIES) {
+            if self.by_dot(replaced.dot).is_some() {
+                continue;
+            }
             let is_successor = |version: &Version| version.past.contains(replaced.dot);
             let Some(index) = self.0.iter().position(is_successor) else {
                 continue;
@@ -467,7 +478,8 @@ impl Siblings {
     }
 
     pub(super) fn by_dot(&self, dot: Dot) -> Option<&Version> {
-        self.0.iter().find(|version| version.dot == dot)
+        let index = self.0.binary_search_by_key(&dot, |version| version.dot).ok()?;
+        Some(&self.0[index])
     }
 
     fn merge_last_write_wins(&self, other: &Self) -> Self {

@@ -98,8 +98,16 @@ impl VersionVector {
                 .reserve(other.dots.len() + usize::from(!other.is_empty()));
             self.dots.extend_from_slice(&other.dots);
         } else {
+            // Inserting each new actor in its place would be quadratic.
+            let known = self.dots.len();
             for &dot in &other.dots {
-                self.insert(dot);
+                match self.dots[..known].binary_search_by_key(&dot.actor, |entry| entry.actor) {
+                    Ok(index) => self.dots[index].counter = self.dots[index].counter.max(dot.counter),
+                    Err(_) => self.dots.push(dot),
+                }
+            }
+            if self.dots.len() > known {
+                self.dots.sort();
             }
         }
 
