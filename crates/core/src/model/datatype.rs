@@ -34,6 +34,7 @@ mod map;
 mod merged_value;
 mod op;
 mod op_run;
+mod own_bytes;
 mod register;
 mod removed_counts;
 pub(crate) mod request_log;
@@ -216,6 +217,14 @@ impl DataType {
         matches!(self.state, Form::Large(_))
     }
 
+    /// Returns whether a count in this value remembers request IDs itself, instead of leaving them to the log.
+    pub fn has_ids_in_counts(&self) -> bool {
+        match &self.state {
+            Form::Small(State::Counter(counter)) => counter.remembered().next().is_some(),
+            state => state.has_ids_in_counts(),
+        }
+    }
+
     /// Returns the removes that are waiting for missing dots.
     pub fn deferred(&self) -> &DeferredRemovals {
         &self.deferred
@@ -321,7 +330,7 @@ impl DataType {
         let removed = run.removed.finish();
         let log = run.recorder.finish(&self.clock);
         if let Some(seen) = &removable {
-            self.remove_missed_attempts(&removals, seen);
+            self.remove_missed_attempts(&removals.iter(), seen);
         }
 
         let max = edit.limits.deferred_max;

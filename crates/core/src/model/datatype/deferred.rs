@@ -154,12 +154,10 @@ impl DeferredRemovals {
         }
     }
 
-    /// Returns each remove, with the dots that it is waiting for.
-    pub(super) fn removals(&self) -> impl Iterator<Item = (VersionVector, &Removal)> {
-        self.0.iter().flat_map(|(dots, removals)| {
-            let dots: VersionVector = dots.iter().copied().collect();
-            removals.iter().map(move |removal| (dots.clone(), removal))
-        })
+    /// Returns the dots that removes are waiting for, each with those removes.
+    pub(super) fn groups(&self) -> impl Iterator<Item = (VersionVector, &BTreeSet<Removal>)> {
+        let groups = self.0.iter();
+        groups.map(|(dots, removals)| (dots.iter().copied().collect(), removals))
     }
 
     pub(super) fn remove_completed(&mut self, clock: &VersionVector) {
@@ -173,13 +171,15 @@ impl Form {
     pub(super) fn apply_removals(&mut self, deferred: &DeferredRemovals) {
         self.change(
             |selection| {
-                for (_, removal) in deferred.removals() {
+                for removal in deferred.0.values().flatten() {
                     selection.add_removal(removal);
                 }
             },
             |state| {
-                for (seen, removal) in deferred.removals() {
-                    state.remove_known(removal, &seen);
+                for (seen, removals) in deferred.groups() {
+                    for removal in removals {
+                        state.remove_known(removal, &seen);
+                    }
                 }
             },
         );

@@ -92,7 +92,7 @@ impl FieldValue {
         }
     }
 
-    fn with_values(&self, convert: &dyn Fn(&Bytes) -> Bytes) -> Self {
+    pub(super) fn with_values(&self, convert: &dyn Fn(&Bytes) -> Bytes) -> Self {
         match self {
             Self::Register(Register(values)) => Self::Register(Register(
                 values.iter().map(|(dot, value)| (*dot, convert(value))).collect(),

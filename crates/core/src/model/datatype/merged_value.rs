@@ -106,8 +106,8 @@ impl MergedValue {
                 merged.remove_attempts_missed_by(value);
             }
         }
-        for (awaited, removal) in self.removed.deferred().iter().flat_map(|all| all.removals()) {
-            merged.remove_missed_attempts(core::slice::from_ref(removal), &awaited);
+        for (awaited, removals) in self.removed.deferred().iter().flat_map(|all| all.groups()) {
+            merged.remove_missed_attempts(&removals.iter(), &awaited);
         }
     }
 

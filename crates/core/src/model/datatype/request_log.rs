@@ -16,42 +16,55 @@
 //! [forgotten](retention) it. A release that does not know the log thus forgets all entries, and nothing
 //! else.
 
+mod chunks;
+mod delta;
 mod increments;
+#[cfg(test)]
+mod laws;
 mod missed_attempts;
 mod places;
 mod recorder;
 mod removed_increments;
 mod retention;
+mod search;
 #[cfg(test)]
 mod tests;
 mod withdrawal;
 
+use alloc::boxed::Box;
+use alloc::collections::BTreeSet;
 use alloc::sync::Arc;
 use alloc::vec::Vec;
+use core::fmt;
 use core::hash::{Hash, Hasher};
 
 use bytes::Bytes;
+use once_cell::race::OnceBox;
 
+use self::chunks::{Aligned, Builder, Chunk, align};
 pub(super) use self::places::PlaceHash;
 pub(super) use self::recorder::Recorder;
 use super::Field;
-use crate::model::encodings::attempt::RequestHash;
-use crate::model::id::RequestId;
 use crate::model::version::{Dot, VersionVector};
 
-/// The typical encoded sizes of an entry, an amount, a dot, and a field without its name.
-const ENTRY_BYTES: u64 = 14;
-const AMOUNT_BYTES: u64 = 2;
-const DOT_BYTES: u64 = 5;
+/// The typical encoded size of a field without its name.
 const FIELD_BYTES: u64 = 8;
 
-/// The recent requests of one value, sorted by dot. It is cheap to clone.
-#[derive(Clone, Debug, Default, PartialEq, Eq)]
-pub struct RequestLog {
-    entries: Arc<[Arc<LoggedRequest>]>,
-    checksum: u64,
+/// The recent requests of one value, sorted by dot. It is cheap to clone, and shares most of its memory with
+/// the logs that it was made from.
+#[derive(Clone, Default)]
+pub struct RequestLog(Option<Arc<Content>>);
+
+/// A log that is not empty.
+#[derive(Default)]
+struct Content {
+    chunks: Vec<Arc<Chunk>>,
+    len: usize,
     bytes: u64,
     increments_bytes: u64,
+    /// These two take a pass over all entries, which most intermediate logs never need.
+    checksum: OnceBox<u64>,
+    repeated_increments: OnceBox<BTreeSet<u64>>,
 }
 
 /// One attempt of a request.
@@ -131,7 +144,7 @@ impl RequestEffect {
 
 impl LoggedRequest {
     /// Returns what distinguishes the copies of one entry. The later copy has the greater value.
-    pub fn edition(&self) -> (u64, bool) {
+    fn edition(&self) -> (u64, bool) {
         (self.effect.revision, self.effect.is_withdrawn)
     }
 
@@ -149,108 +162,151 @@ impl RequestLog {
         entries.sort_by_key(|entry| entry.dot);
         entries.dedup_by_key(|entry| entry.dot);
 
-        let mut log = Self::default();
-        let mut counters: Option<Arc<CounterPaths>> = None;
-        for entry in &mut entries {
-            // The requests to one map tend to change the same counters, so neighbours share that list.
-            if entry.has_increments() {
-                match &counters {
-                    Some(shared) if Arc::ptr_eq(shared, &entry.effect.counters) => {}
-                    Some(shared) if *shared == entry.effect.counters => {
-                        entry.effect_mut().counters = Arc::clone(shared);
-                    }
-                    _ => {
-                        log.increments_bytes += entry.effect.counters.bytes;
-                        counters = Some(Arc::clone(&entry.effect.counters));
-                    }
-                }
+        let mut log = Builder::default();
+        log.extend(entries);
+        log.finish()
+    }
+
+    fn of_chunks(chunks: Vec<Arc<Chunk>>) -> Self {
+        if chunks.is_empty() {
+            return Self::default();
+        }
+
+        let mut content = Content::default();
+        let mut counters = None;
+        for chunk in &chunks {
+            content.len += chunk.entries.len();
+            content.bytes += chunk.bytes;
+            content.increments_bytes += chunk.increments_bytes;
+            if let Some([first, last]) = &chunk.counters
+                && counters.replace(last) != Some(first)
+            {
+                content.increments_bytes += first.bytes;
             }
-            log.add_to_totals(entry);
         }
-
-        log.bytes += log.increments_bytes;
-        log.entries = entries.into();
-        log
+        content.bytes += content.increments_bytes;
+        content.chunks = chunks;
+        Self(Some(Arc::new(content)))
     }
 
-    fn add_to_totals(&mut self, entry: &LoggedRequest) {
-        let effect = &entry.effect;
-        let dots =
-            effect.seen.entries().len() + effect.replaced.len() + effect.replaced_earlier.entries().len();
-        self.bytes += ENTRY_BYTES + DOT_BYTES * dots as u64 + size_of_val(&effect.overwrites[..]) as u64;
-        self.increments_bytes += AMOUNT_BYTES * effect.amounts.len() as u64;
-        self.increments_bytes += effect.count_gaps.len().saturating_sub(1) as u64;
-
-        for word in [
-            entry.request,
-            entry.dot.actor.node.0 ^ entry.dot.actor.sequence,
-            entry.dot.counter,
-            effect.revision,
-            effect.is_withdrawn.into(),
-        ] {
-            self.checksum = (self.checksum ^ word)
-                .wrapping_mul(0x9e37_79b9_7f4a_7c15)
-                .rotate_left(29);
-        }
+    fn chunks(&self) -> &[Arc<Chunk>] {
+        self.0.as_ref().map_or(&[], |content| &content.chunks)
     }
 
-    pub fn entries(&self) -> &[Arc<LoggedRequest>] {
-        &self.entries
+    pub fn entries(&self) -> impl DoubleEndedIterator<Item = &Arc<LoggedRequest>> + Clone {
+        self.chunks().iter().flat_map(|chunk| &chunk.entries)
+    }
+
+    pub fn len(&self) -> usize {
+        self.0.as_ref().map_or(0, |content| content.len)
     }
 
     pub fn is_empty(&self) -> bool {
-        self.entries.is_empty()
+        self.0.is_none()
     }
 
     /// Returns a hash that tells the logs of one key apart. Deltas store it, so it must never change.
     pub fn checksum(&self) -> u64 {
-        self.checksum
+        let Some(content) = &self.0 else { return 0 };
+        *content.checksum.get_or_init(|| {
+            let mix = |sum: u64, word: u64| (sum ^ word).wrapping_mul(0x9e37_79b9_7f4a_7c15).rotate_left(29);
+            let mut sum = 0;
+            for chunk in &content.chunks {
+                let actor = chunk.first().dot.actor;
+                for &[request, counter, revision, is_withdrawn, _] in &chunk.rows {
+                    sum = mix(mix(sum, request), actor.node.0 ^ actor.sequence);
+                    sum = mix(mix(mix(sum, counter), revision), is_withdrawn);
+                }
+            }
+            Box::new(sum)
+        })
     }
 
     /// Returns the approximate size of the encoded log.
     pub fn bytes(&self) -> u64 {
-        self.bytes
+        self.0.as_ref().map_or(0, |content| content.bytes)
     }
 
     /// Returns the approximate size of the log in memory. Its encoding is never longer than this.
     pub fn memory_bytes(&self) -> u64 {
-        16 * self.bytes
+        16 * self.bytes()
     }
 
     /// Returns the part of [`bytes`](Self::bytes) that grows with the size of the requests.
     pub(super) fn increments_bytes(&self) -> u64 {
-        self.increments_bytes
+        self.0.as_ref().map_or(0, |content| content.increments_bytes)
     }
 
-    /// Returns whether the log has an attempt of `request`.
-    pub fn contains(&self, request: RequestId) -> bool {
-        let RequestHash(request) = RequestHash::of(request);
-        self.entries.iter().any(|entry| entry.request == request)
+    /// Returns this log with `entries`, which must be sorted. They replace those that have the same dots.
+    fn with_entries(&self, entries: impl IntoIterator<Item = Arc<LoggedRequest>>) -> Self {
+        self.edited(entries.into_iter().map(|entry| (entry.dot, Some(entry))))
+    }
+
+    fn without(&self, dots: &BTreeSet<Dot>) -> Self {
+        self.edited(dots.iter().map(|&dot| (dot, None)))
+    }
+
+    /// Sets or removes the entry of each dot in `edits`, which must be sorted.
+    fn edited(&self, edits: impl Iterator<Item = (Dot, Option<Arc<LoggedRequest>>)>) -> Self {
+        let mut edits = edits.peekable();
+        if edits.peek().is_none() {
+            return self.clone();
+        }
+
+        let mut log = Builder::default();
+        for chunk in self.chunks() {
+            while let Some((_, edit)) = edits.next_if(|(dot, _)| *dot < chunk.first().dot) {
+                log.extend(edit);
+            }
+            if edits.peek().is_none_or(|(dot, _)| *dot > chunk.last().dot) {
+                log.push_chunk(chunk);
+                continue;
+            }
+
+            for entry in &chunk.entries {
+                while let Some((_, edit)) = edits.next_if(|(dot, _)| *dot < entry.dot) {
+                    log.extend(edit);
+                }
+                match edits.next_if(|(dot, _)| *dot == entry.dot) {
+                    Some((_, edit)) => log.extend(edit),
+                    None => log.push(Arc::clone(entry)),
+                }
+            }
+        }
+        log.extend(edits.filter_map(|(_, edit)| edit));
+        log.finish()
     }
 
     /// Merges the logs of two values, which have the clocks `clock` and `other_clock`.
     #[must_use]
     pub(super) fn merge(&self, clock: &VersionVector, other: &Self, other_clock: &VersionVector) -> Self {
-        if Arc::ptr_eq(&self.entries, &other.entries) {
-            return self.clone();
-        }
-
-        let mut merged = Vec::with_capacity(self.entries.len());
-        let mut theirs = other.entries.iter().peekable();
-        for own in self.entries() {
-            while let Some(added) = theirs.next_if(|entry| entry.dot < own.dot) {
-                if !clock.contains(added.dot) {
-                    merged.push(Arc::clone(added));
+        let mut merged = Builder::default();
+        for step in align(self, other) {
+            match step {
+                Aligned::Chunk(chunk) => merged.push_chunk(chunk),
+                Aligned::Both(own, copy) if copy.edition() > own.edition() => merged.push(Arc::clone(copy)),
+                Aligned::First(own) if other_clock.contains(own.dot) => {}
+                Aligned::Second(added) if clock.contains(added.dot) => {}
+                Aligned::Both(entry, _) | Aligned::First(entry) | Aligned::Second(entry) => {
+                    merged.push(Arc::clone(entry));
                 }
             }
-            match theirs.next_if(|entry| entry.dot == own.dot) {
-                Some(copy) if copy.edition() > own.edition() => merged.push(Arc::clone(copy)),
-                None if other_clock.contains(own.dot) => {}
-                _ => merged.push(Arc::clone(own)),
-            }
         }
-        merged.extend(theirs.filter(|entry| !clock.contains(entry.dot)).cloned());
-        Self::new(merged)
+        merged.finish()
+    }
+}
+
+impl PartialEq for RequestLog {
+    fn eq(&self, other: &Self) -> bool {
+        self.chunks() == other.chunks()
+    }
+}
+
+impl Eq for RequestLog {}
+
+impl fmt::Debug for RequestLog {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.debug_list().entries(self.entries()).finish()
     }
 }
 
@@ -258,7 +314,7 @@ impl RequestLog {
 impl Hash for RequestLog {
     fn hash<H: Hasher>(&self, state: &mut H) {
         if !self.is_empty() {
-            self.checksum.hash(state);
+            self.checksum().hash(state);
         }
     }
 }

@@ -54,26 +54,16 @@ impl RequestLog {
 impl DataType {
     /// Returns the logged increments whose request is remembered more than once, sorted by request.
     pub(super) fn disputed_requests(&self) -> Vec<Arc<LoggedRequest>> {
-        let counted = || self.log.entries.iter().filter(|entry| entry.has_increments());
-        let mut requests: Vec<u64> = counted().map(|entry| entry.request).collect();
-        requests.sort_unstable();
-
-        let pairs = requests.windows(2).filter(|pair| pair[0] == pair[1]);
-        let mut repeated: BTreeSet<u64> = pairs.map(|pair| pair[0]).collect();
-        if !requests.is_empty() && self.state.has_ids_in_counts() {
-            let counters = paths_of(counted())
+        let mut repeated = self.log.repeated_increments();
+        if self.log.increments_bytes() > 0 && self.state.has_ids_in_counts() {
+            let counters = paths_of(self.log.entries())
                 .into_iter()
                 .filter_map(|path| self.state.counter(path));
-            for count in counters.flat_map(|counter| counter.0.values()) {
-                let own = count.recent.iter().map(|recent| recent.request);
-                repeated.extend(own.filter(|request| requests.binary_search(request).is_ok()));
-            }
+            repeated.extend(counters.flat_map(Counter::remembered).map(|known| known.request));
         }
 
-        let mut disputed: Vec<_> = counted()
-            .filter(|entry| repeated.contains(&entry.request))
-            .cloned()
-            .collect();
+        let attempts = self.log.attempts_of(repeated).into_iter();
+        let mut disputed: Vec<_> = attempts.filter(|entry| entry.has_increments()).cloned().collect();
         disputed.sort_by_key(|entry| entry.request);
         disputed
     }

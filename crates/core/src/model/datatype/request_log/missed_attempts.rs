@@ -37,12 +37,12 @@ struct MissedAttempts<'a> {
 
 impl DataType {
     /// Applies `removals` to the attempts that their context `seen` has missed.
-    pub(in crate::model::datatype) fn remove_missed_attempts(
+    pub(in crate::model::datatype) fn remove_missed_attempts<'a>(
         &mut self,
-        removals: &[Removal],
+        removals: &(impl ExactSizeIterator<Item = &'a Removal> + Clone),
         seen: &VersionVector,
     ) {
-        if removals.is_empty() {
+        if removals.len() == 0 {
             return;
         }
         let Some(missed) = self.log.attempts_missed_by(seen, &self.log) else {
@@ -50,9 +50,13 @@ impl DataType {
         };
 
         self.state.change(
-            |selection| removals.iter().for_each(|removal| selection.add_removal(removal)),
+            |selection| {
+                removals
+                    .clone()
+                    .for_each(|removal| selection.add_removal(removal))
+            },
             |state| {
-                for removal in removals {
+                for removal in removals.clone() {
                     missed.apply(removal, state);
                 }
             },
@@ -61,8 +65,8 @@ impl DataType {
 
     /// Applies the removes in `version`, which has been merged into this value, to the attempts that it has missed.
     pub(in crate::model::datatype) fn remove_attempts_missed_by(&mut self, version: &Self) {
-        for (awaited, removal) in version.deferred.removals() {
-            self.remove_missed_attempts(core::slice::from_ref(removal), &awaited);
+        for (awaited, removals) in version.deferred.groups() {
+            self.remove_missed_attempts(&removals.iter(), &awaited);
         }
 
         let Some(missed) = self.log.attempts_missed_by(&version.clock, &version.log) else {
@@ -108,8 +112,7 @@ impl RequestLog {
     /// Returns the attempts outside `seen` whose requests are within it, by its receipts, its attempt entries or
     /// the log `known`, or `None` if there are none.
     fn attempts_missed_by<'a>(&'a self, seen: &VersionVector, known: &'a Self) -> Option<MissedAttempts<'a>> {
-        let retries = self.entries.iter().chain(known.entries());
-        let retries = retries.filter(|entry| entry.effect.attempt > 0);
+        let retries = self.retries().chain(known.retries());
         let mut requests: BTreeSet<u64> = seen.attempts().iter().map(|attempt| attempt.request.0).collect();
         let mut numbered = requests.clone();
         numbered.extend(retries.map(|entry| entry.request));
@@ -119,8 +122,8 @@ impl RequestLog {
 
         // A deferred remove keeps only a part of its context, but has also seen what those attempts overwrote.
         let mut covered = seen.clone();
-        for entry in known.entries() {
-            if numbered.contains(&entry.request) && seen.contains(entry.dot) {
+        for entry in known.attempts_of(numbered.iter().copied()) {
+            if seen.contains(entry.dot) {
                 requests.insert(entry.request);
                 entry.overwritten(None).for_each(|dot| covered.insert(dot));
             }
@@ -128,14 +131,14 @@ impl RequestLog {
 
         let is_missed = |entry: &&LoggedRequest| {
             let write = WriteHash::of_update(RequestHash(entry.request));
-            let has_receipt = numbered.contains(&entry.request) && seen.receipts().contains(write);
+            let has_receipt = seen.receipts().contains(write);
             // An import gives a write new dots in order to outlive its removal.
             let is_imported = entry.dot.actor != entry.dot.actor.before_renaming();
             (requests.contains(&entry.request) || has_receipt) && !seen.contains(entry.dot) && !is_imported
         };
         let entries: Vec<&LoggedRequest> = self
-            .entries
-            .iter()
+            .attempts_of(numbered)
+            .into_iter()
             .map(|entry| &**entry)
             .filter(is_missed)
             .collect();
@@ -190,9 +193,12 @@ impl MissedAttempts<'_> {
     /// Returns whether an attempt of `request` is among the dots `kept` at `place`, or was only overwritten there.
     /// Two requests can each overwrite an attempt of the other, so to take that for a remove could lose both.
     fn is_not_removed(&self, request: u64, place: PlaceHash, kept: &[Dot]) -> bool {
-        let entries = self.known.entries();
-        let is_overwritten = |dot| entries.iter().any(|other| other.has_overwritten(dot, place));
-        let mut attempts = entries.iter().filter(|entry| entry.request == request);
+        let is_overwritten = |dot| {
+            self.known
+                .entries()
+                .any(|other| other.has_overwritten(dot, place))
+        };
+        let mut attempts = self.known.attempts_of([request]).into_iter();
         attempts.any(|attempt| kept.contains(&attempt.dot) || is_overwritten(attempt.dot))
     }
 

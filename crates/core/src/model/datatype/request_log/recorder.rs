@@ -18,7 +18,9 @@ const REPLACED_MAX: usize = OVERWRITES_MAX;
 pub(in crate::model::datatype) struct Recorder<'a> {
     edit: &'a Edit<'a>,
     request: u64,
-    entries: Vec<Arc<LoggedRequest>>,
+    log: RequestLog,
+    /// The entries that the operation has changed or added.
+    changed: BTreeMap<Dot, Arc<LoggedRequest>>,
     /// The entries that counters must know: the disputed ones, and the earlier attempts of this request.
     relevant: Vec<Arc<LoggedRequest>>,
     /// The increments that the editing actor has yet to subtract.
@@ -42,21 +44,18 @@ impl<'a> Recorder<'a> {
     /// Starts the entry of `edit`. `deleted` is what the siblings of `value` have deleted.
     pub fn new(value: &DataType, edit: &'a Edit<'a>, deleted: &VersionVector) -> Self {
         let RequestHash(request) = RequestHash::of(edit.request);
-        let entries = value.log.entries.to_vec();
 
         let mut relevant = value.disputed_requests();
         relevant.retain(|entry| entry.request != request);
-        relevant.extend(entries.iter().filter(|entry| entry.request == request).cloned());
+        relevant.extend(value.log.attempts_of([request]).into_iter().cloned());
 
         let mut removed = value.removed_increments(deleted, edit.retries);
         removed.retain(|increment| increment.attempt.actor == edit.dot.actor);
 
         let memory = if edit.limits.logs_requests {
-            let own = entries
-                .iter()
-                .filter(|entry| entry.dot.actor.node == edit.dot.actor.node && entry.has_increments());
+            let own = value.log.chunks_of(edit.dot.actor.node);
             Memory::Log {
-                requests: own.count(),
+                requests: own.map(|chunk| chunk.counted.len()).sum(),
             }
         } else {
             Memory::Counts
@@ -65,7 +64,8 @@ impl<'a> Recorder<'a> {
         Self {
             edit,
             request,
-            entries,
+            log: value.log.clone(),
+            changed: BTreeMap::new(),
             relevant,
             removed,
             memory,
@@ -136,13 +136,19 @@ impl<'a> Recorder<'a> {
 
     /// Sets the amount at `path` for those requests of the editing actor that are `is_selected`.
     fn revise(&mut self, path: &[Field], amount: Option<i64>, is_selected: impl Fn(u64) -> bool) {
-        for entry in &mut self.entries {
-            if entry.dot.actor == self.edit.dot.actor
+        let actor = self.edit.dot.actor;
+        let counted = self
+            .log
+            .chunks_of(actor.node)
+            .filter(|chunk| !chunk.counted.is_empty());
+        for entry in counted.flat_map(|chunk| &chunk.entries) {
+            if entry.dot.actor == actor
                 && is_selected(entry.request)
                 && let Some(index) = entry.effect.counters.position(path)
-                && entry.effect.amounts[index].is_some()
+                && self.changed.get(&entry.dot).unwrap_or(entry).effect.amounts[index].is_some()
             {
-                let effect = entry.effect_mut();
+                let changed = self.changed.entry(entry.dot).or_insert_with(|| Arc::clone(entry));
+                let effect = changed.effect_mut();
                 effect.amounts[index] = amount;
                 effect.revision += 1;
             }
@@ -159,7 +165,7 @@ impl<'a> Recorder<'a> {
             Op::Counter(_) => false,
         };
         if !writes_content || !edit.limits.logs_requests || edit.request.is_anonymous() {
-            return RequestLog::new(self.entries);
+            return self.log.with_entries(self.changed.into_values());
         }
 
         let mut count_gaps: Vec<u64> = self.increments.values().map(|increment| increment.gap).collect();
@@ -196,13 +202,14 @@ impl<'a> Recorder<'a> {
             revision: 0,
             is_withdrawn: false,
         };
-        self.entries.push(Arc::new(LoggedRequest {
+        let entry = LoggedRequest {
             dot: edit.dot,
             request: self.request,
             second: edit.second,
             effect: Arc::new(effect),
-        }));
-        RequestLog::new(self.entries)
+        };
+        self.changed.insert(edit.dot, Arc::new(entry));
+        self.log.with_entries(self.changed.into_values())
     }
 }
 

@@ -4,10 +4,11 @@
 //! was counted twice: readers subtract the amount, the actor does so for good with its next increment of that
 //! counter, and the log keeps the entries until then.
 
-use alloc::collections::BTreeSet;
+use alloc::collections::{BTreeMap, BTreeSet};
+use alloc::sync::Arc;
 use alloc::vec::Vec;
 
-use super::{LoggedRequest, RequestLog};
+use super::LoggedRequest;
 use crate::model::datatype::counter::CountedRequest;
 use crate::model::datatype::{DataType, Field};
 use crate::model::encodings::attempt::{Attempts, RequestHash};
@@ -45,19 +46,20 @@ impl DataType {
         );
 
         // A response is merged again by the protocol that encodes it, which must find nothing to subtract.
-        let mut entries = self.log.entries.to_vec();
+        let mut changed = BTreeMap::new();
         for RemovedIncrement { path, attempt } in &removed {
             let dot = Dot {
                 actor: attempt.actor,
                 counter: attempt.counter,
             };
-            if let Ok(row) = entries.binary_search_by_key(&dot, |entry| entry.dot)
-                && let Some(index) = entries[row].effect.counters.position(path)
+            if let Some(entry) = self.log.entry(dot)
+                && let Some(index) = entry.effect.counters.position(path)
             {
-                entries[row].effect_mut().amounts[index] = Some(0);
+                let entry = changed.entry(dot).or_insert_with(|| Arc::new(entry.clone()));
+                entry.effect_mut().amounts[index] = Some(0);
             }
         }
-        readable.log = RequestLog::new(entries);
+        readable.log = self.log.with_entries(changed.into_values());
         Some(readable)
     }
 
@@ -66,8 +68,7 @@ impl DataType {
         deleted: &VersionVector,
         retries: Attempts<'_>,
     ) -> Vec<RemovedIncrement> {
-        let counted = || self.log.entries.iter().filter(|entry| entry.has_increments());
-        if counted().next().is_none() {
+        if self.log.increments_bytes() == 0 {
             return Vec::new();
         }
 
@@ -76,13 +77,15 @@ impl DataType {
             .iter()
             .map(|attempt| attempt.request.0)
             .collect();
-        let logged_retries = self.log.entries.iter().filter(|entry| entry.effect.attempt > 0);
         let mut numbered = deleted_retries.clone();
         numbered.extend(retries.iter().map(|attempt| attempt.request.0));
-        numbered.extend(logged_retries.map(|entry| entry.request));
+        numbered.extend(self.log.retries().map(|entry| entry.request));
 
-        let mut entries: Vec<&LoggedRequest> = counted()
-            .filter(|entry| numbered.contains(&entry.request) && !self.has_imported_copy(entry.dot))
+        let mut entries: Vec<&LoggedRequest> = self
+            .log
+            .attempts_of(numbered)
+            .into_iter()
+            .filter(|entry| entry.has_increments() && !self.has_imported_copy(entry.dot))
             .map(|entry| &**entry)
             .collect();
         entries.sort_by_key(|entry| entry.request);

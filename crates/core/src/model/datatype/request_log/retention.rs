@@ -16,7 +16,8 @@ use alloc::collections::BTreeSet;
 use alloc::sync::Arc;
 use alloc::vec::Vec;
 
-use super::{LoggedRequest, RequestLog};
+use super::LoggedRequest;
+use super::chunks::Chunk;
 use crate::model::datatype::counter::KEPT_REQUESTS_MAX;
 use crate::model::datatype::{DataType, Edit};
 use crate::model::limits::KeptIds;
@@ -57,7 +58,17 @@ impl DataType {
         } else {
             forgotten.extend(excess(&counted, latest, latest, &pinned));
             forgotten.extend(excess(&others, latest, latest, &pinned));
-            for entry in self.log.entries() {
+            let may_be_old = |chunk: &&Arc<Chunk>| {
+                let mut seconds = chunk.uncounted_seconds.iter().flatten();
+                seconds.any(|second| second.abs_diff(edit.second) > RECENT_SECONDS)
+            };
+            for entry in self
+                .log
+                .chunks()
+                .iter()
+                .filter(may_be_old)
+                .flat_map(|chunk| &chunk.entries)
+            {
                 let is_old = entry.second.abs_diff(edit.second) > RECENT_SECONDS;
                 if is_old && !entry.has_increments() && !pinned.contains(&entry.dot) {
                     forgotten.insert(entry.dot);
@@ -65,25 +76,16 @@ impl DataType {
             }
         }
 
-        if !forgotten.is_empty() {
-            let kept = self
-                .log
-                .entries
-                .iter()
-                .filter(|entry| !forgotten.contains(&entry.dot));
-            self.log = RequestLog::new(kept.cloned().collect());
-        }
+        self.log = self.log.without(&forgotten);
     }
 
     /// Returns the entries of the editing node, newest first.
     fn own_entries(&self, edit: &Edit<'_>) -> Vec<&LoggedRequest> {
         let actor = edit.dot.actor;
-        let entries = self.log.entries.iter().rev().map(Arc::as_ref);
-        let mut own: Vec<_> = entries
-            .filter(|entry| entry.dot.actor.node == actor.node)
-            .collect();
-        own.sort_by_key(|entry| entry.dot.actor != actor);
-        own
+        let mut chunks: Vec<_> = self.log.chunks_of(actor.node).rev().collect();
+        chunks.sort_by_key(|chunk| chunk.first().dot.actor != actor);
+        let entries = chunks.into_iter().flat_map(|chunk| chunk.entries.iter().rev());
+        entries.map(Arc::as_ref).collect()
     }
 
     /// Returns the entries that stay however old they are: the attempts of numbered retries, and the
@@ -95,10 +97,9 @@ impl DataType {
         retried.extend(removed.iter().map(|increment| increment.attempt.request));
 
         let mut pinned = BTreeSet::new();
-        for entry in self.log.entries() {
-            if retried.contains(&entry.request) || (is_out_of_contact && entry.effect.attempt > 0) {
-                pinned.insert(entry.dot);
-            }
+        pinned.extend(self.log.attempts_of(retried).iter().map(|entry| entry.dot));
+        if is_out_of_contact {
+            pinned.extend(self.log.retries().map(|entry| entry.dot));
         }
         for attempts in self
             .disputed_requests()

@@ -422,7 +422,7 @@ fn an_increment_counts_once_whether_its_ids_are_in_the_log_or_in_the_counts() {
             assert_eq!(b.counts(), [1_000; 2], "{formats:?}");
         }
         assert!(!b.value().state.has_ids_in_counts());
-        assert_eq!(b.value().log.entries().len(), 2 * REQUESTS_MAX);
+        assert_eq!(b.value().log.len(), 2 * REQUESTS_MAX);
     }
 }
 
@@ -435,7 +435,7 @@ fn a_set_forgets_its_requests_after_seconds_unless_a_member_is_out_of_contact() 
             a.second += 10;
             a.apply(request, 0, add("milk"));
         }
-        assert_eq!(a.value().log.entries().len(), expected);
+        assert_eq!(a.value().log.len(), expected);
         assert_eq!(a.value().log.contains(RequestId(1)), limit.is_some());
     }
 }

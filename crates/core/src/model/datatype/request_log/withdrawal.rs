@@ -18,6 +18,7 @@
 //! has also seen what the withdrawn dots under it had overwritten.**
 
 use alloc::collections::{BTreeMap, BTreeSet};
+use alloc::sync::Arc;
 use alloc::vec;
 use alloc::vec::Vec;
 
@@ -70,7 +71,7 @@ impl DataType {
             return rest == earlier.state;
         };
 
-        let retries = self.log.entries.iter().filter(|entry| entry.request == request);
+        let retries = self.log.attempts_of([request]).into_iter();
         let Some(retry) = retries
             .map(|entry| &entry.effect)
             .max_by_key(|effect| effect.attempt)
@@ -125,11 +126,13 @@ impl DataType {
             |state| state.withdraw(&dots, &counts),
         );
 
-        let mut entries = self.log.entries.to_vec();
-        for entry in entries.iter_mut().filter(|entry| dots.contains(&entry.dot)) {
+        let mut withdrawn = Vec::new();
+        for entry in dots.iter().filter_map(|&dot| self.log.entry(dot)) {
+            let mut entry = Arc::new(entry.clone());
             entry.effect_mut().is_withdrawn = true;
+            withdrawn.push(entry);
         }
-        value.log = RequestLog::new(entries);
+        value.log = self.log.with_entries(withdrawn);
         Some(value)
     }
 
@@ -191,7 +194,7 @@ impl RequestLog {
             };
             retries.insert(attempt.request.0, retry);
         }
-        for entry in self.entries.iter().filter(|entry| entry.effect.attempt > 0) {
+        for entry in self.retries() {
             let write = WriteHash::of_update(RequestHash(entry.request));
             let retry = if deleted.receipts().contains(write) {
                 // A delete that has seen one attempt supersedes them all.
@@ -215,8 +218,8 @@ impl RequestLog {
             }
         }
 
-        self.entries
-            .iter()
+        self.attempts_of(retries.keys().copied())
+            .into_iter()
             .filter_map(|entry| Some((&**entry, *retries.get(&entry.request)?)))
             .filter(|(entry, retry)| entry.effect.attempt < retry.attempt)
             .collect()
@@ -228,7 +231,10 @@ impl RequestLog {
         earlier: &[(&LoggedRequest, Retry<'_>)],
         deleted: &VersionVector,
     ) -> BTreeSet<Dot> {
-        let marked = self.entries.iter().filter(|entry| entry.effect.is_withdrawn);
+        if earlier.iter().all(|(entry, _)| entry.effect.is_withdrawn) {
+            return BTreeSet::new();
+        }
+        let marked = self.entries().filter(|entry| entry.effect.is_withdrawn);
         let before: BTreeSet<Dot> = marked.map(|entry| entry.dot).collect();
 
         // Withdrawing one attempt can free another that has overwritten it.
@@ -278,11 +284,6 @@ impl RequestLog {
             }
         }
         true
-    }
-
-    pub(super) fn entry(&self, dot: Dot) -> Option<&LoggedRequest> {
-        let index = self.entries.binary_search_by_key(&dot, |entry| entry.dot).ok()?;
-        Some(&self.entries[index])
     }
 }
 
