@@ -5,6 +5,8 @@
 //! cached. To notice this without remembering every changed key, the cache divides the keys into stripes by
 //! their tokens, and remembers the last commit that changed each stripe.
 
+use std::sync::Arc;
+
 use bytes::Bytes;
 use cartwheel_core::version::{Siblings, Value, Version};
 use cartwheel_core::{Key, Record};
@@ -27,7 +29,7 @@ const RECORD_BYTES: u64 = 512;
 const VERSION_BYTES: u64 = 256;
 /// A data type's memory usage relative to the size of its parts, each of which has its own versions.
 const DATA_TYPE_FACTOR: u64 = 8;
-/// Written records with larger values are not copied into the cache. They are cached on their next read.
+/// Written records with larger plain values are not copied into the cache. They are cached on their next read.
 const COPIED_BYTES_MAX: u64 = 16 << 10;
 
 /// Enough that the commits during one read from a slow disk change only a few stripes.
@@ -171,7 +173,11 @@ fn copy_record(record: &Record, encoded: &Bytes) -> Option<Record> {
     if has_large_value(&record.siblings) {
         return Some(record.clone());
     }
-    if record.siblings.value_bytes() > COPIED_BYTES_MAX {
+    let plain_bytes = |version: &Version| match &version.value {
+        Value::Data(data) => data.len() as u64,
+        Value::Tombstone | Value::DataType(_) => 0,
+    };
+    if record.siblings.versions().iter().map(plain_bytes).sum::<u64>() > COPIED_BYTES_MAX {
         return None;
     }
 
@@ -184,20 +190,16 @@ fn copy_record(record: &Record, encoded: &Bytes) -> Option<Record> {
             }
             Value::Data(data) => Value::Data(Bytes::copy_from_slice(data)),
             Value::Tombstone => Value::Tombstone,
-            Value::DataType(_) => return None,
+            // Its next update begins with a read, which would have to decode the request log.
+            Value::DataType(value) => Value::DataType(Arc::new(value.with_own_bytes())),
         };
-        Some(Version {
+        Version {
             value,
             ..version.clone()
-        })
+        }
     };
 
-    let versions = record
-        .siblings
-        .versions()
-        .iter()
-        .map(copy)
-        .collect::<Option<_>>()?;
+    let versions = record.siblings.versions().iter().map(copy).collect();
     Some(Record {
         siblings: Siblings::from_versions(versions),
         ..record.clone()
@@ -206,6 +208,7 @@ fn copy_record(record: &Record, encoded: &Bytes) -> Option<Record> {
 
 #[cfg(test)]
 mod tests {
+    use cartwheel_core::datatype::{DataType, FieldOp, MapOp, Mutation, Op};
     use cartwheel_core::id::NodeId;
 
     use super::*;
@@ -263,6 +266,33 @@ mod tests {
         assert_eq!(recent.get(&key), None, "deleted");
         recent.note_read(recent.moment(), &key, &old);
         assert_eq!(recent.get(&key), Some(old));
+    }
+
+    #[test]
+    fn a_written_data_type_stays_cached_without_its_network_buffer() {
+        let recent = RecentRecords::default();
+        let key = Key::new(b"b", b"k");
+        let buffer = Bytes::from(vec![7; 1 << 16]);
+        let with_map = |name: Bytes| {
+            let mut version = record(1, &Bytes::new()).siblings.versions()[0].clone();
+            let op = Op::Map(MapOp {
+                removes: Vec::new(),
+                updates: vec![(name.clone(), FieldOp::Register(name))],
+            });
+            let mut map = DataType::new(op.kind());
+            let mutation = Mutation { op, context: None };
+            map.apply(&mutation, version.dot, version.request)
+                .expect("accepted");
+            version.value = Value::DataType(Arc::new(map));
+            Record {
+                siblings: Siblings::from_versions(vec![version]),
+                ..Record::default()
+            }
+        };
+
+        note_replaced(&recent, &key, Some(&with_map(buffer.slice(..10))));
+        assert_eq!(recent.get(&key), Some(with_map(vec![7; 10].into())));
+        assert!(buffer.is_unique());
     }
 
     #[test]
