@@ -17,8 +17,8 @@
 //! startup. Every other frame holds the number of its first input, followed by entries: a relative time, the
 //! digest of the outputs, and the input. Entries are encoded in protobuf, as in `cartwheel-wire`. Large
 //! values that the segment already contains are replaced by their hashes (`repeated_values.rs`). An input
-//! with large sets or maps is written as a [delta](cartwheel_wire::DeltaWriter) against bases in the same
-//! segment.
+//! with large sets or maps, or many request IDs, is written as a [delta](cartwheel_wire::DeltaWriter) against
+//! bases in the same segment.
 //!
 //! An entry also holds a [`Summary`] of each thing that its input completed. With [`Values::None`], or once
 //! the boot can no longer be re-executed, entries have neither input nor digest, and most inputs get no entry

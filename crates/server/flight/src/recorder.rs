@@ -25,7 +25,7 @@ use crate::digest::OutputDigest;
 use crate::entry::{BootStart, Entries, Origin, Values};
 use crate::redact::redact_input;
 use crate::summary::Summarizer;
-use crate::writer::{Writer, segment_bytes};
+use crate::writer::{Writer, segment_bytes, segment_span};
 
 const BATCHES_MAX: usize = 4_096;
 /// The maximum size of the inputs queued for writing, in bytes.
@@ -96,6 +96,8 @@ pub struct Recorder {
     deltas: DeltaWriter,
     /// The total size of the batches that depend on the current delta bases.
     dependent_bytes: u64,
+    /// When the last batch that depends on no bases was flushed.
+    bases_since: Instant,
     limits: Limits,
     /// The queue to the writer thread. `None` only while the recorder is being dropped.
     queue: Option<SyncSender<Entries>>,
@@ -147,8 +149,9 @@ impl Recorder {
             now,
             heartbeat_due: now.monotonic,
             batch: Entries::new(0),
-            deltas: DeltaWriter::default(),
+            deltas: DeltaWriter::default().sharing_request_ids(),
             dependent_bytes: 0,
+            bases_since: now.monotonic,
             limits,
             queue: Some(queue),
             writer: Some(writer),
@@ -249,11 +252,16 @@ impl Recorder {
 
         if batch.needs_bases {
             self.dependent_bytes += batch.bytes() as u64;
+        } else {
+            self.bases_since = self.now.monotonic;
         }
+        // The current segment is never deleted, so old bases would keep its entries beyond their age limit.
+        let age = self.now.monotonic.since(self.bases_since);
+        let is_old = segment_span(self.limits).is_some_and(|span| age >= span / 2);
         // Bases are normally forgotten after half a segment. They must then be written again, so large ones
         // are kept until twice their size has been recorded, or a quarter of the whole recording's limit.
         let bytes_max = (2 * self.deltas.bases_bytes()).min(self.limits.bytes_max / 4);
-        if self.dependent_bytes >= bytes_max.max(segment_bytes(self.limits) / 2) {
+        if is_old || self.dependent_bytes >= bytes_max.max(segment_bytes(self.limits) / 2) {
             self.forget_bases();
         }
 
@@ -302,7 +310,7 @@ impl Recorder {
 
     /// Forgets the delta bases, so that the writer can start a new segment with the next batch.
     fn forget_bases(&mut self) {
-        self.deltas = DeltaWriter::default();
+        self.deltas = DeltaWriter::default().sharing_request_ids();
         self.dependent_bytes = 0;
         self.batch.needs_bases = false;
     }

@@ -30,6 +30,10 @@ pub(crate) fn segment_bytes(limits: Limits) -> u64 {
     (limits.bytes_max / u64::from(SEGMENTS)).clamp(1, SEGMENT_BYTES_MAX)
 }
 
+pub(crate) fn segment_span(limits: Limits) -> Option<Duration> {
+    limits.age_max.map(|age| age / SEGMENTS)
+}
+
 #[derive(Debug)]
 pub(crate) struct Writer {
     ring: Ring,
@@ -70,7 +74,7 @@ impl Writer {
         let mut writer = Self {
             ring,
             segment_bytes,
-            segment_span: limits.age_max.map(|age| age / SEGMENTS),
+            segment_span: segment_span(limits),
             file,
             written: 0,
             head,
@@ -125,15 +129,21 @@ impl Writer {
         let Some(began) = batch.began() else { return Ok(()) };
 
         // The next batches may contain deltas from this one, and must then go into the same segment. They
-        // can fill half a segment before the recorder forgets its bases, so leave room for them.
+        // can fill half a segment, by size or by time, before the recorder forgets its bases, so leave room for them.
         let reserved = if batch.leaves_bases {
             self.segment_bytes / 2
         } else {
             0
         };
         let span = began.monotonic.since(self.head.since.monotonic);
-        let is_full = self.written + reserved >= self.segment_bytes
-            || self.segment_span.is_some_and(|span_max| span >= span_max);
+        let is_old = |span_max| {
+            span >= if batch.leaves_bases {
+                span_max / 2
+            } else {
+                span_max
+            }
+        };
+        let is_full = self.written + reserved >= self.segment_bytes || self.segment_span.is_some_and(is_old);
         let follows_gap = batch.first != self.next;
         // A delta must be in the same segment as its base.
         if follows_gap || (is_full && !batch.needs_bases) {

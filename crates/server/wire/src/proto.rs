@@ -8,10 +8,12 @@
 )]
 
 mod bounded;
+mod counts;
 mod elements;
 pub(crate) mod tags;
 
 pub use bounded::*;
+pub use counts::CountList;
 pub use elements::ElementList;
 
 include!("proto/generated/delta.rs");

@@ -3,10 +3,11 @@
 use std::fs;
 use std::ops::ControlFlow;
 use std::path::{Path, PathBuf};
+use std::time::Duration;
 
 use cartwheel_core::Input;
 use cartwheel_core::time::WallTime;
-use cartwheel_flight::{Limits, Origin, Outcome, Recorder, Segment, Values, find, re_execute};
+use cartwheel_flight::{Item, Limits, Origin, Outcome, Recorder, Segment, Values, find, re_execute};
 use cartwheel_sim::swarm;
 
 use crate::simulated::{UNLIMITED, record_simulation};
@@ -211,4 +212,35 @@ fn boots_keep_their_order_if_the_clock_was_set_back() {
     let found = find(&[dir.path().to_owned()]).expect("a recording");
     let numbers: Vec<u64> = found.boots.iter().map(|boot| boot.origin.boot).collect();
     assert_eq!(numbers, [1, 2, 3]);
+}
+
+#[test]
+fn segments_with_deltas_end_in_time_to_be_deleted() {
+    const AGE_MAX: Duration = Duration::from_secs(32);
+    let text = "
+        name = ''
+        about = ''
+        duration = '8s'
+        settle = '10s'
+        cluster = { nodes = 3, partitions = 8 }
+        workload.counters = { clients = 2, keys = 1, rate = 30 }";
+    let scenario = text.parse().expect("the scenario is valid");
+    let limits = Limits {
+        age_max: Some(AGE_MAX),
+        ..UNLIMITED
+    };
+    let run = record_simulation(&scenario, 1, Values::Whole, limits, &mut |_, _| None);
+
+    for node in files(run.dir.path()) {
+        let dir = node.join("flight");
+        assert!(outcomes(&dir).iter().all(|(_, outcome)| outcome.is_equal()));
+        for file in files(&dir) {
+            let segment = Segment::open(&file).expect("a segment");
+            let began = segment.head.since.monotonic;
+            if let Some(Item::Input(_, last)) = segment.last() {
+                let span = last.now.monotonic.since(began);
+                assert!(span < AGE_MAX / 8, "{span:?}");
+            }
+        }
+    }
 }

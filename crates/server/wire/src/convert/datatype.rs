@@ -225,7 +225,12 @@ impl From<&Hll> for proto::Hll {
     fn from(hll: &Hll) -> Self {
         let precision = hll.precision().into();
         let registers = hll.registers();
-        let nonzero = (0..=u16::MAX).zip(registers).filter(|(_, rank)| **rank > 0);
+        // Most registers of a sparse value are zero, so they are tested in blocks.
+        let blocks = (0..=u16::MAX).step_by(16).zip(registers.as_chunks::<16>().0);
+        let blocks = blocks.filter(|(_, block)| u128::from_ne_bytes(**block) != 0);
+        let nonzero = blocks
+            .flat_map(|(first, block)| (first..=first + 15).zip(block))
+            .filter(|(_, rank)| **rank > 0);
 
         // The sparse form takes three bytes per nonzero register, and the dense form one per register.
         if 3 * nonzero.clone().count() >= registers.len() {

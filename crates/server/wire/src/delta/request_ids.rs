@@ -6,7 +6,7 @@
 //! to skip after the previous run, and how many to copy. If the base has `a b c` and count 0 now has `b c d`,
 //! the delta has the run `[0, 1, 2]` and the ID `d`.
 
-use cartwheel_core::datatype::{Count, DataType, FieldValue, Kind, Map, RecentRequest, State};
+use cartwheel_core::datatype::{Count, Counter, DataType, FieldValue, Map, RecentRequest, State};
 
 use crate::error::DecodeError;
 use crate::proto;
@@ -19,21 +19,7 @@ const ID_BYTES: u64 = 10;
 
 /// Returns whether `value` is not large, but may have enough request IDs for a delta.
 pub(super) fn has_many(value: &DataType) -> bool {
-    !value.is_large()
-        && value.value_bytes() >= VALUE_BYTES_MIN
-        && match value.state() {
-            State::Counter(counter) => counter.0.values().any(|count| !count.recent.is_empty()),
-            State::Map(map) => has_ids(map),
-            _ => false,
-        }
-}
-
-fn has_ids(map: &Map) -> bool {
-    map.0.values().any(|entry| match &entry.value {
-        FieldValue::Map(inner) => has_ids(inner),
-        FieldValue::Counter(counter) => counter.0.values().any(|count| !count.recent.is_empty()),
-        _ => false,
-    })
+    !value.is_large() && value.has_ids_in_counts() && value.value_bytes() >= VALUE_BYTES_MIN
 }
 
 fn counts(state: &mut State) -> Vec<&mut Count> {
@@ -58,10 +44,29 @@ fn counts_in(map: &mut Map) -> Vec<&mut Count> {
 
 fn ids_of(base: &DataType) -> Vec<RecentRequest> {
     let mut ids = Vec::new();
-    for count in counts(&mut base.to_state().into_owned()) {
-        ids.append(&mut count.recent);
+    match &*base.to_state() {
+        State::Counter(counter) => add_ids(counter, &mut ids),
+        State::Map(map) => add_ids_in(map, &mut ids),
+        _ => {}
     }
     ids
+}
+
+fn add_ids(counter: &Counter, ids: &mut Vec<RecentRequest>) {
+    ids.reserve(counter.0.values().map(|count| count.recent.len()).sum());
+    for count in counter.0.values() {
+        ids.extend_from_slice(&count.recent);
+    }
+}
+
+fn add_ids_in(map: &Map, ids: &mut Vec<RecentRequest>) {
+    for entry in map.0.values() {
+        match &entry.value {
+            FieldValue::Counter(counter) => add_ids(counter, ids),
+            FieldValue::Map(inner) => add_ids_in(inner, ids),
+            _ => {}
+        }
+    }
 }
 
 fn checksum(ids: &[RecentRequest]) -> u64 {
@@ -77,7 +82,7 @@ pub(super) fn encode_if_smaller(value: &DataType, base: &DataType) -> Option<(pr
     if !value.is_large() {
         return has_many(value).then(|| encode(value, base));
     }
-    if value.kind() != Kind::Map {
+    if !value.has_ids_in_counts() {
         return None;
     }
 

@@ -116,7 +116,7 @@ impl DeltaWriter {
         }
     }
 
-    /// Also encodes the request IDs of counters as deltas, as links do and recordings do not.
+    /// Also encodes the request IDs of counters as deltas, and the logs of values that are not large.
     #[must_use]
     pub fn sharing_request_ids(self) -> Self {
         Self {
@@ -178,7 +178,7 @@ impl DeltaWriter {
         plan.bytes = state.value_bytes();
         for (dot, value) in values(state, self.selector()) {
             plan.bytes -= value.value_bytes();
-            let actor = self.actor_of_slot(dot, value);
+            let actor = self.actor_of_slot(dot, value, state);
             let Some((slot, base)) = self.slots.get(&actor) else {
                 plan.bytes += value.size_bytes() + value.request_log().bytes();
                 continue;
@@ -225,9 +225,9 @@ impl DeltaWriter {
         slots
     }
 
-    /// Encodes an input as a delta. Returns `None` if it has no large values.
+    /// Encodes an input as a delta. Returns `None` if it has no values that are worth one.
     pub fn encode_input(&mut self, input: &Input) -> Option<Vec<u8>> {
-        if !matches!(input, input_with!(state) if has_large_value(state)) {
+        if !matches!(input, input_with!(state) if values(state, self.selector()).next().is_some()) {
             return None;
         }
 
@@ -246,28 +246,35 @@ impl DeltaWriter {
     fn take_values(&mut self, state: &mut Siblings, is_busy: impl Fn(u64) -> bool) -> Vec<proto::LargeValue> {
         let mut encoded = Vec::new();
         for (dot, value) in values(state, self.selector()) {
-            encoded.push(self.encode_value(dot, value, &is_busy));
+            let actor = self.actor_of_slot(dot, value, state);
+            encoded.push(self.encode_value(actor, dot, value, &is_busy));
         }
         *state = without_values(state, self.selector());
         encoded
     }
 
     /// Returns the actor under which the slot of `value` is found, or that of `dot` if it has no slot yet.
-    fn actor_of_slot(&mut self, dot: Dot, value: &DataType) -> Actor {
+    fn actor_of_slot(&mut self, dot: Dot, value: &DataType, state: &Siblings) -> Actor {
+        // The best base is the previous version of the same actor. Each sibling has forgotten request IDs that the
+        // others still have, and is usually sent again unchanged. But a large value is not worth a second slot.
+        if !value.is_large() && (state.versions().len() > 1 || self.slots.get(&dot.actor).is_some()) {
+            return dot.actor;
+        }
+
         let mut actors = value.clock().entries().iter().map(|dot| dot.actor);
         actors
             .find(|actor| self.slots.get(actor).is_some())
             .unwrap_or(dot.actor)
     }
 
-    /// Encodes `value` against the base in its slot, if there is one, and makes it the new base.
+    /// Encodes `value` against the base in the slot of `actor`, if there is one, and makes it the new base.
     fn encode_value(
         &mut self,
+        actor: Actor,
         dot: Dot,
         value: &Arc<DataType>,
         is_busy: impl Fn(u64) -> bool,
     ) -> proto::LargeValue {
-        let actor = self.actor_of_slot(dot, value);
         let encoded = if let Some((slot, base)) = self.slots.get(&actor) {
             let (rest, shared_requests) = request_log::split(value, base);
             let form = if self.shares_ids

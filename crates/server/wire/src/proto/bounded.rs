@@ -15,7 +15,6 @@ use crate::limits::{
     VECTOR_ENTRIES_MAX,
 };
 
-pub type CountList = BoundedList<super::Count, VECTOR_ENTRIES_MAX>;
 pub type CounterPathsList = BoundedList<super::CounterPaths, LOGGED_REQUESTS_MAX>;
 pub type HashedNodeList = BoundedList<super::HashedNode, NODES_PER_STEP>;
 pub type IndexEntryList = BoundedList<super::IndexEntry, ENTRIES_PER_PAGE_MAX>;

@@ -7,9 +7,10 @@ use cartwheel_core::datatype::{DataType, FieldOp, MapOp, MergedValue, Mutation, 
 use cartwheel_core::id::{NodeId, OpId, RequestId, StoreId};
 use cartwheel_core::message::{Message, ReplicaMessage};
 use cartwheel_core::replica::{Write, WriteContent};
+use cartwheel_core::storage::{StorageCompletion, Ticket};
 use cartwheel_core::time::WallTime;
 use cartwheel_core::version::{Actor, Context, Dot, Expiry, Policy, Pruning, Value, Version};
-use cartwheel_core::{KeptIds, Key, Record, Update};
+use cartwheel_core::{Input, KeptIds, Key, Record, Update};
 use cartwheel_wire::{
     DecodeError, DeltaReader, DeltaWriter, decode_message, decode_record, decode_record_with_delta,
     encode_record, encode_record_delta,
@@ -273,4 +274,45 @@ fn a_map_stores_each_request_once_and_journals_only_the_new_one() {
         let writer = DeltaWriter::default().sharing_request_ids();
         assert_eq!(send(writer, &[&before, &now]), [false, fields == 1]);
     }
+}
+
+#[test]
+fn a_recording_has_each_logged_request_only_once() {
+    let before = (0..300).fold(Record::default(), |record, id| {
+        with_increments(&record, RequestId(id), 1)
+    });
+    let now = with_increments(&before, RequestId(300), 1);
+
+    let mut writer = DeltaWriter::default().sharing_request_ids();
+    let mut reader = DeltaReader::default();
+    let is_small = [before, now].map(|record| {
+        let input = Input::Storage(StorageCompletion::Read {
+            ticket: Ticket(1),
+            result: Ok(record.siblings),
+        });
+        let bytes = writer.encode_input(&input).expect("a delta");
+        assert!(reader.decode_input(bytes.clone().into()) == Ok(input));
+        bytes.len() < SMALL_BYTES
+    });
+    assert_eq!(is_small, [false, true]);
+}
+
+#[test]
+fn a_connection_carries_the_request_ids_of_concurrent_counters_only_once() {
+    let increment = |record: &Record, id: u64| changed(record, id % 2, RequestId(id.into()), Op::Counter(1));
+    let concurrently = |record: &Record, id: u64| {
+        let [left, right] = [id, id + 1].map(|id| increment(record, id).siblings);
+        Record {
+            siblings: left.merge(&right, Policy::KeepSiblings),
+            ..record.clone()
+        }
+    };
+    let busy = (0..600).fold(Record::default(), |record, id| increment(&record, id));
+    let first = concurrently(&busy, 600);
+    let second = concurrently(&first, 602);
+
+    let mut writer = DeltaWriter::default().sharing_request_ids();
+    send(writer.clone(), &[&first, &second]);
+    let [_, bytes] = [&first, &second].map(|record| encode(&mut writer, record).len());
+    assert!(bytes < 2 * SMALL_BYTES, "{bytes} bytes");
 }

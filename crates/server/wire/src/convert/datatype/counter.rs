@@ -63,7 +63,7 @@ impl ClockPositions<'_> {
     }
 
     pub(super) fn decode_counter(&self, counter: proto::CountList) -> Result<Counter> {
-        decode_list("counts", counter, |count| self.decode_count(count)).map(Counter)
+        decode_list("counts", counter.decoded, |count| self.decode_count(count)).map(Counter)
     }
 
     fn decode_count(&self, count: proto::Count) -> Result<(Actor, Count)> {
