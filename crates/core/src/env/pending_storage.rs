@@ -110,7 +110,7 @@ pub(crate) enum Waiter {
     Ignored,
     /// A listing, coordinated by this node or by a peer, scans this node's records.
     Listing(LocalScan),
-    /// The check of a disputed index entry.
+    /// The check of a key with disputed index entries.
     IndexMatch(OpId),
     /// The sweeper reads a page of records with expired values.
     ExpiryScan,

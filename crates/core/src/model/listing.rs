@@ -31,6 +31,7 @@ use core::time::Duration;
 use bytes::Bytes;
 
 pub use self::one_value::OneValueBuckets;
+pub(crate) use self::reference::all_index_entries;
 pub use self::reference::{Indexer, index_entries};
 use crate::model::bucket::Bucket;
 use crate::model::bucket::quorum::Quorum;

@@ -153,7 +153,9 @@ impl Machines {
     pub(super) fn on_get_result(&mut self, cx: &mut Cx, checked: Option<GetResult>) {
         let (conditional, result, replies) = match checked {
             Some(GetResult::Put(conditional, result, replies)) => (conditional, result, replies),
-            Some(GetResult::Listing(op, result)) => return self.listings.on_read(cx, op, result),
+            Some(GetResult::Listing(op, result, bytes)) => {
+                return self.listings.on_read(cx, op, result, bytes);
+            }
             None => return,
         };
         let ConditionalPut {

@@ -76,7 +76,9 @@ impl Machines {
 
     /// Handles the result of any request other than an update.
     fn on_completed(&mut self, cx: &mut Cx, waiter: Option<Waiter>, completion: StorageCompletion) {
-        use StorageCompletion::{Found, Hints, LeafKeys, Names, Occupied, Page, Read, Saved, TreeHashes};
+        use StorageCompletion::{
+            Found, Hints, LeafKeys, Names, Occupied, Page, Read, Saved, Terms, TreeHashes,
+        };
         match (completion, waiter) {
             (Read { result, .. }, Some(Waiter::Get { op, began })) => {
                 let Some(key) = self.gets.key_of(op) else { return };
@@ -141,8 +143,8 @@ impl Machines {
             (Found { result, .. }, Some(Waiter::Listing(scan))) => {
                 self.listings.on_scanned(cx, &scan, result);
             }
-            (Found { result, .. }, Some(Waiter::IndexMatch(op))) => {
-                self.listings.on_index_match(cx, op, result);
+            (Terms { terms, .. }, Some(Waiter::IndexMatch(op))) => {
+                self.listings.on_terms(cx, op, &terms);
             }
             (_, waiter) => unexpected("request", waiter.as_ref()),
         }

@@ -1,3 +1,4 @@
+mod costs;
 mod majorities;
 
 use std::collections::BTreeSet;

@@ -198,9 +198,9 @@ impl StoreHandle {
     /// need not be submitted.
     pub fn read_cached(&self, StorageRequest { ticket, op }: &StorageRequest) -> Option<StorageCompletion> {
         if let StorageOp::MatchIndex(question) = op {
-            return Some(StorageCompletion::Found {
+            return Some(StorageCompletion::Terms {
                 ticket: *ticket,
-                result: Ok(question.page(self.engine.indexing.indexer)),
+                terms: question.terms(self.engine.indexing.indexer),
             });
         }
 

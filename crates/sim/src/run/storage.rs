@@ -110,8 +110,8 @@ impl Simulator<'_> {
             .queues
             .on_completed(self.queue.now(), node, ticket);
         if let StorageOp::MatchIndex(question) = op {
-            let result = Ok(question.page(self.host.as_ref().map_or(indexer, |host| host.indexer)));
-            self.handle(node, Input::Storage(StorageCompletion::Found { ticket, result }));
+            let terms = question.terms(self.host.as_ref().map_or(indexer, |host| host.indexer));
+            self.handle(node, Input::Storage(StorageCompletion::Terms { ticket, terms }));
             return;
         }
         if let StorageOp::Apply { .. } = op {

@@ -2,6 +2,8 @@
 
 use alloc::vec::Vec;
 
+use bytes::Bytes;
+
 use super::{Page, RecordSummary, StorageError, Ticket};
 use crate::model::key::Key;
 use crate::model::listing::EntryPage;
@@ -74,6 +76,8 @@ pub enum StorageCompletion {
         ticket: Ticket,
         result: Result<EntryPage, StorageError>,
     },
+    /// The result of [`StorageOp::MatchIndex`].
+    Terms { ticket: Ticket, terms: Vec<Bytes> },
     /// The number of commits that the store durably holds, counted over all boots. It decreases only if the
     /// store has lost data. Peers remember it, and so can detect such a loss after a restart. The driver
     /// sends this first after a start, and before the `Synced` of each sync. A driver that never sends it
@@ -108,7 +112,8 @@ impl StorageCompletion {
             | Self::Names { ticket, .. }
             | Self::Saved { ticket, .. }
             | Self::Occupied { ticket, .. }
-            | Self::Found { ticket, .. } => Some(*ticket),
+            | Self::Found { ticket, .. }
+            | Self::Terms { ticket, .. } => Some(*ticket),
             Self::Synced { .. } | Self::SyncFailed | Self::Holds { .. } | Self::Damaged { .. } => None,
         }
     }

@@ -9,7 +9,7 @@ use bytes::Bytes;
 use super::Ticket;
 use crate::model::id::NodeId;
 use crate::model::key::Key;
-use crate::model::listing::{Entry, EntryPage, Indexer, Scan, index_entries};
+use crate::model::listing::{Indexer, Scan, Span, all_index_entries};
 use crate::model::membership::Cluster;
 use crate::model::merkle_tree::{Leaf, TreeNode};
 use crate::model::record::Update;
@@ -78,25 +78,27 @@ pub enum StorageOp {
         stamped_by: WallTime,
         limit: u32,
     },
-    /// Runs [`IndexMatch::page`], which needs no disk. It completes like a [`Scan`](Self::Scan).
+    /// Runs [`IndexMatch::terms`], which needs no disk and cannot fail.
     MatchIndex(Box<IndexMatch>),
 }
 
-/// The question whether a state has an entry in the index `field`. Only the store can parse values.
+/// The question which terms within `span` a state has in the index `field`. Only the store can parse values.
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
 pub struct IndexMatch {
     pub siblings: Siblings,
     pub field: Bytes,
-    pub entry: Entry,
+    pub span: Span,
 }
 
 impl IndexMatch {
-    /// Returns a page with the entry if the state has it, and an empty page otherwise.
-    pub fn page(&self, indexer: Indexer) -> EntryPage {
-        let mut page = EntryPage::default();
-        if index_entries(&self.siblings, indexer).contains(&(self.field.clone(), self.entry.term.clone())) {
-            page.entries.push(self.entry.clone());
-        }
-        page
+    /// Returns the terms in order, without duplicates.
+    pub fn terms(&self, indexer: Indexer) -> Vec<Bytes> {
+        let mut terms: Vec<Bytes> = all_index_entries(&self.siblings, indexer)
+            .filter(|(field, term)| *field == self.field && self.span.contains(term))
+            .map(|(_, term)| term)
+            .collect();
+        terms.sort_unstable();
+        terms.dedup();
+        terms
     }
 }

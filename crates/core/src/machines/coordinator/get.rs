@@ -124,7 +124,8 @@ impl GetCaller {
 pub(crate) enum GetResult {
     /// Also has all the replies that the get received, merged, even if it failed.
     Put(Box<ConditionalPut>, Result<Answer, ClientError>, Siblings),
-    Listing(OpId, Result<Answer, ListingError>),
+    /// Also holds the size of the largest reply, which can be that of a stale value.
+    Listing(OpId, Result<Answer, ListingError>, u64),
 }
 
 impl Gets {
@@ -431,9 +432,11 @@ impl Get {
             GetCaller::Repair => None,
             GetCaller::Listing(op) => {
                 let partition = cx.env.cluster.ring.partition(self.key.token());
+                let states = self.reads.iter().filter_map(ReplicaRead::state);
                 Some(GetResult::Listing(
                     op,
                     result.map_err(|_| ListingError::Uncovered { partition }),
+                    states.map(Siblings::value_bytes).max().unwrap_or(0),
                 ))
             }
             GetCaller::Put(put) => Some(GetResult::Put(put, result, self.merged.clone())),

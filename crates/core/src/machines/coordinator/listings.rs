@@ -5,13 +5,15 @@
 //!
 //! 1. [`homes`] chooses a majority of the homes of each partition, and [`plan`] spreads them over few nodes.
 //! 2. A [`stream`] reads the pages of each node, and the [`cover`] merges them.
-//! 3. If one home has an entry that another lacks, the [`reader`] gets the key to see which is right.
+//! 3. If one home has an entry that another lacks, the [`reader`] gets the key to see which is right. The
+//!    [`findings`] then decide about the key's other entries.
 //! 4. This module passes the entries to the caller, part by part.
 //!
 //! Pages are requested only while the caller waits for a part. So a caller that stops reading only costs
 //! memory, about one page for each node.
 
 mod cover;
+mod findings;
 mod homes;
 mod plan;
 mod reader;
@@ -20,6 +22,8 @@ mod stream;
 
 use alloc::collections::BTreeMap;
 use alloc::vec::Vec;
+
+use bytes::Bytes;
 
 use self::cover::Cover;
 use self::homes::Homes;
@@ -140,19 +144,18 @@ impl Listings {
         }
     }
 
-    /// Handles the result of the get for the check `op`.
-    pub fn on_read(&mut self, cx: &mut Cx, op: OpId, result: Result<Answer, ListingError>) {
+    /// Handles the result of the get for the check `op`, whose largest reply had `bytes`.
+    pub fn on_read(&mut self, cx: &mut Cx, op: OpId, result: Result<Answer, ListingError>, bytes: u64) {
         if let Some((call, reader)) = self.waiting_for(op) {
-            let result = result.map(|answer| reader.on_read(cx, op, answer));
+            let result = result.map(|answer| reader.on_read(cx, op, answer, bytes));
             self.continue_after(cx, call, op, result);
         }
     }
 
-    /// Handles the store's answer whether the key of the check `op` has its index entry. If the store cannot
-    /// tell, the entry is listed: the key exists, and one of its homes has the entry.
-    pub fn on_index_match(&mut self, cx: &mut Cx, op: OpId, found: Result<EntryPage, StorageError>) {
+    /// Handles the index terms that the store has found in the value of the check `op`.
+    pub fn on_terms(&mut self, cx: &mut Cx, op: OpId, terms: &[Bytes]) {
         if let Some((call, reader)) = self.waiting_for(op) {
-            reader.settle(op, !found.is_ok_and(|page| page.entries.is_empty()));
+            reader.finish_check(cx, op, terms);
             self.advance(cx, call);
         }
     }

@@ -116,6 +116,14 @@ fn compare_entries(a: (&[u8], &[u8]), b: (&[u8], &[u8])) -> Ordering {
 
 /// Returns the index entries of all concurrent values of a key, without duplicates.
 pub fn index_entries(siblings: &Siblings, indexer: Indexer) -> BTreeSet<(Bytes, Bytes)> {
+    all_index_entries(siblings, indexer).collect()
+}
+
+/// Like [`index_entries`], but in any order and with duplicates.
+pub(crate) fn all_index_entries(
+    siblings: &Siblings,
+    indexer: Indexer,
+) -> impl Iterator<Item = (Bytes, Bytes)> {
     let data = siblings
         .versions()
         .iter()
@@ -124,5 +132,5 @@ pub fn index_entries(siblings: &Siblings, indexer: Indexer) -> BTreeSet<(Bytes, 
             // Data types and tombstones have no index entries.
             _ => None,
         });
-    data.flat_map(indexer).collect()
+    data.flat_map(indexer)
 }

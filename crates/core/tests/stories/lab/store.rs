@@ -125,9 +125,9 @@ pub fn execute(
             ticket,
             result: Ok(scan_disk(disk, partitions, &scan)),
         },
-        StorageOp::MatchIndex(question) => StorageCompletion::Found {
+        StorageOp::MatchIndex(question) => StorageCompletion::Terms {
             ticket,
-            result: Ok(question.page(INDEXER)),
+            terms: question.terms(INDEXER),
         },
         StorageOp::Occupied => StorageCompletion::Occupied {
             ticket,
@@ -177,8 +177,11 @@ fn names(disk: &BTreeMap<Key, Record>, keys: &[Key]) -> Vec<RecordSummary> {
     keys.iter().map(name).collect()
 }
 
-/// Each value is also the index entry of its key.
-const INDEXER: Indexer = |data| vec![("value".into(), data.clone())];
+/// Each line of a value is also an index entry of its key.
+const INDEXER: Indexer = |data| {
+    let lines = data.split(|byte| *byte == b'\n');
+    lines.map(|line| ("value".into(), data.slice_ref(line))).collect()
+};
 
 fn scan_disk(disk: &BTreeMap<Key, Record>, partitions: u32, scan: &Scan) -> EntryPage {
     let records = disk.iter().map(|(key, record)| (key, &record.siblings));

@@ -16,7 +16,7 @@ use crate::LONG;
 use crate::lab::TestCluster;
 
 /// Returns three nodes, of which n3 gets no write except by read repair.
-fn cluster_with_stale_n3() -> TestCluster {
+pub fn cluster_with_stale_n3() -> TestCluster {
     let mut cluster = TestCluster::new(3);
     cluster.is_delayed =
         |from, to, message| is_write_to::<3>(from, to, message) || matches!(message, Message::AntiEntropy(_));
@@ -24,7 +24,7 @@ fn cluster_with_stale_n3() -> TestCluster {
 }
 
 /// Stops the processes of `nodes`, as far as `observer` can tell.
-fn stop(cluster: &mut TestCluster, nodes: &[u64], observer: u64) {
+pub fn stop(cluster: &mut TestCluster, nodes: &[u64], observer: u64) {
     cluster.cut.extend(nodes);
     for &node in nodes {
         cluster.deliver(node, observer, Message::Link(LinkMessage::Refused));

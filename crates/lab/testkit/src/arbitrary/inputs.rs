@@ -156,7 +156,11 @@ fn completion(g: &mut Gen) -> StorageCompletion {
         digest: option(g, |g| Digest(any(g))),
         is_owed: any(g),
     };
-    match below(g, 12) {
+    match below(g, 13) {
+        12 => StorageCompletion::Terms {
+            ticket,
+            terms: list(g, |g| Vec::<u8>::arbitrary(g).into()),
+        },
         10 => StorageCompletion::Found {
             ticket,
             result: result(g, found),

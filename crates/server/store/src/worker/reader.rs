@@ -69,9 +69,9 @@ fn execute(engine: &Engine, StorageRequest { ticket, op }: StorageRequest) -> St
             ticket,
             result: engine.scan(&scan),
         },
-        StorageOp::MatchIndex(question) => StorageCompletion::Found {
+        StorageOp::MatchIndex(question) => StorageCompletion::Terms {
             ticket,
-            result: Ok(question.page(engine.indexing.indexer)),
+            terms: question.terms(engine.indexing.indexer),
         },
         StorageOp::Occupied => StorageCompletion::Occupied {
             ticket,

@@ -158,9 +158,9 @@ impl Disk {
                 ticket,
                 result: attempt(fails, || self.occupied()),
             },
-            StorageOp::MatchIndex(question) => StorageCompletion::Found {
+            StorageOp::MatchIndex(question) => StorageCompletion::Terms {
                 ticket,
-                result: Ok(question.page(indexer)),
+                terms: question.terms(indexer),
             },
             StorageOp::Scan { scan } => StorageCompletion::Found {
                 ticket,

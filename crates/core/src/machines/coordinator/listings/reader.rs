@@ -1,14 +1,17 @@
 //! Settles the entries on which homes disagree, and passes on the others in order.
 //!
 //! A get of the key shows which home is right, and repairs the other. The core cannot parse values, so the
-//! store then says whether the result has an index entry. A disputed bucket is settled by listing its first
+//! store then says which index terms the result has. A disputed bucket is settled by listing its first
 //! key. A home that is often wrong is replaced by another, which costs less than many gets.
 
 use alloc::boxed::Box;
 use alloc::collections::{BTreeMap, VecDeque};
 use alloc::vec::Vec;
 
+use bytes::Bytes;
+
 use super::cover::{Cover, Dispute};
+use super::findings::{Finding, Findings};
 use super::homes::MISTAKES_MAX;
 use crate::env::cx::Cx;
 use crate::env::pending_storage::Waiter;
@@ -21,8 +24,14 @@ use crate::model::key::Key;
 use crate::model::listing::{ENTRIES_PER_PAGE_MAX, Entry, ListingError, Query, Span};
 use crate::model::ring::Partition;
 
-/// The most entries that one listing checks at a time.
+/// The most keys that one listing checks at a time.
 const CHECKS_MAX: usize = 32;
+/// How many keys a listing checks at first, when it knows nothing about their size.
+const FIRST_CHECKS: usize = 4;
+/// A listing checks only as many keys at a time as would have this size, if they are like the last ones.
+const CHECKED_BYTES_MAX: u64 = 4 << 20;
+/// The size of the entries that may wait behind a check.
+const QUEUE_BYTES_MAX: usize = 1 << 20;
 
 /// The get that a check needs.
 #[derive(Debug)]
@@ -32,12 +41,25 @@ pub(crate) struct ListingGet {
     pub needs: GetNeeds,
 }
 
+/// The check of one key, for all its entries in the queue.
+#[derive(Debug)]
+struct Check {
+    /// The key's first disputed entry.
+    entry: Entry,
+    /// `None` until the get has ended.
+    finding: Option<Finding>,
+}
+
 #[derive(Debug)]
 pub(super) struct Reader {
     pub cover: Cover,
-    /// The merged entries that have not been passed on, each with its check if that is running.
-    queue: VecDeque<(Entry, Option<OpId>)>,
-    checks: BTreeMap<OpId, Dispute>,
+    /// The merged entries that have not been passed on. A disputed one waits for the check of its key.
+    queue: VecDeque<(Entry, Option<(OpId, Dispute)>)>,
+    queue_bytes: usize,
+    checks: BTreeMap<OpId, Check>,
+    /// How many checks may run at a time. It grows by one with each small value, and drops at a large one.
+    window: usize,
+    findings: Findings,
     /// Whether the checks have changed the ranks of the homes.
     must_reassign: bool,
     /// The number of entries that have proved stale. Pages grow with it, or a short listing would crawl
@@ -52,7 +74,10 @@ impl Reader {
         Self {
             cover,
             queue: VecDeque::new(),
+            queue_bytes: 0,
             checks: BTreeMap::new(),
+            window: FIRST_CHECKS,
+            findings: Findings::default(),
             must_reassign: false,
             stale: 0,
             probe: None,
@@ -88,14 +113,13 @@ impl Reader {
         let wanted = wanted.max(self.stale).min(ENTRIES_PER_PAGE_MAX);
         loop {
             if let Some((entry, _)) = self.queue.pop_front_if(|(_, check)| check.is_none()) {
+                self.queue_bytes -= entry.bytes();
                 return Ok(Some(entry));
             }
 
-            if let Some((bucket, keys)) = &mut self.probe {
+            if let Some((_, keys)) = &mut self.probe {
                 let has_key = keys.next(cx, 1, gets)?.is_some();
-                if has_key {
-                    self.queue.push_back((bucket.clone(), None));
-                } else if !keys.is_done() {
+                if !has_key && !keys.is_done() {
                     return Ok(None);
                 }
                 keys.close(cx);
@@ -111,18 +135,23 @@ impl Reader {
                 for &node in keys.cover.homes.mistakes.keys() {
                     self.must_reassign |= self.cover.homes.add_mistakes(node, MISTAKES_MAX);
                 }
-                self.probe = None;
+                if let Some((bucket, _)) = self.probe.take()
+                    && has_key
+                {
+                    self.enqueue(bucket, None);
+                }
                 continue;
             }
 
-            if self.queue.len() >= wanted || self.checks.len() >= CHECKS_MAX || self.cover.is_done() {
+            let is_queue_full = self.queue.len() >= wanted || self.queue_bytes >= QUEUE_BYTES_MAX;
+            if is_queue_full || self.checks.len() >= self.window || self.cover.is_done() {
                 return Ok(None);
             }
             if core::mem::take(&mut self.must_reassign) {
                 self.cover.reassign(cx)?;
             }
             match self.cover.pop(cx) {
-                Some((entry, None)) => self.queue.push_back((entry, None)),
+                Some((entry, None)) => self.enqueue(entry, None),
                 Some((entry, Some(dispute))) => self.check(cx, entry, dispute, gets)?,
                 None => {
                     self.cover.request_pages(cx, wanted);
@@ -132,6 +161,11 @@ impl Reader {
         }
     }
 
+    fn enqueue(&mut self, entry: Entry, check: Option<(OpId, Dispute)>) {
+        self.queue_bytes += entry.bytes();
+        self.queue.push_back((entry, check));
+    }
+
     fn check(
         &mut self,
         cx: &mut Cx,
@@ -139,12 +173,21 @@ impl Reader {
         dispute: Dispute,
         gets: &mut Vec<ListingGet>,
     ) -> Result<(), ListingError> {
+        if let Some((finding, has_entry)) = self.findings.look_up(&entry) {
+            let finding = finding.clone();
+            self.settle(cx, entry, dispute, &finding, has_entry);
+            return Ok(());
+        }
+        if let Some((&check, _)) = self.checks.iter().find(|(_, check)| check.entry.key == entry.key) {
+            self.enqueue(entry, Some((check, dispute)));
+            return Ok(());
+        }
         if let Some(key) = self.cover.key_of(&entry) {
             let check = cx.next_op();
             let needs = self.cover.needs_of_check(&dispute);
             gets.push(ListingGet { check, key, needs });
-            self.checks.insert(check, dispute);
-            self.queue.push_back((entry, Some(check)));
+            self.enqueue(entry.clone(), Some((check, dispute)));
+            self.checks.insert(check, Check { entry, finding: None });
             return Ok(());
         }
 
@@ -183,57 +226,84 @@ impl Reader {
     }
 
     fn list_unchecked(&mut self, bucket: Entry, uncovered: Partition) {
-        self.queue.push_back((bucket, None));
+        self.enqueue(bucket, None);
         self.cover.uncovered = Some(uncovered);
     }
 
-    /// Continues the check `op` with the result of its get.
-    pub fn on_read(&mut self, cx: &mut Cx, op: OpId, answer: Answer) {
-        // Homes that have nothing for the key, not even a tombstone, do not refute one that has not replied.
-        let has_heard_holder = self
-            .checks
-            .get(&op)
-            .is_some_and(|dispute| dispute.holders.iter().any(|holder| answer.by.contains(holder)));
-        if answer.siblings.is_empty() && !has_heard_holder {
-            self.settle(op, true);
+    /// Continues the check `op` with the result of its get, whose largest reply had `bytes`.
+    pub fn on_read(&mut self, cx: &mut Cx, op: OpId, answer: Answer, bytes: u64) {
+        let Some(check) = self.checks.get_mut(&op) else {
             return;
-        }
-        if !has_heard_holder && let Some((entry, _)) = self.queue.iter().find(|(_, check)| *check == Some(op))
-        {
-            self.cover.note_check(cx, entry, &answer.by);
-        }
+        };
+        let fitting = (CHECKED_BYTES_MAX / bytes.max(1)) as usize;
+        self.window = fitting.min(self.window + 1).clamp(1, CHECKS_MAX);
 
-        let siblings = answer.expired(|| cx.cluster_time().for_reads).siblings;
-        if let Query::Index { field, .. } = &self.cover.query
-            && siblings.is_found()
-            && let Some((entry, _)) = self.queue.iter().find(|(_, check)| *check == Some(op))
-        {
+        let Answer { siblings, by, .. } = answer.expired(|| cx.cluster_time().for_reads);
+        check.finding = Some(Finding {
+            by,
+            has_versions: !siblings.is_empty(),
+        });
+
+        if !siblings.is_found() {
+            self.finish_check(cx, op, &[]);
+        } else if let Query::Index { field, span, .. } = &self.cover.query {
             let request = StorageOp::MatchIndex(Box::new(IndexMatch {
                 siblings,
                 field: field.clone(),
-                entry: entry.clone(),
+                span: Span {
+                    from: check.entry.term.clone(),
+                    to: span.to.clone(),
+                },
             }));
             cx.storage(request, Waiter::IndexMatch(op));
         } else {
-            self.settle(op, siblings.is_found());
+            // The entry of a key itself has an empty term.
+            self.finish_check(cx, op, &[Bytes::new()]);
         }
     }
 
-    pub fn settle(&mut self, op: OpId, is_listed: bool) {
-        if let Some(Dispute { holders, others }) = self.checks.remove(&op) {
-            for node in if is_listed { others } else { holders } {
-                self.must_reassign |= self.cover.homes.add_mistakes(node, 1);
-            }
-        }
-
-        let Some(index) = self.queue.iter().position(|(_, check)| *check == Some(op)) else {
+    /// Settles the entries that wait for the check `op`. `terms` are those that its key has, in order.
+    pub fn finish_check(&mut self, cx: &Cx, op: OpId, terms: &[Bytes]) {
+        let Some(Check {
+            entry: Entry { key, .. },
+            finding: Some(finding),
+        }) = self.checks.remove(&op)
+        else {
             return;
         };
 
+        self.queue_bytes = 0;
+        for (entry, check) in core::mem::take(&mut self.queue) {
+            match check {
+                Some((check, dispute)) if check == op => {
+                    let has_entry = terms.binary_search(&entry.term).is_ok();
+                    self.settle(cx, entry, dispute, &finding, has_entry);
+                }
+                check => self.enqueue(entry, check),
+            }
+        }
+
+        if matches!(self.cover.query, Query::Index { .. }) {
+            self.findings.insert(&key, finding, terms);
+        }
+    }
+
+    /// Appends a disputed entry to the queue, unless the get of its key has refuted it.
+    fn settle(&mut self, cx: &Cx, entry: Entry, dispute: Dispute, finding: &Finding, has_entry: bool) {
+        let Dispute { holders, others } = dispute;
+        let has_heard_holder = holders.iter().any(|holder| finding.by.contains(holder));
+        if finding.has_versions && !has_heard_holder {
+            self.cover.note_check(cx, &entry, &finding.by);
+        }
+
+        // Homes that have nothing for the key, not even a tombstone, do not refute one that has not replied.
+        let is_listed = has_entry || !(finding.has_versions || has_heard_holder);
+        for node in if is_listed { others } else { holders } {
+            self.must_reassign |= self.cover.homes.add_mistakes(node, 1);
+        }
         if is_listed {
-            self.queue[index].1 = None;
+            self.enqueue(entry, None);
         } else {
-            self.queue.remove(index);
             self.stale += 1;
         }
     }

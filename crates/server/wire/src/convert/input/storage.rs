@@ -74,6 +74,10 @@ impl From<&Completion> for proto::Completion {
             Completion::Found { ticket, result } => encode_result(*ticket, StorageOp::Scan, result, |page| {
                 Outcome::Found(page.into())
             }),
+            Completion::Terms { ticket, terms } => Self {
+                ticket: ticket.0,
+                outcome: Some(Outcome::Terms(proto::Terms { terms: terms.clone() })),
+            },
             Completion::Synced { through } => Self {
                 ticket: through.0,
                 outcome: Some(Outcome::Synced(())),
@@ -151,6 +155,7 @@ impl TryFrom<proto::Completion> for Completion {
                 ticket,
                 result: Ok(page.try_into()?),
             },
+            Outcome::Terms(proto::Terms { terms }) => Self::Terms { ticket, terms },
             Outcome::Failed(failure) => decode_failure(ticket, failure)?,
             Outcome::Synced(()) => Self::Synced { through: ticket },
             Outcome::SyncFailed(()) => Self::SyncFailed,

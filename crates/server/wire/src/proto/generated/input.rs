@@ -197,7 +197,7 @@ pub struct Completion {
     /// is 0.
     #[prost(uint64, tag = "1")]
     pub ticket: u64,
-    #[prost(oneof = "completion::Outcome", tags = "2, 3, 4, 5, 6, 7, 8, 9, 10, 11, 12, 13, 14, 15, 16, 17, 18, 19, 20")]
+    #[prost(oneof = "completion::Outcome", tags = "2, 3, 4, 5, 6, 7, 8, 9, 10, 11, 12, 13, 14, 15, 16, 17, 18, 19, 20, 21")]
     pub outcome: ::core::option::Option<completion::Outcome>,
 }
 /// Nested message and enum types in `Completion`.
@@ -246,6 +246,8 @@ pub mod completion {
         /// Replaces `gaps` if the store may also hold values whose tombstones were reaped.
         #[prost(message, tag = "20")]
         UncheckedGaps(super::Partitions),
+        #[prost(message, tag = "21")]
+        Terms(super::Terms),
     }
 }
 #[derive(Clone, PartialEq, ::prost::Message)]
@@ -306,6 +308,11 @@ pub struct RecordSummaries {
 pub struct Partitions {
     #[prost(uint32, repeated, tag = "1")]
     pub partitions: ::prost::alloc::vec::Vec<u32>,
+}
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct Terms {
+    #[prost(bytes = "bytes", repeated, tag = "1")]
+    pub terms: ::prost::alloc::vec::Vec<::prost::bytes::Bytes>,
 }
 #[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct Failure {
