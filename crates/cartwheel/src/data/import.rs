@@ -34,6 +34,9 @@ use crate::common::output::{
 
 /// A batch is sent as soon as it reaches this size.
 const BATCH_BYTES_MAX: usize = 2 << 20;
+/// A node writes only the last of a batch's lines for one key. Larger lines are written even if another follows,
+/// because only their write shows whether they are within the limits.
+const SKIPPED_LINE_BYTES_MAX: usize = 64 << 10;
 
 #[derive(clap::Args)]
 #[group(skip)]
@@ -166,8 +169,11 @@ struct Import<'a> {
     batch_bytes: usize,
     in_flight: Option<SentBatch>,
     hasher: RandomState,
-    /// The hashes of the keys in the batch. A rollback keeps those of the whole file, so that it can later
-    /// list the keys that only the cluster has.
+    /// The hashes of the keys that have a large line in the batch.
+    with_large_line: HashSet<u64>,
+    /// Whether a batch may have several lines for a key, which a node of 0.1.5 refuses.
+    may_repeat_keys: bool,
+    /// The hashes of the file's keys, to find those that only the cluster has. Empty unless this is a rollback.
     seen: HashSet<u64>,
     /// The buckets of the file's keys. Empty unless this is a rollback.
     buckets: BTreeSet<Bucket>,
@@ -273,6 +279,8 @@ async fn import(
         batch_bytes: 0,
         in_flight: None,
         hasher: RandomState::new(),
+        with_large_line: HashSet::new(),
+        may_repeat_keys: true,
         seen: HashSet::new(),
         buckets: BTreeSet::new(),
         bad_values: 0,
@@ -363,12 +371,11 @@ impl Import<'_> {
 
     async fn add(&mut self, origin: Origin, line: KeyLine) -> Result<(), Stop> {
         let hash = self.hash_of(&line);
-        // Two writes to one key in the same batch would be concurrent.
-        if self.seen.contains(&hash) {
+        if self.with_large_line.contains(&hash) {
             self.send_batch().await?;
         }
-        self.seen.insert(hash);
         if self.args.rollback {
+            self.seen.insert(hash);
             self.buckets.insert(Bucket {
                 bucket_type: line.bucket_type.clone(),
                 name: line.bucket.clone(),
@@ -384,6 +391,9 @@ impl Import<'_> {
             }
         }
 
+        if line.versions.len() > SKIPPED_LINE_BYTES_MAX {
+            self.with_large_line.insert(hash);
+        }
         self.batch_bytes += line.versions.len() + line.key.0.len();
         self.batch.push((origin, line));
         if self.batch_bytes >= BATCH_BYTES_MAX || self.batch.len() == KEYS_PER_REQUEST_MAX {

@@ -189,3 +189,25 @@ fn a_dry_run_predicts_the_counts_of_repeated_keys() {
         "text is not labelled as JSON"
     );
 }
+
+#[test]
+fn the_rows_of_a_key_are_all_counted_but_written_once() {
+    let cluster = single_node();
+    let node = &cluster.nodes[0];
+    let file = path_in(&cluster, "log.csv");
+    let rows = Vec::from_iter((0..300).map(|row| format!("k{},{}\n", row % 3, row / 6)));
+    fs::write(&file, format!("key,value\n{}", rows.concat())).unwrap();
+
+    let report = run_json(node, &["import", &file, "-b", "b"], 0);
+    assert_eq!(
+        ["imported", "replaced", "unchanged"].map(|count| report[count].clone()),
+        [3, 147, 150]
+    );
+    assert_eq!(get(node.http, "/buckets/b/keys/k0").unwrap().values(), ["49"]);
+
+    let replicas = run_json(node, &["object", "b", "k0"], 0).to_string();
+    assert!(
+        replicas.contains(r#""past":[]"#),
+        "the value has replaced no other: {replicas}"
+    );
+}

@@ -1,12 +1,13 @@
 //! Sending batches of keys. The next batch is read while the cluster writes one, but only one is in flight, so
 //! that lines take effect in order, and none is sent after a refusal.
 
-use std::collections::VecDeque;
+use std::collections::{HashSet, VecDeque};
 use std::hash::BuildHasher;
 
 use anyhow::{Error, Result, anyhow};
 use cartwheel_bulk::json::{encode_import, encode_replace};
 use cartwheel_node::data::{ImportOutcome, ImportRequest, KeyLine, ReplaceOutcome, ReplaceRequest};
+use http::StatusCode;
 use tokio::task::JoinHandle;
 
 use super::{File, Import, Stop};
@@ -48,9 +49,7 @@ impl Import<'_> {
             return Ok(());
         }
         self.batch_bytes = 0;
-        if !self.args.rollback {
-            self.seen.clear();
-        }
+        self.with_large_line.clear();
 
         let keys = std::mem::take(&mut self.batch).into();
         let request = self.encode(keys);
@@ -60,10 +59,15 @@ impl Import<'_> {
     }
 
     fn encode(&self, keys: Keys) -> Request {
+        let repeats_keys = distinct_prefix(&keys) < keys.len();
         let (origins, lines): (Vec<Origin>, Vec<KeyLine>) = keys.into_iter().unzip();
         let undelete = self.args.undelete;
         let (route, body, lines) = if self.summary.replacing.is_none() {
-            let request = ImportRequest { lines, undelete };
+            let request = ImportRequest {
+                lines,
+                undelete,
+                repeats_keys,
+            };
             ("import?expired=true", encode_import(&request), request.lines)
         } else {
             let request = ReplaceRequest {
@@ -73,6 +77,7 @@ impl Import<'_> {
                 undelete,
                 dry_run: self.args.dry_run,
                 nonce: self.hasher.hash_one(origins[0].line),
+                repeats_keys,
             };
             let route = if request.plain {
                 "replace?plain=true"
@@ -103,6 +108,9 @@ impl Import<'_> {
         let mut rest = self.count_outcomes(sent).await?;
         let mut size = 1;
         while !rest.is_empty() {
+            if !self.may_repeat_keys {
+                size = distinct_prefix(rest.iter().take(size));
+            }
             let part = rest.drain(..size.min(rest.len())).collect();
             let mut unanswered = self.count_outcomes(self.send(self.encode(part))).await?;
             size = if unanswered.is_empty() { 2 * size } else { 1 };
@@ -115,7 +123,7 @@ impl Import<'_> {
         Ok(())
     }
 
-    /// Waits for a batch, and returns the keys that follow a refused one, if that could be set aside.
+    /// Waits for a batch, and returns the keys to send again, such as those after one that was set aside.
     async fn count_outcomes(&mut self, SentBatch { mut keys, response }: SentBatch) -> Result<Keys, Stop> {
         let first_line = keys[0].0.line;
         let stopped = |why| anyhow!("{why}; stopped at line {first_line}");
@@ -123,6 +131,11 @@ impl Import<'_> {
             response,
             was_repeated,
         } = response.await.map_err(Error::from)?.map_err(stopped)?;
+
+        if response.status() == StatusCode::BAD_REQUEST && distinct_prefix(&keys) < keys.len() {
+            self.may_repeat_keys = false;
+            return Ok(keys);
+        }
 
         let unchanged_before = self.summary.unchanged;
         let counted = if self.summary.replacing.is_none() {
@@ -184,4 +197,12 @@ impl Import<'_> {
             None => outcome,
         }
     }
+}
+
+/// Returns the number of `keys` before the first one that is repeated.
+fn distinct_prefix<'a>(keys: impl IntoIterator<Item = &'a (Origin, KeyLine)>) -> usize {
+    let mut seen = HashSet::new();
+    keys.into_iter()
+        .take_while(|(_, line)| seen.insert([&line.bucket_type, &line.bucket, &line.key]))
+        .count()
 }

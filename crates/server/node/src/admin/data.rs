@@ -279,6 +279,10 @@ pub struct ImportRequest {
     /// Whether to restore keys that were deleted after the export.
     #[serde(default)]
     pub undelete: bool,
+    /// Must be set if several lines have the same key. A node of 0.1.5, which would not apply them in order, then
+    /// refuses the request.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub repeats_keys: bool,
 }
 
 /// The result of importing one key. The response lists outcomes in order, and stops at the first `Refused`.

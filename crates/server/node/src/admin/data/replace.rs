@@ -8,6 +8,7 @@
 //! For example, the file has `old`, and a faulty application ran from time 100 to 200. A key that was last
 //! overwritten at 150 gets `old` back. One that was last overwritten at 50 or at 300 keeps its value.
 
+mod repeats;
 #[cfg(test)]
 mod tests;
 
@@ -23,12 +24,13 @@ use cartwheel_riak::datatype::kind_of;
 use serde::de::IgnoredAny;
 use serde::{Deserialize, Serialize};
 
+pub(crate) use self::repeats::LinesOfKey;
 use super::KeyLine;
 
 /// A rewritten value gets its expiry as a time to live, so the two can differ by the time that a put takes.
 const EXPIRY_TOLERANCE_US: u64 = 60_000_000;
 
-/// `POST /cartwheel/data/replace`. Each key may appear once.
+/// `POST /cartwheel/data/replace`. The lines of one key take effect in order.
 #[derive(Clone, Debug, Default, Serialize, Deserialize)]
 #[serde(default, deny_unknown_fields)]
 pub struct ReplaceRequest {
@@ -42,6 +44,9 @@ pub struct ReplaceRequest {
     pub dry_run: bool,
     /// A random number that stays the same if the request is repeated.
     pub nonce: u64,
+    /// See [`ImportRequest::repeats_keys`](super::ImportRequest::repeats_keys).
+    #[serde(skip_serializing_if = "std::ops::Not::not")]
+    pub repeats_keys: bool,
 }
 
 /// A period in microseconds since the Unix epoch, including both ends.
@@ -72,19 +77,19 @@ pub enum ReplaceOutcome {
     Refused(String),
 }
 
-/// One key of a request.
-pub(crate) struct Replacement<'a> {
-    pub request: &'a ReplaceRequest,
-    pub file: &'a Siblings,
+/// One line of a request.
+struct Replacement<'a> {
+    request: &'a ReplaceRequest,
+    file: &'a Siblings,
     /// The response to a get of the key.
-    pub held: &'a Answer,
-    pub props: &'a EffectiveProps,
-    pub now: WallTime,
+    held: &'a Answer,
+    props: &'a EffectiveProps,
+    now: WallTime,
 }
 
 impl Replacement<'_> {
     /// Returns the outcome, and the writes that bring it about if they succeed one after another.
-    pub fn plan(&self) -> (ReplaceOutcome, Vec<ClientOp>) {
+    fn plan(&self) -> (ReplaceOutcome, Vec<ClientOp>) {
         let file = self.file.expired(self.now);
         if !file.is_found() {
             let needs_replacing = self.held.siblings.is_found() && self.outside_window(&[]).is_none();

@@ -1,10 +1,11 @@
 //! Merging of exported keys into the cluster, following the rules in [`cartwheel_core::import`].
 
+use std::collections::BTreeMap;
 use std::time::Duration;
 
 use cartwheel_core::bucket::{Bucket, EffectiveProps};
 use cartwheel_core::import::{Deletes, Homes, Outcome, Target};
-use cartwheel_core::version::{SIBLINGS_MAX, Siblings};
+use cartwheel_core::version::{Context, Policy, SIBLINGS_MAX, Siblings};
 use cartwheel_core::{Answer, ClientOp, Key, WriteOptions};
 use cartwheel_riak::props::Owner;
 use tokio::time::{Instant, sleep};
@@ -59,12 +60,18 @@ impl ClientConnection {
         let reads = self.read_targets(&keys, &targets).await?;
 
         let mut outcomes = Vec::new();
-        let mut merges = Vec::new();
-        for ((incoming, target), (held, homes)) in batch.iter().zip(targets).zip(reads) {
+        let mut merges: BTreeMap<&Key, Siblings> = BTreeMap::new();
+        for ((incoming, target), (mut held, homes)) in batch.iter().zip(targets).zip(reads) {
+            let policy = incoming.props.policy;
+            if let Some(of_earlier_lines) = merges.get(&incoming.key) {
+                held = after_merge(&held, of_earlier_lines, policy);
+            }
             let (outcome, state) = target.decide(&incoming.state, (&held, homes), deletes);
-            if let Some(siblings) = state {
-                let options = WriteOptions::default();
-                merges.push((incoming.key.clone(), ClientOp::Merge { siblings, options }));
+            if let Some(state) = state {
+                merges
+                    .entry(&incoming.key)
+                    .and_modify(|earlier| *earlier = earlier.merge(&state, policy))
+                    .or_insert(state);
             }
             outcomes.push(report(&incoming.key, outcome));
             if ends_with_refusal(&outcomes) {
@@ -72,7 +79,11 @@ impl ClientConnection {
             }
         }
 
-        self.run_all(merges).await?;
+        let merges = merges.into_iter().map(|(key, siblings)| {
+            let options = WriteOptions::default();
+            (key.clone(), ClientOp::Merge { siblings, options })
+        });
+        self.run_all(merges.collect()).await?;
         Ok(outcomes)
     }
 
@@ -140,6 +151,17 @@ impl ClientConnection {
             all.push(Incoming { key, state, props });
         }
         Ok((all, None))
+    }
+}
+
+/// Returns what a get would find if `state` were merged into a key for which it has found `held`.
+fn after_merge(held: &Answer, state: &Siblings, policy: Policy) -> Answer {
+    let merged = Answer::new(&held.siblings.merge(state, policy), policy, None, Vec::new());
+    let Context(mut seen) = held.context();
+    seen.join(&merged.context().0);
+    Answer {
+        seen: Some(Context(seen)),
+        ..merged
     }
 }
 

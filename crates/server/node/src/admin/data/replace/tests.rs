@@ -162,3 +162,50 @@ fn a_bad_write_over_a_value_that_has_since_expired_is_reported() {
     key.overwrite(150, "bad");
     assert!(matches!(key.plan(&file).0, ReplaceOutcome::Failed(_)));
 }
+
+cartwheel_laws::laws! {
+    fn the_lines_of_a_key_have_the_result_that_they_would_have_one_by_one(
+        stored: Option<u8>,
+        lines: Vec<u8>,
+        is_rollback: bool,
+        keeps_siblings: bool
+    ) -> bool {
+        let policy = if keeps_siblings { Policy::KeepSiblings } else { Policy::OneValue };
+        let key_with = |number: Option<u8>, time| {
+            let mut key = Key::new(policy);
+            if let Some(number) = number {
+                let value = ["1", "2", "text"][usize::from(number % 3)];
+                let content_type = (number % 2 == 0).then(|| "application/json".into());
+                let content = Content { value: value.into(), content_type, ..Content::default() };
+                key.put(time, content.to_value(), Context::default());
+            }
+            key
+        };
+        let files = Vec::from_iter(lines.iter().take(8).map(|line| key_with(Some(*line), 1).state));
+
+        let window = is_rollback.then_some(Window { since_us: 100, until_us: 200 });
+        let request = ReplaceRequest { plain: true, window, undelete: true, ..ReplaceRequest::default() };
+        let defaults = Config::new(NodeId(1), Ring::new(&[NodeId(1)], 8, 1).unwrap()).effective_props();
+        let import = |lines_per_request| {
+            let mut key = key_with(stored, 150);
+            let mut outcomes = Vec::new();
+            for (files, time) in files.chunks(lines_per_request).zip(300..) {
+                let mut lines = LinesOfKey {
+                    request: &request,
+                    files: files.iter().collect(),
+                    held: &Answer::new(&key.state, policy, None, Vec::new()),
+                    props: &EffectiveProps { policy, ..defaults },
+                    now: WallTime(time),
+                    outcomes: Vec::new(),
+                };
+                let writes = lines.plan();
+                assert!(writes.len() <= 1);
+                key.apply(time, &writes);
+                outcomes.append(&mut lines.outcomes);
+            }
+            let values = key.state.visible(policy).versions().iter().map(|version| version.value.clone()).collect::<Vec<_>>();
+            (outcomes, values)
+        };
+        import(files.len().max(1)) == import(1)
+    }
+}
