@@ -5,6 +5,8 @@
 //! simpler, but do not preserve order. With escapes, the bytes sort exactly like [`Key`], even if tokens
 //! collide. A partition is therefore a contiguous range, as are the keys of one bucket with the same token.
 
+use std::ffi::CStr;
+
 use bytes::{BufMut, Bytes, BytesMut};
 use cartwheel_core::Key;
 
@@ -61,31 +63,39 @@ pub fn check_parts(parts: [&[u8]; 3]) -> Result<(), DecodeError> {
 }
 
 /// Appends `part`, escaped and terminated.
-pub fn put_part(bytes: &mut BytesMut, part: &[u8]) {
-    for (nth, piece) in part.split(|byte| *byte == ESCAPE).enumerate() {
-        if nth > 0 {
-            bytes.put_slice(&[ESCAPE, ZERO]);
-        }
+pub fn put_part(bytes: &mut BytesMut, mut part: &[u8]) {
+    while let Some((piece, rest)) = split_at_zero(part) {
         bytes.put_slice(piece);
+        bytes.put_slice(&[ESCAPE, ZERO]);
+        part = rest;
     }
+    bytes.put_slice(part);
     bytes.put_slice(&[ESCAPE, END]);
+}
+
+/// Returns the bytes before and after the first zero.
+fn split_at_zero(bytes: &[u8]) -> Option<(&[u8], &[u8])> {
+    // This is the standard library's `memchr`, which is many times faster than a loop over a long key.
+    let before = CStr::from_bytes_until_nul(bytes).ok()?.to_bytes();
+    Some((before, &bytes[before.len() + 1..]))
 }
 
 /// Decodes bytes that consist of exactly `N` parts.
 pub fn decode_parts<const N: usize>(mut bytes: &[u8]) -> Result<[Vec<u8>; N], DecodeError> {
     let mut parts = [const { Vec::new() }; N];
     for part in &mut parts {
-        while !bytes.starts_with(&[ESCAPE, END]) {
-            let (byte, rest) = match bytes {
-                [ESCAPE, ZERO, rest @ ..] => (ESCAPE, rest),
-                [ESCAPE, ..] => return Err(DecodeError::Key("an unknown escape")),
-                [byte, rest @ ..] => (*byte, rest),
-                [] => return Err(DecodeError::Key("an unterminated part")),
+        loop {
+            let (piece, escaped) = split_at_zero(bytes).ok_or(DecodeError::Key("an unterminated part"))?;
+            let [code @ (ZERO | END), rest @ ..] = escaped else {
+                return Err(DecodeError::Key("an unknown escape"));
             };
-            part.push(byte);
+            part.extend_from_slice(piece);
             bytes = rest;
+            if *code == END {
+                break;
+            }
+            part.push(0);
         }
-        bytes = &bytes[2..];
     }
 
     if bytes.is_empty() {

@@ -84,12 +84,15 @@ impl UserBytes {
 /// be parsed back.
 impl fmt::Display for UserBytes {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        let keeps_backslashes =
-            f.alternate() || str::from_utf8(&self.0).is_ok_and(|text| !text.contains(char::is_control));
+        if let Ok(text) = str::from_utf8(&self.0)
+            && !text.contains(char::is_control)
+        {
+            return f.write_str(text);
+        }
 
         for chunk in self.0.utf8_chunks() {
             for letter in chunk.valid().chars() {
-                if letter == '\\' && !keeps_backslashes {
+                if letter == '\\' && !f.alternate() {
                     f.write_str(r"\\")?;
                 } else if !letter.is_control() || (f.alternate() && matches!(letter, '\n' | '\t')) {
                     f.write_char(letter)?;

@@ -210,7 +210,7 @@ impl Removals {
         }
 
         let file = open_for_writing(&self.path)?;
-        let bytes = Vec::from_iter(due.iter().flat_map(Removal::encode));
+        let bytes = Vec::from_iter(due.iter().map(Removal::encode)).concat();
         if !bytes.is_empty() {
             file.write_all_at(&bytes, header.file_bytes)?;
             file.sync_data()?;
