@@ -185,6 +185,13 @@ pub(crate) enum Grantee {
 }
 
 impl Grantee {
+    fn includes(&self, user: &str) -> bool {
+        match self {
+            Self::All => true,
+            Self::Role(name) => name == user,
+        }
+    }
+
     pub fn name(&self) -> &str {
         match self {
             Self::All => ALL,
@@ -385,7 +392,8 @@ impl Policy {
 
         // The set of matching sources only changes at the first address of a network and just past its last
         // one, so trying those addresses is as good as trying all.
-        let mut borders = self.sources.iter().flat_map(|source| match source.network {
+        let sources = self.sources.iter().filter(|source| source.grantee.includes(user));
+        let mut borders = sources.flat_map(|source| match source.network {
             IpNet::V4(network) => [network.network(), network.broadcast().saturating_add(1)].map(IpAddr::V4),
             IpNet::V6(network) => [network.network(), network.broadcast().saturating_add(1)].map(IpAddr::V6),
         });
@@ -425,15 +433,14 @@ impl Policy {
     pub fn method(&self, user: &str, address: IpAddr) -> Option<Method> {
         // An IPv4 client on an IPv6 socket must match IPv4 networks.
         let address = address.to_canonical();
-        let same_user = Grantee::Role(user.to_owned());
-        let matching = self.sources.iter().filter(|source| {
-            (source.grantee == same_user || source.grantee == Grantee::All)
-                && source.network.contains(&address)
-        });
+        let matching = self
+            .sources
+            .iter()
+            .filter(|source| source.network.contains(&address) && source.grantee.includes(user));
 
         let most_specific = matching.max_by_key(|source| {
             (
-                source.grantee == same_user,
+                source.grantee != Grantee::All,
                 source.network.prefix_len(),
                 source.method,
             )

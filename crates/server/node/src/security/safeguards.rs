@@ -4,6 +4,8 @@
 //! They compare the policy before and after the command, as this node would apply it. Of other nodes, only the
 //! announced addresses are known.
 
+use std::cell::LazyCell;
+use std::collections::BTreeSet;
 use std::sync::Arc;
 
 use cartwheel_core::membership::{Cluster, Metadata};
@@ -121,10 +123,18 @@ impl Safeguards {
     /// Returns the metadata changes for an operator's command, unless it is invalid or needs to be forced.
     pub fn changes(&self, cluster: &Cluster, change: &SecurityChange) -> Result<Changes, Rejection> {
         let request = &change.request;
-        let before = policy_of(&cluster.metadata);
+        let before = LazyCell::new(|| policy_of(&cluster.metadata));
         let changes =
             changes(&cluster.metadata, request).map_err(|error| self.explain(error, request, &before))?;
         if change.force {
+            return Ok(changes);
+        }
+
+        self.check_names(request)?;
+        // These take nothing away, so the policies, which are costly to build, cannot show a hazard.
+        if let SecurityRequest::AddUser(_) | SecurityRequest::AddGroup(_) | SecurityRequest::Grant(_) =
+            request
+        {
             return Ok(changes);
         }
 
@@ -219,25 +229,29 @@ impl Safeguards {
         !policy.admins(methods).is_empty()
     }
 
-    /// Checks that the policy `after` a change of users, sources or grants is what the request says.
-    fn check_effect(&self, request: &SecurityRequest, after: &Policy) -> Result<(), Hazard> {
+    /// Checks that the names in a request mean what they seem to.
+    fn check_names(&self, request: &SecurityRequest) -> Result<(), Hazard> {
         if let Some(role) = request.role().filter(|role| self.file.has_role(&role.name)) {
             return Err(Hazard::RoleOverridden(role.name.clone()));
         }
+        if let SecurityRequest::Grant(Grant {
+            bucket_type: Some(name),
+            bucket: None,
+            ..
+        }) = request
+            && let Some((bucket_type, bucket)) = name.split_once('/')
+        {
+            return Err(Hazard::Slash {
+                bucket_type: bucket_type.to_owned(),
+                bucket: bucket.to_owned(),
+            });
+        }
+        Ok(())
+    }
 
+    /// Checks that the policy `after` a removal of sources or grants is what the request says.
+    fn check_effect(&self, request: &SecurityRequest, after: &Policy) -> Result<(), Hazard> {
         match request {
-            SecurityRequest::Grant(Grant {
-                bucket_type: Some(name),
-                bucket: None,
-                ..
-            }) => {
-                if let Some((bucket_type, bucket)) = name.split_once('/') {
-                    return Err(Hazard::Slash {
-                        bucket_type: bucket_type.to_owned(),
-                        bucket: bucket.to_owned(),
-                    });
-                }
-            }
             SecurityRequest::Revoke(grant) => {
                 let grants = self.overlapping_grants(grant, after);
                 if !grants.is_empty() {
@@ -270,7 +284,7 @@ impl Safeguards {
         if permissions.contains(&Permission::Monitor) {
             permissions.push(Permission::Admin);
         }
-        let grantees: Vec<_> = revoked.roles.iter().flat_map(|role| policy.roles(role)).collect();
+        let grantees: BTreeSet<_> = revoked.roles.iter().flat_map(|role| policy.roles(role)).collect();
 
         let mut grants = Vec::new();
         for (key @ (grantee, granted_scope), granted) in &policy.grants {

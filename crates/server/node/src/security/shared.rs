@@ -34,10 +34,12 @@ impl SharedPolicy {
 
     /// Puts the policy in `cluster` into effect, and updates the marker.
     pub fn publish(&self, cluster: &Cluster) {
-        let mut policy = policy_of(&cluster.metadata);
+        let entries = entries(&cluster.metadata);
+        let has_entries = !entries.is_empty();
+        let mut policy = policy_of_entries(entries);
         self.marker.reconcile(&mut policy);
         self.replace(policy);
-        if !entries(&cluster.metadata).is_empty() {
+        if has_entries {
             self.set_awaited(false);
         }
     }
