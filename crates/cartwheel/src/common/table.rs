@@ -41,15 +41,22 @@ impl Table {
     }
 
     fn split(&self, keys: usize, width: usize) -> String {
+        const GAP: usize = 2;
+
         let columns = self.rows[0].len();
+        let widths = Vec::from_iter((0..columns).map(|column| self.layout(column).width + GAP));
+        let key_width: usize = widths[..keys].iter().sum();
+
         let mut parts = Vec::new();
         let mut from = keys;
         while from < columns {
             // A part takes as many columns as fit, but at least one.
-            let to = (from + 2..=columns)
-                .rev()
-                .find(|&to| self.part(keys, from..to).fits(width))
-                .unwrap_or(from + 1);
+            let mut to = from + 1;
+            let mut used = key_width + widths[from] - GAP;
+            while to < columns && used + widths[to] <= width {
+                used += widths[to];
+                to += 1;
+            }
             parts.push(self.part(keys, from..to).to_string());
             from = to;
         }
@@ -62,12 +69,6 @@ impl Table {
             .iter()
             .map(|row| [&row[..keys], &row[columns.clone()]].concat());
         Self { rows: rows.collect() }
-    }
-
-    fn fits(&self, width: usize) -> bool {
-        self.to_string()
-            .lines()
-            .all(|line| measure_text_width(line) <= width)
     }
 
     fn layout(&self, column: usize) -> Layout {
@@ -143,6 +144,7 @@ mod tests {
             table.to_string(),
             "key     size\n東京都     1\n🛒         2\ncafe\u{301}       3"
         );
-        assert!(table.fits(12) && !table.fits(11));
+        assert_eq!(table.split(0, 12), table.to_string());
+        assert!(table.split(0, 11).contains("\n\nsize"));
     }
 }

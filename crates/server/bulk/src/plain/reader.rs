@@ -1,7 +1,7 @@
 //! Turns the rows of a plain file into keys.
 
 use std::borrow::Cow;
-use std::collections::HashSet;
+use std::collections::{HashMap, HashSet};
 use std::hash::{BuildHasher, Hash, Hasher, RandomState};
 
 use anyhow::{Context, Error, Result, bail, ensure};
@@ -44,7 +44,8 @@ pub struct Reader {
     bucket: Option<Bucket>,
     /// The bucket that the first row names.
     first_bucket: Option<StatedBucket>,
-    props: Vec<PropsLine>,
+    /// The data type of each bucket type that has one.
+    datatypes: HashMap<Vec<u8>, String>,
     hasher: RandomState,
     /// The hashes of the keys to which a row has given a content type that a later row must not inherit.
     typed_keys: HashSet<u64>,
@@ -72,6 +73,12 @@ impl Reader {
             None
         };
 
+        let types = props.into_iter().filter(|line| line.bucket.is_none());
+        let datatypes = types.filter_map(|line| {
+            let datatype = line.props.get("datatype")?.as_str()?.to_owned();
+            Some((line.bucket_type.0, datatype))
+        });
+
         Ok(Self {
             input,
             table,
@@ -79,7 +86,7 @@ impl Reader {
             is_export: None,
             bucket,
             first_bucket: None,
-            props,
+            datatypes: datatypes.collect(),
             hasher: RandomState::new(),
             typed_keys: HashSet::new(),
             text: Vec::new(),
@@ -253,11 +260,7 @@ impl Reader {
     }
 
     fn datatype_of(&self, bucket: &Bucket) -> Option<&str> {
-        let line = self
-            .props
-            .iter()
-            .find(|line| line.bucket.is_none() && line.bucket_type.0 == bucket.bucket_type)?;
-        line.props.get("datatype")?.as_str()
+        self.datatypes.get(&bucket.bucket_type).map(String::as_str)
     }
 
     fn bucket_of(&mut self, details: &Record) -> Result<Bucket> {

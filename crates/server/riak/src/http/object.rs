@@ -1,6 +1,7 @@
 //! Converts one version of a key to the headers and the body of a response.
 
 use std::borrow::Cow;
+use std::collections::BTreeMap;
 use std::time::{Duration, SystemTime};
 
 use bytes::Bytes;
@@ -89,18 +90,21 @@ impl RenderedVersion {
                 pair.value.clone().unwrap_or_default().to_vec(),
             ));
         }
-        let metas = headers.len();
-        let mut omitted = self.content.usermeta.len() - metas;
+        let mut omitted = self.content.usermeta.len() - headers.len();
 
         // All entries of an index share one header.
+        let mut positions: BTreeMap<String, usize> = BTreeMap::new();
         for pair in &self.content.indexes {
             let name = named(INDEX_PREFIX, &pair.key);
             let value = pair.value.clone().unwrap_or_default();
             let is_full = headers.len() == CUSTOM_HEADERS_MAX;
-            match headers[metas..].iter_mut().find(|(have, _)| *have == name) {
-                Some((_, values)) => values.extend([b", ".as_slice(), &value].concat()),
+            match positions.get(&name) {
+                Some(&position) => headers[position].1.extend([b", ".as_slice(), &value].concat()),
                 None if is_full => omitted += 1,
-                None => headers.push((name, value.to_vec())),
+                None => {
+                    positions.insert(name.clone(), headers.len());
+                    headers.push((name, value.to_vec()));
+                }
             }
         }
 
