@@ -26,14 +26,15 @@ fn a_query_reads_a_disputed_key_once_however_many_entries_it_has() {
     for key in [&changed, &deleted] {
         cluster.put_key(1, key.clone(), value_with(0..1_200));
     }
-    cluster.is_delayed =
-        |from, to, message| is_write_to::<3>(from, to, message) || matches!(message, Message::AntiEntropy(_));
+    cluster.is_delayed = |_, to, _| to == 3;
     delete(&mut cluster, &deleted);
     delete(&mut cluster, &changed);
     for key in [changed, new] {
         cluster.put_key(1, key, value_with(600..1_800));
     }
-    stop(&mut cluster, &[1], 2);
+    cluster.cut.insert(1);
+    cluster.is_delayed =
+        |from, to, message| is_write_to::<3>(from, to, message) || matches!(message, Message::AntiEntropy(_));
 
     cluster.log.clear();
     let query = Query::Index {
@@ -47,7 +48,10 @@ fn a_query_reads_a_disputed_key_once_however_many_entries_it_has() {
     let found = entries.into_iter().map(|entry| (entry.term, entry.key));
     let expected = (600..1_800).flat_map(|term| ["a", "c"].map(|key| (name(term).into(), key.into())));
     assert!(found.eq(expected));
-    let reads = cluster.log.iter().filter(|line| *line == "n2 > n3: read");
+    let reads = cluster
+        .log
+        .iter()
+        .filter(|line| line.starts_with("n3 > n2: holds ["));
     assert_eq!(reads.count(), 3);
 }
 
