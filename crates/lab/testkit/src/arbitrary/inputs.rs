@@ -157,10 +157,7 @@ fn completion(g: &mut Gen) -> StorageCompletion {
         is_owed: any(g),
     };
     match below(g, 13) {
-        12 => StorageCompletion::Terms {
-            ticket,
-            terms: list(g, |g| Vec::<u8>::arbitrary(g).into()),
-        },
+        12 => index_terms(g, ticket),
         10 => StorageCompletion::Found {
             ticket,
             result: result(g, found),
@@ -332,4 +329,9 @@ pub(super) fn boot(g: &mut Gen) -> Boot {
         cluster: option(g, |g| Arc::new(cluster(g))),
         seed: core::array::from_fn(|_| any(g)),
     }
+}
+
+fn index_terms(g: &mut Gen, ticket: Ticket) -> StorageCompletion {
+    let terms = list(g, |g| Vec::<u8>::arbitrary(g).into());
+    StorageCompletion::Terms { ticket, terms }
 }

@@ -1,3 +1,4 @@
+use bytes::Bytes;
 use cartwheel_core::anti_entropy::TreeHash;
 use cartwheel_core::id::NodeId;
 use cartwheel_core::replica::UpdateError;
@@ -74,10 +75,7 @@ impl From<&Completion> for proto::Completion {
             Completion::Found { ticket, result } => encode_result(*ticket, StorageOp::Scan, result, |page| {
                 Outcome::Found(page.into())
             }),
-            Completion::Terms { ticket, terms } => Self {
-                ticket: ticket.0,
-                outcome: Some(Outcome::Terms(proto::Terms { terms: terms.clone() })),
-            },
+            Completion::Terms { ticket, terms } => encode_terms(*ticket, terms.clone()),
             Completion::Synced { through } => Self {
                 ticket: through.0,
                 outcome: Some(Outcome::Synced(())),
@@ -169,6 +167,13 @@ impl TryFrom<proto::Completion> for Completion {
                 may_hold_reaped: true,
             },
         })
+    }
+}
+
+fn encode_terms(ticket: Ticket, terms: Vec<Bytes>) -> proto::Completion {
+    proto::Completion {
+        ticket: ticket.0,
+        outcome: Some(Outcome::Terms(proto::Terms { terms })),
     }
 }
 
