@@ -84,12 +84,15 @@ impl UserBytes {
 /// be parsed back.
 impl fmt::Display for UserBytes {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        let keeps_backslashes =
-            f.alternate() || str::from_utf8(&self.0).is_ok_and(|text| !text.contains(char::is_control));
+        if let Ok(text) = str::from_utf8(&self.0)
+            && !text.contains(char::is_control)
+        {
+            return f.write_str(text);
+        }
 
         for chunk in self.0.utf8_chunks() {
             for letter in chunk.valid().chars() {
-                if letter == '\\' && !keeps_backslashes {
+                if letter == '\\' && !f.alternate() {
                     f.write_str(r"\\")?;
                 } else if !letter.is_control() || (f.alternate() && matches!(letter, '\n' | '\t')) {
                     f.write_char(letter)?;
@@ -279,6 +282,10 @@ pub struct ImportRequest {
     /// Whether to restore keys that were deleted after the export.
     #[serde(default)]
     pub undelete: bool,
+    /// Must be set if several lines have the same key. A node of 0.1.5, which would not apply them in order, then
+    /// refuses the request.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub repeats_keys: bool,
 }
 
 /// The result of importing one key. The response lists outcomes in order, and stops at the first `Refused`.
