@@ -184,7 +184,7 @@ fn warn_of_ignored_keys(settings: &Settings) {
     let Some(text) = settings
         .scenario_text
         .clone()
-        .or_else(|| std::fs::read_to_string(path).ok())
+        .or_else(|| cartwheel_sim::bounded_file::read_to_string(path).ok())
     else {
         return;
     };

@@ -1,3 +1,5 @@
+use std::fs::File;
+use std::io::Read;
 use std::path::Path;
 use std::sync::Arc;
 
@@ -82,7 +84,15 @@ fn read_certificates(path: &Path) -> Result<Vec<CertificateDer<'static>>, Error>
 }
 
 fn read(path: &Path) -> Result<Vec<u8>, Error> {
-    std::fs::read(path).map_err(|error| file_error(path, &error))
+    const FILE_BYTES_MAX: u64 = 100 << 20;
+
+    let mut bytes = Vec::new();
+    let count = File::open(path).and_then(|file| file.take(FILE_BYTES_MAX + 1).read_to_end(&mut bytes));
+    if count.map_err(|error| file_error(path, &error))? as u64 > FILE_BYTES_MAX {
+        let why = format!("it has more than {FILE_BYTES_MAX} bytes; check that this is the right file");
+        return Err(file_error(path, &why));
+    }
+    Ok(bytes)
 }
 
 fn file_error(path: &Path, what: &dyn std::fmt::Display) -> Error {

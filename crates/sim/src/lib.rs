@@ -45,6 +45,8 @@ mod util;
 pub mod workload;
 mod world;
 
+#[doc(hidden)]
+pub use cartwheel_toml::file as bounded_file;
 pub use explain::{cause, page, text};
 pub use report::Report;
 pub use report::operations::{OperationRow, Staleness};

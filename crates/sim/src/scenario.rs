@@ -19,6 +19,7 @@ mod key_error;
 pub mod latency;
 mod leader;
 mod load;
+mod memory;
 mod mistakes;
 pub(crate) mod nemesis;
 mod network;

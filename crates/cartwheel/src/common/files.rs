@@ -2,7 +2,7 @@
 
 use std::collections::BTreeMap;
 use std::fs::{self, File, Metadata, Permissions};
-use std::io::{self, BufWriter, ErrorKind, Write};
+use std::io::{self, BufRead, BufWriter, ErrorKind, Read, Write};
 use std::os::unix::fs::{MetadataExt, OpenOptionsExt, PermissionsExt};
 use std::path::{Path, PathBuf};
 use std::time::SystemTime;
@@ -27,6 +27,20 @@ pub enum Readers {
     Anyone = 0o666,
     /// For files that contain user data.
     Owner = 0o600,
+}
+
+/// Reads a line that a user types or pipes in, with its line end.
+pub fn read_input_line() -> io::Result<String> {
+    const LINE_BYTES_MAX: u64 = 1 << 20;
+
+    let mut line = String::new();
+    let bytes = io::stdin().lock().take(LINE_BYTES_MAX + 1).read_line(&mut line)?;
+    if bytes as u64 > LINE_BYTES_MAX {
+        return Err(io::Error::other(format!(
+            "the line has more than {LINE_BYTES_MAX} bytes"
+        )));
+    }
+    Ok(line)
 }
 
 /// A file that replaces its predecessor only once it is complete. Files that cannot be replaced, such as

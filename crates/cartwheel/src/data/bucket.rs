@@ -14,6 +14,7 @@ use super::names::{Bucket, NameArgs, Presence, choose, listed, name};
 use super::object::bucket_path;
 use super::pages::Pages;
 use crate::common::client::Client;
+use crate::common::files::read_input_line;
 use crate::common::output::{counted, print_progress, print_result, report_bad_input, spinner, warn};
 
 #[derive(clap::Args)]
@@ -104,8 +105,7 @@ fn is_confirmed(client: &Client, bucket: &Bucket) -> bool {
         "This permanently deletes all keys in {words} at {client}. To continue, type {bucket}"
     ));
 
-    let mut answer = String::new();
-    io::stdin().read_line(&mut answer).is_ok() && answer.trim_end_matches(['\r', '\n']) == bucket.to_string()
+    read_input_line().is_ok_and(|answer| answer.trim_end_matches(['\r', '\n']) == bucket.to_string())
 }
 
 pub async fn keys(client: &Client, args: KeysArgs, json: bool) -> Result<ExitCode> {

@@ -11,7 +11,7 @@ use std::time::{Duration, UNIX_EPOCH};
 
 use anyhow::{Result, anyhow, bail, ensure};
 use cartwheel_bulk::input::{Input, is_standard_stream, json_error};
-use cartwheel_bulk::json::{decode_key, encode_key};
+use cartwheel_bulk::json::{check_export_line, decode_key, encode_key};
 use cartwheel_bulk::plain::{self, Format};
 use cartwheel_core::version::Siblings;
 use cartwheel_node::data::{KeyLine, PropsLine};
@@ -284,6 +284,7 @@ impl Reader {
 
     /// Parses one line. Returns `None` for the header and the trailer.
     fn parse(&mut self, text: &[u8]) -> Result<Option<Line>> {
+        check_export_line(text)?;
         let Some(keys) = self.keys else {
             let header = parse_header(text)?;
             if let Ok(scope) = Scope::deserialize(&header["scope"]) {

@@ -12,6 +12,7 @@ use std::process::ExitCode;
 
 use anyhow::{Error, Result, anyhow, bail};
 use bytes::Bytes;
+use cartwheel_node::data::VALUE_BYTES_MAX;
 use cartwheel_riak::ErrorCode;
 use http::{HeaderName, HeaderValue, Method};
 use serde_json::{Value, json};
@@ -22,9 +23,6 @@ use super::object::{KeyArgs, NOT_FOUND, Object, Target, is_not_found, query, quo
 use crate::common::client::{Client, NoResponse};
 use crate::common::duration::seconds;
 use crate::common::output::{counted, print_line, print_progress, print_success, to_json};
-
-/// The largest value that a node can be configured to accept.
-const VALUE_BYTES_MAX: u64 = 512 << 20;
 
 #[derive(clap::Args)]
 #[group(skip)]

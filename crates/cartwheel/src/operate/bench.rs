@@ -32,6 +32,10 @@ Examples:
 
 Exit status: 0 if the requests succeeded, 1 if more failed than --allow-failed permits, 2 on bad input or if no node responds.";
 
+/// The memory of a request in flight, besides the copy of its value.
+const BYTES_PER_REQUEST: f64 = 256.0;
+const IN_FLIGHT_GIB_MAX: f64 = 16.0;
+
 #[derive(clap::Args)]
 #[command(after_help = ABOUT)]
 pub struct Args {
@@ -206,6 +210,15 @@ fn plan(args: &Args) -> Result<Plan> {
     let Args { requests, pace, .. } = args;
     if pace.duration.is_zero() || pace.timeout.is_zero() {
         bail!("--duration and --timeout must be greater than zero");
+    }
+
+    let in_flight = f64::from(pace.clients) * f64::from(pace.pipeline);
+    let gib = in_flight * (requests.value_size.mean() + BYTES_PER_REQUEST) / f64::from(1 << 30);
+    if gib > IN_FLIGHT_GIB_MAX {
+        bail!(
+            "{in_flight} requests in flight would take {gib:.0} GiB of memory, and the limit is \
+             {IN_FLIGHT_GIB_MAX} GiB; lower --clients, --pipeline or --value-size"
+        );
     }
 
     Ok(Plan {

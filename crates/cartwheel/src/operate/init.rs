@@ -289,5 +289,6 @@ fn renew(args: &Args) -> Result<String> {
 }
 
 fn read(path: &Path) -> Result<String> {
-    std::fs::read_to_string(path).map_err(|error| anyhow!("{}: cannot be read: {error}", path.display()))
+    cartwheel_node::bounded_file::read_to_string(path)
+        .map_err(|error| anyhow!("{}: cannot be read: {error}", path.display()))
 }

@@ -2,6 +2,7 @@
 
 use anyhow::{anyhow, bail};
 
+use crate::common::files::read_input_line;
 use crate::common::output::{CommandResult, print_success};
 
 #[derive(clap::Subcommand)]
@@ -11,10 +12,7 @@ pub enum Command {
 }
 
 pub fn hash() -> CommandResult {
-    let mut line = String::new();
-    std::io::stdin()
-        .read_line(&mut line)
-        .map_err(|error| anyhow!("security hash: standard input: {error}"))?;
+    let line = read_input_line().map_err(|error| anyhow!("security hash: standard input: {error}"))?;
 
     let password = line.trim_start_matches('\u{feff}').trim_end_matches(['\r', '\n']);
     if cartwheel_node::is_empty_password(password) {

@@ -6,6 +6,7 @@ mod experiments;
 mod failed_writes;
 mod first_steps;
 mod fuzz;
+mod oversized;
 mod reports;
 mod spellings;
 mod sweep;

@@ -42,6 +42,7 @@ mod set;
 mod size;
 #[cfg(test)]
 mod tests;
+mod view;
 
 use alloc::borrow::Cow;
 use alloc::boxed::Box;
@@ -76,6 +77,8 @@ pub use self::register::{Flag, Register};
 pub use self::removed_counts::{INHERITED_TOTALS_MAX, RemovedCounts, Totals};
 pub use self::request_log::{CounterPaths, LoggedRequest, RequestEffect, RequestLog};
 pub use self::set::Set;
+pub use self::size::PART_BYTES;
+pub use self::view::FieldView;
 
 /// The maximum nesting depth of maps. The outermost map counts as one level.
 pub const DEPTH_MAX: usize = 16;

@@ -47,6 +47,10 @@ pub const PAGE_BYTES_MAX: usize = 64 << 10;
 
 pub(crate) const LISTINGS_MAX: u32 = 128;
 
+/// The size up to which a write may grow the index entries of all siblings of a key. A store removes them in one
+/// batch when the siblings are resolved. Only the store knows their size, so it checks this limit.
+pub const SIBLINGS_INDEX_BYTES_MAX: u64 = 64 << 20;
+
 /// The time limit of a listing if the client sets none. Same as Riak's default.
 pub const TIMEOUT: Duration = Duration::from_secs(60);
 

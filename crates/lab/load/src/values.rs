@@ -48,6 +48,20 @@ impl FromStr for Sizes {
     }
 }
 
+impl Sizes {
+    pub fn mean(&self) -> f64 {
+        let middles = self
+            .ranges
+            .iter()
+            .map(|range| range.start().midpoint(*range.end()) as f64);
+        let sum: f64 = middles
+            .zip(self.weights.weights())
+            .map(|(size, weight)| size * weight)
+            .sum();
+        sum / self.weights.total_weight()
+    }
+}
+
 fn parse_part(part: &str) -> Option<(RangeInclusive<usize>, f64)> {
     let (size, weight) = part.split_once(':').unwrap_or((part, "1"));
     let (from, to) = size.split_once("..=").unwrap_or((size, size));

@@ -66,7 +66,7 @@ pub fn load_for_application(path: &Path) -> Result<ScenarioFile, String> {
 
 /// Reads the scenario file at `path`, falling back to the built-in scenario of that name.
 pub fn read(path: &Path) -> Result<Cow<'static, str>, String> {
-    match std::fs::read_to_string(path) {
+    match cartwheel_sim::bounded_file::read_to_string(path) {
         Ok(text) => Ok(text.into()),
         Err(error) if is_missing(&error) => match find(path) {
             Some(scenario) => Ok(scenario.text.into()),

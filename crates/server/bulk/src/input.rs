@@ -8,6 +8,7 @@ use std::path::{Path, PathBuf};
 
 use anyhow::{Error, Result, anyhow, bail};
 use cartwheel_node::data::LINE_BYTES_MAX;
+use cartwheel_riak::shorten;
 use cartwheel_tables::decoding::Decoding;
 use encoding_rs::Encoding;
 
@@ -127,8 +128,12 @@ impl Input {
             if bytes.len() == self.line_bytes_max {
                 bail!("the line is too long: the limit is {} bytes", self.line_bytes_max);
             }
-            if !trimmed(&bytes).is_empty() {
-                return Ok(Some(trimmed(&bytes).to_vec()));
+
+            // Trimmed in place, because a line can have hundreds of megabytes.
+            bytes.truncate(bytes.trim_ascii_end().len());
+            bytes.drain(..bytes.len() - trimmed(&bytes).len());
+            if !bytes.is_empty() {
+                return Ok(Some(bytes));
             }
         }
     }
@@ -148,7 +153,7 @@ impl Input {
     }
 
     pub fn error_at(&self, line: u64, why: impl Display) -> Error {
-        anyhow!("{}, line {line}: {why}", self.name)
+        anyhow!("{}, line {line}: {}", self.name, shorten(why.to_string()))
     }
 }
 

@@ -10,16 +10,18 @@ mod table;
 #[cfg(test)]
 mod tests;
 
-use anyhow::{Context, Result, anyhow};
+use anyhow::{Result, anyhow};
 use base64::prelude::{BASE64_STANDARD, Engine};
-use cartwheel_core::datatype::{DataType, Kind, Mutation};
+use cartwheel_core::datatype::{DataType, Kind, Mutation, Op};
 use cartwheel_core::id::{NodeId, RequestId, StoreId};
 use cartwheel_core::time::WallTime;
 use cartwheel_core::version::{Actor, Dot, Expiry, Policy, Siblings, Value, Version, VersionVector};
 use cartwheel_core::{Answer, Key};
-use cartwheel_node::data::{KeyLine, ROW_BYTES_MAX, shown};
+use cartwheel_node::data::{KeyLine, ROW_BYTES_MAX, VALUE_BYTES_MAX, shown};
+use cartwheel_riak::JsonSize;
 use cartwheel_riak::content::Content;
-use cartwheel_riak::datatype::{json, kind_name};
+use cartwheel_riak::datatype::kind_name;
+use cartwheel_riak::datatype::plain::{self, PlainError};
 
 pub use self::options::{InputFormat, Options};
 pub use self::reader::{Parsed, Reader};
@@ -85,7 +87,7 @@ pub fn lines(key: &Key, state: &Siblings, format: Format) -> Result<Vec<u8>> {
                 row.content_type = content.content_type.map(Vec::from);
             }
             Value::DataType(value) => {
-                row.value = json::encode_plain(value).into();
+                row.value = plain::encode(value).into();
                 row.datatype = Some(value.kind());
             }
             Value::Tombstone => continue,
@@ -121,6 +123,10 @@ fn stays_text(text: &str, format: Format) -> bool {
 }
 
 impl Row {
+    fn bytes(&self) -> usize {
+        self.value.len() + self.content_type.as_ref().map_or(0, Vec::len)
+    }
+
     /// Returns a cell for each of the [`COLUMNS`].
     fn cells(&self, format: Format) -> Vec<String> {
         let content_type = self.content_type.as_deref().unwrap_or_default();
@@ -194,11 +200,12 @@ impl Row {
             return false;
         };
         let is_string_or_null = text.trim_start().starts_with(['"', 'n']);
-        !is_string_or_null && serde_json::from_str::<serde_json::Value>(text).is_ok()
+        !is_string_or_null && JsonSize::of(&self.value).is_valid
     }
 
-    /// Wraps the value in a version. The dot is made up to keep the siblings distinct, and is never stored.
-    fn into_version(self, sibling: u64) -> Result<Version> {
+    /// Wraps the value in a version. The dot is made up to keep the siblings distinct, and is never stored. The
+    /// data types of the `earlier` siblings count toward the limit on its size.
+    fn into_version(self, earlier: &[Version]) -> Result<Version> {
         let dot = Dot {
             actor: Actor {
                 node: NodeId(1),
@@ -206,7 +213,7 @@ impl Row {
                 boot: 1,
                 sequence: 0,
             },
-            counter: sibling + 1,
+            counter: earlier.len() as u64 + 1,
         };
         let request = RequestId(dot.counter.into());
 
@@ -218,9 +225,7 @@ impl Row {
             }
             .to_value(),
             Some(kind) => {
-                let op = json::decode_plain(kind, &self.value).with_context(|| {
-                    format!("expected a {} as `cartwheel get` prints it", kind_name(kind))
-                })?;
+                let op = operation(kind, &self.value, earlier)?;
                 let mut value = DataType::new(kind);
                 value
                     .apply(&Mutation { op, context: None }, dot, request)
@@ -239,4 +244,18 @@ impl Row {
             removed: Default::default(),
         })
     }
+}
+
+/// Returns the operation that builds the data type `json`, unless no node could accept it with its `siblings`.
+fn operation(kind: Kind, json: &[u8], siblings: &[Version]) -> Result<Op> {
+    let sizes = siblings.iter().map(|version| match &version.value {
+        Value::DataType(value) => value.size_bytes(),
+        Value::Data(_) | Value::Tombstone => 0,
+    });
+    plain::decode(kind, json, VALUE_BYTES_MAX.saturating_sub(sizes.sum())).map_err(|why| match why {
+        PlainError::TooLarge { .. } => {
+            anyhow!("{why}, and data_type_bytes_max cannot exceed {VALUE_BYTES_MAX}; use several keys")
+        }
+        PlainError::Invalid(_) | PlainError::Paths(_) => why.into(),
+    })
 }

@@ -293,7 +293,7 @@ impl Settings {
             }
         };
 
-        let text = std::fs::read_to_string(path).map_err(|error| FileError::Unreadable {
+        let text = cartwheel_toml::file::read_to_string(path).map_err(|error| FileError::Unreadable {
             path: path.to_owned(),
             error,
         })?;

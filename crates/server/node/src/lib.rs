@@ -51,6 +51,7 @@ pub use admin::report::{
 pub use admin::types::{TypeReport, TypeRequest};
 pub use cartwheel_riak::props::ignored::describe_ignored_props;
 pub use cartwheel_store::{LOG_FILTER, Novelty, create_private_directory, raise_open_file_limit};
+pub use cartwheel_toml::file as bounded_file;
 pub use config::endpoint::Endpoint;
 pub use config::live::{LiveSettings, ReloadReport, Reloader};
 pub use config::{

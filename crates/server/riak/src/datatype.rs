@@ -3,6 +3,8 @@
 pub mod edit;
 pub mod json;
 mod operation_json;
+pub(crate) mod paths;
+pub mod plain;
 
 use std::sync::Arc;
 
@@ -11,6 +13,7 @@ use cartwheel_core::bucket::Datatype;
 use cartwheel_core::datatype::{DataType, Field, FieldKind, Kind, MergedValue, Refusal};
 
 use crate::content::Content;
+use crate::excerpt::start_of;
 
 pub fn kind_of(datatype: Datatype) -> Kind {
     match datatype {
@@ -86,14 +89,15 @@ fn module(kind: FieldKind) -> &'static str {
 
 /// Formats a binary like Erlang's `~p`: as text if all of it is printable, otherwise as numbers.
 fn binary(bytes: &[u8]) -> String {
+    let (bytes, more) = start_of(bytes);
     let is_text = |byte: &u8| matches!(byte, b' '..=b'~' | 0xa0..=0xff | 8..=13 | 27);
     if !bytes.is_empty() && bytes.iter().all(is_text) {
         let text: String = bytes.iter().map(|&byte| escape(byte)).collect();
-        return format!("<<\"{text}\">>");
+        return format!("<<\"{text}\"{more}>>");
     }
 
     let numbers: Vec<String> = bytes.iter().map(u8::to_string).collect();
-    format!("<<{}>>", numbers.join(","))
+    format!("<<{}{more}>>", numbers.join(","))
 }
 
 fn escape(byte: u8) -> String {

@@ -1,6 +1,9 @@
 //! Validates and normalizes the secondary index entries that a client writes.
 
 use bytes::Bytes;
+use cartwheel_core::Key;
+use cartwheel_wire::index_entry_bytes;
+use cartwheel_wire::limits::INDEX_BYTES_MAX;
 
 use crate::content::Pair;
 use crate::index::Kind;
@@ -15,20 +18,32 @@ pub enum IndexEntryError {
         String::from_utf8_lossy(field)
     )]
     Value { field: Vec<u8>, value: Vec<u8> },
+    #[error(
+        "the index entries are too large: each repeats the bucket and the key, and the limit for one value is \
+         {INDEX_BYTES_MAX} bytes; use fewer entries or a shorter key"
+    )]
+    TooLarge,
 }
 
-/// Normalizes the index entries of a write: the names are in lower case, integers have no superfluous
+/// Normalizes the index entries of a write to `key`: the names are in lower case, integers have no superfluous
 /// characters, and the entries are sorted and unique. Clients often read an object, add entries and write it
 /// again. If equal entries were not combined, their number would grow without limit.
 ///
 /// Entries in Riak's own indexes `$key` and `$bucket` are allowed too.
 pub fn normalize<'a>(
+    key: &Key,
     entries: impl IntoIterator<Item = (&'a [u8], &'a [u8])>,
 ) -> Result<Vec<Pair>, IndexEntryError> {
-    let mut all = entries
-        .into_iter()
-        .map(|(field, value)| NormalizedEntry::new(field, value))
-        .collect::<Result<Vec<_>, _>>()?;
+    let mut all = Vec::new();
+    let mut bytes = 0;
+    for (field, value) in entries {
+        let entry = NormalizedEntry::new(field, value)?;
+        bytes += index_entry_bytes(key, &entry.field, &entry.term);
+        if bytes > INDEX_BYTES_MAX {
+            return Err(IndexEntryError::TooLarge);
+        }
+        all.push(entry);
+    }
 
     all.sort();
     all.dedup();
@@ -77,10 +92,28 @@ mod tests {
 
     fn normalize_texts(entries: &[(&str, &str)]) -> Result<Vec<Pair>, IndexEntryError> {
         normalize(
+            &Key::new(b"b", b"k"),
             entries
                 .iter()
                 .map(|(field, value)| (field.as_bytes(), value.as_bytes())),
         )
+    }
+
+    #[test]
+    fn entries_are_limited_by_their_number_times_their_size() {
+        let terms = Vec::from_iter((0..100_000).map(|term| term.to_string()));
+        let count = |key: &[u8], field: &[u8], count: usize| {
+            let entries = terms[..count].iter().map(|term| (field, term.as_bytes()));
+            normalize(&Key::new(b"b", key), entries).map(|entries| entries.len())
+        };
+        let long = [&[b'x'; 30_000][..], b"_int"].concat();
+
+        assert_eq!(count(&[b'k'; 36], b"t_int", 100_000), Ok(100_000));
+        assert_eq!(count(&[b'k'; 1_000], b"t_int", 10_000), Ok(10_000));
+        assert_eq!(count(&long, b"t_int", 500), Ok(500));
+        assert_eq!(count(&long, b"t_int", 600), Err(IndexEntryError::TooLarge));
+        assert_eq!(count(b"k", &long, 600), Err(IndexEntryError::TooLarge));
+        assert_eq!(count(&[0; 15_000], b"t_int", 600), Err(IndexEntryError::TooLarge));
     }
 
     #[test]

@@ -21,21 +21,50 @@ pub struct NotUtf8;
 
 impl InvalidBytes {
     pub fn string(self, bytes: &[u8]) -> Result<String, NotUtf8> {
-        let mut text = String::from('"');
+        let mut text = String::new();
+        self.push_string(&mut text, bytes)?;
+        Ok(text)
+    }
+
+    pub fn list(self, items: impl Iterator<Item = impl AsRef<[u8]>>) -> Result<String, NotUtf8> {
+        let mut text = String::new();
+        self.push_list(&mut text, items)?;
+        Ok(text)
+    }
+
+    pub(crate) fn push_string(self, text: &mut String, bytes: &[u8]) -> Result<(), NotUtf8> {
+        text.push('"');
         for chunk in bytes.utf8_chunks() {
-            let quoted = Value::from(chunk.valid()).to_string();
-            text.push_str(&quoted[1..quoted.len() - 1]);
+            let valid = chunk.valid();
+            if valid.bytes().any(|byte| matches!(byte, ..b' ' | b'"' | b'\\')) {
+                let quoted = Value::from(valid).to_string();
+                text.push_str(&quoted[1..quoted.len() - 1]);
+            } else {
+                text.push_str(valid);
+            }
 
             if self == Self::Refused && !chunk.invalid().is_empty() {
                 return Err(NotUtf8);
             }
             text.extend(chunk.invalid().iter().map(|byte| format!("\\udc{byte:02x}")));
         }
-        Ok(text + "\"")
+        text.push('"');
+        Ok(())
     }
 
-    pub fn list(self, items: impl Iterator<Item = impl AsRef<[u8]>>) -> Result<String, NotUtf8> {
-        let items: Result<Vec<String>, _> = items.map(|item| self.string(item.as_ref())).collect();
-        Ok(format!("[{}]", items?.join(",")))
+    pub(crate) fn push_list(
+        self,
+        text: &mut String,
+        items: impl Iterator<Item = impl AsRef<[u8]>>,
+    ) -> Result<(), NotUtf8> {
+        text.push('[');
+        for (index, item) in items.enumerate() {
+            if index > 0 {
+                text.push(',');
+            }
+            self.push_string(text, item.as_ref())?;
+        }
+        text.push(']');
+        Ok(())
     }
 }

@@ -16,9 +16,11 @@ pub mod content;
 pub mod datatype;
 mod error_code;
 mod estimate;
+mod excerpt;
 pub mod http;
 pub mod index;
 mod index_entry;
+mod json_size;
 mod json_text;
 pub mod limits;
 mod node_confirms;
@@ -31,6 +33,8 @@ mod vtag;
 
 pub use cartwheel_wire::{decode_context, encode_context};
 pub use error_code::ErrorCode;
+pub use excerpt::shorten;
+pub use json_size::JsonSize;
 pub use pb::message::Fill;
 pub use term_filter::TermFilter;
 

@@ -4,6 +4,9 @@ pub const BODY_BYTES_MAX: usize = 8 << 20;
 pub const HEADER_BYTES_MAX: usize = 64 << 10;
 /// The same limit as Riak's. Each metadata field of a key is a separate header.
 pub const HEADERS_MAX: usize = 1_000;
+/// The maximum number of links and metadata entries of one value. An empty one takes two bytes in a request, and
+/// about a hundred each time the value is decoded.
+pub(crate) const METADATA_ENTRIES_MAX: usize = 100_000;
 /// The maximum size of a listing that is not streamed.
 pub const UNSTREAMED_BYTES_MAX: usize = 64 << 20;
 

@@ -35,10 +35,20 @@ pub fn decode_index_key(bytes: &[u8]) -> Result<[Vec<u8>; 5], DecodeError> {
 /// Returns whether the store can hold this index entry. Client APIs reject longer entries, because the
 /// storage engine would too.
 pub fn index_key_fits(key: &Key, field: &[u8], term: &[u8]) -> bool {
-    let parts = [key.bucket_type(), key.bucket(), field, term, key.key()];
     field.len() <= TERM_BYTES_MAX
         && term.len() <= TERM_BYTES_MAX
-        && parts.into_iter().map(escaped_len).sum::<usize>() <= DISK_KEY_BYTES_MAX
+        && index_key_len(key, field, term) <= DISK_KEY_BYTES_MAX
+}
+
+/// Returns the size with which an index entry counts toward limits: its disk key, and the store's overhead.
+pub fn index_entry_bytes(key: &Key, field: &[u8], term: &[u8]) -> u64 {
+    const OVERHEAD_BYTES: u64 = 64;
+    OVERHEAD_BYTES + index_key_len(key, field, term) as u64
+}
+
+fn index_key_len(key: &Key, field: &[u8], term: &[u8]) -> usize {
+    let parts = [key.bucket_type(), key.bucket(), field, term, key.key()];
+    parts.into_iter().map(escaped_len).sum()
 }
 
 /// Returns the size of an encoded part, in which each zero and the terminator take two bytes.

@@ -41,7 +41,7 @@ pub use delta::{
     has_large_value, is_delta,
 };
 pub use error::{DecodeError, EncodeError};
-pub use index::{decode_index_key, encode_index_key, index_key_fits, index_prefix};
+pub use index::{decode_index_key, encode_index_key, index_entry_bytes, index_key_fits, index_prefix};
 pub use input::{
     decode_boot, decode_config, decode_input, encode_boot, encode_config, encode_input, put_input,
 };

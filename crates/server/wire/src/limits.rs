@@ -21,6 +21,10 @@ pub const KEY_BYTES_MAX: usize = 32_000;
 /// storage engine's longest key: see [`index_key_fits`](crate::index_key_fits).
 pub const TERM_BYTES_MAX: usize = 32_000;
 
+/// The maximum total [size](crate::index_entry_bytes) of the index entries that a client writes with one value.
+/// Each entry repeats the key, so the size of the request does not bound them.
+pub const INDEX_BYTES_MAX: u64 = 16 << 20;
+
 /// The longest key that the storage engine can hold.
 pub(crate) const DISK_KEY_BYTES_MAX: usize = 65_535;
 

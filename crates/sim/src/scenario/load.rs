@@ -138,7 +138,9 @@ impl ScenarioFile {
             None => keys,
         };
         self.workload.request_file = Some(requests);
-        self.check().map_err(|error| error.to_string())
+        self.check()
+            .and_then(|()| self.check_memory())
+            .map_err(|error| error.to_string())
     }
 
     /// Returns the most clients that a run may have.

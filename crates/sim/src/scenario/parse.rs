@@ -125,6 +125,7 @@ impl ScenarioFile {
     fn check_parsed(&self) -> Result<(), KeyError> {
         self.check_names()?;
         self.check_load()?;
+        self.check_memory()?;
         self.check_shuffle()?;
         self.check_leader()?;
         self.check_connections()
@@ -167,7 +168,7 @@ fn deserialize(mut document: DeTable<'_>) -> Result<ScenarioFile, KeyError> {
 }
 
 pub(crate) fn read(path: &Path) -> Result<String, ScenarioError> {
-    std::fs::read_to_string(path).map_err(|error| ScenarioError {
+    cartwheel_toml::file::read_to_string(path).map_err(|error| ScenarioError {
         file: path.display().to_string(),
         line: None,
         key: String::new(),

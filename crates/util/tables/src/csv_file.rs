@@ -10,6 +10,7 @@ use std::io;
 
 pub use self::layout::{Dialect, Header};
 pub use self::reader::Reader;
+pub use self::utf8_stream::CELLS_MAX;
 use crate::frame::{Cell, Column, text};
 
 pub struct Writer(csv::Writer<File>);

@@ -1,5 +1,6 @@
 //! A TOML reader for settings and scenarios that reports the location of each error.
 
+pub mod file;
 mod source;
 
 use serde::de::DeserializeOwned;

@@ -1,7 +1,6 @@
 //! The file `backup.json`, which says what a backup folder contains.
 
 use std::collections::BTreeMap;
-use std::fs;
 use std::io::ErrorKind;
 use std::path::Path;
 use std::time::Duration;
@@ -90,7 +89,7 @@ impl Manifest {
     /// Reads the manifest of `dir`, and checks the sizes of its members. Returns `None` if there is none.
     pub fn read(dir: &Path) -> Result<Option<Self>> {
         let path = dir.join(MANIFEST);
-        let bytes = match fs::read(&path) {
+        let bytes = match cartwheel_node::bounded_file::read(&path) {
             Ok(bytes) => bytes,
             Err(error) if matches!(error.kind(), ErrorKind::NotFound | ErrorKind::NotADirectory) => {
                 return Ok(None);

@@ -109,8 +109,8 @@ pub fn role(name: &str, options: &[String], password_file: Option<&Path>) -> Res
 
 fn read_password(path: &Path) -> Result<String> {
     // The path is not quoted, in case it is the password itself.
-    let text =
-        std::fs::read_to_string(path).map_err(|error| anyhow!("--password-file cannot be read: {error}"))?;
+    let text = cartwheel_node::bounded_file::read_to_string(path)
+        .map_err(|error| anyhow!("--password-file cannot be read: {error}"))?;
     let line = text
         .trim_start_matches('\u{feff}')
         .lines()

@@ -195,7 +195,8 @@ fn write(path: &Path, text: &str, mode: u32) -> Result<()> {
 }
 
 fn read(path: &Path) -> Result<String> {
-    fs::read_to_string(path).map_err(|error| anyhow!("{}: cannot be read: {error}", path.display()))
+    cartwheel_node::bounded_file::read_to_string(path)
+        .map_err(|error| anyhow!("{}: cannot be read: {error}", path.display()))
 }
 
 #[cfg(test)]

@@ -63,7 +63,7 @@ impl Export {
 
 fn playground() -> Result<Cow<'static, str>> {
     match std::env::var_os(VARIABLE).filter(|path| !path.is_empty()) {
-        Some(path) => match std::fs::read_to_string(&path) {
+        Some(path) => match cartwheel_sim::bounded_file::read_to_string(&path) {
             Ok(page) => Ok(page.into()),
             Err(error) => Err(anyhow!("{VARIABLE}={}: cannot read it: {error}", path.display())),
         },

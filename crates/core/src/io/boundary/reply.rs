@@ -7,6 +7,7 @@ use crate::model::datatype::Refusal;
 use crate::model::id::CallId;
 use crate::model::key::Key;
 use crate::model::listing::NOT_SERVING;
+use crate::model::listing::SIBLINGS_INDEX_BYTES_MAX;
 use crate::model::version::SIBLINGS_MAX;
 
 /// The response to a [`ClientRequest`](super::ClientRequest).
@@ -57,7 +58,7 @@ pub enum ClientError {
     NoType,
     /// The data type rejected the operation. Nothing was changed.
     Refused(Refusal),
-    /// The write would have added a sibling beyond the size limit, or beyond [`SIBLINGS_MAX`], and was not
+    /// The write would have added a sibling beyond a size limit, or beyond [`SIBLINGS_MAX`], and was not
     /// applied. A write with the context of a get is still accepted, because it leaves only one version.
     SiblingsTooLarge {
         /// The key that was to be written.
@@ -129,8 +130,9 @@ impl fmt::Display for ClientError {
                 write!(
                     f,
                     "too many siblings: the siblings of {key} take {bytes} bytes, and \
-                    siblings_bytes_max is {limit}; a key may have at most {SIBLINGS_MAX} siblings; read \
-                    the key and write one value with the context (vclock) of that read; nothing was done"
+                    siblings_bytes_max is {limit}; a key may have at most {SIBLINGS_MAX} siblings, with \
+                    {SIBLINGS_INDEX_BYTES_MAX} bytes of index entries; read the key and write one value \
+                    with the context (vclock) of that read; nothing was done"
                 )
             }
         }

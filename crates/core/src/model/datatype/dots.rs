@@ -1,7 +1,8 @@
 //! The merge rule that all observed-remove types share.
 
 use alloc::collections::{BTreeMap, BTreeSet};
-use alloc::vec::Vec;
+
+use smallvec::SmallVec;
 
 use super::{Flag, Map, Set};
 use crate::model::version::{Dot, VersionVector};
@@ -21,9 +22,9 @@ pub(super) trait DotStore {
     fn is_empty(&self) -> bool;
 }
 
-/// A sorted list of dots without duplicates.
+/// A sorted list of dots without duplicates. Nearly all have one dot, which needs no allocation.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Hash)]
-pub struct DotSet(Vec<Dot>);
+pub struct DotSet(SmallVec<[Dot; 1]>);
 
 impl DotSet {
     pub fn dots(&self) -> &[Dot] {
@@ -43,7 +44,7 @@ impl DotSet {
 
 impl FromIterator<Dot> for DotSet {
     fn from_iter<I: IntoIterator<Item = Dot>>(dots: I) -> Self {
-        let mut dots: Vec<Dot> = dots.into_iter().collect();
+        let mut dots: SmallVec<[Dot; 1]> = dots.into_iter().collect();
         dots.sort_unstable();
         dots.dedup();
         Self(dots)

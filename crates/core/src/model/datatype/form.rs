@@ -2,12 +2,12 @@
 //! representations.
 
 use alloc::borrow::Cow;
-use core::fmt;
 use core::hash::{Hash, Hasher};
+use core::{fmt, mem};
 
 use super::large::{LargeState, Selection};
 use super::size::of_state;
-use super::{Counter, Field, Kind, State};
+use super::{Counter, Field, Kind, Set, State};
 use crate::model::version::VersionVector;
 
 /// A set or a map is [large](super::DataType::is_large) if its [size](super::DataType::size_bytes) exceeds
@@ -88,7 +88,7 @@ impl Form {
 
     fn to_large(&self) -> Cow<'_, LargeState> {
         match self {
-            Self::Small(state) => Cow::Owned(LargeState::new(state)),
+            Self::Small(state) => Cow::Owned(LargeState::new(state.clone())),
             Self::Large(large) => Cow::Borrowed(large),
         }
     }
@@ -99,6 +99,7 @@ impl Form {
         match self {
             Self::Small(State::Counter(_) | State::Hll(_)) => {}
             Self::Small(state) if of_state(state) > SMALL_BYTES_MAX => {
+                let state = mem::replace(state, State::Set(Set::default()));
                 *self = Self::Large(LargeState::new(state));
             }
             Self::Large(large) if large.totals().size_bytes <= SMALL_BYTES_MAX => {

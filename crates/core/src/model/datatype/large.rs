@@ -22,7 +22,7 @@ pub use self::part::Totals;
 use self::part::{Part, Place, join, split};
 pub use self::selection::Selection;
 use self::tree::{Edit, Tree};
-use super::{Counter, Field, Kind, Removal, RemovalTarget, State};
+use super::{Counter, Entry, Field, Kind, Removal, RemovalTarget, State};
 use crate::model::version::Dot;
 
 pub struct LargeState {
@@ -42,10 +42,11 @@ impl Clone for LargeState {
 
 impl LargeState {
     /// Splits `state`, which must be a set, a grow-only set or a map, into parts.
-    pub fn new(state: &State) -> Self {
+    pub fn new(state: State) -> Self {
+        let kind = state.kind();
         let tree = Tree::default().edited(split(state).into_iter().map(Edit::Put));
         Self {
-            kind: state.kind(),
+            kind,
             tree,
             origin: Arc::new(()),
             materialized: OnceBox::new(),
@@ -71,7 +72,34 @@ impl LargeState {
     }
 
     pub fn elements(&self) -> impl Iterator<Item = (&[u8], &[Dot])> {
-        self.tree.parts_from(&Place::field(&[])).map_while(Part::element)
+        self.elements_at(&[])
+    }
+
+    /// Returns the elements of the set at `path`, which must exist.
+    pub fn elements_at<'a>(
+        &'a self,
+        path: &[Field],
+    ) -> impl Iterator<Item = (&'a [u8], &'a [Dot])> + use<'a> {
+        self.parts_after(path).map_while(Part::element)
+    }
+
+    /// Returns the fields of the map at `path`, which must exist, each with its own path.
+    pub fn fields_at<'a>(
+        &'a self,
+        path: &[Field],
+    ) -> impl Iterator<Item = (&'a [Field], &'a Entry)> + use<'a> {
+        let depth = path.len();
+        self.parts_after(path)
+            .take_while(move |part| part.place.path.len() > depth)
+            .filter(move |part| part.place.path.len() == depth + 1)
+            .filter_map(|part| Some((&*part.place.path, part.entry()?)))
+    }
+
+    /// Returns the parts that follow the field at `path`, or all if that is empty.
+    fn parts_after<'a>(&'a self, path: &[Field]) -> impl Iterator<Item = &'a Part> + use<'a> {
+        self.tree
+            .parts_from(&Place::field(path))
+            .skip(usize::from(!path.is_empty()))
     }
 
     pub fn counter(&self, path: &[Field]) -> Option<&Counter> {
@@ -93,7 +121,7 @@ impl LargeState {
 
         let mut state = self.excerpt(&selection.places);
         let result = change(&mut state);
-        *self = self.with_excerpt(&selection.places, &state);
+        *self = self.with_excerpt(&selection.places, state);
         result
     }
 
@@ -103,7 +131,7 @@ impl LargeState {
         let mut selection = Selection::new(&self.tree);
         selection.add_parts(self.tree.differences(&other.tree).into_iter().flatten());
         let places = &selection.places;
-        self.with_excerpt(places, &merge(&self.excerpt(places), &other.excerpt(places)))
+        self.with_excerpt(places, merge(&self.excerpt(places), &other.excerpt(places)))
     }
 
     /// Returns the parts that are new or changed since `base`, and removals for those that are gone. Returns
@@ -144,7 +172,7 @@ impl LargeState {
     /// valid state.
     pub fn with_changes(&self, changed: &State, removed: &[Removal]) -> Option<Self> {
         let places: Vec<Place> = removed.iter().map(place_of).collect();
-        let puts = split(changed).into_iter().map(Edit::Put);
+        let puts = split(changed.clone()).into_iter().map(Edit::Put);
         let tree = self.tree.edited(puts.chain(places.iter().map(Edit::Remove)));
 
         let is_valid = changed.kind() == self.kind && missing_containers(&tree, &places).is_empty();
@@ -156,7 +184,7 @@ impl LargeState {
     }
 
     /// Replaces the parts at `places` with those of `excerpt`.
-    fn with_excerpt(&self, places: &BTreeSet<Place>, excerpt: &State) -> Self {
+    fn with_excerpt(&self, places: &BTreeSet<Place>, excerpt: State) -> Self {
         if places.is_empty() {
             return self.clone();
         }

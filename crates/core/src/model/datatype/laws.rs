@@ -231,6 +231,18 @@ cartwheel_laws::laws! {
             && a.merge(&b).merge(&a) == a.merge(&b)
     }
 
+    fn an_operation_writes_at_most_the_size_of_its_result(fields: Vec<u8>, elements: Vec<u8>) -> bool {
+        let adds = Vec::from_iter(elements.into_iter().map(element));
+        let map = MapOp { removes: vec![], updates: fields.into_iter().map(field).collect() };
+        let set = SetOp { adds: adds.clone(), removes: vec![] };
+        [Op::GSet(adds), Op::Set(set), Op::Map(map)].into_iter().all(|op| {
+            let mut world = World::default();
+            let (bytes, kind) = (op.written_bytes(), op.kind());
+            // An operation that removes what is missing is rejected.
+            world.change(0, op, None).is_none() || bytes <= world.value(0, kind).size_bytes()
+        })
+    }
+
     fn stores_agree_after_they_have_exchanged_their_states(kind: u8, steps: Vec<Step>) -> bool {
         let kind = KINDS[usize::from(kind) % KINDS.len()];
         let mut world = run(kind, &steps);

@@ -83,7 +83,7 @@ pub enum Refusal {
     TooDeep { max: usize },
     /// The operation would add a deferred remove beyond [`DEFERRED_MAX`](super::DEFERRED_MAX).
     TooManyDeferred { max: usize },
-    /// The operation would make the value grow to `bytes`, beyond
+    /// The operation would make the value grow to at least `bytes`, beyond
     /// [`Config::data_type_bytes_max`](crate::Config).
     TooLarge { bytes: u64, max: u64 },
     /// The write would remove a counter that has been incremented since its client's read, and the counter no
@@ -282,7 +282,7 @@ impl fmt::Display for Refusal {
             }
             Self::TooLarge { bytes, max } => write!(
                 f,
-                "the value would take {bytes} bytes, and data_type_bytes_max is {max}; remove \
+                "the value would take at least {bytes} bytes, and data_type_bytes_max is {max}; remove \
                  elements, or use several keys"
             ),
         }

@@ -2,11 +2,15 @@
 
 use alloc::vec::Vec;
 
+use bytes::Bytes;
+
 use super::form::Form;
-use super::{Counter, DataType, Entry, Field, FieldValue, Map, Removal, RemovalTarget, Set, State};
+use super::{
+    Counter, DataType, Entry, Field, FieldOp, FieldValue, Map, Op, Removal, RemovalTarget, Set, State,
+};
 
 /// An approximate upper bound on the encoding overhead of an element, a field or a count.
-const PART_BYTES: u64 = 24;
+pub const PART_BYTES: u64 = 24;
 /// The surcharge for a field other than a flag, which takes over a kilobyte of memory however small its value
 /// is. It keeps a value's memory use within a small multiple of its size.
 const FIELD_BYTES: u64 = 400;
@@ -45,6 +49,61 @@ impl DataType {
     fn deferred_bytes(&self) -> u64 {
         self.deferred.0.values().flatten().map(of_removal).sum()
     }
+}
+
+impl Op {
+    /// Returns a lower bound on the [size](DataType::size_bytes) of what this operation writes, without building
+    /// it. An element or field counts once, however often it is listed, and even if the operation removes it again.
+    pub fn written_bytes(&self) -> u64 {
+        match self {
+            Self::Set(op) => of_adds(op.adds.iter()),
+            Self::GSet(adds) => of_adds(adds.iter()),
+            Self::Map(op) => of_updates(op.updates.iter().collect()),
+            Self::Counter(_) | Self::Hll { .. } => 0,
+        }
+    }
+}
+
+fn of_adds<'a>(adds: impl Iterator<Item = &'a Bytes>) -> u64 {
+    let mut adds: Vec<&[u8]> = adds.map(|element| &element[..]).collect();
+    adds.sort_unstable();
+    adds.dedup();
+    adds.into_iter().map(of_content).sum()
+}
+
+fn of_updates(mut updates: Vec<&(Bytes, FieldOp)>) -> u64 {
+    // The sort is stable, because the last assignment to a register wins.
+    updates.sort_by_key(|(name, op)| (name, op.kind()));
+    updates
+        .chunk_by(|(name, op), (next_name, next_op)| name == next_name && op.kind() == next_op.kind())
+        .map(of_updated_field)
+        .sum()
+}
+
+/// Returns the size of the one field that all `updates` change.
+fn of_updated_field(updates: &[&(Bytes, FieldOp)]) -> u64 {
+    let Some((name, last)) = updates.last() else {
+        return 0;
+    };
+
+    let mut adds = Vec::new();
+    let mut nested = Vec::new();
+    for (_, op) in updates {
+        match op {
+            FieldOp::Set(op) => adds.extend(&op.adds),
+            FieldOp::Map(op) => nested.extend(&op.updates),
+            FieldOp::Counter(_) | FieldOp::Register(_) | FieldOp::Flag(_) => {}
+        }
+    }
+
+    let value = match last {
+        FieldOp::Counter(_) => FIELD_BYTES + PART_BYTES,
+        FieldOp::Register(value) => FIELD_BYTES + of_content(value),
+        FieldOp::Map(_) => FIELD_BYTES + of_updates(nested),
+        FieldOp::Flag(_) => PART_BYTES,
+        FieldOp::Set(_) => FIELD_BYTES + of_adds(adds.into_iter()),
+    };
+    of_content(name) + value
 }
 
 pub(super) fn of_state(state: &State) -> u64 {

@@ -6,7 +6,7 @@
 
 use super::{UpdateError, Write, WriteContent};
 use crate::model::datatype::{Kind, MergedValue, Refusal};
-use crate::model::version::{SIBLINGS_MAX, Siblings, Value};
+use crate::model::version::{Dot, SIBLINGS_MAX, Siblings, Value};
 
 /// The maximum total number of entries in the causal histories of all siblings. Only contexts from other keys
 /// can add this many.
@@ -14,6 +14,33 @@ const PAST_ENTRIES_MAX: usize = 1 << 17;
 
 /// Tombstones do not count as siblings, but a record must have room for them too.
 const VERSIONS_MAX: usize = SIBLINGS_MAX + SIBLINGS_MAX / 2;
+
+/// An operation that writes at most this much is cheap to apply, and [`check_growth`] then knows the exact size.
+const CHEAP_BYTES_MAX: u64 = 1 << 20;
+
+/// Checks, before `write` is applied, that what its operation writes can fit into `max` bytes. Building the
+/// value takes about ten times its size in memory.
+pub(super) fn check_operation(
+    write: &Write,
+    earlier_dot: Option<Dot>,
+    before: &Siblings,
+    max: u64,
+) -> Result<(), UpdateError> {
+    let WriteContent::Changed(mutation) = &write.value else {
+        return Ok(());
+    };
+    let bytes = mutation.op.written_bytes();
+    if bytes <= max.max(CHEAP_BYTES_MAX) {
+        return Ok(());
+    }
+
+    // A retry must not be told that nothing was changed.
+    let is_retry = write.dot_in(before, earlier_dot).is_some() || write.is_logged_in(before);
+    if is_retry || bytes <= size_of_value(&write.without_expired(before), mutation.op.kind()) {
+        return Ok(());
+    }
+    Err(UpdateError::Mutation(Refusal::TooLarge { bytes, max }))
+}
 
 /// Checks that `write` has not grown the state beyond `bytes_max` or the other limits.
 pub(super) fn check_growth(
@@ -49,17 +76,16 @@ fn check_data_type(kind: Kind, before: &Siblings, after: &Siblings, max: u64) ->
             _ => None,
         });
     let bytes = sizes.max().unwrap_or(0);
-    if bytes <= max {
-        return Ok(());
-    }
-
-    let bytes_before = MergedValue::of(before, kind)
-        .value
-        .map_or(0, |value| value.size_bytes());
-    if bytes > bytes_before {
+    if bytes > max && bytes > size_of_value(before, kind) {
         return Err(Refusal::TooLarge { bytes, max });
     }
     Ok(())
+}
+
+fn size_of_value(state: &Siblings, kind: Kind) -> u64 {
+    MergedValue::of(state, kind)
+        .value
+        .map_or(0, |value| value.size_bytes())
 }
 
 fn past_entries(state: &Siblings) -> usize {

@@ -1,10 +1,11 @@
-//! Tests of the limits that [`Update::Coordinate`] sets on the size and number of siblings.
+//! Tests of the limits that [`Update::Coordinate`] sets on siblings and data types.
 
 use alloc::sync::Arc;
 use alloc::vec;
 use alloc::vec::Vec;
 
 use super::*;
+use crate::model::datatype::{Field, FieldKind, FieldOp, MapOp, Mutation, Op, Refusal};
 use crate::model::id::{NodeId, RequestId, StoreId};
 use crate::model::record::Write;
 use crate::model::time::WallTime;
@@ -23,11 +24,16 @@ struct Store {
 
 impl Store {
     fn update(&mut self, context: Context, bytes: u8) -> (Update, Update) {
+        self.update_with(context, Value::Data(vec![0; bytes.into()].into()).into())
+    }
+
+    /// Returns the update without a limit, and with one.
+    fn update_with(&mut self, context: Context, value: WriteContent) -> (Update, Update) {
         self.writes += 1;
         let write = Write {
             request: RequestId(u128::from(self.node) << 64 | u128::from(self.writes)),
             context,
-            value: Value::Data(vec![0; bytes.into()].into()).into(),
+            value,
             written_at: WallTime(0),
             expiry: Expiry::NEVER,
             was_forwarded: false,
@@ -146,4 +152,40 @@ fn a_coordinator_limits_the_number_of_siblings_but_merges_all_of_another_one() {
     let context = stores[0].record.siblings.context();
     assert!(stores[0].put(context, 0), "this write leaves one version");
     assert_eq!(stores[0].record.siblings.versions().len(), 1);
+}
+
+/// Returns an operation that `removes` these flags, and then increments 3,000 counters twice.
+fn large_operation(removes: &[&'static str]) -> WriteContent {
+    let field = |name: &&'static str| Field {
+        name: (*name).into(),
+        kind: FieldKind::Flag,
+    };
+    let names = (0..6_000_u16).map(|n| (n % 3_000).to_be_bytes().to_vec().into());
+    let op = Op::Map(MapOp {
+        removes: removes.iter().map(field).collect(),
+        updates: names.map(|name| (name, FieldOp::Counter(1))).collect(),
+    });
+    WriteContent::Changed(Arc::new(Mutation { op, context: None }))
+}
+
+#[test]
+fn an_operation_that_cannot_fit_is_refused_before_it_is_applied() {
+    // Applying the operation would fail on its remove.
+    let (_, limited) = Store::default().update_with(Context::EMPTY, large_operation(&["missing"]));
+    let refusal = Refusal::TooLarge {
+        bytes: 3_000 * 450,
+        max: LIMIT,
+    };
+    assert_eq!(limited.apply(None).err(), Some(UpdateError::Mutation(refusal)));
+}
+
+#[test]
+fn a_large_operation_may_rewrite_a_value_that_is_already_beyond_the_limit() {
+    let mut store = Store::default();
+    let (unlimited, retry) = store.update_with(Context::EMPTY, large_operation(&[]));
+    let (stored, _) = unlimited.apply(None).unwrap();
+    assert!(retry.apply(stored.as_ref()).is_ok());
+
+    let (_, next) = store.update_with(Context::EMPTY, large_operation(&[]));
+    assert!(next.apply(stored.as_ref()).is_ok());
 }

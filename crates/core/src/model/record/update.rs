@@ -4,7 +4,7 @@ use alloc::sync::Arc;
 use alloc::vec::Vec;
 
 use super::coordinate::Coordination;
-use super::limits::check_growth;
+use super::limits::{check_growth, check_operation};
 use super::{Cutoff, Provenance, Record, RescuedKey, Stamp, Write, Writer};
 use crate::model::datatype::Refusal;
 use crate::model::flaw::Flaw;
@@ -216,6 +216,9 @@ impl Update {
                 };
                 let write =
                     record.apply_planted_bugs(write, *new_actor, settings.past_entries_max, *policy, *flaw);
+                if let Some(bytes_max) = *bytes_max {
+                    check_operation(&write, *earlier_dot, &record.siblings, bytes_max)?;
+                }
                 dot = Some(record.coordinate_once(&write, *earlier_dot, settings)?);
                 if let Some(bytes_max) = *bytes_max {
                     let empty = Siblings::default();

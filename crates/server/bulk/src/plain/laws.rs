@@ -58,7 +58,8 @@ fn import(file: &[u8], format: Format) -> (Vec<(Key, Siblings)>, Vec<String>) {
 }
 
 fn state(key: &Key, values: Vec<Vec<u8>>) -> Siblings {
-    let version = |(value, sibling)| {
+    let mut versions = Vec::new();
+    for value in values {
         let row = Row {
             key: key.clone(),
             value,
@@ -66,9 +67,9 @@ fn state(key: &Key, values: Vec<Vec<u8>>) -> Siblings {
             datatype: None,
             siblings: 1,
         };
-        row.into_version(sibling).unwrap()
-    };
-    Siblings::from_versions(values.into_iter().zip(0..).map(version).collect())
+        versions.push(row.into_version(&versions).unwrap());
+    }
+    Siblings::from_versions(versions)
 }
 
 cartwheel_laws::laws! {

@@ -121,13 +121,13 @@ impl Reader {
 
         let key = first.key.clone();
         let count = first.siblings;
-        let mut bytes = first.value.len();
+        let mut bytes = first.bytes();
         let mut rows = vec![first];
         for _ in 1..count {
             let row = self.next_sibling(&key)?;
             let row =
                 row.with_context(|| format!("`siblings` announces {count} consecutive rows for {key}"))?;
-            bytes += row.value.len();
+            bytes += row.bytes();
             ensure!(
                 bytes <= ROW_BYTES_MAX,
                 "the siblings of {key} are too large: the limit is {ROW_BYTES_MAX} bytes"
@@ -138,9 +138,9 @@ impl Reader {
 
         let mut digest = self.hasher.build_hasher();
         let mut versions = Vec::new();
-        for (row, sibling) in rows.into_iter().zip(0..) {
+        for row in rows {
             (&row.value, row.content_type.as_deref().unwrap_or(TEXT.as_bytes())).hash(&mut digest);
-            versions.push(row.into_version(sibling)?);
+            versions.push(row.into_version(&versions)?);
         }
         Ok(Some(Parsed::Key {
             line: KeyLine::encode(&key, Siblings::from_versions(versions))?,
@@ -191,7 +191,7 @@ impl Reader {
                 .next(&mut self.input)
                 .inspect(|_| self.text.extend(table.text())),
             None => self.input.next_line().map(|line| {
-                self.text.extend(line.iter().flatten());
+                self.text.extend_from_slice(line.as_deref().unwrap_or_default());
                 line.map(Record::of_json)
             }),
         };

@@ -5,6 +5,7 @@ use std::fmt;
 
 use anyhow::{Context, Result, anyhow, bail, ensure};
 use base64::prelude::{BASE64_STANDARD, Engine};
+use cartwheel_tables::csv_file::CELLS_MAX;
 use serde::de::{Deserialize, Deserializer, MapAccess, Visitor};
 use serde_json::Value;
 use serde_json::value::RawValue;
@@ -30,7 +31,8 @@ pub struct Record {
     pub json: Option<String>,
 }
 
-/// The fields of a JSON object. A map would silently keep only the last of two with one name.
+/// The fields of a JSON object. A map would silently keep only the last of two with one name. Fields beyond
+/// the first one too many are left out.
 #[derive(Default)]
 struct Fields<'a>(Vec<(String, &'a RawValue)>);
 
@@ -49,7 +51,9 @@ impl<'de> Visitor<'de> for Fields<'de> {
 
     fn visit_map<A: MapAccess<'de>>(mut self, mut map: A) -> Result<Self, A::Error> {
         while let Some(field) = map.next_entry()? {
-            self.0.push(field);
+            if self.0.len() <= CELLS_MAX {
+                self.0.push(field);
+            }
         }
         Ok(self)
     }
@@ -67,6 +71,10 @@ impl Record {
         // Raw values keep the order of their fields, and all digits of their numbers.
         let Fields(mut fields) = serde_json::from_str(&line).map_err(|error| json_error(&error))?;
 
+        ensure!(
+            fields.len() <= CELLS_MAX,
+            "the row has more than {CELLS_MAX} fields"
+        );
         fields.sort_by(|one, other| one.0.cmp(&other.0));
         if let Some(pair) = fields.windows(2).find(|pair| pair[0].0 == pair[1].0) {
             bail!("two fields are named {:?}", pair[0].0);

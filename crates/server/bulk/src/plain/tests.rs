@@ -240,3 +240,18 @@ fn missing_siblings_take_no_other_key_with_them() {
     let read = read("key,value,siblings\na,1,2\nb,2,2\nb,3,2\nc,4,\n", "").unwrap();
     assert_eq!((read.keys.len(), read.invalid[0].0.as_str()), (2, "a,1,2\n"));
 }
+
+#[test]
+fn a_row_that_would_take_many_times_its_size_is_invalid_and_the_next_is_read() {
+    let set = format!(
+        r#"{{"key":"a","datatype":"set","value":[{}""]}}"#,
+        "\"\",".repeat(2_800_000)
+    );
+    let fields = format!(r#"{{"key":"a"{}}}"#, r#","":0"#.repeat(1_000_000));
+    let read = read(format!("{set}\n{fields}\n{{\"key\":\"b\",\"value\":1}}"), "").unwrap();
+
+    let reasons = Vec::from_iter(read.invalid.into_iter().map(|(_, why)| why));
+    assert!(reasons[0].contains("data_type_bytes_max"), "{reasons:?}");
+    assert_eq!(reasons[1], "the row has more than 1000000 fields");
+    assert_eq!(read.keys.len(), 1);
+}

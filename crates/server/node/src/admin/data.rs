@@ -25,8 +25,9 @@ pub use self::replace::{ReplaceOutcome, ReplaceRequest, Window, shown};
 pub const KEYS_PER_REQUEST_MAX: usize = 512;
 /// Large enough for the largest record in base64.
 pub const LINE_BYTES_MAX: usize = MESSAGE_BYTES_MAX / 3 * 4;
-/// The limit for a row of plain data: the largest value that a node can be set to accept, 63 MiB, in base64 and
-/// with the other columns.
+/// The largest value or data type that a node can be set to accept.
+pub const VALUE_BYTES_MAX: u64 = 63 << 20;
+/// The limit for a row of plain data: [`VALUE_BYTES_MAX`] in base64, with the other columns.
 pub const ROW_BYTES_MAX: usize = 85 << 20;
 
 /// The query with which a request for a page accepts a [partial](Page::partial) one.

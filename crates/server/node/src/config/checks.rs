@@ -26,7 +26,7 @@ const BODY_BYTES_LIMIT: u64 = 32 << 20;
 const PAST_ENTRIES_LIMIT: u64 = 1_000;
 /// A record can hold eight times this much, because coordinators that are unaware of each other may each
 /// accept the limit.
-const KEY_BYTES_LIMIT: u64 = 63 << 20;
+const KEY_BYTES_LIMIT: u64 = crate::admin::data::VALUE_BYTES_MAX;
 const RATE_LIMIT: u64 = 1_000_000_000;
 /// The smallest head buffer that hyper accepts.
 const HEADER_BYTES_MIN: u64 = 8_192;

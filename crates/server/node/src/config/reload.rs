@@ -29,7 +29,7 @@ pub(crate) struct FileContent {
 
 impl FileContent {
     pub fn read<E>(path: &Path) -> Result<Self, FileError<E>> {
-        let bytes = std::fs::read(path).map_err(|error| FileError::Unreadable {
+        let bytes = cartwheel_toml::file::read(path).map_err(|error| FileError::Unreadable {
             path: path.to_owned(),
             error,
         })?;

@@ -289,7 +289,9 @@ pub(super) async fn parse_up_to<T: DeserializeOwned>(
 
     match serde_json::from_slice(&body.bytes) {
         Ok(parsed) => Ok((parsed, body)),
-        Err(error) => Err(AdminError::invalid(format!("invalid request body: {error}"))),
+        Err(error) => Err(AdminError::invalid(cartwheel_riak::shorten(format!(
+            "invalid request body: {error}"
+        )))),
     }
 }
 

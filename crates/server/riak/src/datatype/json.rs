@@ -4,12 +4,13 @@ use base64::Engine as _;
 use base64::prelude::BASE64_STANDARD;
 use bytes::Bytes;
 use cartwheel_core::datatype::{
-    DataType, Field, FieldKind, FieldOp, FieldValue, FlagOp, Kind, Map, MapOp, Op, SetOp, State,
+    DataType, Field, FieldKind, FieldOp, FieldValue, FieldView, FlagOp, Kind, MapOp, Op, SetOp, State,
 };
 use cartwheel_core::version::{Actor, Context, Dot};
 use serde_json::Value;
 
 use super::operation_json::OperationJson;
+use super::paths::{self, PathsTooLong};
 use super::{binary, field_name, kind_name};
 use crate::estimate::estimate;
 use crate::json_text::{InvalidBytes, NotUtf8};
@@ -17,7 +18,7 @@ use crate::json_text::{InvalidBytes, NotUtf8};
 /// The maximum number of `context` fields in one operation.
 const CONTEXTS_MAX: usize = 64;
 
-/// An invalid operation. The messages are Riak's.
+/// An invalid operation. The messages are Riak's, where it has one.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum OpError {
     #[error("Couldn't decode JSON: {{case_clause,{}}}\n", binary(.0))]
@@ -28,6 +29,8 @@ pub enum OpError {
     Field(String),
     #[error("Invalid context: {0}\n")]
     Context(String),
+    #[error("{0}\n")]
+    Paths(#[from] PathsTooLong),
 }
 
 /// Decodes the operation in `body` for a value of `kind`, and the context of the client's last read.
@@ -39,7 +42,11 @@ pub fn decode(kind: Kind, precision: u8, body: &Bytes) -> Result<(Op, Option<Con
     let op = match kind {
         Kind::Counter => Op::Counter(counter(&request)?),
         Kind::Set => Op::Set(set("set", &request)?),
-        Kind::Map => Op::Map(map(&request)?),
+        Kind::Map => {
+            let op = map(&request)?;
+            paths::check(&op)?;
+            Op::Map(op)
+        }
         Kind::GSet => Op::GSet(adds("gset", &request)?),
         Kind::Hll => Op::Hll {
             precision,
@@ -121,8 +128,8 @@ fn set(kind: &'static str, op: &OperationJson) -> Result<SetOp, OpError> {
         let (into, elements) = match verb.as_str() {
             "add" => (&mut set_op.adds, string(what)),
             "remove" => (&mut set_op.removes, string(what)),
-            "add_all" => (&mut set_op.adds, strings(what)),
-            "remove_all" => (&mut set_op.removes, strings(what)),
+            "add_all" => (&mut set_op.adds, what.strings()),
+            "remove_all" => (&mut set_op.removes, what.strings()),
             "update" => {
                 let SetOp { adds, removes } = set(kind, what)?;
                 set_op.removes.extend(removes);
@@ -160,7 +167,7 @@ fn map(op: &OperationJson) -> Result<MapOp, OpError> {
     for (verb, what) in fields {
         match (verb.as_str(), what.fields()) {
             ("remove", _) => {
-                let names = string(what).or_else(|| strings(what));
+                let names = string(what).or_else(|| what.strings());
                 let Some(names) = names else {
                     return invalid_op("map", op);
                 };
@@ -204,7 +211,7 @@ fn field_op(kind: FieldKind, op: &OperationJson) -> Result<FieldOp, OpError> {
 }
 
 /// Decodes the name of a map field: `n_counter` is the counter `n`.
-fn field(text: &Bytes) -> Result<Field, OpError> {
+pub(super) fn field(text: &Bytes) -> Result<Field, OpError> {
     let invalid_name = || OpError::Field(String::from_utf8_lossy(text).into_owned());
     let separator = text
         .iter()
@@ -233,10 +240,6 @@ fn string(what: &OperationJson) -> Option<Vec<Bytes>> {
         .map(|text| vec![Bytes::from(text.to_owned())])
 }
 
-fn strings(what: &OperationJson) -> Option<Vec<Bytes>> {
-    Some(plain_set(what.plain()?)?.adds)
-}
-
 /// Encodes the context after an update. The update's dot tells a client which contexts it no longer needs.
 pub(crate) fn encode_receipt(context: &[u8], Dot { actor, counter }: Dot) -> String {
     let Actor {
@@ -261,105 +264,61 @@ pub fn encode(value: &DataType, context: Option<&[u8]>, invalid: InvalidBytes) -
         _ => String::new(),
     };
 
-    let name = kind_name(kind);
-    let value_json = encode_value(value, invalid)?;
-    Ok(format!(
-        "{{\"type\":\"{name}\",\"value\":{value_json}{context_json}}}"
-    ))
+    let mut text = format!("{{\"type\":\"{}\",\"value\":", kind_name(kind));
+    push_value(&mut text, value, invalid)?;
+    Ok(text + &context_json + "}")
 }
 
-/// Encodes only the value, for example as `["a"]`, without losing any bytes.
-pub fn encode_plain(value: &DataType) -> String {
-    encode_value(value, InvalidBytes::Escaped).expect("every byte has an escape")
-}
-
-fn encode_value(value: &DataType, invalid: InvalidBytes) -> Result<String, NotUtf8> {
-    let elements = || invalid.list(value.elements().map(|(element, _)| element));
-    // `to_state` would copy a large set.
-    if matches!(value.kind(), Kind::Set | Kind::GSet) {
-        return elements();
-    }
-
-    match &*value.to_state() {
-        State::Counter(counter) => Ok(counter.value().to_string()),
-        State::Map(map) => encode_map(map, invalid),
-        State::Hll(hll) => Ok(estimate(hll).to_string()),
-        State::Set(_) | State::GSet(_) => elements(),
-    }
-}
-
-/// Returns the operation that creates a value from [`encode_plain`], or `None` if it is not of this `kind`.
-/// The estimate of a HyperLogLog says nothing about its elements, so that one is empty.
-pub fn decode_plain(kind: Kind, json: &[u8]) -> Option<Op> {
-    let value: Value = serde_json::from_slice(json).ok()?;
-    Some(match kind {
-        Kind::Counter => Op::Counter(value.as_i64()?),
-        Kind::Set => Op::Set(plain_set(&value)?),
-        Kind::GSet => Op::GSet(plain_set(&value)?.adds),
-        Kind::Map => Op::Map(plain_map(&value)?),
-        Kind::Hll => Op::Hll {
-            precision: cartwheel_core::datatype::PRECISION_MIN,
-            adds: Vec::new(),
+pub(super) fn push_value(text: &mut String, value: &DataType, invalid: InvalidBytes) -> Result<(), NotUtf8> {
+    // Sets and maps avoid `to_state`, which would copy a large one.
+    match value.kind() {
+        Kind::Set | Kind::GSet => invalid.push_list(text, value.elements().map(|(element, _)| element))?,
+        Kind::Map => push_map(text, value.fields(), invalid)?,
+        Kind::Counter | Kind::Hll => match &*value.to_state() {
+            State::Counter(counter) => text.push_str(&counter.value().to_string()),
+            State::Hll(hll) => text.push_str(&estimate(hll).to_string()),
+            State::Set(_) | State::GSet(_) | State::Map(_) => {}
         },
-    })
-}
-
-fn plain_set(value: &Value) -> Option<SetOp> {
-    let adds = value
-        .as_array()?
-        .iter()
-        .map(|element| Some(Bytes::from(element.as_str()?.to_owned())));
-    Some(SetOp {
-        adds: adds.collect::<Option<_>>()?,
-        removes: Vec::new(),
-    })
-}
-
-fn plain_map(value: &Value) -> Option<MapOp> {
-    let mut op = MapOp::default();
-    for (name, value) in value.as_object()? {
-        let Field { name, kind } = field(&Bytes::from(name.clone())).ok()?;
-        let update = match kind {
-            FieldKind::Counter => FieldOp::Counter(value.as_i64()?),
-            FieldKind::Register => FieldOp::Register(value.as_str()?.to_owned().into()),
-            FieldKind::Map => FieldOp::Map(plain_map(value)?),
-            FieldKind::Flag => FieldOp::Flag(if value.as_bool()? {
-                FlagOp::Enable
-            } else {
-                FlagOp::Disable
-            }),
-            FieldKind::Set => FieldOp::Set(plain_set(value)?),
-        };
-        op.updates.push((name, update));
     }
-    Some(op)
+    Ok(())
 }
 
 pub fn not_found(kind: Kind) -> String {
     format!("{{\"type\":\"{}\",\"error\":\"notfound\"}}", kind_name(kind))
 }
 
-fn encode_map(Map(fields): &Map, invalid: InvalidBytes) -> Result<String, NotUtf8> {
-    let fields: Result<Vec<String>, _> = fields
-        .iter()
-        .map(|(field, entry)| encode_field(field, &entry.value, invalid))
-        .collect();
-    Ok(format!("{{{}}}", fields?.join(",")))
+fn push_map<'a>(
+    text: &mut String,
+    fields: impl Iterator<Item = FieldView<'a>>,
+    invalid: InvalidBytes,
+) -> Result<(), NotUtf8> {
+    text.push('{');
+    for (index, view) in fields.enumerate() {
+        if index > 0 {
+            text.push(',');
+        }
+        push_field(text, view, invalid)?;
+    }
+    text.push('}');
+    Ok(())
 }
 
 /// Encodes one field of a map, for example as `"n_counter":3`.
-fn encode_field(field: &Field, value: &FieldValue, invalid: InvalidBytes) -> Result<String, NotUtf8> {
-    let name = [&field.name[..], b"_", field_name(field.kind).as_bytes()].concat();
-    let value = match value {
-        FieldValue::Counter(counter) => counter.value().to_string(),
+fn push_field(text: &mut String, view: FieldView<'_>, invalid: InvalidBytes) -> Result<(), NotUtf8> {
+    let Field { name, kind } = view.field;
+    invalid.push_string(text, &[&name[..], b"_", field_name(*kind).as_bytes()].concat())?;
+    text.push(':');
+
+    match &view.entry.value {
+        FieldValue::Counter(counter) => text.push_str(&counter.value().to_string()),
         FieldValue::Register(register) => {
-            invalid.string(register.value().map_or(&b""[..], |value| &value[..]))?
+            invalid.push_string(text, register.value().map_or(&b""[..], |value| &value[..]))?;
         }
-        FieldValue::Map(map) => encode_map(map, invalid)?,
-        FieldValue::Flag(flag) => flag.is_on().to_string(),
-        FieldValue::Set(set) => invalid.list(set.elements())?,
-    };
-    Ok(format!("{}:{value}", invalid.string(&name)?))
+        FieldValue::Map(_) => push_map(text, view.fields(), invalid)?,
+        FieldValue::Flag(flag) => text.push_str(if flag.is_on() { "true" } else { "false" }),
+        FieldValue::Set(_) => invalid.push_list(text, view.elements().map(|(element, _)| element))?,
+    }
+    Ok(())
 }
 
 #[cfg(test)]
@@ -382,6 +341,23 @@ mod tests {
             let body = format!(r#"{{"remove":"a"{}}}"#, r#","context":null"#.repeat(count));
             assert_eq!(decode(Kind::Set, 14, &body.into()).is_ok(), is_valid);
         }
+    }
+
+    #[test]
+    fn a_long_name_above_many_elements_is_refused() {
+        let update = |name_bytes, elements| {
+            let (name, elements) = ("n".repeat(name_bytes), r#""e","#.repeat(elements));
+            let body = format!(r#"{{"update":{{"{name}_set":{{"add_all":[{elements}"e"]}}}}}}"#);
+            decode(Kind::Map, 14, &body.into())
+        };
+        assert!(update(100_000, 1_000).is_ok());
+        assert!(matches!(update(100_000, 2_000), Err(OpError::Paths(_))));
+    }
+
+    #[test]
+    fn invalid_json_is_quoted_only_in_part() {
+        let error = decode(Kind::Set, 14, &vec![0; 1 << 20].into()).expect_err("not JSON");
+        assert!(error.to_string().len() < 3_000);
     }
 
     #[test]

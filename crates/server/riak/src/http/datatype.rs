@@ -25,7 +25,7 @@ use super::route::{BucketPath, quote};
 use crate::datatype::{json, kind_name, kind_of, value_of};
 use crate::json_text::InvalidBytes;
 use crate::serve::Unavailable;
-use crate::{ErrorCode, Fill, vtag};
+use crate::{ErrorCode, Fill, shorten, vtag};
 
 #[derive(Clone, Debug)]
 pub struct DataType {
@@ -236,7 +236,7 @@ impl DataType {
         let (op, context) = match self.api {
             Api::Counter => (Op::Counter(amount(body)?), None),
             Api::Typed => json::decode(data_type.kind, data_type.precision, body).map_err(|error| {
-                let response = response::text(StatusCode::BAD_REQUEST, error.to_string());
+                let response = response::text(StatusCode::BAD_REQUEST, shorten(error.to_string()));
                 Box::new(response::vary_encoding(ErrorCode::Invalid.add_to(response)))
             })?,
         };

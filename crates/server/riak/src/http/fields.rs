@@ -3,8 +3,8 @@
 use base64::Engine;
 use base64::prelude::BASE64_STANDARD;
 use bytes::Bytes;
-use cartwheel_core::Answer;
 use cartwheel_core::version::Context;
+use cartwheel_core::{Answer, Key};
 use cartwheel_wire::encode_context;
 use http::HeaderMap;
 use http::header::{CONTENT_ENCODING, CONTENT_TYPE, LINK};
@@ -18,8 +18,8 @@ pub(super) const VCLOCK: &str = "x-riak-vclock";
 pub(super) const META_PREFIX: &str = "x-riak-meta-";
 pub(super) const INDEX_PREFIX: &str = "x-riak-index-";
 
-/// Parses the metadata of a value. The value itself is empty in the result.
-pub(super) fn content(headers: &HeaderMap) -> Result<Content, Refusal> {
+/// Parses the metadata of a value of `key`. The value itself is empty in the result.
+pub(super) fn content(key: &Key, headers: &HeaderMap) -> Result<Content, Refusal> {
     let (content_type, charset) = content_type(headers)?;
     Ok(Content {
         content_type: Some(content_type),
@@ -29,7 +29,7 @@ pub(super) fn content(headers: &HeaderMap) -> Result<Content, Refusal> {
             .map(|value| Bytes::copy_from_slice(value.as_bytes())),
         links: links(headers)?,
         usermeta: user_meta(headers),
-        indexes: indexes(headers)?,
+        indexes: indexes(key, headers)?,
         ..Content::default()
     })
 }
@@ -112,7 +112,7 @@ fn user_meta(headers: &HeaderMap) -> Vec<Pair> {
     headers.iter().filter_map(named).collect()
 }
 
-fn indexes(headers: &HeaderMap) -> Result<Vec<Pair>, Refusal> {
+fn indexes(key: &Key, headers: &HeaderMap) -> Result<Vec<Pair>, Refusal> {
     let mut entries = Vec::new();
     for (name, values) in headers {
         let Some(field) = name.as_str().strip_prefix(INDEX_PREFIX) else {
@@ -124,7 +124,8 @@ fn indexes(headers: &HeaderMap) -> Result<Vec<Pair>, Refusal> {
     }
 
     let text = |bytes: Vec<u8>| String::from_utf8_lossy(&bytes).into_owned();
-    index_entry::normalize(entries).map_err(|error| match error {
+    index_entry::normalize(key, entries).map_err(|error| match error {
+        IndexEntryError::TooLarge => Refusal::IndexTooLarge,
         IndexEntryError::Field(field) => Refusal::IndexField(text(field)),
         IndexEntryError::Value { field, value } => Refusal::IndexValue {
             field: text(field),

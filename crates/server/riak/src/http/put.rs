@@ -50,13 +50,15 @@ impl Put {
             ..head.query.write_options()?
         };
         let key = key.map(|key| path.key(&key)).transpose()?;
+        // The request's ID is not known yet, so a generated key is represented by that of ID 0.
+        let indexed_key = key_or_generated(&path, key.as_ref(), RequestId(0))?;
         let put = Self {
             path,
             key,
             context: fields::context(head.headers, fields::VCLOCK)?.unwrap_or_default(),
             attempt: attempt(head.headers)?,
             expires_at_us: head.query.expires_at_us()?,
-            content: fields::content(head.headers)?,
+            content: fields::content(&indexed_key, head.headers)?,
             read: head.query.read_options()?,
             options,
             timeout: head.query.timeout()?,
@@ -66,13 +68,13 @@ impl Put {
             preconditions: Preconditions::for_write(head.headers),
         };
 
-        put.check()?;
+        put.check(&indexed_key)?;
         Ok(put)
     }
 
     /// Rejects requests whose response the client would not accept, and index entries that are too long for
     /// the store. This must happen before the write.
-    fn check(&self) -> Result<(), Refusal> {
+    fn check(&self, key: &Key) -> Result<(), Refusal> {
         if self.returns_object {
             let content_type = String::from_utf8_lossy(&self.raw_content_type);
             if !self.accept.admits(&content_type) {
@@ -80,8 +82,7 @@ impl Put {
             }
         }
 
-        // The request's ID is not known yet, so a generated key is represented by that of ID 0.
-        match index::find_too_long(&self.content, &self.key(RequestId(0))?) {
+        match index::find_too_long(&self.content, key) {
             Some(entry) => Err(Refusal::IndexTooLong(
                 String::from_utf8_lossy(&entry.key).into_owned(),
             )),
@@ -92,10 +93,7 @@ impl Put {
     /// Returns the key to write. If the node has to generate the key, retries of the same `request` get the
     /// same key.
     pub fn key(&self, request: RequestId) -> Result<Key, Refusal> {
-        match &self.key {
-            Some(key) => Ok(key.clone()),
-            None => self.path.key(vtag::key_for(request).as_bytes()),
-        }
+        key_or_generated(&self.path, self.key.as_ref(), request)
     }
 
     /// Returns the read that is needed to check the preconditions, if there are any.
@@ -190,5 +188,12 @@ impl Put {
         } else {
             path
         }
+    }
+}
+
+fn key_or_generated(path: &BucketPath, key: Option<&Key>, request: RequestId) -> Result<Key, Refusal> {
+    match key {
+        Some(key) => Ok(key.clone()),
+        None => path.key(vtag::key_for(request).as_bytes()),
     }
 }

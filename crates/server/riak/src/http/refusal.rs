@@ -3,6 +3,7 @@
 use http::StatusCode;
 
 use crate::ErrorCode;
+use crate::index_entry::IndexEntryError;
 use crate::props::PropertyError;
 
 /// Why a request was rejected. A rejected request has no effect.
@@ -74,6 +75,8 @@ pub enum Refusal {
     IndexValue { field: String, value: String },
     #[error("Index entry of field '{0}' is too long to be kept under this key.\n")]
     IndexTooLong(String),
+    #[error("{}\n", IndexEntryError::TooLarge)]
+    IndexTooLarge,
     #[error("Invalid query: {0}\n")]
     IndexQuery(String),
     #[error("{0}")]

@@ -11,6 +11,7 @@ use http::{HeaderMap, HeaderValue, StatusCode};
 use super::fields;
 use super::refusal::Refusal;
 use crate::ErrorCode;
+use crate::excerpt::shorten;
 use crate::json_text::NotUtf8;
 use crate::serve::Unavailable;
 
@@ -131,7 +132,7 @@ pub fn refused(refusal: &Refusal) -> Response {
         Refusal::Precondition(StatusCode::NOT_MODIFIED) => return empty(status),
         Refusal::NotAcceptable | Refusal::NotJson | Refusal::Precondition(_) => plain_page(status),
         Refusal::Property(_) => with_body(status, JSON, refusal.to_string().into()),
-        _ => text(status, refusal.to_string()),
+        _ => text(status, shorten(refusal.to_string())),
     };
     refusal.code().add_to(response)
 }
@@ -214,7 +215,7 @@ fn error_response(error: &ClientError) -> Response {
         ClientError::StorageFailed => (StatusCode::INTERNAL_SERVER_ERROR, own_text()),
     };
 
-    with(text(status, body), ERROR, error.to_string().as_bytes())
+    with(text(status, body), ERROR, shorten(error.to_string()).as_bytes())
 }
 
 fn unmet(quorum: QuorumKind, needed: u8, got: u8) -> String {

@@ -16,6 +16,7 @@ use super::refusal::Refusal;
 use super::versions::{self, Extent};
 use crate::content::Content;
 use crate::http::Defaults;
+use crate::limits::METADATA_ENTRIES_MAX;
 use crate::{index, index_entry};
 
 #[derive(Clone, Debug, PartialEq)]
@@ -62,8 +63,13 @@ impl Put {
             read_counts: None,
         };
 
+        let bucket = names::bucket_of(bucket_type, &request.bucket);
+        let indexed_key = match request.key {
+            Some(_) => key_or_placeholder.clone(),
+            None => generate_key(&bucket, RequestId(0))?,
+        };
         let put = Self {
-            bucket: names::bucket_of(bucket_type, &request.bucket),
+            bucket,
             key: request.key.is_some().then_some(key_or_placeholder),
             context,
             options,
@@ -73,11 +79,11 @@ impl Put {
                 (_, Some(true)) => Some(Extent::Whole),
                 _ => None,
             },
-            content: content(request.content)?,
+            content: content(&indexed_key, request.content)?,
         };
 
         // Reject entries that are too long for the store before the write starts.
-        match index::find_too_long(&put.content, &put.key(RequestId(0))?) {
+        match index::find_too_long(&put.content, &indexed_key) {
             Some(entry) => Err(Refusal::IndexTooLong(
                 String::from_utf8_lossy(&entry.key).into_owned(),
             )),
@@ -132,12 +138,20 @@ fn condition(request: &RpbPutReq, context: &Context) -> Option<Condition> {
 }
 
 /// Returns the content to store. Omits the fields that the node sets, such as tags and dates.
-fn content(sent: Content) -> Result<Content, Refusal> {
+fn content(key: &Key, sent: Content) -> Result<Content, Refusal> {
+    let count = sent.links.len() + sent.usermeta.len();
+    if count > METADATA_ENTRIES_MAX {
+        return Err(Refusal::Invalid(format!(
+            "the value has {count} links and metadata entries, and the limit is {METADATA_ENTRIES_MAX}; move \
+             them into the value"
+        )));
+    }
+
     let entries = sent
         .indexes
         .iter()
         .map(|pair| (&pair.key[..], pair.value.as_deref().unwrap_or_default()));
-    let indexes = index_entry::normalize(entries)?;
+    let indexes = index_entry::normalize(key, entries)?;
     Ok(Content {
         indexes,
         vtag: None,

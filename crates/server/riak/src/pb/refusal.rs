@@ -8,6 +8,7 @@ use super::frame::FrameError;
 use super::message::RpbErrorResp;
 use crate::ErrorCode;
 use crate::content::ContentError;
+use crate::excerpt::shorten;
 use crate::index_entry::IndexEntryError;
 
 /// Why a request was rejected. Its `Display` output is the error message for the client.
@@ -96,7 +97,7 @@ impl Refusal {
     /// Returns the message as Riak sends it.
     pub fn message(&self) -> RpbErrorResp {
         RpbErrorResp {
-            errmsg: Bytes::from(self.to_string()),
+            errmsg: Bytes::from(shorten(self.to_string())),
             ..RpbErrorResp::default()
         }
     }
@@ -146,6 +147,7 @@ impl Refusal {
 
 fn precommit(entry: &IndexEntryError) -> String {
     let why = match entry {
+        IndexEntryError::TooLarge => return entry.to_string(),
         IndexEntryError::Field(field) => format!("{{unknown_field_type,{}}}", binary(field)),
         IndexEntryError::Value { field, value } => {
             format!("{{field_parsing_failed,{{{},{}}}}}", binary(field), binary(value))

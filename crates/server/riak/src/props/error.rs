@@ -3,6 +3,8 @@
 use cartwheel_core::bucket::PropsError;
 use serde_json::{Map, Value, json};
 
+use crate::excerpt::shorten;
+
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct PropertyError {
     pub name: String,
@@ -22,22 +24,22 @@ pub enum Problem {
 impl PropertyError {
     pub(crate) fn word(name: &str, word: &'static str) -> Self {
         Self {
-            name: name.to_owned(),
+            name: shorten(name.to_owned()),
             problem: Problem::Word(word),
         }
     }
 
     pub(crate) fn sentence(name: &str, sentence: impl Into<String>) -> Self {
         Self {
-            name: name.to_owned(),
-            problem: Problem::Sentence(sentence.into()),
+            name: shorten(name.to_owned()),
+            problem: Problem::Sentence(shorten(sentence.into())),
         }
     }
 
     pub(crate) fn ours(name: &str, sentence: impl Into<String>) -> Self {
         Self {
-            name: name.to_owned(),
-            problem: Problem::Ours(sentence.into()),
+            name: shorten(name.to_owned()),
+            problem: Problem::Ours(shorten(sentence.into())),
         }
     }
 

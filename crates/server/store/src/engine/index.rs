@@ -21,7 +21,9 @@ use cartwheel_core::listing::{Entry, EntryPage, Indexer, PAGE_BYTES_MAX, Query, 
 use cartwheel_core::storage::StorageError;
 use cartwheel_core::version::{Policy, Value};
 use cartwheel_core::{Key, Record};
-use cartwheel_wire::{decode_index_key, encode_index_key, encode_key, index_key_fits, index_prefix};
+use cartwheel_wire::{
+    decode_index_key, encode_index_key, encode_key, index_entry_bytes, index_key_fits, index_prefix,
+};
 
 use super::expiries::{self, expiry_entry, record_of_entry};
 use super::visibility::Visibility;
@@ -60,6 +62,22 @@ impl Indexing {
     /// Returns the marker of an index that is exact after `commits` commits.
     pub fn marker(self, commits: u64) -> Vec<u8> {
         [&[FORMAT][..], &self.version.to_be_bytes(), &commits.to_be_bytes()].concat()
+    }
+
+    /// Returns the total size of the secondary index entries of each version, without building them.
+    pub(crate) fn bytes(self, key: &Key, record: Option<&Record>) -> u64 {
+        let versions = record.into_iter().flat_map(|record| record.siblings.versions());
+        let entries = versions.flat_map(|version| self.terms(&version.value));
+        entries
+            .map(|(field, term)| index_entry_bytes(key, &field, &term))
+            .sum()
+    }
+
+    fn terms(self, value: &Value) -> Vec<(Bytes, Bytes)> {
+        match value {
+            Value::Data(data) => (self.indexer)(data),
+            Value::DataType(_) | Value::Tombstone => Vec::new(),
+        }
     }
 
     /// Returns the index entries of `key` as disk keys with their values, in order.
@@ -103,10 +121,7 @@ impl Indexing {
     /// Returns the disk keys of all index entries for a value of `key`. Entries that are too long for a disk
     /// key are logged and skipped; the client APIs reject them.
     fn disk_keys(self, key: &Key, value: &Value) -> impl Iterator<Item = Bytes> {
-        let terms = match value {
-            Value::Data(data) => (self.indexer)(data),
-            Value::DataType(_) | Value::Tombstone => Vec::new(),
-        };
+        let terms = self.terms(value);
         let of_key = (!matches!(value, Value::Tombstone)).then(|| encode_index_key(key, b"", b""));
         of_key
             .into_iter()

@@ -7,8 +7,8 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use bytes::Bytes;
 use cartwheel_core::datatype::{
-    DEPTH_MAX, DataType, DeferredRemovals, DotSet, Entry, Field, FieldKind, FieldValue, Flag, GSet, Hll,
-    Kind, Map, PRECISION_MAX, PRECISION_MIN, Register, Removal, RemovalTarget, Set, State,
+    DEPTH_MAX, DataType, DeferredRemovals, DotSet, Entry, Field, FieldKind, FieldValue, FieldView, Flag,
+    GSet, Hll, Kind, Map, PRECISION_MAX, PRECISION_MIN, Register, Removal, RemovalTarget, Set, State,
 };
 use cartwheel_core::version::{Actor, Dot, VersionVector};
 
@@ -25,19 +25,19 @@ impl From<&DataType> for proto::DataType {
     fn from(value: &DataType) -> Self {
         let positions = ClockPositions(value.clock());
         let state = match value.kind() {
-            // A large set is encoded straight from its elements, without building its `State`.
+            // A large set or map is encoded straight from its parts, without building its `State`.
             Kind::Set => data_type::State::Set(positions.encode_elements(value.elements())),
             Kind::GSet => data_type::State::Gset(positions.encode_elements(value.elements())),
-            Kind::Counter | Kind::Map | Kind::Hll => match &*value.to_state() {
+            Kind::Map => data_type::State::Map(positions.encode_fields(value.fields())),
+            Kind::Counter | Kind::Hll => match &*value.to_state() {
                 State::Counter(counter) => data_type::State::Counter(positions.encode_counter(counter)),
-                State::Map(map) => data_type::State::Map(positions.encode_map(map)),
                 State::Hll(hll) => data_type::State::Hll(proto::Hll {
                     recent_adds: hll
                         .recent_adds()
                         .map(|recent| positions.encode_recent_adds(recent)),
                     ..hll.into()
                 }),
-                State::Set(_) | State::GSet(_) => unreachable!("the kind matches the state"),
+                State::Set(_) | State::GSet(_) | State::Map(_) => unreachable!("the kind matches the state"),
             },
         };
 
@@ -143,10 +143,6 @@ impl ClockPositions<'_> {
         list
     }
 
-    fn encode_set(&self, Set(elements): &Set) -> proto::ElementList {
-        self.encode_elements(elements.iter().map(|(value, dots)| (&value[..], dots.dots())))
-    }
-
     fn decode_set(&self, set: proto::ElementList) -> Result<Set> {
         let element = |proto::Element { value, dots }| Ok((value, self.decode_dots(&dots)?));
         decode_list("elements", set.decoded, element).map(Set)
@@ -170,25 +166,23 @@ impl ClockPositions<'_> {
         Ok(Register(values))
     }
 
-    fn encode_map(&self, Map(fields): &Map) -> proto::MapEntryList {
-        fields
-            .iter()
-            .map(|(field, entry)| self.encode_entry(field, entry))
-            .collect()
+    fn encode_fields<'b>(&self, fields: impl Iterator<Item = FieldView<'b>>) -> proto::MapEntryList {
+        fields.map(|view| self.encode_field(view)).collect()
     }
 
-    fn encode_entry(&self, field: &Field, Entry { presence, value }: &Entry) -> proto::MapEntry {
+    fn encode_field(&self, view: FieldView<'_>) -> proto::MapEntry {
+        let Entry { presence, value } = view.entry;
         let value = match value {
             FieldValue::Counter(counter) => map_entry::Value::Counter(self.encode_counter(counter)),
             FieldValue::Register(values) => map_entry::Value::Register(self.encode_register(values)),
-            FieldValue::Map(map) => map_entry::Value::Map(self.encode_map(map)),
+            FieldValue::Map(_) => map_entry::Value::Map(self.encode_fields(view.fields())),
             FieldValue::Flag(Flag(dots)) => map_entry::Value::Flag(proto::Dots {
                 dots: self.encode_dots(dots.dots()),
             }),
-            FieldValue::Set(set) => map_entry::Value::Set(self.encode_set(set)),
+            FieldValue::Set(_) => map_entry::Value::Set(self.encode_elements(view.elements())),
         };
         proto::MapEntry {
-            name: field.name.clone(),
+            name: view.field.name.clone(),
             presence: self.encode_dots(presence.dots()),
             value: Some(value),
         }

@@ -31,6 +31,8 @@ pub struct Quotes {
     offset: u64,
     /// The number of separators outside quotes, since the owner last reset it.
     pub separators: usize,
+    /// The number of rows that have ended, including empty ones.
+    pub rows: u64,
     /// The offsets at which text followed a closing quote.
     strays: Vec<u64>,
 }
@@ -49,6 +51,7 @@ impl Quotes {
             state: State::CellStart,
             offset: 0,
             separators: 0,
+            rows: 0,
             strays: Vec::new(),
         }
     }
@@ -88,6 +91,7 @@ impl Quotes {
             let ends_row = self.state == State::AfterReturn || (byte == b'\n' && self.state != State::Quoted);
             self.has_line_feeds |= ends_row && byte == b'\n';
             self.is_at_row_start = ends_row;
+            self.rows += u64::from(ends_row);
             scanned.push(if ends_row { b'\n' } else { byte });
         }
         *bytes = scanned;

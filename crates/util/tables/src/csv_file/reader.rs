@@ -268,7 +268,7 @@ impl Reader {
                 .csv
                 .read_byte_record(&mut bytes)
                 .map_err(|error| error.to_string())?;
-            if !has_record {
+            if !has_record && !self.csv.get_ref().is_cut {
                 return Ok(false);
             }
 
@@ -298,7 +298,7 @@ impl Reader {
         let after_returns = record.as_slice().split(|byte| *byte == b'\r').skip(1);
         self.quoted_returns += after_returns.filter(|rest| !rest.starts_with(b"\n")).count() as u64;
 
-        if self.csv.get_ref().is_exhausted {
+        if self.csv.get_ref().is_cut {
             let limit = self.csv.get_ref().row_bytes_max;
             return Err(format!(
                 "a quote is not closed, or the row has more than {limit} bytes or {CELLS_MAX} cells"
@@ -321,5 +321,51 @@ fn decode(bytes: &[u8]) -> String {
     match str::from_utf8(bytes) {
         Ok(text) => text.to_owned(),
         Err(_) => bytes.iter().copied().map(char::from).collect(),
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    const LIMIT: usize = 100_000;
+
+    /// Reads a table up to its end or an error. Returns the error, its line, and the bytes that were parsed.
+    fn read(rows: &str) -> (Option<String>, u64, u64) {
+        let file = Box::new(Cursor::new(format!("key,value\na,b\n{rows}")));
+        let mut reader = Reader::new(file, &Dialect::default(), |name| name == "key").unwrap();
+        reader.set_row_bytes_max(LIMIT);
+        loop {
+            match reader.advance() {
+                Ok(true) => {}
+                end => return (end.err(), reader.line, reader.bytes_read()),
+            }
+        }
+    }
+
+    #[test]
+    fn an_open_quote_is_reported_without_parsing_the_rows_that_follow() {
+        for rows in [LIMIT / 8, LIMIT] {
+            let (error, line, parsed) = read(&format!("c,\"{}", "k,v\n".repeat(rows)));
+            assert!(error.unwrap().starts_with("a quote is not closed"));
+            assert_eq!(line, 3);
+            assert!(parsed < 10_000, "{parsed}");
+        }
+    }
+
+    #[test]
+    fn a_row_may_be_as_large_as_the_limit() {
+        let (error, line, _) = read(&format!(
+            "c,\"{}\"\n{}",
+            "v".repeat(LIMIT - 5),
+            "k,v\n".repeat(9_000)
+        ));
+        assert_eq!((error, line), (None, 9_003));
+    }
+
+    #[test]
+    fn the_limit_never_passes_for_the_end_of_the_file() {
+        let (error, ..) = read(&format!("{}c,d\n", "\n".repeat(2 * LIMIT)));
+        assert!(error.is_some());
     }
 }

@@ -11,7 +11,7 @@ use crate::decoding::Decoding;
 /// Keeps an unclosed quote from pulling the rest of the file into memory.
 const ROW_BYTES_MAX: usize = 4 << 20;
 
-/// Each cell takes memory, even an empty one.
+/// The maximum number of cells in a row. Each takes memory, even an empty one.
 pub const CELLS_MAX: usize = 1_000_000;
 
 const CHUNK_BYTES: u64 = 8 << 10;
@@ -31,8 +31,8 @@ pub struct Utf8Stream {
     row_bytes: usize,
     pub row_bytes_max: usize,
     pub quotes: Quotes,
-    /// Whether the last read hit the end of the file or the row size limit.
-    pub is_exhausted: bool,
+    /// Whether the stream has ended at a row that is too large or has no end. The parser may not have seen any of it.
+    pub is_cut: bool,
 }
 
 impl Utf8Stream {
@@ -48,7 +48,7 @@ impl Utf8Stream {
             row_bytes: 0,
             row_bytes_max: ROW_BYTES_MAX,
             quotes: Quotes::new(dialect, separator),
-            is_exhausted: false,
+            is_cut: false,
         })
     }
 
@@ -69,19 +69,35 @@ impl Utf8Stream {
         &self.kept[(self.row_start - self.kept_from) as usize..(offset - self.kept_from) as usize]
     }
 
-    /// Replaces `converted` with the next chunk of the file, or with a last line feed at its end.
+    /// Replaces `converted` with the next chunks of the file, up to one in which a row ends. So the parser never
+    /// makes its own copies of a row that turns out to be too large.
     fn convert_more(&mut self) -> io::Result<()> {
-        self.converted.clear();
+        self.converted = Vec::new();
         self.position = 0;
 
-        let mut chunk = self.file.by_ref().take(CHUNK_BYTES);
-        if chunk.read_to_end(&mut self.converted)? == 0 {
-            self.converted.push(b'\n');
-            self.has_last_line_feed = true;
+        let rows = self.quotes.rows;
+        while self.quotes.rows == rows && !self.has_last_line_feed && !self.is_row_too_large() {
+            let mut chunk = Vec::with_capacity(CHUNK_BYTES as usize);
+            if self.file.by_ref().take(CHUNK_BYTES).read_to_end(&mut chunk)? == 0 {
+                chunk.push(b'\n');
+                self.has_last_line_feed = true;
+            }
+            self.quotes.scan(&mut chunk);
+            self.converted.append(&mut chunk);
         }
 
-        self.quotes.scan(&mut self.converted);
+        let has_no_end = self.quotes.rows == rows && !self.converted.is_empty();
+        if has_no_end || self.is_row_too_large() {
+            self.is_cut = true;
+            self.converted = Vec::new();
+        }
         Ok(())
+    }
+
+    /// The last chunk may belong to the next rows, so it does not count.
+    fn is_row_too_large(&self) -> bool {
+        self.row_bytes + self.converted.len() > self.row_bytes_max + CHUNK_BYTES as usize
+            || self.quotes.separators > CELLS_MAX
     }
 }
 
@@ -102,21 +118,15 @@ fn in_utf8(file: Source) -> io::Result<Source> {
 
 impl Read for Utf8Stream {
     fn read(&mut self, buffer: &mut [u8]) -> io::Result<usize> {
-        while self.position == self.converted.len() && !self.has_last_line_feed {
+        // To the parser, a cut looks like the end of the file.
+        while self.position == self.converted.len() && !self.has_last_line_feed && !self.is_cut {
             self.convert_more()?;
         }
 
-        // To the parser, a row that is too long looks like the end of the file.
-        let bytes = if self.row_bytes > self.row_bytes_max || self.quotes.separators > CELLS_MAX {
-            0
-        } else {
-            (&self.converted[self.position..]).read(buffer)?
-        };
-
+        let bytes = (&self.converted[self.position..]).read(buffer)?;
         self.kept.extend_from_slice(&buffer[..bytes]);
         self.position += bytes;
         self.row_bytes += bytes;
-        self.is_exhausted = bytes == 0;
         Ok(bytes)
     }
 }

@@ -7,6 +7,7 @@ use alloc::sync::Arc;
 use alloc::vec::Vec;
 use core::hash::Hash;
 use core::iter::{self, Peekable};
+use core::mem;
 
 use bytes::Bytes;
 use smallvec::SmallVec;
@@ -144,13 +145,19 @@ impl Part {
         Some((self.place.element.as_deref()?, dots))
     }
 
-    pub fn counter(&self) -> Option<&Counter> {
-        if let Content::Field(entry) = &self.content
-            && let FieldValue::Counter(counter) = &entry.value
-        {
-            return Some(counter);
+    /// Returns the entry of a field, or `None` if this is an element.
+    pub fn entry(&self) -> Option<&Entry> {
+        match &self.content {
+            Content::Field(entry) => Some(entry),
+            Content::Element(_) => None,
         }
-        None
+    }
+
+    pub fn counter(&self) -> Option<&Counter> {
+        match &self.entry()?.value {
+            FieldValue::Counter(counter) => Some(counter),
+            _ => None,
+        }
     }
 
     /// Returns the part of a field that has no dots of its own, and exists only for what it contains.
@@ -187,14 +194,15 @@ fn visit_value_dots(value: &FieldValue, visit: &mut impl FnMut(Dot)) {
     }
 }
 
-/// Returns the parts of `state` in the order of their places.
-pub fn split(state: &State) -> Vec<Arc<Part>> {
+/// Returns the parts of `state` in the order of their places. They take over its counters and registers, which
+/// are most of a map's memory.
+pub fn split(state: State) -> Vec<Arc<Part>> {
     let mut splitter = Splitter::default();
     let root: Arc<[Field]> = Arc::new([]);
     match state {
-        State::Set(set) => splitter.add_set(&root, set),
+        State::Set(set) => splitter.add_set(&root, &set),
         State::Map(map) => splitter.add_map(&root, map),
-        State::GSet(set) => splitter.add_gset(&root, set),
+        State::GSet(set) => splitter.add_gset(&root, &set),
         State::Counter(_) | State::Hll(_) => {}
     }
     splitter.parts
@@ -249,35 +257,30 @@ impl Splitter {
         }
     }
 
-    fn add_map(&mut self, outer: &[Field], map: &Map) {
-        let copy = |bytes: &Bytes| Bytes::copy_from_slice(bytes);
-        for (field, entry) in &map.0 {
-            let own = Field {
-                name: copy(&field.name),
-                kind: field.kind,
-            };
-            let path: Arc<[Field]> = outer.iter().cloned().chain([own]).collect();
+    fn add_map(&mut self, outer: &[Field], map: Map) {
+        for (Field { name, kind }, mut entry) in map.0 {
+            let name = Bytes::copy_from_slice(&name);
+            let path: Arc<[Field]> = outer.iter().cloned().chain([Field { name, kind }]).collect();
 
-            let value = match &entry.value {
-                FieldValue::Map(_) | FieldValue::Set(_) => field.kind.empty(),
-                FieldValue::Register(Register(values)) => FieldValue::Register(Register(
-                    values.iter().map(|(dot, value)| (*dot, copy(value))).collect(),
-                )),
-                FieldValue::Counter(_) | FieldValue::Flag(_) => entry.value.clone(),
+            let nested = match &mut entry.value {
+                value @ (FieldValue::Map(_) | FieldValue::Set(_)) => Some(mem::replace(value, kind.empty())),
+                FieldValue::Register(Register(values)) => {
+                    for value in values.values_mut() {
+                        *value = Bytes::copy_from_slice(value);
+                    }
+                    None
+                }
+                FieldValue::Counter(_) | FieldValue::Flag(_) => None,
             };
-            let content = Content::Field(Box::new(Entry {
-                presence: entry.presence.clone(),
-                value,
-            }));
             let place = Place {
                 path: Arc::clone(&path),
                 element: None,
             };
-            self.add(place, content);
+            self.add(place, Content::Field(Box::new(entry)));
 
-            match &entry.value {
-                FieldValue::Map(map) => self.add_map(&path, map),
-                FieldValue::Set(set) => self.add_set(&path, set),
+            match nested {
+                Some(FieldValue::Map(map)) => self.add_map(&path, map),
+                Some(FieldValue::Set(set)) => self.add_set(&path, &set),
                 _ => {}
             }
         }

@@ -2,6 +2,7 @@
 
 use cartwheel_core::datatype::{Field, FieldKind, FieldOp, MapOp, Op, PRECISION_DEFAULT, SetOp};
 
+use crate::datatype::paths;
 use crate::pb::code;
 use crate::pb::message::{self as pb, CounterOp, DtOp, FlagOp, MapField, MapFieldType, MapUpdate};
 use crate::pb::refusal::Refusal;
@@ -13,7 +14,11 @@ pub(super) fn decode(message: DtOp) -> Result<Op, Refusal> {
             counter_op: Some(op), ..
         } => Ok(Op::Counter(amount(&op))),
         DtOp { set_op: Some(op), .. } => Ok(Op::Set(set(op))),
-        DtOp { map_op: Some(op), .. } => Ok(Op::Map(map(op)?)),
+        DtOp { map_op: Some(op), .. } => {
+            let op = map(op)?;
+            paths::check(&op).map_err(|error| Refusal::Invalid(error.to_string()))?;
+            Ok(Op::Map(op))
+        }
         // The bucket's precision replaces this default later.
         DtOp { hll_op: Some(op), .. } => Ok(Op::Hll {
             precision: PRECISION_DEFAULT,

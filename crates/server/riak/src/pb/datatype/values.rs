@@ -2,7 +2,8 @@
 
 use bytes::Bytes;
 use cartwheel_core::Key;
-use cartwheel_core::datatype::{Counter, DataType, Field, FieldKind, FieldValue, Kind, Map, Set, State};
+use cartwheel_core::datatype::{Counter, DataType, Field, FieldKind, FieldValue, FieldView, Kind, State};
+use cartwheel_core::version::Dot;
 
 use crate::ErrorCode;
 use crate::estimate::estimate;
@@ -42,21 +43,16 @@ pub(super) fn type_of(kind: Kind) -> DtType {
 
 pub(super) fn value(of: &DataType) -> Result<DtValue, CounterTooLarge> {
     let mut value = DtValue::default();
-    let elements = || {
-        of.elements()
-            .map(|(element, _)| Bytes::copy_from_slice(element))
-            .collect()
-    };
 
-    // Sets avoid `to_state`, which would copy a large one.
+    // Sets and maps avoid `to_state`, which would copy a large one.
     match of.kind() {
-        Kind::Set => value.set_value = elements(),
-        Kind::GSet => value.gset_value = elements(),
-        Kind::Counter | Kind::Map | Kind::Hll => match &*of.to_state() {
+        Kind::Set => value.set_value = elements(of.elements()),
+        Kind::GSet => value.gset_value = elements(of.elements()),
+        Kind::Map => value.map_value = of.fields().map(entry).collect::<Result<_, _>>()?,
+        Kind::Counter | Kind::Hll => match &*of.to_state() {
             State::Counter(counter) => value.counter_value = Some(count(counter)?),
-            State::Map(map) => value.map_value = entries(map)?,
             State::Hll(hll) => value.hll_value = Some(estimate(hll)),
-            State::Set(_) | State::GSet(_) => {}
+            State::Set(_) | State::GSet(_) | State::Map(_) => {}
         },
     }
     Ok(value)
@@ -84,18 +80,14 @@ fn count(counter: &Counter) -> Result<i64, CounterTooLarge> {
     i64::try_from(value).map_err(|_| CounterTooLarge(value))
 }
 
-fn elements(set: &Set) -> Vec<Bytes> {
-    set.elements().cloned().collect()
-}
-
-fn entries(map: &Map) -> Result<Vec<MapEntry>, CounterTooLarge> {
-    map.0
-        .iter()
-        .map(|(field, entry)| self::entry(field, &entry.value))
+fn elements<'a>(elements: impl Iterator<Item = (&'a [u8], &'a [Dot])>) -> Vec<Bytes> {
+    elements
+        .map(|(element, _)| Bytes::copy_from_slice(element))
         .collect()
 }
 
-fn entry(Field { name, kind }: &Field, value: &FieldValue) -> Result<MapEntry, CounterTooLarge> {
+fn entry(view: FieldView<'_>) -> Result<MapEntry, CounterTooLarge> {
+    let Field { name, kind } = view.field;
     let field_type = match kind {
         FieldKind::Counter => MapFieldType::Counter,
         FieldKind::Set => MapFieldType::Set,
@@ -111,14 +103,14 @@ fn entry(Field { name, kind }: &Field, value: &FieldValue) -> Result<MapEntry, C
         ..MapEntry::default()
     };
 
-    match value {
+    match &view.entry.value {
         FieldValue::Counter(counter) => entry.counter_value = Some(count(counter)?),
-        FieldValue::Set(set) => entry.set_value = elements(set),
+        FieldValue::Set(_) => entry.set_value = elements(view.elements()),
         FieldValue::Register(register) => {
             entry.register_value = Some(register.value().cloned().unwrap_or_default());
         }
         FieldValue::Flag(flag) => entry.flag_value = Some(flag.is_on()),
-        FieldValue::Map(map) => entry.map_value = entries(map)?,
+        FieldValue::Map(_) => entry.map_value = view.fields().map(self::entry).collect::<Result<_, _>>()?,
     }
     Ok(entry)
 }

@@ -1,8 +1,10 @@
 //! The records of one group commit, while updates are applied to them.
 
 use bytes::Bytes;
+use cartwheel_core::listing::SIBLINGS_INDEX_BYTES_MAX;
 use cartwheel_core::replica::UpdateError;
 use cartwheel_core::storage::StorageError;
+use cartwheel_core::version::Value;
 use cartwheel_core::{Change, Key, Record, Update};
 use cartwheel_wire::{encode_key, encode_record_delta, is_delta};
 use indexmap::map::Entry;
@@ -20,7 +22,8 @@ const KEY_WEIGHT: u64 = 16;
 pub struct Batch<'a> {
     engine: &'a Engine,
     records: RecordChanges,
-    /// The approximate size of all records that the batch has read or changed.
+    /// The approximate size of all records that the batch has read or changed, with the index entries of the
+    /// changed ones.
     record_bytes: u64,
 }
 
@@ -67,6 +70,16 @@ impl<'a> Batch<'a> {
         };
 
         if now != record.now {
+            let index_bytes =
+                [&record.now, &now].map(|state| self.engine.indexing.bytes(key, state.as_ref()));
+            if outgrows_index(update, &change, index_bytes) {
+                let bytes = record
+                    .now
+                    .as_ref()
+                    .map_or(0, |record| record.siblings.value_bytes());
+                return Ok(Err(UpdateError::SiblingsTooLarge { bytes }));
+            }
+
             let encoded = match &now {
                 Some(now) => Some(encode_change(key, &disk_key, record.before.as_ref(), now)?),
                 None => None,
@@ -74,7 +87,7 @@ impl<'a> Batch<'a> {
             self.record_bytes -= bytes(record);
             record.encoded = encoded;
             record.now = now;
-            self.record_bytes += bytes(record);
+            self.record_bytes += bytes(record) + index_bytes.iter().sum::<u64>();
         }
         Ok(Ok(change))
     }
@@ -108,6 +121,18 @@ impl<'a> Batch<'a> {
         self.records.retain(|_, record| record.is_needed());
         self.engine.commit(&self.records)
     }
+}
+
+/// Returns whether `update` is a client's write that takes the index entries of siblings further beyond their
+/// limit. A merge must never fail, and the client APIs limit the entries of a single value.
+fn outgrows_index(update: &Update, change: &Change, [before, after]: [u64; 2]) -> bool {
+    let versions = change.siblings.versions().iter();
+    matches!(update, Update::Coordinate { .. })
+        && after > before.max(SIBLINGS_INDEX_BYTES_MAX)
+        && versions
+            .filter(|version| version.value != Value::Tombstone)
+            .count()
+            > 1
 }
 
 fn bytes(RecordChange { before, encoded, .. }: &RecordChange) -> u64 {

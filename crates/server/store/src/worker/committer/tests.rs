@@ -74,6 +74,50 @@ fn run_committer(opened: &OpenedStore, updates: Vec<(Key, Update)>) -> Vec<Stora
     std::mem::take(&mut *seen.lock().expect("no panic"))
 }
 
+/// Opens a store in which each byte of a value stands for an index entry of 30 kB.
+fn open_with_large_entries(dir: &std::path::Path) -> OpenedStore {
+    let indexing = crate::Indexing {
+        version: 1,
+        indexer: |value| vec![("f".into(), [b't'; 30_000].as_slice().into()); value.len()],
+    };
+    crate::Store::open_indexed(dir, &crate::testing::identity(), indexing).expect("the store opens")
+}
+
+#[test]
+fn a_write_cannot_take_the_index_entries_of_siblings_beyond_their_limit() {
+    let dir = directory();
+    let opened = open_with_large_entries(dir.path());
+    let mut batch = Batch::new(&opened.engine);
+    let mut apply = |name, update: Update| batch.apply(&key(name), &update).expect("the store works");
+
+    // Each of these values has 15 MB of entries.
+    for n in 1..=4 {
+        assert!(apply("k", put(n, &[0; 500])).is_ok());
+    }
+    let refused = cartwheel_core::replica::UpdateError::SiblingsTooLarge { bytes: 2_000 };
+    assert_eq!(apply("k", put(5, &[0; 500])), Err(refused));
+
+    // A single value can be restored whatever its size, and a replica accepts every state.
+    let merge = Update::Merge {
+        siblings: apply("other", put(6, &[0; 3_000]))
+            .expect("a single value")
+            .siblings,
+        hint_home: None,
+        policy: Policy::KeepSiblings,
+        writer: None,
+    };
+    assert!(apply("k", merge).is_ok());
+    assert!(apply("k", put(7, b"")).is_ok(), "the entries do not grow");
+}
+
+#[test]
+fn index_entries_count_toward_the_size_of_a_batch() {
+    let dir = directory();
+    let opened = open_with_large_entries(dir.path());
+    let updates = (1..=3).map(|n| (key(&n.to_string()), put(n, &[0; 40])));
+    assert_eq!(watermarks(&run_committer(&opened, updates.collect())), [1, 2, 3]);
+}
+
 fn watermarks(completions: &[StorageCompletion]) -> Vec<u64> {
     completions
         .iter()
