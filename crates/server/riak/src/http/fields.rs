@@ -195,7 +195,7 @@ mod tests {
                 http::HeaderValue::from_static(value),
             )
         });
-        let entries = indexes(&HeaderMap::from_iter(headers)).expect("entries");
+        let entries = indexes(&Key::new(b"b", b"k"), &HeaderMap::from_iter(headers)).expect("entries");
         let pair = |field: &str, value: &str| Pair::new(field.as_bytes(), value.as_bytes());
         let expected = [
             pair("loc_bin", "48.2,16.4"),
