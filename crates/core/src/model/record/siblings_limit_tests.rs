@@ -154,7 +154,7 @@ fn a_coordinator_limits_the_number_of_siblings_but_merges_all_of_another_one() {
     assert_eq!(stores[0].record.siblings.versions().len(), 1);
 }
 
-/// Returns an operation that `removes` these flags, and then increments 3,000 counters twice.
+/// Returns an operation that `removes` these flags, and then assigns 3,000 registers twice.
 fn large_operation(removes: &[&'static str]) -> WriteContent {
     let field = |name: &&'static str| Field {
         name: (*name).into(),
@@ -163,7 +163,7 @@ fn large_operation(removes: &[&'static str]) -> WriteContent {
     let names = (0..6_000_u16).map(|n| (n % 3_000).to_be_bytes().to_vec().into());
     let op = Op::Map(MapOp {
         removes: removes.iter().map(field).collect(),
-        updates: names.map(|name| (name, FieldOp::Counter(1))).collect(),
+        updates: names.map(|name| (name, FieldOp::Register("".into()))).collect(),
     });
     WriteContent::Changed(Arc::new(Mutation { op, context: None }))
 }
