@@ -3,6 +3,7 @@
 use std::future::poll_fn;
 use std::io;
 use std::net::SocketAddr;
+use std::ops::RangeInclusive;
 use std::pin::Pin;
 use std::sync::Arc;
 use std::task::Poll;
@@ -26,6 +27,9 @@ use crate::simulation;
 
 /// A longer response violates the protocol.
 const FRAME_BYTES_MAX: usize = 1 << 30;
+/// The room for a read. Responses share the buffer's memory, so a small value that a program keeps must not hold
+/// much of it. Nor must a wrong length reserve much.
+const READ_BYTES: RangeInclusive<usize> = 2 << 10..=16 << 20;
 /// The limit on unsent data in a socket. If the kernel buffered megabytes at once, a slow link would look
 /// like a silent node.
 #[cfg(target_os = "linux")]
@@ -236,10 +240,22 @@ impl Connection {
                 return Ok(frame);
             }
 
+            self.make_room();
             let received = timeouts.wait(self.stream.read_buf(&mut self.buffer)).await??;
             if received == 0 {
                 return Err(io::ErrorKind::UnexpectedEof.into());
             }
+        }
+    }
+
+    /// Makes room for the rest of the incomplete frame. By itself, the buffer would grow from 64 bytes, with a
+    /// read and a copy for each doubling.
+    fn make_room(&mut self) {
+        let size = frame::announced(&self.buffer, FRAME_BYTES_MAX).ok().flatten();
+        let missing = size.map_or(0, |size| frame::LENGTH_BYTES + size - self.buffer.len());
+        if self.buffer.len() == self.buffer.capacity() {
+            self.buffer
+                .reserve(missing.clamp(*READ_BYTES.start(), *READ_BYTES.end()));
         }
     }
 
@@ -291,4 +307,27 @@ pub(crate) fn decode_error(body: Bytes) -> RpbErrorResp {
         code: Some(ErrorCode::Failed.name().into()),
         ..RpbErrorResp::default()
     })
+}
+
+#[cfg(test)]
+mod tests {
+    use std::time::Duration;
+
+    use super::*;
+    use crate::deadline::Deadline;
+
+    #[tokio::test]
+    async fn a_large_response_takes_no_more_memory_than_its_size() {
+        let size = (1 << 20) + 1;
+        let (near, mut far) = tokio::io::duplex(2 * size);
+        far.write_u32(size.try_into().expect("small"))
+            .await
+            .expect("sent");
+        far.write_all(&vec![1; size]).await.expect("sent");
+
+        let mut connection = Connection::new(Box::new(near));
+        let timeouts = Timeouts::until(Deadline::after(Duration::from_mins(1)));
+        let frame = connection.receive(timeouts).await.expect("a frame");
+        assert_eq!((frame.body.len(), connection.buffer.capacity()), (size - 1, 0));
+    }
 }

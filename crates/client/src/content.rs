@@ -1,4 +1,5 @@
 use std::borrow::Cow;
+use std::collections::BTreeSet;
 use std::fmt;
 use std::time::{Duration, SystemTime};
 
@@ -22,6 +23,9 @@ pub struct Content {
     pub(crate) format: Format,
     /// Whether an update must not add the index entries that it has read.
     pub(crate) replaces_indexes: bool,
+    /// The names of the metadata fields, so that setting a new one takes no search. Empty until the first is
+    /// set.
+    meta_names: BTreeSet<Bytes>,
 }
 
 /// What the caller has said about a value's media type, charset and encoding. An update inherits them unless
@@ -59,6 +63,7 @@ impl Content {
             message,
             format: Format::Stated,
             replaces_indexes: false,
+            meta_names: BTreeSet::new(),
         }
     }
 
@@ -185,7 +190,12 @@ impl Content {
     #[must_use]
     pub fn with_meta(mut self, name: impl Into<Bytes>, value: impl Into<Bytes>) -> Self {
         let key = name.into();
-        self.message.usermeta.retain(|pair| pair.key != key);
+        if self.meta_names.is_empty() {
+            self.meta_names = self.metas().map(|(name, _)| name.clone()).collect();
+        }
+        if !self.meta_names.insert(key.clone()) {
+            self.message.usermeta.retain(|pair| pair.key != key);
+        }
         self.message.usermeta.push(RpbPair {
             key,
             value: Some(value.into()),
@@ -324,6 +334,7 @@ mod tests {
             last_mod: Some(1_700_000_000),
             last_mod_usecs: Some(5),
             charset: Some(Bytes::from_static(b"latin-1")),
+            usermeta: vec![RpbPair::new(b"color", b"green")],
             ..RpbContent::default()
         };
         let content = Content::from_message(read)

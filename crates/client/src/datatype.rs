@@ -1,7 +1,8 @@
 //! Data types (CRDTs): values that the cluster merges without the client's help.
 //!
 //! A handle collects operations. [`store`](DataType::store) sends them together, and
-//! [`fetch`](DataType::fetch) reads the value.
+//! [`fetch`](DataType::fetch) reads the value. `store` also returns the whole value, so change a large one
+//! with [`submit`](DataType::submit).
 //!
 //! Removals (of an element or a field, and disabling a flag) only affect what the client has *read*. They
 //! need a context, which the handle keeps from the values that `fetch` and `store` have returned, even from
@@ -94,6 +95,13 @@ pub struct DataType<K: Kind> {
 struct ExplicitUpdate {
     id: RequestId,
     context: Option<Bytes>,
+}
+
+/// What the caller of an update wants back.
+#[derive(Clone, Copy, PartialEq, Eq)]
+enum Reply {
+    Value,
+    Nothing,
 }
 
 /// The request options, in their wire format.
@@ -302,6 +310,31 @@ impl<K: Kind> DataType<K> {
     /// applied and are not idempotent. The program then has to find out whether they were applied.
     pub async fn store(&mut self) -> Result<Option<&K::Value>, Error> {
         let client = self.bucket.client.within(self.timeout);
+        if !self.flush(&client, Reply::Value).await? && self.seen.last_value.is_none() {
+            self.read(&client, Fill::Default).await?;
+        }
+        Ok(self.seen.last_value.as_ref())
+    }
+
+    /// Sends the pending operations like [`store`](Self::store), but does not ask for the resulting value. So
+    /// it costs as much for a large set or map as for a small one.
+    ///
+    /// The handle then forgets what it has read, as that lacks this update. Like a new handle, it has no
+    /// [`value`](Self::value), and reads the key before the next removal.
+    ///
+    /// # Errors
+    ///
+    /// Fails like [`store`](Self::store), and can be called again in the same way.
+    pub async fn submit(&mut self) -> Result<(), Error> {
+        let client = self.bucket.client.within(self.timeout);
+        self.flush(&client, Reply::Nothing).await?;
+        self.seen = Seen::new();
+        self.is_fetched = false;
+        Ok(())
+    }
+
+    /// Sends the unconfirmed update and then the pending operations. Returns whether any were pending.
+    async fn flush(&mut self, client: &Client, reply: Reply) -> Result<bool, Error> {
         if let Some((mut message, retry)) = self.unconfirmed.clone() {
             // An attempt supersedes only those with lower numbers, including those of earlier calls.
             if message.request_id.is_some() {
@@ -309,7 +342,9 @@ impl<K: Kind> DataType<K> {
             }
 
             let has_pending = K::op(&self.pending).is_some() || K::oversized_sum(&self.pending).is_some();
-            match self.send(&client, &message, retry).await {
+            // The pending operations may remove what this update adds, which takes its context.
+            let reply = if has_pending { Reply::Value } else { reply };
+            match self.send(client, &message, retry, reply).await {
                 // Returning this error would wrongly imply that the pending operations were applied too.
                 Err(Error::CounterTooLarge(_)) if has_pending => {}
                 // Even if this attempt had no effect, an earlier one may have been applied.
@@ -323,12 +358,11 @@ impl<K: Kind> DataType<K> {
             )));
         }
 
-        match K::op(&self.pending) {
-            Some(op) => self.send_pending(&client, op).await?,
-            None if self.seen.last_value.is_none() => self.read(&client, Fill::Default).await?,
-            None => {}
-        }
-        Ok(self.seen.last_value.as_ref())
+        let Some(op) = K::op(&self.pending) else {
+            return Ok(false);
+        };
+        self.send_pending(client, op, reply).await?;
+        Ok(true)
     }
 
     /// Returns the context to send with the pending operations. Reads the value first if a removal needs
@@ -376,7 +410,7 @@ impl<K: Kind> DataType<K> {
 
     /// Sends `op`, the encoding of the pending operations. They become pending again if the update definitely
     /// had no effect.
-    async fn send_pending(&mut self, client: &Client, op: DtOp) -> Result<(), Error> {
+    async fn send_pending(&mut self, client: &Client, op: DtOp, reply: Reply) -> Result<(), Error> {
         // A node would treat 0 as an unset quorum.
         if self.options.w == Some(0) {
             return Err(Error::Refused(
@@ -395,7 +429,7 @@ impl<K: Kind> DataType<K> {
             RetryPolicy::Never
         };
 
-        let mut message = self.update_request(client, op, context);
+        let mut message = self.update_request(client, op, context, reply);
         let pending = std::mem::take(&mut self.pending);
         let id = self.pending_id.take();
 
@@ -412,7 +446,7 @@ impl<K: Kind> DataType<K> {
         // arrives.
         self.unconfirmed = is_repeatable.then(|| (message.clone(), retry));
 
-        let result = self.send(client, &message, retry).await;
+        let result = self.send(client, &message, retry, reply).await;
         let is_refused = result.as_ref().is_err_and(|error| error.fate() == Fate::NotDone);
         // An update that is not in doubt must not displace those that are.
         let is_settled = result.is_ok() || (is_refused && message.attempt.is_none());
@@ -427,7 +461,7 @@ impl<K: Kind> DataType<K> {
         result
     }
 
-    fn update_request(&self, client: &Client, op: DtOp, context: Option<Bytes>) -> DtUpdateReq {
+    fn update_request(&self, client: &Client, op: DtOp, context: Option<Bytes>, reply: Reply) -> DtUpdateReq {
         // Programs turn `named_writes` off for Riak, and nothing else tells the client what the server is.
         let may_be_riak = !self.bucket.client.inner.named_writes;
 
@@ -442,7 +476,7 @@ impl<K: Kind> DataType<K> {
             pw: self.options.pw,
             ttl: self.options.ttl,
             // Riak KV 3.2.3 crashes if it has to return the value of a grow-only set.
-            return_body: Some(K::SHOWN_BY_RIAK || !may_be_riak),
+            return_body: Some(reply == Reply::Value && (K::SHOWN_BY_RIAK || !may_be_riak)),
             timeout: self.options.timeout,
             request_id: client.write_id(self.pending_id),
             ..DtUpdateReq::default()
@@ -455,6 +489,7 @@ impl<K: Kind> DataType<K> {
         client: &Client,
         message: &DtUpdateReq,
         retry: RetryPolicy,
+        reply: Reply,
     ) -> Result<(), Error> {
         let mut call = Call::new(message, retry, self.timeout);
         if message.request_id.is_some() {
@@ -494,11 +529,14 @@ impl<K: Kind> DataType<K> {
                 gset_value: response.gset_value,
             });
             self.seen.record(Some(value), response.context);
-        } else {
-            // The update has been applied; only the read can still fail.
-            self.read(client, Fill::Default)
-                .await
-                .map_err(Error::with_unknown_fate)?;
+        } else if reply == Reply::Value {
+            // The update has been applied; only the read can still fail. Until it succeeds, the handle has no
+            // context that covers the update.
+            let earlier = std::mem::replace(&mut self.seen, Seen::new());
+            let read = self.read(client, Fill::Default).await;
+            read.map_err(Error::with_unknown_fate)?;
+            let latest = std::mem::replace(&mut self.seen, earlier);
+            self.seen.record(latest.last_value, latest.last_context);
         }
         Ok(())
     }

@@ -22,7 +22,12 @@ pub(super) fn inherit(mut new: Content, old: &Object) -> Result<Content, Error> 
         inherit_indexes(own, &siblings);
     }
     if own.links.is_empty() {
-        own.links = distinct(siblings.iter().flat_map(|sibling| sibling.links.iter().cloned()));
+        let mut seen = BTreeSet::new();
+        for link in siblings.iter().flat_map(|sibling| &sibling.links) {
+            if seen.insert((&link.bucket, &link.key, &link.tag)) {
+                own.links.push(link.clone());
+            }
+        }
     }
 
     // The new value stands for all siblings, so it must last as long as any of them. If one of them never

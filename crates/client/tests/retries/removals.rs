@@ -54,6 +54,29 @@ async fn a_handle_removes_what_it_has_added_on_both_sides_without_a_read() {
 }
 
 #[tokio::test]
+async fn a_submit_asks_for_no_value_and_the_next_removal_reads_first() {
+    let node = ScriptedNode::start(|earlier, _| match earlier {
+        0 | 2 => Reply::message(&DtFetchResp {
+            data_type: DtType::Set as i32,
+            context: Some(context(if earlier == 0 { &[1] } else { &[1, 2] })),
+            ..DtFetchResp::default()
+        }),
+        _ => Reply::message(&DtUpdateResp::default()),
+    });
+    let node = node.await;
+    let mut set = client(&[&node]).bucket_type("sets").bucket("carts").set("alice");
+    set.fetch().await.expect("read");
+    set.add("milk").submit().await.expect("stored");
+    assert_eq!(node.requests(code::DT_FETCH_REQ).len(), 1);
+
+    set.remove("milk").submit().await.expect("stored");
+    assert_eq!(last_context(&node), Some(context(&[1, 2])));
+    for update in node.requests(code::DT_UPDATE_REQ) {
+        assert!(!DtUpdateReq::decode(update).expect("an update").return_body());
+    }
+}
+
+#[tokio::test]
 async fn a_removal_needs_no_read_quorum_unless_it_sets_one() {
     let node = ScriptedNode::start(|earlier, _| match earlier {
         0 | 1 => Reply::error("{r_val_unsatisfied,2,1}"),
