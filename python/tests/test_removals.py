@@ -1,5 +1,6 @@
 """Tests removals during a partition. Two keys of a real cluster stand in for the two sides of one key."""
 
+import cProfile
 import uuid
 from typing import Any
 
@@ -64,3 +65,19 @@ def test_a_handle_removes_an_add_without_a_receipt(
 
     user.update(remove="cart_set")
     assert user.fetch() == {}
+
+
+@pytest.mark.parametrize("at_once", [True, False])
+def test_the_work_of_removing_fields_grows_with_their_number(client: cartwheel.Client, at_once: bool) -> None:
+    def calls_per_field(count: int) -> float:
+        names = [f"f{number}_set" for number in range(count)]
+        handle = client.map("b", uuid.uuid4().hex, bucket_type="maps")
+        handle.update({name: {"add": "tea"} for name in names})
+        removals = [names] if at_once else [[name] for name in names[:5]]
+        with cProfile.Profile() as profile:
+            for removal in removals:
+                handle.update(remove=removal)
+        assert len(handle.fetch()) == count - sum(map(len, removals))
+        return sum(entry.callcount for entry in profile.getstats()) / sum(map(len, removals))
+
+    assert calls_per_field(500) < 1.5 * calls_per_field(50)

@@ -6,7 +6,7 @@ needs newer contexts: those that the adds returned. During a partition none of t
 sends them all, and the node joins them.
 """
 
-from collections.abc import Iterable, Iterator
+from collections.abc import Collection, Iterable, Iterator
 from dataclasses import dataclass
 from typing import Any, Literal, NamedTuple
 
@@ -28,7 +28,7 @@ class Receipt(NamedTuple):
     context: str
 
 
-@dataclass
+@dataclass(slots=True)
 class _Adds:
     """The handle's adds to one place. Times are values of `Memory.changes`."""
 
@@ -36,6 +36,8 @@ class _Adds:
     last_at: int
     unconfirmed_at: int
     """The time of the last add without a receipt: it failed, was forgotten, or went to Riak or an older node."""
+    inner: set[Place]
+    """The places directly inside this one. An add to one of them is also an add to this one."""
 
 
 class Memory:
@@ -66,31 +68,40 @@ class Memory:
         receipts = [receipt for place in places for receipt in self._adds_to(place).receipts.copy()]
         return [receipt.context for _, receipt in _latest(receipts)]
 
-    def record(self, added: Iterable[Place], receipt: Receipt | None) -> None:
+    def record(self, added: Collection[Place], receipt: Receipt | None) -> None:
+        """Records a change. `added` has no place twice, and has each after the one that contains it."""
         self.changes += 1
-        for place in added:
+        is_too_large = len(added) > ADDS_MAX
+        for place in () if is_too_large else added:
             adds = self._adds.setdefault(place, self._adds_to(place))
             adds.last_at = self.changes
-            if receipt:
-                adds.receipts.add((self.changes, receipt))
+            if outer := self._adds.get(place[:-1]):
+                outer.inner.add(place)
+            if not receipt:
+                adds.unconfirmed_at = self.changes
+                continue
+            adds.receipts.add((self.changes, receipt))
+            if len(adds.receipts) > 1:
                 # In place and from a copy, so that a receipt that another thread adds meanwhile stays.
                 known = adds.receipts.copy()
                 adds.receipts -= known.difference(_latest(known))
-            else:
-                adds.unconfirmed_at = self.changes
-        if len(self._adds) > ADDS_MAX:
+        if is_too_large or len(self._adds) > ADDS_MAX:
             self._forgotten_at, self._adds = self.changes, {}
 
     def forget(self, removed: Iterable[Place], removed_at: int) -> None:
         """Drops the adds that a removal has undone, so that the next one does not rely on their receipts."""
-        for outer in removed:
-            has_content = outer[-1].endswith(("_set", "_map", "_flag"))
-            for place in list(self._adds) if has_content else [outer]:
-                if place[: len(outer)] == outer and self._adds_to(place).last_at <= removed_at:
-                    self._adds.pop(place, None)
+        for place in removed:
+            if not (adds := self._adds.get(place)):
+                continue
+            if adds.inner:
+                self.forget(adds.inner.copy(), removed_at)
+            if adds.last_at <= removed_at:
+                if outer := self._adds.get(place[:-1]):
+                    outer.inner.discard(place)
+                self._adds.pop(place, None)
 
     def _adds_to(self, place: Place) -> _Adds:
-        return self._adds.get(place) or _Adds(set(), self._forgotten_at, self._forgotten_at)
+        return self._adds.get(place) or _Adds(set(), self._forgotten_at, self._forgotten_at, set())
 
 
 def _latest(receipts: Iterable[tuple[int, Receipt]]) -> list[tuple[int, Receipt]]:

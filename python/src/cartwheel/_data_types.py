@@ -84,7 +84,7 @@ class _DataType:
         request_id = name_write(call, request, request_id)
 
         places = list(effects(self._kinds[0], change))
-        added = [place for verb, place in places if verb == "add" and place]
+        added = dict.fromkeys(place for verb, place in places if verb == "add" and place)
         removed = [place for verb, place in places if verb == "remove"]
         last_id, removed_at, parts = memory.last_removal
         if not removed:
@@ -139,9 +139,8 @@ class _DataType:
 def _body_of(change: Any, contexts: list[str]) -> bytes:
     """Repeats the field `context`, which a dictionary cannot. Unlike a list, older nodes accept that."""
     text = json.dumps(change)
-    for context in contexts:
-        text = f'{text.removesuffix("}")}, "context": {json.dumps(context)}}}'
-    return text.encode()
+    fields = "".join(f', "context": {json.dumps(context)}' for context in contexts)
+    return (f"{text.removesuffix('}')}{fields}}}" if fields else text).encode()
 
 
 def _receipt_of(response: Response) -> Receipt | None:

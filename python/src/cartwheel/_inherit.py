@@ -50,9 +50,13 @@ def format_of(result: object, *, is_decoded: bool) -> Format:
 def _meta(new: Content, siblings: Sequence[Content]) -> dict[str, str]:
     meta = {name.lower(): value for name, value in new.meta.items()}
     if meta or isinstance(new.meta, UnsetFields):
-        for name in dict.fromkeys(name for sibling in siblings for name in sibling.meta if name not in meta):
-            values = [sibling.meta[name] for sibling in siblings if name in sibling.meta]
-            meta[name] = _agreed(f'the metadata field "{name}"', values)
+        inherited: dict[str, list[str]] = {}
+        for sibling in siblings:
+            for name, value in sibling.meta.items():
+                inherited.setdefault(name, []).append(value)
+        for name, values in inherited.items():
+            if name not in meta:
+                meta[name] = _agreed(f'the metadata field "{name}"', values)
     return meta
 
 

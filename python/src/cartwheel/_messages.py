@@ -28,8 +28,10 @@ PING = Request("GET", "/ping", {})
 
 def merged(fields: list[tuple[str, str]]) -> dict[str, str]:
     """Joins the values of a repeated header with commas, as HTTP defines it."""
-    headers: dict[str, str] = {}
-    for spelling, value in fields:
-        name = spelling.lower()
-        headers[name] = f"{headers[name]}, {value}" if name in headers else value
-    return headers
+    headers = {name.lower(): value for name, value in fields}
+    if len(headers) == len(fields):
+        return headers
+    values: dict[str, list[str]] = {name: [] for name in headers}
+    for name, value in fields:
+        values[name.lower()].append(value)
+    return {name: ", ".join(each) for name, each in values.items()}

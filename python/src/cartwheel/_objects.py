@@ -1,6 +1,5 @@
 """The values of a key, and their conversion to and from HTTP."""
 
-import contextlib
 import gzip
 import json
 import re
@@ -265,7 +264,7 @@ def _content_of(headers: dict[str, str], value: bytes) -> Content:
             if name.startswith(_META):
                 meta[name.removeprefix(_META)] = _text(raw)
             else:
-                indexes[name.removeprefix(_INDEX)] = [_term(name, term) for term in _text(raw).split(", ")]
+                indexes[name.removeprefix(_INDEX)] = _terms(name, _text(raw).split(", "))
     encoding = headers.get("content-encoding", "identity")
     links = _LINK.findall(headers.get("link", ""))
     return Content(
@@ -296,8 +295,13 @@ def _text(header: str) -> str:
     return header if header.isascii() else header.encode("latin-1").decode(errors="surrogateescape")
 
 
-def _term(index: str, text: str) -> Term:
+def _terms(index: str, texts: list[str]) -> Sequence[Term]:
+    return [_number(text) for text in texts] if index.endswith("_int") else texts
+
+
+def _number(text: str) -> Term:
     """A number with more digits than Python will convert is kept as text."""
-    with contextlib.suppress(ValueError):
-        return int(text) if index.endswith("_int") else text
-    return text
+    try:
+        return int(text)
+    except ValueError:
+        return text
