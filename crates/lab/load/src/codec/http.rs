@@ -10,15 +10,15 @@ use crate::records::KEYS_END;
 const FIELDS_MAX: usize = 64;
 const REASON_BYTES_MAX: usize = 200;
 
-pub fn encode(codec: &Codec, request: &Request, out: &mut BytesMut) {
+pub fn encode(codec: &Codec, request: &Request, request_id: u128, out: &mut BytesMut) {
     // Writing to memory never fails.
-    _ = write_head(codec, request, out);
+    _ = write_head(codec, request, request_id, out);
     if let Request::Put { value, .. } = request {
         out.extend_from_slice(value);
     }
 }
 
-fn write_head(codec: &Codec, request: &Request, out: &mut BytesMut) -> std::fmt::Result {
+fn write_head(codec: &Codec, request: &Request, request_id: u128, out: &mut BytesMut) -> std::fmt::Result {
     let method = match request {
         Request::Head { .. } => "HEAD",
         Request::Put { .. } => "PUT",
@@ -34,6 +34,7 @@ fn write_head(codec: &Codec, request: &Request, out: &mut BytesMut) -> std::fmt:
             "Content-Type: application/octet-stream\r\nContent-Length: {}\r\n",
             value.len()
         )?;
+        write!(out, "X-Cartwheel-Request-Id: {request_id:032x}\r\n")?;
         if let Some(context) = context {
             write!(out, "X-Riak-Vclock: {}\r\n", String::from_utf8_lossy(context))?;
         }

@@ -11,7 +11,7 @@ use prost::Message;
 use super::{Codec, RESPONSE_BYTES_MAX, Request, Response};
 use crate::records::KEYS_END;
 
-pub fn encode(codec: &Codec, request: &Request, out: &mut BytesMut) {
+pub fn encode(codec: &Codec, request: &Request, request_id: u128, out: &mut BytesMut) {
     let bucket = Bytes::copy_from_slice(codec.bucket.as_bytes());
     let bucket_type = codec
         .bucket_type
@@ -50,6 +50,7 @@ pub fn encode(codec: &Codec, request: &Request, out: &mut BytesMut) {
                     ..Default::default()
                 },
                 return_head: wants_context.then_some(true),
+                request_id: Some(Bytes::copy_from_slice(&request_id.to_be_bytes())),
                 timeout,
                 bucket_type,
                 ..Default::default()
