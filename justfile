@@ -182,7 +182,7 @@ bench *options:
 bench-cluster *options:
     bench/cluster.sh {{options}}
 
-# Print what large values, expiry, the simulator and puts cost, as ratios beside their goals (docs/operate/benchmarks.md).
+# Print what each feature and interface, large values, expiry, the simulator and puts cost, as ratios beside their goals (docs/operate/benchmarks.md).
 [group("measure")]
 bench-costs *options:
     python3 -B bench/costs {{options}}

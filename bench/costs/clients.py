@@ -1,6 +1,7 @@
 """Concurrent HTTP requests over several connections."""
 
 import json
+import secrets
 from collections.abc import Sequence
 from dataclasses import dataclass
 from http.client import HTTPConnection, HTTPException
@@ -16,6 +17,12 @@ class Request:
     method: str
     path: str
     body: object = None
+    # Whether a write has a request ID, as those of the Rust and Python clients have.
+    has_id: bool = True
+
+
+def new_request_id() -> dict[str, str]:
+    return {"X-Cartwheel-Request-Id": secrets.token_hex(16)}
 
 
 class Clients:
@@ -30,7 +37,10 @@ class Clients:
                 batch = list(zip(self.connections, requests[first:], strict=False))
                 for connection, request in batch:
                     body = None if request.body is None else json.dumps(request.body).encode()
-                    connection.request(request.method, request.path, body, {"Content-Type": "application/json"})
+                    headers = {"Content-Type": "application/json"}
+                    if request.has_id and request.method != "GET":
+                        headers |= new_request_id()
+                    connection.request(request.method, request.path, body, headers)
                 bodies += [read_body(connection, request) for connection, request in batch]
         except (OSError, HTTPException) as error:
             raise BenchmarkError(f"no response from a node: {error!r}") from error

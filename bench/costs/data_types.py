@@ -3,12 +3,14 @@
 import hashlib
 import json
 from collections.abc import Callable
-from dataclasses import dataclass
+from dataclasses import dataclass, replace
 from functools import cache
 
 from clients import TIMEOUT_SECONDS, Request
 from cluster import Cluster
 from programs import BenchmarkError
+
+HLL_TOLERANCE = 0.05
 
 
 @dataclass(frozen=True)
@@ -41,6 +43,8 @@ SET = DataType(
     lambda size, changes: {"add": element(size + changes)},
     lambda size, changes: sorted(elements(size + changes)),
 )
+GSET = replace(SET, name="gset")
+HLL = replace(SET, name="hll", content=lambda size, changes: size + changes)
 MAP = DataType(
     "map",
     lambda size: {"update": {f"f{field}_counter": 1 for field in range(size)}},
@@ -71,7 +75,9 @@ class Value:
         content = json.loads(response)["value"]
         if isinstance(content, list):
             content.sort()
-        if content != self.data_type.content(self.size, self.changes):
+        expected = self.data_type.content(self.size, self.changes)
+        is_close = self.data_type is HLL and abs(content - expected) <= HLL_TOLERANCE * content
+        if content != expected and not is_close:
             raise BenchmarkError(f"the {self.data_type.name} {self.key} is wrong after {self.changes} changes")
 
     def request(self, method: str, quorum: str, body: object = None) -> Request:

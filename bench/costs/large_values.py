@@ -36,8 +36,9 @@ def rows(settings: Settings, data_type: DataType, sizes: tuple[int, ...], what: 
 
 def cost_of_change(cluster: Cluster, meter: Meter, scale: Scale, data_type: DataType, size: int) -> Cost:
     show_progress(f"{data_type.name}: changes at a size of {size:,}")
-    # Spread the changes over several small values, so that a set at most doubles in size.
-    values = [Value(data_type, f"{size}-{index}", size) for index in range(max(1, scale.changes // size))]
+    # Spread the adds over several small sets, so that each at most doubles in size.
+    keys = max(1, scale.changes // size) if data_type is SET else 1
+    values = [Value(data_type, f"{size}-{index}", size) for index in range(keys)]
     cluster.send([value.create() for value in values])
     meter.wait_for_rest()
 

@@ -3,8 +3,10 @@
 import os
 import shutil
 import subprocess
+import sys
 from collections.abc import Iterator
 from contextlib import contextmanager, nullcontext
+from functools import cache
 from pathlib import Path
 
 ROOT = Path(__file__).resolve().parents[2]
@@ -31,18 +33,32 @@ def replicator_binary() -> Path:
     return executable(name) if name else build(ROOT / "bench", ROOT / "target/madsim", "cartwheel-replicator")
 
 
-def build(workspace: Path, target: Path, package: str) -> Path:
-    if subprocess.call(["cargo", "build", "--release", "--locked", "-p", package], cwd=workspace) != 0:
+@cache
+def rust_driver_binary() -> Path:
+    name = os.environ.get("RUST_DRIVER")
+    return executable(name) if name else build(ROOT, ROOT / "target", "cartwheel-client", example="costs_driver")
+
+
+def python_binary() -> Path:
+    """Returns an interpreter that has the dependencies of the Python client."""
+    with_tools = ROOT / os.environ.get("CARGO_TARGET_DIR", "target") / "script-tools/bin/python"
+    return executable(os.environ.get("PYTHON") or (str(with_tools) if with_tools.exists() else sys.executable))
+
+
+def build(workspace: Path, target: Path, package: str, example: str = "") -> Path:
+    command = ["cargo", "build", "--release", "--locked", "-p", package, *(["--example", example] if example else [])]
+    if subprocess.call(command, cwd=workspace) != 0:
         raise BenchmarkError(f"failed to build {package}")
-    return workspace / os.environ.get("CARGO_TARGET_DIR", target) / "release" / package
+    program = f"examples/{example}" if example else package
+    return workspace / os.environ.get("CARGO_TARGET_DIR", target) / "release" / program
 
 
-def run(*command: object) -> str:
+def run(*command: object, statuses: tuple[int, ...] = (0,)) -> str:
     """Returns the standard output."""
     words = [str(word) for word in command]
     result = subprocess.run(words, capture_output=True, text=True, check=False)
-    if result.returncode != 0:
-        raise BenchmarkError(f"{' '.join(words)} failed:\n{result.stdout}{result.stderr}")
+    if result.returncode not in statuses:
+        raise BenchmarkError(f"{' '.join(words):.500} failed:\n{result.stdout}{result.stderr}")
     return result.stdout
 
 

@@ -1,5 +1,6 @@
 """The binaries to measure, and the size of each workload."""
 
+from collections.abc import Sequence
 from dataclasses import dataclass
 from pathlib import Path
 
@@ -25,6 +26,10 @@ class Scale:
     small_keys: int
     large_sets: int
     large_set_size: int
+    # Each of three nodes logs its latest 256 requests.
+    log_filling_updates: int
+    # Whether `features` runs each case only once, at a tiny size.
+    is_quick: bool
 
 
 FULL = Scale(
@@ -44,6 +49,8 @@ FULL = Scale(
     small_keys=480,
     large_sets=1_000,
     large_set_size=10_000,
+    log_filling_updates=864,
+    is_quick=False,
 )
 
 QUICK = Scale(
@@ -63,6 +70,8 @@ QUICK = Scale(
     small_keys=24,
     large_sets=6,
     large_set_size=1_000,
+    log_filling_updates=24,
+    is_quick=True,
 )
 
 
@@ -72,6 +81,9 @@ class Settings:
     baseline: Path | None
     port: int
     scale: Scale
+    # What `features` measures. Empty means all.
+    features: Sequence[str] = ()
+    interfaces: Sequence[str] = ()
 
     @property
     def second_port(self) -> int:

@@ -5,6 +5,9 @@ set -euo pipefail
 cd "$(dirname "$0")/../.."
 CARTWHEEL=$(realpath "${CARTWHEEL:-${CARGO_TARGET_DIR:-target}/release/cartwheel}")
 
+cargo build --quiet --locked -p cartwheel-client --example costs_driver
+RUST_DRIVER=$(realpath "${CARGO_TARGET_DIR:-target}/debug/examples/costs_driver")
+
 cd bench
 cargo test --workspace --quiet --locked
 cargo build --workspace --quiet --locked
@@ -15,6 +18,6 @@ if ! command -v "${ETCD:-etcd}" >/dev/null && command -v micromamba >/dev/null; 
   export ETCD=$target/etcd/bin/etcd
   [ -x "$ETCD" ] || micromamba create -y -q -p "$target/etcd" -c conda-forge etcd >/dev/null
 fi
-export CARTWHEEL REPLICATOR=$target/debug/cartwheel-replicator LOAD_FOR_ETCD=$target/debug/cartwheel-etcd-bench
+export CARTWHEEL RUST_DRIVER REPLICATOR=$target/debug/cartwheel-replicator LOAD_FOR_ETCD=$target/debug/cartwheel-etcd-bench
 ./cluster.sh --etcd --duration 500ms --warmup 100ms --rounds 1 --records 100 --clients 6 --timeout 1m >/dev/null
 python3 -B costs --quick --baseline "$CARTWHEEL" >/dev/null
