@@ -8,7 +8,9 @@ use std::io::{Write, stdin, stdout};
 use std::time::Duration;
 
 use bytes::Bytes;
-use cartwheel_client::{Bucket, Client, Content, FieldType, MapOps, MapValue, Props, Put, SetOps};
+use cartwheel_client::{
+    Bucket, Client, Content, ElementOps, FieldType, MapOps, MapValue, Props, Put, SetOps,
+};
 use serde::Deserialize;
 use serde_json::Value;
 
@@ -160,12 +162,12 @@ async fn use_data_type(bucket: &Bucket, steps: &[Step]) -> Result<Vec<usize>> {
         ),
         "gset" => run!(
             bucket.gset(key),
-            |ops, change| names(&change["add_all"]).fold(ops, |ops, name| ops.add(name)),
+            |ops, change| names(&change["add_all"]).fold(ops, ElementOps::add),
             BTreeSet::len
         ),
         "hll" => run!(
             bucket.hll(key),
-            |ops, change| names(&change["add_all"]).fold(ops, |ops, name| ops.add(name)),
+            |ops, change| names(&change["add_all"]).fold(ops, ElementOps::add),
             |estimate| count(*estimate)
         ),
         _ => run!(bucket.map(key), |ops, change| edit_map(ops, change), map_weight),
