@@ -192,7 +192,7 @@ fn edit_map(ops: &mut MapOps, change: &Value) {
         match split_field(field) {
             (name, FieldType::Counter) => _ = ops.counter(name).increment(inner.as_i64().unwrap_or(0)),
             (name, FieldType::Register) => {
-                _ = ops.register(name).assign(inner.as_str().unwrap_or("").to_owned())
+                _ = ops.register(name).assign(inner.as_str().unwrap_or("").to_owned());
             }
             (name, FieldType::Flag) => _ = ops.flag(name).enable(),
             (name, FieldType::Set) => edit_set(ops.set(name), inner),

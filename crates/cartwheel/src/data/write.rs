@@ -3,6 +3,7 @@
 
 mod metadata;
 
+use std::collections::{BTreeMap, BTreeSet};
 use std::ffi::OsString;
 use std::fs::File;
 use std::io::{self, Read};
@@ -139,8 +140,13 @@ impl PutArgs {
         if let Some(content_type) = &self.content_type {
             headers.push(("content-type".to_owned(), content_type.clone()));
         }
+        // A node accepts only so many headers.
+        let mut indexes: BTreeMap<&str, BTreeSet<&str>> = BTreeMap::new();
         for (name, term) in &self.index {
-            headers.push((format!("x-riak-index-{name}"), term.clone()));
+            indexes.entry(name).or_default().insert(term);
+        }
+        for (name, terms) in indexes {
+            headers.push((format!("x-riak-index-{name}"), Vec::from_iter(terms).join(", ")));
         }
         for (name, value) in &self.meta {
             headers.push((format!("x-riak-meta-{name}"), value.clone()));

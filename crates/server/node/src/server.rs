@@ -551,7 +551,7 @@ impl Server {
         match self.store.read_cached(&request) {
             Some(completion) => self.cached_reads.push_back(completion),
             None if self.store.may_read_large(&request) => {
-                self.storage_requests.extend(self.large_reads.admit(request))
+                self.storage_requests.extend(self.large_reads.admit(request));
             }
             None => self.storage_requests.push(request),
         }

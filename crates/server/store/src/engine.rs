@@ -100,6 +100,8 @@ pub struct Engine {
     /// Set as soon as the ring is known.
     trees: OnceLock<Trees>,
     recent: RecentRecords,
+    /// Held to decode a large record for a read. A set or map takes many times its size meanwhile.
+    large_decoding: Mutex<()>,
     /// The queue of the reader threads.
     pub reads: Arc<Queue<Task>>,
     /// The state in the cluster files. Locked while they are written.
@@ -261,6 +263,7 @@ impl Engine {
             displaced: OnceLock::new(),
             trees: OnceLock::new(),
             recent: RecentRecords::default(),
+            large_decoding: Mutex::new(()),
             reads: Arc::default(),
             saved_cluster: Mutex::default(),
             scrub: Scrub::default(),

@@ -156,6 +156,9 @@ impl Client {
                     client_max_body_size"
                 .to_owned(),
             502..=504 => format!("responded with {}; a proxy there seems to reach no node in time", response.status()),
+            431 => "the headers are over the node's limit (header_bytes_max, or 1,000 fields); send fewer index \
+                    entries or less metadata"
+                .to_owned(),
             _ => format!("responded with {}; is it a Cartwheel node?", response.status()),
         };
         anyhow!("{self}: {why}")

@@ -16,6 +16,8 @@ use crate::server::ClientCall;
 
 /// The first guess, the size that the core reports, and one more in case the value is growing.
 const READS_MAX: usize = 4;
+/// The most memory that building a part of a set or map was measured to take, relative to its size.
+const BUILD_FACTOR: usize = 17;
 
 /// The memory of the response that a connection is preparing or sending.
 #[derive(Debug)]
@@ -126,6 +128,16 @@ impl ClientConnection {
             ClientOp::Update { op, .. } => op.value_bytes(),
             ClientOp::Merge { siblings, .. } => siblings.value_bytes(),
         };
+
+        if let ClientOp::Update { op, .. } = &step.op
+            && let bytes = op.written_bytes() as usize * BUILD_FACTOR
+            && bytes > cartwheel_store::LARGE_RECORD_BYTES
+        {
+            let mut reserved = self.api.bodies.budget.nothing();
+            Box::pin(reserved.overdraw(bytes)).await?;
+            let received_at = received_at(&step, began);
+            return self.call(step, received_at).await;
+        }
 
         // A write cannot be repeated, so it goes by the store's word. A large one has its body's reservation, and must
         // not wait while it holds that.

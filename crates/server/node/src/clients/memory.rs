@@ -129,6 +129,16 @@ impl MemoryBudget {
         }
     }
 
+    async fn retry_until(&self, mut has_succeeded: impl FnMut() -> bool) {
+        loop {
+            let freed = self.freed.notified();
+            if has_succeeded() {
+                return;
+            }
+            freed.await;
+        }
+    }
+
     pub fn nothing(self: &Arc<Self>) -> Reservation {
         Reservation {
             budget: Arc::clone(self),
@@ -197,6 +207,29 @@ impl Reservation {
         }
     }
 
+    /// Replaces the reservation with one that may exceed the budget, once no other does. This is for a request that
+    /// cannot give up its body, and so could never find that much free.
+    pub async fn overdraw(&mut self, bytes: usize) -> Result<(), NoMemory> {
+        self.release(self.bytes);
+        let budget = Arc::clone(&self.budget);
+        let add = |used: usize| (used <= budget.large.total).then_some(used + bytes);
+        let take = || {
+            budget
+                .large
+                .used
+                .fetch_update(Ordering::SeqCst, Ordering::SeqCst, add)
+                .is_ok()
+        };
+
+        let _waiting = Waiting::begin(&budget.waiting);
+        timeout(WAIT_MAX, budget.retry_until(take))
+            .await
+            .map_err(|_| self.refusal())?;
+        self.is_small = false;
+        self.bytes = bytes;
+        Ok(())
+    }
+
     /// Charges bytes that exist already, even beyond the budget. Other requests then wait until they are gone.
     pub fn force_resize(&mut self, bytes: usize) {
         if !self.try_resize(bytes) {
@@ -220,13 +253,7 @@ impl Reservation {
         } else {
             None
         };
-        loop {
-            let freed = budget.freed.notified();
-            if self.try_resize(bytes) {
-                return;
-            }
-            freed.await;
-        }
+        budget.retry_until(|| self.try_resize(bytes)).await;
     }
 
     fn charge_for(&self, bytes: usize) -> usize {
@@ -339,6 +366,17 @@ mod tests {
         let refused = own.grow(4 * MIB).now_or_never();
         assert_eq!(refused, Some(Err(NoMemory::Now { limit: 8 * MIB })));
         assert_eq!(own.bytes(), 2 * MIB);
+    }
+
+    #[tokio::test(start_paused = true)]
+    async fn only_one_request_at_a_time_exceeds_the_budget() {
+        let budget = MemoryBudget::new(8 * MIB);
+        let _bodies = holding(&budget, 6 * MIB);
+        let [mut first, mut second] = [budget.nothing(), budget.nothing()];
+        assert_eq!(first.overdraw(50 * MIB).await, Ok(()));
+        assert!(second.overdraw(50 * MIB).await.is_err());
+        drop(first);
+        assert_eq!(second.overdraw(50 * MIB).await, Ok(()));
     }
 
     cartwheel_laws::laws! {

@@ -12,6 +12,7 @@ use crate::database::{Keyspace, Slice, StoredValue};
 
 /// A larger record takes longer to decode than to pass to another thread.
 const INLINE_BYTES_MAX: usize = 16 << 10;
+const DECODED_ALONE_BYTES_MIN: usize = 2 << 20;
 
 impl Engine {
     /// Like [`read`](Self::read), but returns `None` unless the read is quick and needs no disk.
@@ -58,7 +59,13 @@ impl Engine {
         }
 
         let moment = self.recent.moment();
-        let record = self.read_stored(key, &encode_key(key), |encoded| copy_encoded(&encoded))?;
+        let mut decoding = None;
+        let take = |encoded: Slice| {
+            decoding = (encoded.len() >= DECODED_ALONE_BYTES_MIN).then(|| self.large_decoding.lock());
+            copy_encoded(&encoded)
+        };
+        let record = self.read_stored(key, &encode_key(key), take)?;
+        drop(decoding);
         if let Some(record) = &record {
             self.recent.note_read(moment, key, record);
         }

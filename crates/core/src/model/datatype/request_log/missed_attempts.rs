@@ -53,7 +53,7 @@ impl DataType {
             |selection| {
                 removals
                     .clone()
-                    .for_each(|removal| selection.add_removal(removal))
+                    .for_each(|removal| selection.add_removal(removal));
             },
             |state| {
                 for removal in removals.clone() {
