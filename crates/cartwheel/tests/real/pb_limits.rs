@@ -57,11 +57,16 @@ fn oversized_slow_and_invalid_messages_end_the_connection_and_others_are_served(
         1_000_000,
         "a value as large as allowed"
     );
-    // This incomplete message fills the limit shared by all bodies, so the node must reject another large
-    // message.
+}
+
+#[test]
+fn an_incomplete_message_holds_its_memory_until_its_connection_ends() {
+    let dir = tempfile::tempdir().expect("a directory");
+    let (_node, pb) = single_node(&dir, "body_bytes_max = 1000000\nbodies_bytes_max = 1500000");
+    let value = "v".repeat(1_000_000);
     let mut many = Client::connect(pb);
     let mut bytes = BytesMut::new();
-    frame::put(&mut bytes, &put("b", "k", &value[1..]));
+    frame::put(&mut bytes, &put("b", "k", &value));
     let mut held = Client::connect(pb);
     held.stream.write_all(&bytes[..900_000]).expect("sent");
     wait_until("there is no room for another", || {
@@ -81,7 +86,7 @@ fn oversized_slow_and_invalid_messages_end_the_connection_and_others_are_served(
     drop(held);
     wait_until("there is room again", || {
         Client::connect(pb)
-            .ask::<RpbPutResp>(&put("b", "k", &value[1..]))
+            .ask::<RpbPutResp>(&put("b", "k", &value))
             .is_ok()
     });
 }
