@@ -59,6 +59,8 @@ commit() { # commit CHANGE
   "$cartwheel" cluster commit >/dev/null
 }
 
+# `dev` would record whole values, which other nodes do not.
+export CARTWHEEL_SET_FLIGHT_VALUES=${CARTWHEEL_SET_FLIGHT_VALUES:-none}
 start_cluster "$cartwheel" "$dir/dev.log" --data "$dir/nodes" --http-port 21098
 echo "loading 300,000 records" >&2
 bench --duration 20s --load-time-max 5m >/dev/null

@@ -7,6 +7,8 @@ set -euo pipefail
 root=$(realpath "$(dirname "$0")/..")
 source "$root/ci/nodes.sh"
 port=${PORT:-21098}
+# `dev` would record whole values, which other nodes do not.
+export CARTWHEEL_SET_FLIGHT_VALUES=${CARTWHEEL_SET_FLIGHT_VALUES:-none}
 
 peers=(replicator)
 options=()

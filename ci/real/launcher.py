@@ -1,6 +1,7 @@
 """Starts real nodes for tests and benchmarks. Stopping one fails if its log has a panic."""
 
 import http.client
+import os
 import re
 import signal
 import subprocess
@@ -40,7 +41,9 @@ class Node:
 def dev_cluster(program: Sequence[object], folder: Path, port: int, *options: object) -> Iterator[list[int]]:
     """Runs `cartwheel dev` for the duration of the block, and yields the process IDs of its nodes."""
     words = [str(word) for word in (*program, "dev", "--data", folder, "--http-port", port, *options)]
-    with subprocess.Popen(words, stdout=subprocess.PIPE, stderr=subprocess.STDOUT, text=True) as dev:
+    # `dev` would record whole values, which other nodes do not.
+    env = {"CARTWHEEL_SET_FLIGHT_VALUES": "none", **os.environ}
+    with subprocess.Popen(words, stdout=subprocess.PIPE, stderr=subprocess.STDOUT, text=True, env=env) as dev:
         try:
             yield wait_for_pids(dev)
         finally:
