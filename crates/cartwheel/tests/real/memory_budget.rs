@@ -75,3 +75,21 @@ fn a_page_of_a_bucket_ends_before_the_large_values_that_follow_small_ones() {
     let is_bounded = |[keys, bytes]: &[u64; 2]| *keys == 1 || *bytes <= 4 << 20;
     assert!(pages.iter().all(is_bounded), "{pages:?}");
 }
+
+#[test]
+fn a_request_does_not_wait_for_the_memory_of_its_own_body() {
+    let dir = tempfile::tempdir().expect("a directory");
+    let (node, _) = single_node(&dir, "bodies_bytes_max = 8388608");
+    let value = "x".repeat(2_000_000);
+    let headers = [("Content-Type", "text/plain"), ("If-None-Match", "*")];
+    let statuses = [(); 2].map(|()| {
+        let response = http::send(node.http, "PUT", "/buckets/b/keys/k", &headers, &value);
+        response.expect("answered").status
+    });
+    assert_eq!(statuses, [204, 412]);
+
+    let request = serde_json::json!({"lines": [], "undelete": false}).to_string() + &" ".repeat(100_000);
+    let json = [("Content-Type", "application/json")];
+    let imported = http::send(node.http, "POST", "/cartwheel/data/import", &json, &request);
+    assert_eq!(imported.expect("answered").status, 200);
+}

@@ -30,7 +30,7 @@ use cartwheel_riak::limits::HEADERS_MAX;
 use cartwheel_riak::serve::http::{self as serve, ListingCall};
 use http::Request;
 use http::request::Parts;
-use hyper::body::Incoming;
+use hyper::body::{Body, Incoming};
 use hyper::server::conn::http1;
 use hyper::service::service_fn;
 use hyper_util::rt::TokioIo;
@@ -219,6 +219,7 @@ impl ClientApi {
         client: &ClientConnection,
     ) -> (ApiResponse, ConnectionState) {
         let (head, body) = request.into_parts();
+        client.memory.begin_request(!body.is_end_stream());
         let mut body = RequestBody::new(&head, body);
         let (mut response, state) = self.respond(&head, &mut body, client).await;
         if let Some(code) = response.error_code()

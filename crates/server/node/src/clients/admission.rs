@@ -28,6 +28,7 @@ struct State {
     reserved: Reservation,
     /// What the connection's last get has needed.
     last_read_bytes: usize,
+    has_body: bool,
 }
 
 impl ResponseMemory {
@@ -35,17 +36,24 @@ impl ResponseMemory {
         Arc::new(Self(Mutex::new(State {
             reserved: budget.nothing(),
             last_read_bytes: 0,
+            has_body: false,
         })))
+    }
+
+    /// Says whether the next request may hold memory for its body.
+    pub fn begin_request(&self, has_body: bool) {
+        self.0.lock().has_body = has_body;
     }
 
     /// Replaces the reservation. See [`Reservation::resize`].
     pub async fn reserve(&self, bytes: usize) -> Result<(), NoMemory> {
-        if bytes <= UNCHARGED_BYTES {
-            self.try_reserve(0);
-            return Ok(());
-        }
+        let has_body = self.0.lock().has_body;
         let mut reserved = self.0.lock().reserved.take();
-        let result = reserved.resize(bytes).await;
+        let result = if has_body {
+            reserved.overdraw(bytes).await
+        } else {
+            reserved.resize(bytes).await
+        };
         self.0.lock().reserved = reserved;
         result
     }
@@ -58,16 +66,14 @@ impl ResponseMemory {
         result
     }
 
-    pub fn try_reserve(&self, bytes: usize) -> bool {
-        self.0.lock().reserved.try_resize(bytes)
-    }
-
-    /// Returns the reservation for a response of `bytes`, to be held until that is sent.
-    pub fn hand_over(&self, bytes: usize) -> Option<Reservation> {
+    /// Returns the reservation for a response of `bytes`, to be held until that is sent. Fails if the response must be
+    /// dropped. That only happens to one that the request could not foresee, such as the siblings that another node
+    /// returns for a put.
+    pub fn hand_over(&self, bytes: usize) -> Result<Option<Reservation>, NoMemory> {
         let reserved = &mut self.0.lock().reserved;
         // The response may be a slice of a larger record.
-        reserved.force_resize(bytes.max(reserved.bytes() / COPIES));
-        (reserved.bytes() > 0).then(|| reserved.take())
+        reserved.resize_for_response(bytes.max(reserved.bytes() / COPIES))?;
+        Ok((reserved.bytes() > 0).then(|| reserved.take()))
     }
 
     /// Reserves what is likely to suffice for a get and is free now, and returns its size.
@@ -89,7 +95,7 @@ impl ResponseMemory {
     fn settle(&self, bytes: usize) {
         let state = &mut *self.0.lock();
         state.last_read_bytes = with_margin(bytes);
-        state.reserved.force_resize(bytes);
+        state.reserved.try_resize(bytes);
     }
 }
 
@@ -129,26 +135,22 @@ impl ClientConnection {
             ClientOp::Merge { siblings, .. } => siblings.value_bytes(),
         };
 
-        if let ClientOp::Update { op, .. } = &step.op
-            && let bytes = op.written_bytes() as usize * BUILD_FACTOR
-            && bytes > cartwheel_store::LARGE_RECORD_BYTES
-        {
-            let mut reserved = self.api.bodies.budget.nothing();
-            Box::pin(reserved.overdraw(bytes)).await?;
-            let received_at = received_at(&step, began);
-            return self.call(step, received_at).await;
+        let built_bytes = match &step.op {
+            ClientOp::Update { op, .. } => op.written_bytes() as usize * BUILD_FACTOR,
+            _ => 0,
+        };
+        // A write cannot be repeated, so it goes by what the store knows. The reservation of a large body covers the
+        // value that it replaces.
+        let is_small = op_bytes < cartwheel_store::LARGE_RECORD_BYTES as u64;
+        let stored_bytes = self.likely_size(&step.key).filter(|_| is_small);
+        let bytes = built_bytes + COPIES * stored_bytes.unwrap_or(0);
+        if bytes <= UNCHARGED_BYTES {
+            return self.call(step, began).await;
         }
 
-        // A write cannot be repeated, so it goes by the store's word. A large one has its body's reservation, and must
-        // not wait while it holds that.
-        if op_bytes < cartwheel_store::LARGE_RECORD_BYTES as u64
-            && let Some(bytes) = self.likely_size(&step.key)
-        {
-            self.memory.reserve(COPIES * bytes).await?;
-            let received_at = received_at(&step, began);
-            return self.call(step, received_at).await;
-        }
-        self.call(step, began).await
+        self.memory.reserve(bytes).await?;
+        let received_at = received_at(&step, began);
+        self.call(step, received_at).await
     }
 
     /// Returns a size for the value of `key`, if this node has stored a large one.

@@ -27,6 +27,8 @@ const WAIT_MAX: Duration = Duration::from_secs(2);
 pub(crate) struct MemoryBudget {
     small: Pool,
     large: Pool,
+    /// For responses whose size nobody could know beforehand, once the others are full.
+    unforeseen: Pool,
     /// Held by the request that has waited longest.
     turn: Mutex<()>,
     waiting: AtomicUsize,
@@ -48,11 +50,27 @@ impl Pool {
     }
 
     fn try_take(&self, bytes: usize) -> bool {
-        let add = |used: usize| Some(used + bytes).filter(|used| *used <= self.total);
+        self.add_if(bytes, |used| used + bytes <= self.total)
+    }
+
+    /// Takes `bytes` even beyond the total, unless others have done so.
+    fn try_overdraw(&self, bytes: usize) -> bool {
+        self.add_if(bytes, |used| used <= self.total)
+    }
+
+    fn add_if(&self, bytes: usize, has_room: impl Fn(usize) -> bool) -> bool {
+        let add = |used| has_room(used).then_some(used + bytes);
         self.used
             .fetch_update(Ordering::SeqCst, Ordering::SeqCst, add)
             .is_ok()
     }
+}
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+enum Share {
+    Small,
+    Large,
+    Unforeseen,
 }
 
 /// Why memory could not be reserved. `limit` is the whole budget.
@@ -96,6 +114,7 @@ impl MemoryBudget {
         Arc::new(Self {
             small: Pool::new(total / 8),
             large: Pool::new(total - total / 8),
+            unforeseen: Pool::new(total / 2),
             turn: Mutex::new(()),
             waiting: AtomicUsize::new(0),
             freed: Notify::new(),
@@ -143,7 +162,7 @@ impl MemoryBudget {
         Reservation {
             budget: Arc::clone(self),
             bytes: 0,
-            is_small: true,
+            share: Share::Small,
         }
     }
 }
@@ -153,7 +172,7 @@ impl MemoryBudget {
 pub(crate) struct Reservation {
     budget: Arc<MemoryBudget>,
     bytes: usize,
-    is_small: bool,
+    share: Share,
 }
 
 impl Reservation {
@@ -170,13 +189,14 @@ impl Reservation {
             return true;
         }
 
-        let fits_pool = !self.is_small || bytes <= SMALL_BYTES_MAX;
+        let is_small = self.share == Share::Small;
+        let fits_pool = !is_small || bytes <= SMALL_BYTES_MAX;
         if !(fits_pool && self.pool().try_take(bytes - self.bytes)) {
-            if !(self.is_small && self.budget.large.try_take(bytes)) {
+            if !(is_small && self.budget.large.try_take(bytes)) {
                 return false;
             }
             self.release(self.bytes);
-            self.is_small = false;
+            self.share = Share::Large;
         }
         self.bytes = bytes;
         true
@@ -207,37 +227,38 @@ impl Reservation {
         }
     }
 
-    /// Replaces the reservation with one that may exceed the budget, once no other does. This is for a request that
-    /// cannot give up its body, and so could never find that much free.
+    /// Like [`Self::resize`], for a request that also holds a body. It could wait forever for the bodies of others,
+    /// or for its own. So it may exceed the budget, once no other does.
     pub async fn overdraw(&mut self, bytes: usize) -> Result<(), NoMemory> {
+        if bytes <= SMALL_BYTES_MAX.max(self.bytes) && self.try_resize(bytes) {
+            return Ok(());
+        }
+
         self.release(self.bytes);
         let budget = Arc::clone(&self.budget);
-        let add = |used: usize| (used <= budget.large.total).then_some(used + bytes);
-        let take = || {
-            budget
-                .large
-                .used
-                .fetch_update(Ordering::SeqCst, Ordering::SeqCst, add)
-                .is_ok()
-        };
-
         let _waiting = Waiting::begin(&budget.waiting);
-        timeout(WAIT_MAX, budget.retry_until(take))
+        let taken = budget.retry_until(|| budget.large.try_overdraw(bytes));
+        Box::pin(timeout(WAIT_MAX, taken))
             .await
             .map_err(|_| self.refusal())?;
-        self.is_small = false;
+        self.share = Share::Large;
         self.bytes = bytes;
         Ok(())
     }
 
-    /// Charges bytes that exist already, even beyond the budget. Other requests then wait until they are gone.
-    pub fn force_resize(&mut self, bytes: usize) {
-        if !self.try_resize(bytes) {
-            self.release(self.bytes);
-            self.is_small = false;
-            self.bytes = bytes;
-            self.budget.large.used.fetch_add(bytes, Ordering::SeqCst);
+    /// Charges a response that exists already. If this fails, it must be dropped.
+    pub fn resize_for_response(&mut self, bytes: usize) -> Result<(), NoMemory> {
+        if self.try_resize(bytes) {
+            return Ok(());
         }
+
+        self.release(self.bytes);
+        if !self.budget.unforeseen.try_overdraw(bytes) {
+            return Err(self.refusal());
+        }
+        self.share = Share::Unforeseen;
+        self.bytes = bytes;
+        Ok(())
     }
 
     pub fn take(&mut self) -> Self {
@@ -265,10 +286,10 @@ impl Reservation {
     }
 
     fn pool(&self) -> &Pool {
-        if self.is_small {
-            &self.budget.small
-        } else {
-            &self.budget.large
+        match self.share {
+            Share::Small => &self.budget.small,
+            Share::Large => &self.budget.large,
+            Share::Unforeseen => &self.budget.unforeseen,
         }
     }
 
@@ -283,7 +304,9 @@ impl Reservation {
         }
         self.pool().used.fetch_sub(bytes, Ordering::SeqCst);
         self.bytes -= bytes;
-        self.is_small |= self.bytes == 0;
+        if self.bytes == 0 {
+            self.share = Share::Small;
+        }
         if self.budget.waiting.load(Ordering::SeqCst) > 0 {
             self.budget.freed.notify_waiters();
         }
@@ -379,22 +402,27 @@ mod tests {
         assert_eq!(second.overdraw(50 * MIB).await, Ok(()));
     }
 
+    #[test]
+    fn unforeseen_responses_may_take_half_the_budget_again() {
+        let budget = MemoryBudget::new(8 * MIB);
+        let _all = holding(&budget, 8 * MIB);
+        let mut responses = [(); 3].map(|()| budget.nothing());
+        let results = responses
+            .each_mut()
+            .map(|response| response.resize_for_response(3 * MIB).is_ok());
+        assert_eq!(results, [true, true, false]);
+        drop(responses);
+        assert_eq!(budget.unforeseen.used.load(Ordering::SeqCst), 0);
+    }
+
     cartwheel_laws::laws! {
-        fn only_forced_bytes_exceed_the_budget_and_all_are_returned(steps: Vec<(u8, u8, bool)>) -> bool {
+        fn reservations_stay_within_the_budget_and_are_returned(steps: Vec<(u8, u8)>) -> bool {
             let budget = MemoryBudget::new(MIB);
             let mut held: Vec<_> = (0..8).map(|_| budget.nothing()).collect();
-            let mut has_forced = false;
-            let is_exact = steps.into_iter().all(|(index, size, is_forced)| {
-                let reservation = &mut held[usize::from(index % 8)];
-                let bytes = usize::from(size).pow(2) * 20;
-                if is_forced && index > 240 {
-                    has_forced = true;
-                    reservation.force_resize(bytes);
-                } else {
-                    reservation.try_resize(bytes);
-                }
+            let is_exact = steps.into_iter().all(|(index, size)| {
+                held[usize::from(index % 8)].try_resize(usize::from(size).pow(2) * 20);
                 let used = budget.used();
-                used == held.iter().map(Reservation::bytes).sum::<usize>() && (has_forced || used <= MIB)
+                used == held.iter().map(Reservation::bytes).sum::<usize>() && used <= MIB
             });
             drop(held);
             is_exact && budget.used() == 0

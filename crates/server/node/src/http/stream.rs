@@ -12,13 +12,13 @@ use std::task::{Context, Poll};
 
 use bytes::Bytes;
 use cartwheel_riak::ErrorCode;
-use http::HeaderValue;
 use http::header::CONNECTION;
+use http::{HeaderValue, StatusCode};
 use http_body_util::{Either, Full};
 use hyper::body::{Body, Frame};
 use tokio::sync::mpsc;
 
-use super::Response;
+use super::{Response, pages};
 use crate::clients::connection::ClientConnection;
 use crate::clients::memory::Reservation;
 use crate::security::Denial;
@@ -129,16 +129,17 @@ impl ApiResponse {
         match self {
             Self::Whole(response) => {
                 permit.set_state(state);
-                response.map(|body| {
-                    let body = match memory.hand_over(body.len()) {
-                        Some(reserved) => Bytes::from_owner(ReservedBody {
+                let response = match memory.hand_over(response.body().len()) {
+                    Ok(None) => response,
+                    Ok(Some(reserved)) => response.map(|body| {
+                        Bytes::from_owner(ReservedBody {
                             body,
                             _reserved: reserved,
-                        }),
-                        None => body,
-                    };
-                    Either::Left(Full::new(body))
-                })
+                        })
+                    }),
+                    Err(_) => dropped_response(),
+                };
+                response.map(|body| Either::Left(Full::new(body)))
             }
             Self::Streamed(response) => response.map(|chunks| {
                 Either::Right(StreamedBody {
@@ -151,6 +152,11 @@ impl ApiResponse {
             }),
         }
     }
+}
+
+fn dropped_response() -> Response {
+    let text = "the response does not fit into bodies_bytes_max; a write may have been applied; read the key later\n";
+    ErrorCode::Timeout.add_to(pages::render(StatusCode::SERVICE_UNAVAILABLE, pages::TEXT, text))
 }
 
 /// A body that holds its memory until hyper has sent it.

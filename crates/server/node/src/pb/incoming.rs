@@ -26,7 +26,7 @@ pub(super) struct FrameReceiver<'a> {
 /// A frame that holds a memory reservation, for its bytes and its decoded lists, until dropped.
 pub(super) struct ReceivedFrame {
     pub frame: Frame,
-    _reserved: Reservation,
+    pub reserved: Reservation,
 }
 
 #[derive(Debug)]
@@ -110,7 +110,7 @@ impl<'a> FrameReceiver<'a> {
         self.pace = (!self.buffer.is_empty()).then(|| Pace::new(self.bodies.timeout));
         Ok(Some(ReceivedFrame {
             frame,
-            _reserved: self.reserved.take(),
+            reserved: self.reserved.take(),
         }))
     }
 

@@ -66,7 +66,14 @@ impl<'a> ResponseWriter<'a> {
 
     async fn write(&mut self) -> io::Result<()> {
         let mut buffer = std::mem::take(&mut self.buffer);
-        let _reserved = self.memory.hand_over(buffer.len());
+        // Like any lost response, this leaves the client in doubt about a write.
+        let no_memory = |_| {
+            io::Error::new(
+                io::ErrorKind::OutOfMemory,
+                "the response exceeds bodies_bytes_max",
+            )
+        };
+        let _reserved = self.memory.hand_over(buffer.len()).map_err(no_memory)?;
         // `write_all_buf` would use `writev`, which costs more than `send`.
         while !buffer.is_empty() {
             match self.stream.write(&buffer).await? {

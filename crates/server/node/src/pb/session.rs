@@ -173,6 +173,7 @@ impl<'a> Session<'a> {
     /// Responds to one frame, and shuts the connection down if that response was the last.
     async fn serve(&mut self, received: ReceivedFrame, stream: &mut WriteTimeoutStream) -> NextAction {
         let memory = Arc::clone(&self.client.memory);
+        memory.begin_request(received.reserved.bytes() > 0);
         let next = self
             .respond(received, &mut ResponseWriter::new(stream, &memory))
             .await;
