@@ -34,6 +34,7 @@ use cartwheel_core::ring::Ring;
 use cartwheel_core::version::Policy;
 use cartwheel_riak::limits::{BODY_BYTES_MAX, HEADER_BYTES_MAX};
 use cartwheel_toml::Mistake;
+pub use checks::VALUE_BYTES_MAX;
 pub use error::ConfigError;
 pub(crate) use error::TomlError;
 pub use quorum::QuorumSetting;

@@ -89,7 +89,9 @@ impl ScenarioFile {
         match &workload.arrivals {
             _ if !self.visit.is_empty() => self.visit.len() as f64,
             ArrivalSpec::Open { rate } => {
-                let (mut visits, mut since, mut rate) = (0.0, 0.0, *rate);
+                let mut visits = 0.0;
+                let mut since = 0.0;
+                let mut rate = *rate;
                 for change in workload.rate_changes.iter().flatten() {
                     let at = change.at.ns() as f64 / 1e9;
                     visits += rate * (at - since);

@@ -20,13 +20,12 @@ use serde_json::Map;
 
 pub use self::props::own_props;
 pub use self::replace::{ReplaceOutcome, ReplaceRequest, Window, shown};
+pub use crate::config::VALUE_BYTES_MAX;
 
 /// The maximum number of keys per page and per import request.
 pub const KEYS_PER_REQUEST_MAX: usize = 512;
 /// Large enough for the largest record in base64.
 pub const LINE_BYTES_MAX: usize = MESSAGE_BYTES_MAX / 3 * 4;
-/// The largest value or data type that a node can be set to accept.
-pub const VALUE_BYTES_MAX: u64 = 63 << 20;
 /// The limit for a row of plain data: [`VALUE_BYTES_MAX`] in base64, with the other columns.
 pub const ROW_BYTES_MAX: usize = 85 << 20;
 

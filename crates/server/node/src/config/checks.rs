@@ -24,9 +24,9 @@ pub(super) const FLIGHT_BYTES_MAX: u64 = u64::MAX >> 1;
 const BODY_BYTES_LIMIT: u64 = 32 << 20;
 /// Far below what records and contexts can hold.
 const PAST_ENTRIES_LIMIT: u64 = 1_000;
-/// A record can hold eight times this much, because coordinators that are unaware of each other may each
-/// accept the limit.
-const KEY_BYTES_LIMIT: u64 = crate::admin::data::VALUE_BYTES_MAX;
+/// The largest value or data type that a node can be set to accept. A record can hold eight times this much,
+/// because coordinators that are unaware of each other may each accept the limit.
+pub const VALUE_BYTES_MAX: u64 = 63 << 20;
 const RATE_LIMIT: u64 = 1_000_000_000;
 /// The smallest head buffer that hyper accepts.
 const HEADER_BYTES_MIN: u64 = 8_192;
@@ -202,11 +202,11 @@ impl ConfigFile {
 
         check_if_set("handoff_batch_max", self.handoff_batch_max, 1..=1 << 16)?;
         check_if_set("hint_bytes_max", self.hint_bytes_max, 1..=u64::MAX >> 1)?;
-        check_if_set("siblings_bytes_max", self.siblings_bytes_max, 1..=KEY_BYTES_LIMIT)?;
+        check_if_set("siblings_bytes_max", self.siblings_bytes_max, 1..=VALUE_BYTES_MAX)?;
         check_if_set(
             "data_type_bytes_max",
             self.data_type_bytes_max,
-            1..=KEY_BYTES_LIMIT,
+            1..=VALUE_BYTES_MAX,
         )?;
 
         check_if_set(

@@ -65,7 +65,9 @@ fn log(list: &List) -> RequestLog {
 
 /// Returns the checksum and the size as release 0.1.5 computes them.
 fn totals(list: &List) -> (u64, u64) {
-    let (mut checksum, mut bytes, mut counters) = (0_u64, 0, None);
+    let mut checksum = 0_u64;
+    let mut bytes = 0;
+    let mut counters = None;
     for LoggedRequest {
         dot, request, effect, ..
     } in list.values().map(Arc::as_ref)
