@@ -2,7 +2,8 @@
 # Runs the commands in README.md, docs/ and examples/README.md as a reader would type them: page by page, each
 # with its own directory and cluster. If a command's trailing comment starts with JSON or an HTTP status, the
 # output must contain it. If it starts with `fails`, the exit status must be 1. Blocks marked `shell` are not
-# run: they need a different cluster, and are tested separately.
+# run: they need a different cluster, and are tested separately. On a page with the comment `<!-- transcripts -->`,
+# the commands in `console` blocks are run too, and must print the lines below them. `...` stands for any text.
 #
 #   ci/docs/commands.sh [PAGE...]
 #
@@ -100,11 +101,33 @@ run() { # run COMMAND
   fi
 }
 
+check_transcript() { # check_transcript COMMAND OUTPUT
+  eval "$1" >"$work/output" 2>&1 </dev/null
+  local pattern
+  pattern=$(sed -E 's/[][\\*?(|]/\\&/g; s/\.\.\./*/g' <<<"$2")
+  # shellcheck disable=SC2053
+  [[ $(<"$work/output") == $pattern ]] && return
+  printf '\n%s: %s\nis quoted as\n%s\nbut prints\n%s\n\n' "$page" "$1" "$2" "$(<"$work/output")"
+  failed=1
+}
+
+# Prints the page's commands. Each block keeps its ```sh line, because it starts in the page's directory. A command of
+# a transcript follows its output, whose lines start with `> `.
+commands_of() {
+  awk '
+    function flush() { if (typed) print output typed; typed = output = "" }
+    /<!-- transcripts -->/ { has_transcripts = 1 }
+    /^ *```/ { flush(); inside = /```sh$/; transcript = has_transcripts && /```console$/; if (!inside) next }
+    inside
+    transcript && /^\$ / { flush(); typed = $0; next }
+    transcript { output = output "> " $0 "\n" }
+  ' "$1"
+}
+
 page() { # page FILE: must run in a subshell, which exits at the end of the page
   set +eu
-  page=$1 here=$work/$1 failed=0 command=
-  # Keep each block's ```sh line, because every block starts in the page's directory.
-  commands=$(awk '/^ *```/ { inside = /```sh$/ } inside' "$page" | grep -vE "$skipped" | sed -E "$replaced")
+  page=$1 here=$work/$1 failed=0 command= quoted=
+  commands=$(commands_of "$page" | grep -vE "$skipped" | sed -E "$replaced")
   grep -q '^ *[^ `]' <<<"$commands" || exit 0
   echo "$page"
   mkdir -p "$here"/{tmp,etc/bash_completion.d,usr/local}
@@ -124,6 +147,10 @@ page() { # page FILE: must run in a subshell, which exits at the end of the page
 
   while IFS= read -r line; do
     [[ $line != *'```sh' ]] || { cd "$here"; continue; }
+    if [ -z "$command" ]; then
+      [[ $line != '> '* ]] || { quoted+=${line:2}$'\n'; continue; }
+      [[ $line != '$ '* ]] || { check_transcript "${line:2}" "${quoted%$'\n'}"; quoted=; continue; }
+    fi
     command+=$line
     [[ $command != *'<<EOF'* || $line == EOF ]] || { command+=$'\n'; continue; }
     [[ $line != *\\ ]] || { command+=$'\n'; continue; }

@@ -43,7 +43,7 @@ class Command(Direct):
             case "delete":
                 self.call("delete", *bucket, step.key)
             case "import":
-                self.call("import", self.file_with(step.value))
+                self.call("import", self.file_with(step.value), "--repeated-key=last")
             case "expire":
                 self.import_and_expire(step.value)
             case "add_user":

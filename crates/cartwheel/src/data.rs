@@ -52,15 +52,15 @@ pub enum Command {
     /// Export a bucket, a bucket type or the whole cluster to a file.
     ///
     /// The export includes siblings, data types, indexes and properties. With --format jsonl or csv, it has
-    /// only the values, in a form that other programs can read.
+    /// one value in each row, in a form that other programs can read.
     ///
     /// Exit status: 0 on success, 1 if the export failed, 2 on bad input, 3 if the file was written but may
     /// lack keys.
     Export(Connected<export::Args>),
     /// Import an export or plain data into a cluster, or roll keys back to a file's values.
     ///
-    /// An export is merged with the existing data. Plain data (CSV, TSV or JSON Lines, with the columns `key` and
-    /// `value`) replaces the values of its keys. Repeating an import makes no siblings.
+    /// An export is merged with the existing data. Plain data (CSV, TSV, PostgreSQL's text format, JSON or Parquet)
+    /// replaces the values of its keys. An interrupted import can be repeated, at any node.
     ///
     /// Exit status: 0 if every row was imported or set aside, 1 on a cluster error, if a key failed or if the file may
     /// be too recent for a rollback, 2 if the file contains an invalid line or conflicting properties.

@@ -50,8 +50,12 @@ impl Tls {
         key: impl AsRef<Path>,
     ) -> Result<Self, Error> {
         let key_path = key.as_ref();
-        let key =
-            PrivateKeyDer::from_pem_slice(&read(key_path)?).map_err(|error| file_error(key_path, &error))?;
+        let pem = read(key_path)?;
+        if String::from_utf8_lossy(&pem).contains("ENCRYPTED") {
+            let why = "is encrypted with a passphrase; decrypt it with `openssl pkey -in FILE -out NEW`";
+            return Err(file_error(key_path, &why));
+        }
+        let key = PrivateKeyDer::from_pem_slice(&pem).map_err(|error| file_error(key_path, &error))?;
         self.identity = Some((read_certificates(certificate.as_ref())?, Arc::new(key)));
         Ok(self)
     }
@@ -92,7 +96,11 @@ fn read(path: &Path) -> Result<Vec<u8>, Error> {
         let why = format!("it has more than {FILE_BYTES_MAX} bytes; check that this is the right file");
         return Err(file_error(path, &why));
     }
-    Ok(bytes)
+    // Editors on Windows add a byte order mark.
+    Ok(bytes
+        .strip_prefix("\u{feff}".as_bytes())
+        .unwrap_or(&bytes)
+        .to_vec())
 }
 
 fn file_error(path: &Path, what: &dyn std::fmt::Display) -> Error {

@@ -119,13 +119,22 @@ pub fn open_in_place(path: &Path, readers: Readers) -> io::Result<File> {
         .mode(readers as u32)
         .open(path)?;
 
-    if file.metadata()?.is_file() {
-        if readers == Readers::Owner {
+    let metadata = file.metadata()?;
+    if metadata.is_file() {
+        if readers == Readers::Owner && metadata.mode() & 0o077 != 0 {
             file.set_permissions(Permissions::from_mode(readers as u32))?;
         }
         file.set_len(0)?;
     }
     Ok(file)
+}
+
+/// Makes a file or folder durable. Some shares lack the call, and leave that to their server.
+pub fn sync(file: &File) -> io::Result<()> {
+    match file.sync_all() {
+        Err(error) if matches!(error.kind(), ErrorKind::InvalidInput | ErrorKind::Unsupported) => Ok(()),
+        result => result,
+    }
 }
 
 /// Creates a temporary file next to `path`, so that [`NamedTempFile::persist`] can move it there.

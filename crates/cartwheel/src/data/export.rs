@@ -19,7 +19,7 @@ use indicatif::{HumanBytes, ProgressBar};
 use serde::Serialize;
 
 use super::doubts::{self, PartialArgs};
-use super::export_file::{CopyTimes, Times, Writer, last_written_us};
+use super::export_file::{CopyTimes, Source, Times, Writer, Written, last_written_us};
 use super::from_backup::MergedBackup;
 use super::names::{NameArgs, Reading, name};
 use super::pages::{self, Pages, Scope};
@@ -56,7 +56,7 @@ pub struct Args {
     /// Sort all keys by type, bucket and name. This is slower, especially with many buckets.
     #[arg(long, conflicts_with = "from_backup")]
     sorted: bool,
-    /// Keep no copy of an existing file, even if the new export may lack keys.
+    /// Keep no copy of an existing file, even if it may be better than the new one.
     #[arg(long)]
     force: bool,
     #[command(flatten)]
@@ -75,9 +75,11 @@ struct Exported {
     warnings: Vec<String>,
     #[serde(skip_serializing_if = "Option::is_none")]
     backup: Option<CopyTimes>,
-    /// Where the file that a doubtful export has replaced is now.
+    /// Where the file that the export has replaced is now, if it may be the better one.
     #[serde(skip_serializing_if = "Option::is_none")]
     previous: Option<String>,
+    #[serde(skip)]
+    file: Written,
 }
 
 impl Exported {
@@ -110,11 +112,22 @@ pub async fn run(client: Option<&Client>, file: Writer, args: &Args, json: bool)
         export(client, args, file).await?
     };
     doubts::warn_of_missed_keys(&exported.warnings);
-    if let Some(previous) = &exported.previous {
+    let name = args.file.display();
+    if let Some((previous, why)) = &exported.file.previous {
         warn(&format!(
-            "the earlier {} is kept as {previous}",
-            args.file.display()
+            "the earlier {name} is kept as {}, because {why}",
+            previous.display()
         ));
+    }
+    if exported.file.is_readable_by_others {
+        warn(&format!(
+            "other users can read {name}, because its file system ignores modes"
+        ));
+    }
+    if let Some(error) = &exported.file.sync_error {
+        bail!(
+            "{name} was written, but may not survive a crash, because its folder cannot be synced: {error}"
+        );
     }
 
     let text = if json { to_json(&exported) } else { exported.text() };
@@ -176,15 +189,16 @@ async fn export(client: Option<&Client>, args: &Args, file: Writer) -> Result<Ex
     } else {
         0
     };
-    let (bytes, previous) = export.file.finish(keys, &export.times, &warnings, args.force)?;
+    let file = export.file.finish(keys, &export.times, &warnings, args.force)?;
     Ok(Exported {
         keys,
         buckets: export.buckets.count(),
         types: types_written,
-        bytes,
+        bytes: file.bytes,
         warnings,
         backup: export.backup,
-        previous: previous.map(|path| path.display().to_string()),
+        previous: file.previous.as_ref().map(|(path, _)| path.display().to_string()),
+        file,
     })
 }
 
@@ -232,7 +246,11 @@ impl Export {
         let (nodes, mut warnings) = doubts::wait_for_hints(client).await;
         let cluster = client.cluster().await?;
         warnings.extend(doubts::of_lost_data(&cluster, &nodes));
-        self.begin(&cluster.cluster, &scope, props)?;
+        let source = Source {
+            cluster: cluster.cluster.clone(),
+            identity: cluster.identity.clone(),
+        };
+        self.begin(source, &scope, props)?;
 
         let is_done = !args.sorted
             && are_ranges_cheaper(client, &scope, &nodes).await?
@@ -311,7 +329,7 @@ impl Export {
         self.times.copied_until_ms = self
             .backup
             .map(|copied| copied.ended_ms.unwrap_or(copied.began_ms));
-        self.begin(&backup.cluster_name, &scope, props)?;
+        self.begin(backup.source(), &scope, props)?;
 
         let mut percent = 0;
         while let Some((key, state)) = backup.next()? {
@@ -337,11 +355,11 @@ impl Export {
         Ok((scope, backup.doubts()))
     }
 
-    fn begin(&mut self, cluster: &str, scope: &Scope, props: Vec<PropsLine>) -> Result<()> {
+    fn begin(&mut self, source: Source, scope: &Scope, props: Vec<PropsLine>) -> Result<()> {
         self.props = props;
         self.props
             .retain(|line| scope.contains(&line.bucket_type.0, line.bucket.as_ref().map(|name| &name.0[..])));
-        self.file.begin(cluster, scope, self.backup, &self.props)
+        self.file.begin(source, scope, self.backup, &self.props)
     }
 
     fn add(&mut self, line: &KeyLine) -> Result<()> {

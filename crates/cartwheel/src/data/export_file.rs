@@ -1,13 +1,13 @@
 //! The export file format. Each line is a JSON object: first the header, then the properties, then the keys,
 //! and finally the key count.
 
-use std::ffi::OsString;
-use std::fs::{self, File};
+mod previous;
+
+use std::fs::File;
 use std::io::{self, BufWriter, Write};
 use std::os::fd::AsFd;
-use std::os::unix::fs::FileExt;
+use std::os::unix::fs::MetadataExt;
 use std::path::{Path, PathBuf};
-use std::time::{Duration, UNIX_EPOCH};
 
 use anyhow::{Result, anyhow, bail, ensure};
 use cartwheel_bulk::input::{Input, is_standard_stream, json_error};
@@ -19,10 +19,12 @@ use serde::{Deserialize, Serialize};
 use serde_json::{Value, json};
 use tempfile::TempPath;
 
+pub use self::previous::Source;
+use self::previous::{Contents, replace_and_keep};
 use super::pages::Scope;
-use crate::common::duration::{date, moment_us};
+use crate::common::duration::moment_us;
 use crate::common::files::{
-    Readers, cannot_write, check_format, directory, is_replaceable, open_in_place, resolve_links,
+    Readers, cannot_write, check_format, directory, is_replaceable, open_in_place, resolve_links, sync,
     temporary_for,
 };
 
@@ -61,8 +63,21 @@ pub struct Writer {
     path: PathBuf,
     /// Replaces `path` once it is complete, and is deleted otherwise.
     temporary: Option<TempPath>,
+    source: Option<Source>,
     pub bytes: u64,
     pub format: Format,
+}
+
+/// A complete file.
+#[derive(Default)]
+pub struct Written {
+    pub bytes: u64,
+    /// Where the file that it has replaced is now, and why it may be the better one.
+    pub previous: Option<(PathBuf, &'static str)>,
+    /// Whether the file system has ignored the file's mode.
+    pub is_readable_by_others: bool,
+    /// Why the new name may not survive a crash.
+    pub sync_error: Option<io::Error>,
 }
 
 impl Writer {
@@ -80,6 +95,7 @@ impl Writer {
             out: BufWriter::with_capacity(BUFFER_BYTES, file),
             path: path.to_owned(),
             temporary,
+            source: None,
             bytes: 0,
             format,
         })
@@ -105,11 +121,12 @@ impl Writer {
 
     pub fn begin(
         &mut self,
-        cluster: &str,
+        source: Source,
         scope: &Scope,
         backup: Option<CopyTimes>,
         props: &[PropsLine],
     ) -> Result<()> {
+        let Source { cluster, identity } = self.source.insert(source).clone();
         if self.format == Format::Csv {
             let header = cartwheel_tables::csv_file::line(plain::COLUMNS.map(String::from));
             return self.write_bytes(&header);
@@ -118,6 +135,9 @@ impl Writer {
         let began = humantime::format_rfc3339_seconds(std::time::SystemTime::now()).to_string();
         let mut header =
             json!({ "cartwheel_export": FORMAT, "cluster": cluster, "began": began, "scope": scope });
+        if let Some(identity) = identity {
+            header["identity"] = json!(identity);
+        }
         if let Some(backup) = backup {
             header["backup"] = json!(backup);
         }
@@ -154,84 +174,47 @@ impl Writer {
             .map_err(|error| cannot_write(&self.path, &error))
     }
 
-    /// Writes the trailer, and makes the file durable. Returns its size, and where the file that it replaces is
-    /// kept if there are `doubts` and no `force`.
-    pub fn finish(
-        mut self,
-        keys: u64,
-        times: &Times,
-        doubts: &[String],
-        force: bool,
-    ) -> Result<(u64, Option<PathBuf>)> {
+    /// Writes the trailer, and makes the file durable. Without `force`, a file that may be better is kept.
+    pub fn finish(mut self, keys: u64, times: &Times, doubts: &[String], force: bool) -> Result<Written> {
         let mut trailer = json!({ "exported_keys": keys, "times": times });
         if !doubts.is_empty() {
             trailer["doubts"] = json!(doubts);
         }
         self.write_export_line(&trailer)?;
 
-        let keeps_previous = !doubts.is_empty() && !force;
-        let previous = self
-            .persist(keeps_previous)
-            .map_err(|error| cannot_write(&self.path, &error))?;
-        Ok((self.bytes, previous))
+        let new = Contents {
+            bytes: self.bytes,
+            source: self.source.take(),
+            keys: Some(keys),
+            copied_until_ms: times.copied_until_ms,
+            has_doubts: !doubts.is_empty(),
+        };
+        self.persist(&new, force)
+            .map_err(|error| cannot_write(&self.path, &error))
     }
 
-    fn persist(&mut self, keeps_previous: bool) -> io::Result<Option<PathBuf>> {
+    /// After an error, `path` is as it was, unless it is written in place.
+    fn persist(&mut self, new: &Contents, force: bool) -> io::Result<Written> {
         self.out.flush()?;
-        let Some(temporary) = self.temporary.take() else {
-            return Ok(None);
+        let mut written = Written {
+            bytes: self.bytes,
+            ..Written::default()
         };
-        self.out.get_ref().sync_all()?;
+        let Some(temporary) = self.temporary.take() else {
+            return Ok(written);
+        };
+        sync(self.out.get_ref())?;
+        written.is_readable_by_others = self.out.get_ref().metadata()?.mode() & 0o044 != 0;
 
         let path = resolve_links(&self.path);
-        let previous = if keeps_previous && may_be_complete(&path) {
-            Some(keep_under_dated_name(&path)?)
-        } else {
-            None
-        };
-        temporary.persist(&path)?;
-        File::open(directory(&path))?.sync_all()?;
-        Ok(previous)
-    }
-}
-
-/// Returns whether there is a file at `path` that does not end with a trailer that has doubts.
-fn may_be_complete(path: &Path) -> bool {
-    const TRAILER_BYTES_MAX: u64 = 64 << 10;
-
-    let size = fs::metadata(path).map_or(0, |file| file.len());
-    let mut end = vec![0; size.min(TRAILER_BYTES_MAX) as usize];
-    _ = File::open(path).and_then(|file| file.read_exact_at(&mut end, size - size.min(TRAILER_BYTES_MAX)));
-
-    let last_line = end
-        .trim_ascii_end()
-        .rsplit(|byte| *byte == b'\n')
-        .next()
-        .unwrap_or_default();
-    let trailer: Value = serde_json::from_slice(last_line).unwrap_or_default();
-    size > 0 && (trailer.get("exported_keys").is_none() || trailer.get("doubts").is_none())
-}
-
-/// Gives `shop.jsonl` a second name such as `shop.20261128T093000Z.jsonl`, from the time at which it was written.
-fn keep_under_dated_name(path: &Path) -> io::Result<PathBuf> {
-    let mut written = fs::metadata(path)?
-        .modified()?
-        .duration_since(UNIX_EPOCH)
-        .unwrap_or_default();
-    loop {
-        let mut extension = OsString::from(date(written.as_millis() as u64).replace(['-', ':'], ""));
-        if let Some(own) = path.extension() {
-            extension.push(".");
-            extension.push(own);
+        match Contents::of(&path).and_then(|old| old.why_better_than(new)) {
+            Some(why) if !force => written.previous = Some((replace_and_keep(temporary, &path)?, why)),
+            _ => temporary.persist(&path)?,
         }
 
-        let dated = path.with_extension(extension);
-        if fs::symlink_metadata(&dated).is_err() {
-            // Not every file system has hard links.
-            fs::hard_link(path, &dated).or_else(|_| fs::rename(path, &dated))?;
-            return Ok(dated);
-        }
-        written += Duration::from_secs(1);
+        // A folder for dropping files cannot be opened.
+        written.sync_error = File::open(directory(&path)).ok().and_then(|dir| sync(&dir).err());
+        Ok(written)
     }
 }
 

@@ -16,7 +16,7 @@ use cartwheel_node::data::{PropsLine, own_props};
 use cartwheel_store::{EngineError, Store};
 use tempfile::TempDir;
 
-use super::export_file::CopyTimes;
+use super::export_file::{CopyTimes, Source};
 use crate::common::backup_folder::{Manifest, node_backups};
 use crate::common::duration::now_ms;
 use crate::common::output::counted;
@@ -32,7 +32,7 @@ struct Replica {
 }
 
 pub struct MergedBackup {
-    pub cluster_name: String,
+    cluster_name: String,
     cluster: Cluster,
     defaults: EffectiveProps,
     nodes: BTreeSet<NodeId>,
@@ -161,6 +161,13 @@ impl MergedBackup {
             began_ms, ended_ms, ..
         } = *self.manifest.as_ref()?;
         Some(CopyTimes { began_ms, ended_ms })
+    }
+
+    pub fn source(&self) -> Source {
+        Source {
+            cluster: self.cluster_name.clone(),
+            identity: self.cluster.id().map(|id| id.to_string()),
+        }
     }
 
     pub fn props(&self) -> Vec<PropsLine> {

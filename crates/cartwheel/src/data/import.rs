@@ -8,14 +8,14 @@ mod rollback;
 mod summary;
 mod window;
 
-use std::collections::{BTreeSet, HashMap, HashSet};
+use std::collections::{BTreeSet, HashSet};
 use std::hash::{BuildHasher, RandomState};
 use std::path::PathBuf;
 use std::process::ExitCode;
 
 use anyhow::{Error, Result, anyhow};
-use cartwheel_bulk::input::Input;
-use cartwheel_bulk::plain::{self, Format, Options, Parsed};
+use cartwheel_bulk::input::{Input, InputFormat};
+use cartwheel_bulk::plain::{self, Options, Parsed};
 use cartwheel_node::data::{KEYS_PER_REQUEST_MAX, KeyLine, ReplaceOutcome, UserBytes, Window};
 use indicatif::ProgressBar;
 
@@ -34,14 +34,11 @@ use crate::common::output::{
 
 /// A batch is sent as soon as it reaches this size.
 const BATCH_BYTES_MAX: usize = 2 << 20;
-/// A node writes only the last of a batch's lines for one key. Larger lines are written even if another follows,
-/// because only their write shows whether they are within the limits.
-const SKIPPED_LINE_BYTES_MAX: usize = 64 << 10;
 
 #[derive(clap::Args)]
 #[group(skip)]
 pub struct Args {
-    /// File written by `cartwheel export`, plain CSV, TSV or JSON Lines, or `-` for standard input.
+    /// File written by `cartwheel export`, a table of text, JSON or Parquet, or `-` for standard input.
     pub file: PathBuf,
     /// Also restore keys that were deleted from this cluster since the export.
     ///
@@ -126,10 +123,10 @@ impl File {
             .prepare(&mut input, is_plain)
             .map_err(Stop::BadInput)?
         {
-            Format::Export if args.dry_run && !args.rollback => {
+            InputFormat::Export if args.dry_run && !args.rollback => {
                 refuse("--dry-run needs --rollback or plain data")
             }
-            Format::Export => Ok(Self::Export(Box::new(export_file::Reader::new(input)))),
+            InputFormat::Export => Ok(Self::Export(Box::new(export_file::Reader::new(input)))),
             _ if args.rollback && !args.assume_older => refuse(
                 "plain data has no times, so it may have values from the window; if it is from before --since, \
                  add --assume-older",
@@ -144,7 +141,9 @@ impl File {
                         bucket_type: bucket.bucket_type.0,
                         name: bucket.name.0,
                     });
-                let reader = plain::Reader::new(input, format, args.options.clone(), bucket, props);
+                let bar = spinner("examining the file");
+                let reader = plain::Reader::new(input, format, args.options.clone(), bucket, &props);
+                bar.finish_and_clear();
                 Ok(Self::Plain(Box::new(reader.map_err(Stop::BadInput)?)))
             }
         }
@@ -169,9 +168,7 @@ struct Import<'a> {
     batch_bytes: usize,
     in_flight: Option<SentBatch>,
     hasher: RandomState,
-    /// The hashes of the keys that have a large line in the batch.
-    with_large_line: HashSet<u64>,
-    /// Whether a batch may have several lines for a key, which a node of 0.1.5 refuses.
+    /// Whether a batch may have several lines for a key. Only merges can, and not on a node of 0.1.5.
     may_repeat_keys: bool,
     /// The hashes of the file's keys, to find those that only the cluster has. Empty unless this is a rollback.
     seen: HashSet<u64>,
@@ -179,8 +176,6 @@ struct Import<'a> {
     buckets: BTreeSet<Bucket>,
     /// The number of keys whose values in the file were written in the window of a rollback.
     bad_values: usize,
-    /// In a dry run of plain data, the digest of the values that each key would have by now.
-    predicted: HashMap<u64, u64>,
     rejects: Option<Rejects>,
     summary: &'a mut Summary,
 }
@@ -279,12 +274,10 @@ async fn import(
         batch_bytes: 0,
         in_flight: None,
         hasher: RandomState::new(),
-        with_large_line: HashSet::new(),
-        may_repeat_keys: true,
+        may_repeat_keys: !args.rollback,
         seen: HashSet::new(),
         buckets: BTreeSet::new(),
         bad_values: 0,
-        predicted: HashMap::new(),
         rejects,
         summary,
     };
@@ -303,22 +296,27 @@ impl Import<'_> {
     async fn send_file(&mut self) -> Result<(), Stop> {
         let mut known = None;
         loop {
-            let (next, digest) = match &mut self.file {
-                File::Export(reader) => (reader.next(), 0),
+            let next = match &mut self.file {
+                File::Export(reader) => reader.next(),
                 File::Plain(reader) => match reader.next_key() {
-                    Ok(Some(Parsed::Key { line, digest })) => (Ok(Some(Line::Key(line))), digest),
-                    Ok(Some(Parsed::Invalid(why))) => {
-                        let origin = self.origin(0);
-                        match self.reject(&origin, &why) {
-                            Ok(()) => continue,
-                            Err(why) => (Err(why), 0),
-                        }
+                    Ok(Some(Parsed::Key(line))) => Ok(Some(Line::Key(line))),
+                    Ok(Some(Parsed::Duplicate)) => {
+                        self.summary.replacing.get_or_insert_default().duplicate_rows += 1;
+                        continue;
                     }
-                    end => (end.map(|_| None), 0),
+                    Ok(Some(Parsed::Superseded)) => {
+                        self.summary.replacing.get_or_insert_default().superseded_rows += 1;
+                        continue;
+                    }
+                    Ok(Some(Parsed::Invalid(why))) => match self.reject(&self.origin(), &why) {
+                        Ok(()) => continue,
+                        Err(why) => Err(why),
+                    },
+                    end => end.map(|_| None),
                 },
             };
             if let Ok(Some(Line::Key(line))) = next {
-                self.add(self.origin(digest), line).await?;
+                self.add(self.origin(), line).await?;
                 continue;
             }
 
@@ -336,7 +334,7 @@ impl Import<'_> {
     }
 
     /// Describes the lines that were last read.
-    fn origin(&self, digest: u64) -> Origin {
+    fn origin(&self) -> Origin {
         let text = match &self.file {
             File::Plain(reader) if self.rejects.is_some() => reader.text().to_vec(),
             _ => Vec::new(),
@@ -344,7 +342,6 @@ impl Import<'_> {
         Origin {
             line: self.file.input().line,
             text,
-            digest,
         }
     }
 
@@ -361,7 +358,11 @@ impl Import<'_> {
                 );
             }
         }
-        warnings.extend(self.rejects.iter().flat_map(Rejects::warnings));
+        warnings.extend(
+            self.rejects
+                .iter()
+                .flat_map(|rejects| rejects.warnings(self.file.input().unit)),
+        );
         self.summary.warn_of_repeated_batches();
     }
 
@@ -370,12 +371,8 @@ impl Import<'_> {
     }
 
     async fn add(&mut self, origin: Origin, line: KeyLine) -> Result<(), Stop> {
-        let hash = self.hash_of(&line);
-        if self.with_large_line.contains(&hash) {
-            self.send_batch().await?;
-        }
         if self.args.rollback {
-            self.seen.insert(hash);
+            self.seen.insert(self.hash_of(&line));
             self.buckets.insert(Bucket {
                 bucket_type: line.bucket_type.clone(),
                 name: line.bucket.clone(),
@@ -391,9 +388,6 @@ impl Import<'_> {
             }
         }
 
-        if line.versions.len() > SKIPPED_LINE_BYTES_MAX {
-            self.with_large_line.insert(hash);
-        }
         self.batch_bytes += line.versions.len() + line.key.0.len();
         self.batch.push((origin, line));
         if self.batch_bytes >= BATCH_BYTES_MAX || self.batch.len() == KEYS_PER_REQUEST_MAX {

@@ -120,14 +120,19 @@ impl TableFile {
             Writer::Csv(writer) => writer.finish(),
         };
         written
-            .and_then(|()| file.as_file().sync_all())
+            .and_then(|()| crate::common::files::sync(file.as_file()))
             .map_err(|error| cannot_write(&path, &error))?;
 
         let target = resolve_links(&path);
         let persisted = if force {
             file.persist(target)
         } else {
-            file.persist_noclobber(target)
+            // Some shares have neither of the system calls that refuse to replace a file.
+            file.persist_noclobber(&target)
+                .or_else(|failed| match target.symlink_metadata() {
+                    Ok(_) => Err(failed),
+                    Err(_) => failed.file.persist(&target),
+                })
         };
         match persisted {
             Ok(_) => Ok(()),

@@ -247,10 +247,6 @@ fn an_import_names_a_bad_line_and_can_be_repeated() {
         .expect("text")
         .replacen('A', "B", 1)
         .into();
-    let utf_16 = format!("\u{feff}{good}")
-        .encode_utf16()
-        .flat_map(u16::to_le_bytes)
-        .collect();
     for (bytes, why) in [
         (with_third("oops"), "line 3: invalid JSON"),
         (
@@ -274,7 +270,6 @@ fn an_import_names_a_bad_line_and_can_be_repeated() {
             lines[1..].join("\n").into_bytes(),
             "line 1: expected an export header",
         ),
-        (utf_16, "line 1: the file is in UTF-16"),
         (Vec::new(), "is empty"),
     ] {
         fs::write(&file, bytes).expect("written");
@@ -429,4 +424,26 @@ fn an_export_that_may_be_incomplete_is_written_and_exits_with_3() {
     let (_, warning) = run(&cluster.nodes[0], &["export", &file], 3);
     assert!(warning.contains("n3 did not report"), "{warning}");
     assert!(fs::read_to_string(file).expect("written").contains("alice"));
+}
+
+#[test]
+fn an_export_keeps_the_file_of_a_cluster_whose_disks_are_gone() {
+    let [old, new] = [(); 2].map(|()| Cluster::of_size(1, |_| String::new()));
+    for (cluster, value) in [(&old, "milk"), (&new, "bread")] {
+        run(&cluster.nodes[0], &["put", "carts", "alice", value], 0);
+        wait_until("the cluster has an identity", || {
+            cluster.nodes[0].get_page::<Value>("cluster")["identity"].is_string()
+        });
+    }
+
+    let file = path_in(&old, "shop.jsonl");
+    for _ in 0..2 {
+        assert_eq!(
+            run_json(&old.nodes[0], &["export", &file], 0)["previous"],
+            Value::Null
+        );
+    }
+    let good = fs::read(&file).unwrap();
+    let report = run_json(&new.nodes[0], &["export", &file], 0);
+    assert_eq!(fs::read(report["previous"].as_str().unwrap()).unwrap(), good);
 }

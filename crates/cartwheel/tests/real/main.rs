@@ -65,6 +65,7 @@ mod recorded;
 mod refused;
 mod reload;
 mod removals;
+mod repeated_import;
 mod replicas;
 mod reused_keys;
 mod rollback;

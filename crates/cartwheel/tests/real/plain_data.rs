@@ -5,9 +5,9 @@ use std::fs;
 use serde_json::json;
 
 use crate::cluster::{Cluster, Node};
-use crate::data_commands::{create_type, run, run_json};
+use crate::data_commands::{JSON, create_type, run, run_json};
 use crate::export::path_in;
-use crate::http::get;
+use crate::http::{get, send};
 
 pub fn sorted_lines(text: &str) -> Vec<String> {
     let mut lines: Vec<String> = text.lines().map(String::from).collect();
@@ -81,7 +81,7 @@ fn rows_replace_values_and_keep_their_details() {
     import(
         &cluster,
         "\u{feff}Stock\r\nKey;Value\r\n1;first\r\n\r\n1;last\r\n",
-        &["-b", "b"],
+        &["-b", "b", "--repeated-key", "last"],
         0,
     );
     assert_eq!(value("1"), ["last"]);
@@ -134,7 +134,7 @@ fn a_bad_line_is_named() {
             "line 3: `value` is missing",
         ),
         (b"{\"key\":1,\"value\":1}\n{\"key\":", "line 2: incomplete JSON"),
-        (b"[{\"key\":1}]", "line 1: expected one JSON object on each line"),
+        (b"key,value\n1,a\n1,b\n", "line 3: line 2 has the key"),
     ] {
         let errors = import(&cluster, content, &["-b", "b"], 2);
         assert!(errors.contains(problem), "{errors}");
@@ -171,43 +171,86 @@ fn rows_that_the_file_or_the_node_refuses_are_set_aside() {
 }
 
 #[test]
-fn a_dry_run_predicts_the_counts_of_repeated_keys() {
+fn a_log_of_changes_writes_each_key_once_and_a_dry_run_predicts_that() {
     let cluster = single_node();
     let node = &cluster.nodes[0];
-    import(&cluster, r#"{"key":"old","value":{"a":1}}"#, &["-b", "b"], 0);
-    let file = path_in(&cluster, "rows.csv");
-    fs::write(&file, "key,value\na,1\na,1\nb,1\nb,2\nb,1\nold,text\nold,text\n").unwrap();
+    import(&cluster, r#"{"key":"k0","value":{"a":1}}"#, &["-b", "b"], 0);
+    let file = path_in(&cluster, "log.csv");
+    let rows = Vec::from_iter((0..1_500).map(|row| format!("k{},v{}\n", row % 3, row / 6)));
+    fs::write(&file, format!("key,value\n{}", rows.concat())).unwrap();
 
-    let [predicted, real] = [&["--dry-run"][..], &[]].map(|more| {
-        let report = run_json(node, &[&["import", &file, "-b", "b"], more].concat(), 0);
-        ["imported", "replaced", "unchanged"].map(|count| report[count].clone())
-    });
-    assert_eq!(real, [2, 3, 2]);
-    assert_eq!(predicted, real);
+    for more in [&["--dry-run"][..], &[]] {
+        let report = run_json(
+            node,
+            &[&["import", &file, "-b", "b", "--repeated-key", "last"], more].concat(),
+            0,
+        );
+        let counts =
+            ["imported", "replaced", "duplicate_rows", "superseded_rows"].map(|count| report[count].clone());
+        assert_eq!(counts, [2, 1, 3, 1_494]);
+    }
+    assert_eq!(get(node.http, "/buckets/b/keys/k0").unwrap().values(), ["v249"]);
     assert!(
-        contents(node)[2].contains("text/plain"),
+        contents(node)[0].contains("text/plain"),
         "text is not labelled as JSON"
     );
 }
 
 #[test]
-fn the_rows_of_a_key_are_all_counted_but_written_once() {
-    let cluster = single_node();
-    let node = &cluster.nodes[0];
-    let file = path_in(&cluster, "log.csv");
-    let rows = Vec::from_iter((0..300).map(|row| format!("k{},{}\n", row % 3, row / 6)));
-    fs::write(&file, format!("key,value\n{}", rows.concat())).unwrap();
+fn a_plain_export_carries_all_that_a_get_shows() {
+    let [source, csv, jsonl] = [(); 3].map(|()| single_node());
+    for cluster in [&source, &csv, &jsonl] {
+        create_type(cluster, "hlls", &json!({ "datatype": "hll" }));
+    }
+    let node = &source.nodes[0];
+    let headers = [
+        ("Content-Type", "text/plain; charset=utf-16"),
+        ("Content-Encoding", "gzip"),
+        ("X-Riak-Meta-Note", "a;=b"),
+        ("X-Riak-Index-Age_int", "7"),
+        ("Link", "</buckets/b/keys/other>; riaktag=\"friend\""),
+    ];
+    let hll = "/types/hlls/buckets/b/datatypes/k";
+    send(node.http, "PUT", "/buckets/b/keys/k?ttl=3600", &headers, "K\0ö").unwrap();
+    send(node.http, "POST", hll, &[JSON], r#"{"add_all":["a","b"]}"#).unwrap();
+    let names = [
+        "content-type",
+        "content-encoding",
+        "x-riak-meta-note",
+        "x-riak-index-age_int",
+        "link",
+    ];
+    let shown = |node: &Node| {
+        let response = get(node.http, "/buckets/b/keys/k").unwrap();
+        (
+            names.map(|name| response.header(name).unwrap().to_owned()),
+            response.body.clone(),
+        )
+    };
 
-    let report = run_json(node, &["import", &file, "-b", "b"], 0);
-    assert_eq!(
-        ["imported", "replaced", "unchanged"].map(|count| report[count].clone()),
-        [3, 147, 150]
-    );
-    assert_eq!(get(node.http, "/buckets/b/keys/k0").unwrap().values(), ["49"]);
+    for (target, format) in [(&csv, "csv"), (&jsonl, "jsonl")] {
+        let file = path_in(&source, format);
+        run(node, &["export", &file, "--format", format], 0);
+        let target = &target.nodes[0];
+        assert_eq!(run_json(target, &["import", &file], 0)["imported"], 2);
+        assert_eq!(run_json(target, &["import", &file], 0)["unchanged"], 2);
+        assert_eq!(shown(target), shown(node));
+        assert_eq!(contents(target), contents(node));
+        assert!(contents(target).concat().contains("expires"));
 
-    let replicas = run_json(node, &["object", "b", "k0"], 0).to_string();
-    assert!(
-        replicas.contains(r#""past":[]"#),
-        "the value has replaced no other: {replicas}"
-    );
+        send(target.http, "POST", hll, &[JSON], r#"{"add_all":["a","c"]}"#).unwrap();
+        assert_eq!(run(target, &["get", "hlls/b", "k"], 0).0, "3\n");
+    }
+}
+
+#[test]
+fn a_new_key_has_the_expiry_and_the_limits_of_a_put() {
+    let cluster = Cluster::of_size(1, |_| "data_type_bytes_max = 1000".to_owned());
+    create_type(&cluster, "sets", &json!({ "datatype": "set", "ttl": 3_600 }));
+    let large = json!({ "key": "large", "value": ["x".repeat(1_000)] });
+    let rows = format!("{large}\n{}", json!({ "key": "small", "value": ["x"] }));
+    import(&cluster, rows, &["-b", "sets/b"], 1);
+
+    let stored = contents(&cluster.nodes[0]);
+    assert!(stored.len() == 1 && stored[0].contains("expires"), "{stored:?}");
 }

@@ -44,6 +44,14 @@ pub struct Target {
     /// The stores of all current and former members.
     pub(crate) stores: Vec<StoreId>,
     pub(crate) confirmed_by: ConfirmedBy,
+    pub(crate) limits: KeyLimits,
+}
+
+/// The node's limits for one key, in bytes.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub(crate) struct KeyLimits {
+    pub siblings_bytes_max: Option<u64>,
+    pub data_type_bytes_max: Option<u64>,
 }
 
 /// The members that have confirmed, since a node started, that its disk is not stale.
@@ -115,11 +123,43 @@ impl Target {
 
     /// Returns the homes to ask first. If not all of them reply, a majority will do.
     pub fn homes_to_read(&self) -> Homes {
-        if !self.may_have_reaped() || self.has_suspected_home {
+        if self.may_have_reaped() {
+            self.reachable_homes()
+        } else {
+            Homes::Majority
+        }
+    }
+
+    /// Returns the most homes that a get can expect to reply.
+    pub fn reachable_homes(&self) -> Homes {
+        if self.has_suspected_home {
             Homes::Majority
         } else {
             Homes::All
         }
+    }
+
+    /// Returns the state that gives a missing key the versions in `state`, although the cluster may have had
+    /// and deleted them before.
+    pub fn recreate(&self, state: &Siblings) -> Siblings {
+        if self.may_have_reaped() {
+            self.with_new_dots(state)
+        } else {
+            state.clone()
+        }
+    }
+
+    /// Returns the name and the value of a setting by which no client could write `state`. A merge checks none.
+    pub fn exceeded_limit(&self, state: &Siblings) -> Option<(&'static str, u64)> {
+        let has_larger_data_type = |max: &u64| {
+            let mut values = state.versions().iter().map(|version| &version.value);
+            values.any(|value| matches!(value, Value::DataType(value) if value.size_bytes() > *max))
+        };
+        if let Some(max) = self.limits.data_type_bytes_max.filter(has_larger_data_type) {
+            return Some(("data_type_bytes_max", max));
+        }
+        let max = self.limits.siblings_bytes_max?;
+        state.outgrows(0, max).then_some(("siblings_bytes_max", max))
     }
 
     /// Decides how to import a key for which `homes` replied with `held`. Returns the outcome, and the state

@@ -101,6 +101,10 @@ impl<'a> Status<'a> {
                 now.monotonic,
             ),
             confirmed_by: self.node.startup.disk_confirmed_by(&self.node.env),
+            limits: import::KeyLimits {
+                siblings_bytes_max: self.node.env.config.siblings_bytes_max,
+                data_type_bytes_max: self.node.env.config.data_type_bytes_max,
+            },
             has_suspected_home: self.homes_among(key, &[self.suspected(), self.down()].concat()) > 0,
         }
     }

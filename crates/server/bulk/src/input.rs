@@ -1,44 +1,63 @@
 //! The file or pipe that `cartwheel import` reads.
 
+mod format;
+
 use std::fmt::Display;
 use std::fs::File;
-use std::io::{self, BufRead, BufReader, Chain, Cursor, IsTerminal, Read};
+use std::io::{self, BufRead, BufReader, Cursor, IsTerminal, Read, Seek, Write};
 use std::os::fd::AsFd;
+use std::os::unix::fs::FileExt;
 use std::path::{Path, PathBuf};
+use std::sync::Arc;
 
 use anyhow::{Error, Result, anyhow, bail};
 use cartwheel_node::data::LINE_BYTES_MAX;
 use cartwheel_riak::shorten;
-use cartwheel_tables::decoding::Decoding;
-use encoding_rs::Encoding;
+use cartwheel_tables::decoding::{Source, decoded};
+use encoding_rs::{Encoding, UTF_8};
 
-use super::plain::Format;
+pub use self::format::InputFormat;
 
 const BUFFER_BYTES: usize = 256 << 10;
-
-/// How much of a file is examined to detect its format.
-const START_BYTES_MAX: u64 = 64 << 10;
-
-// The first bytes of files that cannot be imported.
-const GZIP: &[u8] = b"\x1f\x8b";
-const ZSTD: &[u8] = b"\x28\xb5\x2f\xfd";
-const XZ: &[u8] = b"\xfd7z";
-const ZIP: &[u8] = b"PK\x03";
-const XLS: &[u8] = b"\xd0\xcf\x11\xe0";
-/// A byte order mark or an opening brace in UTF-16, in either byte order.
-const UTF16_STARTS: [&[u8]; 4] = [b"\xff\xfe", b"\xfe\xff", b"{\0", b"\0{"];
+/// How much of a pipe can be read twice.
+const PREVIEW_BYTES_MAX: usize = 8 << 20;
 
 pub struct Input {
-    /// The first line, which was read ahead, and the rest.
-    bytes: Chain<Cursor<Vec<u8>>, Box<dyn BufRead + Send>>,
+    file: Arc<File>,
+    /// Where the content of a regular file starts. `None` for a pipe.
+    start: Option<u64>,
+    /// The bytes of a pipe that were read early.
+    ahead: Vec<u8>,
+    lines: Option<BufReader<Source>>,
     path: PathBuf,
     name: String,
+    pub(crate) encoding: Option<&'static Encoding>,
     /// The size of the file, if it is known.
     pub size: Option<u64>,
     pub bytes_read: u64,
     /// The number of the last line that was read.
     pub line: u64,
+    /// What `line` counts: `line`, or `row` in a format that has no lines.
+    pub unit: &'static str,
     pub(crate) line_bytes_max: usize,
+}
+
+/// The text of a file, or as much of it as can be read twice.
+pub(crate) struct Preview {
+    pub text: Source,
+    pub is_whole: bool,
+}
+
+/// Reads a file without moving the position of other readers.
+struct ReadAt(Arc<File>, u64);
+
+impl Read for ReadAt {
+    fn read(&mut self, buffer: &mut [u8]) -> io::Result<usize> {
+        let Self(file, offset) = self;
+        let bytes = file.read_at(buffer, *offset)?;
+        *offset += bytes as u64;
+        Ok(bytes)
+    }
 }
 
 impl Input {
@@ -52,71 +71,138 @@ impl Input {
         } else {
             (File::open(path), path.display().to_string())
         };
-        let file = file.map_err(|error| anyhow!("{name}: cannot read: {error}"))?;
+        let mut file = file.map_err(|error| anyhow!("{name}: cannot read: {error}"))?;
 
-        let size = file
-            .metadata()
-            .ok()
-            .filter(std::fs::Metadata::is_file)
-            .map(|found| found.len());
-        let bytes = Cursor::default().chain(Box::new(BufReader::with_capacity(BUFFER_BYTES, file)) as _);
+        let metadata = file.metadata().ok().filter(std::fs::Metadata::is_file);
         Ok(Self {
-            bytes,
+            start: metadata.as_ref().and_then(|_| file.stream_position().ok()),
+            file: Arc::new(file),
+            ahead: Vec::new(),
+            lines: None,
             path: path.to_owned(),
             name,
-            size,
+            encoding: None,
+            size: metadata.map(|found| found.len()),
             bytes_read: 0,
             line: 0,
+            unit: "line",
             line_bytes_max: LINE_BYTES_MAX,
         })
     }
 
-    /// Converts the file to UTF-8 as it is read. Call this before reading.
-    pub(crate) fn decode_from(&mut self, encoding: &'static Encoding) -> Result<()> {
-        let (_, rest) = self.bytes.get_mut();
-        let mut source = std::mem::replace(rest, Box::new(io::empty()));
+    /// Returns a second reader. Call this before reading.
+    pub(crate) fn duplicate(&mut self) -> Result<Self> {
+        self.make_regular()?;
+        Ok(Self {
+            file: Arc::clone(&self.file),
+            ahead: Vec::new(),
+            lines: None,
+            path: self.path.clone(),
+            name: self.name.clone(),
+            ..*self
+        })
+    }
 
-        // The first bytes of an archive must stay recognizable.
-        let start = source
-            .fill_buf()
-            .map_err(|error| anyhow!("{}: cannot read: {error}", self.name))?;
-        if problem_with_start(start, Format::Csv).is_some() {
-            *rest = source;
-        } else {
-            *rest = Box::new(BufReader::new(Decoding::new(source, encoding)));
+    /// Returns a file that can be read in any order. Call this before reading.
+    pub(crate) fn seekable(&mut self) -> Result<File> {
+        self.make_regular()?;
+        self.file.try_clone().map_err(|error| self.unreadable(&error))
+    }
+
+    /// Copies a pipe into a temporary file.
+    fn make_regular(&mut self) -> Result<()> {
+        if self.start.is_some() {
+            return Ok(());
         }
+        let copy = || -> io::Result<(File, u64)> {
+            let mut copy = tempfile::tempfile()?;
+            copy.write_all(&self.ahead)?;
+            let rest = io::copy(&mut &*self.file, &mut copy)?;
+            Ok((copy, self.ahead.len() as u64 + rest))
+        };
+        let (copy, size) = copy().map_err(|error| {
+            anyhow!(
+                "{}: cannot copy it to a temporary file: {error}; give a file, or set TMPDIR",
+                self.name
+            )
+        })?;
+
+        self.file = Arc::new(copy);
+        self.start = Some(0);
+        self.size = Some(size);
+        self.ahead = Vec::new();
         Ok(())
     }
 
-    /// Checks the start of the file, and returns its format unless the user has `stated` one. `is_plain` is
-    /// whether the user has given options for plain data.
-    pub(crate) fn detect_format(&mut self, stated: Option<Format>, is_plain: bool) -> Result<Format> {
-        let (ahead, rest) = self.bytes.get_mut();
-        let ahead = ahead.get_mut();
-        let mut rest = rest.take(START_BYTES_MAX);
-        while trimmed(ahead).is_empty() {
-            match rest.read_until(b'\n', ahead) {
-                Ok(0) => bail!("{} is empty", self.name),
-                Ok(_) => {}
-                Err(error) => bail!("{}: cannot read: {error}", self.name),
+    /// Returns the first bytes, and leaves them to be read.
+    fn peek(&mut self, count: usize) -> Result<Vec<u8>> {
+        let mut bytes = Vec::new();
+        let read = if let Some(start) = self.start {
+            ReadAt(Arc::clone(&self.file), start)
+                .take(count as u64)
+                .read_to_end(&mut bytes)
+        } else {
+            let missing = count.saturating_sub(self.ahead.len());
+            let read = (&*self.file).take(missing as u64).read_to_end(&mut self.ahead);
+            bytes.extend(self.ahead.iter().take(count));
+            read
+        };
+        read.map_err(|error| self.unreadable(&error))?;
+        Ok(bytes)
+    }
+
+    fn decode(&self, bytes: impl Read + Send + 'static) -> Result<Source> {
+        decoded(Box::new(bytes), self.encoding.unwrap_or(UTF_8)).map_err(|error| self.unreadable(&error))
+    }
+
+    fn decode_all(&self, bytes: Vec<u8>) -> Result<Vec<u8>> {
+        let mut text = Vec::new();
+        self.decode(Cursor::new(bytes))?.read_to_end(&mut text)?;
+        Ok(text)
+    }
+
+    /// Returns the file in UTF-8. A pipe can be read only once.
+    pub(crate) fn text(&mut self) -> Result<Source> {
+        match self.start {
+            Some(start) => self.decode(ReadAt(Arc::clone(&self.file), start)),
+            None => {
+                let ahead = Cursor::new(std::mem::take(&mut self.ahead));
+                self.decode(ahead.chain(Arc::clone(&self.file)))
             }
         }
+    }
 
-        let start = trimmed(ahead);
-        let format = stated.unwrap_or_else(|| guess_format(&self.path, start, is_plain));
-        match problem_with_start(start, format) {
-            Some(problem) => Err(self.error_at(1, problem)),
-            None => Ok(format),
+    /// Returns whole lines from the start. Call this before reading.
+    pub(crate) fn preview(&mut self) -> Result<Preview> {
+        if self.start.is_some() {
+            return Ok(Preview {
+                text: self.text()?,
+                is_whole: true,
+            });
         }
+
+        let bytes = self.peek(PREVIEW_BYTES_MAX)?;
+        let is_whole = bytes.len() < PREVIEW_BYTES_MAX;
+        let mut text = self.decode_all(bytes)?;
+        if !is_whole {
+            text.truncate(text.iter().rposition(|byte| *byte == b'\n').unwrap_or(text.len()));
+        }
+        Ok(Preview {
+            text: Box::new(Cursor::new(text)),
+            is_whole,
+        })
     }
 
     /// Returns the next line that is not blank.
     pub fn next_line(&mut self) -> Result<Option<Vec<u8>>> {
+        let lines = match self.lines.take() {
+            Some(lines) => lines,
+            None => self.buffered_text()?,
+        };
+        let lines = self.lines.insert(lines);
         loop {
             let mut bytes = Vec::new();
-            let read = self
-                .bytes
-                .by_ref()
+            let read = lines
                 .take(self.line_bytes_max as u64)
                 .read_until(b'\n', &mut bytes);
             if read.map_err(|error| anyhow!("cannot read: {error}"))? == 0 {
@@ -138,13 +224,16 @@ impl Input {
         }
     }
 
-    /// Hands the unread bytes to a parser of another kind than [`Self::next_line`].
-    pub(crate) fn parse_with<T>(
-        &mut self,
-        open: impl FnOnce(Box<dyn Read + Send>) -> Result<T, String>,
-    ) -> Result<T> {
-        let bytes = std::mem::replace(&mut self.bytes, Cursor::default().chain(Box::new(io::empty())));
-        open(Box::new(bytes)).map_err(|why| anyhow!("{}: {why}", self.name))
+    pub(crate) fn buffered_text(&mut self) -> Result<BufReader<Source>> {
+        Ok(BufReader::with_capacity(BUFFER_BYTES, self.text()?))
+    }
+
+    fn unreadable(&self, error: &io::Error) -> Error {
+        self.error_in_file(format!("cannot read: {error}"))
+    }
+
+    pub(crate) fn error_in_file(&self, why: impl Display) -> Error {
+        anyhow!("{}: {why}", self.name)
     }
 
     /// Returns a message about the last line that was read.
@@ -153,7 +242,12 @@ impl Input {
     }
 
     pub fn error_at(&self, line: u64, why: impl Display) -> Error {
-        anyhow!("{}, line {line}: {}", self.name, shorten(why.to_string()))
+        anyhow!(
+            "{}, {} {line}: {}",
+            self.name,
+            self.unit,
+            shorten(why.to_string())
+        )
     }
 }
 
@@ -161,60 +255,7 @@ pub fn is_standard_stream(path: &Path) -> bool {
     path.as_os_str() == "-"
 }
 
-fn guess_format(path: &Path, start: &[u8], is_plain: bool) -> Format {
-    // Without these characters, ASCII text is recognizable in UTF-16 too.
-    let text = String::from_utf8_lossy(start).replace(['\0', char::REPLACEMENT_CHARACTER], "");
-
-    if !text.starts_with(['{', '[']) {
-        let extension = path.extension().unwrap_or_default().to_ascii_lowercase();
-        let may_be_csv = is_plain || extension == "csv" || extension == "tsv" || text.starts_with("bucket");
-        let is_named_jsonl = extension == "jsonl" || extension == "ndjson";
-        if may_be_csv && !is_named_jsonl {
-            return Format::Csv;
-        }
-        return Format::Export;
-    }
-
-    let has_field = |name: &str| text.contains(&format!("\"{name}\":"));
-    let is_export_header = text.contains("\"cartwheel_export\"");
-    let is_export_line = !has_field("value") && (has_field("crc32c") || has_field("props"));
-    if is_export_header || (is_export_line && !is_plain) {
-        Format::Export
-    } else {
-        Format::Jsonl
-    }
-}
-
-/// Returns why a file that begins with `start` cannot be read as `format`, and what to do about it.
-fn problem_with_start(start: &[u8], format: Format) -> Option<&'static str> {
-    let starts_with_any = |prefixes: &[&[u8]]| prefixes.iter().any(|prefix| start.starts_with(prefix));
-    if format == Format::Csv && starts_with_any(&[ZIP, XLS]) {
-        return Some("the file is a workbook or an archive; save the sheet as \"CSV UTF-8\"");
-    }
-    if starts_with_any(&[GZIP, ZSTD, XZ, ZIP]) {
-        return Some(
-            "the file is compressed; decompress it, for example with `zcat FILE | cartwheel import -`",
-        );
-    }
-    if format == Format::Csv {
-        return None;
-    }
-
-    if starts_with_any(&UTF16_STARTS) {
-        return Some("the file is in UTF-16; give --encoding utf-16, or save it as UTF-8");
-    }
-    match start {
-        b"{" => Some("each JSON object must be on one line; reformat the file with `jq -c .`"),
-        [b'[', ..] => Some("expected one JSON object on each line; convert an array with `jq -c '.[]'`"),
-        [b'{', ..] if start.contains(&b'\r') => Some("the lines end with a bare CR; expected LF or CRLF"),
-        [b'{', ..] => None,
-        _ => Some(
-            "expected an export header, the line that contains `cartwheel_export`, or plain JSON Lines; for \
-             CSV, give --format csv",
-        ),
-    }
-}
-
+/// Concatenated files have a byte order mark in later lines too.
 fn trimmed(line: &[u8]) -> &[u8] {
     line.strip_prefix("\u{feff}".as_bytes())
         .unwrap_or(line)

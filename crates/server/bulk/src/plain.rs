@@ -1,21 +1,26 @@
-//! Plain data: CSV and JSON Lines with one value in each row, which other programs can read and write.
+//! Plain data: files with one value in each row, which other programs can read and write.
 
+mod backslashes;
+mod details;
+mod json_stream;
 #[cfg(test)]
 mod laws;
 mod options;
-mod quoting;
 mod reader;
+mod readings;
 mod record;
+mod records;
+mod seen_keys;
 mod table;
 #[cfg(test)]
 mod tests;
 
 use anyhow::{Result, anyhow};
 use base64::prelude::{BASE64_STANDARD, Engine};
-use cartwheel_core::datatype::{DataType, Kind, Mutation, Op};
+use cartwheel_core::datatype::{DataType, Kind, Mutation, Op, State};
 use cartwheel_core::id::{NodeId, RequestId, StoreId};
 use cartwheel_core::time::WallTime;
-use cartwheel_core::version::{Actor, Dot, Expiry, Policy, Siblings, Value, Version, VersionVector};
+use cartwheel_core::version::{Actor, Dot, Policy, Siblings, Value, Version, VersionVector};
 use cartwheel_core::{Answer, Key};
 use cartwheel_node::data::{KeyLine, ROW_BYTES_MAX, VALUE_BYTES_MAX, shown};
 use cartwheel_riak::JsonSize;
@@ -23,12 +28,13 @@ use cartwheel_riak::content::Content;
 use cartwheel_riak::datatype::kind_name;
 use cartwheel_riak::datatype::plain::{self, PlainError};
 
-pub use self::options::{InputFormat, Options};
+use self::details::Details;
+pub use self::options::Options;
 pub use self::reader::{Parsed, Reader};
 
 /// The columns of an export. `base64` lists those of the first five that are in base64, and `siblings` is the
 /// number of consecutive rows that belong to the key.
-pub const COLUMNS: [&str; 8] = [
+pub const COLUMNS: [&str; 9] = [
     "bucket_type",
     "bucket",
     "key",
@@ -37,10 +43,11 @@ pub const COLUMNS: [&str; 8] = [
     "datatype",
     "siblings",
     "base64",
+    "details",
 ];
 
 const JSON: &str = "application/json";
-const TEXT: &str = "text/plain";
+const BINARY: &str = "application/octet-stream";
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq, clap::ValueEnum)]
 pub enum Format {
@@ -60,6 +67,7 @@ struct Row {
     content_type: Option<Vec<u8>>,
     datatype: Option<Kind>,
     siblings: usize,
+    details: Details,
 }
 
 /// Returns the lines that a file of any `format` has for a key.
@@ -73,25 +81,30 @@ pub fn lines(key: &Key, state: &Siblings, format: Format) -> Result<Vec<u8>> {
     let versions = shown(Answer::new(state, Policy::KeepSiblings, None, Vec::new()));
     let mut lines = Vec::new();
     for version in &versions {
-        let mut row = Row {
-            key: key.clone(),
-            value: Vec::new(),
-            content_type: None,
-            datatype: None,
-            siblings: versions.len(),
-        };
-        match &version.value {
-            Value::Data(data) => {
-                let content = Content::from_data(data).map_err(|error| anyhow!("{key}: {error}"))?;
-                row.value = content.value.into();
-                row.content_type = content.content_type.map(Vec::from);
-            }
+        let (content, datatype) = match &version.value {
+            Value::Data(data) => (
+                Content::from_data(data).map_err(|error| anyhow!("{key}: {error}"))?,
+                None,
+            ),
             Value::DataType(value) => {
-                row.value = plain::encode(value).into();
-                row.datatype = Some(value.kind());
+                let content = Content {
+                    value: plain::encode(value).into(),
+                    ..Content::default()
+                };
+                (content, Some(value.kind()))
             }
             Value::Tombstone => continue,
-        }
+        };
+        // A get shows this type for a value that has none, whereas an import would choose text.
+        let default_type = datatype.is_none().then(|| BINARY.into());
+        let row = Row {
+            key: key.clone(),
+            details: Details::of(version, &content),
+            value: content.value.into(),
+            content_type: content.content_type.map(Vec::from).or(default_type),
+            datatype,
+            siblings: versions.len(),
+        };
 
         lines.extend(match format {
             Format::Csv => cartwheel_tables::csv_file::line(row.cells(format)),
@@ -124,7 +137,7 @@ fn stays_text(text: &str, format: Format) -> bool {
 
 impl Row {
     fn bytes(&self) -> usize {
-        self.value.len() + self.content_type.as_ref().map_or(0, Vec::len)
+        self.value.len() + self.content_type.as_ref().map_or(0, Vec::len) + self.details.to_json().len()
     }
 
     /// Returns a cell for each of the [`COLUMNS`].
@@ -163,6 +176,7 @@ impl Row {
             self.datatype.map_or("", kind_name).to_owned(),
             siblings,
             encoded.join(" "),
+            self.details.to_json(),
         ]);
         cells
     }
@@ -174,7 +188,7 @@ impl Row {
                 // JSON has line breaks only between its tokens.
                 "value" if self.has_json_value() => cell.trim().replace(['\r', '\n'], ""),
                 _ if cell.is_empty() && column != "value" => continue,
-                "siblings" => cell,
+                "siblings" | "details" => cell,
                 _ => serde_json::Value::from(cell).to_string(),
             };
             fields.push(format!("\"{column}\":{json}"));
@@ -216,14 +230,21 @@ impl Row {
             counter: earlier.len() as u64 + 1,
         };
         let request = RequestId(dot.counter.into());
+        let expiry = self.details.expiry()?;
 
         let value = match self.datatype {
             None => Content {
                 value: self.value.into(),
                 content_type: self.content_type.map(Into::into),
-                ..Content::default()
+                ..self.details.into_content(&self.key)?
             }
             .to_value(),
+            Some(Kind::Hll) => {
+                let state = State::Hll(self.details.hll()?);
+                Value::DataType(
+                    DataType::from_parts([dot].into_iter().collect(), state, Default::default()).into(),
+                )
+            }
             Some(kind) => {
                 let op = operation(kind, &self.value, earlier)?;
                 let mut value = DataType::new(kind);
@@ -240,7 +261,7 @@ impl Row {
             request,
             written_at: WallTime(0),
             value,
-            expiry: Expiry::NEVER,
+            expiry,
             removed: Default::default(),
         })
     }

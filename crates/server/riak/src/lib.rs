@@ -19,7 +19,7 @@ mod estimate;
 mod excerpt;
 pub mod http;
 pub mod index;
-mod index_entry;
+pub mod index_entry;
 mod json_size;
 mod json_text;
 pub mod limits;

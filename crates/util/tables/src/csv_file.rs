@@ -3,14 +3,15 @@
 mod layout;
 mod quotes;
 mod reader;
-mod utf8_stream;
+mod row_stream;
 
 use std::fs::File;
 use std::io;
 
-pub use self::layout::{Dialect, Header};
+pub use self::layout::{Dialect, Header, Spaces};
+pub use self::quotes::Oddities;
 pub use self::reader::Reader;
-pub use self::utf8_stream::CELLS_MAX;
+pub use self::row_stream::CELLS_MAX;
 use crate::frame::{Cell, Column, text};
 
 pub struct Writer(csv::Writer<File>);

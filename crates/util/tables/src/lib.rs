@@ -1,6 +1,6 @@
 //! Writes tables as CSV and Parquet, and reads the variants that other programs and people produce.
 //!
-//! [`Rows`] is the only reader, and holds one row at a time. [`requests`] interprets its rows as requests.
+//! Every reader holds one row at a time. [`Rows`] reads both formats, and [`requests`] interprets its rows as requests.
 
 pub mod csv_file;
 pub mod decoding;
@@ -9,5 +9,6 @@ pub mod number;
 pub mod parquet_file;
 pub mod requests;
 mod rows;
+pub mod signature;
 
 pub use self::rows::{Place, Rows, Value};

@@ -4,6 +4,9 @@
 mod arrow_schema;
 mod column;
 mod guard;
+mod json_rows;
+mod json_value;
+mod range_index;
 mod reader;
 
 use std::fs::File;
@@ -19,6 +22,7 @@ use parquet::file::properties::WriterProperties;
 use parquet::file::writer::{SerializedColumnWriter, SerializedFileWriter};
 use parquet::schema::types::{Type, TypePtr};
 
+pub use self::json_rows::JsonRows;
 pub(crate) use self::reader::Reader;
 use crate::frame::{Cell, Column, Kind, Metadata};
 

@@ -7,7 +7,7 @@ use std::path::{Path, PathBuf};
 
 use crate::frame::{Kind, Metadata};
 use crate::number::Notation;
-use crate::{csv_file, parquet_file};
+use crate::{csv_file, parquet_file, signature};
 
 /// How many CSV rows are examined to detect the decimal mark.
 const NOTATION_ROWS_MAX: usize = 1_000;
@@ -16,15 +16,6 @@ const NOTATION_ROWS_MAX: usize = 1_000;
 const MISSING: [&str; 12] = [
     "", "NA", "N/A", "n/a", "#N/A", "<NA>", "NaN", "nan", "null", "NULL", "None", "\\N",
 ];
-
-// The first bytes of files in other formats than CSV.
-const PARQUET: &[u8] = b"PAR1";
-/// Also the container of `.xlsx` and `.ods` workbooks.
-const ZIP: &[u8] = b"PK\x03\x04";
-const XLS: &[u8] = b"\xd0\xcf\x11\xe0";
-const ZSTD: &[u8] = b"\x28\xb5\x2f\xfd";
-const XZ: &[u8] = b"\xfd7zX";
-const GZIP: &[u8] = b"\x1f\x8b";
 
 /// A raw cell. CSV cells are always text, or null if empty.
 #[derive(Clone, Copy, Debug, PartialEq)]
@@ -179,21 +170,17 @@ impl Source {
 
         let mut file = File::open(path)?;
         let mut start = Vec::new();
-        file.by_ref().take(4).read_to_end(&mut start)?;
+        file.by_ref()
+            .take(signature::START_BYTES as u64)
+            .read_to_end(&mut start)?;
         file.rewind()?;
 
-        let has_extension = |name| {
-            path.extension()
-                .is_some_and(|extension| extension.eq_ignore_ascii_case(name))
-        };
-        if matches!(&start[..], ZIP | XLS) && !has_extension("zip") {
-            return Err("it is a spreadsheet workbook; save the sheet as \"CSV UTF-8\"".into());
-        }
-        if [ZIP, ZSTD, XZ, GZIP].iter().any(|magic| start.starts_with(magic)) {
-            return Err("the file is compressed; unpack it first".into());
+        if let Some(why) = signature::refusal(&start) {
+            return Err(why.into());
         }
 
-        if start == PARQUET || has_extension("parquet") {
+        let extension = path.extension().unwrap_or_default();
+        if signature::is_parquet(&start) || extension.eq_ignore_ascii_case("parquet") {
             Ok(Self::Parquet(Box::new(parquet_file::Reader::new(file)?)))
         } else {
             Ok(Self::Csv(Box::new(csv_file::Reader::open(path, is_expected)?)))

@@ -19,8 +19,6 @@ pub struct Origin {
     pub line: u64,
     /// The key's lines. Empty without `--rejects`.
     pub text: Vec<u8>,
-    /// Identifies the values of a key of plain data.
-    pub digest: u64,
 }
 
 type Keys = VecDeque<(Origin, KeyLine)>;
@@ -45,16 +43,19 @@ impl Import<'_> {
 
     /// Sends the keys so far, once the previous batch is imported.
     pub(super) async fn send_batch(&mut self) -> Result<(), Stop> {
-        if self.batch.is_empty() {
-            return Ok(());
-        }
         self.batch_bytes = 0;
-        self.with_large_line.clear();
 
-        let keys = std::mem::take(&mut self.batch).into();
-        let request = self.encode(keys);
-        self.finish_batch().await?;
-        self.in_flight = Some(self.send(request));
+        let mut keys = Keys::from(std::mem::take(&mut self.batch));
+        while !keys.is_empty() {
+            let size = if self.may_repeat_keys {
+                keys.len()
+            } else {
+                distinct_prefix(&keys)
+            };
+            let request = self.encode(keys.drain(..size).collect());
+            self.finish_batch().await?;
+            self.in_flight = Some(self.send(request));
+        }
         Ok(())
     }
 
@@ -77,7 +78,7 @@ impl Import<'_> {
                 undelete,
                 dry_run: self.args.dry_run,
                 nonce: self.hasher.hash_one(origins[0].line),
-                repeats_keys,
+                has_details: matches!(&self.file, File::Plain(reader) if reader.has_details),
             };
             let route = if request.plain {
                 "replace?plain=true"
@@ -126,7 +127,8 @@ impl Import<'_> {
     /// Waits for a batch, and returns the keys to send again, such as those after one that was set aside.
     async fn count_outcomes(&mut self, SentBatch { mut keys, response }: SentBatch) -> Result<Keys, Stop> {
         let first_line = keys[0].0.line;
-        let stopped = |why| anyhow!("{why}; stopped at line {first_line}");
+        let unit = self.file.input().unit;
+        let stopped = |why| anyhow!("{why}; stopped at {unit} {first_line}");
         let Repeatable {
             response,
             was_repeated,
@@ -170,32 +172,13 @@ impl Import<'_> {
     fn count_all_replaced(&mut self, keys: &mut Keys, outcomes: Vec<ReplaceOutcome>) -> Result<()> {
         for outcome in outcomes {
             let Some((origin, line)) = keys.front() else { break };
-            match self.after_earlier_rows(origin, line, outcome) {
+            match outcome {
                 ReplaceOutcome::Failed(why) if self.rejects.is_some() => self.reject(origin, &why)?,
                 outcome => self.count_replaced(line, outcome)?,
             }
             keys.pop_front();
         }
         Ok(())
-    }
-
-    /// Corrects the outcome of a dry run for a repeated key, since the node has not written its earlier row.
-    fn after_earlier_rows(
-        &mut self,
-        origin: &Origin,
-        line: &KeyLine,
-        outcome: ReplaceOutcome,
-    ) -> ReplaceOutcome {
-        use ReplaceOutcome::{Created, Replaced, Unchanged};
-
-        if !self.args.dry_run || self.args.rollback || !matches!(outcome, Created | Replaced | Unchanged) {
-            return outcome;
-        }
-        match self.predicted.insert(self.hash_of(line), origin.digest) {
-            Some(earlier) if earlier == origin.digest => Unchanged,
-            Some(_) => Replaced,
-            None => outcome,
-        }
     }
 }
 

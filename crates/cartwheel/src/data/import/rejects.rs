@@ -66,14 +66,14 @@ impl Rejects {
         Ok(())
     }
 
-    pub fn warnings(&self) -> Vec<String> {
+    pub fn warnings(&self, unit: &str) -> Vec<String> {
         let mut warnings = Vec::new();
         let mut others = self.rows;
         for (why, line, rows) in &self.reasons {
             others -= rows;
             warnings.push(match rows {
-                1 => format!("line {line}: set aside: {why}"),
-                _ => format!("line {line} and {} more: set aside: {why}", rows - 1),
+                1 => format!("{unit} {line}: set aside: {why}"),
+                _ => format!("{unit} {line} and {} more: set aside: {why}", rows - 1),
             });
         }
         if others > 0 {

@@ -54,6 +54,10 @@ pub struct Replacing {
     pub earlier: usize,
     pub later: usize,
     pub failed: usize,
+    /// The rows that equal another.
+    pub duplicate_rows: usize,
+    /// The rows that `--repeated-key` has left out.
+    pub superseded_rows: usize,
     /// The rows that were set aside.
     pub rejected: usize,
     #[serde(skip)]
@@ -230,6 +234,14 @@ impl Summary {
 
         let mut lines = vec![self.headline(replacing)];
         lines.extend(self.other_outcomes(replacing));
+        for (rows, why) in [
+            (replacing.duplicate_rows, "equal to another"),
+            (replacing.superseded_rows, "left out by --repeated-key"),
+        ] {
+            if rows > 0 {
+                lines.push(format!("{} {why}", counted(rows, "row")));
+            }
+        }
         if replacing.rejected > 0 {
             let verb = if replacing.dry_run { "would be set" } else { "set" };
             let rows = counted(replacing.rejected, "row");

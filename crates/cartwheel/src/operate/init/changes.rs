@@ -102,7 +102,7 @@ fn write(path: &Path, text: &str) -> io::Result<()> {
     fs::create_dir_all(directory(path))?;
     let mut file = File::create_new(path)?;
     file.write_all(text.as_bytes())?;
-    file.sync_all()
+    crate::common::files::sync(&file)
 }
 
 fn rename(from: &Path, to: &Path) -> Result<()> {

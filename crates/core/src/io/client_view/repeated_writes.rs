@@ -18,10 +18,7 @@ pub(super) fn without_copies(answer: Answer) -> Answer {
 
     let mut shown: Vec<&Version> = Vec::new();
     for version in versions {
-        let is_copy = shown
-            .iter()
-            .any(|other| other.request == version.request && other.value == version.value);
-        if !is_copy {
+        if !shown.iter().any(|other| are_copies(version, other)) {
             shown.push(version);
         }
     }
@@ -35,6 +32,12 @@ pub(super) fn without_copies(answer: Answer) -> Answer {
         seen: Some(answer.context()),
         ..answer
     }
+}
+
+/// Two [imports](crate::io::import) of one version can rename its actor differently, and its request too.
+fn are_copies(one: &Version, other: &Version) -> bool {
+    let original = |version: &Version| (version.dot.actor.before_renaming(), version.dot.counter);
+    (one.request == other.request || original(one) == original(other)) && one.value == other.value
 }
 
 #[cfg(test)]

@@ -156,6 +156,7 @@ impl History {
         let policy = self.policy;
         let now = WallTime(self.now);
         let target = Target {
+            limits: KeyLimits::default(),
             policy,
             now,
             fence: self.now,
@@ -376,6 +377,7 @@ fn an_import_does_not_revive_a_counter_whose_expiry_no_home_has_stored() {
     let stored = Siblings::from_versions(changed.versions().iter().map(with_expiry).collect());
     let read = Answer::new(&stored.expired(WallTime(30)), history.policy, None, Vec::new());
     let target = Target {
+        limits: KeyLimits::default(),
         policy: history.policy,
         now: WallTime(30),
         fence: 1,
@@ -399,6 +401,7 @@ fn an_import_survives_the_deletes_that_a_majority_of_stale_disks_has_forgotten()
     let nothing = Answer::new(&Siblings::default(), history.policy, None, Vec::new());
     let import = |fence, confirmed_by| {
         let target = Target {
+            limits: KeyLimits::default(),
             policy: history.policy,
             now: WallTime(30),
             fence,
@@ -418,4 +421,29 @@ fn an_import_survives_the_deletes_that_a_majority_of_stale_disks_has_forgotten()
             assert!(!deleted.0.contains(dot), "{stale_fence}, {fence}");
         }
     }
+}
+
+#[test]
+fn two_imports_under_different_fences_show_one_value() {
+    let mut history = History::new(2);
+    let exported = history.write(&Siblings::default(), 0);
+    let [first, second] = [3, 4].map(|fence| {
+        let target = Target {
+            policy: history.policy,
+            now: WallTime(30),
+            fence,
+            has_suspected_home: true,
+            was_reaped_lately: false,
+            stores: Vec::new(),
+            confirmed_by: ConfirmedBy::All,
+            limits: KeyLimits::default(),
+        };
+        target.recreate(&exported)
+    });
+
+    let merged = first.merge(&second, history.policy);
+    let shown = Answer::new(&merged, history.policy, None, Vec::new()).shown_to_client(RequestId(0));
+    assert_eq!(merged.versions().len(), 2);
+    assert_eq!(shown.siblings.versions().len(), 1);
+    assert_eq!(shown.context(), merged.context());
 }

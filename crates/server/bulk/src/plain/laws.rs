@@ -1,7 +1,7 @@
 //! Checks that plain files arrive exactly.
 
 use super::*;
-use crate::input::Input;
+use crate::input::{Input, InputFormat};
 
 /// What tends to mean something to a parser or a spreadsheet.
 const PIECES: [&[u8]; 24] = [
@@ -45,12 +45,18 @@ fn import(file: &[u8], format: Format) -> (Vec<(Key, Siblings)>, Vec<String>) {
     let copy = tempfile::NamedTempFile::new().unwrap();
     std::fs::write(&copy, file).unwrap();
     let input = Input::open(copy.path()).unwrap();
-    let mut reader = Reader::new(input, format, Options::default(), None, Vec::new()).unwrap();
+    let format = if format == Format::Csv {
+        InputFormat::Csv
+    } else {
+        InputFormat::Jsonl
+    };
+    let mut reader = Reader::new(input, format, Options::default(), None, &[]).unwrap();
 
     let mut keys = Vec::new();
     while let Some(parsed) = reader.next_key().unwrap() {
         match parsed {
-            Parsed::Key { line, .. } => keys.push(line.decode().unwrap()),
+            Parsed::Key(line) => keys.push(line.decode().unwrap()),
+            Parsed::Duplicate | Parsed::Superseded => panic!("a key is repeated"),
             Parsed::Invalid(why) => panic!("{why}"),
         }
     }
@@ -60,10 +66,23 @@ fn import(file: &[u8], format: Format) -> (Vec<(Key, Siblings)>, Vec<String>) {
 fn state(key: &Key, values: Vec<Vec<u8>>) -> Siblings {
     let mut versions = Vec::new();
     for value in values {
+        let json = |bytes: &[u8]| serde_json::json!(cartwheel_node::data::UserBytes::from(bytes));
+        let details = serde_json::json!({
+            "charset": json(&value),
+            "expires": "2100-01-01T00:00:00.000001Z",
+            "metadata": [[json(key.key()), json(&value)]],
+            "indexes": [["name_bin", json(&value)]],
+            "links": [[json(key.bucket()), json(key.key()), null]],
+        });
         let row = Row {
             key: key.clone(),
+            details: if value.len() % 2 == 1 {
+                Details::parse(&details.to_string()).unwrap()
+            } else {
+                Details::default()
+            },
             value,
-            content_type: None,
+            content_type: Some("a/b".into()),
             datatype: None,
             siblings: 1,
         };
@@ -83,6 +102,9 @@ cartwheel_laws::laws! {
         let mut keys = Vec::new();
         for (bucket, key, value, has_empty_sibling) in rows {
             let key = Key::new(&text(bucket), &text(key));
+            if keys.iter().any(|(earlier, _)| *earlier == key) {
+                continue;
+            }
             let values = [text(value)].into_iter().chain(has_empty_sibling.then(Vec::new));
             let state = state(&key, values.collect());
             file.extend(lines(&key, &state, format).unwrap());
@@ -96,7 +118,7 @@ cartwheel_laws::laws! {
 
 #[test]
 fn quoted_line_ends_arrive_and_whatever_is_left_out_is_named() {
-    let file = b"A title\r\n,bucket,key,value\r\n0,b,key,\" 1\r\n2\r\"\r\n# the end\r\n";
+    let file = b"A title\r\n,bucket,key,value,content_type\r\n,b,key,\" 1\r\n2\r\",a/b\r\n# the end\r\n";
     let (keys, omissions) = import(file, Format::Csv);
 
     let key = Key::new(b"b", b"key");
@@ -104,7 +126,6 @@ fn quoted_line_ends_arrive_and_whatever_is_left_out_is_named() {
     assert_eq!(
         omissions,
         [
-            "line 3: left out a cell whose column has no name",
             "line 6: left out a comment",
             "line 1: left out text above the header"
         ]

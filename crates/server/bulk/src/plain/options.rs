@@ -2,26 +2,27 @@
 //! and of DuckDB.
 
 use anyhow::{Result, bail, ensure};
-use cartwheel_tables::csv_file::{Dialect, Header};
-use cartwheel_tables::decoding::encoding_named;
+use cartwheel_tables::csv_file::{self, Dialect, Header};
 use encoding_rs::Encoding;
 
-use super::Format;
-use crate::input::Input;
+use crate::input::{Input, InputFormat};
 
-const TABLES: &str = "CSV and TSV";
+const TABLES: &str = "Tables of text";
 
 #[derive(Clone, Copy, PartialEq, Eq, clap::ValueEnum)]
-pub enum InputFormat {
-    /// What `cartwheel export` writes by default.
-    Export,
-    /// One JSON object in each line.
-    #[value(alias = "ndjson")]
-    Jsonl,
-    /// A table whose cells can be in quotes.
-    Csv,
-    /// A table with tabs between its cells, in which quotes are text.
-    Tsv,
+pub enum RepeatedKey {
+    /// Import the first row of each key.
+    First,
+    /// Import the last row of each key, as for a log of changes.
+    Last,
+}
+
+#[derive(Clone, Copy, PartialEq, Eq, clap::ValueEnum)]
+pub enum Spaces {
+    /// They are part of the cell, and so are quotes after them.
+    Keep,
+    /// Remove them, unless they are inside quotes.
+    Trim,
 }
 
 #[derive(Clone, Copy, PartialEq, Eq, clap::ValueEnum)]
@@ -32,9 +33,9 @@ pub enum RepeatedHeader {
     Import,
 }
 
-/// The quote character, or `None` if quotes are text.
+/// The character that has some role, or `None` if none has it.
 #[derive(Clone, Copy)]
-pub struct Quote(Option<u8>);
+pub struct Role(Option<u8>);
 
 #[derive(Clone, Default, clap::Args)]
 #[group(skip)]
@@ -44,27 +45,48 @@ pub struct Options {
     pub format: Option<InputFormat>,
     /// Column that has the key, if it is not `key`. The value is then the whole row, as JSON.
     ///
-    /// In JSON Lines, a path such as `user.id` or `_id.$oid` names a nested field.
-    #[arg(long, value_name = "NAME")]
-    pub key_column: Option<String>,
+    /// Name several columns with commas between them, or repeat the option. In JSON and Parquet, a path such as
+    /// `user.id` or `_id.$oid` names a nested field.
+    #[arg(long, value_name = "NAMES")]
+    pub key_column: Vec<String>,
+    /// Text between the cells of a key that has several columns. The default is `:`.
+    #[arg(
+        long,
+        value_name = "TEXT",
+        requires = "key_column",
+        allow_hyphen_values = true
+    )]
+    pub key_separator: Option<String>,
+    /// Which of the different rows that have the same key to import. By default the import stops.
+    #[arg(long, value_name = "WHICH")]
+    pub repeated_key: Option<RepeatedKey>,
     /// Column that has the value. The other columns are ignored.
     #[arg(long, value_name = "NAME")]
     pub value_column: Option<String>,
-    /// Encoding of the file, such as latin1, windows-1251 or shift_jis. The default is UTF-8.
-    #[arg(long, value_name = "NAME", value_parser = encoding_named)]
+    /// Encoding of the file, by a name that browsers know, such as latin1 or shift_jis. The default is UTF-8.
+    #[arg(long, value_name = "NAME", value_parser = encoding)]
     pub encoding: Option<&'static Encoding>,
     /// Character between cells, or `tab`. By default a comma, semicolon, tab or bar is detected.
     #[arg(long, alias = "delim", value_name = "CHAR", value_parser = character, help_heading = TABLES)]
     pub delimiter: Option<u8>,
     /// Character around cells, or `none` if quotes are text. The default is `"`.
-    #[arg(long, value_name = "CHAR", value_parser = quote, help_heading = TABLES)]
-    pub quote: Option<Quote>,
+    #[arg(long, value_name = "CHAR", value_parser = role, help_heading = TABLES)]
+    pub quote: Option<Role>,
     /// Character before a quote, or before itself, inside a quoted cell, such as `\`. By default the quote is doubled.
     #[arg(long, value_name = "CHAR", value_parser = character, help_heading = TABLES)]
     pub escape: Option<u8>,
-    /// Ignore the lines that begin with this character. By default, only lines of one cell that begin with `#` are.
-    #[arg(long, value_name = "CHAR", value_parser = character, help_heading = TABLES)]
-    pub comment: Option<u8>,
+    /// Ignore the lines that begin with this character, or `none`. By default, only lines of one cell that begin with `#` are.
+    #[arg(long, value_name = "CHAR", value_parser = role, help_heading = TABLES)]
+    pub comment: Option<Role>,
+    /// Text of a cell that stands for null, such as `\N` or NA. By default every cell is text.
+    #[arg(long, alias = "nullstr", value_name = "TEXT", allow_hyphen_values = true, help_heading = TABLES)]
+    pub null: Option<String>,
+    /// What to do with the spaces around cells. By default they are kept, unless the header has them too.
+    #[arg(long, value_name = "WHAT", help_heading = TABLES)]
+    pub spaces: Option<Spaces>,
+    /// Columns to leave out, with commas between them.
+    #[arg(long, value_name = "NAMES", value_delimiter = ',', help_heading = TABLES)]
+    pub exclude: Vec<String>,
     /// Names of the columns of a file without a header, with commas between them.
     #[arg(long, aliases = ["fields", "column-names"], value_name = "NAMES", value_delimiter = ',', help_heading = TABLES)]
     pub columns: Vec<String>,
@@ -77,7 +99,7 @@ pub struct Options {
     /// Accept rows that end early, and take their missing cells for empty.
     #[arg(long, help_heading = TABLES)]
     pub null_padding: bool,
-    /// What to do with a row that repeats the columns' names. By default it is imported, with a warning.
+    /// What to do with a row that repeats or underlines the columns' names. By default the import stops.
     #[arg(long, value_name = "WHAT", help_heading = TABLES)]
     pub repeated_header: Option<RepeatedHeader>,
 }
@@ -85,28 +107,20 @@ pub struct Options {
 impl Options {
     /// Returns the format of `input`, and prepares it for reading. `is_plain` is whether other options than
     /// these are for plain data.
-    pub fn prepare(&self, input: &mut Input, is_plain: bool) -> Result<Format> {
-        if let Some(encoding) = self.encoding {
-            input.decode_from(encoding)?;
-        }
-
-        let stated = match self.format {
-            Some(InputFormat::Export) => Some(Format::Export),
-            Some(InputFormat::Jsonl) => Some(Format::Jsonl),
-            Some(InputFormat::Csv | InputFormat::Tsv) => Some(Format::Csv),
-            None => self.describes_table().then_some(Format::Csv),
-        };
-        let is_plain = is_plain || self.key_column.is_some() || self.value_column.is_some();
+    pub fn prepare(&self, input: &mut Input, is_plain: bool) -> Result<InputFormat> {
+        input.encoding = self.encoding;
+        let stated = self.format.or(self.describes_table().then_some(InputFormat::Csv));
+        let is_plain = is_plain || !self.has_default_columns() || self.repeated_key.is_some();
         let format = input.detect_format(stated, is_plain)?;
 
-        if format == Format::Export && is_plain {
+        if format == InputFormat::Export && is_plain {
             bail!(
                 "the file is an export, but --bucket, --rejects and the columns are for plain data; select with \
                  `export --bucket`"
             );
         }
-        if format != Format::Csv && self.describes_table() {
-            bail!("--delimiter, --quote, --columns and the like are only for CSV and TSV");
+        if !format.is_table() && self.describes_table() {
+            bail!("--delimiter, --quote, --columns and the like are only for tables of text");
         }
         Ok(format)
     }
@@ -116,6 +130,9 @@ impl Options {
             || self.quote.is_some()
             || self.escape.is_some()
             || self.comment.is_some()
+            || self.null.is_some()
+            || self.spaces.is_some()
+            || !self.exclude.is_empty()
             || !self.columns.is_empty()
             || self.no_header
             || self.skip.is_some()
@@ -123,16 +140,35 @@ impl Options {
             || self.repeated_header.is_some()
     }
 
-    pub(super) fn key_column(&self) -> &str {
-        self.key_column.as_deref().unwrap_or("key")
+    /// Returns the columns of the key. A comma separates two, unless a column has the whole name.
+    pub(super) fn key_columns(&self, is_column: impl Fn(&str) -> bool) -> Vec<&str> {
+        let mut columns = Vec::new();
+        for name in &self.key_column {
+            if name.contains(',') && !is_column(name) {
+                columns.extend(name.split(',').map(str::trim));
+            } else {
+                columns.push(name.as_str());
+            }
+        }
+        if columns.is_empty() { vec!["key"] } else { columns }
+    }
+
+    pub(super) fn key_separator(&self) -> &str {
+        self.key_separator.as_deref().unwrap_or(":")
     }
 
     pub(super) const fn has_default_columns(&self) -> bool {
-        self.key_column.is_none() && self.value_column.is_none()
+        self.key_column.is_empty() && self.value_column.is_none()
+    }
+
+    pub(super) fn null(&self) -> Option<&str> {
+        let default = (self.format == Some(InputFormat::Text)).then_some(r"\N");
+        self.null.as_deref().or(default)
     }
 
     pub(super) fn dialect(&self) -> Result<Dialect> {
-        let is_tsv = self.format == Some(InputFormat::Tsv);
+        let is_text = self.format == Some(InputFormat::Text);
+        let is_tsv = is_text || self.format == Some(InputFormat::Tsv);
         let header = if !self.columns.is_empty() {
             Header::Given(self.columns.iter().map(|name| name.trim().to_owned()).collect())
         } else if self.no_header {
@@ -140,12 +176,19 @@ impl Options {
         } else {
             Header::InFile
         };
-        let quote = self.quote.map_or((!is_tsv).then_some(b'"'), |Quote(quote)| quote);
+        let quote = self.quote.map_or((!is_tsv).then_some(b'"'), |Role(quote)| quote);
         let dialect = Dialect {
             separator: self.delimiter.or(is_tsv.then_some(b'\t')),
             quote,
             escape: self.escape.filter(|escape| Some(*escape) != quote),
-            comment: self.comment,
+            has_backslash_escapes: is_text,
+            spaces: self.spaces.map(|spaces| match spaces {
+                Spaces::Keep => csv_file::Spaces::Keep,
+                Spaces::Trim => csv_file::Spaces::Trim,
+            }),
+            comment: self.comment.and_then(|Role(comment)| comment),
+            // With short rows allowed, such a line could be a row.
+            skips_lone_comments: self.comment.is_none() && !self.null_padding,
             header,
             skipped_lines: self.skip.unwrap_or(0),
         };
@@ -153,6 +196,10 @@ impl Options {
         ensure!(
             self.escape.is_none() || quote.is_some(),
             "--escape applies to quoted cells, but quotes are text here"
+        );
+        ensure!(
+            !is_text || quote.is_none(),
+            "--format text has no quotes; for quoted cells, give --format csv"
         );
         Ok(dialect)
     }
@@ -167,10 +214,15 @@ fn character(text: &str) -> Result<u8, &'static str> {
     }
 }
 
-fn quote(text: &str) -> Result<Quote, &'static str> {
+fn role(text: &str) -> Result<Role, &'static str> {
     if text.is_empty() || text.eq_ignore_ascii_case("none") {
-        return Ok(Quote(None));
+        return Ok(Role(None));
     }
-    let quote = character(text).map_err(|_| "expected one ASCII character, or `none`")?;
-    Ok(Quote(Some(quote)))
+    let byte = character(text).map_err(|_| "expected one ASCII character, or `none`")?;
+    Ok(Role(Some(byte)))
+}
+
+fn encoding(label: &str) -> Result<&'static Encoding, &'static str> {
+    Encoding::for_label_no_replacement(label.as_bytes())
+        .ok_or("expected a name such as latin1, windows-1251, shift_jis, gbk or utf-16le")
 }

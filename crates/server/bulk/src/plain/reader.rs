@@ -1,10 +1,10 @@
 //! Turns the rows of a plain file into keys.
 
 use std::borrow::Cow;
-use std::collections::{HashMap, HashSet};
-use std::hash::{BuildHasher, Hash, Hasher, RandomState};
+use std::collections::HashMap;
+use std::io;
 
-use anyhow::{Context, Error, Result, bail, ensure};
+use anyhow::{Context, Error, Result, anyhow, bail, ensure};
 use cartwheel_core::Key;
 use cartwheel_core::bucket::Bucket;
 use cartwheel_core::datatype::Kind;
@@ -12,18 +12,21 @@ use cartwheel_core::version::{SIBLINGS_MAX, Siblings};
 use cartwheel_node::data::{KeyLine, PropsLine};
 use cartwheel_riak::datatype::kind_name;
 
-use super::record::{Cell, Record};
-use super::table::Table;
-use super::{Format, JSON, Options, ROW_BYTES_MAX, Row, TEXT};
-use crate::input::Input;
+use super::details::Details;
+use super::options::RepeatedKey;
+use super::record::{self, Cell, Record};
+use super::records::Records;
+use super::seen_keys::{SeenKeys, Sighting};
+use super::{BINARY, JSON, Options, ROW_BYTES_MAX, Row};
+use crate::input::{Input, InputFormat};
 
 /// What the next rows of a file are.
 pub enum Parsed {
-    Key {
-        line: KeyLine,
-        /// Equal for two keys of a file that have the same values.
-        digest: u64,
-    },
+    Key(KeyLine),
+    /// Another row has the same key and values, and is imported instead.
+    Duplicate,
+    /// Another row has the same key, and the user has chosen that one.
+    Superseded,
     /// Why the rows cannot be imported. Those that follow are not affected.
     Invalid(Error),
 }
@@ -36,8 +39,7 @@ struct StatedBucket {
 
 pub struct Reader {
     pub input: Input,
-    /// `None` for JSON Lines.
-    table: Option<Table>,
+    records: Records,
     options: Options,
     /// Whether the rows have the [columns](super::COLUMNS) of an export. The first row decides.
     is_export: Option<bool>,
@@ -46,9 +48,10 @@ pub struct Reader {
     first_bucket: Option<StatedBucket>,
     /// The data type of each bucket type that has one.
     datatypes: HashMap<Vec<u8>, String>,
-    hasher: RandomState,
-    /// The hashes of the keys to which a row has given a content type that a later row must not inherit.
-    typed_keys: HashSet<u64>,
+    /// The row to import for each key so far. For `--repeated-key last`, it has all keys from the start.
+    seen: SeenKeys,
+    /// Whether any row so far has had details.
+    pub has_details: bool,
     /// The rows that were last parsed, as the file has them.
     text: Vec<u8>,
     /// A row that was read too early, with its text.
@@ -61,53 +64,119 @@ impl Reader {
     /// Starts reading. `bucket` replaces the one in the file, and `props` are those of the cluster.
     pub fn new(
         mut input: Input,
-        format: Format,
+        format: InputFormat,
         options: Options,
         bucket: Option<Bucket>,
-        props: Vec<PropsLine>,
+        props: &[PropsLine],
     ) -> Result<Self> {
-        input.line_bytes_max = ROW_BYTES_MAX;
-        let table = if format == Format::Csv {
-            Some(Table::open(&mut input, &options)?)
-        } else {
-            None
-        };
+        let mut seen = SeenKeys::new().map_err(no_room)?;
+        if options.repeated_key == Some(RepeatedKey::Last) {
+            // If the earlier rows were written too, a repeated import would not write what an interrupted one did.
+            let first_pass = Self::open(
+                input.duplicate()?,
+                format,
+                options.clone(),
+                bucket.clone(),
+                props,
+                seen,
+            )?;
+            seen = first_pass.find_last_rows().map_err(no_room)?;
+        }
+        Self::open(input, format, options, bucket, props, seen)
+    }
 
-        let types = props.into_iter().filter(|line| line.bucket.is_none());
+    fn open(
+        mut input: Input,
+        format: InputFormat,
+        options: Options,
+        bucket: Option<Bucket>,
+        props: &[PropsLine],
+        seen: SeenKeys,
+    ) -> Result<Self> {
+        let types = props.iter().filter(|line| line.bucket.is_none());
         let datatypes = types.filter_map(|line| {
             let datatype = line.props.get("datatype")?.as_str()?.to_owned();
-            Some((line.bucket_type.0, datatype))
+            Some((line.bucket_type.0.clone(), datatype))
         });
 
         Ok(Self {
+            records: Records::open(&mut input, format, &options)?,
             input,
-            table,
             options,
             is_export: None,
             bucket,
             first_bucket: None,
             datatypes: datatypes.collect(),
-            hasher: RandomState::new(),
-            typed_keys: HashSet::new(),
+            seen,
+            has_details: false,
             text: Vec::new(),
             unread: None,
             fatal: None,
         })
     }
 
+    /// Errors in the file are left to the second pass.
+    fn find_last_rows(mut self) -> io::Result<SeenKeys> {
+        while let Some(line) = self.read_key().transpose()
+            && self.fatal.is_none()
+        {
+            if let Ok(line) = line {
+                let slot = self.seen.find(&[&line.bucket_type, &line.bucket, &line.key])?;
+                self.seen.set(&slot, self.sighting(&line))?;
+            }
+        }
+        Ok(self.seen)
+    }
+
     /// Reads the rows of the next key. Fails if the rest of the file cannot be read.
     pub fn next_key(&mut self) -> Result<Option<Parsed>> {
-        self.text.clear();
-        let parsed = self.read_key().unwrap_or_else(|why| Some(Parsed::Invalid(why)));
-        match self.fatal.take() {
-            Some(why) => Err(self.input.error(why)),
-            None => Ok(parsed),
+        let line = self.read_key();
+        if let Some(why) = self.fatal.take() {
+            return Err(self.input.error(why));
         }
+        match line {
+            Ok(line) => line
+                .map(|line| self.unless_repeated(line).map_err(no_room))
+                .transpose(),
+            Err(why) => Ok(Some(Parsed::Invalid(why))),
+        }
+    }
+
+    fn sighting(&self, line: &KeyLine) -> Sighting {
+        Sighting {
+            line: self.input.line,
+            digest: self.seen.digest(&line.versions),
+        }
+    }
+
+    fn unless_repeated(&mut self, line: KeyLine) -> io::Result<Parsed> {
+        let own = self.sighting(&line);
+        let slot = self.seen.find(&[&line.bucket_type, &line.bucket, &line.key])?;
+        let Some(chosen) = slot.sighting else {
+            self.seen.set(&slot, own)?;
+            return Ok(Parsed::Key(line));
+        };
+
+        Ok(if chosen.line == own.line {
+            Parsed::Key(line)
+        } else if chosen.digest == own.digest {
+            Parsed::Duplicate
+        } else if self.options.repeated_key.is_some() {
+            Parsed::Superseded
+        } else {
+            Parsed::Invalid(anyhow!(
+                "{} {} has the key {:?} too; name all columns of the key, as in --key-column a,b, or keep one row \
+                 with --repeated-key first or --repeated-key last",
+                self.input.unit,
+                chosen.line,
+                line.key.to_string()
+            ))
+        })
     }
 
     /// Returns the header of a table as the file has it.
     pub fn header(&self) -> Option<&[u8]> {
-        self.table.as_ref()?.header.as_deref()
+        self.records.table()?.header.as_deref()
     }
 
     /// Returns the lines that [`Self::next_key`] has last read.
@@ -115,13 +184,17 @@ impl Reader {
         &self.text
     }
 
-    /// Returns a sentence for each guess so far, and for each kind of text that was left out.
+    /// Returns a sentence for each kind of text that was left out.
     pub fn warnings(&self) -> impl Iterator<Item = String> {
-        self.table.iter().flat_map(Table::warnings)
+        self.records
+            .table()
+            .into_iter()
+            .flat_map(super::table::Table::warnings)
     }
 
     /// Reads the rows of one key, which has a row for each sibling.
-    fn read_key(&mut self) -> Result<Option<Parsed>> {
+    fn read_key(&mut self) -> Result<Option<KeyLine>> {
+        self.text.clear();
         let Some(first) = self.next_row()? else {
             return Ok(None);
         };
@@ -141,18 +214,13 @@ impl Reader {
             );
             rows.push(row);
         }
-        self.reset_earlier_type(&key, &mut rows);
 
-        let mut digest = self.hasher.build_hasher();
         let mut versions = Vec::new();
         for row in rows {
-            (&row.value, row.content_type.as_deref().unwrap_or(TEXT.as_bytes())).hash(&mut digest);
+            self.has_details |= !row.details.is_empty();
             versions.push(row.into_version(&versions)?);
         }
-        Ok(Some(Parsed::Key {
-            line: KeyLine::encode(&key, Siblings::from_versions(versions))?,
-            digest: digest.finish(),
-        }))
+        Ok(Some(KeyLine::encode(&key, Siblings::from_versions(versions))?))
     }
 
     /// Returns the next row if it has this `key`. Another is left for the next key.
@@ -167,41 +235,9 @@ impl Reader {
         }
     }
 
-    /// A value without a content type keeps that of its key. But if an earlier row has set that, it only
-    /// describes that row's value.
-    fn reset_earlier_type(&mut self, key: &Key, rows: &mut [Row]) {
-        let stores_whole_rows = self.options.value_column.is_none() && self.is_export == Some(false);
-        if stores_whole_rows {
-            return;
-        }
-
-        let hash = self.hasher.hash_one(key);
-        if self.typed_keys.contains(&hash) {
-            for row in rows.iter_mut() {
-                row.content_type.get_or_insert_with(|| TEXT.into());
-            }
-        }
-        let is_typed = |row: &Row| {
-            row.content_type
-                .as_ref()
-                .is_some_and(|name| name != TEXT.as_bytes())
-        };
-        if rows.iter().any(is_typed) {
-            self.typed_keys.insert(hash);
-        }
-    }
-
     /// Returns `None` at the end of the file, and after a fatal error.
     fn next_record(&mut self) -> Option<Result<Record>> {
-        let next = match &mut self.table {
-            Some(table) => table
-                .next(&mut self.input)
-                .inspect(|_| self.text.extend(table.text())),
-            None => self.input.next_line().map(|line| {
-                self.text.extend_from_slice(line.as_deref().unwrap_or_default());
-                line.map(Record::of_json)
-            }),
-        };
+        let next = self.records.next(&mut self.input, &mut self.text);
         self.text.push(b'\n');
 
         next.unwrap_or_else(|why| {
@@ -223,7 +259,8 @@ impl Reader {
             .is_export
             .get_or_insert(self.options.has_default_columns() && record.get("value").is_some());
 
-        let key = record.key(self.options.key_column())?;
+        let key_columns = self.options.key_columns(|name| record.get(name).is_some());
+        let key = record.key(&key_columns, self.options.key_separator())?;
         let value = match &self.options.value_column {
             Some(name) => record.required(name)?,
             None if is_export => record.required("value")?,
@@ -231,31 +268,37 @@ impl Reader {
         };
 
         // Only in an export do the other columns describe the value.
-        let details = if is_export {
+        let columns = if is_export {
             record.checked()?
         } else {
             &Record::default()
         };
-        self.build_row(&key, &value, details).map(Some)
+        self.build_row(key, &value, columns).map(Some)
     }
 
-    fn build_row(&mut self, key: &Cell, value: &Cell, details: &Record) -> Result<Row> {
-        let bucket = self.bucket_of(details)?;
-        let key = details.decode("key", &key.text)?;
-        let bytes = details.decode("value", &value.text)?;
+    fn build_row(&mut self, key: Vec<u8>, value: &Cell, columns: &Record) -> Result<Row> {
+        let bucket = self.bucket_of(columns)?;
+        let key = columns.decode("key", key)?;
+        let bytes = columns.decode_value(value)?;
 
-        let mut content_type = details.bytes("content_type")?;
-        if content_type.is_none() && value.is_json {
-            content_type = Some(JSON.into());
-        }
-        let datatype = details.text("datatype").or_else(|| self.datatype_of(&bucket));
+        let content_type = columns.bytes("content_type")?.or(match value.kind {
+            record::Kind::Text => None,
+            record::Kind::Json => Some(JSON.into()),
+            record::Kind::Base64 => Some(BINARY.into()),
+        });
+        let datatype = columns.text("datatype").or_else(|| self.datatype_of(&bucket));
 
         Ok(Row {
             key: Key::typed(&bucket.bucket_type, &bucket.name, &key),
             value: bytes,
             content_type,
             datatype: datatype.map(kind).transpose()?,
-            siblings: sibling_count(details)?,
+            siblings: sibling_count(columns)?,
+            details: columns
+                .text("details")
+                .map(Details::parse)
+                .transpose()?
+                .unwrap_or_default(),
         })
     }
 
@@ -263,10 +306,10 @@ impl Reader {
         self.datatypes.get(&bucket.bucket_type).map(String::as_str)
     }
 
-    fn bucket_of(&mut self, details: &Record) -> Result<Bucket> {
+    fn bucket_of(&mut self, columns: &Record) -> Result<Bucket> {
         let stated = StatedBucket {
-            bucket_type: details.bytes("bucket_type")?,
-            name: details.bytes("bucket")?,
+            bucket_type: columns.bytes("bucket_type")?,
+            name: columns.bytes("bucket")?,
         };
 
         if let Some(bucket) = &self.bucket {
@@ -287,9 +330,13 @@ impl Reader {
     }
 }
 
-fn sibling_count(details: &Record) -> Result<usize> {
+fn no_room(error: io::Error) -> Error {
+    anyhow!("cannot remember the file's keys in a temporary file: {error}; set TMPDIR to a folder with room")
+}
+
+fn sibling_count(columns: &Record) -> Result<usize> {
     // pandas writes whole numbers as `2.0` if their column has gaps.
-    let text = details.text("siblings").unwrap_or("1").trim_end_matches(".0");
+    let text = columns.text("siblings").unwrap_or("1").trim_end_matches(".0");
     match text.parse() {
         Ok(count @ 1..=SIBLINGS_MAX) => Ok(count),
         _ => bail!("`siblings` must be from 1 to {SIBLINGS_MAX}"),

@@ -19,8 +19,16 @@ pub const NOT_UTF8: &str = "the text is not in UTF-8, or in the stated encoding;
 pub struct Cell {
     pub name: String,
     pub text: String,
-    /// Whether `text` is JSON other than a string.
-    pub is_json: bool,
+    pub kind: Kind,
+}
+
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub enum Kind {
+    Text,
+    /// Any JSON other than a string.
+    Json,
+    /// Bytes that are not UTF-8.
+    Base64,
 }
 
 /// A row as it appears in the file.
@@ -61,7 +69,14 @@ impl<'de> Visitor<'de> for Fields<'de> {
 
 impl Cell {
     fn is_null(&self) -> bool {
-        self.is_json && self.text == "null"
+        self.kind == Kind::Json && self.text == "null"
+    }
+
+    fn bytes(&self) -> Result<Vec<u8>> {
+        match self.kind {
+            Kind::Base64 => Ok(BASE64_STANDARD.decode(&self.text)?),
+            Kind::Text | Kind::Json => Ok(self.text.clone().into()),
+        }
     }
 }
 
@@ -91,7 +106,7 @@ impl Record {
             cells.push(Cell {
                 text: text.map_err(|_| anyhow!("`{name}` is not valid Unicode"))?,
                 name,
-                is_json,
+                kind: if is_json { Kind::Json } else { Kind::Text },
             });
         }
 
@@ -101,12 +116,30 @@ impl Record {
         })
     }
 
+    /// Turns `{"base64": "..."}` into bytes, in the `columns` that can have no other objects.
+    pub fn with_binary(mut self, columns: &[String]) -> Self {
+        for cell in &mut self.cells {
+            if cell.kind == Kind::Json
+                && let Some(rest) = cell.text.strip_prefix(r#"{"base64":""#)
+                && columns.contains(&cell.name)
+            {
+                cell.text = rest.trim_end_matches(['"', '}']).to_owned();
+                cell.kind = Kind::Base64;
+            }
+        }
+        self
+    }
+
     /// Returns the whole row as a JSON object.
     pub fn as_cell(&self) -> Cell {
-        let fields = self
-            .cells
-            .iter()
-            .map(|cell| (cell.name.clone(), Value::from(&*cell.text)));
+        let fields = self.cells.iter().map(|cell| {
+            let value = if cell.is_null() {
+                Value::Null
+            } else {
+                Value::from(&*cell.text)
+            };
+            (cell.name.clone(), value)
+        });
         let text = self
             .json
             .clone()
@@ -114,17 +147,22 @@ impl Record {
         Cell {
             name: String::new(),
             text,
-            is_json: true,
+            kind: Kind::Json,
         }
     }
 
     /// Fails if a column would be dropped, because an export does not have it.
     pub fn checked(&self) -> Result<&Self> {
+        let mut seen = [false; COLUMNS.len()];
         for Cell { name, .. } in &self.cells {
-            if !COLUMNS.iter().any(|known| name.eq_ignore_ascii_case(known)) {
+            let column = COLUMNS.iter().position(|known| name.eq_ignore_ascii_case(known));
+            if column.is_none_or(|column| std::mem::replace(&mut seen[column], true)) {
+                let ignore = match self.json {
+                    Some(_) => "--value-column value".to_owned(),
+                    None => format!("--exclude {name}"),
+                };
                 bail!(
-                    "unknown column `{name}`; ignore it with `--value-column value`, or store whole rows \
-                     with `--key-column key`"
+                    "unknown column `{name}`; ignore it with `{ignore}`, or store whole rows with `--key-column key`"
                 );
             }
         }
@@ -148,7 +186,7 @@ impl Record {
         }
 
         path.match_indices('.').find_map(|(dot, _)| {
-            let outer = self.get(&path[..dot]).filter(|cell| cell.is_json)?;
+            let outer = self.get(&path[..dot]).filter(|cell| cell.kind == Kind::Json)?;
             let inner = Self::of_json(outer.text.clone().into()).ok()?;
             Some(Cow::Owned(inner.find(&path[dot + 1..])?.into_owned()))
         })
@@ -161,26 +199,70 @@ impl Record {
             .with_context(|| format!("`{path}` is missing or null"))
     }
 
-    /// Returns the cell at `path` if it can be a key.
-    pub fn key(&self, path: &str) -> Result<Cow<'_, Cell>> {
-        let Some(key) = self.find(path) else {
-            bail!("there is no column `{path}`; name the one that has the keys with --key-column");
-        };
+    /// Returns the key that the cells at `paths` form. Some of several may be empty or null.
+    pub fn key(&self, paths: &[&str], separator: &str) -> Result<Vec<u8>> {
+        let parts: Result<Vec<_>> = paths.iter().map(|path| self.part_of_key(path)).collect();
+        let parts = parts?;
+        ensure!(
+            parts.iter().any(|part| !part.is_empty()),
+            "`{}` must be a whole number, or text that is not empty",
+            paths.join(",")
+        );
+        Ok(parts.join(separator.as_bytes()))
+    }
 
-        if key.is_json
-            && key.text.starts_with('{')
-            && let Some(field) = Self::of_json(key.text.clone().into())?.cells.first()
-        {
-            bail!(
-                "`{path}` is an object; choose one of its fields, as with --key-column '{path}.{}'",
-                field.name
+    fn part_of_key(&self, path: &str) -> Result<Vec<u8>> {
+        let Some(cell) = self.find(path) else {
+            bail!("there is no column `{path}`; {}", self.advice_on_missing_key());
+        };
+        if cell.is_null() {
+            return Ok(Vec::new());
+        }
+
+        if cell.kind == Kind::Json {
+            if cell.text.starts_with('{')
+                && let Some(field) = Self::of_json(cell.text.clone().into())?.cells.first()
+            {
+                bail!(
+                    "`{path}` is an object; choose one of its fields, as with --key-column '{path}.{}'",
+                    field.name
+                );
+            }
+            let digits = cell.text.strip_prefix('-').unwrap_or(&cell.text);
+            ensure!(
+                digits.bytes().all(|byte| byte.is_ascii_digit()),
+                "`{path}` must be a whole number, or text that is not empty"
             );
         }
-        let digits = key.text.strip_prefix('-').unwrap_or(&key.text);
-        if key.text.is_empty() || (key.is_json && !digits.bytes().all(|byte| byte.is_ascii_digit())) {
-            bail!("`{path}` must be a whole number, or text that is not empty");
+        cell.bytes()
+    }
+
+    fn advice_on_missing_key(&self) -> String {
+        let has_rows = |cell: &&Cell| {
+            let elements = cell.text.strip_prefix('[').map(str::trim_start);
+            cell.kind == Kind::Json
+                && elements.is_some_and(|elements| elements.starts_with('{'))
+                && cell
+                    .name
+                    .chars()
+                    .all(|letter| letter.is_ascii_alphanumeric() || letter == '_')
+        };
+        let usual = "name the one that has the keys with --key-column";
+        match self
+            .cells
+            .iter()
+            .filter(has_rows)
+            .max_by_key(|cell| cell.text.len())
+        {
+            Some(_) if self.text("type") == Some("FeatureCollection") => {
+                "the file is GeoJSON, so import its array with `jq .features FILE | cartwheel import -`"
+                    .to_owned()
+            }
+            Some(Cell { name, .. }) => {
+                format!("{usual}, or import the array `{name}` with `jq .{name} FILE | cartwheel import -`")
+            }
+            None => usual.to_owned(),
         }
-        Ok(key)
     }
 
     pub fn text(&self, name: &str) -> Option<&str> {
@@ -190,11 +272,17 @@ impl Record {
     }
 
     pub fn bytes(&self, name: &str) -> Result<Option<Vec<u8>>> {
-        self.text(name).map(|text| self.decode(name, text)).transpose()
+        let cell = self.text(name).and(self.get(name));
+        cell.map(|cell| self.decode(name, cell.bytes()?)).transpose()
     }
 
-    /// Returns the bytes of `text`, which is in base64 if the row says so for `column`.
-    pub fn decode(&self, column: &str, text: &str) -> Result<Vec<u8>> {
+    /// Returns the bytes of a value, or those that it has in base64 if the row says so.
+    pub fn decode_value(&self, value: &Cell) -> Result<Vec<u8>> {
+        self.decode("value", value.bytes()?)
+    }
+
+    /// Returns `text`, or the bytes that it has in base64 if the row says so for `column`.
+    pub fn decode(&self, column: &str, text: Vec<u8>) -> Result<Vec<u8>> {
         let mut encoded = self.text("base64").unwrap_or_default().split_whitespace();
         ensure!(
             encoded.clone().all(|name| COLUMNS.contains(&name)),
@@ -202,7 +290,7 @@ impl Record {
         );
 
         if !encoded.any(|name| name == column) {
-            return Ok(text.into());
+            return Ok(text);
         }
         BASE64_STANDARD
             .decode(text)

@@ -1,74 +1,80 @@
-//! Reads the rows of a CSV or TSV file, and refuses to guess where it can be read in two ways.
+//! Reads the rows of a table of text, and stops where it can be read in two ways.
 
-use std::collections::{BTreeMap, BTreeSet, HashSet};
+use std::collections::HashSet;
 
 use anyhow::{Error, Result, anyhow, bail, ensure};
 use cartwheel_tables::csv_file::{self, Dialect, Header};
+use cartwheel_tables::decoding::Source;
 
 use super::options::{Options, RepeatedHeader};
-use super::quoting::{self, Evidence};
-use super::record::{Cell, NOT_UTF8, Record};
-use super::{COLUMNS, ROW_BYTES_MAX};
+use super::readings::{self, Doubts, has_quoted_cell};
+use super::record::{Cell, Kind, NOT_UTF8, Record};
+use super::{ROW_BYTES_MAX, backslashes};
 use crate::input::Input;
 
-const QUOTING_OPTIONS: &str =
-    "give --quote none if quotes are text in this file, or --quote '\"' if they enclose cells";
+/// Only a file that comes from an export has these columns.
+const EXPORT_COLUMNS: [&str; 3] = ["bucket_type", "siblings", "base64"];
 
 pub struct Table {
     csv: csv_file::Reader,
     options: Options,
     dialect: Dialect,
+    doubts: Doubts,
     /// The header as the file has it, if it has one.
     pub header: Option<Vec<u8>>,
-    quoting: Quoting,
+    /// One for each of the reader's columns. One without a name gets the name that DuckDB gives it.
+    names: Vec<String>,
+    is_export: bool,
     rows: u64,
-    /// Each guess that was made, with its first line and its number of rows.
-    guesses: BTreeMap<String, (u64, u64)>,
 }
 
-#[derive(Clone, Copy, PartialEq, Eq)]
-enum Quoting {
-    Known,
-    Unknown,
-    /// Unknown, but an earlier row had a quote that was text.
-    Unlikely,
+pub fn open_csv(text: Source, dialect: &Dialect, options: &Options) -> Result<csv_file::Reader, String> {
+    let key_columns = [options.key_columns(|_| true), options.key_columns(|_| false)].concat();
+    let is_key = |name: &str| key_columns.iter().any(|key| name.eq_ignore_ascii_case(key));
+    let mut csv = csv_file::Reader::new(text, dialect, is_key)?;
+    csv.set_row_bytes_max(ROW_BYTES_MAX);
+    Ok(csv)
 }
 
 impl Table {
     pub fn open(input: &mut Input, options: &Options) -> Result<Self> {
-        let dialect = options.dialect()?;
-        let key_column = options.key_column();
-        let is_key = |name: &str| name.eq_ignore_ascii_case(key_column);
-        let mut csv = input.parse_with(|bytes| csv_file::Reader::new(bytes, &dialect, is_key))?;
-        csv.set_row_bytes_max(ROW_BYTES_MAX);
+        let mut dialect = options.dialect()?;
+        let doubts = readings::decide(input, options, &mut dialect)?;
+        let csv = open_csv(input.text()?, &dialect, options).map_err(|why| input.error_in_file(why))?;
         input.line = csv.line.max(1);
         ensure!(
             ![dialect.quote, dialect.escape, dialect.comment].contains(&Some(csv.separator())),
             "the delimiter must differ from --quote, --escape and --comment"
         );
-        check_names(&csv, key_column, &dialect).map_err(|why| input.error(why))?;
 
-        let header = (dialect.header == Header::InFile).then(|| csv.text().to_vec());
-        let is_known = options.quote.is_some()
-            || options.escape.is_some()
-            || dialect.quote.is_none()
-            || b",;".contains(&csv.separator())
-            || header
-                .as_ref()
-                .is_some_and(|header| has_quoted_cell(header, csv.separator()));
-        Ok(Self {
+        let named = |(index, name): (usize, &String)| match name.as_str() {
+            "" => format!("column{index}"),
+            name => name.to_owned(),
+        };
+        let names = Vec::from_iter(csv.names.iter().enumerate().map(named));
+        let has_column = |wanted: &str| names.iter().any(|name| name == wanted);
+        let table = Self {
+            header: (dialect.header == Header::InFile).then(|| csv.text().to_vec()),
+            is_export: has_column("value") && EXPORT_COLUMNS.into_iter().any(has_column),
+            names,
             csv,
             options: options.clone(),
             dialect,
-            header,
-            quoting: if is_known {
-                Quoting::Known
-            } else {
-                Quoting::Unknown
-            },
+            doubts,
             rows: 0,
-            guesses: BTreeMap::new(),
-        })
+        };
+
+        table.check_names().map_err(|why| input.error(why))?;
+        if let Some(line) = table.csv.row_above_header {
+            let why = format!(
+                "this could be a row, but the header is in line {}; give --skip {} to ignore the lines above it, or \
+                 --columns NAMES --repeated-header skip to import them",
+                input.line,
+                input.line - 1
+            );
+            return Err(input.error_at(line, why));
+        }
+        Ok(table)
     }
 
     /// Returns the next row, or as the inner error what is wrong with it. After the outer error, no further
@@ -81,17 +87,17 @@ impl Table {
             if !has_row.map_err(|why| self.with_quoting_advice(&why))? {
                 return Ok(None);
             }
+            if self.dialect.has_backslash_escapes && self.csv.text() == br"\." {
+                continue;
+            }
 
             self.rows += 1;
-            if self.quoting != Quoting::Known {
-                self.check_quoting()?;
-            }
+            self.check_has_one_reading()?;
             if let Err(why) = self.check_row() {
                 return Ok(Some(Err(why)));
             }
             if !self.skips_as_header()? {
-                self.note_doubtful_cells();
-                return Ok(Some(Ok(self.record())));
+                return Ok(Some(self.record()));
             }
         }
     }
@@ -101,18 +107,9 @@ impl Table {
         self.csv.text()
     }
 
-    /// Returns a sentence for each guess, and for each kind of text that was left out.
+    /// Returns a sentence for each kind of text that was left out, because it cannot be a row.
     pub fn warnings(&self) -> impl Iterator<Item = String> {
-        let guesses = self.guesses.iter().map(|(what, (line, rows))| match rows {
-            1 => format!("line {line}: {what}"),
-            _ => format!("line {line} and {} more: {what}", rows - 1),
-        });
-        self.csv.omissions().chain(guesses)
-    }
-
-    fn note_guess(&mut self, what: String) {
-        let (_, rows) = self.guesses.entry(what).or_insert((self.csv.line, 0));
-        *rows += 1;
+        self.csv.omissions()
     }
 
     fn with_quoting_advice(&self, why: &str) -> Error {
@@ -124,29 +121,69 @@ impl Table {
         }
     }
 
-    fn check_quoting(&mut self) -> Result<()> {
+    fn check_has_one_reading(&self) -> Result<()> {
         let csv = &self.csv;
-        if !csv.text().contains(&b'"') {
-            return Ok(());
+        let text = csv.text();
+        if self.doubts.escapes
+            && csv
+                .fields()
+                .any(|cell| cell.contains('\\') && Some(cell) != self.options.null())
+        {
+            let literal = if self.dialect.quote.is_some() && text.contains(&b'"') {
+                "--format csv or tsv"
+            } else {
+                "--format tsv"
+            };
+            let delimiter = if csv.separator() == b'|' {
+                ", each with --delimiter '|'"
+            } else {
+                ""
+            };
+            bail!(
+                "a backslash can be read in two ways; give --format text if it is an escape, as from PostgreSQL or \
+                 MySQL, or {literal} if it is text{delimiter}"
+            );
         }
-        if csv.has_stray_quote {
-            bail!("text follows a closing quote; {QUOTING_OPTIONS}");
+        if self.doubts.quotes && has_quoted_cell(text, csv.separator()) {
+            bail!(
+                "a cell begins with a quote, which can be read in two ways; give --quote none if quotes are text in \
+                 this file, or --quote '\"' if they enclose cells"
+            );
         }
 
-        let cells = Vec::from_iter((0..csv.cells()).map(|column| csv.field(column)));
-        let is_ragged = csv.is_long() || (csv.is_short() && !self.options.null_padding);
-        match quoting::judge(csv.text(), &cells, csv.separator()) {
-            Evidence::None => {}
-            Evidence::BareQuote => self.quoting = Quoting::Unlikely,
-            // With short rows allowed, the number of cells proves nothing.
-            Evidence::Quoted if !is_ragged && !self.options.null_padding => {
-                self.quoting = Quoting::Known;
-                self.guesses.retain(|what, _| !what.contains(QUOTING_OPTIONS));
-            }
-            Evidence::ProbablyQuoted if self.quoting == Quoting::Unknown => {
-                self.note_guess(format!("removed the quotes around a cell; {QUOTING_OPTIONS}"));
-            }
-            _ => bail!("a cell begins with a quote, which can be read in two ways; {QUOTING_OPTIONS}"),
+        let is_unquoted_null = |cell: &str| cell == r"\N" && !text.windows(4).any(|part| part == br#""\N""#);
+        if self.doubts.nulls && !self.is_export && csv.fields().any(is_unquoted_null) {
+            let format = if self.dialect.quote.is_some() {
+                "csv"
+            } else {
+                "tsv"
+            };
+            bail!(
+                r"a cell is \N, which can be read in two ways; give --null '\N' if it is null, or --format {format} if it is text"
+            );
+        }
+
+        let is_in_quotes = |cell: &str| {
+            cell.starts_with(' ') && cell.trim_start().starts_with('"') && cell.trim_end().ends_with('"')
+        };
+        if csv.oddities.padded_quote
+            && self.options.spaces.is_none()
+            && (csv.is_long() || csv.fields().any(is_in_quotes))
+        {
+            bail!(
+                "a quote follows a space, which can be read in two ways; give --spaces trim if the quotes enclose the \
+                 cell, or --spaces keep if they are text"
+            );
+        }
+        if csv.is_short()
+            && self.options.null_padding
+            && self.options.comment.is_none()
+            && csv.field(0).starts_with(['#', '`'])
+        {
+            bail!(
+                "a short row could be a comment; give --comment '{}' if it is, or --comment none if it is not",
+                &csv.field(0)[..1]
+            );
         }
         Ok(())
     }
@@ -155,7 +192,7 @@ impl Table {
         let csv = &self.csv;
         ensure!(csv.is_unicode, NOT_UTF8);
         ensure!(
-            !csv.has_stray_quote,
+            !csv.oddities.stray_quote,
             "text follows a closing quote; double the quotes inside a cell, or give --escape '\\' if they follow a \
              backslash, or --quote none if all quotes are text"
         );
@@ -187,127 +224,123 @@ impl Table {
         Ok(())
     }
 
-    fn note_doubtful_cells(&mut self) {
-        if self.csv.is_short() && self.csv.field(0).starts_with('#') {
-            self.note_guess(
-                "imported a short row that begins with #; give --comment '#' if it is a comment".into(),
-            );
-        }
-
-        let is_padded = |column| {
-            let cell = self.csv.field(column);
-            cell.starts_with(' ') && cell.trim_start().starts_with('"') && cell.ends_with('"')
-        };
-        if self.header.is_none() && self.dialect.quote.is_some() && (1..self.csv.cells()).any(is_padded) {
-            self.note_guess("kept the quotes of a cell as text, because a space precedes them".into());
-        }
-    }
-
-    fn skips_as_header(&mut self) -> Result<bool> {
+    fn skips_as_header(&self) -> Result<bool> {
         // A file that was said to have no header may have one that is spelt differently.
         let is_first = self.header.is_none() && self.rows == 1;
-        let mut names = self.csv.names.iter().enumerate();
-        let is_header = |(column, name): (usize, &String)| {
-            let cell = self.csv.field(column).trim_start_matches('\u{feff}').trim();
+        let is_name = |(column, name): (usize, &String)| {
+            let cell = self
+                .csv
+                .field(column)
+                .trim_start_matches('\u{feff}')
+                .trim()
+                .trim_matches('"');
             name.is_empty() || cell == name || (is_first && cell.eq_ignore_ascii_case(name))
         };
-        if !names.all(is_header) {
+        // Markdown and the shells of databases draw a line below the header.
+        let is_rule = self.rows == 1
+            && self.csv.fields().any(|cell| cell.contains("--"))
+            && self
+                .csv
+                .fields()
+                .all(|cell| cell.trim_matches(['-', ':', ' ']).is_empty());
+        if !is_rule && !self.csv.names.iter().enumerate().all(is_name) {
             return Ok(false);
         }
 
-        match self.options.repeated_header {
-            Some(what) => return Ok(what == RepeatedHeader::Skip),
-            // As data, an export's header would have invalid details.
-            None if self.csv.names == COLUMNS => bail!("the header is repeated; give --repeated-header skip"),
-            None => {}
-        }
-        let guess = "imported a row that equals the header; give --repeated-header skip if it is not data, or \
-                     --repeated-header import if it is";
-        self.note_guess(guess.to_owned());
-        Ok(false)
+        let Some(what) = self.options.repeated_header else {
+            bail!(
+                "the row {} the header; give --repeated-header skip if it is not data, or --repeated-header import \
+                 if it is",
+                if is_rule { "underlines" } else { "equals" }
+            );
+        };
+        Ok(what == RepeatedHeader::Skip)
     }
 
-    /// Returns the current row. Only a file that is, or may be, an export loses its formula guards.
-    fn record(&mut self) -> Record {
-        let csv = &mut self.csv;
-        let is_export = csv.names == COLUMNS;
-        let may_be_export =
-            self.options.has_default_columns() && csv.names.iter().any(|name| name == "value");
+    fn record(&self) -> Result<Record> {
+        let mut cells = Vec::with_capacity(self.names.len());
+        for (index, name) in self.names.iter().enumerate() {
+            let field = self.csv.field(index);
+            let is_padding = self.csv.names[index].is_empty() && field.is_empty();
+            if is_padding || self.options.exclude.contains(name) {
+                continue;
+            }
 
-        let mut cells = Vec::new();
-        let mut omissions = BTreeSet::new();
-        for (index, name) in csv.names.iter().enumerate() {
-            let field = csv.field(index);
-            let text = if is_export || may_be_export {
-                csv_file::unguarded(field)
+            let (text, kind) = if Some(field) == self.options.null() {
+                ("null".to_owned(), Kind::Json)
+            } else if self.dialect.has_backslash_escapes {
+                let text = String::from_utf8(backslashes::unescape(field));
+                (
+                    text.map_err(|_| anyhow!("the escapes in `{name}` are not UTF-8"))?,
+                    Kind::Text,
+                )
+            } else if self.is_export {
+                (csv_file::unguarded(field).to_owned(), Kind::Text)
             } else {
-                field
+                (field.to_owned(), Kind::Text)
             };
-            if text.len() < field.len() && !is_export {
-                omissions
-                    .insert("the apostrophe that an export puts before a formula; --value-column keeps it");
-            }
+            cells.push(Cell {
+                name: name.clone(),
+                text,
+                kind,
+            });
+        }
+        Ok(Record { cells, json: None })
+    }
 
-            if !name.is_empty() {
-                cells.push(Cell {
-                    name: name.clone(),
-                    text: text.to_owned(),
-                    is_json: false,
-                });
-            } else if !text.is_empty() {
-                omissions.insert("a cell whose column has no name");
+    fn check_names(&self) -> Result<()> {
+        ensure!(self.csv.is_unicode, NOT_UTF8);
+        let has_column = |wanted: &str| self.names.iter().any(|name| name.eq_ignore_ascii_case(wanted));
+        if let Some(missing) = self
+            .options
+            .key_columns(has_column)
+            .into_iter()
+            .find(|name| !has_column(name))
+        {
+            if has_column(&format!("\"{missing}\"")) {
+                bail!("the names of the columns are in quotes; give --quote '\"'");
             }
+            let headless = if self.header.is_some() {
+                ", or the columns of a file without a header with --columns"
+            } else {
+                ""
+            };
+            bail!(
+                "there is no column `{missing}` among {}; name the one that has the keys with --key-column{headless}",
+                self.first_names()
+            );
+        }
+        if let Some(missing) = self
+            .options
+            .exclude
+            .iter()
+            .find(|name| !self.names.contains(name))
+        {
+            bail!(
+                "--exclude: there is no column `{missing}` among {}",
+                self.first_names()
+            );
         }
 
-        for what in omissions {
-            csv.note_omission(what);
+        let mut seen = HashSet::new();
+        for name in &self.names {
+            ensure!(
+                seen.insert(name),
+                "two columns are named {name:?}; `--skip 1 --columns NAMES` gives them other names"
+            );
         }
-        Record { cells, json: None }
+        Ok(())
     }
-}
 
-fn has_quoted_cell(row: &[u8], separator: u8) -> bool {
-    row.split(|byte| *byte == separator)
-        .any(|cell| cell.starts_with(b"\""))
-}
+    fn first_names(&self) -> String {
+        const NAMES_MAX: usize = 8;
 
-fn check_names(csv: &csv_file::Reader, key_column: &str, dialect: &Dialect) -> Result<()> {
-    const NAMES_SHOWN_MAX: usize = 8;
-
-    ensure!(csv.is_unicode, NOT_UTF8);
-    let has_column = |wanted: &str| csv.names.iter().any(|name| name.eq_ignore_ascii_case(wanted));
-    if !has_column(key_column) && has_column(&format!("\"{key_column}\"")) {
-        bail!("the names of the columns are in quotes; give --quote '\"'");
-    }
-    if !has_column(key_column) {
-        let shown = csv
+        let shown = self
             .names
             .iter()
-            .take(NAMES_SHOWN_MAX)
+            .take(NAMES_MAX)
             .map(|name| format!("{:?}", format!("{name:.40}")));
-        let more = if csv.names.len() > NAMES_SHOWN_MAX {
-            ", ..."
-        } else {
-            ""
-        };
-        let headless = if dialect.header == Header::InFile {
-            ", or the columns of a file without a header with --columns"
-        } else {
-            ""
-        };
-        bail!(
-            "there is no column `{key_column}` among {}{more}; name the one that has the keys with \
-             --key-column{headless}",
-            Vec::from_iter(shown).join(", ")
-        );
+        let more = if self.names.len() > NAMES_MAX { ", ..." } else { "" };
+        Vec::from_iter(shown).join(", ") + more
     }
-
-    let mut seen = HashSet::new();
-    for name in csv.names.iter().filter(|name| !name.is_empty()) {
-        ensure!(
-            seen.insert(name),
-            "two columns are named {name:?}; `--skip 1 --columns NAMES` gives them other names"
-        );
-    }
-    Ok(())
 }

@@ -18,6 +18,7 @@ struct Read {
     keys: Vec<(String, Content)>,
     /// The text of each invalid row, and the reason.
     invalid: Vec<(String, String)>,
+    left_out: usize,
     warnings: Vec<String>,
 }
 
@@ -40,16 +41,17 @@ fn read(file: impl AsRef<[u8]>, words: &str) -> Result<Read, String> {
     let run = || -> Result<Read> {
         let mut input = Input::open(copy.path())?;
         let format = options.prepare(&mut input, true)?;
-        let mut reader = Reader::new(input, format, options, Some(bucket), Vec::new())?;
+        let mut reader = Reader::new(input, format, options, Some(bucket), &[])?;
         let mut read = Read::default();
         while let Some(parsed) = reader.next_key()? {
             match parsed {
-                Parsed::Key { line, .. } => {
+                Parsed::Key(line) => {
                     let Value::Data(data) = line.decode()?.1.versions()[0].value.clone() else {
                         panic!("expected data");
                     };
                     read.keys.push((line.key.to_string(), Content::from_data(&data)?));
                 }
+                Parsed::Duplicate | Parsed::Superseded => read.left_out += 1,
                 Parsed::Invalid(why) => {
                     read.invalid
                         .push((String::from_utf8_lossy(reader.text()).into(), why.to_string()));
@@ -65,11 +67,11 @@ fn read(file: impl AsRef<[u8]>, words: &str) -> Result<Read, String> {
 #[test]
 fn quotes_that_could_be_text_stop_the_import_until_an_option_decides() {
     for titles in [
-        &["plain", "\"Night\" and day"][..],
-        &["\"Go home.\"", "text"],
+        &["\"Go home.\"", "text"][..],
+        &["\"Go, now.\"", "text"],
+        &["\"say \"\"hi\"\"\"", "text"],
         &["\"Untitled", "text", "Single 12\""],
         &["Single 12\"", "\"Go, now\""],
-        &["\"Unclosed", "text"],
     ] {
         let rows = titles
             .iter()
@@ -88,21 +90,179 @@ fn quotes_that_could_be_text_stop_the_import_until_an_option_decides() {
 }
 
 #[test]
-fn a_quoted_file_with_tabs_needs_no_option() {
-    for (file, titles, is_certain) in [
-        ("\"id\"\t\"t\"\n1\t\"a\"\n", &["a"][..], true),
+fn a_file_with_one_reading_needs_no_option() {
+    for (file, titles) in [
+        ("\"id\"\t\"t\"\n1\t\"a\"\n", &["a"][..]),
         (
-            "id\tt\n1\t\"a, b\"\n2\t\"a\tb\"\n3\t\"c\"\n",
-            &["a, b", "a\tb", "c"],
-            true,
+            "id\tt\n1\t\"a, b\"\n2\t\"a\tb\"\n3\t\"c\\n\"\n",
+            &["a, b", "a\tb", "c\\n"],
         ),
-        ("id\tt\n1\t\"a\nb\"\n", &["a\nb"], true),
-        ("id\tt\n1\t\"say \"\"hi\"\"\"\n", &["say \"hi\""], false),
+        ("id\tt\n1\t\"a\nb\"\n", &["a\nb"]),
+        (
+            "id\tt\n1\t\"Go\"\n2\t\"Night\" and day\n",
+            &["\"Go\"", "\"Night\" and day"],
+        ),
+        ("id\tt\n1\t\"Unclosed\n2\tb\n", &["\"Unclosed", "b"]),
+        ("id\tt\n1\tC:\\temp\n2\tC:\\Users\n", &["C:\\temp", "C:\\Users"]),
+        ("id,t\n1,C:\\temp\n2,\"\\N\"\n", &["C:\\temp", "\\N"]),
+        (
+            "id, t\n1,  \" a, \"\"b\"\" \" \n2 , c  d \n",
+            &[" a, \"b\" ", "c  d"],
+        ),
+        ("Stock in March,\n# of 2027, by hand\n\nid,t\n1,'=a\n", &["'=a"]),
+        (
+            "\u{feff}[\n {\"id\": 1,\n  \"t\": \"}\\\"\\\\\"},{\"id\":2,\"t\":\"[\"}]\n[]",
+            &["}\"\\", "["],
+        ),
+        (
+            "{\n \"id\": 1, \"t\": \"a\"\n}\n{\"id\": 2,\n\"t\": \"b\"}",
+            &["a", "b"],
+        ),
     ] {
         let read = read(file, "--key-column id").unwrap();
-        assert_eq!(read.column("t"), titles);
-        assert_eq!(read.warnings.is_empty(), is_certain, "{file}");
+        assert_eq!(read.column("t"), titles, "{file}");
+        assert_eq!(read.invalid, [], "{file}");
     }
+}
+
+#[test]
+fn a_file_with_two_readings_stops_and_names_an_option_for_each() {
+    let skip_or_import = ["--repeated-header skip", "--repeated-header import"];
+    for (file, words, options, values) in [
+        ("id,t\nid,t\n", "", skip_or_import, json!([[], ["t"]])),
+        (
+            "ID,T\n1,a\n",
+            "--columns id,t",
+            skip_or_import,
+            json!([["a"], ["T", "a"]]),
+        ),
+        ("| id | t |\n|--|:-:|\n", "", skip_or_import, json!([[], [":-:"]])),
+        (
+            "id\tt\n1\ta\\\\b\\n\n",
+            "",
+            ["--format text", "--format tsv"],
+            json!([["a\\b\n"], ["a\\\\b\\n"]]),
+        ),
+        (
+            "id\tt\n1\t\\N\n",
+            "--quote none",
+            ["--format text", "--format tsv"],
+            json!([[null], ["\\N"]]),
+        ),
+        (
+            "id,t\n1,\\N\n",
+            "",
+            [r"--null '\N'", "--format csv"],
+            json!([[null], ["\\N"]]),
+        ),
+        (
+            "1, \"a\"\n",
+            "--columns id,t",
+            ["--spaces trim", "--spaces keep"],
+            json!([["a"], [" \"a\""]]),
+        ),
+        (
+            "id,t,u\n#1,a\n",
+            "--null-padding",
+            ["--comment '#'", "--comment none"],
+            json!([[], ["a"]]),
+        ),
+    ] {
+        let why = read(file, &format!("--key-column id {words}")).unwrap_err();
+        let read = options.map(|option| {
+            assert!(why.contains(option), "{why}");
+            read(
+                file,
+                &format!("--key-column id {words} {}", option.replace('\'', "")),
+            )
+            .unwrap()
+            .column("t")
+        });
+        assert_eq!(json!(read), values, "{file}");
+    }
+
+    let why = read("1,a\nid,t\n2,b\n", "--key-column id").unwrap_err();
+    assert!(
+        why.contains("line 1: this could be a row") && why.contains("--skip 1"),
+        "{why}"
+    );
+}
+
+#[test]
+fn the_text_format_has_the_escapes_of_postgresql_and_mysql() {
+    let file = "1\t\\\\N\n2\t\\N\n3\ta\\\tb\\\nc\\01\n4\t\"\\303\\xa9\\q\n\tno key\n\\.\n";
+    let read = read(file, "--key-column id --columns id,t --format text").unwrap();
+    assert_eq!(
+        json!(read.column("t")),
+        json!(["\\N", null, "a\tb\nc\u{0}1", "\"éq"])
+    );
+    assert_eq!(read.invalid.len(), 1);
+}
+
+#[test]
+fn a_column_without_a_name_is_kept_unless_it_is_excluded() {
+    let file = ",id,t\nx,1,a\n";
+    assert_eq!(read(file, "--key-column id").unwrap().column("column0"), ["x"]);
+    let excluded = read(file, "--key-column id --exclude column0").unwrap();
+    assert_eq!(excluded.keys[0].1.value, r#"{"id":"1","t":"a"}"#);
+    assert!(
+        read(",key,value\n0,a,b\n", "").unwrap().invalid[0]
+            .1
+            .contains("--exclude column0")
+    );
+}
+
+#[test]
+fn rows_that_share_a_key_are_left_out_only_on_request() {
+    let file = "id,t\n1,a\n2,x\n1,b\n2,x\n1,c\n";
+    let default = read(file, "--key-column id").unwrap();
+    assert_eq!((default.left_out, default.invalid.len()), (1, 2));
+    assert!(default.invalid[0].1.starts_with("line 2 has the key \"1\" too"));
+
+    for (which, kept) in [("first", ["a", "x"]), ("last", ["x", "c"])] {
+        let read = read(file, &format!("--key-column id --repeated-key {which}")).unwrap();
+        assert_eq!(
+            (read.column("t"), read.left_out),
+            (kept.map(Json::from).into(), 3)
+        );
+    }
+}
+
+#[test]
+fn a_key_can_have_several_columns() {
+    let keys = |file, words| Vec::from_iter(read(file, words).unwrap().keys.into_iter().map(|(key, _)| key));
+    assert_eq!(keys("a,b\n1,x\n1,\n", "--key-column a,b"), ["1:x", "1:"]);
+    assert_eq!(keys("\"a,b\",a,b\nx,y,z\n", "--key-column a,b"), ["x"]);
+    let json = r#"[{"a":{"b":1},"c":"x"}]"#;
+    assert_eq!(
+        keys(json, "--key-column c --key-column a.b --key-separator -"),
+        ["x-1"]
+    );
+    assert_eq!(
+        read("a,b\nx:y,z\nx,y:z\n", "--key-column a,b")
+            .unwrap()
+            .invalid
+            .len(),
+        1
+    );
+}
+
+#[test]
+fn json_that_is_not_a_list_of_rows_is_refused_with_the_cause() {
+    for (file, cause) in [
+        (r#"[{"key":"a"}"#, "row 2: the file is truncated"),
+        (r#"[{"key":"a"},{"key":"#, "row 2: incomplete JSON"),
+        (r#"[{"key":"a"} {"key":"b"}]"#, "expected a comma"),
+        ("[[1]]", "expected a JSON object"),
+    ] {
+        let why = read(file, "").unwrap_err();
+        assert!(why.contains(cause), "{why}");
+    }
+    assert!(
+        read("{\"data\": [\n{\"key\": 1}]}", "").unwrap().invalid[0]
+            .1
+            .contains("jq .data")
+    );
 }
 
 #[test]
@@ -114,11 +274,11 @@ fn the_options_describe_other_dialects() {
         (b"id,t\n1,\"a\\\"\xc3\xa9\"\n", "--escape \\"),
         (b"id:t\n1:'a\"\xc3\xa9'\n", "--delimiter : --quote '"),
         (b"id,t\n1,a\"\xe9\n", "--encoding LATIN1"),
-        (b"{\"id\":1,\"t\":\"a\\\"\xe9\"}\n", "--encoding win1252"),
+        (b"{\"id\":1,\"t\":\"a\\\"\xe9\"}\n", "--encoding windows-1252"),
         (b"id,t,note\n1,a\"\xc3\xa9\n", "--null-padding"),
         (b"id,t\r\n;2,\"b\r\n1,a\"\xc3\xa9\r\n", "--comment ;"),
         (b"sep=,\n1,a\"\xc3\xa9\n", "--columns id,t"),
-        (b"```csv\nid,t\n1,a\"\xc3\xa9\n```\n", "--null-padding"),
+        (b"```csv\nid,t\n1,a\"\xc3\xa9\n```\n", ""),
         (b"id,t\nid,t\n1,a\"\xc3\xa9\n", "--repeated-header skip"),
     ] {
         let read = read(file, &format!("--key-column id {words}")).unwrap();
@@ -169,6 +329,12 @@ fn bytes_that_an_encoding_lacks_are_never_replaced() {
     )
     .unwrap();
     assert_eq!((utf16.keys.len(), utf16.invalid.len()), (0, 1));
+
+    let utf16 = |text: &str| Vec::from_iter(text.encode_utf16().flat_map(u16::to_be_bytes));
+    let marked = read(utf16("\u{feff}id,t\n1,\u{fffd}"), "--key-column id").unwrap();
+    assert_eq!(marked.column("t"), ["\u{fffd}"]);
+    let unmarked = read(utf16("1,a\n"), "--key-column id --columns id,t").unwrap_err();
+    assert!(unmarked.contains("--encoding utf-16be"), "{unmarked}");
 }
 
 #[test]
@@ -181,37 +347,6 @@ fn a_key_can_be_nested() {
     );
     assert_eq!(read(file, "--key-column _id.$oid").unwrap().keys[0].0, "5f1");
     assert_eq!(read(file, "--key-column a.b.c").unwrap().keys[0].0, "7");
-}
-
-#[test]
-fn a_row_does_not_inherit_the_type_of_an_earlier_one() {
-    let file = "key,value,content_type\na,<p>,text/html\na,text,\nb,text,\n";
-    let types = Vec::from_iter(
-        read(file, "")
-            .unwrap()
-            .keys
-            .into_iter()
-            .map(|(_, content)| content.content_type),
-    );
-    assert_eq!(types, [Some("text/html".into()), Some(TEXT.into()), None]);
-}
-
-#[test]
-fn a_row_that_equals_the_header_is_data_with_a_warning() {
-    let read = read("id,t\nid,t\n", "--key-column id").unwrap();
-    assert_eq!(read.column("t"), ["t"]);
-    assert!(read.warnings[0].contains("--repeated-header skip"));
-}
-
-#[test]
-fn a_row_that_may_not_be_data_gets_a_warning() {
-    for (file, words, option) in [
-        ("ID,T\n1,a\n", "--columns id,t", "--repeated-header"),
-        ("id,t,note\n#1,a\n", "--null-padding", "--comment"),
-    ] {
-        let read = read(file, &format!("--key-column id {words}")).unwrap();
-        assert!(read.warnings[0].contains(option), "{read:?}");
-    }
 }
 
 #[test]

@@ -9,6 +9,7 @@ use rustls::pki_types::pem::{Error, PemObject};
 use rustls::pki_types::{CertificateDer, PrivateKeyDer};
 use rustls::server::VerifierBuilderError;
 use x509_parser::error::X509Error;
+use x509_parser::x509::X509Version;
 
 use super::error_text::describe_refusal;
 use crate::config::reload::FileContent;
@@ -23,6 +24,17 @@ pub enum TlsFileError {
     NoCertificate,
     #[error("contains no PEM private key")]
     NoKey,
+    #[error("is encrypted with a passphrase; decrypt it with `openssl pkey -in FILE -out NEW`")]
+    EncryptedKey,
+    #[error(
+        "is an unsupported kind of key; use ECDSA on the curve P-256 or P-384, Ed25519, or RSA with 2,048 to 4,096 bits"
+    )]
+    UnsupportedKey,
+    #[error(
+        "is an X.509 version 1 certificate, which cannot name a host; sign it with a subjectAltName extension, \
+         or create one with `cartwheel cert`"
+    )]
+    Version1,
     #[error("contains no CA certificate: {0}")]
     NoAuthority(rustls::Error),
     #[error("contains no readable certificate: {0}")]
@@ -76,7 +88,7 @@ pub(super) fn provider() -> Arc<CryptoProvider> {
 
 /// Reads a certificate, and any intermediates between it and its CA.
 pub(super) fn chain(file: &FileContent) -> Result<Vec<CertificateDer<'static>>, FileError<TlsFileError>> {
-    let read: Result<Vec<_>, Error> = CertificateDer::pem_slice_iter(&file.bytes).collect();
+    let read: Result<Vec<_>, Error> = CertificateDer::pem_slice_iter(pem(file)).collect();
     match read {
         Ok(chain) if chain.is_empty() => Err(file.invalid(TlsFileError::NoCertificate)),
         Ok(chain) => Ok(chain),
@@ -85,9 +97,32 @@ pub(super) fn chain(file: &FileContent) -> Result<Vec<CertificateDer<'static>>, 
 }
 
 pub(super) fn key(file: &FileContent) -> Result<PrivateKeyDer<'static>, FileError<TlsFileError>> {
-    PrivateKeyDer::from_pem_slice(&file.bytes).map_err(|error| match error {
+    if String::from_utf8_lossy(&file.bytes).contains("ENCRYPTED") {
+        return Err(file.invalid(TlsFileError::EncryptedKey));
+    }
+    let key = PrivateKeyDer::from_pem_slice(pem(file)).map_err(|error| match error {
         Error::NoItemsFound => file.invalid(TlsFileError::NoKey),
         error => file.invalid(TlsFileError::NotPem(error)),
+    })?;
+
+    match provider().key_provider.load_private_key(key.clone_key()) {
+        Ok(_) => Ok(key),
+        Err(_) => Err(file.invalid(TlsFileError::UnsupportedKey)),
+    }
+}
+
+/// Editors on Windows add a byte order mark.
+fn pem(file: &FileContent) -> &[u8] {
+    file.bytes
+        .strip_prefix("\u{feff}".as_bytes())
+        .unwrap_or(&file.bytes)
+}
+
+fn is_version_1(certificate: &FileContent) -> bool {
+    let first = chain(certificate).ok().and_then(|chain| chain.into_iter().next());
+    first.is_some_and(|first| {
+        x509_parser::parse_x509_certificate(&first)
+            .is_ok_and(|(_, parsed)| parsed.version() == X509Version::V1)
     })
 }
 
@@ -110,6 +145,7 @@ pub(super) fn mismatch(
         rustls::Error::InconsistentKeys(_) => key.invalid(TlsFileError::WrongKey {
             certificate: certificate.path.clone(),
         }),
+        _ if is_version_1(certificate) => certificate.invalid(TlsFileError::Version1),
         error => certificate.invalid(TlsFileError::Unusable(error)),
     }
 }

@@ -286,6 +286,21 @@ fn unusable_files_are_refused_with_the_file_and_the_reason() {
         "n2.key: is not the key of the certificate in",
     );
     refusal("ca.pem", "n1.pem", "n1.key").expect("good files");
+
+    let key = std::fs::read_to_string(authority.path("n1.key")).expect("read");
+    let with_key = |text: String| {
+        std::fs::write(authority.path("other.key"), text).expect("written");
+        refusal("ca.pem", "n1.pem", "other.key")
+    };
+    with_key(format!("\u{feff}{key}")).expect("a byte order mark is ignored");
+    assert_error(
+        &with_key(key.replace("PRIVATE", "ENCRYPTED PRIVATE")),
+        "other.key: is encrypted",
+    );
+    assert_error(
+        &with_key(key.replace("PRIVATE", "RSA PRIVATE")),
+        "other.key: is an unsupported kind of key",
+    );
 }
 
 #[test]

@@ -19,11 +19,24 @@ pub struct Dialect {
     pub quote: Option<u8>,
     /// Makes the next character of a quoted cell text.
     pub escape: Option<u8>,
+    /// Whether a backslash makes the next character text, as in PostgreSQL's text format. Cells keep their escapes.
+    pub has_backslash_escapes: bool,
+    /// `None` to trim them if the header has a space after each separator.
+    pub spaces: Option<Spaces>,
     /// Starts a line that is ignored.
     pub comment: Option<u8>,
+    /// Whether to ignore rows that [look like comments](Reader::looks_like_comment).
+    pub skips_lone_comments: bool,
     pub header: Header,
     /// The number of lines at the start that are ignored.
     pub skipped_lines: usize,
+}
+
+/// What happens to the spaces around a cell, outside its quotes.
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub enum Spaces {
+    Keep,
+    Trim,
 }
 
 /// Where the names of the columns come from.
@@ -42,7 +55,10 @@ impl Default for Dialect {
             separator: None,
             quote: Some(b'"'),
             escape: None,
+            has_backslash_escapes: false,
+            spaces: None,
             comment: None,
+            skips_lone_comments: true,
             header: Header::InFile,
             skipped_lines: 0,
         }
@@ -52,8 +68,16 @@ impl Default for Dialect {
 /// What the start of a file has shown.
 #[derive(Clone, Copy)]
 pub enum Layout {
-    Header { separator: u8, rows_above: usize },
-    NoHeader { separator: u8, columns: usize },
+    Header {
+        separator: u8,
+        rows_above: usize,
+        /// Whether the header has a space after each separator.
+        is_padded: bool,
+    },
+    NoHeader {
+        separator: u8,
+        columns: usize,
+    },
 }
 
 /// How much a row looks like the header. Fields are compared in order, and the greatest score wins.
@@ -116,12 +140,18 @@ fn find_header(
                     Layout::Header {
                         separator,
                         rows_above,
+                        is_padded: is_padded(&reader),
                     },
                 ));
             }
         }
     }
     Ok(best.ok_or("the file is empty")?.1)
+}
+
+fn is_padded(header: &Reader) -> bool {
+    let mut names = header.fields().skip(1).filter(|name| !name.is_empty()).peekable();
+    names.peek().is_some() && names.all(|name| name.starts_with(' '))
 }
 
 /// Finds the separator that gives the most rows their number of `columns`, which by default is the commonest.

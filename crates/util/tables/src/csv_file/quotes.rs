@@ -1,11 +1,25 @@
 //! Follows the quoting of a CSV stream, for what the `csv` crate does not do: it accepts text after a closing
-//! quote, counts only line feeds, and has no limits.
+//! quote, counts only line feeds, has no limits, and knows no spaces or backslashes outside quotes.
 
-use super::layout::Dialect;
+use super::layout::{Dialect, Spaces};
+
+/// What RFC 4180 does not allow in a row.
+#[derive(Clone, Copy, Default)]
+pub struct Oddities {
+    /// Text follows a closing quote, which may then have swallowed other rows.
+    pub stray_quote: bool,
+    /// Only spaces precede a quote in its cell.
+    pub padded_quote: bool,
+}
+
+/// More than any row may have, so that a cell which keeps them is refused.
+const HELD_SPACES_MAX: usize = 128 << 20;
 
 #[derive(Clone, Copy, PartialEq, Eq)]
 enum State {
     CellStart,
+    /// After the spaces at the start of a cell.
+    Padding,
     Unquoted,
     Quoted,
     /// After the escape character in a quoted cell.
@@ -20,6 +34,8 @@ pub struct Quotes {
     separator: u8,
     quote: Option<u8>,
     escape: Option<u8>,
+    has_backslash_escapes: bool,
+    trims: bool,
     comment: Option<u8>,
     lines_to_skip: usize,
     is_at_row_start: bool,
@@ -27,6 +43,9 @@ pub struct Quotes {
     has_line_feeds: bool,
     /// Whether the last byte was a CR that only ends its row if a LF follows.
     holds_return: bool,
+    /// The spaces that are dropped if their cell ends after them.
+    held_spaces: usize,
+    is_after_backslash: bool,
     state: State,
     offset: u64,
     /// The number of separators outside quotes, since the owner last reset it.
@@ -35,6 +54,9 @@ pub struct Quotes {
     pub rows: u64,
     /// The offsets at which text followed a closing quote.
     strays: Vec<u64>,
+    padded_quotes: Vec<u64>,
+    /// The offsets of the line feeds that have become escapes.
+    escaped_line_feeds: Vec<u64>,
 }
 
 impl Quotes {
@@ -43,16 +65,22 @@ impl Quotes {
             separator,
             quote: dialect.quote,
             escape: dialect.escape,
+            has_backslash_escapes: dialect.has_backslash_escapes,
+            trims: dialect.spaces == Some(Spaces::Trim),
             comment: dialect.comment,
             lines_to_skip: dialect.skipped_lines,
             is_at_row_start: true,
             has_line_feeds: false,
             holds_return: false,
+            held_spaces: 0,
+            is_after_backslash: false,
             state: State::CellStart,
             offset: 0,
             separators: 0,
             rows: 0,
             strays: Vec::new(),
+            padded_quotes: Vec::new(),
+            escaped_line_feeds: Vec::new(),
         }
     }
 
@@ -78,6 +106,13 @@ impl Quotes {
             }
             if byte == b'\r' && self.quote.is_none() && self.has_line_feeds {
                 self.holds_return = true;
+                continue;
+            }
+
+            if self.trims && self.is_trimmed(byte, &mut scanned) {
+                continue;
+            }
+            if self.has_backslash_escapes && self.is_escaped(byte, &mut scanned) {
                 continue;
             }
 
@@ -112,6 +147,41 @@ impl Quotes {
         !ends_line
     }
 
+    /// Returns whether `byte` is a space that is dropped, or held back.
+    fn is_trimmed(&mut self, byte: u8, scanned: &mut Vec<u8>) -> bool {
+        let is_padding = byte == b' ' && byte != self.separator;
+        if is_padding && !matches!(self.state, State::Quoted | State::Escaped) {
+            self.held_spaces = (self.held_spaces + 1).min(HELD_SPACES_MAX);
+            return true;
+        }
+
+        let spaces = std::mem::take(&mut self.held_spaces);
+        if self.state != State::CellStart && ![self.separator, b'\n', b'\r'].contains(&byte) {
+            for _ in 0..spaces {
+                self.advance(b' ');
+                scanned.push(b' ');
+            }
+        }
+        false
+    }
+
+    /// Replaces a separator or line feed after a backslash by its code, which the parser takes for text.
+    fn is_escaped(&mut self, byte: u8, scanned: &mut Vec<u8>) -> bool {
+        let is_after_backslash = self.is_after_backslash;
+        self.is_after_backslash = byte == b'\\' && !is_after_backslash;
+        if !is_after_backslash || ![self.separator, b'\n'].contains(&byte) {
+            return false;
+        }
+
+        if byte == b'\n' {
+            self.escaped_line_feeds.push(self.offset);
+        }
+        let code = format!("x{byte:02x}");
+        self.offset += code.len() as u64;
+        scanned.extend(code.bytes());
+        true
+    }
+
     fn advance(&mut self, byte: u8) {
         let is_quote = Some(byte) == self.quote;
         self.state = match (self.state, byte) {
@@ -129,12 +199,30 @@ impl Quotes {
                 self.strays.push(self.offset);
                 State::Unquoted
             }
+            (State::CellStart | State::Padding, b' ') => State::Padding,
+            (State::Padding, _) if is_quote => {
+                self.padded_quotes.push(self.offset);
+                State::Unquoted
+            }
             _ => State::Unquoted,
         };
         self.offset += 1;
     }
 
-    pub fn take_strays_before(&mut self, offset: u64) -> bool {
-        self.strays.extract_if(.., |stray| *stray < offset).count() > 0
+    pub fn take_oddities_before(&mut self, offset: u64) -> Oddities {
+        Oddities {
+            stray_quote: take_before(&mut self.strays, offset) > 0,
+            padded_quote: take_before(&mut self.padded_quotes, offset) > 0,
+        }
     }
+
+    pub fn take_escaped_line_feeds_before(&mut self, offset: u64) -> u64 {
+        take_before(&mut self.escaped_line_feeds, offset) as u64
+    }
+}
+
+fn take_before(offsets: &mut Vec<u64>, end: u64) -> usize {
+    offsets
+        .drain(..offsets.partition_point(|offset| *offset < end))
+        .len()
 }

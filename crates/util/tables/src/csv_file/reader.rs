@@ -8,39 +8,44 @@ use std::sync::Arc;
 
 use csv::{ByteRecord, StringRecord, Terminator};
 
-use super::layout::{Dialect, Header, Layout};
-use super::utf8_stream::{CELLS_MAX, Source, Utf8Stream};
+use super::layout::{Dialect, Header, Layout, Spaces};
+use super::quotes::Oddities;
+use super::row_stream::{CELLS_MAX, RowStream};
+use crate::decoding::{Source, decoded};
 
 /// The header must end within this many bytes.
 const START_BYTES_MAX: u64 = 1 << 20;
 
 pub struct Reader {
-    csv: csv::Reader<Utf8Stream>,
+    csv: csv::Reader<RowStream>,
     /// The current record. `None` only while the next one is being read.
     record: Option<StringRecord>,
     dialect: Dialect,
     layout: Layout,
     pub names: Vec<String>,
-    /// Whether the header has a space after each separator, in which case spaces around cells are trimmed.
-    is_padded: bool,
+    /// The first line above the header that has enough cells to be a row.
+    pub row_above_header: Option<u64>,
     /// The first line of the current record, counted from 1.
     pub line: u64,
-    /// The lines so far that ended with a bare CR inside quotes, which the parser does not count.
-    quoted_returns: u64,
-    /// Whether the current record is valid Unicode. If not, it is read as Latin-1.
+    /// The lines so far that the parser does not count: those that ended with a bare CR inside quotes, or a backslash.
+    uncounted_lines: u64,
+    /// Whether the current record is valid Unicode. If not, its other bytes appear as escapes such as `\xfc`.
     pub is_unicode: bool,
-    /// Whether text follows a closing quote in the current record, which may then have swallowed other rows.
-    pub has_stray_quote: bool,
+    pub oddities: Oddities,
     /// Each kind of text that was left out, with its first line and its number of rows.
     omissions: BTreeMap<&'static str, (u64, u64)>,
 }
 
 impl Reader {
     pub fn open(path: &Path, is_expected: impl Fn(&str) -> bool) -> Result<Self, String> {
-        Self::new(open_file(path)?, &Dialect::default(), is_expected)
+        let reader = Self::new(open_file(path)?, &Dialect::default(), is_expected)?;
+        if !reader.is_unicode || reader.text().contains(&0) {
+            return Err("the header is not in UTF-8; save the file as \"CSV UTF-8\"".to_owned());
+        }
+        Ok(reader)
     }
 
-    /// Reads up to the first row. The header is the first row with the most names that `is_expected` accepts.
+    /// Reads the UTF-8 in `source` up to the first row. The header is the first row with the most names that `is_expected` accepts.
     pub fn new(
         mut source: Source,
         dialect: &Dialect,
@@ -59,7 +64,7 @@ impl Reader {
                 separator,
                 columns: 0,
             };
-            Self::at_start(Box::new(start.clone()), dialect, layout)
+            Ok(Self::at_start(Box::new(start.clone()), dialect, layout))
         };
         let layout = Layout::detect(dialect, &open_start, is_expected)?;
         Self::before_first_row(Box::new(start.chain(source)), dialect, layout)
@@ -70,9 +75,13 @@ impl Reader {
         Self::before_first_row(open_file(path)?, &self.dialect, self.layout)
     }
 
-    fn at_start(source: Source, dialect: &Dialect, layout: Layout) -> Result<Self, String> {
-        let stream =
-            Utf8Stream::new(source, dialect, layout.separator()).map_err(|error| error.to_string())?;
+    fn at_start(source: Source, dialect: &Dialect, layout: Layout) -> Self {
+        let mut dialect = dialect.clone();
+        if matches!(layout, Layout::Header { is_padded: true, .. }) {
+            dialect.spaces.get_or_insert(Spaces::Trim);
+        }
+
+        let stream = RowStream::new(source, &dialect, layout.separator());
         let csv = csv::ReaderBuilder::new()
             .delimiter(layout.separator())
             .quoting(dialect.quote.is_some())
@@ -83,23 +92,23 @@ impl Reader {
             .flexible(true)
             .from_reader(stream);
 
-        Ok(Self {
+        Self {
             csv,
             record: None,
-            dialect: dialect.clone(),
+            dialect,
             layout,
             names: Vec::new(),
-            is_padded: false,
+            row_above_header: None,
             line: 0,
-            quoted_returns: 0,
+            uncounted_lines: 0,
             is_unicode: true,
-            has_stray_quote: false,
+            oddities: Oddities::default(),
             omissions: BTreeMap::new(),
-        })
+        }
     }
 
     fn before_first_row(source: Source, dialect: &Dialect, layout: Layout) -> Result<Self, String> {
-        let reader = Self::at_start(source, dialect, layout)?;
+        let reader = Self::at_start(source, dialect, layout);
         let names = match (layout, &dialect.header) {
             (Layout::Header { rows_above, .. }, _) => return Self::below_header(reader, rows_above),
             (_, Header::Given(names)) => names.clone(),
@@ -111,10 +120,13 @@ impl Reader {
     }
 
     fn below_header(mut reader: Self, rows_above_header: usize) -> Result<Self, String> {
+        // The line, the number of cells, and whether it reads like a title.
+        let mut above = Vec::new();
         for _ in 0..rows_above_header {
             reader.read_record()?;
             if !reader.field(0).starts_with("sep=") {
                 reader.note_omission("text above the header");
+                above.push((reader.line, reader.cells(), reader.looks_like_title()));
             }
         }
         reader.read_record()?;
@@ -123,22 +135,24 @@ impl Reader {
         while names.last().is_some_and(String::is_empty) {
             names.pop();
         }
-        let is_padded = names.len() > 1
-            && reader
-                .fields()
-                .take(names.len())
-                .skip(1)
-                .all(|name| name.starts_with(' '));
-
         if reader.fields().any(|name| name != name.trim()) {
             reader.note_omission("the spaces around the names of columns");
         }
 
+        let row = above
+            .into_iter()
+            .find(|(_, cells, is_title)| names.len() == 1 || (*cells >= names.len() && !is_title));
         Ok(Self {
             names,
-            is_padded,
+            row_above_header: row.map(|(line, ..)| line),
             ..reader
         })
+    }
+
+    /// Returns whether the row is a comment, or a few words that a spreadsheet has padded with empty cells.
+    fn looks_like_title(&self) -> bool {
+        let is_alone = self.fields().skip(1).all(|cell| cell.trim().is_empty());
+        self.field(0).starts_with("# ") || (is_alone && self.field(0).trim().contains(' '))
     }
 
     /// Moves to the next row that is neither blank nor a comment, and returns whether there is one.
@@ -159,18 +173,12 @@ impl Reader {
     /// Like [`advance`](Self::advance), but accepts a row that [is too long](Self::is_long).
     pub fn advance_to_any_width(&mut self) -> Result<bool, String> {
         while self.read_record()? {
-            if self.names.len() > 1 && self.looks_like_comment() {
+            if self.dialect.skips_lone_comments && self.names.len() > 1 && self.looks_like_comment() {
                 self.note_omission("a comment");
                 continue;
             }
             if self.line == 1 && self.text().len() == "sep=,".len() && self.text().starts_with(b"sep=") {
                 continue;
-            }
-
-            if self.is_padded {
-                self.note_omission(
-                    "the spaces and quotes around cells, because the header has such spaces too",
-                );
             }
             return Ok(true);
         }
@@ -178,12 +186,12 @@ impl Reader {
     }
 
     /// Returns whether the row is one cell that starts like a comment, or like the fence of a Markdown block.
-    pub(super) fn looks_like_comment(&self) -> bool {
+    pub fn looks_like_comment(&self) -> bool {
         self.cells() == 1 && (self.field(0).starts_with('#') || self.field(0).starts_with("```"))
     }
 
     /// Records that `what` is left out of the current row.
-    pub fn note_omission(&mut self, what: &'static str) {
+    fn note_omission(&mut self, what: &'static str) {
         let (_, rows) = self.omissions.entry(what).or_insert((self.line, 0));
         *rows += 1;
     }
@@ -198,21 +206,8 @@ impl Reader {
 
     /// Returns a cell of the current row, or an empty string if the row ends before it.
     pub fn field(&self, column: usize) -> &str {
-        let field = self
-            .record
-            .as_ref()
-            .and_then(|record| record.get(column))
-            .unwrap_or_default();
-        if !self.is_padded {
-            return field;
-        }
-
-        // The parser does not recognize a quote after a space.
-        let field = field.trim_matches(' ');
-        let quote = self.dialect.quote.map(char::from);
-        quote
-            .and_then(|quote| field.strip_prefix(quote)?.strip_suffix(quote))
-            .unwrap_or(field)
+        let record = self.record.as_ref();
+        record.and_then(|record| record.get(column)).unwrap_or_default()
     }
 
     /// Returns the current row as the file has it, without its line end.
@@ -251,7 +246,7 @@ impl Reader {
             .any(|cell| !cell.trim().is_empty())
     }
 
-    pub(super) fn fields(&self) -> impl Iterator<Item = &str> {
+    pub fn fields(&self) -> impl Iterator<Item = &str> {
         self.record.iter().flatten()
     }
 
@@ -274,11 +269,15 @@ impl Reader {
 
             self.locate_record(&bytes)?;
             let end = self.bytes_read();
-            self.has_stray_quote = self.csv.get_mut().quotes.take_strays_before(end);
+            self.oddities = self.csv.get_mut().quotes.take_oddities_before(end);
+            self.uncounted_lines += self.csv.get_mut().quotes.take_escaped_line_feeds_before(end);
 
             let record = StringRecord::from_byte_record(bytes);
             self.is_unicode = record.is_ok();
-            let record = record.unwrap_or_else(|error| error.into_byte_record().iter().map(decode).collect());
+            let record = record.unwrap_or_else(|error| {
+                let cells = error.into_byte_record();
+                cells.iter().map(escaped).collect()
+            });
             let is_blank = record.as_slice().trim_start().is_empty();
             if is_blank && !record.as_slice().is_empty() {
                 self.note_omission("a row of only white space");
@@ -294,9 +293,9 @@ impl Reader {
     fn locate_record(&mut self, record: &ByteRecord) -> Result<(), String> {
         // A record's position includes the empty lines before it, so count back from its end instead.
         let inner_line_feeds = record.as_slice().iter().filter(|byte| **byte == b'\n').count();
-        self.line = self.csv.position().line() + self.quoted_returns - inner_line_feeds as u64;
+        self.line = self.csv.position().line() + self.uncounted_lines - inner_line_feeds as u64;
         let after_returns = record.as_slice().split(|byte| *byte == b'\r').skip(1);
-        self.quoted_returns += after_returns.filter(|rest| !rest.starts_with(b"\n")).count() as u64;
+        self.uncounted_lines += after_returns.filter(|rest| !rest.starts_with(b"\n")).count() as u64;
 
         if self.csv.get_ref().is_cut {
             let limit = self.csv.get_ref().row_bytes_max;
@@ -312,16 +311,13 @@ impl Reader {
 }
 
 fn open_file(path: &Path) -> Result<Source, String> {
-    Ok(Box::new(File::open(path).map_err(|error| error.to_string())?))
+    let text = File::open(path).and_then(|file| decoded(Box::new(file), encoding_rs::UTF_8));
+    text.map_err(|error| error.to_string())
 }
 
-/// Decodes UTF-8, falling back to Latin-1. Excel's plain CSV uses a Windows code page. Latin-1 is right for
-/// most of western Europe, and keeps distinct strings distinct everywhere else.
-fn decode(bytes: &[u8]) -> String {
-    match str::from_utf8(bytes) {
-        Ok(text) => text.to_owned(),
-        Err(_) => bytes.iter().copied().map(char::from).collect(),
-    }
+/// Keeps distinct cells distinct, without a guess at their encoding.
+fn escaped(cell: &[u8]) -> String {
+    str::from_utf8(cell).map_or_else(|_| cell.escape_ascii().to_string(), str::to_owned)
 }
 
 #[cfg(test)]

@@ -11,8 +11,8 @@ use crate::Value;
 use crate::frame::Kind;
 
 /// Kept small, because a batch keeps its values' pages in memory and copies the values that it converts.
-const BATCH_ROWS: usize = 64;
-const DAY_NS: i128 = 86_400_000_000_000;
+pub const BATCH_ROWS: usize = 64;
+pub const DAY_NS: i128 = 86_400_000_000_000;
 const UUID_HYPHENS: [usize; 4] = [8, 13, 18, 23];
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -28,9 +28,18 @@ pub enum Meaning {
         scale: i32,
     },
     Float,
+    /// Text, or any other bytes.
     Text,
+    Json,
     Uuid,
+    Float16,
+    Interval,
+    Date,
     Timestamp {
+        unit_ns: i128,
+        is_utc: bool,
+    },
+    Time {
         unit_ns: i128,
     },
     Duration {
@@ -41,7 +50,7 @@ pub enum Meaning {
 impl Meaning {
     /// Determines a column's meaning from its logical type, or from the converted type that older writers
     /// use.
-    pub fn of(column: &ColumnDescriptor) -> Option<Self> {
+    pub fn of(column: &ColumnDescriptor) -> Self {
         use ConvertedType as Converted;
 
         let types = (
@@ -49,20 +58,30 @@ impl Meaning {
             column.converted_type(),
             column.physical_type(),
         );
-        let meaning = match types {
+        match types {
             (Some(LogicalType::Unknown), ..) => Self::Null,
             (Some(LogicalType::Uuid), ..) => Self::Uuid,
             (Some(LogicalType::Timestamp(timestamp)), ..) => Self::Timestamp {
                 unit_ns: in_ns(&timestamp.unit),
+                is_utc: timestamp.is_adjusted_to_u_t_c,
             },
-            (Some(LogicalType::Time(time)), ..) => Self::Duration {
+            (Some(LogicalType::Time(time)), ..) => Self::Time {
                 unit_ns: in_ns(&time.unit),
             },
-            (_, Converted::TIMESTAMP_MILLIS, _) => Self::Timestamp { unit_ns: 1_000_000 },
-            (_, Converted::TIMESTAMP_MICROS, _) => Self::Timestamp { unit_ns: 1_000 },
-            (_, Converted::TIME_MILLIS, _) => Self::Duration { unit_ns: 1_000_000 },
-            (_, Converted::TIME_MICROS, _) => Self::Duration { unit_ns: 1_000 },
-            (_, Converted::DATE, _) => Self::Timestamp { unit_ns: DAY_NS },
+            (_, Converted::TIMESTAMP_MILLIS, _) => Self::Timestamp {
+                unit_ns: 1_000_000,
+                is_utc: true,
+            },
+            (_, Converted::TIMESTAMP_MICROS, _) => Self::Timestamp {
+                unit_ns: 1_000,
+                is_utc: true,
+            },
+            (_, Converted::TIME_MILLIS, _) => Self::Time { unit_ns: 1_000_000 },
+            (_, Converted::TIME_MICROS, _) => Self::Time { unit_ns: 1_000 },
+            (_, Converted::DATE, _) => Self::Date,
+            (_, Converted::JSON, _) => Self::Json,
+            (_, Converted::INTERVAL, _) => Self::Interval,
+            (Some(LogicalType::Float16), ..) => Self::Float16,
             (_, Converted::DECIMAL, _) => Self::Decimal {
                 scale: column.type_scale(),
             },
@@ -70,12 +89,13 @@ impl Meaning {
             (_, Converted::UINT_64, _) => Self::Unsigned { bits: 64 },
             (.., Type::BOOLEAN) => Self::Bool,
             (.., Type::INT32 | Type::INT64) => Self::Signed,
-            (.., Type::INT96) => Self::Timestamp { unit_ns: 1 },
+            (.., Type::INT96) => Self::Timestamp {
+                unit_ns: 1,
+                is_utc: false,
+            },
             (.., Type::FLOAT | Type::DOUBLE) => Self::Float,
-            (.., Type::BYTE_ARRAY) => Self::Text,
-            (.., Type::FIXED_LEN_BYTE_ARRAY) => return None,
-        };
-        Some(meaning)
+            (.., Type::BYTE_ARRAY | Type::FIXED_LEN_BYTE_ARRAY) => Self::Text,
+        }
     }
 
     pub const fn kind(self) -> Option<Kind> {
@@ -83,8 +103,8 @@ impl Meaning {
             Self::Bool => Some(Kind::Bool),
             Self::Signed | Self::Unsigned { .. } | Self::Decimal { scale: 0 } => Some(Kind::Int),
             Self::Float | Self::Decimal { .. } => Some(Kind::Float),
-            Self::Text | Self::Uuid => Some(Kind::Text),
-            Self::Null | Self::Timestamp { .. } | Self::Duration { .. } => None,
+            Self::Text | Self::Json | Self::Uuid => Some(Kind::Text),
+            _ => None,
         }
     }
 
@@ -93,8 +113,9 @@ impl Meaning {
             // Parquet stores unsigned integers in signed types, so the sign extension must be undone.
             Self::Unsigned { bits } => Value::Int(integer & ((1 << bits) - 1)),
             Self::Decimal { scale: scale @ 1.. } => return Stored::Text(format!("{integer}e-{scale}")),
-            Self::Timestamp { unit_ns } => Value::Timestamp(integer * unit_ns),
-            Self::Duration { unit_ns } => Value::Duration(integer * unit_ns),
+            Self::Date => Value::Timestamp(integer * DAY_NS),
+            Self::Timestamp { unit_ns, .. } => Value::Timestamp(integer * unit_ns),
+            Self::Time { unit_ns } | Self::Duration { unit_ns } => Value::Duration(integer * unit_ns),
             _ => Value::Int(integer),
         })
     }
@@ -109,13 +130,7 @@ impl Meaning {
                     Err(_) => Stored::Text(integer.to_string()),
                 }
             }
-            Self::Uuid => {
-                let mut text = format!("{:032x}", BigUint::from_bytes_be(bytes));
-                for index in UUID_HYPHENS {
-                    text.insert(index, '-');
-                }
-                Stored::Text(text)
-            }
+            Self::Uuid => Stored::Text(uuid(bytes)),
             _ => match str::from_utf8(bytes) {
                 Ok(text) => Stored::Text(text.to_owned()),
                 // Escaping keeps distinct binary keys distinct.
@@ -123,6 +138,14 @@ impl Meaning {
             },
         }
     }
+}
+
+pub fn uuid(bytes: &[u8]) -> String {
+    let mut text = format!("{:032x}", BigUint::from_bytes_be(bytes));
+    for index in UUID_HYPHENS {
+        text.insert(index, '-');
+    }
+    text
 }
 
 fn in_ns(unit: &TimeUnit) -> i128 {

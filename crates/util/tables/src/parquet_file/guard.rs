@@ -7,8 +7,9 @@ use std::io::{Read, Seek, SeekFrom};
 use std::panic::{self, AssertUnwindSafe};
 use std::sync::Once;
 
+use parquet::basic::CompressionCodec;
 use parquet::errors::ParquetError;
-use parquet::file::reader::SerializedFileReader;
+use parquet::file::reader::{FileReader, SerializedFileReader};
 
 /// Bounds the nesting depth, which cannot exceed the number of elements. Real tables have a few hundred
 /// columns.
@@ -57,6 +58,20 @@ pub fn open(mut file: File) -> Result<SerializedFileReader<File>, ParquetError> 
         .stack_size(STACK_BYTES)
         .spawn(|| catch(|| SerializedFileReader::new(file)))?;
     thread.join().expect("the thread catches its panics")
+}
+
+/// Fails if the library was built without the codec of the column `leaf`.
+pub fn check_compression(file: &SerializedFileReader<File>, leaf: usize) -> Result<(), String> {
+    for group in file.metadata().row_groups() {
+        let codec = group.columns().get(leaf).map(|chunk| chunk.compression_codec());
+        if let Some(codec @ (CompressionCodec::BROTLI | CompressionCodec::LZO)) = codec {
+            let codec = format!("{codec:?}").to_lowercase();
+            return Err(format!(
+                "the file is compressed with {codec}; allowed: zstd, snappy, gzip, lz4, none"
+            ));
+        }
+    }
+    Ok(())
 }
 
 /// Returns the length of the schema list, which follows the version in the footer. Any other damage to the

@@ -3,12 +3,12 @@
 
 use std::fs::File;
 
-use parquet::basic::CompressionCodec;
 use parquet::errors::ParquetError;
 use parquet::file::metadata::KeyValue;
 use parquet::file::reader::{FileReader, SerializedFileReader};
 
 use super::column::{Cursor, Meaning};
+use super::range_index::RangeIndex;
 use super::{arrow_schema, guard};
 use crate::Value;
 use crate::frame::{Kind, Metadata};
@@ -19,6 +19,7 @@ pub struct Reader {
     selected: Vec<Selected>,
     /// One entry per column, `None` unless it is selected.
     cursors: Vec<Option<Cursor>>,
+    /// Exposed as the last column.
     range_index: Option<RangeIndex>,
     next_group: usize,
     rows_left_in_group: i64,
@@ -31,13 +32,6 @@ struct Selected {
     /// The index among the leaf columns. A nested column has several.
     leaf: usize,
     meaning: Meaning,
-}
-
-/// A pandas `RangeIndex`, which is stored only in the metadata. It is exposed as the last column.
-struct RangeIndex {
-    name: String,
-    start: i64,
-    step: i64,
 }
 
 impl Reader {
@@ -57,7 +51,7 @@ impl Reader {
             row: 0,
         };
 
-        if let Some(index) = reader.find_range_index() {
+        if let Some(index) = RangeIndex::of(reader.file.metadata().file_metadata()) {
             reader.names.push(index.name.clone());
             reader.range_index = Some(index);
         }
@@ -90,21 +84,8 @@ impl Reader {
                      timestamps, durations"
                 )
             })?;
-            self.check_compression(selected.leaf)?;
+            guard::check_compression(&self.file, selected.leaf)?;
             self.selected.push(selected);
-        }
-        Ok(())
-    }
-
-    fn check_compression(&self, leaf: usize) -> Result<(), String> {
-        for group in self.file.metadata().row_groups() {
-            let codec = group.columns().get(leaf).map(|chunk| chunk.compression_codec());
-            if let Some(codec @ (CompressionCodec::BROTLI | CompressionCodec::LZO)) = codec {
-                let codec = format!("{codec:?}").to_lowercase();
-                return Err(format!(
-                    "the file is compressed with {codec}; allowed: zstd, snappy, gzip, lz4, none"
-                ));
-            }
         }
         Ok(())
     }
@@ -144,33 +125,9 @@ impl Reader {
     pub fn value(&self, column: usize) -> Value<'_> {
         match (self.cursors.get(column), &self.range_index) {
             (Some(Some(cursor)), _) => cursor.value(),
-            (None, Some(index)) => {
-                Value::Int(i128::from(index.start) + i128::from(index.step) * (i128::from(self.row) - 1))
-            }
+            (None, Some(index)) => Value::Int(index.at(self.row)),
             _ => Value::Null,
         }
-    }
-
-    /// Returns the range index in pandas's metadata, if it has a name that no column has.
-    fn find_range_index(&self) -> Option<RangeIndex> {
-        let pandas: serde_json::Value = serde_json::from_str(self.metadata_value("pandas")?).ok()?;
-        let index = pandas.pointer("/index_columns/0")?;
-
-        let name = index["name"]
-            .as_str()
-            .filter(|name| self.names.iter().all(|other| other != name))?;
-        let start = index["start"].as_i64()?;
-        let stop = index["stop"].as_i64()?;
-        let step = index["step"].as_i64()?;
-
-        // Another program may have removed rows but kept the metadata.
-        let rows = stop.abs_diff(start).div_ceil(step.unsigned_abs().max(1));
-        let covers_all_rows = i64::try_from(rows) == Ok(self.file.metadata().file_metadata().num_rows());
-        covers_all_rows.then(|| RangeIndex {
-            name: name.to_owned(),
-            start,
-            step,
-        })
     }
 
     fn begin_group(&mut self) -> Result<(), ParquetError> {
@@ -208,8 +165,12 @@ impl Reader {
             return None;
         }
 
+        let mut meaning = Meaning::of(&stored);
+        if matches!(meaning, Meaning::Float16 | Meaning::Interval) {
+            return None;
+        }
+
         // Only the Arrow schema distinguishes durations from plain integers.
-        let mut meaning = Meaning::of(&stored)?;
         if meaning == Meaning::Signed
             && let Some(arrow) = self.metadata_value(arrow_schema::KEY)
             && let Some(unit_ns) = arrow_schema::duration_unit_ns(arrow, column)

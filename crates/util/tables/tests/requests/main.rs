@@ -61,7 +61,7 @@ fn the_layout_of_a_csv_file_changes_no_request() {
     for byte_order in [u16::to_be_bytes, u16::to_le_bytes] {
         let marked = utf16(CLEAN, byte_order);
         assert_eq!(read(&marked), Ok(expected()));
-        assert_eq!(read(&marked[2..]), Ok(expected()));
+        assert!(read(&marked[2..]).unwrap_err().contains("not in UTF-8"));
     }
 }
 
@@ -132,7 +132,10 @@ fn keys_stay_as_they_are_in_every_encoding() {
             keys
         );
     }
-    assert_eq!(read(b"time,key,kind\n0,M\xfcller,get").unwrap()[0].1, "Müller");
+    assert_eq!(
+        read(b"time,key,kind\n0,M\xfcller,get").unwrap()[0].1,
+        r"M\xfcller"
+    );
 }
 
 #[test]
@@ -218,8 +221,8 @@ fn ambiguous_or_damaged_input_is_rejected_with_its_cause() {
             "both `time` and `time_ms` could be the time column",
         ),
         (
-            "PK\u{3}\u{4}".into(),
-            "it is a spreadsheet workbook; save the sheet as \"CSV UTF-8\"",
+            "PK\u{3}\u{4}xl/workbook.xml".into(),
+            "the file is a spreadsheet workbook; save the sheet as \"CSV UTF-8\"",
         ),
         (String::new(), "a.csv: cannot read it: the file is empty"),
     ] {

@@ -7,8 +7,12 @@
 //!
 //! For example, the file has `old`, and a faulty application ran from time 100 to 200. A key that was last
 //! overwritten at 150 gets `old` back. One that was last overwritten at 50 or at 300 keeps its value.
+//!
+//! An interrupted request can leave a write on a node that then stays down, where a repeated one cannot see it.
+//! Both writes must count as one when that node returns. So each key gets a single write, whose dots or request ID
+//! depend only on the line and on the state that it replaces.
 
-mod repeats;
+mod plain;
 #[cfg(test)]
 mod tests;
 
@@ -16,37 +20,35 @@ use cartwheel_core::bucket::EffectiveProps;
 use cartwheel_core::datatype::{DataType, Kind, Op};
 use cartwheel_core::id::RequestId;
 use cartwheel_core::time::WallTime;
-use cartwheel_core::version::{Context, Expiry, Policy, Siblings, Value, Version};
+use cartwheel_core::version::{Expiry, Policy, Siblings, Value, Version};
 use cartwheel_core::{Answer, ClientOp, WriteOptions};
-use cartwheel_riak::content::Content;
 use cartwheel_riak::datatype::edit::{self, Unreachable};
 use cartwheel_riak::datatype::kind_of;
-use serde::de::IgnoredAny;
 use serde::{Deserialize, Serialize};
 
-pub(crate) use self::repeats::LinesOfKey;
 use super::KeyLine;
 
 /// A rewritten value gets its expiry as a time to live, so the two can differ by the time that a put takes.
 const EXPIRY_TOLERANCE_US: u64 = 60_000_000;
 
-/// `POST /cartwheel/data/replace`. The lines of one key take effect in order.
+/// `POST /cartwheel/data/replace`. No two lines may have the same key.
 #[derive(Clone, Debug, Default, Serialize, Deserialize)]
 #[serde(default, deny_unknown_fields)]
 pub struct ReplaceRequest {
     pub lines: Vec<KeyLine>,
-    /// Whether only the values and content types of the lines have a meaning.
+    /// Whether the lines are from plain data, so that their dots and times have no meaning.
     pub plain: bool,
     /// Restricts the request to keys that were last written in this time.
     pub window: Option<Window>,
     /// Whether a key without a tombstone counts as deleted within the window.
     pub undelete: bool,
     pub dry_run: bool,
-    /// A random number that stays the same if the request is repeated.
+    /// A random number, which a node of 0.1.5 needs for its request IDs.
     pub nonce: u64,
-    /// See [`ImportRequest::repeats_keys`](super::ImportRequest::repeats_keys).
+    /// Must be set if a plain line states more than a value and its content type. A node of 0.1.5, which would drop
+    /// the rest, then refuses the request.
     #[serde(skip_serializing_if = "std::ops::Not::not")]
-    pub repeats_keys: bool,
+    pub has_details: bool,
 }
 
 /// A period in microseconds since the Unix epoch, including both ends.
@@ -77,27 +79,36 @@ pub enum ReplaceOutcome {
     Refused(String),
 }
 
+#[derive(Debug, PartialEq, Eq)]
+pub(crate) enum Write {
+    /// The first versions of a missing key.
+    Create(Siblings),
+    Replace(Box<ClientOp>),
+}
+
 /// One line of a request.
-struct Replacement<'a> {
-    request: &'a ReplaceRequest,
-    file: &'a Siblings,
+pub(crate) struct Replacement<'a> {
+    pub request: &'a ReplaceRequest,
+    pub file: &'a Siblings,
+    /// Identifies the content of `file`.
+    pub fingerprint: u128,
     /// The response to a get of the key.
-    held: &'a Answer,
-    props: &'a EffectiveProps,
-    now: WallTime,
+    pub held: &'a Answer,
+    pub props: &'a EffectiveProps,
+    pub now: WallTime,
 }
 
 impl Replacement<'_> {
-    /// Returns the outcome, and the writes that bring it about if they succeed one after another.
-    fn plan(&self) -> (ReplaceOutcome, Vec<ClientOp>) {
+    /// Returns the outcome, and the write that brings it about.
+    pub fn plan(&self) -> (ReplaceOutcome, Option<Write>) {
         let file = self.file.expired(self.now);
         if !file.is_found() {
-            let needs_replacing = self.held.siblings.is_found() && self.outside_window(&[]).is_none();
+            let needs_replacing = self.held.siblings.is_found() && self.outside_window().is_none();
             if needs_replacing {
                 let why = "its value in the file has expired, so you may want to delete it";
-                return (ReplaceOutcome::Failed(why.into()), Vec::new());
+                return (ReplaceOutcome::Failed(why.into()), None);
             }
-            return (ReplaceOutcome::Expired, Vec::new());
+            return (ReplaceOutcome::Expired, None);
         }
 
         let held = shown(self.held.clone());
@@ -106,35 +117,27 @@ impl Replacement<'_> {
         if self.is_same(&held, &wanted) {
             let is_from_file = self.request.plain || state.is_same_set(&file);
             if is_from_file || self.is_same(&held, file.versions()) {
-                return (ReplaceOutcome::Unchanged, Vec::new());
+                return (ReplaceOutcome::Unchanged, None);
             }
             // The key differs from the file only by writes from before the window.
-            return (ReplaceOutcome::Earlier, Vec::new());
+            return (ReplaceOutcome::Earlier, None);
         }
 
-        if let Some(outcome) = self.outside_window(&wanted) {
-            return (outcome, Vec::new());
+        if let Some(outcome) = self.outside_window() {
+            return (outcome, None);
         }
 
-        match self.writes(&state, &held, &wanted) {
-            Ok(writes) if self.held.siblings.is_found() => (ReplaceOutcome::Replaced, writes),
-            Ok(writes) => (ReplaceOutcome::Created, writes),
-            Err(why) => (ReplaceOutcome::Failed(why), Vec::new()),
+        match self.write(&state, &held, &wanted) {
+            Ok(write) if self.held.siblings.is_found() => (ReplaceOutcome::Replaced, Some(write)),
+            Ok(write) => (ReplaceOutcome::Created, Some(write)),
+            Err(why) => (ReplaceOutcome::Failed(why), None),
         }
     }
 
     /// Returns the state that the key should have. `held` are the values that clients see now.
     fn wanted_state(&self, file: &Siblings, held: &[Version]) -> Siblings {
         if self.request.plain {
-            // Each value inherits its details from the sibling that it equals, or else from the latest one.
-            let latest = held.iter().max_by_key(|version| version.written_at);
-            let versions = file.versions().iter().map(|version| {
-                let same = held
-                    .iter()
-                    .find(|held| with_details_of(version, Some(held)).value == held.value);
-                with_details_of(version, same.or(latest))
-            });
-            return Siblings::from_versions(versions.collect());
+            return plain::with_inherited_details(file, held);
         }
 
         // A sibling from between the export and the window is a good write, which must stay.
@@ -173,92 +176,111 @@ impl Replacement<'_> {
     }
 
     /// Returns the outcome for a key that the window excludes, or `None` if the key may be replaced.
-    fn outside_window(&self, wanted: &[Version]) -> Option<ReplaceOutcome> {
+    fn outside_window(&self) -> Option<ReplaceOutcome> {
         let window = self.request.window?;
-        let versions = self.held.siblings.versions();
-        if versions.is_empty() {
-            return if self.request.undelete {
-                None
-            } else {
-                Some(ReplaceOutcome::Missing)
-            };
-        }
-
-        // Restoring several siblings takes several puts, so an interrupted rollback can leave wanted values
-        // that are dated after the window. They must not make the next run skip the key as `Later`, so their
-        // times only count if the key has no other version.
-        let last_unwanted = versions
-            .iter()
-            .filter(|version| !contains(wanted, version))
-            .map(|version| version.written_at.0)
-            .max();
-        let written_at = last_unwanted.or_else(|| {
-            let times = versions.iter().map(|version| version.written_at.0);
-            times.filter(|time| *time >= window.since_us).min()
-        });
-
-        match written_at {
+        let times = self.held.siblings.versions().iter();
+        match times.map(|version| version.written_at.0).max() {
+            None if self.request.undelete => None,
+            None => Some(ReplaceOutcome::Missing),
             Some(time) if time > window.until_us => Some(ReplaceOutcome::Later),
             Some(time) if time >= window.since_us => None,
-            _ => Some(ReplaceOutcome::Earlier),
+            Some(_) => Some(ReplaceOutcome::Earlier),
         }
     }
 
-    /// Returns the writes that turn `held` into `wanted`, the values of `state`, or why that is impossible.
-    fn writes(
+    /// Returns the write that turns `held` into `wanted`, the values of `state`, or why that is impossible.
+    fn write(&self, state: &Siblings, held: &[Version], wanted: &[Version]) -> Result<Write, String> {
+        let op = match wanted {
+            [] => return Err("it was deleted before the window, and written again within it".into()),
+            [version] if let Value::DataType(value) = &version.value => {
+                self.update(version, value, held).map_err(|why| why.to_string())?
+            }
+            _ if has_data_type(wanted) || (self.request.plain && has_data_type(held)) => {
+                return Err(Unreachable::Kind.to_string());
+            }
+            [version] => self.put(version, held),
+            _ if self.props.policy == Policy::KeepSiblings => None,
+            _ => return Err("it has siblings, but its bucket would keep only one".into()),
+        };
+
+        if self.held.siblings.is_empty() {
+            return Ok(Write::Create(
+                self.with_default_expiry(&self.with_dots(state)?, held),
+            ));
+        }
+        let op = match op {
+            Some(op) => op,
+            None => {
+                let siblings = self.with_dots(state)?.undeleted(&self.held.context());
+                ClientOp::Merge {
+                    siblings: self.with_default_expiry(&siblings, held),
+                    options: WriteOptions::default(),
+                }
+            }
+        };
+        Ok(Write::Replace(Box::new(op)))
+    }
+
+    /// Returns `None` if it takes a merge.
+    fn put(&self, wanted: &Version, held: &[Version]) -> Option<ClientOp> {
+        // In a bucket without siblings, a put would also replace a write that has arrived since the get. A merged
+        // version is dated just after those that it replaces.
+        if self.props.policy != Policy::KeepSiblings && self.request.window.is_some() {
+            return None;
+        }
+        Some(ClientOp::Put {
+            context: self.held.context(),
+            value: wanted.value.clone(),
+            options: self.options(wanted, held),
+        })
+    }
+
+    /// Returns `None` if it takes a merge.
+    fn update(
         &self,
-        state: &Siblings,
+        version: &Version,
+        wanted: &DataType,
         held: &[Version],
-        wanted: &[Version],
-    ) -> Result<Vec<ClientOp>, String> {
-        let context = self.held.context();
-
-        if let [version] = wanted
-            && let Value::DataType(value) = &version.value
-        {
+    ) -> Result<Option<ClientOp>, Unreachable> {
+        match self.operation(held, wanted) {
             // No operation can rebuild a HyperLogLog, which does not keep its elements.
-            if value.kind() == Kind::Hll && held.is_empty() && !self.request.plain {
-                return Ok(vec![backdated_merge(state, &context)]);
+            Err(Unreachable::Hll) if held.is_empty() && (!self.request.plain || self.request.has_details) => {
+                Ok(None)
             }
-            let op = self.operation(held, value).map_err(|why| why.to_string())?;
-            let needs_context = !held.is_empty() && matches!(value.kind(), Kind::Set | Kind::Map);
-            return Ok(vec![ClientOp::Update {
-                op,
-                context: needs_context.then_some(context),
-                options: self.options(version, held),
-            }]);
-        }
-
-        if has_data_type(wanted) || (self.request.plain && has_data_type(held)) {
-            return Err(Unreachable::Kind.to_string());
-        }
-        let Some((last, others)) = wanted.split_last() else {
-            return Err("it was deleted before the window, and written again within it".into());
-        };
-
-        if self.props.policy != Policy::KeepSiblings {
-            if !others.is_empty() {
-                return Err("it has siblings, but its bucket would keep only one".into());
-            }
-            // In such a bucket, a put would also replace a write that has arrived since the get.
-            if self.request.window.is_some() && !self.held.siblings.is_empty() {
-                return Ok(vec![backdated_merge(state, &context)]);
+            op => {
+                let needs_context = !held.is_empty() && matches!(wanted.kind(), Kind::Set | Kind::Map);
+                Ok(Some(ClientOp::Update {
+                    op: op?,
+                    context: needs_context.then(|| self.held.context()),
+                    options: self.options(version, held),
+                }))
             }
         }
+    }
 
-        let put = |version: &Version, context| ClientOp::Put {
-            context,
-            value: version.value.clone(),
-            options: self.options(version, held),
-        };
-        // Only the last put carries the context that replaces the bad versions. If the puts are interrupted,
-        // those versions remain, so the next run still finds the key within the window and finishes the job.
-        let mut puts: Vec<_> = others
-            .iter()
-            .map(|version| put(version, Context::default()))
-            .collect();
-        puts.push(put(last, context));
-        Ok(puts)
+    /// Returns `state` with dots that no other content has.
+    fn with_dots(&self, state: &Siblings) -> Result<Siblings, String> {
+        if !self.request.plain {
+            return Ok(state.clone());
+        }
+        let is_backdated = self.request.window.is_some() && !self.held.siblings.is_empty();
+        let time = if is_backdated { WallTime(0) } else { self.now };
+        plain::with_own_dots(state, self.fingerprint, time)
+    }
+
+    /// A new key whose row states no expiry gets that of its bucket.
+    fn with_default_expiry(&self, state: &Siblings, held: &[Version]) -> Siblings {
+        let mut versions = state.versions().to_vec();
+        for version in &mut versions {
+            if self.has_default_expiry(version, held) {
+                version.expiry = Expiry::after(self.now, self.props.ttl);
+            }
+        }
+        Siblings::from_versions(versions)
+    }
+
+    fn has_default_expiry(&self, wanted: &Version, held: &[Version]) -> bool {
+        self.request.plain && held.is_empty() && wanted.expiry == Expiry::NEVER
     }
 
     /// Returns the operation that turns the held value of a data type into `wanted`.
@@ -283,8 +305,7 @@ impl Replacement<'_> {
 
     /// Returns the options that give a write the expiry of `wanted`.
     fn options(&self, wanted: &Version, held: &[Version]) -> WriteOptions {
-        // A plain file states no expiry, so a new key gets that of its bucket.
-        if self.request.plain && held.is_empty() {
+        if self.has_default_expiry(wanted, held) {
             return WriteOptions::default();
         }
 
@@ -297,14 +318,6 @@ impl Replacement<'_> {
             ttl: Some(u32::try_from(seconds).unwrap_or(u32::MAX)),
             ..WriteOptions::default()
         }
-    }
-}
-
-/// Returns a write of `state` whose versions replace exactly `context`, and are dated just after it.
-fn backdated_merge(state: &Siblings, context: &Context) -> ClientOp {
-    ClientOp::Merge {
-        siblings: state.undeleted(context),
-        options: WriteOptions::default(),
     }
 }
 
@@ -336,57 +349,4 @@ fn contains(versions: &[Version], version: &Version) -> bool {
         };
         is_equal && other.expiry.0.0.abs_diff(version.expiry.0.0) <= EXPIRY_TOLERANCE_US
     })
-}
-
-/// Gives a value from a plain file everything that such a file cannot state: the metadata, index entries and
-/// expiry of the version that it replaces.
-fn with_details_of(plain: &Version, replaced: Option<&Version>) -> Version {
-    let mut version = Version {
-        expiry: replaced.map_or(Expiry::NEVER, |replaced| replaced.expiry),
-        ..plain.clone()
-    };
-    let Some(new) = content_of(plain) else {
-        return version;
-    };
-
-    let mut content = replaced.and_then(content_of).unwrap_or_else(|| Content {
-        content_type: Some("text/plain".into()),
-        ..Content::default()
-    });
-    if content.value != new.value && !is_same_json(&content, &new) {
-        // The charset and the encoding describe the old bytes.
-        content.charset = None;
-        content.content_encoding = None;
-        content.value = new.value;
-        if is_mislabelled_as_json(&content) {
-            content.content_type = Some("text/plain".into());
-        }
-    }
-    content.content_type = new.content_type.or(content.content_type);
-
-    version.value = content.to_value();
-    version
-}
-
-fn content_of(version: &Version) -> Option<Content> {
-    match &version.value {
-        Value::Data(data) => Content::from_data(data).ok(),
-        _ => None,
-    }
-}
-
-fn is_mislabelled_as_json(content: &Content) -> bool {
-    let content_type = content.content_type.as_deref().unwrap_or_default();
-    let is_declared = content_type.starts_with(b"application/json") || content_type.ends_with(b"+json");
-    is_declared && serde_json::from_slice::<IgnoredAny>(&content.value).is_err()
-}
-
-/// Returns whether `new` is the JSON document `old` without its line breaks, which JSON Lines cannot have.
-fn is_same_json(old: &Content, new: &Content) -> bool {
-    let on_one_line = old
-        .value
-        .trim_ascii()
-        .iter()
-        .filter(|byte| !b"\r\n".contains(byte));
-    new.content_type.as_deref() == Some(b"application/json") && on_one_line.eq(&new.value)
 }

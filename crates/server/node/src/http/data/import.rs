@@ -9,6 +9,7 @@ use cartwheel_core::version::{Context, Policy, SIBLINGS_MAX, Siblings};
 use cartwheel_core::{Answer, ClientOp, Key, WriteOptions};
 use cartwheel_riak::props::Owner;
 use tokio::time::{Instant, sleep};
+use xxhash_rust::xxh3::xxh3_128;
 
 use super::{CALLS_MAX, gets_of, no_type};
 use crate::admin::data::{ImportOutcome, ImportRequest, KeyLine};
@@ -23,6 +24,8 @@ const CONFIRMATION_POLL_INTERVAL: Duration = Duration::from_millis(100);
 pub(super) struct Incoming {
     pub key: Key,
     pub state: Siblings,
+    /// A hash of the encoded `state`.
+    pub fingerprint: u128,
     pub props: EffectiveProps,
 }
 
@@ -62,7 +65,9 @@ impl ClientConnection {
     ) -> Result<Vec<ImportOutcome>, AdminError> {
         let keys: Vec<Key> = batch.iter().map(|line| line.key.clone()).collect();
         let targets = self.wait_for_targets(&keys).await?;
-        let reads = self.read_targets(&keys, &targets).await?;
+        let reads = self
+            .read_homes(&keys, &Vec::from_iter(targets.iter().map(Target::homes_to_read)))
+            .await?;
 
         let mut outcomes = Vec::new();
         let mut merges: BTreeMap<&Key, Siblings> = BTreeMap::new();
@@ -93,7 +98,7 @@ impl ClientConnection {
     }
 
     /// Returns the targets of `keys`, once the members have confirmed this node's disk.
-    async fn wait_for_targets(&self, keys: &[Key]) -> Result<Vec<Target>, AdminError> {
+    pub(super) async fn wait_for_targets(&self, keys: &[Key]) -> Result<Vec<Target>, AdminError> {
         let deadline = Instant::now() + CONFIRMATION_TIMEOUT;
         while Instant::now() < deadline {
             let targets = self
@@ -112,12 +117,12 @@ impl ClientConnection {
     }
 
     /// Reads the first keys, and returns with each answer whether it is from all homes or from a majority.
-    async fn read_targets(
+    pub(super) async fn read_homes(
         &self,
         keys: &[Key],
-        targets: &[Target],
+        homes: &[Homes],
     ) -> Result<Vec<(Answer, Homes)>, AdminError> {
-        let homes = targets.iter().map(Target::homes_to_read);
+        let homes = homes.iter().copied();
         let options = homes.clone().map(Homes::read_options);
         let gets: Vec<_> = keys.iter().cloned().zip(options).collect();
 
@@ -155,7 +160,12 @@ impl ClientConnection {
                     None => return Ok((all, Some(no_type(key.bucket_type())))),
                 },
             };
-            all.push(Incoming { key, state, props });
+            all.push(Incoming {
+                key,
+                state,
+                fingerprint: xxh3_128(line.versions.as_bytes()),
+                props,
+            });
         }
         Ok((all, None))
     }

@@ -1,21 +1,21 @@
-//! Gives keys the values of a file, following the plans of [`LinesOfKey`].
+//! Gives keys the values of a file, following the plans of [`Replacement`].
 
-use std::collections::{BTreeMap, VecDeque};
+use std::collections::BTreeSet;
 use std::hash::Hash;
 use std::time::UNIX_EPOCH;
 
 use cartwheel_core::id::RequestId;
-use cartwheel_core::import::Homes;
+use cartwheel_core::import::{Homes, Target};
 use cartwheel_core::time::WallTime;
 use cartwheel_core::version::Value;
-use cartwheel_core::{ClientOp, Key};
+use cartwheel_core::{Answer, ClientOp, WriteOptions};
 use cartwheel_riak::content::Content;
 use cartwheel_riak::serve::Step;
 use xxhash_rust::xxh3::Xxh3Default;
 
 use super::import::Incoming;
-use super::{CALLS_MAX, ClientConnection, gets_of};
-use crate::admin::data::replace::{LinesOfKey, ReplaceOutcome, ReplaceRequest};
+use super::{CALLS_MAX, ClientConnection};
+use crate::admin::data::replace::{ReplaceOutcome, ReplaceRequest, Replacement, Write};
 use crate::admin::error::{AdminError, AdminErrorKind};
 
 impl ClientConnection {
@@ -28,104 +28,113 @@ impl ClientConnection {
             incoming.truncate(index);
             refusal = Some(format!("the value is too large: body_bytes_max is {limit}"));
         }
-
-        let mut lines_by_key: BTreeMap<&Key, Vec<&Incoming>> = BTreeMap::new();
-        for line in &incoming {
-            lines_by_key.entry(&line.key).or_default().push(line);
+        if BTreeSet::from_iter(incoming.iter().map(|line| &line.key)).len() < incoming.len() {
+            return Err(AdminError::invalid("two lines have the same key"));
         }
-        let mut outcomes_by_key = BTreeMap::new();
-        let groups = Vec::from_iter(lines_by_key.into_values());
-        let mut count = CALLS_MAX;
+
         self.reserve_page().await?;
-        while outcomes_by_key.len() < groups.len() {
-            let rest = &groups[outcomes_by_key.len()..];
-            let outcomes = self
+        let mut outcomes = Vec::new();
+        let mut count = CALLS_MAX;
+        while outcomes.len() < incoming.len() {
+            let rest = &incoming[outcomes.len()..];
+            let done = self
                 .replace_batch(request, &rest[..count.min(rest.len())])
                 .await?;
-            count = CALLS_MAX.min(2 * outcomes.len());
-            outcomes_by_key.extend(rest.iter().map(|lines| &lines[0].key).zip(outcomes));
+            count = CALLS_MAX.min(2 * done.len());
+            outcomes.extend(done);
         }
 
-        let mut outcomes: Vec<ReplaceOutcome> = incoming
-            .iter()
-            .filter_map(|line| outcomes_by_key.get_mut(&line.key)?.pop_front())
-            .collect();
-        if let Some(why) = refusal {
-            outcomes.push(ReplaceOutcome::Refused(why));
-        }
+        outcomes.extend(refusal.map(ReplaceOutcome::Refused));
         Ok(outcomes)
     }
 
-    /// `batch` has the lines of each key. Returns the outcomes for the first keys, as many as have their stored values
-    /// fit in a page.
+    /// Returns the outcomes for the first keys, as many as have their stored values fit in a page.
     async fn replace_batch(
         &self,
         request: &ReplaceRequest,
-        batch: &[Vec<&Incoming>],
-    ) -> Result<Vec<VecDeque<ReplaceOutcome>>, AdminError> {
-        let keys: Vec<_> = batch.iter().map(|lines| lines[0].key.clone()).collect();
-        let answers = self
-            .read_first(&gets_of(&keys, Homes::Majority.read_options()))
-            .await?;
+        batch: &[Incoming],
+    ) -> Result<Vec<ReplaceOutcome>, AdminError> {
+        let keys: Vec<_> = batch.iter().map(|line| line.key.clone()).collect();
+        let targets = self.wait_for_targets(&keys).await?;
+        let homes = Vec::from_iter(targets.iter().map(Target::reachable_homes));
+        let answers = self.read_homes(&keys, &homes).await?;
 
         let now = WallTime(UNIX_EPOCH.elapsed().unwrap_or_default().as_micros() as u64);
-        let plans = batch.iter().zip(&answers).map(|(lines, held)| LinesOfKey {
-            request,
-            files: lines.iter().map(|line| &line.state).collect(),
-            held,
-            props: &lines[0].props,
-            now,
-            outcomes: Vec::new(),
-        });
-        let mut plans: Vec<_> = plans.collect();
-        let mut writes: Vec<VecDeque<ClientOp>> = plans.iter_mut().map(|plan| plan.plan().into()).collect();
+        let mut outcomes = Vec::new();
+        let mut writes = Vec::new();
+        for ((line, (held, homes)), target) in batch.iter().zip(&answers).zip(&targets) {
+            let replacement = Replacement {
+                request,
+                file: &line.state,
+                fingerprint: line.fingerprint,
+                held,
+                props: &line.props,
+                now,
+            };
+            let (mut outcome, write) = replacement.plan();
 
-        // The writes of one key must run in order, so each round runs the next write of every key.
-        for round in 0.. {
-            let due = writes.iter_mut().enumerate().filter_map(|(index, writes)| {
-                let write = writes.pop_front()?;
-                let id = request_id(&keys[index], &plans[index], round);
-                Some((index, Step::new(id, &keys[index], write, None)))
-            });
-            let (due, steps): (Vec<usize>, Vec<Step>) = due.unzip();
-            if due.is_empty() {
-                break;
-            }
-
-            for (index, result) in due.into_iter().zip(self.run_each(steps).await?) {
-                match result {
-                    Ok(_) => {}
-                    // A retry cannot succeed, so give up on this line alone.
-                    Err(error) if error.kind == AdminErrorKind::Invalid => {
-                        plans[index].fail_last_change(error.message);
-                        writes[index] = plans[index].plan().into();
-                    }
-                    Err(error) => return Err(error),
+            let id = request_id(line, held);
+            // An absent home may have an attempt of an earlier import. Nobody has counted those, but the time will do.
+            let attempt = if *homes == Homes::All {
+                0
+            } else {
+                u32::try_from(now.0 / 1_000_000).unwrap_or(u32::MAX)
+            };
+            match write.map(|write| operation(write, id, attempt, target)) {
+                Some(ClientOp::Merge { siblings, .. })
+                    if request.plain
+                        && let Some((setting, max)) = target.exceeded_limit(&siblings) =>
+                {
+                    outcome = ReplaceOutcome::Failed(format!("the value is too large: {setting} is {max}"));
                 }
+                Some(op) if !request.dry_run => {
+                    writes.push((outcomes.len(), Step::new(id, &line.key, op, None)))
+                }
+                _ => {}
+            }
+            outcomes.push(outcome);
+        }
+
+        let (indices, steps): (Vec<usize>, Vec<Step>) = writes.into_iter().unzip();
+        for (index, result) in indices.into_iter().zip(self.run_each(steps).await?) {
+            match result {
+                Ok(_) => {}
+                // A retry cannot succeed, so give up on this line alone.
+                Err(error) if error.kind == AdminErrorKind::Invalid => {
+                    outcomes[index] = ReplaceOutcome::Failed(error.message);
+                }
+                Err(error) => return Err(error),
             }
         }
-        Ok(plans.into_iter().map(|plan| plan.outcomes.into()).collect())
+        Ok(outcomes)
     }
 }
 
-/// Derives the ID of a write from the key, the file's lines, and the state that it replaces.
-///
-/// A write that timed out may still take effect. If the caller retries before it becomes visible, the retry
-/// reads the same state and so gets the same ID. It then neither makes a sibling nor changes a counter twice.
-fn request_id(key: &Key, lines: &LinesOfKey<'_>, round: usize) -> RequestId {
-    let LinesOfKey {
-        request, files, held, ..
-    } = lines;
+/// Returns the same ID for every import that gives the state `held` the values of `line`. Every write has a new
+/// dot, so a key never returns to an earlier state, unless that is empty. An empty key gets a merge, which
+/// ignores the ID.
+fn request_id(line: &Incoming, held: &Answer) -> RequestId {
     let mut hasher = Xxh3Default::new();
-    // Every write has a new dot, so a key never returns to an earlier state, except that it is empty again
-    // once its tombstone is reaped. The nonce keeps a new request for such a key from looking like a retry.
-    let nonce = held.siblings.is_empty().then_some(request.nonce);
-    key.hash(&mut hasher);
-    for file in files {
-        file.hash(&mut hasher);
-    }
-    (held.siblings.digest(), round, nonce).hash(&mut hasher);
+    (&line.key, line.fingerprint, held.siblings.digest()).hash(&mut hasher);
     RequestId(hasher.digest128())
+}
+
+fn operation(write: Write, id: RequestId, attempt: u32, target: &Target) -> ClientOp {
+    let mut op = match write {
+        Write::Create(state) => ClientOp::Merge {
+            siblings: target.recreate(&state),
+            options: WriteOptions::default(),
+        },
+        Write::Replace(op) => *op,
+    };
+
+    let context = match &mut op {
+        ClientOp::Put { context, .. } => context,
+        ClientOp::Update { context, .. } if attempt > 0 => context.get_or_insert_default(),
+        _ => return op,
+    };
+    *context = std::mem::take(context).with_attempt(id, attempt);
+    op
 }
 
 fn has_larger_value(line: &Incoming, limit: usize) -> bool {

@@ -1,7 +1,7 @@
 use cartwheel_core::Config;
 use cartwheel_core::id::{NodeId, StoreId};
 use cartwheel_core::ring::Ring;
-use cartwheel_core::version::{Actor, Dot};
+use cartwheel_core::version::{Actor, Context, Dot};
 
 use super::*;
 
@@ -46,7 +46,7 @@ impl Key {
         self.put(time, Value::Data(value.into()), Context::default());
     }
 
-    fn plan(&self, file: &Siblings) -> (ReplaceOutcome, Vec<ClientOp>) {
+    fn plan(&self, file: &Siblings) -> (ReplaceOutcome, Option<Write>) {
         let defaults = Config::new(NodeId(1), Ring::new(&[NodeId(1)], 8, 1).unwrap()).effective_props();
         Replacement {
             request: &ReplaceRequest {
@@ -57,6 +57,7 @@ impl Key {
                 ..ReplaceRequest::default()
             },
             file,
+            fingerprint: 7,
             held: &Answer::new(&self.state, self.policy, None, Vec::new()),
             props: &EffectiveProps {
                 policy: self.policy,
@@ -67,13 +68,14 @@ impl Key {
         .plan()
     }
 
-    fn apply(&mut self, first_time: u64, writes: &[ClientOp]) {
-        for (time, write) in (first_time..).zip(writes.to_vec()) {
-            match write {
+    fn apply(&mut self, time: u64, write: Option<Write>) {
+        match write.expect("a write") {
+            Write::Create(state) => self.state = self.state.merge(&state, self.policy),
+            Write::Replace(op) => match *op {
                 ClientOp::Put { context, value, .. } => self.put(time, value, context),
                 ClientOp::Merge { siblings, .. } => self.state = self.state.merge(&siblings, self.policy),
                 other => panic!("{other:?}"),
-            }
+            },
         }
     }
 
@@ -99,31 +101,32 @@ fn a_write_between_the_get_and_the_rollback_survives_in_every_bucket() {
         key.overwrite(1, "old");
         let file = key.state.clone();
         key.overwrite(150, "bad");
-        let (outcome, writes) = key.plan(&file);
+        let (outcome, write) = key.plan(&file);
         assert_eq!(outcome, ReplaceOutcome::Replaced);
         key.overwrite(301, "good");
-        key.apply(302, &writes);
+        key.apply(302, write);
         key.assert_has(if policy == Policy::KeepSiblings {
             &["good", "old"]
         } else {
             &["good"]
         });
-        assert_eq!(key.plan(&file), (ReplaceOutcome::Later, Vec::new()));
+        assert_eq!(key.plan(&file), (ReplaceOutcome::Later, None));
     }
 }
 
 #[test]
-fn a_rollback_that_stops_between_two_siblings_is_completed() {
+fn siblings_are_restored_by_one_write_that_can_be_repeated() {
     for bad in ["bad", "milk"] {
         let mut key = Key::new(Policy::KeepSiblings);
         key.add_sibling(1, "milk");
         key.add_sibling(2, "tea");
         let file = key.state.clone();
         key.overwrite(150, bad);
-        key.apply(300, &key.plan(&file).1[..1]);
-        key.apply(400, &key.plan(&file).1);
+        let [hidden, repeated] = [key.plan(&file).1, key.plan(&file).1];
+        key.apply(300, repeated);
+        key.apply(400, hidden);
         key.assert_has(&["milk", "tea"]);
-        assert_eq!(key.plan(&file), (ReplaceOutcome::Unchanged, Vec::new()));
+        assert_eq!(key.plan(&file), (ReplaceOutcome::Unchanged, None));
     }
 }
 
@@ -135,9 +138,9 @@ fn a_good_sibling_from_before_the_window_stays() {
     key.overwrite(50, "good");
     assert_eq!(key.plan(&file).0, ReplaceOutcome::Earlier);
     key.add_sibling(150, "bad");
-    key.apply(300, &key.plan(&file).1);
+    key.apply(300, key.plan(&file).1);
     key.assert_has(&["good"]);
-    assert_eq!(key.plan(&file).1, []);
+    assert_eq!(key.plan(&file).1, None);
 }
 
 #[test]
@@ -146,7 +149,7 @@ fn a_key_without_a_tombstone_is_not_known_to_be_in_the_window() {
     exported.overwrite(1, "old");
     assert_eq!(
         Key::new(Policy::KeepSiblings).plan(&exported.state),
-        (ReplaceOutcome::Missing, Vec::new())
+        (ReplaceOutcome::Missing, None)
     );
 }
 
@@ -161,51 +164,4 @@ fn a_bad_write_over_a_value_that_has_since_expired_is_reported() {
     assert_eq!(key.plan(&file).0, ReplaceOutcome::Expired);
     key.overwrite(150, "bad");
     assert!(matches!(key.plan(&file).0, ReplaceOutcome::Failed(_)));
-}
-
-cartwheel_laws::laws! {
-    fn the_lines_of_a_key_have_the_result_that_they_would_have_one_by_one(
-        stored: Option<u8>,
-        lines: Vec<u8>,
-        is_rollback: bool,
-        keeps_siblings: bool
-    ) -> bool {
-        let policy = if keeps_siblings { Policy::KeepSiblings } else { Policy::OneValue };
-        let key_with = |number: Option<u8>, time| {
-            let mut key = Key::new(policy);
-            if let Some(number) = number {
-                let value = ["1", "2", "text"][usize::from(number % 3)];
-                let content_type = (number % 2 == 0).then(|| "application/json".into());
-                let content = Content { value: value.into(), content_type, ..Content::default() };
-                key.put(time, content.to_value(), Context::default());
-            }
-            key
-        };
-        let files = Vec::from_iter(lines.iter().take(8).map(|line| key_with(Some(*line), 1).state));
-
-        let window = is_rollback.then_some(Window { since_us: 100, until_us: 200 });
-        let request = ReplaceRequest { plain: true, window, undelete: true, ..ReplaceRequest::default() };
-        let defaults = Config::new(NodeId(1), Ring::new(&[NodeId(1)], 8, 1).unwrap()).effective_props();
-        let import = |lines_per_request| {
-            let mut key = key_with(stored, 150);
-            let mut outcomes = Vec::new();
-            for (files, time) in files.chunks(lines_per_request).zip(300..) {
-                let mut lines = LinesOfKey {
-                    request: &request,
-                    files: files.iter().collect(),
-                    held: &Answer::new(&key.state, policy, None, Vec::new()),
-                    props: &EffectiveProps { policy, ..defaults },
-                    now: WallTime(time),
-                    outcomes: Vec::new(),
-                };
-                let writes = lines.plan();
-                assert!(writes.len() <= 1);
-                key.apply(time, &writes);
-                outcomes.append(&mut lines.outcomes);
-            }
-            let values = key.state.visible(policy).versions().iter().map(|version| version.value.clone()).collect::<Vec<_>>();
-            (outcomes, values)
-        };
-        import(files.len().max(1)) == import(1)
-    }
 }

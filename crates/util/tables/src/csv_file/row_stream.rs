@@ -1,12 +1,10 @@
-//! A stream that converts UTF-16 to UTF-8 and ends every row, including the last, with a line feed.
+//! A stream that ends every row, including the last, with a line feed, and stops at one that is too large.
 
-use std::io::{self, BufRead, BufReader, Read};
-
-use encoding_rs::{UTF_16BE, UTF_16LE};
+use std::io::{self, Read};
 
 use super::layout::Dialect;
 use super::quotes::Quotes;
-use crate::decoding::Decoding;
+use crate::decoding::Source;
 
 /// Keeps an unclosed quote from pulling the rest of the file into memory.
 const ROW_BYTES_MAX: usize = 4 << 20;
@@ -16,9 +14,7 @@ pub const CELLS_MAX: usize = 1_000_000;
 
 const CHUNK_BYTES: u64 = 8 << 10;
 
-pub type Source = Box<dyn Read + Send>;
-
-pub struct Utf8Stream {
+pub struct RowStream {
     file: Source,
     converted: Vec<u8>,
     /// The number of bytes in `converted` that have been read.
@@ -35,10 +31,10 @@ pub struct Utf8Stream {
     pub is_cut: bool,
 }
 
-impl Utf8Stream {
-    pub fn new(file: Source, dialect: &Dialect, separator: u8) -> io::Result<Self> {
-        Ok(Self {
-            file: in_utf8(file)?,
+impl RowStream {
+    pub fn new(file: Source, dialect: &Dialect, separator: u8) -> Self {
+        Self {
+            file,
             converted: Vec::new(),
             position: 0,
             has_last_line_feed: false,
@@ -49,7 +45,7 @@ impl Utf8Stream {
             row_bytes_max: ROW_BYTES_MAX,
             quotes: Quotes::new(dialect, separator),
             is_cut: false,
-        })
+        }
     }
 
     /// Notes that the next row starts at `offset`.
@@ -101,22 +97,7 @@ impl Utf8Stream {
     }
 }
 
-/// Drops the byte order mark of `file`, and decodes it if it is UTF-16.
-fn in_utf8(file: Source) -> io::Result<Source> {
-    let mut file = BufReader::new(file);
-    // Without a byte order mark, UTF-16 shows in the zero bytes of its ASCII characters.
-    Ok(match file.fill_buf()? {
-        [0xef, 0xbb, 0xbf, ..] => {
-            file.consume(3);
-            Box::new(file)
-        }
-        [0xff, 0xfe, ..] | [_, 0, _, 0, ..] => Box::new(Decoding::new(file, UTF_16LE)),
-        [0xfe, 0xff, ..] | [0, _, 0, _, ..] => Box::new(Decoding::new(file, UTF_16BE)),
-        _ => Box::new(file),
-    })
-}
-
-impl Read for Utf8Stream {
+impl Read for RowStream {
     fn read(&mut self, buffer: &mut [u8]) -> io::Result<usize> {
         // To the parser, a cut looks like the end of the file.
         while self.position == self.converted.len() && !self.has_last_line_feed && !self.is_cut {
