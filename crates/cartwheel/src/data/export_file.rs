@@ -20,7 +20,7 @@ use serde_json::{Value, json};
 use tempfile::TempPath;
 
 pub use self::previous::Source;
-use self::previous::{Contents, replace_and_keep};
+use self::previous::{Contents, replace_and_keep, why_keep};
 use super::pages::Scope;
 use crate::common::duration::moment_us;
 use crate::common::files::{
@@ -207,7 +207,7 @@ impl Writer {
         written.is_readable_by_others = self.out.get_ref().metadata()?.mode() & 0o044 != 0;
 
         let path = resolve_links(&self.path);
-        match Contents::of(&path).and_then(|old| old.why_better_than(new)) {
+        match why_keep(&path, new) {
             Some(why) if !force => written.previous = Some((replace_and_keep(temporary, &path)?, why)),
             _ => temporary.persist(&path)?,
         }

@@ -268,6 +268,9 @@ pub fn json_error(error: &serde_json::Error) -> Error {
     } else if error.is_data() {
         anyhow!("expected a JSON object")
     } else {
-        anyhow!("invalid JSON at column {}", error.column())
+        anyhow!(
+            "invalid JSON at column {}; if a line has several objects, give --format json",
+            error.column()
+        )
     }
 }

@@ -34,23 +34,32 @@ pub struct Contents {
     pub has_doubts: bool,
 }
 
+/// Returns why the file at `path` may be better than the `new` one.
+pub fn why_keep(path: &Path, new: &Contents) -> Option<&'static str> {
+    match Contents::of(path) {
+        Ok(old) if old.bytes == 0 => None,
+        Ok(old) => old.why_better_than(new),
+        Err(error) if error.kind() == io::ErrorKind::NotFound => None,
+        Err(_) => Some("it cannot be read to compare them"),
+    }
+}
+
 impl Contents {
-    /// Returns `None` if there is nothing to lose.
-    pub fn of(path: &Path) -> Option<Self> {
-        let bytes = fs::metadata(path).ok()?.len();
+    fn of(path: &Path) -> io::Result<Self> {
+        let file = File::open(path)?;
+        let bytes = file.metadata()?.len();
         let read_at = |offset| {
             let mut text = vec![0; bytes.min(END_BYTES_MAX) as usize];
-            _ = File::open(path).and_then(|file| file.read_exact_at(&mut text, offset));
-            text
+            file.read_exact_at(&mut text, offset).map(|()| text)
         };
         let parse = |line: Option<&[u8]>| {
             serde_json::from_slice::<Value>(line.unwrap_or_default()).unwrap_or_default()
         };
-        let header = parse(read_at(0).split(|byte| *byte == b'\n').next());
-        let end = read_at(bytes.saturating_sub(END_BYTES_MAX));
+        let header = parse(read_at(0)?.split(|byte| *byte == b'\n').next());
+        let end = read_at(bytes.saturating_sub(END_BYTES_MAX))?;
         let trailer = parse(end.trim_ascii_end().rsplit(|byte| *byte == b'\n').next());
 
-        (bytes > 0).then(|| Self {
+        Ok(Self {
             bytes,
             source: Source::deserialize(&header).ok(),
             keys: trailer["exported_keys"].as_u64(),
@@ -59,7 +68,7 @@ impl Contents {
         })
     }
 
-    pub fn why_better_than(&self, new: &Self) -> Option<&'static str> {
+    fn why_better_than(&self, new: &Self) -> Option<&'static str> {
         let (old_size, new_size) = self.keys.zip(new.keys).unwrap_or((self.bytes, new.bytes));
         if new.has_doubts && (!self.has_doubts || old_size > new_size) {
             return Some("the new one may lack keys");
@@ -155,6 +164,15 @@ mod tests {
             copied_until_ms: Some(5),
             has_doubts: false,
         }
+    }
+
+    #[test]
+    fn a_file_that_cannot_be_read_is_kept() {
+        let dir = tempfile::tempdir().unwrap();
+        let looping = dir.path().join("looping");
+        std::os::unix::fs::symlink(&looping, &looping).unwrap();
+        assert!(why_keep(&looping, &export(None, 1)).is_some());
+        assert!(why_keep(&dir.path().join("missing"), &export(None, 1)).is_none());
     }
 
     #[test]

@@ -25,13 +25,19 @@ pub enum InputFormat {
     Csv,
     /// A table with tabs between its cells, in which quotes and backslashes are text.
     Tsv,
-    /// What PostgreSQL's \copy and MySQL's INTO OUTFILE write: tabs, backslash escapes, and \N for null.
+    /// What PostgreSQL's \copy writes: tabs, backslash escapes, and \N for null.
     Text,
+    /// What MySQL's INTO OUTFILE writes: like text, but without octal escapes.
+    Mysql,
 }
 
 impl InputFormat {
     pub(crate) const fn is_table(self) -> bool {
-        matches!(self, Self::Csv | Self::Tsv | Self::Text)
+        matches!(self, Self::Csv | Self::Tsv) || self.has_escapes()
+    }
+
+    pub(crate) const fn has_escapes(self) -> bool {
+        matches!(self, Self::Text | Self::Mysql)
     }
 }
 

@@ -2,6 +2,8 @@
 
 use std::io::BufRead;
 
+use crate::input::InputFormat;
+
 /// Returns `false` if `text` has a backslash that none of those programs would have written.
 pub fn could_all_be_escapes(text: impl BufRead, separator: u8) -> bool {
     let mut bytes = text.bytes().map_while(Result::ok);
@@ -16,13 +18,13 @@ pub fn could_all_be_escapes(text: impl BufRead, separator: u8) -> bool {
     true
 }
 
-pub fn unescape(cell: &str) -> Vec<u8> {
+pub fn unescape(cell: &str, format: InputFormat) -> Vec<u8> {
     let mut bytes = Vec::with_capacity(cell.len());
     let mut rest = cell.as_bytes();
     while let Some((&first, tail)) = rest.split_first() {
         let byte;
         (byte, rest) = if first == b'\\' {
-            escaped(tail)
+            escaped(tail, format)
         } else {
             (first, tail)
         };
@@ -32,7 +34,7 @@ pub fn unescape(cell: &str) -> Vec<u8> {
 }
 
 /// Returns the byte that the `text` after a backslash begins with, and the rest.
-fn escaped(text: &[u8]) -> (u8, &[u8]) {
+fn escaped(text: &[u8], format: InputFormat) -> (u8, &[u8]) {
     match text {
         [] => (b'\\', text),
         [b'b', rest @ ..] => (0x08, rest),
@@ -41,9 +43,8 @@ fn escaped(text: &[u8]) -> (u8, &[u8]) {
         [b'r', rest @ ..] => (b'\r', rest),
         [b't', rest @ ..] => (b'\t', rest),
         [b'v', rest @ ..] => (0x0b, rest),
-        // PostgreSQL reads octal escapes but writes none, and MySQL's NUL can precede a digit.
-        [b'0', rest @ ..] => (0, rest),
-        [b'1'..=b'7', ..] => number(text, 8, 3),
+        [b'0', rest @ ..] if format == InputFormat::Mysql => (0, rest),
+        [b'0'..=b'7', ..] => number(text, 8, 3),
         [b'x', digit, ..] if digit.is_ascii_hexdigit() => number(&text[1..], 16, 2),
         [other, rest @ ..] => (*other, rest),
     }

@@ -109,8 +109,12 @@ impl Options {
     /// these are for plain data.
     pub fn prepare(&self, input: &mut Input, is_plain: bool) -> Result<InputFormat> {
         input.encoding = self.encoding;
-        let stated = self.format.or(self.describes_table().then_some(InputFormat::Csv));
-        let is_plain = is_plain || !self.has_default_columns() || self.repeated_key.is_some();
+        // A header does not look like JSON, but a title or a row can.
+        let may_start_with_json =
+            !self.columns.is_empty() || self.no_header || self.skip.is_some() || self.comment.is_some();
+        let stated = self.format.or(may_start_with_json.then_some(InputFormat::Csv));
+        let is_plain =
+            is_plain || !self.has_default_columns() || self.repeated_key.is_some() || self.describes_table();
         let format = input.detect_format(stated, is_plain)?;
 
         if format == InputFormat::Export && is_plain {
@@ -120,7 +124,9 @@ impl Options {
             );
         }
         if !format.is_table() && self.describes_table() {
-            bail!("--delimiter, --quote, --columns and the like are only for tables of text");
+            bail!(
+                "--delimiter, --null, --exclude and the like are only for tables of text, not for JSON or Parquet"
+            );
         }
         Ok(format)
     }
@@ -162,12 +168,12 @@ impl Options {
     }
 
     pub(super) fn null(&self) -> Option<&str> {
-        let default = (self.format == Some(InputFormat::Text)).then_some(r"\N");
+        let default = self.format.is_some_and(InputFormat::has_escapes).then_some(r"\N");
         self.null.as_deref().or(default)
     }
 
     pub(super) fn dialect(&self) -> Result<Dialect> {
-        let is_text = self.format == Some(InputFormat::Text);
+        let is_text = self.format.is_some_and(InputFormat::has_escapes);
         let is_tsv = is_text || self.format == Some(InputFormat::Tsv);
         let header = if !self.columns.is_empty() {
             Header::Given(self.columns.iter().map(|name| name.trim().to_owned()).collect())
@@ -199,7 +205,7 @@ impl Options {
         );
         ensure!(
             !is_text || quote.is_none(),
-            "--format text has no quotes; for quoted cells, give --format csv"
+            "this format has no quotes; for quoted cells, give --format csv"
         );
         Ok(dialect)
     }

@@ -164,9 +164,15 @@ impl Reader {
         } else if self.options.repeated_key.is_some() {
             Parsed::Superseded
         } else {
+            let has_several = self.options.key_columns(|_| false).len() > 1;
+            let separator = if has_several {
+                " (if their cells differ, give another --key-separator)"
+            } else {
+                ""
+            };
             Parsed::Invalid(anyhow!(
-                "{} {} has the key {:?} too; name all columns of the key, as in --key-column a,b, or keep one row \
-                 with --repeated-key first or --repeated-key last",
+                "{} {} has the key {:?} too{separator}; keep one row with --repeated-key first or --repeated-key last, or name all \
+                 columns of the key, as in --key-column a,b, and delete the keys imported so far",
                 self.input.unit,
                 chosen.line,
                 line.key.to_string()

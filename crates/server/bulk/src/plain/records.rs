@@ -23,7 +23,7 @@ impl Records {
     pub fn open(input: &mut Input, format: InputFormat, options: &Options) -> Result<Self> {
         input.line_bytes_max = ROW_BYTES_MAX;
         Ok(match format {
-            InputFormat::Csv | InputFormat::Tsv | InputFormat::Text => {
+            InputFormat::Csv | InputFormat::Tsv | InputFormat::Text | InputFormat::Mysql => {
                 Self::Table(Box::new(Table::open(input, options)?))
             }
             InputFormat::Export | InputFormat::Jsonl => Self::JsonLines,

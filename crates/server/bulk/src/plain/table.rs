@@ -33,6 +33,7 @@ pub fn open_csv(text: Source, dialect: &Dialect, options: &Options) -> Result<cs
     let is_key = |name: &str| key_columns.iter().any(|key| name.eq_ignore_ascii_case(key));
     let mut csv = csv_file::Reader::new(text, dialect, is_key)?;
     csv.set_row_bytes_max(ROW_BYTES_MAX);
+    csv.keep_unnamed_columns();
     Ok(csv)
 }
 
@@ -117,6 +118,9 @@ impl Table {
             Some(_) if why.contains("quote") => {
                 anyhow!("{why}; if quotes are text in this file, give --quote none")
             }
+            None if self.dialect.has_backslash_escapes && why.contains("quote") => {
+                anyhow!("the file ends inside an escape, or the row has more than {ROW_BYTES_MAX} bytes")
+            }
             _ => anyhow!("{why}"),
         }
     }
@@ -124,6 +128,14 @@ impl Table {
     fn check_has_one_reading(&self) -> Result<()> {
         let csv = &self.csv;
         let text = csv.text();
+        if !csv.is_unicode {
+            return Ok(());
+        }
+        if self.rows == 1 && csv.cells() == 1 && csv.field(0).contains("--+--") {
+            bail!(
+                "the file is a table as psql shows it, which does not keep all values; write it with `psql --csv`"
+            );
+        }
         if self.doubts.escapes
             && csv
                 .fields()
@@ -140,8 +152,8 @@ impl Table {
                 ""
             };
             bail!(
-                "a backslash can be read in two ways; give --format text if it is an escape, as from PostgreSQL or \
-                 MySQL, or {literal} if it is text{delimiter}"
+                "a backslash can be read in two ways; give --format text if it is PostgreSQL's escape, --format mysql \
+                 if it is MySQL's, or {literal} if it is text{delimiter}"
             );
         }
         if self.doubts.quotes && has_quoted_cell(text, csv.separator()) {
@@ -151,8 +163,8 @@ impl Table {
             );
         }
 
-        let is_unquoted_null = |cell: &str| cell == r"\N" && !text.windows(4).any(|part| part == br#""\N""#);
-        if self.doubts.nulls && !self.is_export && csv.fields().any(is_unquoted_null) {
+        let is_unquoted_null = |(column, cell)| cell == r"\N" && !csv.is_quoted(column);
+        if self.doubts.nulls && !self.is_export && csv.fields().enumerate().any(is_unquoted_null) {
             let format = if self.dialect.quote.is_some() {
                 "csv"
             } else {
@@ -266,10 +278,10 @@ impl Table {
                 continue;
             }
 
-            let (text, kind) = if Some(field) == self.options.null() {
+            let (text, kind) = if Some(field) == self.options.null() && !self.csv.is_quoted(index) {
                 ("null".to_owned(), Kind::Json)
-            } else if self.dialect.has_backslash_escapes {
-                let text = String::from_utf8(backslashes::unescape(field));
+            } else if let Some(format) = self.options.format.filter(|format| format.has_escapes()) {
+                let text = String::from_utf8(backslashes::unescape(field, format));
                 (
                     text.map_err(|_| anyhow!("the escapes in `{name}` are not UTF-8"))?,
                     Kind::Text,

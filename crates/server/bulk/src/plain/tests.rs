@@ -191,16 +191,31 @@ fn a_file_with_two_readings_stops_and_names_an_option_for_each() {
 #[test]
 fn the_text_format_has_the_escapes_of_postgresql_and_mysql() {
     let file = "1\t\\\\N\n2\t\\N\n3\ta\\\tb\\\nc\\01\n4\t\"\\303\\xa9\\q\n\tno key\n\\.\n";
-    let read = read(file, "--key-column id --columns id,t --format text").unwrap();
+    let read = read(file, "--key-column id --columns id,t --format mysql").unwrap();
     assert_eq!(
         json!(read.column("t")),
         json!(["\\N", null, "a\tb\nc\u{0}1", "\"éq"])
     );
     assert_eq!(read.invalid.len(), 1);
+
+    let octal = self::read("1\ta\r\\012\n", "--key-column id --columns id,t --format text");
+    assert_eq!(octal.unwrap().column("t"), ["a\r\n"]);
+}
+
+#[test]
+fn a_quoted_cell_is_never_null() {
+    let read = read("u,id,t\n\"a,\",1,\"\"\n,2,\n", "--key-column id --null=").unwrap();
+    assert_eq!(json!(read.column("t")), json!(["", null]));
 }
 
 #[test]
 fn a_column_without_a_name_is_kept_unless_it_is_excluded() {
+    assert_eq!(
+        read("id,\n1,x\n2\n", "--key-column id")
+            .unwrap()
+            .column("column1"),
+        [json!("x"), json!(null)]
+    );
     let file = ",id,t\nx,1,a\n";
     assert_eq!(read(file, "--key-column id").unwrap().column("column0"), ["x"]);
     let excluded = read(file, "--key-column id --exclude column0").unwrap();

@@ -70,7 +70,7 @@ impl Quotes {
             comment: dialect.comment,
             lines_to_skip: dialect.skipped_lines,
             is_at_row_start: true,
-            has_line_feeds: false,
+            has_line_feeds: dialect.has_backslash_escapes,
             holds_return: false,
             held_spaces: 0,
             is_after_backslash: false,
@@ -207,6 +207,17 @@ impl Quotes {
             _ => State::Unquoted,
         };
         self.offset += 1;
+    }
+
+    /// Returns whether the cell of `column` in a scanned `row` begins with a quote.
+    pub fn is_quoted(mut self, row: &[u8], column: usize) -> bool {
+        for &byte in row {
+            if self.separators == column {
+                return Some(byte) == self.quote;
+            }
+            self.advance(byte);
+        }
+        false
     }
 
     pub fn take_oddities_before(&mut self, offset: u64) -> Oddities {

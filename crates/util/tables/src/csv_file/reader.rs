@@ -9,7 +9,7 @@ use std::sync::Arc;
 use csv::{ByteRecord, StringRecord, Terminator};
 
 use super::layout::{Dialect, Header, Layout, Spaces};
-use super::quotes::Oddities;
+use super::quotes::{Oddities, Quotes};
 use super::row_stream::{CELLS_MAX, RowStream};
 use crate::decoding::{Source, decoded};
 
@@ -235,8 +235,20 @@ impl Reader {
         self.csv.position().byte()
     }
 
+    /// Returns whether the row ends before a column that has a name.
     pub fn is_short(&self) -> bool {
-        self.cells() < self.names.len()
+        self.names.iter().skip(self.cells()).any(|name| !name.is_empty())
+    }
+
+    /// Adds the empty names at the end of the header. Call this before the first row.
+    pub fn keep_unnamed_columns(&mut self) {
+        self.names
+            .resize(self.cells().max(self.names.len()), String::new());
+    }
+
+    pub fn is_quoted(&self, column: usize) -> bool {
+        self.dialect.quote.is_some()
+            && Quotes::new(&self.dialect, self.separator()).is_quoted(self.text(), column)
     }
 
     /// Returns whether the row has surplus cells. Blank ones do not count.

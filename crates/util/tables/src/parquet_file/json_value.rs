@@ -89,7 +89,12 @@ fn write_integer(integer: i128, meaning: Meaning, out: &mut Vec<u8>) -> io::Resu
         {
             write!(out, "\"{:?}\"", time.time())
         }
-        // This includes the times beyond any calendar, by which databases mean infinity.
+        // DuckDB and PostgreSQL mean infinity by the extremes.
+        Meaning::Date | Meaning::Timestamp { .. }
+            if [i32::MAX.into(), i64::MAX.into()].contains(&integer.abs()) =>
+        {
+            write!(out, "\"{}infinity\"", if integer < 0 { "-" } else { "" })
+        }
         _ => write!(out, "{integer}"),
     }
 }
