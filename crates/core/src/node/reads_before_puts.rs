@@ -20,6 +20,7 @@ use crate::machines::coordinator::{
 use crate::model::datatype::Op;
 use crate::model::flaw::Flaw;
 use crate::model::id::{NodeId, OpId};
+use crate::model::key::Key;
 use crate::model::record::WriteContent;
 use crate::model::time::Instant;
 use crate::model::version::{Siblings, VersionVector};
@@ -63,6 +64,14 @@ impl Machines {
                 }
             }
         }
+    }
+
+    /// Adds the versions of `key` that a running put or read repair may still send, although the disk has replaced them.
+    pub(super) fn with_dots_in_requests(&self, key: &Key, mut dots: VersionVector) -> VersionVector {
+        for state in self.puts.states_of(key).chain(self.gets.states_of(key)) {
+            dots.join(&state.dots());
+        }
+        dots
     }
 
     /// Answers the history check `op` of `asker`, which may be this node.

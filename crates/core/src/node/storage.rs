@@ -359,7 +359,10 @@ impl Machines {
             Waiter::Write { from, op } | Waiter::Confirm { from, op, .. } => {
                 ReplicaServer::on_write_durable(cx, from, op);
             }
-            Waiter::DurableDots { from, op, dots } => self.on_durable_dots(cx, from, op, dots),
+            Waiter::DurableDots { from, op, dots } => {
+                let dots = dots.map(|dots| self.with_dots_in_requests(&key, dots));
+                self.on_durable_dots(cx, from, op, dots);
+            }
             Waiter::ExchangeMerge { op } => self.exchanges.on_merged(cx, op, Ok(())),
             Waiter::HandoffDrop => self.handoff.on_dropped(cx, key),
             Waiter::ReapDrop => {

@@ -11,10 +11,16 @@ use crate::model::flaw::Flaw;
 use crate::model::id::OpId;
 use crate::model::key::Key;
 use crate::model::ring::RingVersion;
+use crate::model::version::Siblings;
 
 impl Gets {
     pub fn running(&self) -> usize {
         self.running.len()
+    }
+
+    pub fn states_of(&self, key: &Key) -> impl Iterator<Item = &Siblings> {
+        let gets = self.running.values().filter(move |get| get.key == *key);
+        gets.map(|get| &get.merged)
     }
 
     pub fn contains(&self, op: OpId) -> bool {

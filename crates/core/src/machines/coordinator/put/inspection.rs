@@ -13,10 +13,16 @@ use crate::model::id::{NodeId, OpId};
 use crate::model::key::Key;
 use crate::model::ring::RingVersion;
 use crate::model::time::Instant;
+use crate::model::version::Siblings;
 
 impl Puts {
     pub fn running(&self) -> usize {
         self.running.len()
+    }
+
+    pub fn states_of(&self, key: &Key) -> impl Iterator<Item = &Siblings> {
+        let puts = self.running.values().filter(move |put| put.request.key == *key);
+        puts.filter_map(|put| Some(&put.new_state.as_ref()?.siblings))
     }
 
     pub fn contains(&self, op: OpId) -> bool {
