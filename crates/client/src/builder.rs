@@ -6,8 +6,8 @@ use crate::client::{Client, ClientInner};
 use crate::connection::Credentials;
 use crate::datatype::OpenUpdates;
 use crate::error::Error;
-use crate::node::Node;
-use crate::tls::Tls;
+use crate::name::Name;
+use crate::tls::{CurrentTls, Tls};
 
 /// The default connect timeout. It only applies while there is another node left to try.
 pub(crate) const CONNECT_TIMEOUT: Duration = Duration::from_secs(2);
@@ -19,7 +19,7 @@ pub(crate) struct Limits {
     pub idle_timeout: Duration,
     pub connect_timeout: Option<Duration>,
     pub attempt_timeout: Option<Duration>,
-    pub timeout: Duration,
+    pub timeout: Option<Duration>,
     pub attempts: u32,
     pub backoff: Duration,
     pub allows_real_nodes: bool,
@@ -43,7 +43,7 @@ impl Default for Builder {
                 idle_timeout: Duration::from_mins(1),
                 connect_timeout: None,
                 attempt_timeout: None,
-                timeout: Duration::from_secs(30),
+                timeout: None,
                 attempts: cartwheel_core::retry::ATTEMPTS,
                 backoff: Duration::from_millis(50),
                 allows_real_nodes: false,
@@ -91,7 +91,7 @@ impl Builder {
 
     /// Sets the timeout for connecting to a node, including TLS and authentication, after which the client
     /// tries another node. A failed node must also answer a ping within this time before it is used again.
-    /// The default is 2 s, and only applies while there is another node left to try.
+    /// The default is 2 s. It does not apply to the last node that is left, unless that is the first attempt.
     ///
     /// Looking up the node's name does not count, and may take two thirds of the time left for the call.
     pub fn connect_timeout(mut self, timeout: Duration) -> Self {
@@ -100,16 +100,17 @@ impl Builder {
     }
 
     /// Sets how long a node may be silent before the client retries the request. Every byte sent or received
-    /// resets the timer. The default is 10 s, and only applies while there is another node left to try.
+    /// resets the timer. The default is 10 s. It does not apply to the last node that is left, unless that is
+    /// the first attempt.
     pub fn attempt_timeout(mut self, timeout: Duration) -> Self {
         self.limits.attempt_timeout = Some(timeout);
         self
     }
 
     /// Sets the timeout for a call, including all its requests and retries. Individual requests can override
-    /// it. The default is 30 s.
+    /// it. By default a call fails after 30 s, not counting the time in which its bytes are flowing.
     pub fn timeout(mut self, timeout: Duration) -> Self {
-        self.limits.timeout = timeout;
+        self.limits.timeout = Some(timeout);
         self
     }
 
@@ -153,8 +154,8 @@ impl Builder {
 
     /// Creates the client, and checks that one of `nodes` responds.
     ///
-    /// Each node is given as `host:port`; the usual port is 8087. The client spreads its requests over all
-    /// nodes, and fails over to the others if one fails.
+    /// Each node is given as `host:port`; the usual port is 8087. A name with several addresses is several nodes. The
+    /// client spreads its requests over all nodes, and fails over to the others if one fails.
     ///
     /// # Errors
     ///
@@ -179,7 +180,7 @@ impl Builder {
         let credentials = match (self.tls, self.user) {
             (None, None) => None,
             (Some(tls), Some((user, password))) => Some(Credentials {
-                tls: tls.config()?,
+                tls: Arc::new(CurrentTls::new(tls)?),
                 user,
                 password,
             }),
@@ -191,19 +192,19 @@ impl Builder {
         }
 
         let limits = self.limits;
-        let nodes: Vec<_> = nodes
+        let names: Vec<_> = nodes
             .into_iter()
-            .map(|address| Arc::new(Node::new(address.into(), credentials.clone(), &limits)))
+            .map(|address| Name::new(address.into(), credentials.clone(), &limits))
             .collect();
-        if nodes.is_empty() {
+        if names.is_empty() {
             return setup("nodes: at least one is needed");
         }
-        if let Some(node) = nodes.iter().find(|node| !node.address.contains(':')) {
+        if let Some(node) = names.iter().find(|node| !node.address.contains(':')) {
             return setup(&format!("node {:?}: expected host:port", node.address));
         }
 
         Ok(Client::new(ClientInner {
-            nodes,
+            names,
             limits,
             named_writes: self.named_writes,
             selections: 0.into(),

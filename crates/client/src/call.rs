@@ -22,6 +22,7 @@ use crate::client::ClientInner;
 use crate::connection::{ConnectError, decode_error, encode_empty};
 use crate::deadline::{Deadline, Timeouts, instant_after};
 use crate::error::{Error, Fate};
+use crate::name::nodes_of;
 use crate::node::{Lease, Node};
 use crate::simulation::random_bytes;
 
@@ -100,39 +101,37 @@ impl ClientInner {
     pub async fn call<T>(
         &self,
         call: &Call,
-        deadline: Deadline,
+        deadline: &mut Deadline,
         read: impl Fn(Frame) -> Result<T, String>,
     ) -> Result<(T, Lease), Error> {
         if deadline.has_passed() {
             return Err(deadline.error(Fate::NotDone));
         }
 
-        let mut pinned_node: Option<usize> = None;
+        let mut pinned_node: Option<Arc<Node>> = None;
         let mut in_doubt = 0;
         let mut silences = 0;
         let mut attempt = 0;
         let mut tried = Vec::new();
         loop {
             attempt += 1;
-            let index = pinned_node.unwrap_or_else(|| self.choose_node(&tried));
-            let node = &self.nodes[index];
-            let request = node.begin_request();
-            let timeouts = self.attempt_timeouts(deadline, attempt, silences);
-            let result = send_once(node, call, in_doubt, timeouts, &read).await;
-            request.end();
+            let mut node = pinned_node.take().unwrap_or_else(|| self.choose_node(&tried));
+            let mut timeouts = self.attempt_timeouts(call, *deadline, attempt, silences);
+            let result = send_once(&mut node, &tried, call, in_doubt, &mut timeouts, &read).await;
+            *deadline = timeouts.deadline;
             let (error, kind) = match result {
                 Ok(response) => return Ok(response),
                 Err(failure) => failure,
             };
 
-            tried.push(index);
+            tried.push(Arc::clone(&node));
             if is_silence(&error) {
                 silences += 1;
             }
             // This also increments `in_doubt` if the attempt may have been applied.
             let next = call.retry.after(kind, &mut in_doubt);
             let must_stay = next == NextAttempt::SameNode;
-            pinned_node = must_stay.then_some(index);
+            pinned_node = must_stay.then_some(node);
 
             // Give the nodes some time to recover, unless another one is available.
             let can_retry_at_once = !must_stay && self.has_node_left(attempt);
@@ -158,16 +157,20 @@ impl ClientInner {
     }
 
     fn has_node_left(&self, attempts_made: u32) -> bool {
-        (attempts_made as usize) < self.nodes.len() && self.nodes.iter().any(|node| node.backoff().is_zero())
+        let nodes = nodes_of(&self.names);
+        (attempts_made as usize) < nodes.len() && nodes.iter().any(|node| node.backoff().is_zero())
     }
 
     /// Returns the timeouts for an attempt. `silences` counts the earlier attempts whose node was silent or
     /// unreachable.
-    fn attempt_timeouts(&self, deadline: Deadline, attempt: u32, silences: usize) -> Timeouts {
-        // Giving up on a node early only helps if another one can be tried.
-        let has_other_node = |tried: usize| attempt < self.limits.attempts && tried < self.nodes.len();
+    fn attempt_timeouts(&self, call: &Call, deadline: Deadline, attempt: u32, silences: usize) -> Timeouts {
+        // Giving up on a node early only helps if another one can be tried. A single address may be a balancer's.
+        let has_other_node = |tried: usize| {
+            attempt < self.limits.attempts && (tried < 2 || tried < nodes_of(&self.names).len())
+        };
         let default_connect = has_other_node(attempt as usize).then_some(CONNECT_TIMEOUT);
-        let default_silence = has_other_node(silences + 1).then_some(ATTEMPT_TIMEOUT);
+        let can_retry = call.retry.after(FailureKind::NoResponse, &mut 0) != NextAttempt::None;
+        let default_silence = (can_retry && has_other_node(silences + 1)).then_some(ATTEMPT_TIMEOUT);
 
         Timeouts {
             deadline,
@@ -182,23 +185,26 @@ impl ClientInner {
     ///
     /// The nodes that the call has `tried` come last, in that order, because one that refuses at once always
     /// has the fewest requests.
-    fn choose_node(&self, tried: &[usize]) -> usize {
-        let count = self.nodes.len();
+    fn choose_node(&self, tried: &[Arc<Node>]) -> Arc<Node> {
+        for name in &self.names {
+            name.look_up_if_due();
+        }
+
+        let mut nodes = nodes_of(&self.names);
+        let count = nodes.len();
         let first = self.selections.fetch_add(1, Ordering::Relaxed) % count;
         let candidates = (0..count).map(|step| (first + step) % count);
         let rank = |index: &usize| {
-            let node = &self.nodes[*index];
+            let node = &nodes[*index];
             let backoff = node.backoff();
             let has_failed = !backoff.is_zero();
-            let last_attempt = tried.iter().rposition(|tried| tried == index);
+            let last_attempt = tried.iter().rposition(|tried| Arc::ptr_eq(tried, node));
             (has_failed, last_attempt, backoff, node.load())
         };
-        let chosen = candidates.min_by_key(rank).unwrap_or(0);
+        let chosen = nodes.remove(candidates.min_by_key(rank).unwrap_or(0));
 
-        for (index, node) in self.nodes.iter().enumerate() {
-            if index != chosen {
-                node.ping_if_due();
-            }
+        for node in &nodes {
+            node.ping_if_due();
         }
         chosen
     }
@@ -215,19 +221,42 @@ impl ClientInner {
     }
 }
 
-/// Makes one attempt on `node`, and marks the node as failed if it does not respond properly.
+/// Makes one attempt. It replaces `node` if that takes no connection, and another of the same name does.
 async fn send_once<T>(
-    node: &Arc<Node>,
+    node: &mut Arc<Node>,
+    tried: &[Arc<Node>],
     call: &Call,
     in_doubt: u32,
-    timeouts: Timeouts,
+    timeouts: &mut Timeouts,
     read: &impl Fn(Frame) -> Result<T, String>,
 ) -> Result<(T, Lease), Failure> {
-    let mut lease = node
-        .lease(timeouts)
-        .await
-        .map_err(|error| connect_failure(node, error))?;
+    let mut tried = Some(tried);
+    loop {
+        let current = Arc::clone(node);
+        let request = current.begin_request();
+        let result = match current.lease(*timeouts, tried.take()).await {
+            Ok(lease) => exchange(&current, lease, call, in_doubt, timeouts, read).await,
+            Err(ConnectError::Elsewhere(other)) => {
+                request.end();
+                *node = other;
+                continue;
+            }
+            Err(error) => Err(connect_failure(&current, error)),
+        };
+        request.end();
+        return result;
+    }
+}
 
+/// Marks the node as failed if it does not respond properly.
+async fn exchange<T>(
+    node: &Node,
+    mut lease: Lease,
+    call: &Call,
+    in_doubt: u32,
+    timeouts: &mut Timeouts,
+    read: &impl Fn(Frame) -> Result<T, String>,
+) -> Result<(T, Lease), Failure> {
     let fate = call.fate();
     let broken = |source| Error::Broken {
         node: node.address.clone(),
@@ -278,6 +307,11 @@ fn connect_failure(node: &Node, error: ConnectError) -> Failure {
             let why = error.to_string();
             (Error::Unreachable { node, why }, FailureKind::NotExecuted)
         }
+        ConnectError::Elsewhere(_) => {
+            let why = "it accepts no connection".to_owned();
+            (Error::Unreachable { node, why }, FailureKind::NotExecuted)
+        }
+        ConnectError::Tls(why) => (Error::NotLetIn { node, why }, FailureKind::NotExecuted),
         ConnectError::AllInUse => {
             let why = "all connections to it are in use".to_owned();
             (Error::Unreachable { node, why }, FailureKind::NotExecuted)

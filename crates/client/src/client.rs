@@ -9,6 +9,7 @@ use bytes::Bytes;
 use cartwheel_riak::pb::code;
 use cartwheel_riak::pb::frame::Frame;
 use cartwheel_riak::pb::message::{CodedMessage, RpbGetServerInfoResp};
+use parking_lot::Mutex;
 
 use crate::bucket::{Bucket, BucketType};
 use crate::builder::{Builder, Limits};
@@ -16,7 +17,8 @@ use crate::call::Call;
 use crate::datatype::OpenUpdates;
 use crate::deadline::Deadline;
 use crate::error::Error;
-use crate::node::{Lease, Node};
+use crate::name::{Name, nodes_of};
+use crate::node::Lease;
 use crate::request_id::RequestId;
 use crate::{escapes, simulation};
 
@@ -44,12 +46,12 @@ const IDLE_CHECK_INTERVAL_MIN: Duration = Duration::from_millis(10);
 pub struct Client {
     pub(crate) inner: Arc<ClientInner>,
     /// Set on the clone that a multi-request call uses, so that its requests share a deadline.
-    deadline: Option<Deadline>,
+    deadline: Option<Arc<Mutex<Deadline>>>,
 }
 
 /// The state that all clones of a [`Client`] share.
 pub(crate) struct ClientInner {
-    pub nodes: Vec<Arc<Node>>,
+    pub names: Vec<Arc<Name>>,
     pub limits: Limits,
     /// Whether the nodes deduplicate writes by their ID.
     pub named_writes: bool,
@@ -121,12 +123,12 @@ impl Client {
     #[cfg(feature = "testing")]
     pub(crate) fn with_single_node(&self, index: usize) -> Self {
         let ClientInner {
-            nodes,
+            names,
             limits,
             named_writes,
             ..
         } = &*self.inner;
-        let nodes = vec![Arc::clone(&nodes[index])];
+        let names = vec![Arc::clone(&names[index])];
         let limits = Limits {
             attempts: 1,
             ..limits.clone()
@@ -134,7 +136,7 @@ impl Client {
 
         Self {
             inner: Arc::new(ClientInner {
-                nodes,
+                names,
                 limits,
                 named_writes: *named_writes,
                 selections: 0.into(),
@@ -163,20 +165,31 @@ impl Client {
     /// Returns the number of open but unused connections to each node, in the order in which the nodes were
     /// given.
     pub fn idle_connections(&self) -> Vec<usize> {
-        self.inner.nodes.iter().map(|node| node.idle()).collect()
+        let idle = |name| {
+            nodes_of(std::slice::from_ref(name))
+                .iter()
+                .map(|node| node.idle())
+                .sum()
+        };
+        self.inner.names.iter().map(idle).collect()
     }
 
     /// Returns a client whose requests share a deadline: `timeout` from now, or the default timeout.
     pub(crate) fn within(&self, timeout: Option<Duration>) -> Self {
         Self {
             inner: Arc::clone(&self.inner),
-            deadline: Some(self.deadline(timeout)),
+            deadline: self
+                .deadline
+                .clone()
+                .or_else(|| Some(Arc::new(self.deadline(timeout).into()))),
         }
     }
 
     pub(crate) fn deadline(&self, timeout: Option<Duration>) -> Deadline {
-        self.deadline
-            .unwrap_or_else(|| Deadline::after(timeout.unwrap_or(self.inner.limits.timeout)))
+        match &self.deadline {
+            Some(shared) => *shared.lock(),
+            None => Deadline::of_call(timeout.or(self.inner.limits.timeout)),
+        }
     }
 
     /// Sends a request with retries, to the simulated nodes if this thread runs a simulation. Returns what
@@ -192,7 +205,11 @@ impl Client {
 
         let stand_in = simulation::stand_in(&self.inner);
         let inner = stand_in.as_ref().unwrap_or(&self.inner);
-        let result = inner.call(call, self.deadline(call.timeout), read).await;
+        let mut deadline = self.deadline(call.timeout);
+        let result = inner.call(call, &mut deadline, read).await;
+        if let Some(shared) = &self.deadline {
+            *shared.lock() = deadline;
+        }
         if let Err(error) = &result {
             simulation::note_error(error);
         }
@@ -230,7 +247,7 @@ impl Client {
 
 impl fmt::Debug for Client {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        let nodes: Vec<_> = self.inner.nodes.iter().map(|node| &node.address).collect();
+        let nodes: Vec<_> = self.inner.names.iter().map(|name| &name.address).collect();
         f.debug_struct("Client")
             .field("nodes", &nodes)
             .finish_non_exhaustive()
@@ -262,7 +279,7 @@ pub(crate) fn written_key(asked: Option<&Bytes>, generated: Option<&Bytes>) -> R
 async fn close_idle(client: Weak<ClientInner>) {
     while let Some(inner) = client.upgrade() {
         let pause = inner.limits.idle_timeout / 2;
-        for node in &inner.nodes {
+        for node in nodes_of(&inner.names) {
             node.close_idle();
         }
 

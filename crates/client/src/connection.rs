@@ -14,16 +14,16 @@ use cartwheel_riak::pb::code;
 use cartwheel_riak::pb::frame::{self, Frame, FrameError};
 use cartwheel_riak::pb::message::{RpbAuthReq, RpbErrorResp};
 use prost::Message;
-use rustls::ClientConfig;
 use rustls::pki_types::ServerName;
 use tokio::io::{AsyncRead, AsyncReadExt, AsyncWrite, AsyncWriteExt, ReadBuf};
-use tokio::net::lookup_host;
 use tokio::runtime::{self, Handle};
 use tokio::time::Instant;
 use tokio_rustls::TlsConnector;
 
 use crate::deadline::Timeouts;
+use crate::node::Node;
 use crate::simulation;
+use crate::tls::CurrentTls;
 
 /// A longer response violates the protocol.
 const FRAME_BYTES_MAX: usize = 1 << 30;
@@ -41,16 +41,19 @@ impl<T: AsyncRead + AsyncWrite + Send + Sync + Unpin> Transport for T {}
 
 #[derive(Clone)]
 pub(crate) struct Credentials {
-    pub tls: Arc<ClientConfig>,
+    pub tls: Arc<CurrentTls>,
     pub user: String,
     pub password: String,
 }
 
-#[derive(Debug)]
 pub(crate) enum ConnectError {
     /// Includes the case that the node closed the connection.
     Unreachable(io::Error),
-    /// The node would reject this client again.
+    /// Another node of the same name has accepted first.
+    Elsewhere(Arc<Node>),
+    /// The handshake has failed, perhaps only because of this node's files.
+    Tls(String),
+    /// Every node would reject this client.
     Rejected(String),
     /// For example, too many password checks are queued. The node may accept this client later.
     Overloaded(String),
@@ -97,39 +100,46 @@ impl Drop for Connection {
     }
 }
 
-impl Connection {
-    /// Connects to `address` (`host:port`), and authenticates if there are `credentials`.
-    pub async fn open(
-        address: &str,
-        credentials: Option<&Credentials>,
-        timeouts: Timeouts,
-    ) -> Result<Self, ConnectError> {
-        if let Some(connecting) = simulation::connect(address) {
-            return Ok(Self::new(timeouts.for_connect().wait(connecting).await??));
-        }
-
-        let resolved: Vec<_> = timeouts.for_lookup().wait(lookup_host(address)).await??.collect();
-        timeouts
-            .for_connect()
-            .wait(Self::connect(address, &resolved, credentials, timeouts))
-            .await?
-    }
-
-    async fn connect(
-        address: &str,
-        resolved: &[SocketAddr],
-        credentials: Option<&Credentials>,
-        timeouts: Timeouts,
-    ) -> Result<Self, ConnectError> {
-        let tcp = cartwheel_dial::connect(resolved).await?;
+/// Connects to one of the `addresses` of `name`, and returns which. A simulated name can have none.
+pub(crate) async fn dial(
+    name: &str,
+    addresses: &[SocketAddr],
+) -> io::Result<(Option<SocketAddr>, Box<dyn Transport>)> {
+    if !simulation::is_running() {
+        let tcp = cartwheel_dial::connect(addresses).await?;
         tcp.set_nodelay(true)?;
         #[cfg(target_os = "linux")]
         let _ = socket2::SockRef::from(&tcp).set_tcp_notsent_lowat(UNSENT_BYTES_MAX);
+        return Ok((tcp.peer_addr().ok(), Box::new(tcp)));
+    }
 
-        let plain = Self::new(Box::new(tcp));
+    if addresses.is_empty() {
+        return Ok((None, simulation::connect(name).await?));
+    }
+    match cartwheel_dial::first_success(addresses.to_vec(), |address| {
+        simulation::connect(&address.to_string())
+    })
+    .await
+    {
+        Ok((address, stream)) => Ok((Some(address), stream)),
+        Err(mut failures) => Err(failures.swap_remove(0).1),
+    }
+}
+
+impl Connection {
+    /// Authenticates to `address` (`host:port`) if there are `credentials`. Simulated nodes take none.
+    pub async fn open(
+        stream: Box<dyn Transport>,
+        address: &str,
+        credentials: Option<&Credentials>,
+        timeouts: Timeouts,
+    ) -> Result<Self, ConnectError> {
+        let plain = Self::new(stream);
         match credentials {
-            None => Ok(plain),
-            Some(credentials) => plain.authenticate(address, credentials, timeouts).await,
+            Some(credentials) if !simulation::is_running() => {
+                plain.authenticate(address, credentials, timeouts).await
+            }
+            _ => Ok(plain),
         }
     }
 
@@ -157,7 +167,7 @@ impl Connection {
         let host = address.rsplit_once(':').map_or(address, |(host, _)| host);
         let name = ServerName::try_from(host.trim_matches(['[', ']']).to_owned())
             .map_err(|error| ConnectError::Rejected(format!("{host:?} is not a valid host name: {error}")))?;
-        let tls = TlsConnector::from(Arc::clone(&credentials.tls))
+        let tls = TlsConnector::from(credentials.tls.config())
             .connect(name, self.take_stream())
             .await
             .map_err(handshake_error)?;
@@ -174,13 +184,18 @@ impl Connection {
     }
 
     /// Sends one step of the login, and fails unless the response has the message code `expected`.
-    async fn expect(&mut self, request: &[u8], expected: u8, timeouts: Timeouts) -> Result<(), ConnectError> {
-        let Frame { code, body } = match self.exchange(request, timeouts).await {
+    async fn expect(
+        &mut self,
+        request: &[u8],
+        expected: u8,
+        mut timeouts: Timeouts,
+    ) -> Result<(), ConnectError> {
+        let Frame { code, body } = match self.exchange(request, &mut timeouts).await {
             Ok(response) => response,
             // With TLS 1.3, this is the first point at which a node can report that it rejected the client's
             // certificate.
             Err(error) if error.kind() == io::ErrorKind::InvalidData => {
-                return Err(ConnectError::Rejected(format!("TLS: {error}")));
+                return Err(ConnectError::Tls(format!("TLS: {error}")));
             }
             Err(error) => return Err(ConnectError::Unreachable(error)),
         };
@@ -201,17 +216,18 @@ impl Connection {
     }
 
     /// Sends a frame, and returns the first frame of the response.
-    pub async fn exchange(&mut self, request: &[u8], timeouts: Timeouts) -> io::Result<Frame> {
+    pub async fn exchange(&mut self, request: &[u8], timeouts: &mut Timeouts) -> io::Result<Frame> {
         let began = Instant::now();
         match self.send(request, timeouts).await {
             // The end of the request may still be in the socket's buffer, and the node cannot respond before
             // it arrives. On a slow link that would look like silence, so extend the limit by the time spent
             // sending.
             Ok(()) => {
-                let silence = timeouts
-                    .silence
-                    .map(|limit| limit.saturating_add(began.elapsed()));
-                self.receive(Timeouts { silence, ..timeouts }).await
+                let usual = timeouts.silence;
+                timeouts.silence = usual.map(|limit| limit.saturating_add(began.elapsed()));
+                let response = self.receive(timeouts).await;
+                timeouts.silence = usual;
+                response
             }
             Err(error) if error.kind() == io::ErrorKind::TimedOut => Err(error),
             // A node may reject a request and close the connection before it has received all of it.
@@ -222,17 +238,17 @@ impl Connection {
         }
     }
 
-    async fn send(&mut self, mut request: &[u8], timeouts: Timeouts) -> io::Result<()> {
+    async fn send(&mut self, mut request: &[u8], timeouts: &mut Timeouts) -> io::Result<()> {
         while !request.is_empty() {
-            let written = timeouts.wait(self.stream.write_buf(&mut request)).await??;
+            let written = timeouts.transfer(self.stream.write_buf(&mut request)).await??;
             if written == 0 {
                 return Err(io::ErrorKind::WriteZero.into());
             }
         }
-        timeouts.wait(self.stream.flush()).await?
+        timeouts.transfer(self.stream.flush()).await?
     }
 
-    pub async fn receive(&mut self, timeouts: Timeouts) -> io::Result<Frame> {
+    pub async fn receive(&mut self, timeouts: &mut Timeouts) -> io::Result<Frame> {
         loop {
             let frame = frame::take(&mut self.buffer, FRAME_BYTES_MAX)
                 .map_err(|error| describe_frame_error(&self.buffer, error))?;
@@ -241,7 +257,13 @@ impl Connection {
             }
 
             self.make_room();
-            let received = timeouts.wait(self.stream.read_buf(&mut self.buffer)).await??;
+            let has_begun = self.buffer.has_remaining();
+            let read = self.stream.read_buf(&mut self.buffer);
+            let received = if has_begun {
+                timeouts.transfer(read).await??
+            } else {
+                timeouts.wait(read).await??
+            };
             if received == 0 {
                 return Err(io::ErrorKind::UnexpectedEof.into());
             }
@@ -279,7 +301,7 @@ impl Connection {
 /// Distinguishes an error of TLS itself, such as a bad certificate, from a failure of the network.
 fn handshake_error(error: io::Error) -> ConnectError {
     if error.get_ref().is_some_and(|inner| inner.is::<rustls::Error>()) {
-        ConnectError::Rejected(format!("TLS: {error}"))
+        ConnectError::Tls(format!("TLS: {error}"))
     } else {
         ConnectError::Unreachable(error)
     }
@@ -326,7 +348,7 @@ mod tests {
         far.write_all(&vec![1; size]).await.expect("sent");
 
         let mut connection = Connection::new(Box::new(near));
-        let timeouts = Timeouts::until(Deadline::after(Duration::from_mins(1)));
+        let timeouts = &mut Timeouts::until(Deadline::after(Duration::from_mins(1)));
         let frame = connection.receive(timeouts).await.expect("a frame");
         assert_eq!((frame.body.len(), connection.buffer.capacity()), (size - 1, 0));
     }

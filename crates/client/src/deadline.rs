@@ -7,6 +7,7 @@ use tokio::time::{Instant, timeout_at};
 
 use crate::error::{Error, Fate};
 
+const DEFAULT_TIMEOUT: Duration = Duration::from_secs(30);
 /// The longest time that the client waits for anything. Longer durations, such as `Duration::MAX`, would
 /// overflow an [`Instant`].
 const WAIT_MAX: Duration = Duration::from_hours(24 * 365 * 30);
@@ -20,6 +21,8 @@ pub(crate) fn instant_after(limit: Duration) -> Instant {
 pub(crate) struct Deadline {
     pub at: Instant,
     limit: Duration,
+    /// Whether the time in which bytes flow does not count.
+    is_default: bool,
 }
 
 impl Deadline {
@@ -27,6 +30,15 @@ impl Deadline {
         Self {
             at: instant_after(limit),
             limit,
+            is_default: false,
+        }
+    }
+
+    /// Returns the deadline of a call for which the program has set this `timeout`.
+    pub fn of_call(timeout: Option<Duration>) -> Self {
+        Self {
+            is_default: timeout.is_none(),
+            ..Self::after(timeout.unwrap_or(DEFAULT_TIMEOUT))
         }
     }
 
@@ -85,6 +97,16 @@ impl Timeouts {
             None => self.deadline.at,
         };
         Ok(timeout_at(until, progress).await?)
+    }
+
+    /// Like [`Self::wait`], for the next bytes of a message.
+    pub async fn transfer<T>(&mut self, progress: impl Future<Output = T>) -> io::Result<T> {
+        let began = Instant::now();
+        let result = self.wait(progress).await?;
+        if self.deadline.is_default {
+            self.deadline.at += began.elapsed();
+        }
+        Ok(result)
     }
 
     /// Returns the error for whichever timeout expired.

@@ -75,6 +75,7 @@ mod error;
 mod escapes;
 mod get;
 mod listing;
+mod name;
 mod node;
 mod object;
 mod options;

@@ -29,17 +29,20 @@ use crate::quorum::Quorum;
 /// A node's default timeout for a listing.
 const NODE_TIMEOUT: Duration = Duration::from_mins(1);
 
+/// The longest that a node accepts.
+const NODE_TIMEOUT_MAX: Duration = Duration::from_mins(10);
+
 /// A [`Stream`] of keys, buckets or index entries. To consume it without a stream library, use
 /// [`next`](Self::next) or [`all`](Self::all).
 ///
 /// The stream ends after the first error. The items before the error are valid, but others may be missing.
 /// Dropping a listing before its end closes its connection.
 ///
-/// The timeout applies to [`all`](Self::all) as a whole. When streaming, it applies to each wait for more
-/// items.
+/// A timeout that the program has set applies to [`all`](Self::all) as a whole. Otherwise, and when streaming, it
+/// applies to each wait for more items.
 pub struct Listing<T> {
     items: Pin<Box<dyn Stream<Item = Result<T, Error>> + Send>>,
-    timeout: Duration,
+    timeout: Option<Duration>,
     shared: Shared,
 }
 
@@ -72,7 +75,7 @@ struct Progress<R, F> {
 
 impl<T: Send + Sync + 'static> Listing<T> {
     pub(crate) fn from_parts(
-        timeout: Duration,
+        timeout: Option<Duration>,
         shared: Shared,
         parts: impl Stream<Item = Result<Vec<T>, Error>> + Send + 'static,
     ) -> Self {
@@ -91,7 +94,7 @@ impl<T: Send + Sync + 'static> Listing<T> {
         request: impl Fn(Option<u32>) -> M + Send + Sync + 'static,
         split: impl Fn(A) -> Part<T> + Send + Sync + 'static,
     ) -> Self {
-        let total_timeout = timeout.unwrap_or(client.inner.limits.timeout);
+        let total_timeout = timeout.or(client.inner.limits.timeout);
         let shared = Shared::default();
         let start = Progress {
             client,
@@ -169,7 +172,7 @@ impl<T: Send + Sync + 'static> Listing<T> {
     ///
     /// Fails like [`all`](Self::all).
     pub async fn read_to_end(&mut self) -> Result<Vec<T>, Error> {
-        let deadline = Deadline::after(self.timeout);
+        let deadline = Deadline::after(self.timeout.unwrap_or(Duration::MAX));
         timeout_at(deadline.at, self.items.as_mut().try_collect())
             .await
             .map_err(|_| deadline.error(Fate::NotDone))?
@@ -188,10 +191,10 @@ impl<T> Stream for Listing<T> {
 /// start from the beginning.
 async fn next_message<A: CodedMessage + Default>(
     mut lease: Lease,
-    timeouts: Timeouts,
+    mut timeouts: Timeouts,
 ) -> Result<(A, Lease), Error> {
     let fate = Fate::NotDone;
-    match lease.connection.receive(timeouts).await {
+    match lease.connection.receive(&mut timeouts).await {
         Err(source) if source.kind() == ErrorKind::TimedOut => Err(timeouts.error(fate)),
         Err(source) => Err(Error::Broken {
             node: lease.node().to_owned(),
@@ -211,7 +214,7 @@ async fn next_message<A: CodedMessage + Default>(
 
 /// Returns the timeout to send with a listing, so that the node does not time out before the client does.
 pub(crate) fn node_timeout_ms(client: &Client) -> Option<u32> {
-    let timeout = client.inner.limits.timeout;
+    let timeout = client.inner.limits.timeout.unwrap_or(NODE_TIMEOUT_MAX);
     (timeout > NODE_TIMEOUT).then(|| to_milliseconds(timeout))
 }
 

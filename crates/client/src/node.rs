@@ -1,17 +1,19 @@
 //! The client's view of one node: its address, its connection pool, and whether it is available.
 
-use std::sync::Arc;
+use std::net::SocketAddr;
 use std::sync::atomic::{AtomicUsize, Ordering};
+use std::sync::{Arc, Weak};
 use std::time::Duration;
 
 use cartwheel_riak::pb::code;
 use parking_lot::{Mutex, MutexGuard};
 use tokio::sync::{OwnedSemaphorePermit, Semaphore};
-use tokio::time::Instant;
+use tokio::time::{Instant, timeout};
 
 use crate::builder::{CONNECT_TIMEOUT, Limits};
-use crate::connection::{ConnectError, Connection, Credentials, Owner, encode_empty};
+use crate::connection::{ConnectError, Connection, Credentials, Owner, dial, encode_empty};
 use crate::deadline::{Deadline, Timeouts, instant_after};
+use crate::name::{Name, nodes_of};
 
 #[cfg(test)]
 mod tests;
@@ -20,12 +22,15 @@ mod tests;
 /// consecutive failure up to the maximum.
 const BACKOFF_MIN: Duration = Duration::from_millis(100);
 const BACKOFF_MAX: Duration = Duration::from_secs(5);
+/// How long a connection waits for a lookup, if it has addresses from an earlier one.
+const KNOWN_LOOKUP_TIMEOUT: Duration = Duration::from_secs(1);
 /// The deadline for opening a ping's connection, which leaves time for a slow name server.
 const PING_OPEN_TIMEOUT: Duration = Duration::from_secs(30);
 
 pub(crate) struct Node {
     /// `host:port`.
     pub address: String,
+    name: Weak<Name>,
     credentials: Option<Credentials>,
     limits: Limits,
     /// One permit for each connection that may still be leased.
@@ -37,6 +42,8 @@ pub(crate) struct Node {
 
 #[derive(Default)]
 struct State {
+    /// Those of one machine. Empty until its name has been looked up.
+    addresses: Vec<SocketAddr>,
     /// Unused connections with the time of their last use. The most recently used one is last.
     idle: Vec<(Connection, Instant)>,
     /// When to ping a node that has not responded since its last failure. `None` if the node is available.
@@ -62,9 +69,10 @@ pub(crate) struct RequestGuard<'a> {
 }
 
 impl Node {
-    pub fn new(address: String, credentials: Option<Credentials>, limits: &Limits) -> Self {
+    pub fn new(address: String, name: Weak<Name>, credentials: Option<Credentials>, limits: &Limits) -> Self {
         Self {
             address,
+            name,
             credentials,
             limits: limits.clone(),
             permits: Arc::new(Semaphore::new(limits.connections_max)),
@@ -75,7 +83,13 @@ impl Node {
 
     /// Leases an idle connection from the pool, or opens a new one. Waits if the maximum number of
     /// connections is in use.
-    pub async fn lease(self: &Arc<Self>, timeouts: Timeouts) -> Result<Lease, ConnectError> {
+    ///
+    /// With `tried`, the other available nodes of the same name are dialled too if this one does not accept at once.
+    pub async fn lease(
+        self: &Arc<Self>,
+        timeouts: Timeouts,
+        tried: Option<&[Arc<Self>]>,
+    ) -> Result<Lease, ConnectError> {
         let permit = timeouts.wait(Arc::clone(&self.permits).acquire_owned()).await;
         // The semaphore is never closed, so the second error cannot occur.
         let permit = permit
@@ -93,7 +107,7 @@ impl Node {
             }
         }
 
-        let opened = Connection::open(&self.address, self.credentials.as_ref(), timeouts).await;
+        let opened = self.open(timeouts, tried).await;
         // An overloaded node still serves the connections that it has accepted, so they stay in the pool.
         if let Err(error) = &opened
             && !matches!(error, ConnectError::Overloaded(_))
@@ -110,6 +124,67 @@ impl Node {
             node: Arc::clone(self),
             _permit: permit,
         })
+    }
+
+    async fn open(
+        self: &Arc<Self>,
+        timeouts: Timeouts,
+        tried: Option<&[Arc<Self>]>,
+    ) -> Result<Connection, ConnectError> {
+        let mut others = Vec::new();
+        if let Some(name) = self.name.upgrade() {
+            self.look_up(&name, timeouts).await?;
+            if let Some(tried) = tried {
+                others = nodes_of(&[name]);
+                others.retain(|other| {
+                    other.backoff().is_zero() && !other.is_among(tried) && !Arc::ptr_eq(other, self)
+                });
+            }
+        }
+
+        let candidates = std::iter::once(self).chain(&others);
+        let addresses = Vec::from_iter(candidates.flat_map(|node| node.state().addresses.clone()));
+        let connect = async {
+            let (reached, stream) = dial(&self.address, &addresses).await?;
+            let has_accepted =
+                |node: &Self| reached.is_some_and(|address| node.state().addresses.contains(&address));
+            match others.into_iter().find(|other| has_accepted(other)) {
+                Some(other) if !has_accepted(self) => Err(ConnectError::Elsewhere(other)),
+                _ => Connection::open(stream, &self.address, self.credentials.as_ref(), timeouts).await,
+            }
+        };
+        timeouts.for_connect().wait(connect).await?
+    }
+
+    /// Fails only if no address is known from an earlier lookup.
+    async fn look_up(&self, name: &Arc<Name>, timeouts: Timeouts) -> std::io::Result<()> {
+        if self.state().addresses.is_empty() {
+            return timeouts.for_lookup().wait(name.look_up()).await?;
+        }
+        // The task goes on if the name server is slow, so that a later connection has its answer.
+        let name = Arc::clone(name);
+        _ = timeout(
+            KNOWN_LOOKUP_TIMEOUT,
+            tokio::spawn(async move { name.look_up().await }),
+        )
+        .await;
+        Ok(())
+    }
+
+    pub fn has_addresses(&self, addresses: &[SocketAddr]) -> bool {
+        let own = &self.state().addresses;
+        own.len() == addresses.len() && own.iter().all(|address| addresses.contains(address))
+    }
+
+    pub fn move_to(&self, addresses: Vec<SocketAddr>) {
+        *self.state() = State {
+            addresses,
+            ..State::default()
+        };
+    }
+
+    pub fn is_among(self: &Arc<Self>, nodes: &[Arc<Self>]) -> bool {
+        nodes.iter().any(|other| Arc::ptr_eq(self, other))
     }
 
     /// Takes the most recently used connection that this process and runtime have opened.
@@ -185,11 +260,11 @@ impl Node {
             connect: None,
             silence: Some(self.ping_timeout()),
         };
-        let Ok(mut lease) = self.lease(opening).await else {
+        let Ok(mut lease) = self.lease(opening, None).await else {
             return;
         };
 
-        let timeouts = Timeouts::until(Deadline::after(self.ping_timeout()));
+        let timeouts = &mut Timeouts::until(Deadline::after(self.ping_timeout()));
         let request = encode_empty(code::PING_REQ);
         match lease.connection.exchange(&request, timeouts).await {
             Ok(response) if response.code == code::PING_RESP => lease.release(),
@@ -204,6 +279,8 @@ impl Node {
         state.ping_at = Some(Instant::now() + state.backoff);
         // The unused connections lead to the same node, so they are probably broken too.
         state.idle.clear();
+        // The other family may lead to another process.
+        state.addresses.reverse();
     }
 
     pub fn idle(&self) -> usize {

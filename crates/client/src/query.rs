@@ -179,7 +179,7 @@ impl Query {
     }
 
     fn read_pages(self) -> Listing<IndexEntry> {
-        let timeout = self.timeout.unwrap_or(self.bucket.client.inner.limits.timeout);
+        let timeout = self.timeout.or(self.bucket.client.inner.limits.timeout);
         let shared = Shared::default();
 
         let start = (self, shared.clone(), NextPage::First);

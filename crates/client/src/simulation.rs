@@ -2,6 +2,7 @@
 
 use std::cell::RefCell;
 use std::io;
+use std::net::SocketAddr;
 use std::pin::Pin;
 use std::rc::Rc;
 use std::sync::{Arc, Weak};
@@ -14,7 +15,7 @@ pub use crate::connection::Transport;
 use crate::datatype::OpenUpdates;
 use crate::error::Error;
 pub use crate::escapes::{Campaign, RUN_THREAD};
-use crate::node::Node;
+use crate::name::Name;
 use crate::props::Props;
 
 /// A simulated connection that is being opened.
@@ -25,6 +26,11 @@ pub trait World {
     fn connect(&self, address: &str) -> Connecting;
 
     fn random_bits(&self) -> u64;
+
+    /// Returns the addresses of a name. With none, [`connect`](Self::connect) gets the name itself.
+    fn lookup(&self, _address: &str) -> Vec<SocketAddr> {
+        Vec::new()
+    }
 
     /// Returns the nodes that a client configured with `address` should use instead, or `None` if that
     /// address is already simulated.
@@ -66,23 +72,23 @@ pub(crate) fn is_running() -> bool {
 /// same settings, but only lasts for one run, so that runs cannot affect each other.
 pub(crate) fn stand_in(client: &Arc<ClientInner>) -> Option<Arc<ClientInner>> {
     let world = WORLD.with_borrow(Clone::clone)?;
-    let addresses = world.nodes_instead_of(&client.nodes[0].address)?;
+    let addresses = world.nodes_instead_of(&client.names[0].address)?;
 
     STAND_INS.with_borrow_mut(|stand_ins| {
         stand_ins.retain(|stand_in| stand_in.original.strong_count() > 0);
         for StandIn { original, simulated } in stand_ins.iter() {
-            if original.as_ptr() == Arc::as_ptr(client) && simulated.nodes[0].address == addresses[0] {
+            if original.as_ptr() == Arc::as_ptr(client) && simulated.names[0].address == addresses[0] {
                 return Some(Arc::clone(simulated));
             }
         }
 
         let limits = client.limits.clone();
-        let nodes = addresses
+        let names = addresses
             .iter()
-            .map(|address| Arc::new(Node::new(address.clone(), None, &limits)))
+            .map(|address| Name::new(address.clone(), None, &limits))
             .collect();
         let simulated = Arc::new(ClientInner {
-            nodes,
+            names,
             limits,
             named_writes: client.named_writes,
             selections: 0.into(),
@@ -104,8 +110,15 @@ pub(crate) fn note_error(error: &Error) {
     });
 }
 
-pub(crate) fn connect(address: &str) -> Option<Connecting> {
-    WORLD.with_borrow(|world| Some(world.as_ref()?.connect(address)))
+pub(crate) fn lookup(address: &str) -> Option<Vec<SocketAddr>> {
+    WORLD.with_borrow(|world| Some(world.as_ref()?.lookup(address)))
+}
+
+pub(crate) fn connect(address: &str) -> Connecting {
+    WORLD.with_borrow(|world| match world {
+        Some(world) => world.connect(address),
+        None => Box::pin(async { Err(io::Error::other("the simulation has ended")) }),
+    })
 }
 
 pub(crate) fn random_bytes<const N: usize>() -> [u8; N] {

@@ -103,7 +103,7 @@ impl Args {
 
     /// Returns a client for requests that any node can serve, which moves on if its node stops.
     pub fn client_with_failover(&self) -> Result<Client> {
-        Ok(self.client()?.with_failover(&self.node))
+        Ok(self.client()?.with_failover())
     }
 
     /// Returns a client that sends no password, for public endpoints. Blocks to probe the nodes if there are
@@ -125,16 +125,22 @@ impl Args {
             self.check_expiry(tls.as_ref())?;
         }
 
-        let mut nodes = self.node.clone();
-        for node in &mut nodes {
+        let runtime = super::client::runtime()?;
+        let mut nodes = Vec::new();
+        for mut node in self.node.clone() {
             node.tls.clone_from(&tls);
-        }
-        if let [only] = &nodes[..] {
-            return Ok(only.clone().with_given(&nodes));
+            // A list has other nodes to fail over to, so it need not wait for all its names.
+            if self.node.len() == 1 {
+                nodes = runtime.block_on(node.split_by_machine());
+            } else {
+                nodes.push(node);
+            }
         }
 
-        let runtime = super::client::runtime()?;
-        let chosen = runtime.block_on(choose(&nodes)).clone();
+        let chosen = match &nodes[..] {
+            [only] => only.clone(),
+            _ => runtime.block_on(choose(&nodes)).clone(),
+        };
         // Do not wait for a DNS lookup that has timed out.
         runtime.shutdown_background();
         Ok(chosen.with_given(&nodes))

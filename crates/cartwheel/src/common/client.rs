@@ -25,7 +25,7 @@ use serde::de::DeserializeOwned;
 use tokio::runtime::{Builder, Runtime};
 use tokio::time::timeout;
 
-pub use self::errors::NoResponse;
+pub use self::errors::{NoResponse, may_be_applied};
 use self::errors::{has_no_store, may_fail_over};
 pub use self::route::{Introduction, Route, Unidentified};
 use super::lookup;
@@ -36,9 +36,12 @@ use super::output::{print_progress, report_failure};
 const SIMULATING: &str = "CARTWHEEL_SIMULATING";
 const HTTP: &str = "http://";
 const HTTPS: &str = "https://";
-/// Longer than the node's own disk timeout.
+/// How long a node may be silent. This is longer than its own disk timeout.
 const RESPONSE_TIMEOUT: Duration = Duration::from_secs(35);
 const CONNECT_TIMEOUT: Duration = Duration::from_secs(3);
+/// The limit on unsent data in a socket. If the kernel buffered megabytes, a slow link would look like silence.
+#[cfg(target_os = "linux")]
+const UNSENT_BYTES_MAX: u32 = 128 << 10;
 /// Large enough for an export page that contains the largest possible key.
 const RESPONSE_BYTES_MAX: usize = 1 << 30;
 /// Generous, because a page takes several rounds of gets and puts, each of which can wait for a slow node.
@@ -58,6 +61,8 @@ const OPENING_ATTEMPTS_MAX: u32 = 150;
 #[derive(Clone)]
 pub struct Client {
     authority: Authority,
+    /// The addresses of one node, if the host's name has those of several.
+    addresses: Vec<SocketAddr>,
     pub uses_tls: bool,
     pub tls: Option<CallerTls>,
     /// The value of the `Authorization` header.
@@ -130,7 +135,14 @@ pub async fn choose(nodes: &[Client]) -> &Client {
 
     let chosen = chosen.unwrap_or(nodes.len() - 1);
     for (why, next) in failures[..chosen].iter().zip(&nodes[1..]) {
-        print_progress(&format!("cartwheel: {why}; trying {next}"));
+        let address = next
+            .addresses
+            .first()
+            .map(|address| format!(" at {}", address.ip()));
+        print_progress(&format!(
+            "cartwheel: {why}; trying {next}{}",
+            address.unwrap_or_default()
+        ));
     }
     &nodes[chosen]
 }
@@ -167,6 +179,7 @@ impl FromStr for Client {
 
         Ok(Self {
             authority,
+            addresses: Vec::new(),
             uses_tls,
             tls: None,
             credentials: None,
@@ -198,6 +211,7 @@ impl Client {
     fn at(&self, node: &Self) -> Self {
         Self {
             authority: node.authority.clone(),
+            addresses: node.addresses.clone(),
             uses_tls: node.uses_tls,
             is_discovered: node.is_discovered,
             alternates: Vec::new(),
@@ -232,16 +246,31 @@ impl Client {
         self.authority == other.authority
     }
 
-    /// Returns a client that passes a request on to the other `nodes`, unless that could apply a write twice.
-    pub fn with_failover(self, nodes: &[Self]) -> Self {
-        let others = nodes.iter().filter(|node| node.authority != self.authority);
-        let alternates = others
-            .map(|node| Self {
-                authority: node.authority.clone(),
-                uses_tls: node.uses_tls,
-                ..self.clone()
-            })
-            .collect();
+    /// Returns a client for each machine among the addresses of this one's name.
+    pub async fn split_by_machine(self) -> Vec<Self> {
+        let addresses = self.look_up().await.unwrap_or_default();
+        let machines = cartwheel_dial::by_machine(&addresses);
+        if machines.len() < 2 {
+            return vec![self];
+        }
+        let client = |addresses| Self {
+            addresses,
+            ..self.clone()
+        };
+        machines.into_iter().map(client).collect()
+    }
+
+    async fn look_up(&self) -> std::io::Result<Vec<SocketAddr>> {
+        if !self.addresses.is_empty() {
+            return Ok(self.addresses.clone());
+        }
+        lookup::addresses(self.host(), self.authority.port_u16().unwrap_or(80)).await
+    }
+
+    /// Returns a client that passes a request on to the other given nodes, unless that could apply a write twice.
+    pub fn with_failover(self) -> Self {
+        let is_other = |node: &Self| node.authority != self.authority || node.addresses != self.addresses;
+        let alternates = self.given().filter(is_other).collect();
         Self { alternates, ..self }
     }
 
@@ -435,8 +464,7 @@ impl Client {
         self.check_not_simulated()?;
 
         // The resolver has its own timeouts, and takes five seconds to pass over a dead name server.
-        let addresses = lookup::addresses(self.host(), self.authority.port_u16().unwrap_or(80)).await;
-        let addresses = addresses.map_err(|error| {
+        let addresses = self.look_up().await.map_err(|error| {
             self.misconfigured(
                 &format!("cannot connect: {error}"),
                 "check the host name, and this machine's name resolution",
@@ -460,9 +488,13 @@ impl Client {
         call: &Call<'_>,
     ) -> Result<Response<Bytes>, NoResponse> {
         let time_max = self.response_timeout;
-        match timeout(time_max, self.exchange(connection, call)).await {
-            Ok(result) => result,
-            Err(_) => Err(self.unanswered(&format!("no response within {} s", time_max.as_secs()))),
+        let progress = connection.progress.clone();
+        match progress
+            .unless_silent(time_max, self.exchange(connection, call))
+            .await
+        {
+            Some(result) => result,
+            None => Err(self.unanswered(&format!("no response within {} s", time_max.as_secs()))),
         }
     }
 
@@ -498,6 +530,9 @@ impl Client {
             }
             failure
         })?;
+
+        #[cfg(target_os = "linux")]
+        let _ = socket2::SockRef::from(&stream).set_tcp_notsent_lowat(UNSENT_BYTES_MAX);
 
         if !self.uses_tls {
             return Ok(Box::new(stream));
@@ -544,6 +579,51 @@ pub fn to_json(body: &impl Serialize) -> Bytes {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[tokio::test]
+    async fn a_response_may_take_longer_than_the_timeout_while_its_bytes_flow() {
+        use tokio::io::AsyncWriteExt;
+
+        tokio::time::pause();
+        let client: Client = "127.0.0.1:8098".parse().expect("an address");
+        let call = Call {
+            method: Method::GET,
+            path: "/",
+            headers: &[],
+            body: Bytes::new(),
+        };
+        for (pause, is_complete) in [(RESPONSE_TIMEOUT / 2, true), (2 * RESPONSE_TIMEOUT, false)] {
+            let (near, mut far) = tokio::io::duplex(1 << 10);
+            let mut connection = Connection::new(near).await.expect("a connection");
+            let node = tokio::spawn(async move {
+                for byte in b"HTTP/1.1 204 No Content\r\n\r\n" {
+                    tokio::time::sleep(pause).await;
+                    _ = far.write_u8(*byte).await;
+                }
+            });
+            assert_eq!(client.send_on(&mut connection, &call).await.is_ok(), is_complete);
+            node.abort();
+        }
+    }
+
+    #[test]
+    fn a_refusal_through_a_proxy_counts_only_if_no_other_node_was_asked() {
+        let is_in_doubt = |headers: &[(&str, &str)]| {
+            let mut response = Response::builder()
+                .status(503)
+                .header("x-cartwheel-error-code", "not_serving");
+            for (name, value) in headers {
+                response = response.header(*name, *value);
+            }
+            may_be_applied(&response.body(Bytes::new()).expect("a response"))
+        };
+        assert!(!is_in_doubt(&[]));
+        assert!(is_in_doubt(&[("via", "1.1 proxy")]) && is_in_doubt(&[("server", "nginx/1.22.1")]));
+        assert!(!is_in_doubt(&[
+            ("server", "nginx"),
+            ("x-cartwheel-proxy-attempts", "1")
+        ]));
+    }
 
     #[test]
     fn a_node_without_an_open_store_reports_the_reason() {
@@ -609,7 +689,7 @@ mod tests {
             address.to_string().parse().expect("an address")
         };
         let serving = [node("HTTP/1.1 204 No Content\r\n\r\n")];
-        let dying = node("").with_failover(&serving);
+        let dying = node("").with_given(&serving).with_failover();
         let runtime = tokio::runtime::Builder::new_current_thread()
             .enable_all()
             .build()
@@ -626,7 +706,7 @@ mod tests {
         let send =
             |client: &Client, method| runtime.block_on(client.send_with(method, "/", &[], Bytes::new()));
 
-        assert!(send(&stopped.with_failover(&serving), Method::PUT).is_ok());
+        assert!(send(&stopped.with_given(&serving).with_failover(), Method::PUT).is_ok());
         assert!(send(&dying, Method::GET).is_ok());
         assert!(send(&dying, Method::PUT).is_err_and(|failure| failure.is_sent));
     }

@@ -14,7 +14,6 @@ use std::process::ExitCode;
 use anyhow::{Error, Result, anyhow, bail};
 use bytes::Bytes;
 use cartwheel_node::data::VALUE_BYTES_MAX;
-use cartwheel_riak::ErrorCode;
 use http::{HeaderName, HeaderValue, Method};
 use serde_json::{Value, json};
 
@@ -382,7 +381,7 @@ fn unanswered(failure: NoResponse) -> Error {
 
 fn failure(client: &Client, response: &http::Response<Bytes>) -> Error {
     let why = client.failure_of_riak(response);
-    if ErrorCode::of_response(response).may_be_done() {
+    if crate::common::client::may_be_applied(response) {
         with_unknown_outcome(&why)
     } else {
         why

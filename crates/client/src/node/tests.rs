@@ -1,8 +1,6 @@
 use bytes::{Bytes, BytesMut};
 use cartwheel_riak::pb::frame;
 use cartwheel_riak::pb::message::RpbErrorResp;
-use rustls::crypto::ring;
-use rustls::{ClientConfig, RootCertStore};
 use tokio::io::AsyncWriteExt;
 use tokio::net::TcpListener;
 
@@ -10,6 +8,7 @@ use super::*;
 use crate::builder::Limits;
 use crate::client::{Client, ClientInner};
 use crate::error::Error;
+use crate::tls::{CurrentTls, Tls};
 
 const HOUR: Duration = Duration::from_hours(1);
 
@@ -33,26 +32,30 @@ const LIMITS: Limits = Limits {
     idle_timeout: HOUR,
     connect_timeout: Some(HOUR),
     attempt_timeout: Some(HOUR),
-    timeout: HOUR,
+    timeout: Some(HOUR),
     attempts: 3,
     backoff: Duration::ZERO,
 };
 
-fn node(listener: &TcpListener, credentials: Option<Credentials>) -> Arc<Node> {
-    Arc::new(Node::new(
+fn name(listener: &TcpListener, credentials: Option<Credentials>) -> (Arc<Name>, Arc<Node>) {
+    with_node(Name::new(
         listener.local_addr().expect("bound").to_string(),
         credentials,
         &LIMITS,
     ))
 }
 
+fn with_node(name: Arc<Name>) -> (Arc<Name>, Arc<Node>) {
+    let node = nodes_of(std::slice::from_ref(&name)).remove(0);
+    (name, node)
+}
+
 /// Returns credentials, so that connecting requires a response from the node.
 fn credentials() -> Credentials {
-    let tls = ClientConfig::builder_with_provider(Arc::new(ring::default_provider()))
-        .with_safe_default_protocol_versions()
-        .expect("versions")
-        .with_root_certificates(RootCertStore::empty())
-        .with_no_client_auth();
+    let ca = tempfile::NamedTempFile::new().expect("a file");
+    let signed = rcgen::generate_simple_self_signed(Vec::new()).expect("a certificate");
+    std::fs::write(&ca, signed.cert.pem()).expect("written");
+    let tls = CurrentTls::new(Tls::with_ca_file(&ca).expect("an authority")).expect("a configuration");
     Credentials {
         tls: Arc::new(tls),
         user: "alice".to_owned(),
@@ -63,9 +66,9 @@ fn credentials() -> Credentials {
 #[tokio::test]
 async fn a_node_is_avoided_if_connecting_takes_longer_than_the_request_may() {
     let listener = listen().await;
-    let node = node(&listener, Some(credentials()));
+    let (_name, node) = name(&listener, Some(credentials()));
     assert!(matches!(
-        node.lease(soon()).await,
+        node.lease(soon(), None).await,
         Err(ConnectError::Unreachable(_))
     ));
     assert_eq!(node.state().backoff, BACKOFF_MIN);
@@ -74,18 +77,21 @@ async fn a_node_is_avoided_if_connecting_takes_longer_than_the_request_may() {
 #[tokio::test]
 async fn a_node_is_not_avoided_because_all_connections_are_in_use() {
     let listener = listen().await;
-    let node = node(&listener, None);
-    let _lease = node.lease(late()).await.expect("connected");
-    assert!(matches!(node.lease(soon()).await, Err(ConnectError::AllInUse)));
+    let (_name, node) = name(&listener, None);
+    let _lease = node.lease(late(), None).await.ok().expect("connected");
+    assert!(matches!(
+        node.lease(soon(), None).await,
+        Err(ConnectError::AllInUse)
+    ));
     assert_eq!(node.state().backoff, Duration::ZERO);
 }
 
 #[tokio::test]
 async fn a_node_that_accepts_connections_but_never_responds_is_avoided_for_longer_each_time() {
     let listener = listen().await;
-    let node = node(&listener, None);
+    let (_name, node) = name(&listener, None);
     for factor in [1, 2, 4, 8] {
-        drop(node.lease(late()).await.expect("connected"));
+        drop(node.lease(late(), None).await.ok().expect("connected"));
         node.mark_failed();
         assert_eq!(node.state().backoff, BACKOFF_MIN * factor);
     }
@@ -94,9 +100,9 @@ async fn a_node_that_accepts_connections_but_never_responds_is_avoided_for_longe
 #[tokio::test]
 async fn a_login_is_retried_while_too_many_password_checks_are_queued() {
     let listener = listen().await;
-    let node = node(&listener, Some(credentials()));
+    let (name, node) = name(&listener, Some(credentials()));
     let client = Client::new(ClientInner {
-        nodes: vec![Arc::clone(&node)],
+        names: vec![name],
         limits: LIMITS,
         named_writes: true,
         selections: 0.into(),
@@ -134,11 +140,11 @@ async fn a_login_is_retried_while_too_many_password_checks_are_queued() {
 #[tokio::test]
 async fn a_forked_process_does_not_use_the_connections_of_its_parent() {
     let listener = listen().await;
-    let node = node(&listener, None);
-    let mut inherited = node.lease(late()).await.expect("connected");
+    let (_name, node) = name(&listener, None);
+    let mut inherited = node.lease(late(), None).await.ok().expect("connected");
     inherited.connection.owner.process += 1;
     inherited.release();
-    assert!(!node.lease(late()).await.expect("connected").is_reused);
+    assert!(!node.lease(late(), None).await.ok().expect("connected").is_reused);
     assert_eq!(node.idle(), 0, "the limit is one connection");
 }
 
@@ -154,12 +160,15 @@ fn a_slow_lookup_does_not_count_as_connecting() {
         let limit = Duration::from_millis(500);
         // The lookup has to wait for the only blocking thread.
         tokio::task::spawn_blocking(move || std::thread::sleep(2 * limit));
-        let node = Arc::new(Node::new(address, None, &LIMITS));
+        let (_name, node) = with_node(Name::new(address, None, &LIMITS));
         assert!(
-            node.lease(Timeouts {
-                connect: Some(limit),
-                ..late()
-            })
+            node.lease(
+                Timeouts {
+                    connect: Some(limit),
+                    ..late()
+                },
+                None
+            )
             .await
             .is_ok()
         );

@@ -152,3 +152,55 @@ async fn a_password_needs_tls() {
     let built = Client::builder().user("alice", "milk").build(["127.0.0.1:8087"]);
     assert!(matches!(built, Err(Error::Setup(why)) if why.contains("tls")));
 }
+
+/// Runs the `files` cases of `conformance/connections.toml`.
+#[tokio::test]
+async fn new_connections_use_the_files_as_they_are_now() {
+    let dirs = [(); 3].map(|()| tempfile::tempdir().expect("a directory"));
+    let [good, other, own] = dirs.each_ref().map(|dir| CertificateDir::write(dir.path()));
+    let node_tls = ClientTls {
+        certificate: good.path("node.pem"),
+        key: good.path("node.key"),
+        client_ca: Some(good.path("ca.pem")),
+    };
+    let cluster = TestCluster::builder(1)
+        .client(Client::builder().tls(good.tls()).user("alice", "milk"))
+        .security(good.path("security.toml"), node_tls);
+    let cluster = cluster.start().await.expect("a cluster");
+    let take = |from: &CertificateDir, names: &[&str]| {
+        for name in names {
+            std::fs::copy(from.path(name), own.path(name)).expect("copied");
+        }
+    };
+
+    let table: toml::Table =
+        toml::from_str(include_str!("../../../../conformance/connections.toml")).expect("TOML");
+    for case in table["files"].as_array().expect("cases") {
+        let (outdated, mismatched): (&[&str], &[&str]) = match case["change"].as_str() {
+            Some("certificate") => (&["bob.pem", "bob.key"], &[]),
+            Some("authority") => (&["ca.pem"], &[]),
+            Some("half") => (&[], &["bob.key"]),
+            unknown => panic!("{unknown:?}"),
+        };
+        take(&good, &["ca.pem", "bob.pem", "bob.key"]);
+        take(&other, outdated);
+        let tls = own
+            .tls()
+            .with_certificate_files(own.path("bob.pem"), own.path("bob.key"));
+        let builder = Client::builder()
+            .idle_timeout(std::time::Duration::ZERO)
+            .user("bob", "");
+        let client = builder
+            .tls(tls.expect("files"))
+            .build([cluster.addresses()[0].to_string()])
+            .expect("settings");
+        assert_eq!(client.ping().await.is_ok(), outdated.is_empty(), "{case}");
+
+        take(&good, outdated);
+        take(&other, mismatched);
+        client
+            .ping()
+            .await
+            .unwrap_or_else(|error| panic!("{case}: {error}"));
+    }
+}

@@ -1,6 +1,7 @@
 //! Tests how the client handles failures that are hard to provoke with real nodes, such as lost responses,
 //! silence and rejected requests. A script stands in for the node.
 
+mod connections;
 mod pool;
 mod removals;
 mod scripted;

@@ -125,7 +125,8 @@ async fn only_the_timeout_ends_a_transfer_that_progresses() {
     bucket.get("k").await.expect("read");
     assert_times_out(bucket.put("k", VALUE.to_vec()).timeout(5 * SECOND), 5 * SECOND).await;
     assert_times_out(bucket.get("k").timeout(5 * SECOND), 5 * SECOND).await;
-    assert_times_out(bucket.keys().all(), 30 * SECOND).await;
+    let limited = self::bucket(Client::builder().timeout(30 * SECOND), &["chunk:1"]);
+    assert_times_out(limited.keys().all(), 30 * SECOND).await;
 }
 
 #[tokio::test(start_paused = true)]

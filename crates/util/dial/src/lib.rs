@@ -3,6 +3,7 @@
 //! A firewall that is only open for IPv4 drops the packets to a host's IPv6 address. Trying the addresses one
 //! after the other would then use up the caller's timeout on the first.
 
+use std::collections::BTreeSet;
 use std::io;
 use std::net::SocketAddr;
 use std::time::Duration;
@@ -66,6 +67,32 @@ pub fn alternate_families(addresses: &[SocketAddr]) -> Vec<SocketAddr> {
     ranked.into_iter().map(|(_, address)| address).collect()
 }
 
+/// Splits the addresses of a name into those of each machine, and keeps their order.
+///
+/// A machine is taken to have at most one address of each family. Nothing says which belong together, so they are
+/// paired by their rank.
+pub fn by_machine(addresses: &[SocketAddr]) -> Vec<Vec<SocketAddr>> {
+    let rank = |address: &SocketAddr| {
+        let lower = addresses
+            .iter()
+            .filter(|other| other.is_ipv6() == address.is_ipv6() && *other < address);
+        BTreeSet::from_iter(lower).len()
+    };
+
+    let mut machines: Vec<Vec<SocketAddr>> = Vec::new();
+    for address in addresses {
+        match machines
+            .iter_mut()
+            .find(|machine| rank(&machine[0]) == rank(address))
+        {
+            Some(machine) if machine.contains(address) => {}
+            Some(machine) => machine.push(*address),
+            None => machines.push(vec![*address]),
+        }
+    }
+    machines
+}
+
 #[cfg(test)]
 mod tests {
     use tokio::net::{TcpListener, TcpSocket};
@@ -76,6 +103,13 @@ mod tests {
     fn the_second_attempt_uses_the_other_family() {
         let [a, b, c] = ["[::1]:1", "[::1]:2", "127.0.0.1:3"].map(|text| text.parse().unwrap());
         assert_eq!(alternate_families(&[a, b, c]), [a, c, b]);
+    }
+
+    #[test]
+    fn a_machine_has_one_address_of_each_family() {
+        let [a, b, c] = ["[::1]:1", "127.0.0.2:1", "127.0.0.1:1"].map(|text| text.parse().unwrap());
+        assert_eq!(by_machine(&[a, c, c]), [[a, c]]);
+        assert_eq!(by_machine(&[a, b, c]), [vec![a, c], vec![b]]);
     }
 
     #[tokio::test]

@@ -1,6 +1,7 @@
 //! A small HTTP/1.1 client for talking to nodes, used by the `cartwheel` command and by test runs on real
 //! nodes and simulated machines.
 
+mod progress;
 mod versions;
 
 use std::io;
@@ -18,6 +19,7 @@ use tokio::io::{AsyncRead, AsyncWrite};
 use tokio::net::TcpStream;
 use tokio::task::JoinHandle;
 
+pub use progress::Progress;
 pub use versions::{Version, versions};
 
 /// A node accepts a value with 1,000 headers, and adds a few more when it returns that value.
@@ -30,6 +32,7 @@ pub struct Connection {
     sender: SendRequest<Full<Bytes>>,
     /// Ends with the connection.
     task: Option<JoinHandle<hyper::Result<()>>>,
+    pub progress: Progress,
 }
 
 #[derive(Debug, thiserror::Error)]
@@ -44,15 +47,17 @@ pub enum Error {
 
 impl Connection {
     pub async fn new(stream: impl AsyncRead + AsyncWrite + Unpin + Send + 'static) -> Result<Self, Error> {
+        let progress = Progress::default();
         let handshake = http1::Builder::new()
             .max_headers(HEADERS_MAX)
             .max_buf_size(HEAD_BYTES_MAX)
-            .handshake(TokioIo::new(stream));
+            .handshake(TokioIo::new(progress.watch(stream)));
         let (sender, connection) = handshake.await.map_err(Error::NoResponse)?;
 
         Ok(Self {
             sender,
             task: Some(tokio::spawn(connection)),
+            progress,
         })
     }
 

@@ -171,13 +171,35 @@ pub(super) fn may_fail_over(method: &Method, result: &Result<Response<Bytes>, No
         Err(failure) => !failure.is_sent || method.is_safe(),
         Ok(response) if response.status().is_server_error() => match ErrorCode::of_response(response) {
             ErrorCode::Starting | ErrorCode::NotServing | ErrorCode::StorageFailed | ErrorCode::Uncovered => {
-                true
+                method.is_safe() || !may_be_applied(response)
             }
             ErrorCode::Stopping => method.is_safe(),
             _ => false,
         },
         Ok(_) => false,
     }
+}
+
+/// Returns whether a write that got this error may have been applied, if only by a node that a proxy tried earlier.
+pub fn may_be_applied(response: &Response<Bytes>) -> bool {
+    const PROXIES: [&str; 8] = [
+        "apache",
+        "awselb",
+        "caddy",
+        "cloudflare",
+        "envoy",
+        "istio",
+        "nginx",
+        "openresty",
+    ];
+
+    let header = |name| response.headers().get(name).and_then(|value| value.to_str().ok());
+    let server = header("server").unwrap_or_default().to_lowercase();
+    let may_have_retried = match header("x-cartwheel-proxy-attempts") {
+        Some(attempts) => attempts != "1",
+        None => header("via").is_some() || PROXIES.iter().any(|proxy| server.starts_with(proxy)),
+    };
+    may_have_retried || ErrorCode::of_response(response).may_be_done()
 }
 
 pub(super) fn has_no_store(response: &Response<Bytes>) -> bool {
