@@ -8,6 +8,7 @@ import time
 from collections.abc import Callable, Iterator
 from pathlib import Path
 
+import backups
 import expiry
 import large_values
 import memory
@@ -28,6 +29,7 @@ BENCHMARKS: dict[str, Callable[[Settings], Iterator[Row]]] = {
     "set": large_values.sets,
     "map": large_values.maps,
     "expiry": expiry.rows,
+    "backup": backups.rows,
     "swarm": simulator.swarm,
     "nodes": simulator.nodes,
     "put": puts.rows,

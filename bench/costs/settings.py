@@ -12,6 +12,7 @@ class Scale:
     map_sizes: tuple[int, ...]
     expiry_counts: tuple[int, ...]
     node_counts: tuple[int, ...]
+    backup_key_counts: tuple[int, ...]
     changes: int
     # Stop after this long, even if fewer than `changes` have completed.
     change_seconds_max: float
@@ -37,6 +38,7 @@ FULL = Scale(
     map_sizes=(10, 10_000),
     expiry_counts=(10_000, 100_000),
     node_counts=(100, 1_000),
+    backup_key_counts=(30_000, 300_000),
     changes=2_000,
     change_seconds_max=20,
     rest_seconds=2,
@@ -58,6 +60,7 @@ QUICK = Scale(
     map_sizes=(10, 100),
     expiry_counts=(100, 1_000),
     node_counts=(100, 100),
+    backup_key_counts=(1_000,),
     changes=20,
     change_seconds_max=2,
     rest_seconds=0.2,

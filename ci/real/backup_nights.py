@@ -2,7 +2,8 @@
 """Runs the shipped backup job for many nights, on five real nodes under load, with one event in each night.
 
 Every usable backup must have all writes that were acknowledged before it began, and no kept one may change. In the
-end, the cluster is restored from one backup of each kind.
+end, the cluster is restored from each that remains, and from one of each kind, and must then have exactly the values
+that the backup had in its own night.
 
 It needs `unshare`, `ip` and `faketime`, and runs in its own network and mount namespaces.
 """
@@ -37,7 +38,8 @@ def run(*words: str | Path) -> None:
 
 
 def disk_usage(folder: Path) -> int:
-    return sum(path.stat().st_blocks * 512 for path in folder.rglob("*") if path.is_file())
+    files = (path.stat() for path in folder.rglob("*") if path.is_file())
+    return sum({file.st_ino: file.st_blocks * 512 for file in files}.values())
 
 
 def checksums(folder: Path) -> dict[Path, bytes]:
@@ -56,8 +58,9 @@ class Nights:
         self.night = 0
         self.last_node = max(FOUNDERS)
         self.kept: dict[Path, dict[Path, bytes]] = {}
-        # For each kind of backup, the versions that its saved sample must have.
-        self.samples: dict[str, dict[str, int]] = {}
+        # The versions that each backup had when it was made.
+        self.versions: dict[Path, dict[str, int]] = {}
+        self.samples: dict[str, Path] = {}
 
         cluster.start(FOUNDERS)
         cluster.settle()
@@ -157,9 +160,10 @@ class Nights:
         lost = [key for key, version in expected.items() if found.get(key, -1) < version]
         assert not lost, f"{folder} lacks acknowledged writes to {lost}"
 
+        self.versions[folder] = found
         if kind not in self.samples:
-            shutil.copytree(folder, self.cluster.root / kind)
-            self.samples[kind] = expected
+            self.samples[kind] = shutil.copytree(folder, self.cluster.root / kind)
+            self.versions[self.samples[kind]] = found
 
     def check_volume(self) -> None:
         newest = list(self.kept)[-KEPT:]
@@ -167,9 +171,8 @@ class Nights:
         for folder in newest:
             assert checksums(folder) == self.kept[folder], f"{folder} has changed"
 
-    def restore(self, kind: str) -> None:
+    def restore(self, folder: Path) -> None:
         cluster = self.cluster
-        folder = cluster.root / kind
         cluster.kill(cluster.running)
         cluster.members = sorted(int(name[1:]) for name in json.loads((folder / "backup.json").read_text())["members"])
         for node in cluster.members:
@@ -178,11 +181,11 @@ class Nights:
         cluster.start(cluster.members)
         cluster.settle()
 
-        for key, version in self.samples[kind].items():
-            response = request(self.random.choice(cluster.members), "GET", f"/buckets/b/keys/{key}")
-            assert latest_version(response.body.decode()) >= version, f"{key} is outdated: {response.status}"
+        for key, version in self.versions[folder].items():
+            response = request(self.random.choice(cluster.members), "GET", f"/buckets/b/keys/{key}?r=all")
+            assert latest_version(response.body.decode()) == version, f"{key} differs: {response.status}"
         assert "data_lost" not in cluster.command("cluster", "status")
-        print(f"restored all {len(self.samples[kind])} keys from a backup that is {kind}", flush=True)
+        print(f"restored all {len(self.versions[folder])} keys from the backup {folder.name!r}", flush=True)
 
 
 def main() -> None:
@@ -208,8 +211,8 @@ def main() -> None:
 
         assert "without a member" in nights.samples
         assert any("during" in kind for kind in nights.samples)
-        for kind in nights.samples:
-            nights.restore(kind)
+        for folder in [*sorted(nights.volume.iterdir()), *nights.samples.values()]:
+            nights.restore(folder)
     finally:
         cluster.kill(cluster.running)
 

@@ -57,9 +57,9 @@ pub enum Command {
     /// Exit status: 0 on success, 1 if the export failed, 2 on bad input, 3 if the file was written but may
     /// lack keys.
     Export(Connected<export::Args>),
-    /// Import an export or plain data into a cluster, or roll keys back to a file's values.
+    /// Import a backup, an export or plain data into a cluster, or roll keys back to their values in one.
     ///
-    /// An export is merged with the existing data. Plain data (CSV, TSV, PostgreSQL's text format, JSON or Parquet)
+    /// A backup or an export is merged with the existing data. Plain data (CSV, TSV, PostgreSQL's text format, JSON or Parquet)
     /// replaces the values of its keys. An interrupted import can be repeated, at any node.
     ///
     /// Exit status: 0 if every row was imported or set aside, 1 on a cluster error, if a key failed or if the file may
@@ -104,7 +104,8 @@ pub fn run(command: Command) -> CommandResult {
         }
         Command::Import(Connected { own, json, access }) => {
             let client = access.client_with_failover()?;
-            let input = cartwheel_bulk::input::Input::open(&own.file)?;
+            let file = Some(own.file.as_path()).filter(|path| !path.is_dir());
+            let input = file.map(cartwheel_bulk::input::Input::open).transpose()?;
             run_command(import::run(&client, &own, input, json))
         }
     })

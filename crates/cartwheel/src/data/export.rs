@@ -146,16 +146,7 @@ pub async fn run(client: Option<&Client>, file: Writer, args: &Args, json: bool)
 }
 
 async fn export(client: Option<&Client>, args: &Args, file: Writer) -> Result<Exported> {
-    let mut export = Export {
-        file,
-        bar: spinner("{human_pos} keys exported{msg}"),
-        keys: 0,
-        buckets: DistinctBuckets::default(),
-        written_until: Bytes::new(),
-        props: Vec::new(),
-        backup: None,
-        times: Times::default(),
-    };
+    let mut export = Export::new(file, spinner("{human_pos} keys exported{msg}"));
     let names = NameArgs {
         bucket_type: args.bucket_type.clone(),
         reading: args.names,
@@ -169,20 +160,12 @@ async fn export(client: Option<&Client>, args: &Args, file: Writer) -> Result<Ex
         }
     };
 
-    let keys = export.keys;
-    let types = export.props.iter().filter(|line| line.bucket.is_none()).count();
-    let has_bucket_props = export.props.len() > types;
-    if let Some(bucket) = scope.only_bucket()
-        && keys == 0
-        && !has_bucket_props
-        && client.and_then(doubts::of_partial_listings).is_none()
-    {
-        if client.is_some() {
-            bail!(bucket.no_keys());
-        }
-        bail!("the backup has no keys in {}", bucket.in_words());
+    if client.and_then(doubts::of_partial_listings).is_none() {
+        export.check_has_bucket(&scope, client.is_none())?;
     }
 
+    let keys = export.keys;
+    let types = export.props.iter().filter(|line| line.bucket.is_none()).count();
     // Plain files have no lines for bucket types.
     let types_written = if export.file.format == Format::Export {
         types
@@ -200,6 +183,22 @@ async fn export(client: Option<&Client>, args: &Args, file: Writer) -> Result<Ex
         previous: file.previous.as_ref().map(|(path, _)| path.display().to_string()),
         file,
     })
+}
+
+/// Exports a backup for an import, which shows the progress.
+pub async fn pipe_backup(
+    backup: MergedBackup,
+    pipe: Writer,
+    names: &NameArgs,
+    bucket: Option<&UserBytes>,
+) -> Result<()> {
+    let mut export = Export::new(pipe, ProgressBar::hidden());
+    let (scope, warnings) = export.read_backup(backup, names, bucket).await?;
+    export.check_has_bucket(&scope, true)?;
+    export
+        .file
+        .finish(export.keys, &export.times, &warnings, false)
+        .map(drop)
 }
 
 fn check_backup_has_type(scope: &Scope, props: &[PropsLine]) -> Result<()> {
@@ -225,6 +224,29 @@ struct Export {
 }
 
 impl Export {
+    fn new(file: Writer, bar: ProgressBar) -> Self {
+        Self {
+            file,
+            bar,
+            keys: 0,
+            buckets: DistinctBuckets::default(),
+            written_until: Bytes::new(),
+            props: Vec::new(),
+            backup: None,
+            times: Times::default(),
+        }
+    }
+
+    /// Fails if `scope` is a single bucket, which has had neither keys nor properties.
+    fn check_has_bucket(&self, scope: &Scope, is_from_backup: bool) -> Result<()> {
+        let is_empty = self.keys == 0 && self.props.iter().all(|line| line.bucket.is_none());
+        match scope.only_bucket().filter(|_| is_empty) {
+            Some(bucket) if is_from_backup => bail!("the backup has no keys in {}", bucket.in_words()),
+            Some(bucket) => bail!(bucket.no_keys()),
+            None => Ok(()),
+        }
+    }
+
     /// Exports keys from the cluster. Returns what the arguments select, and why keys may be missing.
     async fn read_cluster(
         &mut self,

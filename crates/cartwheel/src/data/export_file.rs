@@ -92,13 +92,22 @@ impl Writer {
 
         let (file, temporary) = Self::open(path).map_err(|error| cannot_write(path, &error))?;
         Ok(Self {
-            out: BufWriter::with_capacity(BUFFER_BYTES, file),
             path: path.to_owned(),
             temporary,
+            format,
+            ..Self::of_pipe(file)
+        })
+    }
+
+    pub fn of_pipe(pipe: File) -> Self {
+        Self {
+            out: BufWriter::with_capacity(BUFFER_BYTES, pipe),
+            path: "-".into(),
+            temporary: None,
             source: None,
             bytes: 0,
-            format,
-        })
+            format: Format::Export,
+        }
     }
 
     fn open(path: &Path) -> io::Result<(File, Option<TempPath>)> {

@@ -163,6 +163,10 @@ impl MergedBackup {
         Some(CopyTimes { began_ms, ended_ms })
     }
 
+    pub fn cluster(&self) -> &Cluster {
+        &self.cluster
+    }
+
     pub fn source(&self) -> Source {
         Source {
             cluster: self.cluster_name.clone(),

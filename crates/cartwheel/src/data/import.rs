@@ -1,11 +1,13 @@
-//! `cartwheel import` merges an export into a cluster, loads plain data, or rolls keys back to a file's values.
+//! `cartwheel import` merges an export or a backup into a cluster, loads plain data, or rolls keys back to a file's values.
 //! Without `--rejects`, it stops at the first invalid line, after importing all earlier lines.
 
+mod backup;
 mod batch;
 mod props;
 mod rejects;
 mod rollback;
 mod summary;
+mod users;
 mod window;
 
 use std::collections::{BTreeSet, HashSet};
@@ -38,7 +40,7 @@ const BATCH_BYTES_MAX: usize = 2 << 20;
 #[derive(clap::Args)]
 #[group(skip)]
 pub struct Args {
-    /// File written by `cartwheel export`, a table of text, JSON or Parquet, or `-` for standard input.
+    /// Folder of a backup, file written by `cartwheel export`, a table of text, JSON or Parquet, or `-` for standard input.
     pub file: PathBuf,
     /// Also restore keys that were deleted from this cluster since the export.
     ///
@@ -49,6 +51,9 @@ pub struct Args {
     /// Import into buckets and bucket types whose properties differ from the file's, and keep theirs.
     #[arg(long)]
     keep_props: bool,
+    /// Also add the backup's users, groups, sources and grants. Those that the cluster has stay as they are.
+    #[arg(long, conflicts_with = "rollback")]
+    users: bool,
     /// Only show what a rollback or an import of plain data would change.
     #[arg(long)]
     dry_run: bool,
@@ -64,11 +69,16 @@ pub struct Args {
     /// End of the window, or `now`. Keys with a later write are kept.
     #[arg(long, requires = "rollback", value_name = "TIME", value_parser = moment_us, help_heading = "Rollback")]
     until: Option<u64>,
+    /// Overwrite nothing. A key that has been written since --since gets the file's value as a sibling, and a data
+    /// type is merged.
+    #[arg(long, requires = "rollback", help_heading = "Rollback")]
+    keep_both: bool,
     /// Assume that the file's values are from before --since if its times do not show that. Plain data has none.
     #[arg(long, requires = "rollback", help_heading = "Rollback")]
     assume_older: bool,
-    /// Bucket for plain data (BUCKET or TYPE/BUCKET), instead of the file's `bucket` column.
-    #[arg(long, short, value_parser = name(), help_heading = "Plain data")]
+    /// The only bucket to take from a backup, or the bucket for plain data instead of the file's `bucket` column
+    /// (BUCKET or TYPE/BUCKET).
+    #[arg(long, short, value_parser = name())]
     bucket: Option<UserBytes>,
     #[command(flatten, next_help_heading = "Plain data")]
     names: NameArgs,
@@ -113,11 +123,18 @@ impl File {
         if args.since > args.until {
             return refuse("--since is later than --until");
         }
-        if args.names.bucket_type.is_some() && args.bucket.is_none() {
+        let is_backup = args.file.is_dir();
+        if args.names.bucket_type.is_some() && args.bucket.is_none() && !is_backup {
             return refuse("--type needs --bucket");
         }
+        if args.users && !is_backup {
+            return refuse("--users needs the folder of a backup; an export has no users");
+        }
+        if args.rejects.is_some() && is_backup {
+            return refuse("--rejects needs plain data");
+        }
 
-        let is_plain = args.bucket.is_some() || args.rejects.is_some();
+        let is_plain = !is_backup && (args.bucket.is_some() || args.rejects.is_some());
         match args
             .options
             .prepare(&mut input, is_plain)
@@ -180,9 +197,14 @@ struct Import<'a> {
     summary: &'a mut Summary,
 }
 
-pub async fn run(client: &Client, args: &Args, input: Input, json: bool) -> Result<ExitCode> {
+/// `input` is `None` if the keys come from a backup.
+pub async fn run(client: &Client, args: &Args, input: Option<Input>, json: bool) -> Result<ExitCode> {
     let mut summary = Summary::default();
-    let status = match import(client, args, input, json, &mut summary).await {
+    let imported = match input {
+        Some(input) => import(client, args, input, json, &mut summary).await,
+        None => backup::load(client, args, json, &mut summary).await,
+    };
+    let status = match imported {
         Ok(()) => success_if(!summary.replacing.as_ref().is_some_and(Replacing::has_failed)),
         Err(Stop::BadInput(why)) => {
             summary.error = Some(why.to_string());
@@ -246,6 +268,7 @@ async fn import(
         summary.replacing = Some(Replacing {
             rollback: args.rollback,
             dry_run: args.dry_run,
+            keep_both: args.keep_both,
             ..Replacing::default()
         });
     }

@@ -33,9 +33,9 @@ fn start_slow_backup(cluster: &Cluster, dir: &str) -> Child {
         .stderr(Stdio::piped())
         .spawn()
         .unwrap();
-    let tables = Path::new(dir).join("n2.partial/engine/records/tables");
+    let tables = Path::new(dir).join("n2.partial/layers");
     wait_until("the backup is under way", || {
-        fs::read_dir(&tables).is_ok_and(|tables| tables.count() > 1)
+        fs::read_dir(&tables).is_ok_and(|tables| tables.count() > 3)
     });
     child
 }
@@ -285,7 +285,7 @@ fn a_second_run_destroys_no_value_that_can_be_read() {
     run(node, &["backup", "create", &insufficient], 0);
     run(node, &["put", "carts", "alice", "BAD", "-w", "all"], 0);
 
-    fs::remove_dir_all(format!("{damaged}/n3/engine")).unwrap();
+    fs::remove_dir_all(format!("{damaged}/n3/layers")).unwrap();
     assert!(
         run(node, &["backup", "verify", &damaged], 1)
             .1
@@ -444,7 +444,7 @@ fn pruning_a_folder_keeps_other_files_and_the_last_good_backup() {
             .1
             .contains("is not empty")
     );
-    fs::remove_dir_all(root.join("a/n1/engine")).unwrap();
+    fs::remove_dir_all(root.join("a/n1/layers")).unwrap();
     fs::create_dir(root.join("photos")).unwrap();
     fs::write(root.join("d/notes"), "mine").unwrap();
     let prune = ["backup", "prune", dir, "--keep", "1"];

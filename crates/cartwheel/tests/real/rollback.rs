@@ -13,7 +13,7 @@ use crate::export::{TYPES, in_parallel, path_in};
 use crate::http::{get, put, send};
 use crate::plain_data::contents;
 
-fn now() -> String {
+pub fn now() -> String {
     humantime::format_rfc3339_micros(SystemTime::now()).to_string()
 }
 

@@ -76,18 +76,27 @@ impl Input {
         let metadata = file.metadata().ok().filter(std::fs::Metadata::is_file);
         Ok(Self {
             start: metadata.as_ref().and_then(|_| file.stream_position().ok()),
-            file: Arc::new(file),
+            path: path.to_owned(),
+            size: metadata.map(|found| found.len()),
+            ..Self::of_pipe(file, name)
+        })
+    }
+
+    pub fn of_pipe(pipe: File, name: String) -> Self {
+        Self {
+            start: None,
+            file: Arc::new(pipe),
             ahead: Vec::new(),
             lines: None,
-            path: path.to_owned(),
+            path: PathBuf::new(),
             name,
             encoding: None,
-            size: metadata.map(|found| found.len()),
+            size: None,
             bytes_read: 0,
             line: 0,
             unit: "line",
             line_bytes_max: LINE_BYTES_MAX,
-        })
+        }
     }
 
     /// Returns a second reader. Call this before reading.

@@ -2,6 +2,7 @@
 
 pub(crate) mod admission;
 pub(crate) mod api;
+pub(crate) mod audit;
 pub(crate) mod connection;
 pub(crate) mod linger;
 pub(crate) mod listing;

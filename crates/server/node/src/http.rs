@@ -25,11 +25,11 @@ use std::time::Duration;
 
 #[cfg(test)]
 pub(crate) use admin::ROUTES;
-use cartwheel_riak::http::{Call, Refusal, Response, refused, request_id};
+use cartwheel_riak::http::{Call, PropsVerb, Refusal, Response, refused, request_id};
 use cartwheel_riak::limits::HEADERS_MAX;
 use cartwheel_riak::serve::http::{self as serve, ListingCall};
-use http::Request;
 use http::request::Parts;
+use http::{Method, Request};
 use hyper::body::{Body, Incoming};
 use hyper::server::conn::http1;
 use hyper::service::service_fn;
@@ -42,12 +42,13 @@ use self::read_buffer::ReadBuffer;
 use self::stream::{ApiResponse, ResponseBody};
 use crate::admin::error::AdminError;
 use crate::clients::api::{ClientApi, new_request_id};
+use crate::clients::audit::{AuditLine, PendingLine};
 use crate::clients::connection::ClientConnection;
 use crate::clients::linger::discard_input;
 use crate::clients::memory::NoMemory;
 use crate::clients::write_timeout::{WriteTimeout, WriteTimeoutStream};
 use crate::runtime;
-use crate::security::{Access, Action, Denial, Origin, Principal, Reauthorization};
+use crate::security::{Access, Action, Denial, Origin, Principal, Reauthorization, Scope};
 use crate::tls::{Stream, Transport};
 use crate::util::connection_limiter::{ConnectionState, EVICTED};
 use crate::util::socket::ClientSocket;
@@ -290,7 +291,20 @@ impl ClientApi {
                 _ => Action::Administer,
             };
             principal.authorize(&Access::to(action))?;
-            return Ok(self.handle_admin_request(head, path, body).await.into());
+            if head.method == Method::POST {
+                let line = AuditLine::new(
+                    principal,
+                    origin,
+                    &cartwheel_riak::shorten(path.into()),
+                    &Scope::Any,
+                );
+                body.audit = Some(PendingLine::new(line));
+            }
+            let response = self.handle_admin_request(head, path, body).await;
+            if let Some(mut line) = body.audit.take() {
+                line.status = Some(response.status().as_u16());
+            }
+            return Ok(response.into());
         }
 
         if let Some(action) = pages::action(head) {
@@ -310,7 +324,8 @@ impl ClientApi {
         principal.authorize(&access)?;
 
         let id = id.unwrap_or_else(new_request_id);
-        let reauthorization = || Reauthorization::new(&self.gate, origin, principal, access);
+        let audit = |action| AuditLine::new(principal, origin, action, &access.scope);
+        let reauthorization = || Reauthorization::new(&self.gate, origin, principal, access.clone());
         let response = match call {
             Call::Ping => self.ping(),
             Call::Resources(resources) => resources.render(),
@@ -318,10 +333,20 @@ impl ClientApi {
             Call::Delete(delete) => serve::delete(client, id, &delete).await?,
             Call::DataType(call) => serve::data_type(client, id, &call, self.bodies.read_json(body)).await?,
             Call::Props(call) => {
-                let props = async { call.props(&self.bodies.read_json(body).await?.bytes) };
+                if call.verb == PropsVerb::Reset {
+                    audit("props/reset").log();
+                }
+                let props = async {
+                    let body = self.bodies.read_json(body).await?;
+                    let props = call.props(&body.bytes)?;
+                    let json = serde_json::from_slice(&body.bytes).unwrap_or(serde_json::Value::Null);
+                    audit("props/set").with_details(json.to_string()).log();
+                    Ok(props)
+                };
                 serve::props(client, &call, props).await?
             }
             Call::List(list) => {
+                self.bulk_actions.log(&audit("list"));
                 let call = ListingCall::of_names(client, list).await?;
                 return client.list(call, reauthorization()).await;
             }

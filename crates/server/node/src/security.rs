@@ -17,6 +17,7 @@
 mod access;
 mod audience;
 mod checks;
+mod copy;
 mod file;
 mod gate;
 mod marker;
@@ -35,6 +36,7 @@ pub(crate) mod in_process;
 #[cfg(test)]
 mod laws;
 
+pub use copy::SecurityCopy;
 pub use file::SecurityFileError;
 pub use operators::{Grant, Role, SecurityChange, SecurityRequest};
 pub use password::{PasswordHash, hash_password, is_empty_password};

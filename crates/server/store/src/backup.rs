@@ -14,9 +14,12 @@
 //! by path.
 
 pub mod catalog;
+mod comparison;
 pub mod download;
-pub mod pages;
+mod pages;
+mod range;
 pub mod restore;
+mod unpack;
 pub mod verify;
 
 use std::path::{Path, PathBuf};
@@ -62,6 +65,8 @@ pub enum BackupError {
     Closed,
     #[error("the node has restarted since the backup began")]
     Restarted,
+    #[error("the question about changed records is damaged")]
+    Question,
     #[error("cannot copy to {}: {source}", path.display())]
     Io { path: PathBuf, source: io::Error },
     #[error("cannot copy to {}: {source}", path.display())]

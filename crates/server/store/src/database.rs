@@ -152,29 +152,6 @@ impl Builder {
         })
     }
 
-    /// Continues with the tables that an interrupted builder has added.
-    pub fn resume(path: &Path) -> Result<Self, EngineError> {
-        // Only `finish` creates files next to the trees.
-        for entry in fs::read_dir(path)? {
-            let file = entry?.path();
-            if file.is_file() {
-                fs::remove_file(file)?;
-            }
-        }
-
-        let caches = Caches::for_scans();
-        let trees = try_each(|keyspace| caches.open(&path.join(keyspace.name())))?;
-        Ok(Self {
-            path: path.to_owned(),
-            trees,
-            slack: caches.slack,
-        })
-    }
-
-    pub fn last_key(&self, keyspace: Keyspace) -> Option<Slice> {
-        self.trees[keyspace as usize].last_key()
-    }
-
     /// Writes `entries` straight to the tables of a keyspace, bypassing the journal and memory. They must be
     /// sorted by key, and follow all earlier ones.
     pub fn add(

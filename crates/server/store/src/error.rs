@@ -26,6 +26,8 @@ pub enum OpenError {
         path.display()
     )]
     Foreign { path: PathBuf, found: String },
+    #[error("{} is a backup; make a data directory from it with `cartwheel restore`", path.display())]
+    Backup { path: PathBuf },
     #[error(
         "a restore to {} has not finished; run `cartwheel restore` again, or, to start without that data, \
          delete {}",

@@ -37,6 +37,7 @@ mod directory;
 mod engine;
 mod error;
 mod handle;
+mod layers;
 mod lifecycle;
 mod system;
 #[cfg(test)]
@@ -44,9 +45,8 @@ mod testing;
 mod worker;
 
 pub use crate::database::LARGE_RECORD_BYTES;
-pub use backup::catalog::{BackupScope, StoredBackup, size_of_tree};
+pub use backup::catalog::{BackupScope, StoredBackup, size_of_tree, unshared_bytes};
 pub use backup::download::{Download, DownloadError, VerifiedDownload};
-pub use backup::pages::Page as BackupPage;
 pub use backup::restore::RestoreError;
 pub use backup::verify::VerifiedBackup;
 pub use backup::{Backup, BackupError};
@@ -60,6 +60,7 @@ pub use error::EngineError;
 pub use error::{CloseError, OpenError};
 pub use handle::StoreHandle;
 pub use handle::inspector::Inspector;
+pub use layers::Page as BackupPage;
 pub use lifecycle::open::{OpenedStore, Store};
 pub use lifecycle::read_back::{Novelty, ReadBackError};
 pub use lifecycle::rebuild::RebuildReport;

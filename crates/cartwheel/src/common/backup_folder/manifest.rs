@@ -16,7 +16,8 @@ use crate::common::files::cannot_write;
 use crate::common::output::{counted, shell_path};
 
 pub const MANIFEST: &str = "backup.json";
-pub const FORMAT: u32 = 1;
+/// In format 1, each member has an engine instead of layers.
+pub const FORMAT: u32 = 2;
 
 /// How long after it began an unfinished backup can be resumed. With nightly backups, a retry in the same
 /// night continues the attempt, whereas the next night's run starts afresh.
@@ -100,7 +101,7 @@ impl Manifest {
         let mut manifest: Self = serde_json::from_slice(&bytes)
             .map_err(|error| anyhow!("{} is damaged, or from a later release: {error}", path.display()))?;
         let has_members = !manifest.members.is_empty() && !manifest.members.contains_key("");
-        if manifest.cartwheel_backup != FORMAT || !has_members {
+        if !(1..=FORMAT).contains(&manifest.cartwheel_backup) || !has_members {
             bail!("{} is damaged, or from a later release", path.display());
         }
 

@@ -151,6 +151,7 @@ fn prefetch(
                     source: boot.clone(),
                     tokens: tokens.clone(),
                     after: after[..].into(),
+                    question: None,
                 };
                 let page = BackupPage::decode(&source.page(&request).await.ok()?)?;
 

@@ -78,6 +78,7 @@ impl Import<'_> {
                 undelete,
                 dry_run: self.args.dry_run,
                 nonce: self.hasher.hash_one(origins[0].line),
+                keep_both: self.args.keep_both,
                 has_details: matches!(&self.file, File::Plain(reader) if reader.has_details),
             };
             let route = if request.plain {

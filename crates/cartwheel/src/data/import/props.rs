@@ -33,6 +33,16 @@ impl Import<'_> {
         }
         line.props = without_refused(&line.props);
 
+        // Unlike a file, a backup cannot be edited.
+        if self.args.file.is_dir() {
+            let n = self.client.cluster().await?.ring.n;
+            for name in lower_replica_counts(&mut line.props, n) {
+                let warning =
+                    format!("{owner}: {name} is lowered to {n}, the number of replicas in this cluster");
+                self.summary.warnings.push(warning);
+            }
+        }
+
         let existing = known
             .iter()
             .rfind(|entry| entry.bucket_type == line.bucket_type && entry.bucket == line.bucket);
@@ -72,6 +82,14 @@ impl Import<'_> {
         }
         Ok(())
     }
+}
+
+/// Returns the names of the properties that counted on more than `n` replicas.
+fn lower_replica_counts(props: &mut Map<String, Value>, n: u8) -> Vec<&'static str> {
+    let mut names = vec!["n_val", "r", "w", "dw", "rw", "pr", "pw"];
+    names.retain(|name| props.get(*name).and_then(Value::as_u64) > Some(n.into()));
+    props.extend(names.iter().map(|name| ((*name).to_owned(), n.into())));
+    names
 }
 
 fn without_refused(props: &Map<String, Value>) -> Map<String, Value> {

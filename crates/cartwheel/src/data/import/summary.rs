@@ -6,14 +6,16 @@ use anyhow::{Result, bail};
 use cartwheel_node::data::{ImportOutcome, KeyLine, ReplaceOutcome, UserBytes};
 use serde::{Serialize, Serializer};
 
+use super::users::CopiedUsers;
 use super::window::Period;
 use crate::common::output::counted;
 use crate::common::table::Table;
 use crate::data::names::{Bucket, bucket_name};
 
 /// The counts that a rollback has for each bucket.
-const ROLLBACK_COUNTS: [&str; 9] = [
+const ROLLBACK_COUNTS: [&str; 10] = [
     "replaced",
+    "merged",
     "undeleted",
     "unchanged",
     "earlier",
@@ -40,6 +42,8 @@ pub struct Summary {
     pub replacing: Option<Replacing>,
     /// The number of bucket types and buckets whose properties were set from the file.
     pub props_set: usize,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub users: Option<CopiedUsers>,
     pub warnings: Vec<String>,
     /// Why the import stopped early.
     pub error: Option<String>,
@@ -50,7 +54,9 @@ pub struct Summary {
 pub struct Replacing {
     pub rollback: bool,
     pub dry_run: bool,
+    pub keep_both: bool,
     pub replaced: usize,
+    pub merged: usize,
     pub earlier: usize,
     pub later: usize,
     pub failed: usize,
@@ -181,6 +187,7 @@ impl Summary {
             }
             ReplaceOutcome::Created => (&mut self.imported, "imported", false),
             ReplaceOutcome::Replaced => (&mut replacing.replaced, "replaced", replacing.dry_run),
+            ReplaceOutcome::Merged => (&mut replacing.merged, "merged", replacing.dry_run),
             ReplaceOutcome::Unchanged => (&mut self.unchanged, "unchanged", false),
             ReplaceOutcome::Earlier => (&mut replacing.earlier, "earlier", false),
             ReplaceOutcome::Later => (&mut replacing.later, "later", true),
@@ -217,7 +224,7 @@ impl Summary {
 
     pub fn keys(&self) -> usize {
         let replacing = self.replacing.as_ref().map_or(0, |replacing| {
-            replacing.replaced + replacing.earlier + replacing.later + replacing.failed
+            replacing.replaced + replacing.merged + replacing.earlier + replacing.later + replacing.failed
         });
         self.imported
             + self.unchanged
@@ -253,8 +260,19 @@ impl Summary {
                 self.props_set
             ));
         }
+        if let Some(users) = &self.users {
+            lines.push(users.text());
+        }
         if !replacing.buckets.is_empty() {
             lines.push(format!("\n{}", replacing.bucket_table()));
+        }
+        let written_again = replacing.later + if replacing.dry_run { replacing.replaced } else { 0 };
+        if replacing.rollback && !replacing.keep_both && written_again > 0 {
+            lines.push(
+                "\nIf good writes have followed the damage, as after a deleted bucket, add --keep-both.\n\
+                 Keys then keep their current values, and get the file's as siblings."
+                    .into(),
+            );
         }
         lines.join("\n")
     }
@@ -264,7 +282,11 @@ impl Summary {
         if replacing.rollback {
             let verb = if replacing.dry_run { "would roll" } else { "rolled" };
             let undeleted = self.undeleted;
-            let keys = counted(replaced + undeleted, "key");
+            let merged = replacing.merged;
+            let keys = counted(replaced + merged + undeleted, "key");
+            if replacing.keep_both {
+                return format!("{verb} back {keys}: {merged} merged with newer values, {undeleted} deleted");
+            }
             return format!("{verb} back {keys}: {replaced} overwritten, {undeleted} deleted");
         }
 

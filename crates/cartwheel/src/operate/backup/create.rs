@@ -8,7 +8,6 @@ mod destination;
 mod meter;
 mod order;
 mod sources;
-mod transfer;
 
 use std::num::NonZeroUsize;
 use std::path::PathBuf;
@@ -17,6 +16,7 @@ use std::process::ExitCode;
 use anyhow::{Error, Result, anyhow, bail};
 use bytesize::ByteSize;
 use cartwheel_node::backups::RecordRequest;
+use cartwheel_store::unshared_bytes;
 use indicatif::HumanBytes;
 use serde_json::json;
 use tokio::runtime::Runtime;
@@ -45,10 +45,13 @@ pub struct Args {
     dir: PathBuf,
     /// Create a dated folder in DIR, and delete all but N backups of this cluster there.
     ///
-    /// This is a whole nightly job. It keeps the newest usable backups, clears abandoned attempts, and needs
-    /// room for N + 1 backups.
+    /// This is a whole nightly job. It transfers and stores only what has changed since the newest backup there,
+    /// keeps the newest usable backups, and clears abandoned attempts.
     #[arg(long, value_name = "N", value_parser = super::keep)]
     keep: Option<NonZeroUsize>,
+    /// Copy everything, and share no file with earlier backups.
+    #[arg(long, requires = "keep")]
+    full: bool,
     /// Copy at most this much per second from all members together, such as 50MB.
     #[arg(long, visible_alias = "rate", value_name = "BYTES", value_parser = rate)]
     rate_limit: Option<u64>,
@@ -69,6 +72,7 @@ pub fn run(Connected { own, json, access }: &Connected<Args>) -> CommandResult {
 
     let job = Job {
         destination,
+        is_full: own.full,
         finder: Finder::new(&runtime, &client),
         meter: Meter::new(own.rate_limit),
     };
@@ -81,6 +85,7 @@ pub fn run(Connected { own, json, access }: &Connected<Args>) -> CommandResult {
 
 struct Job<'a> {
     destination: Destination,
+    is_full: bool,
     finder: Finder<'a>,
     meter: Meter,
 }
@@ -91,6 +96,10 @@ impl Job<'_> {
         self.meter.clear();
         let (attempt, sources) = copied?;
         let manifest = &attempt.manifest;
+
+        // Before pruning makes this backup the only owner of more files.
+        let added = unshared_bytes(&attempt.dir);
+        let transferred = self.meter.transferred();
 
         let is_usable = manifest.state() == State::Usable;
         let mut pruned = Ok(());
@@ -105,11 +114,30 @@ impl Job<'_> {
                 "usable": is_usable,
                 "path": attempt.dir.display().to_string(),
                 "backup": manifest,
+                "transferred_bytes": transferred,
+                "added_bytes": added,
                 "errors": sources.errors,
                 "deleted": self.destination.deleted,
             })));
         } else {
-            print_summary(&attempt, &sources);
+            print_members(&attempt, &sources);
+            if !attempt.compared_with.is_empty() {
+                let earlier = Vec::from_iter(attempt.compared_with.iter().map(|path| path.to_string_lossy()));
+                print_line(&format!(
+                    "transferred {} and added {} since {}",
+                    HumanBytes(transferred),
+                    HumanBytes(added),
+                    earlier.join(" and ")
+                ));
+            }
+            if is_usable {
+                let kind = manifest.complete_or_usable();
+                let dir = attempt.dir.display();
+                print_line(&format!(
+                    "{dir} is a {kind} backup of cluster {:?}",
+                    manifest.cluster
+                ));
+            }
         }
 
         if !is_usable {
@@ -143,6 +171,9 @@ impl Job<'_> {
         let mut sources = self.finder.wait(&self.meter)?;
         for _ in 0..INTERRUPTIONS_MAX {
             let mut attempt = self.destination.open(&sources, &self.meter)?;
+            if !self.is_full {
+                attempt.earlier = self.destination.earlier_than(&attempt)?;
+            }
             if !sources.errors.is_empty() {
                 self.meter
                     .say(&format!("continuing without {}", sources.absent()));
@@ -172,7 +203,7 @@ fn unfinished(why: &Error) -> Error {
     anyhow!("{why}; the backup is incomplete, so fix that, and run the same command again")
 }
 
-fn print_summary(Attempt { dir, manifest, .. }: &Attempt, sources: &Sources) {
+fn print_members(Attempt { manifest, .. }: &Attempt, sources: &Sources) {
     for (name, member) in &manifest.members {
         if let Some(Copied { records, bytes }) = member.copied {
             let records = counted(records as usize, "record");
@@ -184,15 +215,6 @@ fn print_summary(Attempt { dir, manifest, .. }: &Attempt, sources: &Sources) {
                 .map_or("it is no longer a member", String::as_str);
             print_line(&format!("{name}: failed: {why}"));
         }
-    }
-
-    if manifest.state() == State::Usable {
-        let kind = manifest.complete_or_usable();
-        print_line(&format!(
-            "{} is a {kind} backup of cluster {:?}",
-            dir.display(),
-            manifest.cluster
-        ));
     }
 }
 

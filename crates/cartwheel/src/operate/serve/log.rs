@@ -84,7 +84,7 @@ fn first_filter(level: LogLevel) -> EnvFilter {
 }
 
 fn filter_for(level: LogLevel) -> EnvFilter {
-    EnvFilter::new(format!("{},{LOG_FILTER}", Level::from(level)))
+    EnvFilter::new(format!("{},{LOG_FILTER},audit=info", Level::from(level)))
 }
 
 struct Queue(NonBlocking);

@@ -30,6 +30,9 @@ pub struct PageRequest {
     pub tokens: RangeInclusive<u64>,
     /// The last disk key of the previous page. Empty for the first.
     pub after: UserBytes,
+    /// Asks for the differences from an earlier backup, instead of all records.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub question: Option<UserBytes>,
 }
 
 /// `POST backups/record`, which tells a node that it is part of a usable backup.

@@ -19,6 +19,7 @@ use tokio::time::timeout;
 
 use crate::admin::cluster::AdminAnswer;
 use crate::admin::error::{AdminError, AdminErrorKind};
+use crate::clients::audit::BulkActions;
 use crate::clients::connection::ClientConnection;
 use crate::clients::memory::{COPIES, MemoryBudget, NoMemory, Reservation};
 use crate::config::FlightValues;
@@ -69,6 +70,7 @@ pub(crate) struct ClientApi {
     /// The origins of web pages that may change data on this node.
     pub web_origins: Vec<WebOrigin>,
     pub rejections: Arc<Rejections>,
+    pub bulk_actions: BulkActions,
     pub certificates: Certificates,
     pub header_bytes_max: usize,
     /// The timeout for receiving a request head, and for an idle connection between requests.

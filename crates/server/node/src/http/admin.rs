@@ -254,7 +254,11 @@ async fn parse<T: DeserializeOwned>(
     head: &request::Parts,
     body: &mut RequestBody,
 ) -> Result<T, AdminError> {
-    Ok(parse_up_to(bodies, head, body, BODY_BYTES_MAX).await?.0)
+    let (request, text) = parse_up_to(bodies, head, body, BODY_BYTES_MAX).await?;
+    if let Some(line) = &mut body.audit {
+        line.describe(&text.bytes);
+    }
+    Ok(request)
 }
 
 /// Parses a JSON body. Also returns the body, which holds its memory reservation until dropped.

@@ -103,8 +103,10 @@ impl ClientApi {
     pub(super) async fn backup_page(&self, request: PageRequest) -> Result<Response, AdminError> {
         self.check_has_lost_nothing().await?;
 
-        let read =
-            move |store: &Inspector| store.backup_page(&request.source, &request.tokens, request.after.0);
+        let question = request.question.map(|question| question.0);
+        let read = move |store: &Inspector| {
+            store.backup_page(&request.source, &request.tokens, request.after.0, question)
+        };
         let page = self.on_disk(read).await?;
         let content_type = HeaderValue::from_static("application/octet-stream");
         Ok(pages::render(StatusCode::OK, content_type, page))

@@ -11,6 +11,7 @@ use hyper::body::{Body, Incoming};
 use tokio::time::timeout;
 
 use crate::clients::api::BodyLimits;
+use crate::clients::audit::PendingLine;
 use crate::clients::memory::{COPIES, Reservation, UNCHARGED_BYTES};
 use crate::clients::pace::{Pace, TooSlow};
 
@@ -23,6 +24,8 @@ pub(super) struct RequestBody {
     incoming: Incoming,
     /// Whether the client withholds the body until the node starts reading it (`Expect: 100-continue`).
     awaits_reader: bool,
+    /// The log line of an administrative request, which gets the body once that is accepted.
+    pub audit: Option<Box<PendingLine>>,
 }
 
 impl RequestBody {
@@ -30,6 +33,7 @@ impl RequestBody {
         Self {
             incoming,
             awaits_reader: head.headers.contains_key(EXPECT),
+            audit: None,
         }
     }
 }

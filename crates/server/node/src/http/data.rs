@@ -5,7 +5,7 @@ mod import;
 mod reads;
 mod replace;
 
-use std::collections::VecDeque;
+use std::collections::{BTreeSet, VecDeque};
 use std::time::Duration;
 
 use cartwheel_core::bucket::Bucket;
@@ -30,14 +30,17 @@ use crate::admin::data::{
 };
 use crate::admin::error::{AdminError, AdminErrorKind};
 use crate::clients::api::new_request_id;
+use crate::clients::audit::AuditLine;
 use crate::clients::connection::ClientConnection;
 use crate::clients::listing::ListingParts;
 use crate::clients::memory::COPIES;
-use crate::security::{Access, Action, Principal, Reauthorization};
+use crate::security::{Access, Action, Principal, Reauthorization, Scope};
 use crate::server::ClientCall;
 
 /// Large enough for the longest names, even if JSON escapes every byte.
 const PAGE_REQUEST_BYTES_MAX: usize = 512 << 10;
+/// A question about changed records has a second key, and their hashes.
+const BACKUP_REQUEST_BYTES_MAX: usize = 2 * PAGE_REQUEST_BYTES_MAX;
 /// A page is full once its values reach this size.
 const PAGE_BYTES_MAX: usize = 4 << 20;
 /// A page of names is full once they reach this size.
@@ -83,6 +86,7 @@ impl ClientConnection {
                 let (request, _memory): (ImportRequest, _) =
                     parse_up_to(bodies, head, body, LINE_BYTES_MAX).await?;
                 admit_lines(principal, action, &request.lines)?;
+                self.audit_lines(principal, "data/import", &request.lines, None);
 
                 let mut outcomes = self.import(request).await?;
                 // A caller that does not ask for `Expired` may not understand it.
@@ -103,6 +107,16 @@ impl ClientConnection {
                 let (request, _memory): (ReplaceRequest, _) =
                     parse_up_to(bodies, head, body, bytes_max).await?;
                 admit_lines(principal, action, &request.lines)?;
+                let name = match (request.dry_run, request.window) {
+                    (true, _) => "data/preview",
+                    (false, Some(_)) => "data/rollback",
+                    (false, None) => "data/import",
+                };
+                let details = request.window.map(|window| {
+                    let keep_both = request.keep_both;
+                    serde_json::json!({ "window": window, "keep_both": keep_both }).to_string()
+                });
+                self.audit_lines(principal, name, &request.lines, details.as_deref());
                 Ok(json(&self.replace(&request).await?)?)
             }
             "backup-header" => {
@@ -111,7 +125,9 @@ impl ClientConnection {
             }
             "backup-page" => {
                 principal.authorize(&Access::to(action))?;
-                let (request, _) = parse_up_to(bodies, head, body, PAGE_REQUEST_BYTES_MAX).await?;
+                let line = AuditLine::new(principal, &self.origin, "data/download", &Scope::Any);
+                self.api.bulk_actions.log(&line);
+                let (request, _memory) = parse_up_to(bodies, head, body, BACKUP_REQUEST_BYTES_MAX).await?;
                 self.memory.reserve(COPIES * bodies.body_bytes_max).await?;
                 Ok(self.api.backup_page(request).await?)
             }
@@ -122,6 +138,21 @@ impl ClientConnection {
                 self.handle_page_request(request, pr, path, action, principal)
                     .await
             }
+        }
+    }
+
+    fn audit_lines(&self, principal: &Principal, action: &str, lines: &[KeyLine], details: Option<&str>) {
+        let buckets = BTreeSet::from_iter(lines.iter().map(|line| (&line.bucket_type, &line.bucket)));
+        for (bucket_type, name) in buckets {
+            let scope = Scope::Bucket(Bucket {
+                bucket_type: bucket_type.0.clone(),
+                name: name.0.clone(),
+            });
+            let mut line = AuditLine::new(principal, &self.origin, action, &scope);
+            if let Some(details) = details {
+                line = line.with_details(details.to_owned());
+            }
+            self.api.bulk_actions.log(&line);
         }
     }
 
@@ -143,6 +174,10 @@ impl ClientConnection {
             }
         };
         principal.authorize(&access)?;
+        let line = AuditLine::new(principal, &self.origin, &format!("data/{path}"), &access.scope);
+        if action != Action::DeleteKeys {
+            self.api.bulk_actions.log(&line);
+        }
 
         let reauthorization =
             || Reauthorization::new(&self.api.gate, &self.origin, principal, access.clone());
@@ -168,7 +203,10 @@ impl ClientConnection {
             return Ok(json(&Page { found, next, partial })?);
         }
 
-        if action == Action::DeleteKeys {
+        if action == Action::DeleteKeys && !found.is_empty() {
+            // Every page is logged, so that the lines show the window for a rollback.
+            line.with_details(serde_json::json!({ "keys": found.len() }).to_string())
+                .log();
             self.delete_all(&found).await?;
         }
         let mut size = BucketSize::default();

@@ -20,6 +20,7 @@ use super::running::RunningNode;
 use super::start_error::StartError;
 use crate::admin::report::NodeInfo;
 use crate::clients::api::{BodyLimits, ClientApi, DISK_THREADS_MAX};
+use crate::clients::audit::BulkActions;
 use crate::config::Settings;
 use crate::error::REJOIN_ADVICE;
 use crate::health::Phase;
@@ -220,6 +221,7 @@ fn client_api(
     };
 
     ClientApi {
+        bulk_actions: BulkActions::default(),
         client_calls,
         node_requests,
         inspector: store.inspector(),

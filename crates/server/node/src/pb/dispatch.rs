@@ -8,6 +8,7 @@ use cartwheel_riak::serve::pb::{Connection, Dispatched, ListingCall, dispatch, l
 
 use super::RequestFailure;
 use super::outgoing::ResponseWriter;
+use crate::clients::audit::AuditLine;
 use crate::clients::connection::ClientConnection;
 use crate::clients::listing::ListingParts;
 use crate::security::{Access, Principal, Reauthorization};
@@ -26,6 +27,16 @@ pub(super) async fn run(
     principal.authorize(&access)?;
     if connection.answer(&request, &mut out.buffer)? {
         return Ok(());
+    }
+
+    let audit = |action| AuditLine::new(principal, origin, action, &access.scope);
+    let stated = |props| serde_json::Value::from(cartwheel_riak::props::from_message(props)).to_string();
+    match &request {
+        Request::SetBucket(set) => audit("props/set").with_details(stated(&set.props)).log(),
+        Request::SetBucketType(set) => audit("props/set").with_details(stated(&set.props)).log(),
+        Request::ResetBucket(_) => audit("props/reset").log(),
+        Request::ListKeys(_) | Request::ListBuckets(_) => api.bulk_actions.log(&audit("list")),
+        _ => {}
     }
 
     match dispatch(client, request, &mut out.buffer).await? {

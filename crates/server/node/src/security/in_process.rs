@@ -19,6 +19,7 @@ use super::gate::{Gate, Origin};
 use super::policy::{Grantee, Method, Policy, Source, User};
 use crate::clients::admission::ResponseMemory;
 use crate::clients::api::{BodyLimits, ClientApi};
+use crate::clients::audit::BulkActions;
 use crate::clients::connection::ClientConnection;
 use crate::http::serve_connection;
 use crate::metrics::Metrics;
@@ -74,6 +75,7 @@ impl Node {
         let (client_calls, client_call_receiver) = mpsc::channel(1);
         let (node_requests, node_request_receiver) = mpsc::channel(16);
         let api = Arc::new(ClientApi {
+            bulk_actions: BulkActions::default(),
             client_calls,
             node_requests,
             inspector: store.inspector(),

@@ -1,5 +1,6 @@
 //! The backups in a node's own backup directory, and the time of its last backup.
 
+use std::os::unix::fs::MetadataExt;
 use std::path::Path;
 use std::time::{SystemTime, UNIX_EPOCH};
 use std::{fs, io};
@@ -43,10 +44,19 @@ pub struct StoredBackup {
 
 /// Returns the total size of the files in and below `dir`. Symbolic links are not followed.
 pub fn size_of_tree(dir: &Path) -> u64 {
+    sum_over_files(dir, fs::Metadata::len)
+}
+
+/// Like [`size_of_tree`], without the files that have another hard link.
+pub fn unshared_bytes(dir: &Path) -> u64 {
+    sum_over_files(dir, |file| if file.nlink() > 1 { 0 } else { file.len() })
+}
+
+fn sum_over_files(dir: &Path, size: fn(&fs::Metadata) -> u64) -> u64 {
     let entries = fs::read_dir(dir).into_iter().flatten().flatten();
     let sizes = entries.map(|entry| match entry.metadata() {
-        Ok(found) if found.is_dir() => size_of_tree(&entry.path()),
-        found => found.map_or(0, |file| file.len()),
+        Ok(found) if found.is_dir() => sum_over_files(&entry.path(), size),
+        found => found.as_ref().map_or(0, size),
     });
     sizes.sum()
 }

@@ -1,32 +1,37 @@
 //! Builds a backup from the [pages](super::pages) of a store on another machine.
 //!
-//! The result is a data directory with only the records. Its first start builds the indexes.
+//! The result has the small files of a data directory, and [layers](crate::layers) instead of an engine.
 
+use std::io;
 use std::path::{Path, PathBuf};
-use std::{io, iter};
 
 use bytes::Bytes;
 use cartwheel_core::membership::Cluster;
 
-use super::pages::{self, Page};
-use super::{FILES, PARTIAL};
+use super::range::{Fetch, RangeCopy};
+use super::{FILES, PARTIAL, pages};
 use crate::backup::verify::VerifiedBackup;
-use crate::database::record::{decode_with_checksum, encode_with_checksum};
-use crate::database::{Builder, Entry, FIRST_SEQUENCE, Keyspace, Slice, Tokens, token_of};
+use crate::database::Tokens;
 use crate::directory::boot::BootFile;
 use crate::directory::cluster_file;
 use crate::directory::identity::Identity;
-use crate::engine;
 use crate::error::{EngineError, OpenError};
+use crate::layers::{COMMITS, LayerName, Layers, Page, Stack};
 use crate::lifecycle::open::Store;
-use crate::system::file_system::{parent_of, remove_directory, rename, replace, sync_directory, with_suffix};
+use crate::system::file_system::{parent_of, remove_directory, rename, replace, with_suffix};
 use crate::system::permissions::create_private_directory;
+
+/// A range with this many layers, or up to three times as many, gets a new base. The number depends on the range, so
+/// that few get one in the same night.
+const LAYERS_MAX: usize = 32;
 
 /// An unfinished backup, in a directory whose name ends in `.partial`.
 pub struct Download {
     to: PathBuf,
     partial: PathBuf,
-    builder: Builder,
+    layers: Layers,
+    /// The backup whose layers this one shares.
+    earlier: Option<Layers>,
     /// Identifies the store and the boot from which all pages must come.
     pub source: String,
     pub cluster: Cluster,
@@ -45,7 +50,7 @@ pub enum DownloadError {
     Files(#[from] OpenError),
 }
 
-fn damaged() -> DownloadError {
+pub(super) fn damaged() -> DownloadError {
     DownloadError::Source("the node's response is damaged or incomplete".into())
 }
 
@@ -70,17 +75,8 @@ impl Download {
             }
         }
 
-        let (owner, store) = Identity::read(&partial)?.ok_or_else(damaged)?;
-        let commits = page.get(pages::COMMITS).ok_or_else(damaged)?;
-        let mut builder = Builder::new(&engine::directory(&partial))?;
-        builder.add(
-            Keyspace::Meta,
-            engine::meta_without_indexes(&owner, store, commits)
-                .into_iter()
-                .map(Ok),
-        )?;
-        drop(builder);
-        sync_directory(&engine::directory(&partial))?;
+        Identity::read(&partial)?.ok_or_else(damaged)?;
+        Layers::create(&partial, page.get(COMMITS).ok_or_else(damaged)?)?;
 
         // This file comes last, because it shows that the backup can be resumed.
         replace(&BootFile::path(&partial), page.get("boot").ok_or_else(damaged)?)?;
@@ -98,11 +94,12 @@ impl Download {
         let partial = with_suffix(to, PARTIAL);
         let source = pages::source_of(BootFile::read(&partial).ok()??);
         let cluster = cluster_file::read(&partial).ok()??;
-        let builder = Builder::resume(&engine::directory(&partial)).ok()?;
+        let layers = Layers::resume(&partial).ok()?;
         Some(Self {
             to: to.to_owned(),
             partial,
-            builder,
+            layers,
+            earlier: None,
             source,
             cluster,
         })
@@ -113,66 +110,90 @@ impl Download {
         remove_directory(&with_suffix(to, PARTIAL))
     }
 
+    /// Shares the unchanged records with the backup `earlier`, if that has layers and the store that sent `header` can
+    /// compare them. Returns whether it will.
+    pub fn share_with(&mut self, earlier: &Path, header: &Bytes) -> bool {
+        let compares = Page::decode(header).is_some_and(|page| page.get(pages::COMPARES).is_some());
+        self.earlier = Layers::open(earlier).ok().filter(|_| compares);
+        self.earlier.is_some()
+    }
+
     /// Returns whether a resumed backup has these `tokens` already.
     pub fn has(&self, tokens: &Tokens) -> bool {
-        let last_added = self.builder.last_key(Keyspace::Records);
-        last_added.is_some_and(|last| token_of(&last) >= *tokens.start())
+        let last = self.layers.stacks.last();
+        last.is_some_and(|last| last.tokens.end() >= tokens.start())
     }
 
-    /// Returns the disk key after which the next page starts, or `None` if `page` is the last or is damaged.
-    pub fn continuation(page: &Bytes) -> Option<Bytes> {
-        let mut page = Page::decode(page).filter(|page| page.has_more)?;
-        page.entries.pop().map(|(key, _)| key)
-    }
-
-    /// Durably adds all records within `tokens`, or none. Ranges must come in ascending order. `fetch`
-    /// returns the page that follows a disk key. It is not generic, because the command is compiled without
-    /// optimization.
+    /// Durably adds all records within `tokens`, or none. Ranges must come in ascending order.
+    ///
+    /// Returns the damage that it has found in the earlier backup, if any. It then shares nothing of this range.
     pub fn add(
         &mut self,
         tokens: &Tokens,
-        fetch: &mut dyn FnMut(&[u8]) -> Result<Bytes, String>,
-    ) -> Result<(), DownloadError> {
-        self.add_in_turn(tokens, fetch, &|| Ok(()))
+        fetch: &mut Fetch<'_>,
+    ) -> Result<Option<EngineError>, DownloadError> {
+        let (shared, damage) = match self.copy_changes(tokens, fetch) {
+            Err(DownloadError::Engine(damage)) => (None, Some(damage)),
+            copied => (copied?, None),
+        };
+        let layers = match shared {
+            Some(layers) => layers,
+            None => self.copy_all(tokens, fetch)?,
+        };
+        self.layers.push(Stack {
+            tokens: tokens.clone(),
+            layers,
+        })?;
+        Ok(damage)
     }
 
-    /// Like [`add`](Self::add), but calls `await_turn` before the records become durable, and adds none if it fails.
-    pub fn add_in_turn(
-        &mut self,
-        tokens: &Tokens,
-        fetch: &mut dyn FnMut(&[u8]) -> Result<Bytes, String>,
-        await_turn: &dyn Fn() -> io::Result<()>,
-    ) -> Result<(), DownloadError> {
-        if self.has(tokens) {
-            return Ok(());
-        }
-
-        let mut reader = RangeReader {
-            fetch,
+    fn copy_all(&self, tokens: &Tokens, fetch: &mut Fetch<'_>) -> Result<Vec<LayerName>, DownloadError> {
+        let mut copy = RangeCopy {
             tokens,
-            page: Vec::new().into_iter(),
-            has_more: true,
-            last_key: Slice::default(),
+            fetch,
+            layer: self.layers.new_layer()?,
+            is_base: true,
         };
-        let fence = self.cluster.fence;
+        copy.copy_all()?;
+        Ok(Vec::from_iter(copy.layer.finish()?))
+    }
 
-        // The builder can only pass on an `EngineError`, so the real cause is kept here.
-        let mut failure = None;
-        let records = iter::from_fn(|| match reader.next_record(fence) {
-            Ok(Some(record)) => Some(Ok(record)),
-            Ok(None) => await_turn().err().map(|error| Err(EngineError::Io(error))),
-            Err(error) => {
-                failure = Some(error);
-                Some(Err(EngineError::Io(io::ErrorKind::Interrupted.into())))
-            }
-        });
-        let added = self.builder.add(Keyspace::Records, records);
-        added.map_err(|error| failure.unwrap_or(error.into()))
+    /// Returns the layers of the range, or `None` if there are no earlier ones.
+    fn copy_changes(
+        &self,
+        tokens: &Tokens,
+        fetch: &mut Fetch<'_>,
+    ) -> Result<Option<Vec<LayerName>>, DownloadError> {
+        let Some(earlier) = &self.earlier else {
+            return Ok(None);
+        };
+        let stack = earlier.stacks.iter().find(|stack| stack.tokens == *tokens);
+        let Some(Stack { layers, .. }) = stack.filter(|stack| !stack.layers.is_empty()) else {
+            return Ok(None);
+        };
+
+        let sizes = layers.iter().map(|layer| earlier.size_of(*layer));
+        let sizes = sizes.collect::<Result<Vec<_>, _>>()?;
+        let layers_max = LAYERS_MAX + (tokens.start() >> 58) as usize;
+        let is_base = layers.len() >= layers_max || sizes[1..].iter().sum::<u64>() > sizes[0];
+
+        let mut copy = RangeCopy {
+            tokens,
+            fetch,
+            layer: self.layers.new_layer()?,
+            is_base,
+        };
+        copy.copy_changes(earlier.merged(layers))?;
+
+        let mut layers = if is_base { Vec::new() } else { layers.clone() };
+        self.layers.share(earlier, &layers)?;
+        layers.extend(copy.layer.finish()?);
+        Ok(Some(layers))
     }
 
     /// Reads the backup back to verify it. A damaged one is deleted.
     pub fn verify(self) -> Result<VerifiedDownload, DownloadError> {
-        self.builder.finish()?.secure_removals(self.cluster.fence)?;
+        self.layers.close()?;
         let verified = match Store::verify(&self.partial, |_| ()) {
             Ok(verified) => verified,
             Err(error) => {
@@ -203,53 +224,4 @@ impl VerifiedDownload {
         rename(parent_of(&self.to), &self.partial, &self.to)?;
         Ok(self.verified)
     }
-}
-
-/// Fetches the records within `tokens` page by page, and rejects any that is out of order or out of range.
-struct RangeReader<'a, F> {
-    fetch: F,
-    tokens: &'a Tokens,
-    page: std::vec::IntoIter<(Bytes, Bytes)>,
-    has_more: bool,
-    last_key: Slice,
-}
-
-impl<F: FnMut(&[u8]) -> Result<Bytes, String>> RangeReader<'_, F> {
-    fn next_record(&mut self, fence: u64) -> Result<Option<Entry<Slice>>, DownloadError> {
-        while self.page.len() == 0 && self.has_more {
-            let encoded = (self.fetch)(&self.last_key).map_err(DownloadError::Source)?;
-            let next = Page::decode(&encoded).ok_or_else(damaged)?;
-            self.has_more = next.has_more;
-            self.page = next.entries.into_iter();
-        }
-
-        let Some((key, record)) = self.page.next() else {
-            return Ok(None);
-        };
-        if key[..] <= self.last_key[..] || !self.tokens.contains(&token_of(&key)) {
-            return Err(damaged());
-        }
-
-        // Copy the key. The table's index holds on to some keys, and a slice would keep its entire page in
-        // memory.
-        self.last_key = Slice::from(&key[..]);
-        let record = without_later_stamp(&key, &record, fence).unwrap_or(record);
-        Ok(Some(Entry::new(
-            self.last_key.clone(),
-            FIRST_SEQUENCE,
-            record.into(),
-        )))
-    }
-}
-
-/// Removes a retention timestamp that is newer than the backup's `fence`, which a restore could not revoke.
-/// Returns `None` if the record stays as it is.
-fn without_later_stamp(disk_key: &[u8], encoded: &Bytes, fence: u64) -> Option<Bytes> {
-    let mut record = decode_with_checksum(disk_key, encoded).ok()?;
-    if record.stamp?.fence <= fence {
-        return None;
-    }
-
-    record.stamp = None;
-    encode_with_checksum(disk_key, &record).ok().map(Bytes::from)
 }

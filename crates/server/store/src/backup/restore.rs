@@ -10,12 +10,14 @@ use cartwheel_core::membership::Cluster;
 use thiserror::Error;
 
 use crate::backup::FILES;
+use crate::backup::unpack::build_engine;
 use crate::directory::boot::BootFile;
 use crate::directory::cluster_file;
 use crate::directory::identity::Identity;
 use crate::directory::lock::DirectoryLock;
 use crate::engine;
-use crate::error::OpenError;
+use crate::error::{EngineError, OpenError};
+use crate::layers::{self, Layers};
 use crate::lifecycle::open::{Store, data_files};
 use crate::lifecycle::staging;
 use crate::lifecycle::upgrade::upgrade;
@@ -192,6 +194,17 @@ fn prepare_copy(
         source,
     };
     copy(backup, partial).map_err(failed)?;
+    if Layers::exist(backup) {
+        let cluster = cluster_file::read(backup)?;
+        let fence = cluster.map_or(0, |cluster| cluster.fence);
+        build_engine(backup, partial, (owner, store), fence).map_err(|error| match error {
+            EngineError::Damaged(reason) => RestoreError::Broken {
+                path: backup.to_owned(),
+                reason,
+            },
+            error => failed(io::Error::other(error)),
+        })?;
+    }
     check_copy(partial, owner, store).map_err(|source| RestoreError::broken(backup, partial, &source))?;
 
     if let Some(cluster) = cluster_file::read(partial)? {
@@ -224,7 +237,7 @@ fn change_owner(dir: &Path, identity: &Identity) -> Result<(), OpenError> {
 fn copy(from: &Path, to: &Path) -> io::Result<()> {
     create_private_directory(to)?;
     for name in data_files(from)? {
-        if name == staging::PARTIAL {
+        if name == staging::PARTIAL || name == layers::FOLDER {
             continue;
         }
         let from = from.join(&name);

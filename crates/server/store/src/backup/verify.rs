@@ -13,6 +13,7 @@ use crate::directory::identity::Identity;
 use crate::directory::lock::DirectoryLock;
 use crate::engine;
 use crate::error::{EngineError, OpenError};
+use crate::layers::{self, Layers, StoredRecord};
 use crate::lifecycle::open::Store;
 
 /// A backup whose files have valid checksums.
@@ -41,8 +42,14 @@ impl Store {
         let (owner, _) = Identity::read(backup)?.ok_or_else(|| missing("identity"))?;
         BootFile::read(backup)?.ok_or_else(|| missing("boot"))?;
         let has_cluster_state = cluster_file::check(backup)?;
-        if !engine::exists(backup)? {
-            return Err(missing("engine"));
+        if !Layers::exist(backup) && !engine::exists(backup)? {
+            return Err(OpenError::Damaged {
+                path: engine::directory(backup),
+                reason: format!(
+                    "it is missing, and so is `{}`, which can take its place",
+                    layers::FOLDER
+                ),
+            });
         }
 
         let path = engine::directory(backup);
@@ -55,10 +62,10 @@ impl Store {
         let checked = if format_1::exists(&path) {
             format_1::check(&path)
         } else {
-            count_records(&path, &mut verified, progress)
+            count_records(backup, &mut verified, progress)
         };
         checked.map_err(|source| OpenError::Engine {
-            path,
+            path: backup.to_owned(),
             source: Box::new(source),
         })?;
         Ok(verified)
@@ -70,32 +77,51 @@ impl Store {
         backup: &Path,
         scratch: &mut dyn FnMut() -> std::io::Result<std::path::PathBuf>,
     ) -> Result<impl Iterator<Item = Result<(Bytes, Option<Record>), EngineError>> + use<>, EngineError> {
-        let mut path = engine::directory(backup);
-        if format_1::exists(&path) {
+        let path = engine::directory(backup);
+        let records = if format_1::exists(&path) {
             let converted = scratch()?;
             if !format_1::convert(&path, &converted)? {
                 return Err(EngineError::damaged(&path, "its journal has lost data"));
             }
-            path = converted;
-        }
+            records_of_engine(&converted)?
+        } else {
+            records_of(backup)?
+        };
 
-        Ok(Database::checked_records(&path)?.map(|entry| {
-            let Entry { key, value, .. } = entry?;
-            let record = decode_with_checksum(&key, &value.into()).ok();
-            Ok((key.into(), record))
+        Ok(records.map(|entry| {
+            let (key, encoded) = entry?;
+            let record = decode_with_checksum(&key, &encoded).ok();
+            Ok((key, record))
         }))
     }
 }
 
+type Records = Box<dyn Iterator<Item = Result<StoredRecord, EngineError>>>;
+
+fn records_of(backup: &Path) -> Result<Records, EngineError> {
+    if Layers::exist(backup) {
+        Ok(Box::new(Layers::open(backup)?.into_records()))
+    } else {
+        records_of_engine(&engine::directory(backup))
+    }
+}
+
+fn records_of_engine(path: &Path) -> Result<Records, EngineError> {
+    let entries = Database::checked_records(path)?;
+    Ok(Box::new(entries.map(|entry| {
+        entry.map(|Entry { key, value, .. }| (key.into(), value.into()))
+    })))
+}
+
 fn count_records(
-    path: &Path,
+    backup: &Path,
     verified: &mut VerifiedBackup,
     progress: impl Fn(u64),
 ) -> Result<(), EngineError> {
     let mut records = 0;
-    for entry in Database::checked_records(path)? {
-        let Entry { key, value, .. } = entry?;
-        if decode_with_checksum(&key, &value.into()).is_err() {
+    for entry in records_of(backup)? {
+        let (key, encoded) = entry?;
+        if decode_with_checksum(&key, &encoded).is_err() {
             verified.damaged_records += 1;
         }
         records += 1;

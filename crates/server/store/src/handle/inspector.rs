@@ -53,11 +53,19 @@ impl Inspector {
     }
 
     /// Returns a page of records for a [`Download`](crate::Download).
-    pub fn backup_page(&self, source: &str, tokens: &Tokens, after: Vec<u8>) -> Result<Vec<u8>, BackupError> {
-        self.0
-            .upgrade()
-            .ok_or(BackupError::Closed)?
-            .backup_page(source, tokens, after)
+    pub fn backup_page(
+        &self,
+        source: &str,
+        tokens: &Tokens,
+        after: Vec<u8>,
+        question: Option<Vec<u8>>,
+    ) -> Result<Vec<u8>, BackupError> {
+        self.0.upgrade().ok_or(BackupError::Closed)?.backup_page(
+            source,
+            tokens,
+            after,
+            question.map(Into::into),
+        )
     }
 
     /// Returns this node's backups in `dir`, newest first.

@@ -302,6 +302,9 @@ fn check_contents(dir: &Path) -> Result<(), OpenError> {
         });
     }
     Store::check_no_unfinished_restore(dir)?;
+    if crate::layers::Layers::exist(dir) {
+        return Err(OpenError::Backup { path: dir.to_owned() });
+    }
 
     let has_engine = engine::directory(dir).join(Keyspace::Records.name()).is_dir();
     if !dir.exists() || Identity::path(dir).exists() || has_engine {

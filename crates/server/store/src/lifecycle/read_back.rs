@@ -2,6 +2,7 @@
 //! so they never overwrite anything newer. Anti-entropy and handoff then carry them to the other primary
 //! replicas.
 
+use std::cell::Cell;
 use std::path::{Path, PathBuf};
 
 use bytes::Bytes;
@@ -14,7 +15,7 @@ use thiserror::Error;
 
 use crate::database::disk_space::AllowedUpdates;
 use crate::database::record::decode_with_checksum;
-use crate::database::{Keyspace, Remains, Slice};
+use crate::database::{Entry, Keyspace, Remains, Slice};
 use crate::directory::boot::BootFile;
 use crate::directory::cluster_file;
 use crate::directory::identity::Identity;
@@ -22,6 +23,7 @@ use crate::directory::lock::DirectoryLock;
 use crate::engine;
 use crate::engine::Engine;
 use crate::error::{EngineError, OpenError};
+use crate::layers::{Layers, to_entry};
 use crate::lifecycle::open::{OpenedStore, Store};
 use crate::worker::committer::{BATCH_BYTES_MAX, BATCH_UPDATES_MAX, Batch};
 
@@ -63,7 +65,7 @@ impl OpenedStore {
     ) -> Result<u64, ReadBackError> {
         let engine = &*self.engine;
         let (identity, _) = engine.identity()?;
-        let remains = Remains::open(&find_engine(old, &identity)?)?;
+        let remains = OldRecords::open(old, &identity)?;
 
         let mut batch = Batch::new(engine);
         let mut updates = 0;
@@ -133,7 +135,7 @@ impl Store {
         policy: impl Fn(&Key) -> Policy,
         mut report: impl FnMut(&Key, Novelty),
     ) -> Result<u64, ReadBackError> {
-        let remains = Remains::open(&find_engine(old, owner)?)?;
+        let remains = OldRecords::open(old, owner)?;
         let mut own = Remains::open(&find_engine(dir, owner)?)?.records().peekable();
 
         let mut unreadable = 0;
@@ -188,15 +190,62 @@ fn find_engine(old: &Path, own: &Identity) -> Result<PathBuf, ReadBackError> {
         .find(has_records);
     let path = found.ok_or_else(|| ReadBackError::NoEngine(old.display().to_string()))?;
 
-    if let Ok(Some((owner, _))) = Identity::read(&path.join("..")) {
-        // The records may come from any node of the same cluster.
-        let owner = Identity {
-            node: own.node.clone(),
-            ..owner
-        };
-        own.check_owner(&owner, old)?;
-    }
+    check_cluster(&path.join(".."), old, own)?;
     Ok(path)
+}
+
+/// The records may come from any node of the same cluster.
+fn check_cluster(dir: &Path, old: &Path, own: &Identity) -> Result<(), OpenError> {
+    let Ok(Some((owner, _))) = Identity::read(dir) else {
+        return Ok(());
+    };
+    let owner = Identity {
+        node: own.node.clone(),
+        ..owner
+    };
+    own.check_owner(&owner, old)
+}
+
+/// What is still readable in an engine or a backup.
+enum OldRecords {
+    Engine(Box<Remains>),
+    Backup { layers: Layers, gaps: Cell<u64> },
+}
+
+impl OldRecords {
+    fn open(old: &Path, own: &Identity) -> Result<Self, ReadBackError> {
+        if !Layers::exist(old) {
+            return Ok(Self::Engine(Box::new(Remains::open(&find_engine(old, own)?)?)));
+        }
+        check_cluster(old, old, own)?;
+        Ok(Self::Backup {
+            layers: Layers::open(old)?,
+            gaps: Cell::new(0),
+        })
+    }
+
+    fn records(&self) -> Box<dyn Iterator<Item = Result<Entry<Slice>, EngineError>> + '_> {
+        match self {
+            Self::Engine(remains) => Box::new(remains.records()),
+            Self::Backup { layers, gaps } => {
+                let records = layers
+                    .stacks
+                    .iter()
+                    .flat_map(|stack| layers.merged(&stack.layers));
+                let readable =
+                    records.filter_map(|entry| entry.inspect_err(|_| gaps.update(|gaps| gaps + 1)).ok());
+                Box::new(readable.map(to_entry).map(Ok))
+            }
+        }
+    }
+
+    /// Returns the number of unreadable ranges that [`records`](Self::records) has met.
+    fn gaps(&self) -> u64 {
+        match self {
+            Self::Engine(remains) => remains.gaps(),
+            Self::Backup { gaps, .. } => gaps.get(),
+        }
+    }
 }
 
 fn novelty(held: &Siblings, old: &Siblings, policy: Policy) -> Novelty {

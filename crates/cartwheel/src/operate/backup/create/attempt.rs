@@ -4,7 +4,7 @@
 //! that misses its turn is *late*. Its copy of a write may have moved to a member that was already read, so it
 //! counts against the backup's redundancy even if it is copied afterwards.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::path::{Path, PathBuf};
 use std::thread;
 use std::time::{Duration, Instant};
@@ -19,7 +19,6 @@ use cartwheel_store::{Download, DownloadError, VerifiedDownload, size_of_tree};
 
 use super::meter::Meter;
 use super::sources::{Finder, Sources};
-use super::transfer::{Transfer, copy_in_order};
 use crate::common::backup_folder::{self, Copied, Manifest, State, is_recent, member_folder};
 use crate::common::duration::{age, now_ms};
 use crate::common::output::counted;
@@ -33,6 +32,10 @@ const VERIFICATIONS_MAX: usize = 4;
 pub struct Attempt {
     pub dir: PathBuf,
     pub manifest: Manifest,
+    /// The backups that members may share files with, from the newest.
+    pub earlier: Vec<PathBuf>,
+    /// Those of them that this run has compared members with.
+    pub compared_with: BTreeSet<PathBuf>,
     downloads: BTreeMap<String, Download>,
 }
 
@@ -63,6 +66,8 @@ impl Attempt {
         Self {
             dir: dir.to_owned(),
             manifest,
+            earlier: Vec::new(),
+            compared_with: BTreeSet::new(),
             downloads: BTreeMap::new(),
         }
     }
@@ -83,6 +88,7 @@ impl Attempt {
             }
         }
 
+        manifest.cartwheel_backup = fresh.cartwheel_backup;
         // Release 0.1.3 records neither of these.
         manifest.unfinished = true;
         manifest.redundancy = manifest.redundancy.or(fresh.redundancy);
@@ -95,6 +101,8 @@ impl Attempt {
         Ok(Self {
             dir: dir.to_owned(),
             manifest,
+            earlier: Vec::new(),
+            compared_with: BTreeSet::new(),
             downloads,
         })
     }
@@ -197,6 +205,16 @@ impl Attempt {
                 self.downloads.insert(name, download);
             }
         }
+
+        for (name, download) in &mut self.downloads {
+            let Some(source) = sources.available.get(name) else {
+                continue;
+            };
+            let mut earlier = self.earlier.iter();
+            let shared =
+                earlier.find(|backup| download.share_with(&member_folder(backup, name), &source.header));
+            self.compared_with.extend(shared.cloned());
+        }
         Ok(())
     }
 
@@ -211,25 +229,39 @@ impl Attempt {
     ) -> Result<(), Interruption> {
         let tokens = tokens_of(partition, &sources.cluster.ring);
 
-        let mut transfers = Vec::new();
-        for (name, download) in &mut self.downloads {
+        for name in names {
+            let download = self
+                .downloads
+                .get_mut(name)
+                .expect("the names are those of the downloads");
             // Only a member that has left has a download but no source.
-            if sources.available.contains_key(name) && !download.has(&tokens) {
+            let Some(source) = sources.available.get_mut(name).filter(|_| !download.has(&tokens)) else {
+                continue;
+            };
+
+            let boot = download.source.clone();
+            let mut fetch = |after: &[u8], question: Option<Vec<u8>>| {
+                // JSON has the question in base64.
+                let sent = question.as_ref().map_or(0, |question| question.len() / 3 * 4);
                 let request = PageRequest {
-                    source: download.source.clone(),
+                    source: boot.clone(),
                     tokens: tokens.clone(),
-                    after: UserBytes(Vec::new()),
+                    after: after.into(),
+                    question: question.map(UserBytes),
                 };
-                transfers.push(Transfer {
-                    name,
-                    download,
-                    request,
-                });
+                let page = finder.runtime.block_on(source.page(&request));
+                page.inspect(|page| meter.add((sent + page.len()) as u64))
+                    .map_err(|error| error.to_string())
+            };
+            match download.add(&tokens, &mut fetch) {
+                Ok(None) => {}
+                Ok(Some(damage)) => meter.say(&format!(
+                    "warning: {damage}; this backup has a fresh copy, but earlier ones share that file"
+                )),
+                Err(error) => return Err(self.interruption(name, error)),
             }
         }
-        transfers.sort_by_key(|transfer| names.iter().position(|name| name == transfer.name));
-        copy_in_order(finder.runtime, sources, transfers, meter)
-            .map_err(|(name, error)| self.interruption(&name, error))
+        Ok(())
     }
 
     fn interruption(&self, name: &str, error: DownloadError) -> Interruption {

@@ -82,6 +82,16 @@ impl Destination {
         }
     }
 
+    /// Returns the other backups of the cluster that `--keep` manages, from the newest.
+    pub fn earlier_than(&self, current: &Attempt) -> Result<Vec<PathBuf>> {
+        if self.keep.is_none() {
+            return Ok(Vec::new());
+        }
+        let backups = self.catalog(&current.manifest)?.backups.into_iter();
+        let paths = backups.map(|backup| backup.path);
+        Ok(paths.filter(|path| *path != current.dir).collect())
+    }
+
     /// Deletes the backups that `--keep` has no room for, but never `current`.
     pub fn rotate(&mut self, current: &Attempt, meter: &Meter) -> Result<()> {
         let Some(keep) = self.keep else { return Ok(()) };

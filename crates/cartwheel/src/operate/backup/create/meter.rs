@@ -41,6 +41,10 @@ impl Meter {
         }
     }
 
+    pub fn transferred(&self) -> u64 {
+        self.bar.position()
+    }
+
     pub fn set_activity(&self, activity: String) {
         self.bar.set_message(activity);
         self.log_if_due();

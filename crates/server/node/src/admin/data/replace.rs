@@ -12,6 +12,7 @@
 //! Both writes must count as one when that node returns. So each key gets a single write, whose dots or request ID
 //! depend only on the line and on the state that it replaces.
 
+mod keep_both;
 mod plain;
 #[cfg(test)]
 mod tests;
@@ -49,6 +50,9 @@ pub struct ReplaceRequest {
     /// the rest, then refuses the request.
     #[serde(skip_serializing_if = "std::ops::Not::not")]
     pub has_details: bool,
+    /// Whether a key that has a value keeps it, and gets the file's too.
+    #[serde(skip_serializing_if = "std::ops::Not::not")]
+    pub keep_both: bool,
 }
 
 /// A period in microseconds since the Unix epoch, including both ends.
@@ -65,6 +69,8 @@ pub enum ReplaceOutcome {
     /// The key had no value.
     Created,
     Replaced,
+    /// The key has kept its value, and got the file's too.
+    Merged,
     Unchanged,
     /// The key differs, but was last written before the window.
     Earlier,
@@ -103,7 +109,8 @@ impl Replacement<'_> {
     pub fn plan(&self) -> (ReplaceOutcome, Option<Write>) {
         let file = self.file.expired(self.now);
         if !file.is_found() {
-            let needs_replacing = self.held.siblings.is_found() && self.outside_window().is_none();
+            let needs_replacing =
+                self.held.siblings.is_found() && self.outside_window().is_none() && !self.request.keep_both;
             if needs_replacing {
                 let why = "its value in the file has expired, so you may want to delete it";
                 return (ReplaceOutcome::Failed(why.into()), None);
@@ -113,7 +120,13 @@ impl Replacement<'_> {
 
         let held = shown(self.held.clone());
         let state = self.wanted_state(&file, &held);
-        let wanted = shown(Answer::new(&state, Policy::KeepSiblings, None, Vec::new()));
+        let wanted = values_of(&state);
+        if self.request.keep_both
+            && !held.is_empty()
+            && self.outside_window() != Some(ReplaceOutcome::Earlier)
+        {
+            return self.plan_to_keep_both(&file, &held);
+        }
         if self.is_same(&held, &wanted) {
             let is_from_file = self.request.plain || state.is_same_set(&file);
             if is_from_file || self.is_same(&held, file.versions()) {
@@ -127,7 +140,7 @@ impl Replacement<'_> {
             return (outcome, None);
         }
 
-        match self.write(&state, &held, &wanted) {
+        match self.write(&file, &state, &held, &wanted) {
             Ok(write) if self.held.siblings.is_found() => (ReplaceOutcome::Replaced, Some(write)),
             Ok(write) => (ReplaceOutcome::Created, Some(write)),
             Err(why) => (ReplaceOutcome::Failed(why), None),
@@ -189,16 +202,27 @@ impl Replacement<'_> {
     }
 
     /// Returns the write that turns `held` into `wanted`, the values of `state`, or why that is impossible.
-    fn write(&self, state: &Siblings, held: &[Version], wanted: &[Version]) -> Result<Write, String> {
+    fn write(
+        &self,
+        file: &Siblings,
+        state: &Siblings,
+        held: &[Version],
+        wanted: &[Version],
+    ) -> Result<Write, String> {
         let op = match wanted {
             [] => return Err("it was deleted before the window, and written again within it".into()),
             [version] if let Value::DataType(value) = &version.value => {
-                self.update(version, value, held).map_err(|why| why.to_string())?
+                let op = self.update(version, value, held).map_err(|why| why.to_string())?;
+                // A later run that keeps both must recognize this write, or it would add the counters again.
+                match self.revived(file)?.filter(|_| held.is_empty()) {
+                    Some(revived) => Some(merge(revived)),
+                    None => op,
+                }
             }
             _ if has_data_type(wanted) || (self.request.plain && has_data_type(held)) => {
                 return Err(Unreachable::Kind.to_string());
             }
-            [version] => self.put(version, held),
+            [version] => self.put(file, version, held),
             _ if self.props.policy == Policy::KeepSiblings => None,
             _ => return Err("it has siblings, but its bucket would keep only one".into()),
         };
@@ -212,24 +236,31 @@ impl Replacement<'_> {
             Some(op) => op,
             None => {
                 let siblings = self.with_dots(state)?.undeleted(&self.held.context());
-                ClientOp::Merge {
-                    siblings: self.with_default_expiry(&siblings, held),
-                    options: WriteOptions::default(),
-                }
+                merge(self.with_default_expiry(&siblings, held))
             }
         };
         Ok(Write::Replace(Box::new(op)))
     }
 
     /// Returns `None` if it takes a merge.
-    fn put(&self, wanted: &Version, held: &[Version]) -> Option<ClientOp> {
+    fn put(&self, file: &Siblings, wanted: &Version, held: &[Version]) -> Option<ClientOp> {
         // In a bucket without siblings, a put would also replace a write that has arrived since the get. A merged
         // version is dated just after those that it replaces.
         if self.props.policy != Policy::KeepSiblings && self.request.window.is_some() {
             return None;
         }
+        // With these dots in its history, a later run that keeps both knows that the key has had the file's values.
+        let mut context = self.held.context();
+        if self.request.window.is_some()
+            && let Ok(siblings) = self.as_siblings(file)
+        {
+            siblings
+                .versions()
+                .iter()
+                .for_each(|version| context.0.insert(version.dot));
+        }
         Some(ClientOp::Put {
-            context: self.held.context(),
+            context,
             value: wanted.value.clone(),
             options: self.options(wanted, held),
         })
@@ -319,6 +350,17 @@ impl Replacement<'_> {
             ..WriteOptions::default()
         }
     }
+}
+
+fn merge(siblings: Siblings) -> ClientOp {
+    ClientOp::Merge {
+        siblings,
+        options: WriteOptions::default(),
+    }
+}
+
+fn values_of(state: &Siblings) -> Vec<Version> {
+    shown(Answer::new(state, Policy::KeepSiblings, None, Vec::new()))
 }
 
 fn has_data_type(versions: &[Version]) -> bool {

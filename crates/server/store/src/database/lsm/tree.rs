@@ -176,10 +176,6 @@ impl Tree {
         self.runs().tables().map(lsm_tree::Table::get_highest_seqno).max()
     }
 
-    pub fn last_key(&self) -> Option<super::Slice> {
-        self.runs().tables().map(table::last_key).max().cloned()
-    }
-
     pub fn next_table_number(&self) -> u64 {
         self.table_numbers.get()
     }

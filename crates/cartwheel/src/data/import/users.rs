@@ -1,0 +1,69 @@
+//! Adds the users of a backup to a cluster.
+
+use anyhow::{Result, bail};
+use cartwheel_core::membership::Metadata;
+use cartwheel_node::{SecurityChange, SecurityCopy, SecurityReport};
+use serde::Serialize;
+
+use super::summary::Summary;
+use crate::common::client::Client;
+use crate::common::output::counted;
+
+const ROUTE: &str = "/cartwheel/security";
+
+#[derive(Serialize)]
+pub struct CopiedUsers {
+    /// The new users and groups.
+    added: usize,
+    /// The users and groups that the cluster had, which keep their passwords and groups.
+    kept: Vec<String>,
+}
+
+impl CopiedUsers {
+    pub fn text(&self) -> String {
+        let mut text = format!("users and groups added: {}", self.added);
+        if !self.kept.is_empty() {
+            text += &format!(
+                "; already here, with their own passwords: {}",
+                self.kept.join(", ")
+            );
+        }
+        text
+    }
+}
+
+pub async fn copy(client: &Client, backup: &Metadata, summary: &mut Summary) -> Result<()> {
+    let here: SecurityReport = client.get(ROUTE).await?;
+    let copy = SecurityCopy::of(backup, &here);
+    if copy.was_enabled && !here.enabled_here {
+        let warning =
+            "security was on in the backup's cluster, but is off here; run `cartwheel security enable`";
+        summary.warnings.push(warning.into());
+    }
+
+    let mut refused = 0;
+    for request in copy.requests {
+        let change = SecurityChange {
+            request,
+            force: false,
+        };
+        if let Err(why) = client.try_post(ROUTE, &change).await? {
+            summary
+                .warnings
+                .push(format!("{:?} was refused: {why}", change.request));
+            refused += 1;
+        }
+    }
+    if refused > 0 {
+        bail!(
+            "the cluster has refused {} to its users; make them with `cartwheel security`",
+            counted(refused, "change")
+        );
+    }
+
+    summary.users = Some(CopiedUsers {
+        added: copy.added,
+        kept: copy.kept,
+    });
+    Ok(())
+}
