@@ -224,7 +224,7 @@ fn a_plain_export_carries_all_that_a_get_shows() {
         let response = get(node.http, "/buckets/b/keys/k").unwrap();
         (
             names.map(|name| response.header(name).unwrap().to_owned()),
-            response.body.clone(),
+            response.body,
         )
     };
 

@@ -336,7 +336,7 @@ impl Reader {
     }
 }
 
-fn no_room(error: io::Error) -> Error {
+fn no_room(error: impl std::fmt::Display) -> Error {
     anyhow!("cannot remember the file's keys in a temporary file: {error}; set TMPDIR to a folder with room")
 }
 

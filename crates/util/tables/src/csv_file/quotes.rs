@@ -210,7 +210,7 @@ impl Quotes {
     }
 
     /// Returns whether the cell of `column` in a scanned `row` begins with a quote.
-    pub fn is_quoted(mut self, row: &[u8], column: usize) -> bool {
+    pub fn has_quoted_cell(mut self, row: &[u8], column: usize) -> bool {
         for &byte in row {
             if self.separators == column {
                 return Some(byte) == self.quote;

@@ -246,9 +246,9 @@ impl Reader {
             .resize(self.cells().max(self.names.len()), String::new());
     }
 
-    pub fn is_quoted(&self, column: usize) -> bool {
+    pub fn has_quoted_cell(&self, column: usize) -> bool {
         self.dialect.quote.is_some()
-            && Quotes::new(&self.dialect, self.separator()).is_quoted(self.text(), column)
+            && Quotes::new(&self.dialect, self.separator()).has_quoted_cell(self.text(), column)
     }
 
     /// Returns whether the row has surplus cells. Blank ones do not count.

@@ -88,7 +88,7 @@ impl ClientConnection {
                     outcome = ReplaceOutcome::Failed(format!("the value is too large: {setting} is {max}"));
                 }
                 Some(op) if !request.dry_run => {
-                    writes.push((outcomes.len(), Step::new(id, &line.key, op, None)))
+                    writes.push((outcomes.len(), Step::new(id, &line.key, op, None)));
                 }
                 _ => {}
             }
