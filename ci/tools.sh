@@ -35,7 +35,9 @@ missing_packages() {
   has python3 || echo python3-venv
   has npm || echo npm
   [ "$scope" = all ] || return 0
-  for tool in curl jq valgrind mmdebstrap; do has $tool || echo $tool; done
+  for tool in curl jq valgrind mmdebstrap lintian; do has $tool || echo $tool; done
+  has dpkg-shlibdeps || echo dpkg-dev
+  [ -e /usr/share/keyrings/debian-archive-keyring.gpg ] || echo debian-archive-keyring
   has systemd-nspawn || echo systemd-container
   has ssh-keygen || echo openssh-client
   has go || echo golang-go
@@ -45,9 +47,19 @@ missing_packages() {
 # The system that ci/real/machines.py boots. It has no network, so it needs everything that the manual installs.
 make_machine() {
   local packages=systemd-sysv,dbus,openssh-server,curl,rsync,procps,iproute2,man-db,python3,haproxy,nginx-light,prometheus
+  packages+=,openssl,needrestart
+  # It runs binaries that are built here, so its C library must not be older.
+  local suite=bookworm
+  dpkg --compare-versions "$(getconf GNU_LIBC_VERSION | cut -d ' ' -f 2)" le 2.36 || suite=trixie
+  ! grep -qsx "$suite $packages" "$tools/machine/recipe" || return 0
+
   rm -rf "$tools/machine.partial"
-  timeout --verbose 20m mmdebstrap --quiet --variant=apt --include=$packages bookworm "$tools/machine.partial"
+  timeout --verbose 20m mmdebstrap --quiet --variant=apt --include=$packages $suite "$tools/machine.partial"
   chroot "$tools/machine.partial" systemctl --quiet disable haproxy nginx prometheus apt-daily.timer apt-daily-upgrade.timer
+  # Only ci/real/package.py wants needrestart to run.
+  rm "$tools/machine.partial/etc/apt/apt.conf.d/99needrestart"
+  echo "$suite $packages" >"$tools/machine.partial/recipe"
+  rm -rf "$tools/machine"
   mv "$tools/machine.partial" "$tools/machine"
 }
 
@@ -77,7 +89,7 @@ if [ "${1-}" = install ]; then
   fi
   if [ "$scope" = all ]; then
     has cargo-deb || run cargo install --quiet --debug --locked --version 3.8.0 --root "$tools" cargo-deb
-    [ -d "$tools/machine" ] || make_machine
+    make_machine
   fi
 fi
 

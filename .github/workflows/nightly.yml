@@ -15,12 +15,12 @@ jobs:
         with:
           # The scenarios of earlier releases come from the history.
           fetch-depth: 0
-      - uses: mamba-org/setup-micromamba@v2
+      - uses: mamba-org/setup-micromamba@v3
       - run: rustup toolchain install 1.95 --profile minimal --component clippy,rustfmt && rustup default 1.95
       - run: sudo sysctl -w kernel.apparmor_restrict_unprivileged_userns=0
       - run: sudo --preserve-env env "PATH=$PATH" "HOME=$HOME" ci/steps.py full
       - if: ${{ !success() }}
-        uses: actions/upload-artifact@v5
+        uses: actions/upload-artifact@v7
         with:
           name: logs
           path: target/steps/*.log
@@ -38,7 +38,7 @@ jobs:
           SHARD: ${{ matrix.shard }}
         run: ci/sim/campaign.sh $((GITHUB_RUN_NUMBER * 10000000 + SHARD * 1000000))
       - if: ${{ !success() }}
-        uses: actions/upload-artifact@v5
+        uses: actions/upload-artifact@v7
         with:
           name: failures-${{ matrix.shard }}
           path: fuzz-failures

@@ -59,14 +59,13 @@ jobs:
         run: |
           mkdir release
           cp python/dist/*.whl release
-          tar -czf "release/cartwheel-$TARGET.tar.gz" LICENSE README.md docs deploy \
-            -C "$(dirname "$(command -v cartwheel)")" cartwheel
+          ci/archive.sh "$(command -v cartwheel)" "release/cartwheel-$TARGET.tar.gz"
       - name: Build the Debian package
         if: runner.os == 'Linux'
         run: |
           RUSTFLAGS='' CFLAGS='' cargo install --debug --locked --version 3.8.0 cargo-deb
           ci/deb.sh "$(command -v cartwheel)" --output release
-      - uses: actions/upload-artifact@v5
+      - uses: actions/upload-artifact@v7
         with:
           name: cartwheel-${{ matrix.target }}
           path: release
@@ -86,7 +85,7 @@ jobs:
         run: |
           docker build -f deploy/docker/Dockerfile --build-arg PROFILE=dist --build-arg CARTWHEEL_COMMIT -t cartwheel .
           docker save cartwheel | gzip >cartwheel-image-${{ matrix.platform }}.tar.gz
-      - uses: actions/upload-artifact@v5
+      - uses: actions/upload-artifact@v7
         with:
           name: cartwheel-image-${{ matrix.platform }}
           path: cartwheel-image-*.tar.gz
@@ -101,7 +100,7 @@ jobs:
       GH_TOKEN: ${{ github.token }}
       GH_REPO: ${{ github.repository }}
     steps:
-      - uses: actions/download-artifact@v6
+      - uses: actions/download-artifact@v8
         with:
           merge-multiple: true
       - run: |

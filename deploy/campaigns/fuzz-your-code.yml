@@ -32,13 +32,13 @@ jobs:
           git -C cartwheel checkout --quiet FETCH_HEAD
           echo "commit=$(git -C cartwheel rev-parse HEAD)" >>"$GITHUB_OUTPUT"
       - id: cache
-        uses: actions/cache@v4
+        uses: actions/cache@v5
         with:
           key: cartwheel-ubuntu-24.04-${{ runner.arch }}-${{ steps.source.outputs.commit }}
           path: wheel
       - if: steps.cache.outputs.cache-hit != 'true'
         run: python3 -m pip wheel --no-deps --wheel-dir wheel ./cartwheel/python
-      - uses: actions/upload-artifact@v5
+      - uses: actions/upload-artifact@v7
         with:
           name: cartwheel-wheel
           path: wheel
@@ -56,7 +56,7 @@ jobs:
       CARTWHEEL_SHARD: ${{ matrix.shard }}/${{ strategy.job-total }}
     steps:
       - uses: actions/checkout@v5
-      - uses: actions/download-artifact@v6
+      - uses: actions/download-artifact@v8
         with:
           name: cartwheel-wheel
           path: ${{ runner.temp }}/wheel
@@ -80,7 +80,7 @@ jobs:
             first=$((first + count)) count=$((count + count / 2))
           done
       - if: failure()
-        uses: actions/upload-artifact@v5
+        uses: actions/upload-artifact@v7
         with:
           name: fuzz-failures-${{ matrix.shard }}
           path: "**/fuzz-failures"

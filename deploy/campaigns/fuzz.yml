@@ -13,7 +13,7 @@ jobs:
     steps:
       - uses: actions/checkout@v5
       - run: cargo build --release --locked
-      - uses: actions/upload-artifact@v5
+      - uses: actions/upload-artifact@v7
         with:
           name: cartwheel
           path: target/release/cartwheel
@@ -26,7 +26,7 @@ jobs:
       matrix:
         shard: [1, 2, 3, 4, 5, 6, 7, 8]
     steps:
-      - uses: actions/download-artifact@v6
+      - uses: actions/download-artifact@v8
         with:
           name: cartwheel
       # `exec` lets the fuzzer receive the signal when the job is cancelled, and save its findings.
@@ -37,7 +37,7 @@ jobs:
           first=$((GITHUB_RUN_NUMBER * 10000000))
           exec ./cartwheel fuzz --seeds "$first..$((first + 10000000))" --shard "$SHARD" --budget 50m --junit fuzz-failures/junit.xml
       - if: ${{ !success() }}
-        uses: actions/upload-artifact@v5
+        uses: actions/upload-artifact@v7
         with:
           name: failures-${{ matrix.shard }}
           path: fuzz-failures

@@ -8,6 +8,8 @@ mod cluster;
 mod config;
 mod dev;
 mod init;
+#[cfg(target_os = "linux")]
+mod node_user;
 mod read_back;
 mod restore;
 mod security;

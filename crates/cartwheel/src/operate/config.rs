@@ -14,8 +14,8 @@ pub enum Command {
     /// Check whether a node would start with each file, and print any errors.
     ///
     /// A certificate that peers or clients would reject is also an error. So are a user who could not log in,
-    /// and an address that other machines can reach while security is not known to be on. Run it as the node's
-    /// user on the node's machine, so that it also checks the data directory and the addresses. Environment
+    /// and an address that other machines can reach while security is not known to be on. Run it on the node's
+    /// machine, as root or as the node's user, so that it also checks the directories and the addresses. Environment
     /// overrides, such as CARTWHEEL_SET_HTTP, apply as they do for a node.
     ///
     /// Exit status: 0 if all files are valid, 2 otherwise.
@@ -38,7 +38,7 @@ pub fn run(command: &Command) -> CommandResult {
         Command::Check { files, config } => {
             let mut status = ExitCode::SUCCESS;
             for file in files.iter().chain(config) {
-                match check(file) {
+                match check_as_node_user(file) {
                     Ok(good) => print_line(&good),
                     Err(error) => status = report_bad_input(&error),
                 }
@@ -52,6 +52,15 @@ pub fn run(command: &Command) -> CommandResult {
         Command::Example => print_success(&example().trim_end()),
     }
 }
+
+#[cfg(target_os = "linux")]
+fn check_as_node_user(path: &Path) -> Result<String> {
+    let data = Settings::load_with(path, environment())?.file.data;
+    super::node_user::run_as(path, &data, || check(path))
+}
+
+#[cfg(not(target_os = "linux"))]
+use check as check_as_node_user;
 
 fn check(path: &Path) -> Result<String> {
     let settings = Settings::load_with(path, environment())?;

@@ -1,6 +1,7 @@
 //! `cartwheel serve` runs one node.
 
 mod log;
+#[cfg(target_os = "linux")]
 mod systemd;
 
 use std::convert::Infallible;
@@ -66,6 +67,8 @@ pub fn run(args: &Args) -> CommandResult {
         forbid_core_dumps().map_err(|error| anyhow!("cannot turn core dumps off: {error}"))?;
     }
     let mut settings = Settings::load_with(args.config.path(), environment())?;
+    #[cfg(target_os = "linux")]
+    super::node_user::refuse_root(args.config.path(), &settings.file.data)?;
     settings.commit = cartwheel_sim::COMMIT;
     settings.core.is_new_cluster = args.new_cluster;
 
@@ -79,6 +82,7 @@ pub fn run(args: &Args) -> CommandResult {
     }
 
     let runtime = build_runtime().map_err(|error| anyhow!("cannot start: {error}"))?;
+    #[cfg(target_os = "linux")]
     systemd::report_in_background(&settings).map_err(|error| anyhow!("cannot start: {error}"))?;
     let result = runtime.block_on(serve(settings, &log, args.stop_with_input));
 

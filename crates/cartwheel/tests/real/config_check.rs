@@ -2,8 +2,11 @@
 
 use std::fs;
 use std::net::TcpListener;
+use std::os::unix::fs::symlink;
 
-use crate::cluster::{Cluster, Node, free_address};
+use rcgen::{BasicConstraints, CertificateParams, IsCa, KeyPair};
+
+use crate::cluster::{Cluster, Node, cartwheel, free_address};
 use crate::data_commands::run;
 use crate::https::{Authority, client_tls_config};
 
@@ -56,6 +59,18 @@ fn the_check_fails_for_what_would_stop_the_node() {
         assert_fails_with(node, old, new, words);
     }
 
+    symlink("unmounted/data", node.dir().join("link")).expect("linked");
+    assert_fails_with(node, "data = \"data\"", "data = 'link'", "is not a directory");
+
+    for (name, later_format) in [("cluster", "\x7f later format"), ("boot", "format = 99\n")] {
+        let path = node.data().join(name);
+        let content = fs::read(&path).expect("read");
+        fs::write(&path, later_format).expect("written");
+        let error = check(node, 2);
+        assert!(error.contains("format"), "{name}: {error}");
+        fs::write(&path, content).expect("written");
+    }
+
     let _other_program = TcpListener::bind(node.peer).expect("bound");
     assert!(check(node, 2).contains("cannot listen"));
     node.lose_disk();
@@ -91,4 +106,37 @@ fn the_check_fails_for_what_would_lock_clients_out() {
     assert_fails_with(&node, "\nclient_ca", "\n# client_ca", "has no `client_ca`");
     write_users(&users.replace("certificate", "password"));
     assert!(check(&node, 2).contains("has none"));
+}
+
+#[test]
+fn a_self_signed_certificate_passes_only_if_commands_accept_it() {
+    let dir = tempfile::tempdir().expect("a directory");
+    let mut node = Node::new(&dir, "n1");
+    node.configure("shop", &[("n1", node.peer)]);
+    let https = free_address();
+    let tls = "[client_tls]\ncertificate = 'own.pem'\nkey = 'own.key'\n";
+    node.configure_also(&format!("https = '{https}'"), tls);
+    let ca = node.dir().join("own.pem");
+    let key = KeyPair::generate().expect("a key");
+    fs::write(node.dir().join("own.key"), key.serialize_pem()).expect("written");
+
+    let url = format!("https://{https}");
+    let marked = IsCa::Ca(BasicConstraints::Unconstrained);
+    for (is_ca, status) in [(IsCa::ExplicitNoCa, 0), (marked, 2)] {
+        let mut params = CertificateParams::new(["127.0.0.1".to_owned()]).expect("a host");
+        params.is_ca = is_ca;
+        fs::write(&ca, params.self_signed(&key).expect("signed").pem()).expect("written");
+        assert_eq!(check(&node, status).contains("CA:FALSE"), status != 0);
+
+        node.start();
+        let mut command = cartwheel();
+        command.args(["cluster", "status", "--node", &url, "--ca"]);
+        let output = command.arg(&ca).output().expect("the binary");
+        let error = String::from_utf8_lossy(&output.stderr);
+        assert_eq!(output.status.success(), status == 0, "{error}");
+        assert_eq!(error.contains("CA:FALSE"), status != 0, "{error}");
+        assert!(node.terminate().success());
+    }
+
+    assert_fails_with(&node, "https =", "pb =", "CA:FALSE");
 }

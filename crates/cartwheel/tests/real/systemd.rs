@@ -1,6 +1,7 @@
 //! Tests what a node tells systemd. `ci/real/installation.py` runs it under the real one.
 
-use std::os::unix::net::UnixDatagram;
+use std::os::linux::net::SocketAddrExt;
+use std::os::unix::net::{SocketAddr, UnixDatagram};
 use std::time::Duration;
 
 use rustix::process::Signal;
@@ -19,6 +20,26 @@ fn receive(socket: &UnixDatagram, wanted: &str) -> String {
         }
     }
     panic!("the node has not sent {wanted}");
+}
+
+#[test]
+fn a_node_reports_to_an_abstract_socket_and_logs_that_it_cannot() {
+    let dir = tempfile::tempdir().expect("a directory");
+    let name = dir.path().to_str().unwrap();
+    let mut node = Node::new(&dir, "n1");
+    node.configure("shop", &[("n1", node.peer)]);
+    let mut serve = cartwheel();
+    serve.env("NOTIFY_SOCKET", format!("@{name}"));
+    node.spawn_with(serve);
+    node.wait_until_logged("cannot report to NOTIFY_SOCKET");
+
+    let address = SocketAddr::from_abstract_name(name).expect("a short name");
+    let socket = UnixDatagram::bind_addr(&address).expect("bound");
+    socket
+        .set_read_timeout(Some(Duration::from_mins(2)))
+        .expect("a timeout");
+    receive(&socket, "READY=1");
+    assert_eq!(node.log().matches("NOTIFY_SOCKET, so").count(), 1);
 }
 
 #[test]

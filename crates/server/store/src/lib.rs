@@ -65,6 +65,6 @@ pub use lifecycle::read_back::{Novelty, ReadBackError};
 pub use lifecycle::rebuild::RebuildReport;
 pub use system::file_system::{remove_directory, replace as replace_file};
 pub use system::open_files::raise_open_file_limit;
-pub use system::permissions::create_private_directory;
+pub use system::permissions::{check_access, check_creatable, create_private_directory};
 pub use worker::committer::BATCH_BYTES_MAX;
 pub use worker::{Step, Worker};

@@ -5,7 +5,7 @@ use std::thread;
 use std::time::{Duration, Instant};
 
 use cartwheel_node::{Health, Phase, Reloader, Settings};
-use sd_notify::NotifyState;
+use libsystemd::daemon::{NotifyState, notify};
 
 const POLL_INTERVAL: Duration = Duration::from_millis(100);
 /// How often the watchdog is fed, and a slow start is extended.
@@ -33,6 +33,7 @@ pub fn report_in_background(settings: &Settings) -> io::Result<()> {
 fn report(health: &Health, reloader: &Reloader, stop_time: Duration) {
     let mut last_phase = Phase::Starting;
     let mut sent_at = Instant::now();
+    let mut has_logged_failure = false;
     loop {
         thread::sleep(POLL_INTERVAL);
         let phase = health.phase();
@@ -41,8 +42,7 @@ fn report(health: &Health, reloader: &Reloader, stop_time: Duration) {
             continue;
         }
 
-        let status = status_line(&phase, health, reloader);
-        let mut states = vec![NotifyState::Status(&status)];
+        let mut states = vec![NotifyState::Status(status_line(&phase, health, reloader))];
         if !health.is_hung() {
             states.push(NotifyState::Watchdog);
         }
@@ -55,15 +55,22 @@ fn report(health: &Health, reloader: &Reloader, stop_time: Duration) {
         }
 
         // After a failure, the next round sends the same states again.
-        if sd_notify::notify(&states).is_ok() {
-            last_phase = phase;
-            sent_at = Instant::now();
+        match notify(false, &states) {
+            Ok(_) => {
+                last_phase = phase;
+                sent_at = Instant::now();
+            }
+            Err(_) if has_logged_failure => {}
+            Err(error) => {
+                tracing::warn!(%error, "cannot report to NOTIFY_SOCKET, so systemd may stop this node");
+                has_logged_failure = true;
+            }
         }
     }
 }
 
-fn extension(time: Duration) -> NotifyState<'static> {
-    NotifyState::ExtendTimeoutUsec(time.as_micros().try_into().unwrap_or(u32::MAX))
+fn extension(time: Duration) -> NotifyState {
+    NotifyState::Other(format!("EXTEND_TIMEOUT_USEC={}", time.as_micros()))
 }
 
 /// Returns the line for `systemctl status`.

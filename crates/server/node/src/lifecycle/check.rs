@@ -2,18 +2,22 @@
 
 use std::io::ErrorKind;
 use std::net::TcpListener;
+use std::path::Path;
 
-use cartwheel_store::{OpenError, Store};
+use cartwheel_store::{OpenError, Store, check_access, check_creatable};
 
 use super::data_directory::{check_settings, identity};
 use super::exposure;
 use super::start::open_security;
 use super::start_error::StartError;
-use crate::config::Settings;
+use crate::config::{ConfigFile, Settings};
 use crate::error::FileError;
 use crate::health::verdict::FileFacts;
-use crate::security::check_logins;
+use crate::security::{check_logins, saved_setting};
 use crate::tls::Certificates;
+
+/// The directory that systemd creates for the node's user, just before a start.
+const STATE_DIRECTORY: &str = "/var/lib/cartwheel";
 
 /// What the data directory reveals about the node and this machine.
 #[derive(Clone, Copy, PartialEq, Eq)]
@@ -29,6 +33,7 @@ enum Presence {
 /// Unlike a start, this also fails if peers or clients would reject the node, or could not log in.
 pub fn check(settings: &Settings) -> Result<Vec<String>, StartError> {
     let mut warnings = check_security(settings)?;
+    warnings.extend(check_directories(&settings.file)?);
     let presence = check_data(&settings.clone().of_data())?;
     warnings.extend(check_listeners(settings, presence)?);
     Ok(warnings)
@@ -44,17 +49,18 @@ fn check_security(settings: &Settings) -> Result<Vec<String>, StartError> {
     }
 
     let announced = file.addresses().ok().and_then(|addresses| addresses.https);
-    let problem_for_host = announced.and_then(|address| clients.problem_for(&address.host_and_port().0));
-    if let Some(problem) = clients.problem().or(problem_for_host) {
+    let host = announced.map(|address| address.host_and_port().0);
+    if let Some(problem) = clients.problem().or_else(|| clients.problem_for(host.as_deref())) {
         return Err(StartError::ClientTls(problem));
     }
 
+    let https = file.client_tls.as_ref().filter(|_| file.https.is_some());
     if let Some(path) = &file.security {
-        check_logins(
-            &gate.policy(),
-            file.client_tls.as_ref().filter(|_| file.https.is_some()),
-        )
-        .map_err(|error| StartError::Security(FileError::invalid(path, error)))?;
+        check_logins(&gate.policy(), https)
+            .map_err(|error| StartError::Security(FileError::invalid(path, error)))?;
+    }
+    if https.is_none() && gate.policy().enabled.or_else(|| saved_setting(&file.data)) == Some(true) {
+        return Err(StartError::NoClientTls);
     }
 
     let mut facts = FileFacts::default();
@@ -71,12 +77,36 @@ fn check_security(settings: &Settings) -> Result<Vec<String>, StartError> {
     Ok(warnings)
 }
 
+/// Checks that the node can create its directories, and use its backups. Returns warnings.
+fn check_directories(file: &ConfigFile) -> Result<Vec<String>, StartError> {
+    check_access(&file.backups).map_err(StartError::Backups)?;
+
+    let mut warnings = Vec::new();
+    if let Err(error) = check_creatable_at_start(&file.data) {
+        // A container gets a volume there.
+        let top = Path::new("/").join(file.data.iter().nth(1).unwrap_or_default());
+        if file.data.is_relative() || top.symlink_metadata().is_ok() {
+            return Err(StartError::Store(error));
+        }
+        warnings.push(format!("on this machine, data: {error}"));
+    } else if let Err(error) = check_creatable_at_start(&file.backups) {
+        warnings.push(format!("backups: {error}; `cartwheel cluster backup` would fail"));
+    }
+    Ok(warnings)
+}
+
+fn check_creatable_at_start(dir: &Path) -> Result<(), OpenError> {
+    match check_creatable(dir) {
+        Err(OpenError::Io { .. }) if dir.starts_with(STATE_DIRECTORY) => Ok(()),
+        checked => checked,
+    }
+}
+
 fn check_data(settings: &Settings) -> Result<Presence, StartError> {
     let data = &settings.file.data;
     Store::check(data, &identity(settings)).map_err(StartError::Store)?;
 
-    // A start repairs a damaged cluster state.
-    if let Ok(Some(cluster)) = Store::last_saved_cluster(data) {
+    if let Some(cluster) = Store::last_saved_cluster(data).map_err(StartError::Store)? {
         check_settings(settings, &cluster)?;
     }
 

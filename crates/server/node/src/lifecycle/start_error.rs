@@ -22,6 +22,9 @@ pub enum StartError {
     },
     #[error("data: {0}{advice}", advice = access_advice(.0))]
     Store(OpenError),
+    /// Only [`check`](crate::check) fails for this.
+    #[error("backups: {0}{advice}", advice = access_advice(.0))]
+    Backups(OpenError),
     /// [`serve`](crate::serve) recovers what can be read.
     #[error("data: blocks of the engine fail their checksums")]
     Damaged,
@@ -58,6 +61,9 @@ pub enum StartError {
     Certificate(String),
     #[error("security: {0}")]
     Security(FileError<SecurityFileError>),
+    /// Only [`check`](crate::check) fails for this.
+    #[error("{}", SecurityFileError::NoClientTls)]
+    NoClientTls,
     #[error("cannot start the store's threads: {0}")]
     Threads(io::Error),
 }
@@ -81,7 +87,7 @@ fn raise_advice(key: &str) -> &'static str {
 fn access_advice(error: &OpenError) -> &'static str {
     match error {
         OpenError::Io { source, .. } if source.kind() == io::ErrorKind::PermissionDenied => {
-            "; the node's user must own the data directory, as after `chown -R cartwheel: /var/lib/cartwheel`"
+            "; the node's user must own this directory and its contents, as after `chown -R cartwheel: /var/lib/cartwheel`"
         }
         _ => "",
     }

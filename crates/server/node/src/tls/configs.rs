@@ -130,7 +130,7 @@ impl Configs {
             .problem_after(previous.server_certificate.as_ref()?)
     }
 
-    pub fn problem_for(&self, host: &str) -> Option<FileError<TlsFileError>> {
+    pub fn problem_for(&self, host: Option<&str>) -> Option<FileError<TlsFileError>> {
         self.server_certificate.as_ref()?.problem_for(host)
     }
 

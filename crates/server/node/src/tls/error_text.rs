@@ -62,7 +62,10 @@ fn describe_tls_error(error: &Error) -> String {
         Error::InvalidCertificate(
             CertificateError::NotValidYet | CertificateError::NotValidYetContext { .. },
         ) => "the other side's certificate is not valid yet; check the clocks".to_owned(),
-        Error::InvalidCertificate(why) => format!("the other side's certificate is not accepted: {why}"),
+        Error::InvalidCertificate(why) => format!(
+            "the other side's certificate is not accepted: {}",
+            describe_defect(why)
+        ),
         Error::AlertReceived(alert) => format!("the other side aborted: {}", describe_alert(*alert)),
         other => other.to_string(),
     }
@@ -83,8 +86,19 @@ pub(super) fn describe_refusal(error: &Error, name: &str) -> String {
         Reason::NotValidForName | Reason::NotValidForNameContext { .. } => {
             format!("{name:?}, the name of this node, is not among its DNS names")
         }
-        _ => error.to_string(),
+        other => describe_defect(other),
     }
+}
+
+pub(super) fn describe_defect(error: &CertificateError) -> String {
+    if let CertificateError::Other(other) = error
+        && other.0.downcast_ref() == Some(&webpki::Error::CaUsedAsEndEntity)
+    {
+        return "it is marked as a CA, which `openssl req -x509` does unless it gets `-addext \
+                basicConstraints=critical,CA:FALSE`; add that, or create one with `cartwheel cert`"
+            .to_owned();
+    }
+    error.to_string()
 }
 
 fn describe_alert(alert: AlertDescription) -> String {

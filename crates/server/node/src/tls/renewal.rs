@@ -8,6 +8,8 @@ use std::path::PathBuf;
 use rustls::client::{verify_server_cert_signed_by_trust_anchor, verify_server_name};
 use rustls::pki_types::{CertificateDer, ServerName, UnixTime};
 use rustls::server::ParsedCertificate;
+use rustls::{CertificateError, Error, RootCertStore};
+use x509_parser::asn1_rs::Oid;
 use x509_parser::prelude::{FromDer, GeneralName, X509Certificate};
 
 use super::files::{TlsFileError, authorities, chain, provider};
@@ -18,6 +20,7 @@ use crate::error::FileError;
 pub(super) struct ServerCertificate {
     path: PathBuf,
     own: CertificateDer<'static>,
+    intermediates: Vec<CertificateDer<'static>>,
     /// Whether a client that trusts the authorities in `client_ca` accepts it.
     is_from_client_ca: bool,
 }
@@ -28,24 +31,16 @@ impl ServerCertificate {
         client_ca: Option<&FileContent>,
     ) -> Result<Self, FileError<TlsFileError>> {
         let mut intermediates = chain(certificate)?;
-        let own = intermediates.remove(0);
-
-        let mut is_from_client_ca = false;
-        if let Some(ca) = client_ca
-            && let Ok(parsed) = ParsedCertificate::try_from(&own)
-        {
-            let roots = authorities(ca)?;
-            let algorithms = provider().signature_verification_algorithms.all;
-            let now = UnixTime::now();
-            is_from_client_ca =
-                verify_server_cert_signed_by_trust_anchor(&parsed, &roots, &intermediates, now, algorithms)
-                    .is_ok();
-        }
-        Ok(Self {
+        let mut read = Self {
             path: certificate.path.clone(),
-            own,
-            is_from_client_ca,
-        })
+            own: intermediates.remove(0),
+            intermediates,
+            is_from_client_ca: false,
+        };
+        if let Some(ca) = client_ca {
+            read.is_from_client_ca = read.verify(&*authorities(ca)?).is_ok();
+        }
+        Ok(read)
     }
 
     /// Returns why clients that accept the `previous` certificate may reject this one.
@@ -61,24 +56,66 @@ impl ServerCertificate {
             TlsFileError::LacksNames(names)
         } else if previous.is_from_client_ca && !self.is_from_client_ca {
             TlsFileError::OtherAuthority
+        } else if previous.defect().is_none() {
+            self.defect()?
         } else {
             return None;
         };
         Some(FileError::invalid(&self.path, error))
     }
 
-    /// Returns why a client that connects to `host` would reject this certificate, if it would.
-    pub fn problem_for(&self, host: &str) -> Option<FileError<TlsFileError>> {
-        let (_, parsed) = X509Certificate::from_der(&self.own).ok()?;
-        let purposes = parsed.extended_key_usage().ok().flatten();
-        let error = if purposes.is_some_and(|purposes| !purposes.value.server_auth) {
-            TlsFileError::NotForServers
-        } else if !self.covers(host) {
-            TlsFileError::LacksHost(host.to_owned())
-        } else {
+    /// Returns why a client that connects to `host`, or to any host, would reject this certificate, if it would.
+    pub fn problem_for(&self, host: Option<&str>) -> Option<FileError<TlsFileError>> {
+        let missing = host.filter(|host| !self.covers(host));
+        let lacks_host = missing.map(|host| TlsFileError::LacksHost(host.to_owned()));
+        Some(FileError::invalid(&self.path, self.defect().or(lacks_host)?))
+    }
+
+    /// Returns why a client would reject this certificate even if it trusted the last one of the chain.
+    fn defect(&self) -> Option<TlsFileError> {
+        let mut roots = RootCertStore::empty();
+        roots.add_parsable_certificates([self.intermediates.last().unwrap_or(&self.own).clone()]);
+        let Err(Error::InvalidCertificate(error)) = self.verify(&roots) else {
             return None;
         };
-        Some(FileError::invalid(&self.path, error))
+
+        match error {
+            CertificateError::InvalidPurpose | CertificateError::InvalidPurposeContext { .. } => {
+                Some(TlsFileError::NotForServers)
+            }
+            _ if !self.has_supported_signature() => Some(TlsFileError::UnsupportedSignature),
+            // Only clients have the issuer, which may have the same name. `Expiry` reports the dates.
+            CertificateError::UnknownIssuer
+            | CertificateError::BadSignature
+            | CertificateError::UnsupportedSignatureAlgorithmForPublicKeyContext { .. }
+            | CertificateError::ExpiredContext { .. }
+            | CertificateError::NotValidYetContext { .. } => None,
+            other => Some(TlsFileError::RejectedByClients(other)),
+        }
+    }
+
+    fn verify(&self, roots: &RootCertStore) -> Result<(), Error> {
+        let own = ParsedCertificate::try_from(&self.own)?;
+        let algorithms = provider().signature_verification_algorithms.all;
+        verify_server_cert_signed_by_trust_anchor(
+            &own,
+            roots,
+            &self.intermediates,
+            UnixTime::now(),
+            algorithms,
+        )
+    }
+
+    /// Needs no issuer, unlike [`Self::verify`].
+    fn has_supported_signature(&self) -> bool {
+        let Ok((_, parsed)) = X509Certificate::from_der(&self.own) else {
+            return false;
+        };
+        let mut supported = provider().signature_verification_algorithms.all.iter();
+        supported.any(|algorithm| {
+            Oid::from_der(&algorithm.signature_alg_id())
+                .is_ok_and(|(_, oid)| oid == parsed.signature_algorithm.algorithm)
+        })
     }
 
     fn covers(&self, name: &str) -> bool {

@@ -129,8 +129,8 @@ impl Transport {
         self.0.as_ref()?.files.present().problem()
     }
 
-    /// Returns why a client that connects to `host` would reject the certificate, if it would.
-    pub fn problem_for(&self, host: &str) -> Option<FileError<TlsFileError>> {
+    /// Returns why a client that connects to `host`, or to any host, would reject the certificate, if it would.
+    pub fn problem_for(&self, host: Option<&str>) -> Option<FileError<TlsFileError>> {
         self.0.as_ref()?.files.present().problem_for(host)
     }
 

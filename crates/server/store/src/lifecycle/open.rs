@@ -11,8 +11,6 @@ use std::{fs, io};
 use cartwheel_core::id::{NodeId, StoreId};
 use cartwheel_core::membership::Cluster;
 use cartwheel_core::replica::HintTotal;
-use rustix::fs::Access;
-use rustix::io::Errno;
 
 use crate::database::{ALL_TOKENS, Gaps, Keyspace};
 use crate::directory::boot::BootFile;
@@ -27,7 +25,7 @@ use crate::lifecycle::repair::{Witnesses, check_and_repair};
 use crate::lifecycle::upgrade::upgrade;
 use crate::lifecycle::{rebuild, staging};
 use crate::system::file_system::{self, TEMPORARY, parent_of, sync_directory};
-use crate::system::permissions::{create_private_directory, restrict_access};
+use crate::system::permissions::{check_access_except, create_private_directory, restrict_access};
 
 /// How long a closed store may take to release its directory. An aborted backup deletes its copy first.
 const SET_ASIDE_TIMEOUT: Duration = Duration::from_secs(30);
@@ -139,15 +137,11 @@ impl Store {
     pub fn check(dir: &Path, identity: &Identity) -> Result<(), OpenError> {
         identity.validate()?;
         check_contents(dir)?;
+        check_access_except(dir, |name| is_numbered(name, OLD_PREFIX))?;
         if let Some((found, _)) = unless_damaged(Identity::read(dir))? {
             identity.check_owner(&found, &Identity::path(dir))?;
         }
-
-        // A missing directory is often created just before the start, as by systemd.
-        let access = Access::READ_OK | Access::WRITE_OK | Access::EXEC_OK;
-        if dir.exists() && rustix::fs::access(dir, access) == Err(Errno::ACCESS) {
-            return Err(OpenError::io("write to", dir)(Errno::ACCESS.into()));
-        }
+        unless_damaged(BootFile::read(dir))?;
         Ok(())
     }
 
